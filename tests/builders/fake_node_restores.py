@@ -24,6 +24,7 @@ class RestorableNodes(FakeNodes):
     unreachable: frozenset[str] = frozenset()
     etcd_down: frozenset[str] = frozenset()
     facts: dict[str, Any] = {}  # noqa: RUF012 - replaced, never mutated
+    health: dict[str, dict[str, Any]] = {}  # noqa: RUF012 - replaced; overrides each node's health report
     lost_facts: list[str] = []  # noqa: RUF012 - replaced; one node name per lost response
 
     def program(self, node: str, command: Command) -> CommandResult:
@@ -33,10 +34,14 @@ class RestorableNodes(FakeNodes):
             if node in self.lost_facts:
                 self.lost_facts.remove(node)
                 return CommandResult(0, "")
-            return CommandResult(0, json.dumps(self._facts()))
+            return CommandResult(0, json.dumps({"health": self._health(node)} | self._facts()))
         if node in self.etcd_down and "tool_names" not in command.values:
             return CommandResult(1, json.dumps({"code": "node_silent", "message": f"etcd on {node} says nothing"}))
         return super().program(node, command)
+
+    def _health(self, node: str) -> dict[str, Any]:
+        api = "unready" if node in self.etcd_down else "up"
+        return {"service": "up", "runtime": "up", "api": api} | self.health.get(node, {})
 
     def _facts(self) -> dict[str, Any]:
         return {

@@ -57,7 +57,7 @@ class _World(World):
     def __init__(self, folder: Path) -> None:
         super().__init__(Setup((_CLUSTER,), hosts=3), folder)
         self.cluster = self.clusters[_CLUSTER]
-        self.services.transport = _Nodes(
+        self.services.transport = self._nodes = _Nodes(
             self.cluster, lambda: self.services, self.observe, self.faults.fails_script, bumps=True, slow=False
         )
         assert self.cluster.etcd
@@ -94,6 +94,10 @@ class _World(World):
         hosts = self.cluster.hosts
         if kind == "objects":
             del self.api.objects["ConfigMap", "kube-system", "kubeadm-config"]
+        elif kind in ("kubelet", "repair"):
+            for host in hosts.values():
+                host.has_kubelet = kind == "repair"
+            self._nodes.readable_files = set(hosts) if kind == "kubelet" else set()
         elif kind == "wipe":
             self.cluster.install(hosts, "etcd-cluster", new_keys=False)
         elif kind == "machines":

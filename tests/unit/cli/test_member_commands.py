@@ -24,8 +24,9 @@ def test_healthy_members_are_shown_with_their_nodes_and_nothing_to_replace() -> 
     assert result.code == 0, result.stderr
     assert mentions(result.stdout, "quorum: 3 of 3", "2", "needed", "1 more")
     assert "replaced" not in result.stdout
-    row = next(line.split() for line in result.stdout.splitlines() if line.startswith("n2 "))
-    assert row[2:5] == ["n2", "healthy", "follower"]
+    assert result.stdout.startswith("prod-1: the cluster is healthy")
+    node, row = (line.split() for line in result.stdout.splitlines() if line.startswith("n2 "))
+    assert (node[-3:], row[2:5]) == (["follower", "ready", "intact"], ["n2", "healthy", "follower"])
 
 
 def test_lost_member_on_a_reachable_node_is_shown_with_its_replace_command() -> None:
@@ -33,7 +34,7 @@ def test_lost_member_on_a_reachable_node_is_shown_with_its_replace_command() -> 
     nodes.etcd_down = frozenset({"n3"})
     result = holdfast("member", "status", "prod-1", services=services)
     assert "one more failure would lose the quorum" in result.stdout
-    assert mentions(result.stdout, "n3 of n3", "can", "holdfast member replace prod-1 n3")
+    assert result.stdout.endswith("holdfast member replace prod-1 n3 --wait\n")
     (found,) = holdfast("member", "status", "prod-1", "-o", "json", services=services).value["members"]["replacements"]
     assert (found["node"], found["refusals"]) == ("n3", [])
 
@@ -43,18 +44,18 @@ def test_without_quorum_no_member_can_be_replaced() -> None:
     nodes.etcd_down = frozenset({"n2", "n3"})
     result = holdfast("member", "status", "prod-1", services=services)
     assert mentions(result.stdout, "quorum: lost", "1 of 3", "2", "needed")
-    assert result.stdout.count("cannot be replaced now") == 2
-    assert "quorum_would_be_lost" in result.stdout
-    assert "holdfast restore run prod-1 --wait\n" in result.stdout
+    assert "member replace" not in result.stdout
+    found = holdfast("member", "status", "prod-1", "-o", "json", services=services).value["members"]["replacements"]
+    assert [each["refusals"][0]["code"] for each in found] == ["quorum_would_be_lost"] * 2
+    assert result.stdout.endswith("holdfast restore run prod-1 --wait\n")
 
 
-def test_without_a_member_list_the_refusal_is_shown_once_and_denies_no_member() -> None:
+def test_without_a_member_list_every_node_has_a_row_and_no_member_is_denied() -> None:
     services, nodes, _ = restorable_cluster()
     nodes.etcd_down = frozenset({"n1", "n2", "n3"})
     shown = holdfast("member", "status", "prod-1", services=services).stdout
-    assert "n1, n2, n3 cannot be replaced now" in shown
-    assert shown.count("quorum_would_be_lost") == 1
-    assert "has no member" not in shown
+    assert [line.split()[0] for line in shown.splitlines() if " yes " in line] == ["n1", "n2", "n3"]
+    assert "no member" not in shown.replace("no member responds", "")
 
 
 def test_unreachable_node_is_reported_with_the_reason() -> None:

@@ -91,6 +91,9 @@ class Nodes(RestorableNodes):
         return framed_output(ETCD, output)
 
 
+NEWEST_SOUND = f"holdfast restore run {CLUSTER} --wait"
+
+
 @dataclass
 class Site:
     services: MemoryServices
@@ -184,7 +187,7 @@ def test_no_other_node_is_joined_to_the_empty_member(site: Site, is_backed_up: b
     if is_backed_up:
         site.back_up()
     shown = text_of(site.run("member", "status", CLUSTER))
-    assert mentions(shown, "lost its data", site.restore_command)
+    assert mentions(shown, "lost its data", "Do not join", NEWEST_SOUND)
     assert "member replace" not in shown
     with pytest.raises(RefusedError) as refused:
         run_started_state(site.services, replace="n2", allow=["cluster_healthy"])
@@ -194,8 +197,9 @@ def test_no_other_node_is_joined_to_the_empty_member(site: Site, is_backed_up: b
 
 def test_nodes_that_the_empty_member_does_not_list_are_named(site: Site) -> None:
     site.wipe()
-    shown = text_of(site.run("member", "status", CLUSTER))
-    assert [node for node in ("n1", "n2", "n3") if f"{node} should run etcd" in shown] == ["n2", "n3"]
+    report = site.run("member", "status", CLUSTER, "-o", "json").value["members"]
+    assert [node for node in ("n1", "n2", "n3") if f"{node} should run etcd" in str(report["notes"])] == ["n2", "n3"]
+    assert [each["etcd"]["text"] for each in report["verdict"]["nodes"]] == ["leader", "no member", "no member"]
 
 
 def test_the_hint_for_wiped_nodes_that_formed_several_clusters_leads_to_the_restore(site: Site) -> None:
@@ -203,8 +207,11 @@ def test_the_hint_for_wiped_nodes_that_formed_several_clusters_leads_to_the_rest
     site.nodes.alone, site.nodes.etcd_down = "n2", frozenset(("n3",))
     refusal = text_of(site.run("restore", "plan", CLUSTER, "latest"))
     assert mentions(refusal, "etcd_clusters_differ", "Stop etcd", "holdfast member status")
+    assert mentions(
+        text_of(site.run("member", "status", CLUSTER)), "etcd is split", "mv /etc/kubernetes/manifests/etcd.yaml"
+    )
     site.nodes.etcd_down |= {"n2"}
-    assert site.restore_command in text_of(site.run("member", "status", CLUSTER))
+    assert NEWEST_SOUND in text_of(site.run("member", "status", CLUSTER))
 
 
 def test_accepting_the_loss_ends_the_diagnosis(site: Site) -> None:
@@ -389,7 +396,7 @@ def test_a_cluster_that_was_restored_manually_is_protected_again_at_once(site: S
 @pytest.mark.parametrize("has_catalogue", [True, False])
 def test_refilling_a_wiped_cluster_does_not_hide_the_loss(site: Site, has_catalogue: bool) -> None:
     site.nodes.hold(NEW_UID, 900, configmaps=36, secrets=3)
-    assert mentions(text_of(site.run("member", "status", CLUSTER)), "lost its data", site.restore_command)
+    assert mentions(text_of(site.run("member", "status", CLUSTER)), "lost its data", NEWEST_SOUND)
     refilled = site.back_up()
     assert refilled.lost_data
     if not has_catalogue:

@@ -65,3 +65,16 @@ def test_unusable_nodes_are_returned_with_the_reason() -> None:
         "n5": "commands do not run as root there",
         "n6": "it has none of crictl",
     }
+
+
+def test_a_wiped_first_member_that_leads_only_itself_does_not_count_for_the_cluster() -> None:
+    alone = status(1).model_copy(update={"leader_id": "a1", "revision": 5})
+    others = (node_etcd(n, status=status(n).model_copy(update={"leader_id": "a2", "revision": 900})) for n in (2, 3))
+    facts = merge_etcd_reports((), (node_etcd(1, members=1, status=alone), *others), ())
+    assert [each.member_id for each in facts.statuses] == ["a2", "a3"]
+    assert [(each.endpoint, each.code) for each in facts.failures] == [("n1", "etcd_clusters_differ")]
+
+
+def test_a_member_list_that_lacks_a_new_learner_is_no_split() -> None:
+    learner = node_etcd(3, status=status(3, is_learner=True))
+    assert merge_etcd_reports((), (node_etcd(1, members=2), node_etcd(2, members=2), learner), ()).failures == ()

@@ -35,6 +35,7 @@ from holdfast.planning import etcdctl
 from holdfast.planning.backups import node_requirements
 from holdfast.planning.backups.version_watch import Release
 from holdfast.planning.node_failures import FailureInfo
+from holdfast.planning.outages.controls import NodeControls, etcdctl_line
 from holdfast.planning.restores.planner import BackupOnlyPlanner, Planner
 from holdfast.planning.restores.rounds import Round
 from holdfast.planning.runbooks.runbook import RunbookText
@@ -148,6 +149,15 @@ class Distribution(ABC):
 
     def read_etcd_exec(self, node: str, results: dict[str, CommandResult], layout: EtcdLayout) -> NodeEtcd:
         return etcdctl.read_query_results(node, results, layout)
+
+    def controls(self, survey: NodeSurvey) -> NodeControls:
+        """Describe the node's programs for a diagnosis. By default, only etcd's own report is judged."""
+        return NodeControls(etcdctl=etcdctl_line("etcdctl", survey.etcd))
+
+    def expiring_certificates(self, survey: NodeSurvey) -> tuple[str, ...]:
+        """Return the paths of the control plane's certificates that do not renew themselves while it runs."""
+        del survey
+        return ()
 
     def extra_rows(self, surveys: tuple[NodeSurvey, ...]) -> Iterable[tuple[str, str]]:
         """Return extra (name, value) rows for `holdfast cluster check`."""

@@ -1,7 +1,8 @@
 """The survey fields common to all distributions, as printed by node/host.sh."""
 
 from collections.abc import Mapping
-from datetime import datetime
+from datetime import UTC, datetime
+from email.utils import parsedate_to_datetime
 from ipaddress import ip_address
 from typing import Any, Literal
 
@@ -32,6 +33,7 @@ def host_fields(
         "machine": about.get("machine", ""),
         "kubelet_version": kubelet_version(about.get("kubelet_version", "")),
         "addresses": _addresses(about.get("addresses", "")),
+        "expiries": _expiries(sections.get("expiries", "")),
         "clock_offset_s": clock_offset_s(source, about.get("now", ""), asked_at, read_at),
         "tools": tool_versions(pairs(sections.get("tools", ""))),
         "work_free": disks.work.free,
@@ -50,6 +52,18 @@ def _addresses(text: str) -> tuple[str, ...]:
     except ValueError:
         return ()
     return addresses if len(addresses) <= _MAX_ADDRESSES else ()
+
+
+def _expiries(text: str) -> tuple[tuple[str, int], ...]:
+    """Parse "PATH notAfter=Nov  2 15:43:00 2027 GMT" lines, the earliest first. Other lines are skipped."""
+    found = []
+    for line in text.splitlines():
+        path, _, date = line.partition(" notAfter=")
+        try:
+            found.append((path, int(parsedate_to_datetime(date).replace(tzinfo=UTC).timestamp())))
+        except (ValueError, OverflowError):
+            continue
+    return tuple(sorted(found, key=lambda each: each[1]))
 
 
 def topology(*, has_member: bool, has_apiserver: bool) -> Literal["stacked", "external-etcd", "control-plane", "none"]:

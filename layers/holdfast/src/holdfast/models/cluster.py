@@ -131,6 +131,11 @@ class _Transport(Model):
         """The nodes that the cluster file lists, in the order of `addresses`."""
         return ()
 
+    def login_command(self, node: str) -> tuple[str, ...]:
+        """Return the words before a command that an operator runs as root on the node, or () if there are none."""
+        del node
+        return ()
+
     @property
     def addresses_may_change(self) -> bool:
         """Whether a node that gets another address can still be the same machine."""
@@ -199,6 +204,9 @@ class EtcdTransport(_Transport):
         return self.credentials
 
 
+_SSH_PORT = 22
+
+
 class SshHost(Model):
     """An SSH server and its pinned host keys, as fingerprints in the format of `ssh-keygen -lf`.
 
@@ -207,7 +215,7 @@ class SshHost(Model):
     """
 
     host: HostName
-    port: WholeNumber = Field(default=22, ge=1, le=65_535)
+    port: WholeNumber = Field(default=_SSH_PORT, ge=1, le=65_535)
     host_keys: tuple[Fingerprint, ...] = Field(default=(), max_length=8)
 
 
@@ -275,6 +283,14 @@ class SshTransport(_Transport):
     @property
     def addresses_may_change(self) -> bool:
         return True
+
+    def login_command(self, node: str) -> tuple[str, ...]:
+        host, jump = next(each for each in self.nodes if each.name == node), self.jump
+        words = ["ssh", *(("-p", str(host.port)) if host.port != _SSH_PORT else ())]
+        if jump:
+            address = f"[{jump.host}]" if ":" in jump.host else jump.host
+            words += ("-J", f"{jump.user or self.user}@{address}:{jump.port}")
+        return (*words, f"{self.user}@{host.host}", *(() if self.user == "root" else ("sudo",)))
 
     @property
     def ssh_secrets(self) -> tuple[str, ...]:

@@ -35,7 +35,7 @@ class MemberStatus(Model):
     raft_applied_index: int
     revision: int
     errors: tuple[str, ...] = ()
-    db_size_quota: int = 0  # 0 before etcd 3.6, which first reports it
+    db_size_quota: int = 0  # 0 if it is unknown: etcd reports it from 3.6 on, and a node's survey has it too
 
     @property
     def is_leader(self) -> bool:

@@ -6,6 +6,7 @@ from pydantic import Field
 
 from holdfast.models.base import ClusterId, Model
 from holdfast.models.data_loss import LostData
+from holdfast.models.health import Diagnosis
 from holdfast.models.plan import Finding
 
 # "no leader": the member responds but has no leader. "not started": it was added but never came up.
@@ -53,3 +54,4 @@ class MemberReport(Model):
     notes: tuple[str, ...] = ()
     # Set if the cluster has lost its data. It then needs a restore, so there are no replacements.
     lost_data: LostData | None = Field(default=None, exclude_if=lambda value: value is None)
+    verdict: Diagnosis | None = None

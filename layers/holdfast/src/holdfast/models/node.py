@@ -53,6 +53,7 @@ class EtcdLayout(Model):
     runs_as: Annotated[str, StringConstraints(pattern=r"^(?:[0-9]{1,10}(?::[0-9]{1,10})?)?$")] = ""
     # The server and peer certificates of an etcd on the host.
     own_certificates: tuple[NodePath, ...] = ()
+    quota_bytes: int = Field(default=0, exclude_if=lambda value: not value)  # 0 if it is unknown or turned off
 
     @property
     def is_sqlite(self) -> bool:
@@ -137,6 +138,8 @@ class NodeSurvey(Model):
     # The installed kubelet's release, and the host's own IP addresses. Empty if unknown, as in older backups.
     kubelet_version: str = Field(default="", exclude_if=lambda value: not value)
     addresses: tuple[str, ...] = Field(default=(), exclude_if=lambda value: not value)
+    # Certificates with their expiry in Unix time, the earliest first. A backup's plan keeps only that one.
+    expiries: tuple[tuple[SafeText, int], ...] = Field(default=(), exclude_if=lambda value: not value)
     bundle_paths: tuple[NodePath, ...] = ()  # the existing files that belong in the secrets bundle
     missing: tuple[NodePath, ...] = ()  # files that flags refer to, but that do not exist
     key_services: tuple[str, ...] = ()  # sockets of the KMS plugins for encryption at rest

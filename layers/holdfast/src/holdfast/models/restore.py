@@ -38,6 +38,7 @@ from holdfast.models.continuous import RecoveryPoint, RecoveryTarget
 from holdfast.models.differences import ClusterComparison
 from holdfast.models.etcd import EndpointFailure, HashKV
 from holdfast.models.gate import Assumptions, GatePoll
+from holdfast.models.health import HealthProbe
 from holdfast.models.node import NodePath, NodeStep
 from holdfast.models.object_restore import ObjectPlan, ObjectRequest
 from holdfast.models.plan import Finding
@@ -196,6 +197,7 @@ class RestoreFacts(StoredModel):
     # Control-plane manifests that the shell script cannot parse, so their containers are unknown.
     unread: tuple[SafeText, ...] = ()
     wal_dir: SafeText = ""  # etcd's WAL directory; "" if inside the data directory
+    health: HealthProbe | None = Field(default=None, exclude_if=lambda value: value is None)  # only on request
 
 
 class NodeCommand(Model):

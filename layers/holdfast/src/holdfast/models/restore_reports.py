@@ -81,7 +81,7 @@ class OldDataReport(StoredModel):
 
 
 class BundleFilesReport(StoredModel):
-    """Report of fetch_bundle, swap_files and put_files_back.
+    """Report of fetch_bundle, renew_certificates, swap_files and put_files_back.
 
     `files` counts the files that the script handled. `kept` counts the old files that swap_files replaced and saved.
     """
@@ -133,7 +133,7 @@ class KeyCounts(StoredModel):
 
 
 class ReadyReport(StoredModel):
-    """Report of start_api and node_ready. `renewed` means that a renewal of the node's lease was observed."""
+    """Report of reclaim_space, start_api and node_ready. `renewed` means that the node was seen to renew its lease."""
 
     ready: bool
     renewed: bool = False
@@ -206,10 +206,12 @@ SHARED_REPORTS: dict[str, type[StoredModel]] = {
     "swap": OldDataReport,
     "put_aside": OldDataReport,
     "fetch_bundle": BundleFilesReport,
+    "renew_certificates": BundleFilesReport,
     "swap_files": BundleFilesReport,
     "put_files_back": BundleFilesReport,
     "etcd_ready": EtcdReadyReport,
     "count_keys": KeyCounts,
+    "reclaim_space": ReadyReport,
     "start_api": ReadyReport,
     "api_writes": ApiWritesReport,
     "restart_kubelet": ActiveReport,

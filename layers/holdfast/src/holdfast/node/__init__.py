@@ -40,7 +40,7 @@ def function_files(distribution: str) -> tuple[str, ...]:
 
 
 # The extra function files that a program needs.
-_EXTRA_FUNCTIONS = {"snapshot": ("sending",), "bundle": ("certificates",), "survey": ("units",)}
+_EXTRA_FUNCTIONS = {"snapshot": ("sending",), "bundle": ("certificates",), "survey": ("units",), "facts": ("health",)}
 
 
 @cache
@@ -66,7 +66,8 @@ def survey(name: str, *functions: str) -> str:
 def restore_script(name: str) -> str:
     """Return the complete script of a restore step. `name` is a file in restore/, or "<distribution>/<name>"."""
     # Systems Manager limits the size of a command.
-    shared = _without_comments(script("common") + _functions(name.rpartition("/")[0]))
+    extra = "".join(map(script, _EXTRA_FUNCTIONS.get(name, ())))
+    shared = _without_comments(script("common") + _functions(name.rpartition("/")[0]) + extra)
     return shared + script("download") + step_script(name)
 
 

@@ -93,6 +93,19 @@ disks() { # print "PATH DF-LINE" for the work directory and each possible data d
 	printf '%s\n' "$there" | while read -r kind path _; do [ "$kind" != d ] || disk "$path" "$root$path"; done
 }
 
+expiries() { # print "PATH notAfter=DATE" for the certificates and kubeconfigs among the paths, if with_expiries is set
+	[ -n "${with_expiries:-}" ] && command -v openssl >/dev/null || return 0
+	printf '%s\n' "$there" | while read -r kind path _; do
+		case $kind$path in
+		f*key.pem) continue ;;
+		f*.crt | f*.pem) date=$(openssl x509 -noout -enddate <"$root$path") ;;
+		f*.conf) date=$(sed -n 's/^ *client-certificate-data: *//p' "$root$path" | head -n 1 | base64 -d | openssl x509 -noout -enddate) ;;
+		*) continue ;;
+		esac 2>/dev/null
+		[ -z "$date" ] || echo "$path $date"
+	done
+}
+
 own_snapshots() { # FOLDER: print "SIZE MTIME PATH" for the newest files, except partial ones and Holdfast's
 	stat -c '%f %s %Y %n' "$root$1"/* 2>/dev/null | sed -n "s|^8... \([0-9]* [0-9]*\) $root/|\1 /|p" |
 		grep -v -e '\.part$' -e '\.tmp$' -e '/holdfast-[^/]*$' | sort -k 2nr | head -n 20

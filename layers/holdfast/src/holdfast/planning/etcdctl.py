@@ -160,6 +160,7 @@ def read_query_results(node_name: str, answers: dict[str, CommandResult], layout
     if result.exit_code != 0:
         raise _failure(node_name, result)
     cluster, status = read_status(f"{node_name}: etcdctl endpoint status", result.stdout, layout.client_urls[0])
+    status = status.model_copy(update={"db_size_quota": status.db_size_quota or layout.quota_bytes})
     failed = {name: result for name, result in answers.items() if result.exit_code != 0}
     notes = tuple(f"etcdctl {' '.join(_QUERIES[name])}: {_error_text(failed[name])}" for name in sorted(failed))
     return NodeEtcd(

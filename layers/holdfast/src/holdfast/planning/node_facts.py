@@ -1,11 +1,13 @@
 """Merge the nodes' etcd reports into one view, for the preflight checks and for choosing a member."""
 
-from collections.abc import Callable
+from collections.abc import Callable, Sequence
 
 from holdfast.errors import RefusedError
 from holdfast.facts.etcdctl import alarms_in
 from holdfast.models.etcd import Alarm, EndpointFailure, EtcdFacts, Member, MemberStatus
 from holdfast.models.node import NodeEtcd, NodeSurvey
+
+ETCD_CLUSTERS_DIFFER = "etcd_clusters_differ"
 
 
 def merge_etcd_reports(
@@ -14,20 +16,21 @@ def merge_etcd_reports(
     """Merge the reports, with one status per member.
 
     The member list comes from the most advanced voter that returned one. Listing alarms needs a quorum, so alarms are
-    also taken from each member's status. Raises RefusedError `etcd_clusters_differ` if the nodes belong to several
-    clusters.
+    also taken from each member's status. Raises RefusedError `etcd_clusters_differ` if the nodes report several cluster
+    ids. If they run separate etcds under one id, only `main_etcd` is merged, and the other nodes count as failed.
     """
     del surveys
     clusters = {etcd.cluster_id: etcd.node for etcd in sorted(etcds, key=lambda etcd: etcd.node, reverse=True)}
     if len(clusters) > 1:
         details = ", ".join(f"{node} is in {cluster}" for cluster, node in sorted(clusters.items()))
         raise RefusedError(
-            "etcd_clusters_differ",
+            ETCD_CLUSTERS_DIFFER,
             f"the nodes belong to {len(clusters)} etcd clusters: {details}",
             hint="A member that was wiped or restored alone forms its own cluster. Stop etcd on it, then get the "
             "command to restore the cluster or replace that member: holdfast member status ID. If the nodes are "
             "unrelated, list those of only one cluster.",
         )
+    failures, etcds = (*failures, *stray_failures(etcds)), main_etcd(etcds)
     statuses: dict[str, MemberStatus] = {}
     for etcd in sorted(etcds, key=lambda etcd: etcd.node):
         statuses.setdefault(etcd.status.member_id, etcd.status)
@@ -39,6 +42,47 @@ def merge_etcd_reports(
         failures=failures,
         members=_members(etcds),
         alarms=tuple(sorted(alarms, key=_alarm_sort_key)),
+    )
+
+
+def main_etcd(etcds: Sequence[NodeEtcd]) -> tuple[NodeEtcd, ...]:
+    """Return the reports of the etcd with the highest revision: all of them, unless the cluster is split."""
+    newest = max(etcds, key=lambda each: (each.status.revision, each.node), default=None)
+    return tuple(each for each in etcds if newest and not _are_separate(each, newest))
+
+
+def stray_failures(etcds: Sequence[NodeEtcd]) -> tuple[EndpointFailure, ...]:
+    """Return a failure for each node that is not part of `main_etcd`."""
+    main = main_etcd(etcds)
+    others = ", ".join(sorted(each.node for each in main))
+    return tuple(
+        EndpointFailure(
+            endpoint=each.node,
+            code=ETCD_CLUSTERS_DIFFER,
+            message=f"{each.node}: its etcd is separate from that of {others}, and has data of its own",
+            hint="A backup holds the data of only one etcd. For the cure: holdfast member status ID",
+        )
+        for each in etcds
+        if each not in main
+    )
+
+
+def _are_separate(one: NodeEtcd, other: NodeEtcd) -> bool:
+    """Ids are hashes of the peer URLs and a token, so members that were wiped or restored alone can share them."""
+    if one.cluster_id != other.cluster_id:
+        return True
+    if one.status.member_id == other.status.member_id:
+        return one.status.endpoint != other.status.endpoint
+    return _follows_stranger(one, other) or _follows_stranger(other, one)
+
+
+def _follows_stranger(one: NodeEtcd, other: NodeEtcd) -> bool:
+    """Compare leaders rather than whole lists, which differ for a moment while a member joins or leaves."""
+    listed = {member.member_id for member in other.members}
+    return (
+        bool(listed)
+        and "0" not in (one.status.leader_id, other.status.leader_id)
+        and one.status.leader_id not in listed
     )
 
 

@@ -18,7 +18,7 @@ app = typer.Typer(help="Show and replace etcd members.", no_args_is_help=True)
 
 @app.command(epilog=GLOBAL_OPTIONS_HELP)
 def status(context: typer.Context, cluster: ClusterArgument) -> None:
-    """Show the etcd members, the quorum and which members can be replaced."""
+    """Check the nodes and etcd members, name the cause of an outage, and show the cure that loses least."""
     from holdfast.cli.clusters.check_view import wait_indicator
     from holdfast.cli.restores.member_view import member_view
     from holdfast.engine.nodes.members import inspect_members

@@ -1,4 +1,4 @@
-"""Output of `holdfast member status`: members, quorum and possible replacements."""
+"""Output of `holdfast member status`: the verdict, the nodes and members, and the cure."""
 
 from collections.abc import Iterator
 from itertools import groupby
@@ -8,35 +8,58 @@ from rich.text import Text
 
 from holdfast.cli.output.render import human_bytes, table
 from holdfast.planning.text.figures import plural
+from holdfast.planning.text.name_lists import join_all
+from holdfast.planning.text.safe_text import printable
 
 if TYPE_CHECKING:
     from rich.console import RenderableType
 
-    from holdfast.models.members import MemberReport, MemberRow, Replacement
+    from holdfast.models.health import NodeHealth
+    from holdfast.models.members import MemberReport, MemberRow
+
+_NODE_COLUMNS = ("NODE", "REACHABLE", "SERVICE", "FILES", "CERTS", "DISK", "ADDRESS", "ETCD", "API", "DATA")
+_STYLES = {"ok": "green", "failed": "bold red", "unknown": "yellow", "absent": ""}
 
 
 def member_view(report: "MemberReport") -> "Iterator[RenderableType]":
-    yield table(
-        ("MEMBER", "ID", "NODE", "HEALTH", "ROLE", "VERSION", "SIZE", "REVISION", "WHY"),
-        map(_row, report.members),
-        right=("SIZE", "REVISION"),
-        drop=("REVISION", "SIZE", "VERSION", "NODE"),
-    )
+    """Yield the verdict first and its command last. In an outage, the rows of the nodes stand in for their members."""
+    verdict = report.verdict
+    nodes = verdict.nodes if verdict else ()
+    is_well = verdict is None or verdict.cure == "none"
+    if verdict:
+        yield from (
+            Text(printable(f"{report.cluster_id}: {verdict.summary}"), style="bold" if is_well else "bold red"),
+            "",
+        )
+    if nodes:
+        yield table(_NODE_COLUMNS, map(_node_row, nodes))
+    if report.members and (is_well or not nodes or not all(row.node for row in report.members)):
+        yield from [""] if nodes else []
+        yield table(
+            ("MEMBER", "ID", "NODE", "HEALTH", "ROLE", "VERSION", "SIZE", "REVISION", "WHY"),
+            map(_row, report.members),
+            right=("SIZE", "REVISION"),
+            drop=("REVISION", "SIZE", "VERSION", "NODE"),
+        )
     yield ""
     yield quorum_line(report)
-    for note in report.notes:
-        yield f"note: {note}"
+    yield from (f"note: {note}" for note in report.notes if not nodes)
+    yield from verdict.evidence if verdict else ()
     if report.lost_data:
-        from holdfast.planning.lifecycle.data_loss import loss_finding
+        from holdfast.planning.lifecycle.data_loss import intended_loss_hint
 
-        diagnosis = loss_finding(report.lost_data)
-        yield ""
-        yield Text(f"{diagnosis.text} ({diagnosis.code})", style="bold red")
-        yield "Do not join other nodes to it: they would copy the empty data."
-        yield f"hint: {diagnosis.hint}"
-    for _, alike in groupby(report.replacements, key=_wording):
-        yield ""
-        yield from _replacement(*alike)
+        yield intended_loss_hint(report.lost_data)
+    if verdict and verdict.advice:
+        yield from ("", verdict.advice)
+        for where, commands in groupby(verdict.commands, key=lambda command: command.nodes):
+            yield from [f"On {join_all(where)}, as root:"] if where else []
+            yield from (f"  {command.line}" for command in commands)
+
+
+def _node_row(node: "NodeHealth") -> tuple[str | Text, ...]:
+    host = (node.reachable, node.service, node.files, node.certificates, node.disk, node.address)
+    checks = (*host, node.etcd, node.api_server, node.data)
+    return (node.node, *(Text(check.text, style=_STYLES[check.state]) for check in checks))
 
 
 def _row(row: "MemberRow") -> tuple[str | Text, ...]:
@@ -59,33 +82,7 @@ def quorum_line(report: "MemberReport") -> str:
         return "quorum: unknown, no member responds"
     counts = f"{report.healthy} of {plural(report.voters, 'voter')} healthy, {report.needed} needed"
     if report.may_fail < 0:
-        missing = -report.may_fail
-        return f"quorum: lost: {counts}; bring back {missing} more, or restore the cluster"
+        return f"quorum: lost: {counts}; {-report.may_fail} more would bring it back"
     if report.may_fail == 0:
         return f"quorum: {counts}; one more failure would lose the quorum"
     return f"quorum: {counts}; {report.may_fail} more may fail"
-
-
-def _wording(replacement: "Replacement") -> object:
-    """Without the member list, all nodes are refused for the same reason, which is shown once."""
-    is_anonymous = replacement.refusals and not (replacement.member or replacement.cause)
-    return replacement.refusals if is_anonymous else replacement.node
-
-
-def _replacement(replacement: "Replacement", *others: "Replacement") -> "Iterator[RenderableType]":
-    if replacement.member:
-        subject = f"the member {replacement.member} of {replacement.node}"
-    elif replacement.refusals:  # it may have a member that no list shows
-        subject = ", ".join(each.node for each in (replacement, *others))
-    else:
-        subject = f"{replacement.node}, which has no member,"
-    if replacement.cause:
-        subject = f"{subject} ({replacement.cause}: {replacement.reason})"
-    if not replacement.refusals:
-        yield f"{subject} can be replaced: {replacement.command}"
-        return
-    yield f"{subject} cannot be replaced now:"
-    for finding in replacement.refusals:
-        yield f"  {finding.code}: {finding.text}"
-        if finding.hint:
-            yield f"    {finding.hint}"

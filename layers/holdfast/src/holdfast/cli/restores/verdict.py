@@ -9,6 +9,7 @@ from holdfast.cli.output.render import key_value_table
 from holdfast.engine.restore.impact import estimate_impact
 from holdfast.planning.lifecycle.data_loss import CLUSTER_LOST_DATA
 from holdfast.planning.lifecycle.falls import RESTORE_CANDIDATE
+from holdfast.planning.outages.plan_findings import OUTAGE_CAUSE
 from holdfast.planning.restores.backup_doubts import PASSED_OVER
 from holdfast.planning.restores.restore_loss import NEWER_IN_LOG, WRITTEN_SINCE
 from holdfast.planning.restores.restore_scope import NODES_LEFT_OUT
@@ -42,5 +43,6 @@ def is_in_summary(finding: "Finding") -> bool:
         PASSED_OVER,
         RESTORE_CANDIDATE,
         CLUSTER_LOST_DATA,
+        OUTAGE_CAUSE,
     )
     return finding.level == "refuse" or finding.code in summarized

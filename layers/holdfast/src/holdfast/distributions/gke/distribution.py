@@ -37,7 +37,8 @@ with driver gke-onprem-advanced, and run the discovery again."""
 
 class GkeUser(Kubeadm):
     name = "gke-onprem-user"
-    renewal_hint = "Renew them with gkectl first."
+    renewal_hint = "Renew them with gkectl."
+    renewal_commands = ()
     # The custom resource that describes the cluster, on the cluster's own API server.
     cluster_resource = "onpremuserclusters"
 

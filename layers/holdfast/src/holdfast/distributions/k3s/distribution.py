@@ -1,6 +1,7 @@
 """Surveys and snapshots of K3s and RKE2 servers."""
 
 from collections.abc import Iterable
+from dataclasses import replace
 from datetime import datetime
 
 from holdfast import node
@@ -28,11 +29,14 @@ from holdfast.models.plan import Finding, refuse
 from holdfast.models.restore import RestorePlan
 from holdfast.models.restore_reports import BundleFilesReport, EtcdReadyReport, FetchReport, OldDataReport, ReadyReport
 from holdfast.planning.backups.node_requirements import why_unusable
+from holdfast.planning.outages.controls import ETCDCTL_OF_CONTAINER, NodeControls, etcdctl_line
 from holdfast.planning.timeouts import ETCD_FACTS_S, SURVEY_S, snapshot_timeout_s
 
 _FUNCTIONS = "k3s/functions/k3s"
 _TOKEN_SCRIPT = "k3s/k3s_token"  # noqa: S105 - a script name, not a secret
 _SETTINGS = ("k3s/k3s_yaml", "k3s/k3s_service", "k3s/k3s_settings")
+# The certificates in server/tls without which a server cannot serve (k3s: pkg/daemons/control/deps).
+_CERTIFICATES = ("etcd/client", "etcd/peer-server-client", "etcd/server-client", "serving-kube-apiserver")
 REPORTS: dict[str, type[StoredModel]] = {
     "k3s/readdress": BundleFilesReport,
     "k3s/check_server": ReadyReport,
@@ -96,6 +100,34 @@ class K3s(Distribution):
         """Let the script find etcd's HTTP API, which newer releases serve on a port of its own."""
         values = {**super().capture(layout).values, **self.access(layout), "http_url": ""}
         return Command(node.program("capture", _FUNCTIONS), values)
+
+    def controls(self, survey: NodeSurvey) -> NodeControls:
+        """A server renews its certificates whenever it starts, and RKE2's static pods have their own logs."""
+        is_embedded, restart = self.name == "k3s", f"systemctl restart --no-block {self.unit}"
+        data = product_data_dir(survey.etcd) if survey.etcd else f"/var/lib/rancher/{self.name}"
+        return NodeControls(
+            service=self.unit,
+            service_is_etcd=True,
+            restore_readdresses=True,
+            etcd_log=f"unit {self.unit}" if is_embedded else "pod etcd",
+            api_log=f"unit {self.unit}" if is_embedded else "pod kube-apiserver",
+            kubectl="k3s kubectl" if is_embedded else f"{data}/bin/kubectl --kubeconfig {self.admin_kubeconfig}",
+            etcdctl=etcdctl_line("etcdctl" if is_embedded else ETCDCTL_OF_CONTAINER, survey.etcd),
+            stop_etcd=f"systemctl stop {self.unit}" if is_embedded else f"{self.name}-killall.sh",
+            restart=restart,
+            renewal=(restart,),
+            renewal_hint=f"Restart the servers one at a time, which renews them: systemctl restart {self.unit}",
+        )
+
+    def expiring_certificates(self, survey: NodeSurvey) -> tuple[str, ...]:
+        """A server that has been running for a year has had no chance to renew them."""
+        if survey.etcd is None:
+            return ()
+        return tuple(f"{product_data_dir(survey.etcd)}/server/tls/{name}.crt" for name in _CERTIFICATES)
+
+    def restore_facts(self, survey: NodeSurvey) -> Command:
+        command, certificates = super().restore_facts(survey), "\n".join(self.expiring_certificates(survey))
+        return replace(command, values={**command.values, "certificates": certificates})
 
     def extra_rows(self, surveys: tuple[NodeSurvey, ...]) -> Iterable[tuple[str, str]]:
         return server_rows(surveys)

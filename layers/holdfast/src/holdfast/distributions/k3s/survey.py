@@ -7,7 +7,7 @@ from typing import Literal
 
 from holdfast.distributions.k3s.releases import MIN_RELEASE, is_too_old
 from holdfast.distributions.k3s.sqlite import DB_SUBDIR, TOOL_PROBLEM, check_sqlite, sqlite_layout
-from holdfast.facts.etcd_config import read_etcd_config
+from holdfast.facts.etcd_config import quota_bytes, read_etcd_config
 from holdfast.facts.host_files import NodeFiles, read_disks, read_paths, reported_node_name
 from holdfast.facts.host_survey import host_fields
 from holdfast.facts.sections import pairs, sections
@@ -112,6 +112,7 @@ def _layout(context: str, data: str, text: str) -> EtcdLayout | None:
         cert=f"{certificates}/client.crt",
         key=f"{certificates}/client.key",
         container=False,
+        quota_bytes=quota_bytes(settings),
     )
 
 

@@ -4,6 +4,7 @@ from datetime import datetime
 
 from holdfast import node
 from holdfast.distributions.base import Distribution, new_kubeconfig_hint
+from holdfast.distributions.kubeadm.controls import node_controls
 from holdfast.distributions.kubeadm.restore import replace_steps, restore_steps
 from holdfast.distributions.kubeadm.survey import node_findings, read_survey
 from holdfast.distributions.kubeadm.values import assumed_facts, certificates, facts_command
@@ -12,6 +13,7 @@ from holdfast.models.etcd import EtcdFacts
 from holdfast.models.node import TOOLS, NodeSurvey
 from holdfast.models.plan import Finding
 from holdfast.models.restore import RestoreFacts, RestorePlan, RestoreStep
+from holdfast.planning.outages.controls import NodeControls
 from holdfast.planning.restores.member_planner import MemberPlanner
 from holdfast.planning.restores.restore_nodes import FILE_RESTORING_MODES
 from holdfast.planning.restores.restore_task import ReplaceTask, RestoreTask
@@ -25,7 +27,11 @@ class Kubeadm(Distribution):
     # Measured from the approval until every API server is ready again, on three nodes over SSH with a small database
     # (`python -m bench.restore`, see bench/README.md).
     api_downtime = "about a minute"
-    renewal_hint = "Renew them first: kubeadm certs renew all, then restart the control plane's pods."
+    renewal_hint = "Renew them: kubeadm certs renew all, then restart the control plane's pods."
+    renewal_commands: tuple[str, ...] = (
+        "kubeadm certs renew all",
+        "pkill -x 'etcd|kube-apiserver|kube-controller|kube-scheduler'; systemctl restart kubelet",
+    )
     kubelet_certificate_hint = "for example with kubeadm kubeconfig user --org system:nodes"
 
     @property
@@ -42,11 +48,17 @@ class Kubeadm(Distribution):
         del now  # nothing here depends on a cluster's age
         return node_findings(surveys, facts)
 
+    def controls(self, survey: NodeSurvey) -> NodeControls:
+        return node_controls(survey, self.admin_kubeconfig, self.renewal_commands, self.renewal_hint)
+
     def restore_facts(self, survey: NodeSurvey) -> Command:
         return facts_command(survey)
 
     def certificates(self, survey: NodeSurvey) -> tuple[str, ...]:
         return certificates(survey)
+
+    def expiring_certificates(self, survey: NodeSurvey) -> tuple[str, ...]:
+        return tuple(path for path in certificates(survey) if path not in survey.kubelet_files)
 
     def assumed_facts(self, survey: NodeSurvey, etcd_version: str) -> RestoreFacts:
         return assumed_facts(survey, etcd_version)

@@ -10,7 +10,7 @@ from dataclasses import dataclass, replace
 from pathlib import PurePosixPath
 
 from holdfast.distributions.kubeadm.host_etcd import HostEtcd, split_by_role, with_services
-from holdfast.facts.etcd_config import read_etcd_config
+from holdfast.facts.etcd_config import quota_bytes, read_etcd_config
 from holdfast.facts.host_files import NodeFiles
 from holdfast.facts.process import etcd_settings, flags
 from holdfast.facts.sections import pairs
@@ -234,6 +234,7 @@ class _MemberBuilder:
             peer_urls=_peer_urls(self.settings),
             runs_as=pod.runs_as if pod else "",
             own_certificates=() if pod else self._own_certificates(),
+            quota_bytes=quota_bytes(self.settings),
         )
         return MemberLookup(layout=layout, files=files)
 

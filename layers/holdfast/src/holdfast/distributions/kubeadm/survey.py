@@ -7,7 +7,7 @@ from datetime import datetime
 from pathlib import PurePosixPath
 
 from holdfast.distributions.kubeadm.member import MemberLookup, find_member, read_processes
-from holdfast.distributions.kubeadm.values import CONTROLLERS
+from holdfast.distributions.kubeadm.values import API, CONTROLLERS
 from holdfast.errors import PermanentError
 from holdfast.facts.host_files import NodeFiles, read_disks, read_paths, reported_node_name
 from holdfast.facts.host_survey import host_fields, topology
@@ -23,6 +23,7 @@ from holdfast.models.etcd import EtcdFacts
 from holdfast.models.node import ApiServerLayout, NodeSurvey
 from holdfast.models.plan import Finding, warn
 from holdfast.planning.backups import node_findings as checks
+from holdfast.planning.etcdctl import CONTAINER
 
 FORMAT = "holdfast-survey-1"
 _MANIFEST_PREFIX = "manifest "
@@ -40,6 +41,8 @@ _KUBELET_FILES = (
 _KUBEADM_CONFIG = "/etc/kubernetes/kubeadm-config.yaml"
 # Control-plane flags that name output files.
 _OUTPUT_FLAGS = {"audit-log-path", "log-file", "log-dir"}
+_KEY_FLAG = re.compile(r".*(kubeconfig|(ca|cert|key)-?file|client-certificate|client-key)")
+_PLAIN_PATH = re.compile(r"/[\w./-]+", re.ASCII)  # the survey reports on no others
 
 
 def read_survey(node: str, result: CommandResult, *, asked_at: datetime, read_at: datetime) -> NodeSurvey:
@@ -65,6 +68,8 @@ def read_survey(node: str, result: CommandResult, *, asked_at: datetime, read_at
         *(services["kubelet.service"].files if "kubelet.service" in services else ()),
         *(path for name in CONTROLLERS for pod in _pods(output, name) for path in _files_in_flags(pod, paths)),
     )
+    pods = (pod for name in (CONTAINER, API, *CONTROLLERS) for pod in _pods(output, name))
+    needed = (*_api_files(layout), *kubelet_files, *(path for pod in pods for path in _key_files(pod)))
     return build_model(
         f"{node}: survey",
         NodeSurvey,
@@ -81,9 +86,7 @@ def read_survey(node: str, result: CommandResult, *, asked_at: datetime, read_at
         kubernetes_version=(apiserver.version if apiserver else "")
         or kubelet_version(about.get("kubelet_version", "")),
         bundle_paths=paths.existing((*_bundle_paths(about, certificates_dir, apiserver, member, paths), *other_files)),
-        missing=tuple(
-            sorted({*_missing_files(layout, paths), *(path for path in kubelet_files if path not in paths.files)})
-        ),
+        missing=tuple(sorted({path for path in needed if path not in paths.files})),
         kubelet_files=kubelet_files,
         boot_units=tuple(about.get("boot_units", "").split()),
         own=dict(pairs(output.get("more", ""))),
@@ -174,9 +177,14 @@ def _api_url(api_flags: Mapping[str, str]) -> str:
     return f"https://[{address}]:{port}" if ":" in address else f"https://{address}:{port}"
 
 
-def _missing_files(layout: ApiServerLayout | None, paths: NodeFiles) -> Iterator[str]:
-    for path in (layout.encryption_config, layout.audit_policy) if layout else ():
-        if path and path not in paths.files:
+def _api_files(layout: ApiServerLayout | None) -> Iterator[str]:
+    return filter(None, (layout.encryption_config, layout.audit_policy) if layout else ())
+
+
+def _key_files(pod: StaticPod) -> Iterator[str]:
+    """Yield the host paths of the certificates, keys and kubeconfigs without which the pod does not start."""
+    for flag, value in flags(pod.arguments).items():
+        if _KEY_FLAG.fullmatch(flag) and _PLAIN_PATH.fullmatch(value) and (path := pod.on_node(value)):
             yield path
 
 

@@ -35,6 +35,7 @@ from holdfast.models.restore import PodFile, RestoreFacts, RestorePlan, StepReco
 from holdfast.planning import etcdctl
 from holdfast.planning.backups.node_requirements import why_unusable
 from holdfast.planning.backups.version_watch import Release
+from holdfast.planning.outages.controls import NodeControls
 from holdfast.planning.restores.rounds import Round
 from holdfast.planning.timeouts import BUNDLE_S, RESTORE_FACTS_S, snapshot_timeout_s
 
@@ -92,6 +93,19 @@ class OpenShift(Distribution):
 
     def etcdctl(self, layout: EtcdLayout, *arguments: str) -> tuple[str, ...]:
         return argv(layout, *arguments)
+
+    def controls(self, survey: NodeSurvey) -> NodeControls:
+        del survey
+        return NodeControls(
+            service="kubelet",
+            runtime="crio",
+            etcd_log="pod etcd",
+            api_log="pod kube-apiserver",
+            kubectl=f"oc --kubeconfig {self.admin_kubeconfig}",
+            etcdctl="crictl exec \"$(crictl ps -q --name '^etcdctl$')\" etcdctl",
+            restart="systemctl restart kubelet",
+            renewal_hint="The operators renew them once the kubelets' requests are approved: holdfast csr approve ID",
+        )
 
     def extra_rows(self, surveys: tuple[NodeSurvey, ...]) -> Iterable[tuple[str, str]]:
         return openshift_rows(surveys)

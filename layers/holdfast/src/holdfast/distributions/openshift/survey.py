@@ -8,9 +8,11 @@ from datetime import datetime
 
 from holdfast.distributions.openshift.api import api_error, read_cluster
 from holdfast.errors import PermanentError
+from holdfast.facts.etcd_config import quota_bytes
 from holdfast.facts.host_files import NodeFiles, read_disks, read_paths, reported_node_name
 from holdfast.facts.host_survey import host_fields, topology
 from holdfast.facts.kubelet import kubelet_version
+from holdfast.facts.process import etcd_settings
 from holdfast.facts.sections import pairs, sections
 from holdfast.facts.static_pod import StaticPod, read_static_pod
 from holdfast.facts.unreadable import build_model
@@ -197,6 +199,7 @@ def _layout(source: str, member: _Member, environment: Mapping[str, str], image:
         host_data_dir=DATA_DIR,
         client_urls=(member.url(2379),),
         peer_urls=(member.url(2380),),
+        quota_bytes=quota_bytes(etcd_settings((), environment)) if "ETCD_QUOTA_BACKEND_BYTES" in environment else 0,
         ca=on_host(environment["ETCDCTL_CACERT"]),
         cert=on_host(environment["ETCDCTL_CERT"]),
         key=on_host(environment["ETCDCTL_KEY"]),

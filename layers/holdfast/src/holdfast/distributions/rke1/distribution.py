@@ -10,7 +10,7 @@ from holdfast.distributions.rke1.cluster_file import cluster_file
 from holdfast.distributions.rke1.failures import FAILURES
 from holdfast.distributions.rke1.new_hosts import SNAPSHOTS_DIR, STATE_FILE, rke_restore_commands
 from holdfast.distributions.rke1.planner import Rke1Planner
-from holdfast.distributions.rke1.restore import DOCKER_ONLY, STATIC_PODS_DIR, restore_steps
+from holdfast.distributions.rke1.restore import API, DOCKER_ONLY, STATIC_PODS_DIR, restore_steps
 from holdfast.distributions.rke1.runbook import Rke1RunbookText
 from holdfast.distributions.rke1.survey import API_PORT, find_ssl_dir, node_findings, read_survey
 from holdfast.models.base import StoredModel
@@ -23,6 +23,7 @@ from holdfast.models.restore import RestoreFacts, RestorePlan, RestoreStep
 from holdfast.models.restore_reports import ActiveReport, PutBackReport, ReadyReport, StartedPods, StoppedPods
 from holdfast.planning.etcd_versions import can_bump_revision
 from holdfast.planning.etcdctl import CONTAINER
+from holdfast.planning.outages.controls import ETCDCTL_OF_CONTAINER, NodeControls, etcdctl_line
 from holdfast.planning.restores.restore_nodes import DATA_DIR
 from holdfast.planning.restores.restore_task import RestoreTask
 from holdfast.planning.timeouts import RESTORE_FACTS_S, SURVEY_S
@@ -46,7 +47,7 @@ class Rke1(Distribution):
     failures = FAILURES
     reports = REPORTS
     runbook = Rke1RunbookText()
-    renewal_hint = "Renew them first: rke cert rotate."
+    renewal_hint = "Renew them: rke cert rotate."
     state_file = STATE_FILE
 
     @property
@@ -66,6 +67,18 @@ class Rke1(Distribution):
     def findings(self, surveys: tuple[NodeSurvey, ...], facts: EtcdFacts, now: datetime) -> tuple[Finding, ...]:
         del now  # nothing here depends on a cluster's age
         return node_findings(surveys, facts)
+
+    def controls(self, survey: NodeSurvey) -> NodeControls:
+        containers = [name for name, part in ((CONTAINER, survey.etcd), (API, survey.apiserver)) if part]
+        return NodeControls(
+            runtime="docker",
+            etcd_log=f"docker {CONTAINER}",
+            api_log=f"docker {API}",
+            etcdctl=etcdctl_line(ETCDCTL_OF_CONTAINER, survey.etcd),
+            stop_etcd=f"docker stop {CONTAINER}",
+            restart=f"docker start {' '.join(containers)}" if containers else "",
+            renewal_hint=self.renewal_hint,
+        )
 
     def bundle(self, survey: NodeSurvey) -> Command:
         """Add rke's state file to the bundle. Hosts without an API server reach one through their local proxy."""
@@ -109,6 +122,9 @@ class Rke1(Distribution):
         ssl = find_ssl_dir(survey.bundle_paths)
         etcd_certs = (PurePosixPath(survey.etcd.cert).stem,) if survey.etcd else ()
         return tuple(f"{ssl}/{name}.pem" for name in (*_CERTIFICATES, *etcd_certs)) if ssl else ()
+
+    def expiring_certificates(self, survey: NodeSurvey) -> tuple[str, ...]:
+        return self.certificates(survey)
 
     def assumed_facts(self, survey: NodeSurvey, etcd_version: str) -> RestoreFacts:
         """Assume that etcd's image contains the restore tool."""

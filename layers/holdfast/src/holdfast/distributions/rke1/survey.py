@@ -7,6 +7,7 @@ from datetime import datetime
 from pathlib import PurePosixPath
 from urllib.parse import urlsplit
 
+from holdfast.facts.etcd_config import quota_bytes
 from holdfast.facts.host_files import NodeFiles, read_disks, read_paths, reported_node_name
 from holdfast.facts.host_survey import host_fields, topology
 from holdfast.facts.process import etcd_settings, flags
@@ -126,6 +127,7 @@ def _etcd_layout(context: str, container: Container | None) -> tuple[EtcdLayout 
         container=True,
         image=container.image,
         peer_urls=tuple(url for url in settings.get("initial-advertise-peer-urls", "").split(",") if url),
+        quota_bytes=quota_bytes(settings),
     )
     return layout, ""
 

@@ -42,10 +42,10 @@ def check_cluster(
     The check takes no lease, and writes only temporary probe objects to the cluster's store.
     """
     store_results = (*_store_findings(services, spec, check_id), *_own_snapshot_findings(services, spec))
-    observed = observe_cluster(services, spec, check_id, None)
+    observed = observe_cluster(services, spec, check_id, None, is_urgent=True)
     while isinstance(observed, Pending):
         wait(observed)
-        observed = observe_cluster(services, spec, check_id, observed)
+        observed = observe_cluster(services, spec, check_id, observed, is_urgent=True)
     extra_findings = (*signing_findings(services.signing), *store_results, *_sqlite_findings(spec, observed))
     result = check_result(spec.id, observed, extra_findings)
     if spec.objects_only:

@@ -43,7 +43,9 @@ def poll_final_check(
     is_polling = state.pending is not None and state.pending.step == FINAL_CHECK
     poll = state.gate if state.gate and is_polling else GatePoll(since=now)
     query, driver = poll.query or query_id(run, now), distribution_of(spec.driver).for_cluster(spec)
-    reports = inspect_nodes(transport, driver, f"{run.run_id}.{query}", poll.nodes, services.clock, contents=True)
+    reports = inspect_nodes(
+        transport, driver, f"{run.run_id}.{query}", poll.nodes, services.clock, contents=True, is_urgent=True
+    )
     if isinstance(reports, Pending):
         return _wait(GatePoll(since=poll.since, query=query, nodes=reports), reports.wait_s)
     serving = serving_members(reports.etcds)

@@ -106,7 +106,7 @@ def inspect_unless_down(
 ) -> Pending | NodeReports:
     """Like `inspect_nodes`, but report a failure if the transport needs a Kubernetes API that cannot list the nodes."""
     try:
-        return inspect_nodes(transport, driver, query, pending, clock)
+        return inspect_nodes(transport, driver, query, pending, clock, is_urgent=True)
     except HoldfastError as error:
         if not error.code.startswith("kubernetes_"):
             raise

@@ -12,6 +12,7 @@ from holdfast.planning.continuous.targets import describe_point
 from holdfast.planning.lifecycle.data_loss import CLUSTER_LOST_DATA
 from holdfast.planning.naming import parse_backup_id
 from holdfast.planning.object_restore.summary import impact
+from holdfast.planning.outages.plan_findings import OUTAGE_CAUSE
 from holdfast.planning.restores.backup_doubts import standing_facts
 from holdfast.planning.restores.differences import describe_comparison
 from holdfast.planning.restores.preparation import describe_preparation
@@ -32,8 +33,9 @@ def estimate_impact(plan: RestorePlan, zone: tzinfo | None = UTC) -> Iterator[tu
     """
     yield from describe_source(plan.source) if plan.source else ()
     yield from (("newer", f"{each.text}. {each.hint}") for each in plan.findings if each.code == NEWER_ON_NODES)
-    diagnoses = (each for each in plan.findings if each.code == CLUSTER_LOST_DATA and each.level != "refuse")
-    yield from (("diagnosis", f"{each.text}. {each.hint}" if each.hint else each.text) for each in diagnoses)
+    diagnoses = (each for each in plan.findings if each.code in (CLUSTER_LOST_DATA, OUTAGE_CAUSE))
+    for each in (each for each in diagnoses if each.level != "refuse"):
+        yield "diagnosis", f"{each.text}. {each.hint}" if each.hint else each.text
     yield from standing_facts(plan.findings)
     if plan.rancher:
         yield from rancher_impact(plan.rancher, plan.made_at)

@@ -1,15 +1,16 @@
 """The first half of the Started state: collect facts about the nodes, their etcd members and the backup."""
 
-from collections.abc import Callable, Iterable
+from collections.abc import Callable, Iterable, Sequence
 from contextlib import closing
 from dataclasses import replace
 
 from holdfast.distributions import distribution_of
+from holdfast.distributions.base import Distribution
 from holdfast.engine.catalogue.plans import describe_backup, describe_unchecked, read_backup_plan
 from holdfast.engine.catalogue.signing import load_signed
 from holdfast.engine.catalogue.standing import read_standings, standing_findings
 from holdfast.engine.drills.history import failed_drill_of
-from holdfast.engine.nodes.node_facts import NodeReports, inspect_nodes
+from holdfast.engine.nodes.node_facts import NodeReports, begin_survey, inspect_nodes
 from holdfast.engine.nodes.node_steps import MAX_ATTEMPTS, new_step, parse_step_report, poll_steps
 from holdfast.engine.restore.diagnosis import diagnose_cluster, log_end
 from holdfast.engine.services import Services
@@ -24,6 +25,9 @@ from holdfast.models.restore import RestoreFacts, StartedPoll
 from holdfast.models.run import Pending
 from holdfast.planning.lifecycle.falls import candidate_findings
 from holdfast.planning.lifecycle.standing import Standing
+from holdfast.planning.node_facts import main_etcd, stray_failures
+from holdfast.planning.outages.controls import probe_variables
+from holdfast.planning.outages.node_health import has_full_disk
 from holdfast.planning.restores.lost_data import live_sample
 from holdfast.planning.restores.observed_cluster import ChosenBackup, ObservedCluster
 from holdfast.planning.restores.restore_transport import require_restore_transport
@@ -54,12 +58,17 @@ def observe_for_restore(
     backup: ChosenBackup | None,
     *,
     omit_backup_layout: bool = False,
+    only_diagnoses: bool = False,
+    unreachable: tuple[EndpointFailure, ...] = (),
 ) -> StartedPoll | ObservedCluster:
     """Poll the nodes once. Unreachable nodes are listed in `failures`; this raises only if all are unreachable.
 
     A new host has no etcd yet, and so no layout (the member's URLs and file paths). It is inspected with the layout
     that the backup recorded for the node of the same name. The result includes that layout too, unless
     `omit_backup_layout` is set.
+
+    If the caller `only_diagnoses`, neither several etcd clusters nor a full disk on every node is an error.
+    `unreachable` has the failures of the nodes that the same command has already given up on.
     """
     driver = distribution_of(spec.driver).for_cluster(spec)
     transport_spec = transport_of(spec)
@@ -67,12 +76,11 @@ def observe_for_restore(
     with closing(services.nodes(transport_spec)) as transport:
         surveyed = poll.told if poll else None
         if poll is None or surveyed is None:
-            reports = inspect_nodes(
-                transport, driver, run_id, poll.nodes if poll else None, services.clock, contents=True
-            )
+            pending = poll.nodes if poll else begin_survey(transport, run_id, now, unreachable)
+            reports = inspect_nodes(transport, driver, run_id, pending, services.clock, contents=True, is_urgent=True)
             if isinstance(reports, Pending):
                 return StartedPoll(wait_s=reports.wait_s, since=poll.since if poll else now, nodes=reports)
-            if not reports.surveys:
+            if not reports.surveys and not (only_diagnoses and any(map(has_full_disk, reports.failures))):
                 raise reports.no_response_error()
             surveyed = Pending(
                 stage="told",
@@ -87,7 +95,7 @@ def observe_for_restore(
         surveys = {survey.node: survey for survey in _surveys_with_layout(surveyed, backup)}
 
         def command(node_name: str) -> Command:
-            return driver.restore_facts(surveys[node_name])
+            return _facts_command(driver, surveys[node_name], surveyed)
 
         polled = poll_steps(transport, poll.steps, command, now, wait_for_node=False, clock=services.clock)
     facts, failures = dict(poll.facts), list(poll.failures)
@@ -109,7 +117,16 @@ def observe_for_restore(
         steps = tuple(polled.waiting)
         changes = {"wait_s": wait, "steps": steps, "facts": facts, "failures": tuple(failures)}
         return poll.model_copy(update=changes)
-    return _observed_cluster(surveyed, facts, tuple(failures), None if omit_backup_layout else backup)
+    return _observed_cluster(surveyed, facts, tuple(failures), None if omit_backup_layout else backup, only_diagnoses)
+
+
+def _facts_command(driver: Distribution, survey: NodeSurvey, surveyed: Pending) -> Command:
+    """Have the node report its health along with its facts."""
+    command = driver.restore_facts(survey)
+    if not driver.planner.nodes_are_hosts:
+        return command
+    responds = any(each.node == survey.node for each in surveyed.etcds)
+    return replace(command, values={**command.values, **probe_variables(driver.controls(survey), survey, responds)})
 
 
 def _surveys_with_layout(surveyed: Pending, backup: ChosenBackup | None) -> tuple[NodeSurvey, ...]:
@@ -133,8 +150,12 @@ def _observed_cluster(
     facts: dict[str, RestoreFacts],
     failures: tuple[EndpointFailure, ...],
     backup: ChosenBackup | None,
+    tolerates_split: bool,
 ) -> ObservedCluster:
-    reports = NodeReports(surveyed.surveys, surveyed.etcds, (*surveyed.failures, *failures), ())
+    etcds, failures = surveyed.etcds, (*surveyed.failures, *failures)
+    if tolerates_split:
+        etcds, failures = main_etcd(etcds), (*failures, *stray_failures(etcds))
+    reports = NodeReports(surveyed.surveys, etcds, failures, ())
     etcd = reports.etcd if reports.etcds else None
     return ObservedCluster(
         surveys=_surveys_with_layout(surveyed, backup),
@@ -143,16 +164,19 @@ def _observed_cluster(
         etcd=etcd,
         members=etcd.members if etcd else (),
         nodes=reports.nodes,
-        failures=reports.failures,
+        failures=etcd.failures if etcd else failures,
         etcds=surveyed.etcds,
-        contents={each.status.member_id: each.contents for each in surveyed.etcds if each.contents},
+        contents={each.status.member_id: each.contents for each in main_etcd(etcds) if each.contents},
     )
 
 
-def with_diagnosis(services: Services, spec: ClusterSpec, observed: ObservedCluster) -> ObservedCluster:
-    """Compare the members with the backups, to find out whether the cluster has lost its data."""
+def with_diagnosis(
+    services: Services, spec: ClusterSpec, observed: ObservedCluster, ranked: Sequence[Standing] | None = None
+) -> ObservedCluster:
+    """Compare the members with the backups (`ranked`, if already read), to find out whether the data is lost."""
     now = services.clock()
-    ranked = read_standings(services.reader, spec.id, now, drills=False)
+    if ranked is None:
+        ranked = read_standings(services.reader, spec.id, now, drills=False)
     loss = diagnose_cluster(services.reader, spec, ranked, live_sample(observed, now), services=services)
     is_healthy = observed.voters().has_quorum and loss is None
     candidates = candidate_findings(

@@ -4,41 +4,40 @@ The nodes' databases are uploaded, and the newest is verified by a run of the ba
 the next one is tried, and then what is stored. After that, the restore is planned like one that names its backup.
 """
 
-from collections.abc import Iterator, Sequence
+from collections.abc import Iterator
 from datetime import timedelta
 
 from holdfast.distributions import planner_of
 from holdfast.engine.catalogue.standing import find_latest, read_standings
 from holdfast.engine.idempotency import start_once
 from holdfast.engine.leases import take_lease
-from holdfast.engine.restore.diagnosis import newer_log_end
-from holdfast.engine.restore.history import backup_revision, read_history
 from holdfast.engine.restore.node_copies import begin_copies, copies_wait_s, poll_copies, seal_copy
-from holdfast.engine.restore.observe import load_first_usable, observe_for_restore, with_diagnosis
+from holdfast.engine.restore.observe import load_first_usable, observe_for_restore
+from holdfast.engine.restore.outage import with_outage
 from holdfast.engine.restore.run_state import LEASE_DURATION
+from holdfast.engine.restore.stored_state import best_stored, own_history
+from holdfast.engine.restore.stored_state import newest_with_files as newest_with_files
 from holdfast.engine.runs import none_if_run_unknown
 from holdfast.engine.services import Services
 from holdfast.errors import PermanentError, RefusedError
 from holdfast.executions.base import ExecutionView
 from holdfast.models.cluster import ClusterSpec
-from holdfast.models.continuous import RecoveryTarget
 from holdfast.models.plan import Finding
 from holdfast.models.restore import ChangeRequest, ChangeRun, StartedPoll
 from holdfast.models.restore_source import NodeCopy, OwnHistory, RestoreSource, SourceSearch
 from holdfast.models.run import BackupRequest, Progress
 from holdfast.planning.backups.backup_plan import raise_if_refused
-from holdfast.planning.lifecycle.standing import Standing, choose_latest
+from holdfast.planning.lifecycle.standing import choose_latest
 from holdfast.planning.naming import backup_id, run_id
-from holdfast.planning.restores.observed_cluster import ChosenBackup, ObservedCluster
+from holdfast.planning.node_facts import stray_failures
+from holdfast.planning.outages.plan_findings import check_repairs, cure_hint
+from holdfast.planning.restores.observed_cluster import ObservedCluster
 from holdfast.planning.restores.restore_findings import override_and_sort
 from holdfast.planning.restores.restore_node_checks import check_cluster_health, check_unfinished_restores
-from holdfast.planning.restores.restore_plan import MIN_REVISION_BUMP
 from holdfast.planning.restores.source_choice import (
-    backup_alternative,
     data_on_nodes,
     history_problem,
     newest_copy,
-    newest_of_own_history,
     standing_problem,
     stored_alternative,
     without_own_data,
@@ -51,23 +50,12 @@ SAVING, VERIFYING = "saving-nodes", "verifying-nodes"
 _LEASE_RETRY_S = 15
 
 
-def newest_with_files(services: Services, spec: ClusterSpec) -> ChosenBackup | None:
-    """Return the newest backup of the cluster's own history that has secrets bundles, preferably of all nodes."""
-    ranked = read_standings(services.reader, spec.id, services.clock(), drills=False)
-    usable = [each for each in ranked if each.is_usable and not each.entry.emergency]
-    # A reinstalled cluster has other keys than the data that is being restored.
-    usable.sort(
-        key=lambda each: (bool(each.loss and each.loss.is_wipe), each.has("missing_bundle"), each.has("future_dated"))
-    )
-    return load_first_usable(services, usable, lambda backup: bool(backup.manifest.bundles and backup.surveys))
-
-
 def observe_for_source(
     services: Services, spec: ClusterSpec, run: str, poll: StartedPoll | None
 ) -> StartedPoll | ObservedCluster:
     """Poll the nodes once. A node that has lost its manifests is searched where it had its data at the last backup."""
     observed = observe_for_restore(services, spec, f"{run}.source", poll, newest_with_files(services, spec))
-    return observed if isinstance(observed, StartedPoll) else with_diagnosis(services, spec, observed)
+    return observed if isinstance(observed, StartedPoll) else with_outage(services, spec, observed)
 
 
 def poll_source(
@@ -85,7 +73,8 @@ def poll_source(
         if isinstance(observed, StartedPoll):
             return observed
         health = () if observed.lost_data else _health_findings(spec.id, observed)
-        raise_if_refused(override_and_sort(request.allow, (*check_unfinished_restores(observed), *health)))
+        checks = (*check_unfinished_restores(observed), *check_repairs(observed, request), *health)
+        raise_if_refused(override_and_sort(request.allow, checks))
         search = _new_search(services, spec, observed)
         if not planner_of(spec.driver).restores_own_data:
             return _vendor_or_stored(spec, request, observed, search)
@@ -106,6 +95,8 @@ def _health_findings(cluster_id: str, observed: ObservedCluster) -> Iterator[Fin
     for finding in check_cluster_health(observed):
         text = f"etcd is running ({observed.voters()}), so the cluster already has its newest data"
         hint = f"To go back to an earlier state, name it: holdfast restore plan {cluster_id} latest"
+        if (diagnosis := observed.diagnosis) and diagnosis.cure != "none":
+            text, hint = f"{text}. Diagnosis: {diagnosis.summary}", cure_hint(diagnosis, cluster_id)
         yield finding.model_copy(update={"text": text, "hint": hint})
 
 
@@ -152,7 +143,9 @@ def preview_source(
     rejected = tuple(f"{node} {text}" for node, text in problems.items())
     if len(problems) == len(found):
         return without_own_data(request, search.stored, rejected)
-    stand_in = choose_latest(read_standings(services.reader, spec.id, services.clock(), drills=False)).chosen
+    ranked = read_standings(services.reader, spec.id, services.clock(), drills=False)
+    candidates = filter(None, (choose_latest(ranked).chosen, *(each for each in ranked if each.can_be_latest)))
+    stand_in = load_first_usable(services, candidates, lambda _: True)
     if stand_in is None:
         hint = f"Start the run, which saves the nodes' data and shows its plan: holdfast restore run {spec.id} --wait"
         raise PermanentError("no_verified_backup", f"a dry run needs a backup, and {spec.id} has none", hint=hint)
@@ -162,7 +155,7 @@ def preview_source(
     return RestoreSource(
         kind="member" if node else "file",
         node=node,
-        backup=stand_in.backup_id,
+        backup=stand_in.manifest.backup_id,
         revision=revision,
         rejected=rejected,
         alternatives=stored_alternative(spec.id, search.stored),
@@ -172,43 +165,10 @@ def preview_source(
 
 def _new_search(services: Services, spec: ClusterSpec, observed: ObservedCluster) -> SourceSearch:
     ranked = read_standings(services.reader, spec.id, services.clock(), drills=False)
-    stored = _best_stored(services, spec, ranked, observed)
-    history = _own_history(services, spec.id, ranked, stored.revision if stored else 0)
-    is_split = len({each.status.member_id for each in observed.etcds}) < len(observed.etcds)
+    stored = best_stored(services, spec, ranked, observed)
+    history = own_history(services, spec.id, ranked, stored.revision if stored else 0)
+    is_split = bool(stray_failures(observed.etcds))
     return SourceSearch(history=history, stored=stored, is_split=is_split)
-
-
-def _best_stored(
-    services: Services, spec: ClusterSpec, ranked: Sequence[Standing], observed: ObservedCluster
-) -> RestoreSource | None:
-    loss, latest = observed.lost_data, choose_latest(ranked).chosen
-    best = next((each for each in ranked if loss and each.backup_id == loss.last_good), latest)
-    if best is None:
-        return None
-    alternatives = (backup_alternative(spec.id, best.backup_id),)
-    if loss and loss.has_point and not best.can_be_latest:  # a recent fall holds `--at latest` back too
-        return RestoreSource(kind="log", target=RecoveryTarget(at=loss.after), alternatives=alternatives)
-    if end := newer_log_end(services, spec, best.entry):
-        return RestoreSource(
-            kind="log", target=RecoveryTarget(newest=True), revision=end.last_revision, alternatives=alternatives
-        )
-    return RestoreSource(kind="backup", backup=best.backup_id)
-
-
-def _own_history(services: Services, cluster_id: str, ranked: Sequence[Standing], in_log: int) -> OwnHistory:
-    newest = newest_of_own_history(ranked)
-    if newest is None:
-        return OwnHistory()
-    revision = max(in_log, newest.entry.revision or backup_revision(services.reader, cluster_id, newest.backup_id))
-    restores = read_history(services.reader, cluster_id)
-    if restores and newest.entry.next_restore and restores[-1].revision >= MIN_REVISION_BUMP:
-        return OwnHistory(revision=restores[-1].revision)  # no backup shows that restore yet
-    if not restores or revision >= MIN_REVISION_BUMP:
-        return OwnHistory(revision=revision)
-    backup = load_first_usable(services, [newest], lambda _: True)
-    members = backup.manifest.database.members if backup else ()
-    nodes = (each.node for each in (backup.surveys if backup else ()) if each.etcd and each.etcd.name in members)
-    return OwnHistory(revision=revision, nodes=tuple(nodes))
 
 
 def _vendor_or_stored(

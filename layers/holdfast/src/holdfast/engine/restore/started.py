@@ -19,8 +19,8 @@ from holdfast.engine.restore.observe import (
     load_backup_for_plan,
     newest_backup_for_node,
     observe_for_restore,
-    with_diagnosis,
 )
+from holdfast.engine.restore.outage import with_outage
 from holdfast.engine.restore.plan_signature import sign_plan
 from holdfast.engine.restore.point import poll_merge, preview_point, with_log_facts
 from holdfast.engine.restore.preparation import poll_preparation, start_preparation
@@ -50,6 +50,7 @@ from holdfast.models.restore_source import NodeCopy, RestoreSource
 from holdfast.models.run import BackupState, Progress
 from holdfast.planning.backups.backup_plan import raise_if_refused
 from holdfast.planning.naming import run_key
+from holdfast.planning.outages.plan_findings import check_repairs, with_outage_cause
 from holdfast.planning.restores.differences import check_comparison
 from holdfast.planning.restores.gate import assumptions_of, rewinds_data
 from holdfast.planning.restores.lost_data import with_lost_data
@@ -58,8 +59,10 @@ from holdfast.planning.restores.preparation import with_preparation
 from holdfast.planning.restores.restore_findings import emergency_backup_failed, emergency_findings, override_and_sort
 from holdfast.planning.restores.restore_loss import written_since
 from holdfast.planning.restores.restore_nodes import FILE_RESTORING_MODES
+from holdfast.planning.restores.restore_quota import check_quota
 from holdfast.planning.restores.restore_scope import (
     choose_mode,
+    gone_nodes,
     left_out_findings,
     nodes_to_leave_out,
     with_files_of,
@@ -277,6 +280,8 @@ def findings_of(
     failure = emergency_backup if isinstance(emergency_backup, EndpointFailure) else None
     driver_findings = planner_of(spec.driver).findings(spec, observed, backup, request, now)
     driver_findings = with_lost_data(driver_findings, observed, backup, request, now)
+    driver_findings = with_outage_cause(driver_findings, observed, request)
+    obstacles = override_and_sort(request.allow, check_repairs(observed, request))
     data_loss = (
         (*written_since(observed, backup), *observed.candidates) if isinstance(request.task, RestoreBackup) else ()
     )
@@ -285,9 +290,11 @@ def findings_of(
     )
     if backup and isinstance(request.task, RestoreBackup):
         data_loss += (*left_out_findings(backup.source), *newer_data_findings(spec.id, observed, backup))
+        quota = check_quota(observed, backup, request.mode, reclaims=planner_of(spec.driver).reclaims_space)
+        obstacles += override_and_sort(request.allow, quota)
     comparison = _comparison(spec, observed, backup, request)
     differences = override_and_sort(request.allow, check_comparison(comparison)) if comparison else ()
-    return override_and_sort((), (*driver_findings, *differences, *emergency_notes, *data_loss))
+    return override_and_sort((), (*driver_findings, *obstacles, *differences, *emergency_notes, *data_loss))
 
 
 def _comparison(
@@ -388,7 +395,10 @@ def preview(
     if seen and source and source.is_own_data:
         observed = with_history(services.reader, spec.id, seen)
     else:
-        observed = _poll_to_end(partial(_observe, services, spec, request, run_id, backup=backup), wait)
+        gone = gone_nodes(seen) if seen else ()
+        observed = _poll_to_end(
+            partial(_observe, services, spec, request, run_id, backup=backup, unreachable=gone), wait
+        )
     spec, request, backup = _with_scope(services, spec, request, observed, backup, source)
     run = _new_run(request, run_id, now)
     emergency_backup = _emergency_plan(services, spec, request, observed, run)
@@ -433,12 +443,15 @@ def _observe(
     run_id: str,
     poll: StartedPoll | None,
     backup: ChosenBackup | None,
+    unreachable: tuple[EndpointFailure, ...] = (),
 ) -> StartedPoll | ObservedCluster:
     restores_backup = isinstance(request.task, RestoreBackup)
-    observed = observe_for_restore(services, spec, run_id, poll, backup, omit_backup_layout=not restores_backup)
+    observed = observe_for_restore(
+        services, spec, run_id, poll, backup, omit_backup_layout=not restores_backup, unreachable=unreachable
+    )
     if isinstance(observed, StartedPoll) or not _changes_etcd(request):
         return observed
-    return with_history(services.reader, spec.id, with_diagnosis(services, spec, observed))
+    return with_history(services.reader, spec.id, with_outage(services, spec, observed))
 
 
 def _changes_etcd(request: ChangeRequest) -> bool:

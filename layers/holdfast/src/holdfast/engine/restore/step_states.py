@@ -9,7 +9,16 @@ from holdfast.models.restore import RestorePlan, RestoreStep, StepRecord
 
 State = Literal["open", "at work", "done", "failed", "going back", "taken back", "not taken back"]
 # Steps that run while the control plane is still up, if the plan begins with them.
-PREPARATIONS = ("fetch", "fetch-bundle", "readdress", "rebuild", "check-server", "check-hosts", "prepare-db")
+PREPARATIONS = (
+    "fetch",
+    "fetch-bundle",
+    "renew-certificates",
+    "readdress",
+    "rebuild",
+    "check-server",
+    "check-hosts",
+    "prepare-db",
+)
 
 
 class JournalEntry(Protocol):

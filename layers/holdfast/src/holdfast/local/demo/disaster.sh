@@ -27,6 +27,16 @@ client=/etc/kubernetes/pki/apiserver-kubelet-client
 curl="curl -fsS -o /dev/null -m 10 --cacert /etc/kubernetes/pki/ca.crt --cert $client.crt --key $client.key"
 
 case ${1:-} in
+kubelet)
+	on "$all" 'systemctl stop kubelet; for each in /run/containers/*; do read -r pid _ <$each && kill $pid; done'
+	until_true "$all" '! grep -qsx -e etcd -e kube-apiserver /proc/[0-9]*/comm'
+	echo "kubelet and its pods are stopped on all nodes"
+	;;
+repair)
+	on "$all" 'systemctl restart kubelet'
+	until_true n1 "$curl $api/readyz"
+	echo "kubelet is running again"
+	;;
 objects)
 	on n1 "$curl -X DELETE $api/api/v1/namespaces/kube-system/configmaps/kubeadm-config"
 	echo "ConfigMap kube-system/kubeadm-config is deleted"
@@ -70,7 +80,7 @@ restore)
 	echo "the disk works again"
 	;;
 *)
-	echo "usage: disaster objects|member|quorum|etcd|wipe|machines|restore" >&2
+	echo "usage: disaster kubelet|repair|objects|member|quorum|etcd|wipe|machines|restore" >&2
 	exit 2
 	;;
 esac

@@ -124,7 +124,9 @@ class Server(Machine):
         for path, text in files.items():
             self.write(path, text, mode=0o600)
         parts = ("k3s_settings", "k3s_snapshots", "k3s")
-        programs = {self.product: "".join(map(program, parts)), "systemctl": program("systemctl")}
+        programs = {self.product: "".join(map(program, parts))} | {
+            name: program(name) for name in ("systemctl", "journalctl")
+        }
         if self.product == "rke2":
             programs["rke2-killall.sh"] = program("rke2-killall")
             self.write(f"{self.data}/bin/kubectl", "#!/bin/sh\nexec rke2 kubectl\n", mode=0o755)

@@ -110,7 +110,7 @@ class KubeadmMachine(Machine):
         self.write("/run/crictl.fault", how)
 
     def _add_programs(self, api: bool) -> None:
-        for name in (*_LIBRARIES, "systemctl"):
+        for name in (*_LIBRARIES, "systemctl", "journalctl"):
             self.write(f"/usr/local/bin/{name}", program(name), mode=0o755)
         present = [image for name, image in images().items() if api or name != "kube-apiserver"]
         self.write("/var/lib/images", "".join(f"{image}\n" for image in present))

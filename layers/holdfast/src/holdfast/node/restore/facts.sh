@@ -1,7 +1,8 @@
 # shellcheck shell=sh disable=SC2034,SC2154 # the caller sets the variables
 # Report what a restore needs to know about a node. Read-only. Needs common.sh.
 # Variables: manifests, data_dir, etcd_image, how (container, host), etcd_name, certificates (lines of paths),
-# encryption_config (a path, or empty). If the survey found etcd's systemd unit, etcd_unit is its name.
+# encryption_config (a path, or empty). If the survey found etcd's systemd unit, etcd_unit is its name. With
+# probes_health, the report includes that of health.sh, which has further variables.
 LINE='
 '
 manifests=${manifests:-/etc/kubernetes/manifests} # if empty, we would read every file in /, even a swap file
@@ -124,11 +125,13 @@ tool_version="" tool_bumps=false
 if find_tool && bumps; then tool_bumps=true; fi
 kubelet=false
 ! grep -qslx kubelet /proc/[0-9]*/comm || kubelet=true
+health=null
+[ -z "${probes_health:-}" ] || health=$(health_report)
 keys=""
 [ -z "$encryption_config" ] || [ ! -f "$encryption_config" ] || keys=$(encryption_keys "$encryption_config")
 result "$(printf '{"pods":[%s],"unit":"%s","data_exists":%s,"db_size":%s,"data_free":%s,' \
 	"$(pods)" "$found_unit" $data_exists "$db_size" "$(free_bytes "$existing_dir")")$(printf '"etcd_tool":"%s","tool_bumps":%s,"kubelet":%s,' \
 	"${tool_version#* }" $tool_bumps $kubelet)$(printf '"tools":[%s],"certificates":[%s],"encryption_keys":[%s],' \
 	"$(tool_names | as_json_strings)" "$(printf '%s\n' "$certificates" | expiries)" "$keys")$(printf \
-	'"unfinished":[%s],"unread":[%s],"wal_dir":"%s"}' \
-	"$(unfinished | as_json_strings)" "$(unparsable_manifests | as_json_strings)" "$(as_json "$(wal_dir)")")"
+	'"unfinished":[%s],"unread":[%s],"wal_dir":"%s","health":%s}' \
+	"$(unfinished | as_json_strings)" "$(unparsable_manifests | as_json_strings)" "$(as_json "$(wal_dir)")" "$health")"

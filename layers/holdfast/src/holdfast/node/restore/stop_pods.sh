@@ -2,7 +2,8 @@
 # Move manifests out of the static pod folder, and wait until their pods have stopped.
 # Variables: aside, pods (lines "CONTAINER MANIFEST"), limit_s, node_name (default: the hostname). If drain_s is set,
 # containers that still run after that many seconds are killed. patience_s is how long kubelet has to stop the pods; the
-# default covers its scan of the manifests (20 s) and a pod's grace period (30 s).
+# default covers its scan of the manifests (20 s) and a pod's grace period (30 s). With needs_kubelet, a
+# stopped kubelet fails the step, because nothing could start the pods again.
 kill_containers() { # errors are ignored, because the caller checks the result
 	for client in crictl ctr docker; do
 		if ! command -v $client >/dev/null || ! answers $client; then continue; fi
@@ -17,7 +18,7 @@ kill_containers() { # errors are ignored, because the caller checks the result
 }
 # A kubelet that has not reached an API server since it started, as after a power failure, stops no pod ("sources aren't
 # ready"). After a restart it no longer knows the pods, so their sandboxes can stay, and their CrashLoopBackOff is over.
-# A kubelet that is not running is left alone, so that the step fails: nothing could start the pods again.
+# A kubelet that is not running is left alone.
 make_kubelet_forget() {
 	[ -z "$is_forgotten" ] && [ "$(uptime_s)" -ge "$forget_at_s" ] && systemctl is-active --quiet kubelet || return 0
 	say "restarting kubelet, which stops no pod until it has reached an API server"
@@ -30,6 +31,15 @@ pods_are_gone() { # kills on every call: until kubelet notices the move, it rest
 	if [ -n "$is_forgotten" ]; then no_pod_runs; else no_pod_runs sandbox; fi
 }
 every_s=0.25 is_forgotten=""
+kubelet_runs() { # it may be restarting, which systemd delays by ten seconds
+	for pause_s in 1 1 2 4 4 0; do
+		! grep -qslx kubelet /proc/[0-9]*/comm || return 0
+		sleep $pause_s
+	done
+	return 1
+}
+[ -z "${needs_kubelet:-}" ] || kubelet_runs ||
+	give_up kubelet_not_active "kubelet is not running, so it could not start the pods again"
 find_running etcd || give_up restore_runtime_silent "none of crictl, ctr and docker responds on this node"
 output=$(mkdir -p "$aside" 2>&1 && chmod 700 "$aside" 2>&1) || stopped_by restore_tool_failed "creating $aside" "$output"
 move_pods out

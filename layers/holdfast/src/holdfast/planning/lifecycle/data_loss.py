@@ -148,12 +148,15 @@ def describe_loss(loss: LostData) -> str:
 
 def loss_finding(loss: LostData) -> Finding:
     """Return the diagnosis with both ways out of it."""
-    accept = accept_command(loss.cluster_id, loss.newest_backup or "BACKUP", is_wipe=True)
-    intended = f": {accept}" if loss.newest_backup else f", take a backup and accept it: {accept}"
     source = "point" if loss.has_point else "backup"
     action = "Apply the cluster file with transport ssh or ssm, then restore" if loss.needs_transport else "Restore"
-    hint = f"{action} the last good {source}: {loss.command}. If the loss was intended{intended}"
+    hint = f"{action} the last good {source}: {loss.command}. {intended_loss_hint(loss)}"
     return refuse(CLUSTER_LOST_DATA, describe_loss(loss), hint)
+
+
+def intended_loss_hint(loss: LostData) -> str:
+    accept = accept_command(loss.cluster_id, loss.newest_backup or "BACKUP", is_wipe=True)
+    return f"If the loss was intended{'' if loss.newest_backup else ', take a backup and accept it'}: {accept}"
 
 
 def with_diagnosis_first(freshness: Freshness, loss: LostData | None) -> Freshness:

@@ -12,6 +12,7 @@ from itertools import takewhile
 from holdfast.models.backup import BackupEntry
 from holdfast.models.continuous import RecoveryTarget
 from holdfast.models.plan import Finding, info
+from holdfast.planning.backups.suspicion import MIN_KEYS_RATIO
 from holdfast.planning.continuous.merges import target_options
 from holdfast.planning.lifecycle.rewinds import KEPT_DAYS
 from holdfast.planning.lifecycle.standing import FALL_HOLD, Standing, choose_latest
@@ -49,6 +50,14 @@ def candidate_findings(
         info(RESTORE_CANDIDATE, f"{label}: holdfast restore run {fall.after.cluster_id} {source} {options}")
         for label, source in candidates.items()
     )
+
+
+def backup_before_fall(ranked: Sequence[Standing], live_keys: int | None) -> str:
+    """Return the backup that `latest` is held back at, or "" if there is none or the cluster has its size again."""
+    fall = _open_fall(ranked)
+    if fall is None or fall.held_until is None or live_keys is None:
+        return ""
+    return fall.before.backup_id if live_keys < MIN_KEYS_RATIO * fall.before.live_keys else ""
 
 
 def latest_findings(ranked: Sequence[Standing], now: datetime) -> tuple[Finding, ...]:

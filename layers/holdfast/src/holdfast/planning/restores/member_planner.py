@@ -28,6 +28,7 @@ class MemberPlanner(Planner):
     driver: RestoreDriver
     release_restoring_modes = FILE_RESTORING_MODES  # the manifests name the images
     restores_own_data = True
+    reclaims_space = True
 
     def handling(self, difference: Difference, backup: ChosenBackup, mode: RestoreMode) -> str:
         """The backup's certificates and manifests fit only hosts with the old names and addresses."""

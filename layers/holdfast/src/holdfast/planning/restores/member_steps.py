@@ -89,6 +89,8 @@ def swap(run_id: str, nodes: Nodes) -> RestoreStep | None:
 
 
 def etcd_ready(nodes: Nodes, *, voters: int, revision: int, name: str = "etcd-ready") -> RestoreStep | None:
+    """`revision` is that of the restored data, or 0 in a cluster that was not restored, whose alarms must stay."""
+    disarm = {"disarm": "1"} if revision else {}
     return unless_empty(
         RestoreStep(
             name=name,
@@ -97,7 +99,7 @@ def etcd_ready(nodes: Nodes, *, voters: int, revision: int, name: str = "etcd-re
             script="etcd_ready",
             commands=tuple(
                 node_command(
-                    each, etcd_ready_variables(each, voters=voters, member_count=len(nodes), revision=revision)
+                    each, etcd_ready_variables(each, voters=voters, member_count=len(nodes), revision=revision), disarm
                 )
                 for each in nodes
             ),
@@ -121,6 +123,25 @@ def count_keys(nodes: Nodes, *, revision: int, size: int) -> RestoreStep | None:
             timeout_s=snapshot_timeout_s(size),
             done_when="the counts match the backup",
             agree=("same-counts",),
+        )
+    )
+
+
+def reclaim_space(task: RestoreTask, nodes: Nodes) -> RestoreStep | None:
+    if not task.needs_space:
+        return None
+    limit_s = snapshot_timeout_s(task.raw_size)
+    values = {"quota": str(task.quota), "limit_s": str(limit_s)}
+    return unless_empty(
+        RestoreStep(
+            name="reclaim-space",
+            phase="RestartCluster",
+            title="Drop the old revisions and defragment, so that etcd is below its quota",
+            script="reclaim_space",
+            commands=tuple(node_command(each, etcd_access_variables(each), values) for each in nodes),
+            one_by_one=True,
+            timeout_s=3 * limit_s,
+            done_when="the database is smaller than the quota, and etcd has no alarm",
         )
     )
 

@@ -1,10 +1,11 @@
 """Report a cluster's members, their nodes, the quorum, and which members can be replaced."""
 
-from collections.abc import Iterator, Mapping
+from collections.abc import Iterator, Mapping, Sequence
 from datetime import datetime
 
 from holdfast.models.cluster import ClusterSpec
 from holdfast.models.etcd import Member, MemberStatus
+from holdfast.models.health import CureCommand, Diagnosis
 from holdfast.models.members import Health, MemberReport, MemberRow, Replacement
 from holdfast.models.restore import ChangeRequest
 from holdfast.planning.restores.observed_cluster import ChosenBackup, ObservedCluster, node_names
@@ -17,10 +18,9 @@ _NO_NODE_TRANSPORT_NOTE = "replacing a member requires transport ssh or ssm"
 
 
 def nodes_without_files(spec: ClusterSpec, observed: ObservedCluster) -> tuple[str, ...]:
-    """Return the member nodes that lost their manifests. A replacement restores their files from a backup."""
+    """Return the nodes without etcd's manifest. A replacement restores their files from a backup, if they had any."""
     surveys = {node: observed.survey_of(node) for node in node_names(spec, observed)}
-    without_etcd = (node for node, survey in surveys.items() if survey and survey.etcd is None)
-    return tuple(node for node in without_etcd if (forecast := forecast_quorum(observed, node)) and forecast.outgoing)
+    return tuple(node for node, survey in surveys.items() if survey and survey.etcd is None and observed.member_list())
 
 
 def member_report(
@@ -37,9 +37,12 @@ def member_report(
     """
     has_node_transport = spec.transport.can_restore
     member_nodes = _member_nodes(planner, spec, observed)
-    counts = _count_voters(spec, observed)
+    counts = count_voters(spec, observed)
     voters, healthy = counts.voters, counts.healthy
     needed = counts.needed if voters else 0
+    replacements: tuple[Replacement, ...] = ()
+    if planner and has_node_transport and observed.lost_data is None:
+        replacements = tuple(_replacements(planner, spec, observed, now, file_backups or {}))
     return MemberReport(
         cluster_id=spec.id,
         members=tuple(_rows(observed, member_nodes)),
@@ -47,16 +50,35 @@ def member_report(
         healthy=healthy,
         needed=needed,
         may_fail=healthy - needed,
-        replacements=tuple(_replacements(planner, spec, observed, now, file_backups or {}))
-        if planner and has_node_transport and observed.lost_data is None
-        else (),
+        replacements=replacements,
         notes=(
             *((_NO_MEMBER_LIST_NOTE,) if not observed.member_list() else ()),
             *(() if has_node_transport else (_NO_NODE_TRANSPORT_NOTE,)),
             *_left_out_notes(spec, observed, member_nodes),
         ),
         lost_data=observed.lost_data,
+        verdict=_with_obstacles(observed.diagnosis, replacements, spec.id) if observed.diagnosis else None,
     )
+
+
+def _with_obstacles(diagnosis: Diagnosis, replacements: Sequence[Replacement], cluster_id: str) -> Diagnosis:
+    """Add what the distribution knows about the replacement that the diagnosis recommends, and what blocks it."""
+    commands = {each.line.removesuffix(" --wait") for each in diagnosis.commands}
+    chosen = next((each for each in replacements if each.command in commands), None)
+    if chosen is None:
+        return diagnosis
+    reasons = [f"{chosen.node}: {chosen.reason} ({chosen.cause})"] if chosen.cause else []
+    diagnosis = diagnosis.model_copy(update={"evidence": (*diagnosis.evidence, *reasons)})
+    if not chosen.refusals:
+        return diagnosis
+    if unsupported := next((each for each in chosen.refusals if each.code == "mode_unsupported"), None):
+        recheck = CureCommand(line=f"holdfast member status {cluster_id}")
+        return diagnosis.model_copy(update={"advice": unsupported.hint, "commands": (recheck,)})
+    obstacle = chosen.refusals[0]
+    problem = (
+        "" if obstacle.code == diagnosis.cause else f" That is not possible yet: {obstacle.text} ({obstacle.code})."
+    )
+    return diagnosis.model_copy(update={"advice": f"{diagnosis.advice}{problem} {obstacle.hint}".strip()})
 
 
 def _left_out_notes(spec: ClusterSpec, observed: ObservedCluster, member_nodes: Mapping[str, str]) -> Iterator[str]:
@@ -69,7 +91,7 @@ def _left_out_notes(spec: ClusterSpec, observed: ObservedCluster, member_nodes: 
             yield f"{node} should run etcd, but is not a member of the emptied cluster"
 
 
-def _count_voters(spec: ClusterSpec, observed: ObservedCluster) -> Tally:
+def count_voters(spec: ClusterSpec, observed: ObservedCluster) -> Tally:
     """Count the voters. Without a member list, an unreachable node or endpoint counts as a voter that is down."""
     etcd = observed.etcd
     if etcd is None or not etcd.statuses:
@@ -155,7 +177,8 @@ def _replacements(
     for node in node_names(spec, observed):
         forecast, survey = _forecast(planner, spec, observed, node), observed.survey_of(node)
         outgoing = forecast.outgoing if forecast else None
-        if outgoing is None and (survey is None or survey.etcd is None):
+        before = file_backups[node].survey_of(node) if node in file_backups else None
+        if outgoing is None and not any(each and each.etcd for each in (survey, before)):
             continue
         if outgoing and (outgoing.member_id in healthy or _is_healthy_learner(observed, outgoing)):
             continue

@@ -8,6 +8,7 @@ from holdfast.models.cluster import ClusterSpec
 from holdfast.models.continuous import RecoveryPoint
 from holdfast.models.data_loss import LostData
 from holdfast.models.etcd import EndpointFailure, EtcdFacts, Member
+from holdfast.models.health import Diagnosis
 from holdfast.models.node import MemberContents, NodeEtcd, NodeSurvey
 from holdfast.models.plan import BackupPlan, Finding
 from holdfast.models.restore import RestoreFacts, RestoreMode
@@ -82,6 +83,7 @@ class ObservedCluster:
     reported: tuple[NodeSurvey, ...] = ()  # the original `surveys`, if hosts without etcd got the backup's layout
     candidates: tuple[Finding, ...] = ()  # the backups on both sides of an unaccepted fall in size
     etcds: tuple[NodeEtcd, ...] = ()  # each node's own report, before members with the same id are merged
+    diagnosis: Diagnosis | None = None  # planning/outages/diagnosis.py
 
     @property
     def reported_surveys(self) -> tuple[NodeSurvey, ...]:

@@ -11,7 +11,7 @@ from holdfast.models.plan import Finding, info, refuse, warn
 from holdfast.models.restore import ChangeRequest
 from holdfast.planning.restores.observed_cluster import ChosenBackup, ObservedCluster, node_names, with_restored_layout
 from holdfast.planning.restores.quorum import Tally, healthy_voters, tally
-from holdfast.planning.restores.restore_backup_checks import check_expiries, check_signature
+from holdfast.planning.restores.restore_backup_checks import check_bundled_certificates, check_expiries, check_signature
 from holdfast.planning.restores.restore_findings import override_and_sort
 from holdfast.planning.restores.restore_node_checks import (
     WAL_BYTES,
@@ -232,13 +232,11 @@ def _check_certificates(
     """Check the certificates that the member will use: the node's own, or those restored from its secrets bundle."""
     survey, facts = observed.survey_of(node), observed.facts.get(node)
     bundle = backup.bundle_of(node) if backup and survey and target_layout(survey, backup) is not survey else None
-    expiries = {path: float(expiry) for path, expiry in facts.certificates} if facts else {}
-    if survey and bundle:
-        used = set(driver.certificates(target_layout(survey, backup)))
-        expiries = {each.path: each.not_after.timestamp() for each in bundle.certificates if each.path in used}
-    yield from check_expiries(
-        {f"{node}: {path}": expiry for path, expiry in expiries.items()}, now, driver.renewal_hint
-    )
+    if backup and bundle:
+        yield from check_bundled_certificates(driver, observed, backup, [bundle], now)
+    elif facts:
+        expiries = {f"{node}: {path}": float(expiry) for path, expiry in facts.certificates}
+        yield from check_expiries(expiries, now, driver.renewal_hint)
 
 
 def _check_lost_files(observed: ObservedCluster, node: str, backup: ChosenBackup | None) -> Iterator[Finding]:

@@ -1,5 +1,6 @@
 """Plan a member replacement: remove the member, move its data aside, and rejoin it as a learner."""
 
+from dataclasses import replace
 from datetime import datetime
 
 from holdfast.models.cluster import ClusterSpec
@@ -9,6 +10,7 @@ from holdfast.models.restore import ChangeRequest, RestoreFacts, RestorePlan
 from holdfast.planning.restores.observed_cluster import ChosenBackup, ObservedCluster
 from holdfast.planning.restores.planner import no_plan_error
 from holdfast.planning.restores.quorum import healthy_voters
+from holdfast.planning.restores.renewal import renewal_for
 from holdfast.planning.restores.replace_findings import (
     QuorumForecast,
     forecast_quorum,
@@ -47,6 +49,8 @@ def plan_replacement(
     layout = target_layout(survey, backup)
     files_backup = backup if layout is not survey else None
     target = node_with_files(driver, layout, observed.facts.get(node, RestoreFacts()), files_backup)
+    if files_backup:
+        target = replace(target, renewal=renewal_for(driver, files_backup, target.bundle, now))
     others = tuple(each for each in _healthy_nodes(observed, node) if each.node != helper.node)
     task = ReplaceTask(
         run_id=run_id,

@@ -12,6 +12,8 @@ _TRANSIENT: dict[str, str] = {
     "download_url_expired": "The retry uses a new URL. If it also fails, check the node's clock.",
 }
 _REFUSED: dict[str, str] = {
+    "backup_over_quota": "Raise --quota-backend-bytes in etcd's settings on every node, and restart etcd.",
+    "certificate_expires": "Renew the certificates with their authority, put them on the nodes, and use `--mode etcd`.",
     "member_differs": "Check `etcdctl member list`: the members have changed since the plan. Make a new plan.",
     "quorum_would_be_lost": "Recover more voting members first, or restore the cluster from a backup.",
 }
@@ -36,8 +38,7 @@ _PERMANENT: dict[str, str] = {
     "download_untrusted": "Make the node trust the CA of the store, or of the proxy that intercepts TLS.",
     "etcd_not_ready": "Check etcd's log on each node (/var/log/pods, or `journalctl -u etcd`): all members must run.",
     "hash_differs": (
-        "Do not start the API servers. Compare the members' hashes with `etcdctl endpoint hashkv --cluster`. "
-        "The old data is still on the nodes."
+        "Do not start the API servers. Compare the members' hashes with `etcdctl endpoint hashkv --cluster`."
     ),
     "kubelet_not_active": "Check `journalctl -u kubelet` on the node.",
     "learner_not_promoted": "Check the new member's log: it must be able to reach the other members' peer URLs.",

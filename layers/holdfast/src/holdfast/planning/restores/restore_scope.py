@@ -4,6 +4,8 @@ from collections.abc import Iterator
 from dataclasses import replace
 
 from holdfast.models.cluster import ClusterSpec
+from holdfast.models.etcd import EndpointFailure
+from holdfast.models.node import NodeSurvey
 from holdfast.models.plan import Finding, warn
 from holdfast.models.restore import ChangeRequest, RestoreMode
 from holdfast.models.restore_source import RestoreSource
@@ -20,11 +22,20 @@ _GONE = ("node_unreachable", "ssm_node_unknown")
 
 def nodes_to_leave_out(observed: ObservedCluster, backup: ChosenBackup) -> tuple[str, ...]:
     """Return the unreachable members. If a member has a leader, they still run, and cannot be left out."""
-    statuses = observed.etcd.statuses if observed.etcd else ()
-    if not observed.voters().has_quorum and any(each.leader_id != "0" for each in statuses):
+    if are_unreachable_members_running(observed):
         return ()
-    gone = {each.endpoint for each in observed.failures if each.code in _GONE}
-    return tuple(sorted(node for node in gone if observed.survey_of(node) is None and not backup.was_worker(node)))
+    return tuple(sorted({each.endpoint for each in gone_nodes(observed) if not backup.was_worker(each.endpoint)}))
+
+
+def gone_nodes(observed: ObservedCluster) -> tuple[EndpointFailure, ...]:
+    """Return the failures of the nodes that are off or gone."""
+    return tuple(each for each in observed.failures if each.code in _GONE and observed.survey_of(each.endpoint) is None)
+
+
+def are_unreachable_members_running(observed: ObservedCluster) -> bool:
+    """A member that has a leader without a visible quorum has peers that only Holdfast cannot reach."""
+    statuses = observed.etcd.statuses if observed.etcd else ()
+    return not observed.voters().has_quorum and any(each.leader_id != "0" for each in statuses)
 
 
 def without_nodes(spec: ClusterSpec, left_out: tuple[str, ...]) -> ClusterSpec:
@@ -55,15 +66,15 @@ def choose_mode(
 
 
 def _has_lost_files(observed: ObservedCluster, files: ChosenBackup) -> bool:
-    for now in observed.reported_surveys:
-        before = files.survey_of(now.node)
-        if before is None or files.was_worker(now.node):
-            continue
-        if now.topology == "none" or (before.apiserver and not now.apiserver) or set(now.missing) - set(before.missing):
-            return True
-        if before.etcd and before.etcd.container and not now.etcd:
-            return True
-    return False
+    pairs = ((now, files.survey_of(now.node)) for now in observed.reported_surveys if not files.was_worker(now.node))
+    return any(has_lost_files(now, before) for now, before in pairs if before)
+
+
+def has_lost_files(now: NodeSurvey, before: NodeSurvey) -> bool:
+    """Return whether a control-plane node lacks manifests or other files that it had at an earlier survey."""
+    if now.topology == "none" or (before.apiserver and not now.apiserver) or set(now.missing) - set(before.missing):
+        return True
+    return before.etcd is not None and before.etcd.container and not now.etcd
 
 
 def with_files_of(backup: ChosenBackup, files: ChosenBackup, mode: RestoreMode) -> ChosenBackup:

@@ -121,7 +121,7 @@ def without_own_data(request: ChangeRequest, stored: RestoreSource | None, rejec
     if request.quorum:
         hint = f"Restore the newest stored state: holdfast restore run {request.cluster} --wait"
         raise RefusedError("quorum_no_data", problem, hint=hint)
-    return stored.model_copy(update={"rejected": tuple(rejected)})
+    return stored.model_copy(update={"rejected": (*rejected, *stored.rejected)})
 
 
 def newer_data_findings(cluster_id: str, observed: ObservedCluster, backup: ChosenBackup) -> Iterator[Finding]:

@@ -94,6 +94,7 @@ paths() { # print the files that a new machine needs besides the database
 	for each in etcd etcd/config token agent-token cred cred/encryption-config.json tls tls/etcd/client.crt manifests; do
 		case $each in etcd*) kind_of "$data/server/db/$each" ;; *) kind_of "$data/server/$each" ;; esac
 	done
+	for each in etcd/peer-server-client etcd/server-client serving-kube-apiserver; do kind_of "$data/server/tls/$each.crt"; done
 	kind_of "$data/etc" # on servers that Rancher created
 	for each in "$root$data"/*.yaml "$root$data/server"/*.yaml; do kind_of "${each#"$root"}"; done # API server policies
 	kind_of "$configuration"
@@ -126,6 +127,7 @@ client_files=$(kubelet_client 2>/dev/null)
 	there=$(paths 2>/dev/null)
 	printf '%s\n' "$there" | section paths
 	disks | section disks
+	expiries | section expiries
 	key_service 2>/dev/null | section key-service
 	own_snapshots "$folder" | section own-snapshots
 } | pack holdfast-k3s-survey-1

@@ -62,6 +62,8 @@ start() { # NAME MANIFEST ATTEMPT
 		set -- "/run/rootfs/$name/$name" infinity
 		;;
 	esac
+	logs=/var/log/pods/kube-system_$name-$(uname -n)_0f2c7c16/$name
+	[ -d "$logs" ] || { mkdir -p "$logs" && ln -s "/var/log/$name.log" "$logs/0.log"; }
 	(
 		mount --bind "/run/$name.cgroup" "/proc/$(sh -c 'echo $PPID')/cgroup"
 		exec env -i "$@"

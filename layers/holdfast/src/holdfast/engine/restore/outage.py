@@ -1,0 +1,93 @@
+"""Gather what the diagnosis of an outage needs besides the nodes' reports (planning/outages/diagnosis.py decides)."""
+
+from collections.abc import Callable, Sequence
+from dataclasses import replace
+
+from holdfast.distributions import distribution_of
+from holdfast.engine.catalogue.standing import read_standings
+from holdfast.engine.restore.observe import newest_backup_for_node, observe_for_restore, with_diagnosis
+from holdfast.engine.restore.stored_state import best_stored, newest_with_files, own_history
+from holdfast.engine.services import Services
+from holdfast.errors import HoldfastError
+from holdfast.models.cluster import ClusterSpec
+from holdfast.models.restore import StartedPoll
+from holdfast.models.restore_source import OwnHistory
+from holdfast.models.run import Pending
+from holdfast.planning.lifecycle.falls import backup_before_fall
+from holdfast.planning.lifecycle.standing import Standing
+from holdfast.planning.outages.controls import NodeControls
+from holdfast.planning.outages.diagnosis import OutageFacts, diagnose_outage
+from holdfast.planning.outages.node_health import InspectedNode
+from holdfast.planning.restores.lost_data import live_sample
+from holdfast.planning.restores.members import nodes_without_files
+from holdfast.planning.restores.observed_cluster import ChosenBackup, ObservedCluster, node_names
+
+
+def inspect_hosts(
+    services: Services, spec: ClusterSpec, query_id: str, wait: Callable[[Pending], None]
+) -> tuple[ObservedCluster, dict[str, ChosenBackup]]:
+    """Poll the nodes to the end, and diagnose the cluster. Also return a backup for each node that lost its files."""
+    files = _files(services, spec, None)
+
+    def poll(state: StartedPoll | None) -> StartedPoll | ObservedCluster:
+        return observe_for_restore(services, spec, query_id, state, files, omit_backup_layout=True, only_diagnoses=True)
+
+    observed = poll(None)
+    while isinstance(observed, StartedPoll):
+        wait(observed.pending)
+        observed = poll(observed)
+    newest = {node: newest_backup_for_node(services, spec.id, node) for node in nodes_without_files(spec, observed)}
+    return with_outage(services, spec, observed, files), {node: backup for node, backup in newest.items() if backup}
+
+
+def with_outage(
+    services: Services, spec: ClusterSpec, observed: ObservedCluster, files: ChosenBackup | None = None
+) -> ObservedCluster:
+    """Add the diagnosis. `files` is the result of `newest_with_files`, if the caller has it."""
+    now = services.clock()
+    ranked = read_standings(services.reader, spec.id, now, drills=False)
+    observed = with_diagnosis(services, spec, observed, ranked)
+    is_serving = observed.voters().has_quorum and observed.lost_data is None
+    live = live_sample(observed, now)
+    facts = OutageFacts(
+        spec,
+        observed,
+        stored=None if is_serving else best_stored(services, spec, ranked, observed),
+        before_fall=backup_before_fall(ranked, live.keys if live else None),
+    )
+    if spec.transport.can_restore and distribution_of(spec.driver).planner.nodes_are_hosts:
+        facts = _with_hosts(services, facts, ranked, files or _files(services, spec, ranked))
+    return replace(observed, diagnosis=diagnose_outage(facts))
+
+
+def _with_hosts(
+    services: Services, facts: OutageFacts, ranked: Sequence[Standing], files: ChosenBackup | None
+) -> OutageFacts:
+    spec, observed, now = facts.spec, facts.observed, services.clock()
+    driver, names = distribution_of(spec.driver), node_names(spec, observed)
+    history = OwnHistory()
+    if len(observed.nodes) < len(names) or facts.stored:
+        history = own_history(services, spec.id, ranked, facts.stored.revision if facts.stored else 0)
+
+    def controls(name: str) -> NodeControls:
+        current = next((each for each in observed.reported_surveys if each.node == name), None)
+        known = [each for each in (current, files.survey_of(name) if files else None) if each]
+        survey = next((each for each in known if each.etcd), next(iter(known), None))
+        return driver.controls(survey) if survey else NodeControls()
+
+    nodes = tuple(InspectedNode(name, observed, files, controls(name), history, now) for name in names)
+    planner = driver.planner
+    facts = replace(
+        facts, nodes=nodes, restores_own_data=planner.restores_own_data or bool(planner.quorum_survivor(observed))
+    )
+    return replace(facts, buckets=services.buckets(spec.id)) if any(node.missing_files for node in nodes) else facts
+
+
+def _files(services: Services, spec: ClusterSpec, ranked: Sequence[Standing] | None) -> ChosenBackup | None:
+    """A caller who may not check signatures still gets a diagnosis, in which lost files can go unnoticed."""
+    try:
+        return newest_with_files(services, spec, ranked)
+    except HoldfastError as error:
+        if not error.code.startswith("signing_"):
+            raise
+        return None

@@ -1,0 +1,76 @@
+"""What is stored of a cluster: the yardstick for the data and the files on its nodes."""
+
+from collections.abc import Sequence
+
+from holdfast.engine.catalogue.catalog import UNUSABLE_MANIFEST, load_manifest
+from holdfast.engine.catalogue.standing import read_standings
+from holdfast.engine.restore.diagnosis import newer_log_end
+from holdfast.engine.restore.history import backup_revision, read_history
+from holdfast.engine.restore.observe import load_first_usable
+from holdfast.engine.services import Services
+from holdfast.errors import PermanentError
+from holdfast.models.cluster import ClusterSpec
+from holdfast.models.continuous import RecoveryTarget
+from holdfast.models.restore_source import OwnHistory, RestoreSource
+from holdfast.planning.lifecycle.standing import Standing, choose_latest
+from holdfast.planning.restores.observed_cluster import ChosenBackup, ObservedCluster
+from holdfast.planning.restores.restore_plan import MIN_REVISION_BUMP
+from holdfast.planning.restores.source_choice import backup_alternative, newest_of_own_history
+
+
+def newest_with_files(
+    services: Services, spec: ClusterSpec, ranked: Sequence[Standing] | None = None
+) -> ChosenBackup | None:
+    """Return the newest backup of the cluster's own history that has secrets bundles, preferably of all nodes."""
+    if ranked is None:
+        ranked = read_standings(services.reader, spec.id, services.clock(), drills=False)
+    usable = [each for each in ranked if each.is_usable and not each.entry.emergency]
+    # A reinstalled cluster has other keys than the data that is being restored.
+    usable.sort(
+        key=lambda each: (bool(each.loss and each.loss.is_wipe), each.has("missing_bundle"), each.has("future_dated"))
+    )
+    return load_first_usable(services, usable, lambda backup: bool(backup.manifest.bundles and backup.surveys))
+
+
+def best_stored(
+    services: Services, spec: ClusterSpec, ranked: Sequence[Standing], observed: ObservedCluster
+) -> RestoreSource | None:
+    """Return the newest good backup or point, or None if there is none."""
+    loss, latest = observed.lost_data, choose_latest(ranked).chosen
+    best = next((each for each in ranked if loss and each.backup_id == loss.last_good), latest)
+    if best is None:
+        return None
+    try:
+        load_manifest(services.reader, spec.id, best.backup_id)
+    except PermanentError as error:  # no verification has noticed it yet
+        if error.code not in UNUSABLE_MANIFEST:
+            raise
+        older = best_stored(services, spec, [each for each in ranked if each is not best], observed)
+        rejected = f"backup {best.backup_id} cannot be read: {error.message}"
+        return older.model_copy(update={"rejected": (rejected, *older.rejected)}) if older else None
+    alternatives = (backup_alternative(spec.id, best.backup_id),)
+    if loss and loss.has_point and not best.can_be_latest:  # a recent fall holds `--at latest` back too
+        return RestoreSource(kind="log", target=RecoveryTarget(at=loss.after), alternatives=alternatives)
+    # If the log has no point before a loss, whatever it has is from the emptied cluster.
+    if (loss is None or loss.has_point) and (end := newer_log_end(services, spec, best.entry)):
+        return RestoreSource(
+            kind="log", target=RecoveryTarget(newest=True), revision=end.last_revision, alternatives=alternatives
+        )
+    return RestoreSource(kind="backup", backup=best.backup_id)
+
+
+def own_history(services: Services, cluster_id: str, ranked: Sequence[Standing], in_log: int) -> OwnHistory:
+    """`in_log` is the last revision in the continuous log, or 0."""
+    newest = newest_of_own_history(ranked)
+    if newest is None:
+        return OwnHistory()
+    revision = max(in_log, newest.entry.revision or backup_revision(services.reader, cluster_id, newest.backup_id))
+    restores = read_history(services.reader, cluster_id)
+    if restores and newest.entry.next_restore and restores[-1].revision >= MIN_REVISION_BUMP:
+        return OwnHistory(revision=restores[-1].revision)  # no backup shows that restore yet
+    if not restores or revision >= MIN_REVISION_BUMP:
+        return OwnHistory(revision=revision)
+    backup = load_first_usable(services, [newest], lambda _: True)
+    members = backup.manifest.database.members if backup else ()
+    nodes = (each.node for each in (backup.surveys if backup else ()) if each.etcd and each.etcd.name in members)
+    return OwnHistory(revision=revision, nodes=tuple(nodes))

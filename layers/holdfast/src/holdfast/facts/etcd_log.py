@@ -1,0 +1,26 @@
+"""Recognize the log lines with which etcd 3.4 to 3.6 refuses to start."""
+
+import re
+
+# Sources: bbolt's errors and assertions; etcd's `storage/wal`, `etcdserver/bootstrap.go` and `storage/backend.go`.
+_DAMAGE = re.compile(
+    r"invalid database|checksum error|file size too small|freepages: |invalid page type|invalid freelist page"
+    r"|page \d+ already freed|assertion failed|failed to recover v3 backend|failed to find database snapshot file"
+    r"|snapshot file doesn't exist|database file .* (is )?missing|crc mismatch|wal: |failed to read WAL"
+    r"|tocommit\(\d+\) is out of range|is out of range \[|failed to unmarshal",
+    re.IGNORECASE,
+)
+_ADDRESS = "cannot assign requested address"
+_DISK = "no space left on device"
+
+
+def shows_damaged_data(line: str) -> bool:
+    return _DAMAGE.search(line) is not None and not shows_full_disk(line)
+
+
+def shows_lost_address(line: str) -> bool:
+    return _ADDRESS in line
+
+
+def shows_full_disk(line: str) -> bool:
+    return _DISK in line

@@ -1,0 +1,1 @@
+"""The cause of an outage, and the cure that loses least."""

@@ -1,0 +1,70 @@
+"""How a distribution runs the control plane on a node: what to probe, and what a repair has to type."""
+
+import shlex
+from dataclasses import dataclass
+
+from holdfast.models.node import EtcdLayout, NodeSurvey
+
+# etcd's images have their own etcdctl. This path reaches it whatever the container runtime and its client.
+ETCDCTL_OF_CONTAINER = "/proc/$(pgrep -xo etcd)/root/usr/local/bin/etcdctl"
+
+
+@dataclass(frozen=True)
+class NodeControls:
+    """The programs on one node.
+
+    Attributes:
+        service: The systemd unit that keeps the control plane running, or "" if there is none.
+        service_is_etcd: etcd runs in that unit, so the unit also fails if the data is damaged. A restore starts it.
+        restore_readdresses: A restore gives the member the address that its host has now.
+        runtime: The unit of the container runtime, if etcd or the API server needs one that the host's clients reach.
+        etcd_log: Where etcd logs: "pod NAME", "docker NAME" or "unit NAME".
+        api_log: The same for the API server.
+        kubectl: The command line of an administrator's kubectl on the node, or "" if the node has none.
+        etcdctl: The command line of an etcdctl that reaches the node's member.
+        stop_etcd: The command that stops etcd, unless it is a static pod.
+        restart: The command that starts what is down, without waiting for a back-off.
+        renewal: The commands that renew the node's certificates, if there are any.
+        renewal_hint: How to renew them otherwise.
+    """
+
+    service: str = ""
+    service_is_etcd: bool = False
+    restore_readdresses: bool = False
+    runtime: str = ""
+    etcd_log: str = ""
+    api_log: str = ""
+    kubectl: str = ""
+    etcdctl: str = ""
+    stop_etcd: str = ""
+    restart: str = ""
+    renewal: tuple[str, ...] = ()
+    renewal_hint: str = "Renew them with the distribution's own tool."
+
+
+def etcdctl_line(program: str, layout: EtcdLayout | None) -> str:
+    """Return a command line that connects to the member. `program` is shell text."""
+    if layout is None:
+        return program
+    options = {"endpoints": layout.client_urls[0], "cacert": layout.ca, "cert": layout.cert, "key": layout.key}
+    return " ".join((program, *(f"--{name}={shlex.quote(value)}" for name, value in options.items())))
+
+
+def probe_variables(controls: NodeControls, survey: NodeSurvey, etcd_responds: bool) -> dict[str, str]:
+    """Return the variables of node/health.sh. It prefers curl, because a node may have no kubectl."""
+    server = survey.apiserver
+    paths = (server.url, server.ca, server.client_cert, server.client_key) if server else ()
+    access = [each or "" for each in paths] if paths and all(paths) else [""] * 4
+    return dict(zip(("api_url", "api_ca", "api_cert", "api_key"), access, strict=True)) | {
+        "probes_health": "1",
+        "service": controls.service,
+        "uses_runtime": "1" if controls.runtime else "",
+        "etcd_responds": "1" if etcd_responds else "",
+        "etcd_log": controls.etcd_log,
+        "api_log": controls.api_log,
+        "kubectl": controls.kubectl if has_api_server(survey) and not any(access) else "",
+    }
+
+
+def has_api_server(survey: NodeSurvey) -> bool:
+    return survey.apiserver is not None or survey.topology == "control-plane"

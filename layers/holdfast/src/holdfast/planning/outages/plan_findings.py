@@ -1,0 +1,80 @@
+"""What the diagnosis means for a plan: it is shown first, and a run that would wait for a broken node is refused."""
+
+from collections.abc import Iterator, Sequence
+
+from holdfast.models.health import Diagnosis, Fault, NodeHealth
+from holdfast.models.plan import Finding, info, refuse, warn
+from holdfast.models.restore import ChangeRequest
+from holdfast.planning.restores.observed_cluster import ObservedCluster
+from holdfast.planning.restores.restore_nodes import FILE_RESTORING_MODES
+from holdfast.planning.text.name_lists import join_all
+
+OUTAGE_CAUSE = "outage_cause"
+_GENTLER = ("repair", "restore_objects", "replace_member")
+
+
+def with_outage_cause(
+    findings: Sequence[Finding], observed: ObservedCluster, request: ChangeRequest
+) -> tuple[Finding, ...]:
+    """Add the diagnosis to any driver's findings, none of which may call an unhealthy cluster healthy.
+
+    A loss of data has its own finding (restores/lost_data.py).
+    """
+    diagnosis = observed.diagnosis
+    if diagnosis is None or diagnosis.cause == "healthy" or observed.lost_data:
+        return tuple(findings)
+    findings = [_reworded(each, observed, diagnosis, request) for each in findings]
+    if diagnosis.cause == "unchecked":
+        return tuple(findings)
+    if diagnosis.cure in _GENTLER and not (diagnosis.cure == "replace_member" and request.replace):
+        return (warn(OUTAGE_CAUSE, diagnosis.summary, cure_hint(diagnosis, request.cluster)), *findings)
+    return (info(OUTAGE_CAUSE, diagnosis.summary), *findings)
+
+
+def _reworded(finding: Finding, observed: ObservedCluster, diagnosis: Diagnosis, request: ChangeRequest) -> Finding:
+    if finding.code != "cluster_healthy" or not request.restores_data or (observed.etcd and observed.etcd.is_sqlite):
+        return finding
+    text = f"etcd has a quorum ({observed.voters()}): a restore would discard everything written since the backup"
+    if finding.level != "refuse":
+        return finding.model_copy(update={"text": f"{text} (allowed)"})
+    hint = "To restore anyway: --allow cluster_healthy." if diagnosis.cure in _GENTLER else finding.hint
+    return finding.model_copy(update={"text": text, "hint": hint})
+
+
+def cure_hint(diagnosis: Diagnosis, cluster_id: str) -> str:
+    """Return the cure as a hint, which has room for one command."""
+    if diagnosis.cure == "repair":
+        return f"A repair loses no data. For the commands: holdfast member status {cluster_id}"
+    return f"{diagnosis.advice} Run: {diagnosis.commands[-1].line}" if diagnosis.commands else diagnosis.advice
+
+
+def check_repairs(observed: ObservedCluster, request: ChangeRequest) -> Iterator[Finding]:
+    """Refuse a restore or replacement that would stop the control plane, and then wait in vain for it to start."""
+    diagnosis = observed.diagnosis
+    if diagnosis is None:
+        return
+    problems: dict[str, list[str]] = {}
+    for node in (each for each in diagnosis.nodes if request.replace in (None, each.node)):
+        if fault := _obstacle(node, diagnosis, request):
+            problems.setdefault(fault.text, []).append(node.node)
+    if problems:
+        details = "; ".join(text.replace("{nodes}", join_all(nodes)) for text, nodes in problems.items())
+        yield refuse(
+            "node_needs_repair",
+            f"the run could not finish: {details}",
+            "If this is mistaken: --allow node_needs_repair. Otherwise repair the node, after which the cluster may "
+            f"need no restore. For the commands: holdfast member status {request.cluster}",
+        )
+
+
+def _obstacle(node: NodeHealth, diagnosis: Diagnosis, request: ChangeRequest) -> Fault | None:
+    """Return the fault that the run would not cure. Other checks cover disk space and certificates."""
+    # Unless the request names a source, the mode is chosen later, to suit the nodes.
+    restores_files = request.mode in FILE_RESTORING_MODES or not request.restores_data
+    gets_files = restores_files and node.has("files_missing")
+    for fault in node.faults:
+        if fault.blocks_restore == "always" or (fault.blocks_restore == "without_files" and not gets_files):
+            return fault
+        if fault.blocks_restore == "as_cause" and fault.cause == diagnosis.cause and not restores_files:
+            return fault
+    return None

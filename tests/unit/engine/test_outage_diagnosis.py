@@ -1,0 +1,203 @@
+"""The diagnosis on doubles of nodes: which cause wins, what the cure is, and what plans make of it."""
+
+import shlex
+from datetime import timedelta
+from typing import Any
+
+import pytest
+
+from builders.command_line import holdfast
+from builders.fake_node_restores import RestorableNodes, restorable_cluster, run_started_state
+from builders.http_api import HttpApi
+from builders.messages import mentions
+from builders.services import MemoryServices
+from holdfast.engine.chat.run_message import impact_lines
+from holdfast.errors import PermanentError, RefusedError, TransientError
+from holdfast.models.command import Command, CommandResult
+from holdfast.models.health import Diagnosis
+from holdfast.transports.base import Running
+from holdfast.transports.memory import MemoryTransport
+
+ALL = frozenset(("n1", "n2", "n3"))
+SOUND = {"data": "sound", "revision": 10**7}
+
+
+class Site:
+    def __init__(self) -> None:
+        self.services: MemoryServices
+        self.nodes: RestorableNodes
+        self.services, self.nodes, self.backup = restorable_cluster()
+        self.nodes.facts = {"db_size": 24_576}
+
+    def break_nodes(self, names: frozenset[str] | set[str], **health: Any) -> None:
+        self.nodes.etcd_down |= names
+        self.nodes.health = self.nodes.health | dict.fromkeys(names, health)
+
+    def fail_nodes(self, names: frozenset[str] | set[str], error: Exception, *, after_s: int = 0) -> list[str]:
+        """Make every call to these nodes fail, and return the list of those calls."""
+        calls, program, clock = [], self.nodes.program, self.services.clock
+
+        class Failing(MemoryTransport):
+            def run(self, node: str, key: str, command: Command, handle: str = "") -> Running | CommandResult:
+                if node not in names:
+                    return super().run(node, key, command, handle)
+                calls.append(node)
+                clock.advance(timedelta(seconds=after_s))
+                raise error
+
+        self.services.transport = Failing(sorted(ALL), program)
+        return calls
+
+    def run(self, *words: str) -> Any:
+        return holdfast(*words, services=self.services, while_waiting=[lambda: None] * 50)
+
+    @property
+    def verdict(self) -> Diagnosis:
+        """Also check the promises of the text: the verdict first, the command last, and at most 20 lines."""
+        verdict = Diagnosis.model_validate(
+            self.run("member", "status", "prod-1", "-o", "json").value["members"]["verdict"]
+        )
+        shown = self.run("member", "status", "prod-1")
+        lines = shown.stdout.splitlines()
+        assert (shown.code, lines[0]) == (0, f"prod-1: {verdict.summary}")
+        assert len(lines) <= 20
+        assert verdict.cure == "none" or lines[-1].strip() == verdict.commands[-1].line
+        assert [each.node for each in verdict.nodes] == sorted(ALL)
+        return verdict
+
+
+@pytest.fixture
+def site() -> Site:
+    return Site()
+
+
+UNREACHABLE = TransientError("node_unreachable", "timed out")
+
+
+@pytest.mark.parametrize(
+    ("names", "health", "expected"),
+    [
+        (ALL, {"service": "down", **SOUND}, ("service_down", "repair", "intact")),
+        (ALL, {"service": "down", "data": "damaged"}, ("service_down", "repair", "lost")),
+        (ALL, {"runtime": "down"}, ("service_down", "repair", "unchecked")),
+        (ALL, {"data": "damaged"}, ("data_damaged", "restore_backup", "lost")),
+        (
+            ALL,
+            {"etcd_log": "panic: freepages: failed to get all reachable pages"},
+            ("data_damaged", "restore_backup", "lost"),
+        ),
+        (ALL, {"etcd_log": "walpb: crc mismatch", **SOUND}, ("data_damaged", "restore_own_data", "intact")),
+        (ALL, SOUND, ("unknown", "restore_own_data", "intact")),
+        (ALL, {"data": "sound", "revision": 2}, ("unknown", "restore_backup", "lost")),
+        (ALL, {}, ("unknown", "restore_own_data", "unchecked")),
+        ({"n3"}, {"data": "damaged"}, ("data_damaged", "replace_member", "intact")),
+        ({"n3"}, {"service": "down"}, ("service_down", "repair", "intact")),
+    ],
+)
+def test_the_gentlest_cure_that_can_work_is_chosen(
+    site: Site, names: set[str], health: dict[str, Any], expected: tuple[str, str, str]
+) -> None:
+    site.break_nodes(names, **health)
+    verdict = site.verdict
+    assert (verdict.cause, verdict.cure, verdict.data) == expected
+
+
+def test_what_could_not_be_checked_is_not_called_healthy(site: Site) -> None:
+    site.nodes.facts = {"health": None}
+    verdict = site.verdict
+    assert (verdict.cause, {each.api_server.text for each in verdict.nodes}) == ("unchecked", {"unknown"})
+    assert "cluster is healthy" not in site.run("restore", "plan", "prod-1", "latest").stdout
+
+
+def test_expired_certificates_explain_what_is_down(site: Site) -> None:
+    site.break_nodes(ALL, **SOUND)
+    site.nodes.facts = {"db_size": 1, "certificates": [["/etc/kubernetes/pki/etcd/peer.crt", 1_000_000_000]]}
+    verdict = site.verdict
+    assert (verdict.cause, verdict.commands[0].line) == ("certificates_expired", "kubeadm certs renew all")
+    assert "peer.crt" in verdict.evidence[0]
+
+
+def test_a_low_disk_is_a_cause_only_of_what_is_down(site: Site) -> None:
+    site.nodes.facts = {"db_size": 1, "data_free": 1_000_000}
+    assert site.verdict.cause == "healthy"
+    site.break_nodes({"n2"})
+    assert mentions(site.verdict.summary, "disk is full on n2;")
+
+
+def test_nodes_that_cannot_even_store_a_step_are_diagnosed(site: Site) -> None:
+    site.fail_nodes(ALL, PermanentError("node_work_dir", "cannot create the directory /var/lib/holdfast/steps"))
+    verdict = site.verdict
+    assert (verdict.cause, verdict.cure, verdict.data) == ("disk_full", "repair", "unknown")
+
+
+def test_a_lost_encryption_configuration_is_taken_from_the_bundle_and_blocks_a_restore_without_files(
+    site: Site,
+) -> None:
+    path = "/etc/kubernetes/pki/encryption.yaml"
+    site.nodes.replacements = {"--allow-privileged=true": f"--encryption-provider-config={path}"}
+    verdict = site.verdict
+    assert (verdict.cause, verdict.cure) == ("files_missing", "repair")
+    assert shlex.split(verdict.commands[0].line)[-1].endswith(path.lstrip("/"))
+    with pytest.raises(RefusedError) as refused:
+        run_started_state(site.services, backup=site.backup, allow=["cluster_healthy"])
+    assert refused.value.code == "node_needs_repair"
+    assert run_started_state(site.services, backup=site.backup, mode="full", allow=["cluster_healthy"]).steps
+
+
+def test_a_webhooks_name_stays_one_word_of_the_command(site: Site) -> None:
+    owner = "validatingwebhookconfiguration/a;reboot"
+    site.nodes.health = {"n1": {"webhook": "policy.example", "webhook_configuration": owner}}
+    verdict = site.verdict
+    assert (verdict.cause, owner in shlex.split(verdict.commands[0].line)) == ("webhook_down", True)
+
+
+def test_members_that_reject_holdfasts_key_may_be_running(site: Site) -> None:
+    site.fail_nodes({"n2", "n3"}, PermanentError("ssh_key_rejected", "the host rejected the key", hint="Add the key."))
+    verdict = site.verdict
+    assert (verdict.cause, verdict.cure) == ("node_unreachable", "repair")
+    assert mentions(verdict.advice, "Do not restore", "Add the key")
+
+
+def test_a_member_that_cannot_be_queried_is_not_called_down(site: Site) -> None:
+    program = site.nodes.program
+
+    def without_tool(node: str, command: Command) -> CommandResult:
+        return CommandResult(0, "?") if "contents" in command.values else program(node, command)
+
+    site.services.transport = MemoryTransport(sorted(ALL), without_tool)
+    verdict = site.verdict
+    assert (verdict.cause, {each.etcd.text for each in verdict.nodes}) == ("unchecked", {"unknown"})
+
+
+@pytest.mark.parametrize("command", ["member status prod-1", "cluster check prod-1", "restore plan prod-1 latest"])
+def test_a_node_that_times_out_is_tried_once(site: Site, command: str) -> None:
+    calls = site.fail_nodes({"n3"}, UNREACHABLE, after_s=10)
+    site.run(*command.split())
+    assert calls == ["n3"]
+
+
+def test_a_dry_run_that_falls_back_to_a_backup_does_not_wait_for_a_node_again(site: Site) -> None:
+    site.nodes.facts = {}
+    site.break_nodes(ALL)
+    calls = site.fail_nodes({"n3"}, UNREACHABLE, after_s=10)
+    assert mentions(site.run("restore", "plan", "prod-1").stdout, "leaves out", "n3")
+    assert calls == ["n3"]
+
+
+def test_a_plan_names_the_gentler_cure_on_every_route(site: Site) -> None:
+    site.nodes.health = {name: {"api": "down", "api_log": "Error: unknown flag: --typo"} for name in ALL}
+    shown = site.run("restore", "plan", "prod-1", "latest").stdout
+    assert mentions(shown, "refused", "node_needs_repair")
+    assert mentions(shown, "API server is down", "holdfast member status prod-1")
+    assert "cluster is healthy" not in shown
+    assert "--typo" in HttpApi(site.services).get("/clusters/prod-1/members").value["verdict"]["evidence"][0]
+    plan = run_started_state(site.services, backup=site.backup, allow=["cluster_healthy", "node_needs_repair"])
+    assert mentions(str(impact_lines(plan)), "API server is down", "repair loses no data")
+
+
+def test_a_replacement_is_blocked_only_by_its_own_node(site: Site) -> None:
+    site.break_nodes({"n3"}, data="damaged")
+    site.nodes.health |= {"n1": {"service": "down"}}
+    assert site.run("member", "replace", "prod-1", "n3", "--dry-run").code == 0
+    site.break_nodes({"n3"}, service="down")
+    assert "node_needs_repair" in site.run("member", "replace", "prod-1", "n3", "--dry-run").stdout

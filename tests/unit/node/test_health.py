@@ -1,0 +1,78 @@
+"""health.sh quotes the line that explains a failure, without secrets, and lets etcd's own tool judge a database."""
+
+from pathlib import Path
+
+import pytest
+
+from builders.real_etcd import real_snapshot
+from builders.restore_node import RestoreNode
+from holdfast.facts.etcd_log import shows_damaged_data
+from holdfast.models.health import HealthProbe
+from holdfast.models.restore import RestoreFacts
+
+VALUES = dict.fromkeys(("uses_runtime", "etcd_responds", "api_log", "kubectl"), "")
+STARTED = '{"level":"info","msg":"ready to serve client requests"}'
+# Lines as etcd 3.5, kubelet 1.34 and K3s write them.
+PANIC = "panic: freepages: failed to get all reachable pages (page 12: multiple references)"
+NO_ADDRESS = (
+    '2026-12-29T10:42:27.1Z stderr F {"level":"fatal","ts":"2026-12-29T10:42:27Z","caller":"etcdmain/etcd.go:204",'
+    '"msg":"discovery failed","error":"listen tcp 192.0.2.11:2380: bind: cannot assign requested address"}'
+)
+
+
+@pytest.fixture(params=["dash", "busybox"])
+def node(request: pytest.FixtureRequest, tmp_path: Path) -> RestoreNode:
+    return RestoreNode(tmp_path / "node", request.param)
+
+
+def probe(node: RestoreNode, *log: str, state: str = "failed") -> HealthProbe:
+    (node.folder / "journal").write_text("\n".join((*log, "")))
+    node.stubs |= {"journalctl": f"cat {node.folder}/journal", "systemctl": f"echo {state}"}
+    report = node.run_ok("facts", probes_health="1", service="k3s", etcd_log="unit k3s", **VALUES)
+    health = RestoreFacts.model_validate(report).health
+    assert health
+    return health
+
+
+def test_the_last_fatal_line_since_the_last_start_is_quoted(node: RestoreNode) -> None:
+    noise = ("goroutine 1 [running]:", 'E1229 10:42:28.5 47 log.go:32] "Failed to get status"')
+    assert shows_damaged_data(probe(node, PANIC, *noise).etcd_log)
+    assert probe(node, PANIC, STARTED).etcd_log == ""
+    assert probe(node, PANIC, STARTED, *noise).service_log == '"Failed to get status"'
+    assert probe(node, NO_ADDRESS).etcd_log.startswith("discovery failed: listen tcp 192.0.2.11:2380: bind: cannot")
+    assert (probe(node, PANIC, state="active").service, probe(node, PANIC, state="active").service_log) == ("up", "")
+
+
+@pytest.mark.parametrize(
+    "text",
+    [
+        "proxy http://user:hunter2@proxy.example:3128 failed",
+        "invalid token K10abc123::server:hunter2",
+        "unknown flag --token hunter2",
+        "K3S_TOKEN=hunter2 is wrong",
+        'bad config: password: "hunter2"',
+        'secret=\\"hunter2\\"',
+        "Authorization: Bearer hunter2",
+        "bootstrap hunter.2123456789abcdef was rejected",
+        "illegal key c2VjcmV0IGlzhunter2cmV0K3NlY3JldA==",
+    ],
+)
+def test_a_quoted_line_has_no_secret(node: RestoreNode, text: str) -> None:
+    line = probe(node, f'time="2026-12-29T10:42:27Z" level=fatal msg={text}').service_log
+    assert ("***" in line, "hunter" in line) == (True, False)
+
+
+def test_paths_and_flags_stay_readable(node: RestoreNode) -> None:
+    text = "Error: open /etc/kubernetes/pki/apiserver-etcd-client.crt for --encryption-provider-config: no such file"
+    assert probe(node, text).service_log == text
+
+
+def test_etcds_tool_judges_the_database_and_leaves_it_unchanged(node: RestoreNode) -> None:
+    node.write_data()
+    file, database = node.data / "member/snap/db", real_snapshot("a")[:-32]
+    file.write_bytes(database)
+    sound = probe(node)
+    assert (sound.data, sound.revision > 0, file.read_bytes() == database) == ("sound", True, True)
+    for damaged in (bytes(len(database)), database[:8192] + bytes(len(database) - 8192)):
+        file.write_bytes(damaged)
+        assert probe(node).data == "damaged"
