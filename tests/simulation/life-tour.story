@@ -16,5 +16,12 @@ accept-meant-fall prod-1
 shrink-nightly prod-1 nights=2
 recover-as-advised prod-1 what=wipe minutes=5
 recover-as-advised prod-1 what=etcd-crashes minutes=5
+write prod-1
+recover-as-advised prod-1 what=etcd-stops minutes=5
+recover-as-advised prod-1 what=kubelet-fails minutes=5
+kubelet-fails prod-1 hosts=1
+repair prod-1
+etcd-stops prod-1
+repair prod-1
 approve-late prod-1 meanwhile=write minutes=20 allow=healthy
 resume-late prod-1 script=start_api meanwhile=write

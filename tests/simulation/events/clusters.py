@@ -7,7 +7,7 @@ from holdfast.planning.naming import scheduled_run_id
 from simulation.events.people import AGES, backup_at, has_backups
 from simulation.model import decompress
 from simulation.tables import event
-from simulation.world.cluster import USUAL_OBJECTS, Cluster
+from simulation.world.cluster import ETCD, USUAL_OBJECTS, Cluster
 from simulation.world.etcd import Etcd
 from simulation.world.world import World
 
@@ -19,6 +19,11 @@ def _is_serving(_: World, cluster: Cluster) -> bool:
 def _is_left_alone(_: World, cluster: Cluster) -> bool:
     """Nobody replaces the data manually while a restore is working on the same hosts."""
     return not any(each.status == "running" and each.is_approved for each in cluster.model.restores.values())
+
+
+def _start_kubelets(cluster: Cluster) -> None:
+    for host in cluster.hosts.values():
+        host.has_kubelet = True
 
 
 def _has_data(_: World, cluster: Cluster) -> bool:
@@ -45,13 +50,14 @@ def refill(_: World, cluster: Cluster, percent: int) -> None:
 @event("losses", 1, _is_left_alone)
 def wipe(_: World, cluster: Cluster) -> None:
     """Delete etcd's data on every host. As with kubeadm, the first one comes back as an empty etcd of one member."""
+    _start_kubelets(cluster)
     cluster.install(["n1"], "etcd-cluster", new_keys=False)
 
 
 @event("losses", 1, _is_left_alone)
 def reinstall(_: World, cluster: Cluster) -> None:
     for host in cluster.hosts.values():
-        host.aside, host.work = {}, {}
+        host.aside, host.work, host.has_kubelet = {}, {}, True
     cluster.install(cluster.hosts, cluster.new_key())
 
 
@@ -60,14 +66,38 @@ def restore_manually(world: World, cluster: Cluster, age: int) -> None:
     """Run `etcdutl snapshot restore`, without a revision bump."""
     snapshot = decompress(backup_at(cluster, age).body)
     etcd = Etcd.restored(snapshot, tuple(cluster.hosts), cluster.new_key())
+    _start_kubelets(cluster)
     cluster.replace_data(etcd)
     cluster.model.restored(etcd, world.now)
 
 
 @event("restores", 2, _is_serving, hosts=(3, 3, 2, 1))
-def etcd_crashes(_: World, cluster: Cluster, hosts: int) -> None:
+def etcd_crashes(world: World, cluster: Cluster, hosts: int) -> None:
+    """etcd stays down, because its database is damaged."""
     for host in [*cluster.hosts.values()][:hosts]:
         host.crashed = True
+        if cluster.access == "ssh":
+            world.nodes.readable_files.discard(host.name)
+
+
+def _has_serving_nodes(world: World, cluster: Cluster) -> bool:
+    return cluster.access == "ssh" and cluster.is_serving and _is_left_alone(world, cluster)
+
+
+@event("restores", 1, _has_serving_nodes)
+def etcd_stops(world: World, cluster: Cluster) -> None:
+    """etcd stays down on every host, for a reason that leaves its database as it is."""
+    for host in (each for each in cluster.hosts.values() if each.runs(ETCD)):
+        host.crashed = True
+        world.nodes.readable_files.add(host.name)
+
+
+@event("restores", 0.7, _has_serving_nodes, hosts=(3, 1))
+def kubelet_fails(world: World, cluster: Cluster, hosts: int) -> None:
+    """Hosts reboot, and their kubelets do not start."""
+    for host in (each for each in [*cluster.hosts.values()][:hosts] if each.runs(ETCD)):
+        host.has_kubelet = False
+        world.nodes.readable_files.add(host.name)
 
 
 @event("always", 6, lambda *at: not at[1].is_whole and _is_left_alone(*at))
@@ -78,7 +108,7 @@ def repair(_: World, cluster: Cluster) -> None:
     cluster.replace_data(etcd)
     cluster.set_encryption_keys(*cluster.hosts["n1"].encryption_keys)
     for host in cluster.hosts.values():
-        host.aside = {}
+        host.aside, host.has_kubelet = {}, True
     cluster.model.served(etcd)
 
 

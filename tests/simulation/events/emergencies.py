@@ -3,6 +3,7 @@
 from datetime import timedelta
 
 from simulation.events.restores import request_restore
+from simulation.rules.advice import verdict_in, wanted_data_on_nodes
 from simulation.tables import EVENTS, event
 from simulation.world.cluster import Cluster
 from simulation.world.terminal import Reply, recommended_restores
@@ -20,6 +21,7 @@ _MEANWHILE: dict[str, dict[str, str | int]] = {
     "restore": {"backup": 1, "mode": "etcd"},
     "back-up": {},
 }
+_OUTAGES: dict[str, dict[str, str | int]] = {"etcd-stops": {}, "kubelet-fails": {"hosts": 3}}
 
 
 def _is_ready(_: World, cluster: Cluster) -> bool:
@@ -36,7 +38,7 @@ def _wait(world: World, minutes: int) -> None:
 def _let_happen(world: World, cluster: Cluster, name: str) -> None:
     if EVENTS[name].when(world, cluster):
         cluster.model.events.append(name)
-        EVENTS[name].action(world, cluster, **_MEANWHILE[name])
+        EVENTS[name].action(world, cluster, **(_MEANWHILE | _OUTAGES)[name])
 
 
 def _approve(world: World, request: Reply) -> None:
@@ -46,7 +48,7 @@ def _approve(world: World, request: Reply) -> None:
         world.scheduler.settle()
 
 
-@event("emergencies", 4, _is_ready, what=("wipe", "etcd-crashes"), minutes=(5, 5, 1500))
+@event("emergencies", 4, _is_ready, what=("wipe", "etcd-crashes", "etcd-stops", "kubelet-fails"), minutes=(5, 5, 1500))
 def recover_as_advised(world: World, cluster: Cluster, what: str, minutes: int) -> None:
     """Lose etcd, notice that after some minutes, and run the command that `member status` recommends."""
     _let_happen(world, cluster, "write")
@@ -55,9 +57,14 @@ def recover_as_advised(world: World, cluster: Cluster, what: str, minutes: int) 
     _wait(world, minutes)
     world.observe("step")
     situation = cluster.model.situation
-    for words in recommended_restores(world.terminal.type("member", "status", cluster.id).value)[:1]:
+    on_nodes = wanted_data_on_nodes(world, cluster)
+    verdict = verdict_in(world.terminal.type("member", "status", cluster.id))
+    if verdict.get("cause") == "service_down":
+        _let_happen(world, cluster, "repair")
+    for words in recommended_restores(verdict)[:1]:
         _approve(world, world.terminal.run(*words))
-    world.observe("advice followed", cluster=cluster, is_restored=cluster.model.situation > situation)
+    is_restored = cluster.model.situation > situation or verdict.get("cause") == "service_down"
+    world.observe("advice followed", cluster=cluster, is_restored=is_restored, on_nodes=on_nodes)
 
 
 @event(

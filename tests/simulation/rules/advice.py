@@ -1,6 +1,7 @@
-"""Rule 9: after an outage or a wipe, the recommended command restores the newest wanted state that is stored."""
+"""Rule 9: after an outage or a wipe, the recommended command gives the newest wanted state, stored or on a node."""
 
 from datetime import datetime
+from typing import Any
 
 from holdfast.engine.catalogue.standing import find_latest
 from holdfast.engine.continuous.points import resolve_point
@@ -10,12 +11,50 @@ from holdfast.models.restore_source import RestoreSource
 from holdfast.planning.continuous.merges import target_options
 from simulation.model import Backup, ClusterModel, State
 from simulation.tables import EXPECTED, ORDINARY, Violations, rule
-from simulation.world.cluster import Cluster
+from simulation.world.cluster import ETCD, Cluster
 from simulation.world.etcd import Etcd
 from simulation.world.terminal import Reply, Words, recommended_restores
 from simulation.world.world import World
 
-EXPECTED |= {"advice after an outage", "advice after a wipe"}
+EXPECTED |= {
+    "advice after an outage",
+    "advice after a wipe",
+    "advice with data on the nodes",
+    "advice to repair a node",
+}
+
+
+def verdict_in(reply: Reply) -> dict[str, Any]:
+    return dict(reply.value.get("members", {}).get("verdict") or {})
+
+
+def wanted_data_on_nodes(world: World, cluster: Cluster) -> State | None:
+    """Return the state that a cluster which is down still has on its nodes, if that continues a wanted backup."""
+    model, wanted = cluster.model, cluster.model.wanted(world.now)
+    readable = (host for host in cluster.hosts.values() if host.runs(ETCD) or host.name in world.nodes.readable_files)
+    current = model.datastores[-1]
+    if cluster.etcd or not any(host.data is current for host in readable) or not (wanted and wanted[0].state):
+        return None
+    state = model.state_of(current)
+    # After a manual restore, the nodes' revision is below the backups', as if they were stale.
+    is_continued = model.situation == 1 or (model.replaced_by[-1] and model.situation not in model.restarts_empty)
+    return state if is_continued and state.includes(wanted[0].state) else None
+
+
+@rule(9, "step")
+def a_broken_node_is_repaired_and_not_restored(world: World) -> Violations:
+    cluster = world.reached_by("ssh")
+    is_changing = world.scheduler.is_busy or any(host.aside for host in cluster.hosts.values())
+    if is_changing or all(host.has_kubelet for host in cluster.hosts.values()):
+        return
+    verdict = verdict_in(world.terminal.observe("member", "status", cluster.id))
+    if verdict:
+        world.count("advice to repair a node")
+    if verdict and (verdict["cause"] != "service_down" or recommended_restores(verdict)):
+        yield "broken-node-not-named", f"a kubelet is down, but the verdict is: {verdict['summary']}"
+    plan = world.terminal.observe("restore", "plan", cluster.id, "latest", "--allow", "cluster_healthy")
+    if not plan.code:
+        yield "restore-cannot-finish", "a kubelet is down, but a restore is possible"
 
 
 @rule(9, "step")
@@ -28,8 +67,14 @@ def the_advice_loses_nothing(world: World) -> Violations:
     wanted = model.wanted(world.now, is_wiped=etcd is not None and model.has_uids)
     if not wanted or (etcd and model.state_of(etcd).identity == wanted[0].identity):
         return
-    newest = _newest_stored(world, model, wanted[0])
-    members = world.terminal.observe("member", "status", cluster.id).value
+    if not all(host.has_kubelet for host in cluster.hosts.values()):
+        return
+    newest, on_nodes = _newest_stored(world, model, wanted[0]), wanted_data_on_nodes(world, cluster)
+    members = verdict_in(world.terminal.observe("member", "status", cluster.id))
+    if on_nodes and members:
+        world.count("advice with data on the nodes")
+        if (members["data"], members["cure"]) != ("intact", "restore_own_data"):
+            yield "advice-ignores-nodes", f"the nodes have every write, but: {members['summary']}. {members['advice']}"
     statuses = world.terminal.observe("status", cluster.id).value.get("clusters", ())
     for words in recommended_restores([members, *(each.get("lost_data") for each in statuses)]):
         world.count("advice after a wipe" if etcd else "advice after an outage")
@@ -114,8 +159,10 @@ def own_data_is_the_newest(world: World, cluster: Cluster, run: str, old: Etcd |
 
 
 @rule(9, "advice followed")
-def the_advice_works(world: World, cluster: Cluster, is_restored: bool) -> Violations:
+def the_advice_works(world: World, cluster: Cluster, is_restored: bool, on_nodes: State | None) -> Violations:
     model = cluster.model
+    if on_nodes and is_restored and cluster.etcd and not model.state_of(cluster.etcd).includes(on_nodes):
+        yield "advice-loses-data-on-nodes", f"{model.id} is back, but lacks writes that its nodes still had"
     if set(model.events) <= ORDINARY and model.has_uids and model.wanted(world.now) and not is_restored:
         yield "advice-restores-nothing", f"{model.id} was lost, and no recommended command brought it back"
 

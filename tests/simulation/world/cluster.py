@@ -27,19 +27,21 @@ _INSTALLED = ("namespaces/kube-system", "namespaces/default", "configmaps/kube-s
 class Host:
     """`aside` maps each stopped pod to the run that moved its manifest. `work` has each run's files.
 
-    `prepared` has the files that a run has built before its approval, and not taken over yet.
+    `prepared` has the files that a run has built before its approval, and not taken over yet. A host that
+    has rebooted without its kubelet runs no pod, whatever its data.
     """
 
     name: str
     data: Etcd | None = None
     crashed: bool = False
+    has_kubelet: bool = True
     encryption_keys: tuple[str, ...] = ()
     aside: dict[str, str] = field(default_factory=dict)
     work: dict[str, "RunFolder"] = field(default_factory=dict)
     prepared: dict[str, "RunFolder"] = field(default_factory=dict)
 
     def runs(self, pod: str) -> bool:
-        return pod not in self.aside and self.data is not None and not self.crashed
+        return pod not in self.aside and self.data is not None and not self.crashed and self.has_kubelet
 
 
 @dataclass

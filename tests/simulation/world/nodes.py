@@ -180,7 +180,19 @@ class Nodes(MemoryTransport):
             "tools": ["curl", "zstd", "gzip", "openssl", "tar", "systemctl", "crictl", "ctr", "flock"],
             "encryption_keys": _key_names(host),
             "unfinished": sorted(set(host.aside.values())),
+            "kubelet": host.has_kubelet,
+            "health": self._health(host),
         }
+
+    def _health(self, host: Host) -> Report:
+        is_ready = host.data is self.cluster.etcd and host.runs(ETCD)
+        api = "down" if not host.runs(API) else "up" if is_ready else "unready"
+        report: Report = {"service": "up" if host.has_kubelet else "down", "runtime": "up", "api": api}
+        if host.data is None or host.runs(ETCD):
+            return report
+        if host.name in self.readable_files:
+            return report | {"data": "sound", "revision": host.data.revision}
+        return report | ({"data": "damaged"} if host.crashed else {})
 
     def _prepare(self, host: Host, values: Values) -> Report:
         run, folder = _run_of(values), RunFolder(self._download(values))
@@ -238,6 +250,8 @@ class Nodes(MemoryTransport):
         return {"removed": True}
 
     def _stop_pods(self, host: Host, values: Values) -> Report:
+        if values.get("needs_kubelet") and not host.has_kubelet:
+            raise ScriptError("kubelet_not_active")
         self._report("stop_pods", values)
         host.aside = dict.fromkeys(_pods(values), _run_of(values)) | host.aside
         return {"stopped": _pods(values)}
