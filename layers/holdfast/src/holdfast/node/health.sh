@@ -74,11 +74,19 @@ kubelet_age_s() { # print the age of the kubelet process; fails if there is none
 	[ "$1" != Z ] && echo $(($(uptime_s) - ${20} / 100))
 }
 
+is_kubelet_active() { # OpenShift before 4.6 runs kubelet as hyperkube
+	[ "$(briefly systemctl is-active kubelet 2>/dev/null)" = active ]
+}
+
 service_state() {
 	case $service in
 	'') echo unknown ;;
 	kubelet) # a misconfigured kubelet runs for a moment after each restart
-		if age_s=$(kubelet_age_s) && { [ "$age_s" -ge 3 ] || { sleep 2 && kubelet_age_s >/dev/null; }; }; then echo up; else echo down; fi
+		if age_s=$(kubelet_age_s); then
+			[ "$age_s" -ge 3 ] || { sleep 2 && kubelet_age_s >/dev/null; }
+		else
+			is_kubelet_active && sleep 2 && is_kubelet_active
+		fi && echo up || echo down
 		;;
 	*)
 		case $(briefly systemctl is-active "$service" 2>/dev/null) in
