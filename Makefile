@@ -145,6 +145,7 @@ compile-tests: setup
 
 programs: system
 	@.ci/newest_etcd.sh .tools/etcd || echo "NOT TESTED on the newest etcd, for the reason above" >&2
+	@.ci/old_etcd.sh .tools/etcd-3.4 || echo "NOT TESTED on etcd 3.4, for the reason above" >&2
 	@.ci/docker.sh .tools/docker || echo "NOT TESTED with a real Docker, for the reason above" >&2
 	@.ci/minio.sh .tools/minio || echo "NOT TESTED with a real MinIO, for the reason above" >&2
 	@.ci/kubernetes.sh .tools/kubernetes || echo "NOT TESTED on a real Kubernetes, for the reason above" >&2

@@ -1,4 +1,4 @@
-"""Access to etcd: the contract (base.py), its gRPC client, a test double (memory.py) and the file format (format/)."""
+"""Access to etcd: the contract (base.py), its gRPC client, a test double (memory.py) and its files (format/, wal/)."""
 
 import os
 

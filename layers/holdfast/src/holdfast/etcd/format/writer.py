@@ -71,6 +71,8 @@ class DatabasePages:
 
     Each lease that a record refers to is written too, or its keys would never expire. Its TTL in seconds comes from
     `lease_ttls`, which is read after the last record, or else from `base`, or else is Kubernetes' default.
+
+    `added` has further items for the small buckets, which replace those with the same keys.
     """
 
     def __init__(
@@ -80,8 +82,10 @@ class DatabasePages:
         revision: int,
         lease_ttls: Mapping[int, int] | None = None,
         base: PageSource | None = None,
+        added: Mapping[bytes, Mapping[bytes, bytes]] | None = None,
     ) -> None:
         self._records, self._revision, self._lease_ttls, self._base = records, revision, lease_ttls, base
+        self._added = added or {}
         self.meta = b""
 
     def __iter__(self) -> Iterator[bytes]:
@@ -94,7 +98,7 @@ class DatabasePages:
         buckets[b"alarm"] = {}
         buckets[b"meta"] |= dict.fromkeys((b"finishedCompactRev", b"scheduledCompactRev"), revision_key(self._revision))
         for name, items in buckets.items():
-            roots[name] = yield from writer.tree(sorted(items.items(), reverse=True))
+            roots[name] = yield from writer.tree(sorted({**items, **self._added.get(name, {})}.items(), reverse=True))
         self.meta = yield from writer.finish(roots)
 
 

@@ -1,0 +1,176 @@
+"""Prove that a base and a run of entries share a history, and find the last entry that the base includes.
+
+Neither the cluster id nor the base's `consistent_index` proves that: the id survives a wipe, a restore starts the
+indexes again, and a merged backup has the index of its own base. So the entries up to that index must explain the
+base's newest records.
+"""
+
+from collections.abc import Iterator
+from itertools import groupby
+from typing import NamedTuple
+
+from holdfast.etcd.format.bolt import BoltFile
+from holdfast.etcd.format.record import TOMBSTONE_KEY_BYTES, main_revision
+from holdfast.etcd.format.source import PageSource
+from holdfast.etcd.wal.log import Run
+from holdfast.etcd.wal.requests import (
+    Alarm,
+    Delete,
+    Grant,
+    Message,
+    Put,
+    Request,
+    Revoke,
+    Transaction,
+    UnknownRequestError,
+)
+from holdfast.etcd.wal.store import Store
+from holdfast.models.database import DatabaseHead
+
+# The number of revisions with a put that must be explained, unless the base or the run has fewer.
+_PUTS_AS_PROOF = 4
+_MAX_LEASE_RECORD_BYTES = 256
+
+
+class UnprovenError(Exception):
+    """The message continues a sentence about the log, in which "it" is the base."""
+
+
+class _Change(NamedTuple):
+    key: bytes
+    value: bytes | None  # None for a deletion
+    lease: int
+
+
+class Meeting(NamedTuple):
+    """The base includes the entries up to `last`. The one at `newest` made its newest record."""
+
+    last: int
+    newest: int
+
+
+def is_merged(head: DatabaseHead) -> bool:
+    """Return whether Holdfast wrote the database. etcd's own has had several transactions before its first key."""
+    return head.txid <= 1
+
+
+def find_meeting(base: PageSource, head: DatabaseHead, run: Run) -> Meeting:
+    """Raises UnprovenError."""
+    index = _merged_index(base, run) if is_merged(head) else head.consistent_index
+    if index < run.first:
+        raise UnprovenError(f"starts at entry {run.first}, and it ends earlier, at entry {index}")
+    if index > run.last:
+        raise UnprovenError(f"ends at entry {run.last}, and it is further, at entry {index}")
+    term = dict(BoltFile(base).items(b"meta")).get(b"term")
+    if term and not is_merged(head) and int.from_bytes(term) not in (0, run.term(index)):
+        raise UnprovenError(f"is from another history: they disagree about the term of entry {index}")
+    return Meeting(index, _explain(base, run, index))
+
+
+def _merged_index(base: PageSource, run: Run) -> int:
+    """Return the only entry that can have made the base's last revision."""
+    changes = next(_newest_revisions(base), [])
+    put = next((each for each in changes if each.value is not None), None)
+    if put is None:
+        raise UnprovenError("cannot be matched with it, because it was merged and ends in a deletion")
+    candidates = (index for index in range(run.first, run.last + 1) if (put.value or put.key) in run.record(index))
+    found = [index for index in candidates if _explains(_request(run, index), changes)]
+    if len(found) != 1:
+        raise UnprovenError(f"has {len(found)} entries that could have made its last revision")
+    return found[0]
+
+
+def _explain(base: PageSource, run: Run, index: int) -> int:
+    """Find the base's newest revisions among the entries up to `index`, and return the entry of the very newest."""
+    newest, puts, position = 0, 0, index + 1
+    for changes in _newest_revisions(base):
+        earlier = range(position - 1, run.first - 1, -1)
+        found = next((each for each in earlier if _explains(_request(run, each), changes)), None)
+        if found is None:
+            if puts and not any(_possible_puts(_request(run, each)) for each in earlier):
+                break  # older records came before the run
+            raise UnprovenError("does not explain its newest records, so they may be from different histories")
+        newest, position = newest or found, found
+        puts += any(each.value is not None for each in changes)
+        if puts == _PUTS_AS_PROOF:
+            break
+    if not puts:
+        raise UnprovenError("cannot be matched with it, because it has no keys")
+    return newest
+
+
+def _newest_revisions(base: PageSource) -> Iterator[list[_Change]]:
+    leaves = BoltFile(base).leaves(b"key")
+    records = ((position, data[start:end]) for data, elements in leaves for position, start, end in reversed(elements))
+    for _, group in groupby(records, key=lambda record: main_revision(record[0])):
+        messages = ((len(position) == TOMBSTONE_KEY_BYTES, Message(data)) for position, data in group)
+        yield [_Change(each.bytes(1), None if gone else each.bytes(5), each.number(6)) for gone, each in messages]
+
+
+def _request(run: Run, index: int) -> Request:
+    """Only a known request can explain a record."""
+    try:
+        return run.request(index)
+    except UnknownRequestError:
+        return None
+
+
+def _possible_puts(request: Request) -> list[Put]:
+    return [each for each in request.possible() if isinstance(each, Put)] if isinstance(request, Transaction) else []
+
+
+def _explains(request: Request, changes: list[_Change]) -> bool:
+    if not isinstance(request, Transaction):
+        return isinstance(request, Revoke) and all(each.value is None for each in changes)
+    operations = list(request.possible())
+    return all(any(_makes(operation, change) for operation in operations) for change in changes)
+
+
+def _makes(operation: object, change: _Change) -> bool:
+    if change.value is None:
+        return isinstance(operation, Delete) and operation.span.has(change.key)
+    return (
+        isinstance(operation, Put)
+        and operation.key == change.key
+        and (operation.keeps_value or operation.value == change.value)
+        and (operation.keeps_lease or operation.lease == change.lease)
+    )
+
+
+def prepare(store: Store, run: Run, meeting: Meeting) -> None:
+    """Check the loaded base against the entries that it claims to include, or add the leases that a merge left out.
+
+    Raises UnprovenError or UnknownRequestError.
+    """
+    if is_merged(store.head):
+        _recall_leases(store, run, meeting.last)
+        return
+    # etcd 3.5.0 to 3.5.2 could store an index before applying its entry.
+    for index in range(meeting.last, meeting.newest, -1):
+        request = _request(run, index)
+        if isinstance(request, Alarm | Grant | Revoke):  # earlier entries met other alarms or leases than the base has
+            return
+        if isinstance(request, Transaction) and _possible_puts(request) and _is_missing(store, request):
+            raise UnprovenError(f"has a write in entry {index} that it claims to include, but lacks")
+
+
+def _is_missing(store: Store, request: Transaction) -> bool:
+    """A key that was put and then deleted leaves no record in a base that is compacted up to its revision."""
+    return store.head.compact_revision < store.revision and bool(store.changes(request))
+
+
+def _recall_leases(store: Store, run: Run, last: int) -> None:
+    granted: dict[int, Grant] = {}
+    store.ended = set()
+    for index in (each for each in range(run.first, last + 1) if len(run.record(each)) <= _MAX_LEASE_RECORD_BYTES):
+        request = _request(run, index)
+        if isinstance(request, Grant):
+            granted.setdefault(request.lease, request)
+            store.ended.discard(request.lease)
+        elif isinstance(request, Revoke):
+            granted.pop(request.lease, None)
+            store.ended.add(request.lease)
+        elif isinstance(request, Alarm):  # the grants before it may have failed
+            granted.clear()
+    for grant in granted.values():
+        store.grant(grant)
