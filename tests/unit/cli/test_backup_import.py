@@ -3,6 +3,7 @@
 import gzip
 import io
 import json
+import shutil
 import tarfile
 import zipfile
 from collections.abc import Callable
@@ -20,6 +21,7 @@ from builders.real_etcd import real_snapshot
 from builders.services import START, MemoryServices, services_with
 from builders.specs import cluster_spec
 from builders.started_backups import run_started_backup
+from builders.wal_writer import WalWriter, put_request
 from holdfast.distributions.k3s.token import token_bundle, token_key
 from holdfast.engine.catalogue.catalog import list_backups, load_manifest
 from holdfast.engine.catalogue.retention import plan_retention
@@ -272,3 +274,21 @@ def test_a_restore_of_an_import_is_planned_by_its_name(site: Site) -> None:
 
     assert refusals("etcd") == []
     assert "bundle_missing" in refusals("full")
+
+
+@pytest.mark.parametrize("is_archived", [False, True])
+def test_a_data_folder_is_imported_with_the_writes_in_its_log(tmp_path: Path, is_archived: bool) -> None:
+    site, member, log = Site(tmp_path), tmp_path / "etcd/member", WalWriter(index=16)
+    log.append(put_request(b"/registry/configmaps/default/saved", b"1"), put_request(b"/registry/secrets/a/last", b"2"))
+    for folder in ("snap", "wal"):
+        (member / folder).mkdir(parents=True)
+    (member / "snap/db").write_bytes(etcd_database([put(2, b"/registry/configmaps/default/saved", b"1")]))
+    for name, content in log.files().items():
+        (member / "wal" / name).write_bytes(content)
+    path = shutil.make_archive(str(tmp_path / "etcd"), "gztar", member.parent) if is_archived else str(member.parent)
+
+    started = holdfast("backup", "import", "prod-1", path, "--taken-at", "2026-03-18T22:00Z", services=site.services)
+
+    assert started.code == 0, started.stderr
+    manifest = load_manifest(site.services.reader, "prod-1", run_started_backup(site.services).backup_id or "")[0]
+    assert (manifest.database.revision, "entries 18 to 18" in str(manifest.warnings)) == (3, True)

@@ -26,7 +26,9 @@ def import_backup(
     file: Annotated[
         Path,
         typer.Argument(
-            metavar="FILE", readable=False, help="Snapshot file (plain, compressed, or in a zip or tar archive)."
+            metavar="FILE",
+            readable=False,
+            help="Snapshot file (plain, compressed, or in a zip or tar archive), or a stopped member's data folder.",
         ),
     ],
     companion: Annotated[

@@ -9,7 +9,7 @@ import typer
 from holdfast.cli.context import session_of
 from holdfast.cli.options import GLOBAL_OPTIONS_HELP
 from holdfast.cli.output.render import human_bytes, key_value_table, print_result, table
-from holdfast.cli.snapshots import snapshot_objects
+from holdfast.cli.snapshots import snapshot_objects, snapshot_salvage
 from holdfast.cli.snapshots.snapshot_file import FileArgument, refuse_cluster_id, standard_input
 
 if TYPE_CHECKING:
@@ -19,7 +19,7 @@ if TYPE_CHECKING:
     from holdfast.errors import HoldfastError
     from holdfast.models.database import DatabaseSummary
 
-app = typer.Typer(help="Inspect snapshot files.", no_args_is_help=True)
+app = typer.Typer(help="Inspect and salvage snapshot files.", no_args_is_help=True)
 
 MAX_SHOWN_RESOURCES = 15
 _STYLES = {"sound": "bold green", "unproven": "bold yellow", "damaged": "bold red", "no_snapshot": "bold red"}
@@ -28,6 +28,7 @@ _STYLES = {"sound": "bold green", "unproven": "bold yellow", "damaged": "bold re
 app.command("list", epilog=GLOBAL_OPTIONS_HELP)(snapshot_objects.list_objects)
 app.command("get", epilog=GLOBAL_OPTIONS_HELP)(snapshot_objects.get_object)
 app.command("diff", epilog=GLOBAL_OPTIONS_HELP)(snapshot_objects.diff)
+app.command("salvage", epilog=GLOBAL_OPTIONS_HELP)(snapshot_salvage.salvage)
 
 
 @app.command(epilog=GLOBAL_OPTIONS_HELP)

@@ -6,6 +6,7 @@ Entries are recognized by content, because K3s and RKE use arbitrary names. Memo
 import errno
 import io
 import os
+import re
 import struct
 import tarfile
 import tempfile
@@ -48,10 +49,11 @@ class DatabaseScanner:
     """One scan of a file for etcd databases.
 
     `database_names` lists the databases found. Unless there is exactly one, `scan_error` returns the error to raise.
+    Files whose names match `also` are treated as databases, whatever they hold.
     """
 
-    def __init__(self, work_dir: Path | None = None) -> None:
-        self._work_dir = work_dir
+    def __init__(self, work_dir: Path | None = None, also: re.Pattern[str] | None = None) -> None:
+        self._work_dir, self._also = work_dir, also
         self.database_names: list[str] = []
         self._others: list[tuple[str, HoldfastError]] = []
         self._entries = self._skipped_bytes = 0
@@ -63,7 +65,7 @@ class DatabaseScanner:
         """
         start = file.peek(START_BYTES)
         nested = self._unwrap(file, start, name, depth + 1)
-        if looks_like_database(start):
+        if looks_like_database(start) or (self._also and self._also.search(name)):
             self.database_names.append(name)
             yield file
         elif nested is None:

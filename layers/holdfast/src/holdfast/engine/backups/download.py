@@ -13,6 +13,7 @@ from holdfast.engine.catalogue.damage import reporting_damage
 from holdfast.engine.catalogue.signing import SignedManifest, load_signed
 from holdfast.engine.services import Services
 from holdfast.errors import PermanentError, RefusedError
+from holdfast.etcd.format.writer import DatabasePages, write_pages
 from holdfast.planning.naming import MANIFEST, SIGNATURE, backup_key
 
 DATABASE = "snapshot.db"
@@ -54,6 +55,12 @@ def download(
     if signed.signature == "valid":
         (directory / SIGNATURE).write_bytes(reader.read(backup_key(cluster_id, backup, SIGNATURE)))
     return target, signed
+
+
+def write_database(target: Path, database: DatabasePages) -> None:
+    """Write a snapshot (mode 0600). An error leaves no file."""
+    with _new_file(target) as file:
+        write_pages(file, database)
 
 
 @contextmanager

@@ -11,11 +11,15 @@ from dataclasses import dataclass
 from datetime import datetime
 from itertools import chain
 from pathlib import Path
+from tempfile import TemporaryDirectory
+from typing import NamedTuple
 
 from holdfast.distributions import distribution_of
 from holdfast.distributions.base import Distribution
 from holdfast.engine.backups.adoption import refuse_imported
 from holdfast.engine.backups.companions import archive_beside, pack_companion
+from holdfast.engine.backups.data_folders import has_log, salvage_folders
+from holdfast.engine.backups.download import write_database
 from holdfast.engine.backups.inspect import OpenSnapshot, open_file
 from holdfast.engine.backups.transfer import transfer_snapshot
 from holdfast.engine.backups.unpacking import READ_BYTES
@@ -38,6 +42,7 @@ from holdfast.planning.backups.imports import imported_backup_id, is_compared, o
 from holdfast.planning.backups.parts import part_size
 from holdfast.planning.backups.snapshot_time import TOLERANCE, time_of_import
 from holdfast.planning.naming import backup_id, run_id, upload_key
+from holdfast.planning.text.salvage import salvage_loss, salvage_source
 
 _FORCE = "To import it anyway, add --force."
 
@@ -81,11 +86,13 @@ def check_file(
     if companion is None and driver.companion == "archive":
         companion = archive_beside(path)
     with ExitStack() as stack:
+        salvaged = stack.enter_context(_salvaged(path))
         with _about(path):
-            snapshot = stack.enter_context(open_file(path))
+            snapshot = stack.enter_context(open_file(salvaged.file if salvaged else path))
             database = read_summary(snapshot.source, snapshot.sha256, snapshot.size)
         entries = [each.entry for each in read_standings(services.reader, spec.id, now, drills=False)]
         findings = (*origin_findings(spec, file, database, entries), *_file_findings(driver, file, snapshot, companion))
+        findings += salvaged.findings if salvaged else ()
         if not force and (refusal := next((each for each in findings if each.level == "refuse"), None)):
             raise RefusedError(refusal.code, refusal.text, hint=refusal.hint)
         packed = pack_companion(driver, companion, path, snapshot.source) if companion else None
@@ -109,6 +116,26 @@ def check_file(
         )
 
 
+class _SalvagedFile(NamedTuple):
+    file: Path
+    findings: tuple[Finding, ...]
+
+
+@contextmanager
+def _salvaged(path: Path) -> Iterator[_SalvagedFile | None]:
+    """Rebuild a snapshot if the path is a data folder, or an archive of one. Raises as `salvage_folders`."""
+    with _about(path):
+        is_data_folder = has_log(path)
+    if not is_data_folder:
+        yield None
+        return
+    with TemporaryDirectory(prefix="holdfast-") as folder:
+        with salvage_folders([path]) as salvaged:
+            write_database(Path(folder, "snapshot.db"), salvaged.pages)
+        text = f"it was rebuilt from {salvage_source(salvaged.report)}; lost: {salvage_loss(salvaged.report)}"
+        yield _SalvagedFile(Path(folder, "snapshot.db"), (warn("salvaged", sanitize(text, 1000)),))
+
+
 def _require_name_selects(services: Services, cluster_id: str, name: str, backup: str) -> None:
     """Raise InvalidInputError `backup_name_invalid` if the name would still stand for a newer backup."""
     newest = max(backups_named(services.reader, cluster_id, name), default="")
@@ -127,7 +154,7 @@ def _about(path: Path) -> Iterator[None]:
         raise DamagedError(error.code, f"{path}: {error.message}", hint=hint) from error
     except InvalidInputError as error:
         if path.is_dir():
-            hint = "Pass the snapshot file in it. In a data folder, that is member/snap/db."
+            hint = "Pass the snapshot file in it, or a whole data folder."
             raise InvalidInputError(error.code, error.message, hint=hint) from error
         if error.code == "file_unreadable":
             raise

@@ -1,0 +1,195 @@
+"""Salvage copies of members' data folders, which may be in archives (etcd/wal has the method). They are only read."""
+
+import errno
+import fcntl
+import os
+import re
+from collections import defaultdict
+from collections.abc import Iterable, Iterator, Sequence
+from contextlib import ExitStack, contextmanager
+from io import BufferedReader
+from pathlib import Path
+from tempfile import TemporaryFile
+from typing import Any, BinaryIO
+
+from holdfast.engine.backups.contents import MAX_ENTRIES, DatabaseScanner
+from holdfast.engine.backups.inspect import open_file
+from holdfast.engine.backups.unpacking import buffered, chunks_of, free_bytes, too_large
+from holdfast.errors import DamagedError, InvalidInputError, PermanentError, RefusedError
+from holdfast.etcd.format.source import FileSource, PageSource
+from holdfast.etcd.wal.log import FILE_NAME, MemberLog, read_log
+from holdfast.etcd.wal.salvage import NOTHING_EXACT, Base, Salvaged, salvage
+from holdfast.models.text import sanitize
+
+_LOG_FILE = re.compile(rf"(?:^|/|: )({FILE_NAME.pattern})$")
+# A database that the leader has sent keeps its own name until etcd applies it.
+_MEMBER_FILE = re.compile(rf"{_LOG_FILE.pattern}|(?:^|/|: )(?:db|[0-9a-f]{{16}}\.snap\.db)$")
+_HOW_TO = "See docs/how-to/salvage-a-damaged-database.md."
+
+type _Files = dict[str, PageSource]
+
+
+@contextmanager
+def salvage_folders(
+    paths: Sequence[Path], base: Path | None = None, work_dir: Path | None = None
+) -> Iterator[Salvaged]:
+    """Yield the newest exact state in the folders, archives and `base`, which is a snapshot.
+
+    Raises PermanentError `salvage_impossible`, RefusedError `file_in_use`, or as `open_file`.
+    """
+    with ExitStack() as stack:
+        files: _Files = {}
+        for path in dict.fromkeys(paths):
+            files |= _member_files(path, stack, work_dir)
+        logs = _read_logs(files)
+        _require_one_cluster(logs)
+        bases, unused = _own_bases(files)
+        if base:
+            source = stack.enter_context(open_file(base, work_dir=work_dir)).source
+            bases.append(Base.of(str(base), source))
+        try:
+            yield stack.enter_context(salvage(logs, bases, work_dir, unused=unused))
+        except PermanentError as error:
+            if error.code != NOTHING_EXACT:
+                raise
+            advice = "Try a newer snapshot, or restore this one as it is" if base else "Name the newest snapshot"
+            hint = f"Nothing was written. {advice}: holdfast snapshot salvage FOLDER --base SNAPSHOT --out FILE"
+            raise PermanentError(error.code, error.message, hint=hint) from error
+        except OSError as error:
+            if error.errno != errno.ENOSPC:
+                raise
+            raise too_large("there is no space left for the replayed entries") from error
+
+
+def has_log(path: Path) -> bool:
+    """Return whether a path is a folder or an archive with a write-ahead log in it."""
+    with _reading(path):
+        if path.is_dir():
+            return any(FILE_NAME.fullmatch(each.name) for each in _files_below(path))
+        if not path.is_file():  # a pipe can be read only once
+            return False
+        with path.open("rb") as file:
+            scanner = DatabaseScanner(also=_MEMBER_FILE)
+            for found in scanner.databases(file):
+                name = scanner.database_names[-1]
+                if _LOG_FILE.search(name) or not name:
+                    return bool(name)
+                for _ in chunks_of(found):  # what is left unread would count against the archive's limit
+                    continue
+    return False
+
+
+def unpack_log(chunks: Iterable[bytes], stack: ExitStack, work_dir: Path) -> MemberLog:
+    """Read the log in an archive of one member's files, which stay in `work_dir` until `stack` is closed."""
+    return next(iter(_read_logs(_unpack(buffered(chunks), "", stack, work_dir)).values()), MemberLog())
+
+
+@contextmanager
+def _reading(path: Path) -> Iterator[None]:
+    try:
+        yield
+    except OSError as error:
+        if error.errno == errno.ENOSPC:
+            raise too_large(f"there is no space left to unpack {path}") from error
+        hint = "Check the path and its permissions: only root can read a data folder."
+        raise InvalidInputError("file_unreadable", f"{error.filename or path}: {error.strerror}", hint=hint) from error
+
+
+def _member_files(path: Path, stack: ExitStack, work_dir: Path | None) -> _Files:
+    with _reading(path):
+        if path.is_dir() or _MEMBER_FILE.search(path.name):
+            found = (each for each in _files_below(path) if _MEMBER_FILE.search(each.name))
+            files: _Files = {sanitize(str(each), 400): _open_stopped(each, stack) for each in found}
+        else:
+            with path.open("rb", buffering=0) as file:
+                files = _unpack(buffered(chunks_of(file)), sanitize(str(path), 200), stack, work_dir)
+    if not files:
+        text = f"{path} has no member/wal/*.wal and no member/snap/db"
+        hint = f"Pass etcd's data folder, such as /var/lib/etcd, or a tar or zip archive of it. {_HOW_TO}"
+        raise InvalidInputError("snapshot_not_in_archive", text, hint=hint)
+    return files
+
+
+def _files_below(path: Path) -> Iterator[Path]:
+    def fail(error: OSError) -> None:
+        if Path(error.filename).name != "lost+found":
+            raise error
+
+    if not path.is_dir():
+        yield path
+        return
+    seen, count = set(), 0
+    for folder, subfolders, names in os.walk(path, onerror=fail, followlinks=True):  # a link may lead to the log's disk
+        count += len(subfolders) + len(names)
+        if count > MAX_ENTRIES:
+            text = f"{path} has more than {MAX_ENTRIES} files"
+            raise InvalidInputError("snapshot_archive_too_large", text, hint="Pass the data folder itself.")
+        if (real := os.path.realpath(folder)) in seen:
+            subfolders.clear()
+            continue
+        seen.add(real)
+        subfolders.sort()
+        yield from (Path(folder, name) for name in sorted(names) if Path(folder, name).is_file())
+
+
+def _open_stopped(path: Path, stack: ExitStack) -> FileSource:
+    """etcd holds an exclusive lock on its database while it runs."""
+    descriptor = stack.enter_context(path.open("rb")).fileno()
+    try:
+        fcntl.flock(descriptor, fcntl.LOCK_SH | fcntl.LOCK_NB)
+    except BlockingIOError as error:
+        hint = "Stop etcd first. If it responds, take an ordinary snapshot instead: etcdctl snapshot save FILE"
+        raise RefusedError("file_in_use", f"{path} is in use", hint=hint) from error
+    except OSError as error:
+        if error.errno not in (errno.ENOLCK, errno.ENOTSUP):  # etcd does not run on a file system without locks
+            raise
+    return FileSource(descriptor, os.fstat(descriptor).st_size)
+
+
+def _unpack(archive: "BufferedReader[Any]", name: str, stack: ExitStack, work_dir: Path | None) -> _Files:
+    scanner = DatabaseScanner(work_dir, also=_MEMBER_FILE)
+    files: _Files = {}
+    for content in scanner.databases(archive, name):
+        if _MEMBER_FILE.search(found := scanner.database_names[-1]):
+            copy = stack.enter_context(TemporaryFile(dir=work_dir))  # noqa: SIM115 - `stack` closes it
+            files[found] = FileSource(copy.fileno(), _copy(chunks_of(content), copy, free_bytes(work_dir)))
+    return files
+
+
+def _copy(chunks: Iterable[bytes], file: BinaryIO, limit: int) -> int:
+    for chunk in chunks:
+        if file.tell() + len(chunk) > limit:
+            raise too_large("there is no space left to unpack the archive")
+        file.write(chunk)
+    file.flush()
+    return file.tell()
+
+
+def _read_logs(files: _Files) -> dict[str, MemberLog]:
+    """Return the logs by their folders."""
+    folders: defaultdict[str, _Files] = defaultdict(dict)
+    for name, source in files.items():
+        if found := _LOG_FILE.search(name):
+            folders[name[: found.start()] or "."][found[1]] = source
+    return {folder: read_log(each) for folder, each in folders.items()}
+
+
+def _require_one_cluster(logs: dict[str, MemberLog]) -> None:
+    clusters = {log.cluster_id: name for name, log in logs.items() if log.cluster_id}
+    if len(clusters) > 1:
+        details = ", ".join(f"{name} is from cluster {cluster:x}" for cluster, name in clusters.items())
+        hint = "Pass only the folders of one cluster. A restore gives a cluster a new id."
+        raise PermanentError(NOTHING_EXACT, f"the logs are from different clusters: {details}", hint=hint)
+
+
+def _own_bases(files: _Files) -> tuple[list[Base], list[str]]:
+    """Return the members' databases, newest first, and what is wrong with the others."""
+    bases, unused = [], []
+    for name, source in files.items():
+        if _LOG_FILE.search(name):
+            continue
+        try:
+            bases.append(Base.of(name, source, is_own=True))
+        except DamagedError as error:
+            unused.append(f"{name}: it is damaged: {error.message}")
+    return sorted(bases, key=lambda base: -base.revision), unused

@@ -1,0 +1,117 @@
+"""A salvaged snapshot equals what etcd itself recovers from the intact folders.
+
+To try more seeds, set HOLDFAST_SALVAGE_SEEDS to their number. HOLDFAST_LOCAL_ETCD adds another release, such as 3.6.
+"""
+
+import os
+import random
+import shutil
+import time
+from pathlib import Path
+
+import pytest
+
+from builders.killed_etcd import LEASES, Clients, Member, encoded, restored_state, running
+from holdfast.engine.backups.data_folders import salvage_folders
+from holdfast.engine.backups.download import write_database
+from holdfast.local.etcd_binaries import etcd_binary
+from holdfast.models.salvage import SalvageReport
+
+pytestmark = pytest.mark.timeout(600)
+TOOLS = Path(__file__).parents[2] / ".tools"
+RELEASES = {"3.4": TOOLS / "etcd-3.4", "newest": TOOLS / "etcd", "default": etcd_binary("etcd").parent}
+MORE_SEEDS = int(os.environ.get("HOLDFAST_SALVAGE_SEEDS", "0"))
+CASES = [("3.4", 3, 1), ("3.4", 1, 2), ("newest", 3, 3), ("default", 1, 4)]
+CASES += [(release, 1 + 2 * (seed % 2), seed) for release in RELEASES for seed in range(100, 100 + MORE_SEEDS)]
+
+
+def programs_of(release: str) -> Path:
+    if not (RELEASES[release] / "etcd").exists():
+        pytest.skip(f"NOT TESTED: there is no etcd in {RELEASES[release]}; `make programs` fetches it")
+    return RELEASES[release]
+
+
+def salvaged(out: Path, folders: list[Path], base: Path | None = None) -> SalvageReport:
+    with salvage_folders(folders, base) as result:
+        write_database(out, result.pages)
+    return result.report
+
+
+def change_leader(members: list[Member], clients: Clients, pick: random.Random) -> None:
+    """Kill the leader in the middle of its work, so that it may come back with entries that nobody else has."""
+    statuses = ((each, each.call("maintenance/status")) for each in members)
+    leaders = [each for each, status in statuses if status and status.get("leader") == status["header"]["member_id"]]
+    victim = leaders[0] if leaders else pick.choice(members)
+    victim.kill()
+    clients.wait_for_answers(20 if len(members) > 1 else 0)
+    victim.start(members)
+    victim.wait_until_serving()
+
+
+@pytest.mark.parametrize(("release", "count", "seed"), CASES)
+def test_every_base_gives_the_state_that_etcd_recovers(tmp_path: Path, release: str, count: int, seed: int) -> None:
+    programs, pick = programs_of(release), random.Random(seed)
+    members = [Member(programs, tmp_path / f"n{number}") for number in range(count)]
+    clients = Clients(members, seed)
+    with clients.in_background(), running(members):
+        clients.wait_for_answers(pick.randint(50, 200))
+        backup = members[0].save(tmp_path / "backup.db")
+        for _ in range(2):
+            clients.wait_for_answers(pick.randint(50, 200))
+            change_leader(members, clients, pick)
+        clients.wait_for_answers(pick.randint(50, 200))
+        time.sleep(pick.random() / 10)
+    folders, logs = [each.data for each in members], [each.data / "member/wal" for each in members]
+
+    reports = {
+        "own": salvaged(tmp_path / "own.db", folders),
+        "backup-and-log": salvaged(tmp_path / "backup-and-log.db", logs, backup),
+        "log": salvaged(tmp_path / "log.db", logs),
+    }
+
+    assert {name: (each.gap, each.unused) for name, each in reports.items()} == dict.fromkeys(reports, ("", ()))
+    assert reports["backup-and-log"].base == str(backup)
+    # A member with a shorter log cannot win the election, so two members recover exactly what the chosen one has.
+    voters = sorted(members, key=lambda each: not reports["own"].member.startswith(f"{each.data}/"))[:2]
+    with running(voters, members):
+        recovered = voters[0].state()
+    assert recovered["revision"] >= clients.acknowledged
+    for name in reports:
+        assert restored_state(programs, tmp_path / f"{name}.db") == recovered, name
+
+
+def test_a_log_of_several_files_continues_a_snapshot_and_an_earlier_salvage(tmp_path: Path) -> None:
+    programs = programs_of("newest")
+    member = Member(programs, tmp_path / "n1")
+    clients = Clients([member], 5)
+
+    def write(megabytes: int) -> None:
+        for number in range(megabytes):
+            for _ in range(4):
+                clients.send()
+            for each in member.call("maintenance/alarm").get("alarms", ()):
+                member.call("maintenance/alarm", {"action": "DEACTIVATE", **each})
+            assert member.call(
+                "kv/put",
+                {"key": encoded("/large"), "value": encoded(b"%8d" % clients.answers * 125_000 + b"%d" % number)},
+            )
+
+    with running([member]):
+        write(70)
+        backup = member.save(tmp_path / "backup.db")
+        write(5)
+    merged = salvaged(tmp_path / "merged.db", [member.data])
+    with running([member]):
+        for lease in LEASES:  # a merged base says nothing about leases without keys
+            member.call("lease/grant", {"ID": lease, "TTL": 600})
+        write(70)
+    log = Path(shutil.copytree(member.data / "member/wal", tmp_path / "wal"))
+    first, *others = sorted(log.glob("*.wal"))
+    first.unlink()  # as etcd purges it
+
+    reports = [salvaged(tmp_path / f"{n}.db", [log], base) for n, base in enumerate((backup, tmp_path / "merged.db"))]
+
+    assert (len(others), reports[1].base_revision, {each.gap for each in reports}) == (2, merged.revision, {""})
+    with running([member]):
+        recovered = member.state()
+    assert [restored_state(programs, tmp_path / f"{n}.db") for n in range(2)] == [recovered, recovered]
