@@ -15,6 +15,7 @@ from pathlib import Path
 import pytest
 
 from builders.command_line import holdfast
+from builders.messages import mentions
 from builders.proc import scan_processes
 from builders.real_etcd import supports_revision_bump
 from holdfast.local import stack
@@ -87,11 +88,12 @@ def test_demo_restores_a_lost_cluster_and_cleans_up(home: Path) -> None:
     restore = demo["restore"]
     assert {each["hash"] for each in restore["hashes"].values()} == {restore["hash_backup"]["hash"]}
     bumps = HAS_MAINTAINED_ETCD or supports_revision_bump()
-    assert bumps or {restore["hash_backup"]["hash"]} == hashes
+    assert mentions(result.stderr, "write-ahead log of", f"backup {demo['backup_id']}")
     assert ("revisions_repeat" in result.stderr) != bumps
     assert restore["hashes"].keys() == restore["keys"].keys() == NODES
-    assert set(restore["keys"].values()) == {restore["keys_backup"]} == keys
-    assert (restore["gone"], restore["back"]) == ("default/made-after-the-backup", "kube-system/kubeadm-config")
+    assert set(restore["keys"].values()) == {restore["keys_backup"]}
+    added = "default/made-after-the-backup"
+    assert (restore["gone"], restore["kept"], restore["back"]) == ("", added, "kube-system/kubeadm-config")
     assert [each["phase"] for each in restore["phases"]] == ["Shutdown", "Restore", "RestartCluster", "Finished"]
     assert restore["approved_by"]
     assert "ConfigMap/kubeadm-config created" in result.stderr

@@ -29,7 +29,7 @@ def demo(
         typer.Option(
             "--distribution",
             case_sensitive=False,
-            help="Distribution to demo: with kubeadm, all nodes lose their etcd data; with k3s, all machines are lost.",
+            help="Distribution to demo: with kubeadm, all etcd databases are damaged; with k3s, all machines are lost.",
         ),
     ] = DEFAULT,
     keep: Annotated[bool, typer.Option("--keep", help="Keep the stack running, and show how to use it.")] = False,
@@ -138,4 +138,5 @@ def _recovery_lines(recovery: "Recovery") -> "Iterable[tuple[str, str]]":
     yield "restore", f"{human_seconds(recovery.seconds)} from the approval to a healthy cluster: {phases}"
     yield "", f"{recovery.steps} steps, {recovery.commands} commands on {plural(len(recovery.hashes), 'node')}"
     yield "", f"HashKV {recovery.hash_backup.hash} and {recovery.keys_backup} keys in the backup and on every member"
-    yield "", f"{recovery.gone} is gone, {recovery.back} is back"
+    added = f"{recovery.kept} is kept" if recovery.kept else f"{recovery.gone} is gone"
+    yield "", f"{added}, {recovery.back} is back"

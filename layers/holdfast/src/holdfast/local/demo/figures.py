@@ -81,7 +81,8 @@ class Recovery(Model):
     `hash_backup` is the expected HashKV, derived from the backup alone; `hashes` and `keys` come from each member.
 
     After the backup, the demo adds one object and deletes another. `gone` names the added object, which the restore
-    removed; `back` names the deleted one, which the restore brought back. Each is "" if its check failed.
+    removed; `back` names the deleted one, which the restore brought back. Each is "" if its check failed. A restore
+    up to the last write keeps the added object, and names it in `kept` instead.
     `followed_by` is the backup run that the restore started, or "".
     """
 
@@ -99,6 +100,7 @@ class Recovery(Model):
     keys: dict[str, int]
     gone: str
     back: str
+    kept: str = ""
     followed_by: str = ""
 
     @property
@@ -106,8 +108,8 @@ class Recovery(Model):
         differences = [*_hash_differences(self.hash_backup, self.hashes)]
         if set(self.keys.values()) != {self.keys_backup}:
             differences.append(f"the number of keys differs: {self.keys}, {self.keys_backup} in the backup")
-        if not self.gone:
-            differences.append("the object added after the backup is still there")
+        if not (self.gone or self.kept):
+            differences.append("the object added after the backup is still there, or was lost from the log")
         if not self.back:
             differences.append("the object deleted after the backup is missing or differs")
         return tuple(differences)

@@ -1,4 +1,4 @@
-"""The kubeadm demo: etcd's data is destroyed on every node, but the nodes survive."""
+"""The kubeadm demo: a power cut damages etcd's database on every node, and the write-ahead logs survive."""
 
 from collections.abc import Iterator, Sequence
 from contextlib import contextmanager
@@ -12,7 +12,6 @@ from holdfast.local.demo.view import DemoView
 from holdfast.local.machines.kubeadm import DATA, KubeadmCluster, KubeadmMachine, kubeadm_machines
 from holdfast.local.machines.waiting import wait_for
 
-_REMOVE = f"rm -rf {DATA}/member"
 _OVERWRITE = f"dd if=/dev/zero of={DATA}/member/snap/db bs=4096 count=64 conv=notrunc"
 # The first field in /run/containers/etcd is the PID of etcd's container (see local/machines/programs/runtime.sh).
 _KILL = "read -r pid _ </run/containers/etcd && kill -KILL $pid"
@@ -26,6 +25,7 @@ class KubeadmScene(Scene):
     node_term = "control-plane nodes"
     node_description = "with a real etcd member"
     deleted = ConfigMapName("kube-system", "kubeadm-config")
+    keeps_writes = True
 
     def __init__(self, cluster: KubeadmCluster) -> None:
         self._cluster = cluster
@@ -68,14 +68,11 @@ class KubeadmScene(Scene):
         return ConfigMaps(self.nodes[0])
 
     def destroy(self, view: DemoView) -> None:
-        """Delete one member's data and corrupt the others'."""
-        first, *others = self.nodes
-        view.step(f"Disaster: etcd's data is destroyed on all {len(self.nodes)} nodes")
-        for node, command in ((first, _REMOVE), *((each, _OVERWRITE) for each in others)):
-            view.note(f"{node.name}: {command}")
-            node.run("sh", "-c", command)
+        """Kubelet is stopped meanwhile, or it could restart etcd before the damage is complete."""
+        view.step(f"Disaster: a power cut kills etcd and damages its database on all {len(self.nodes)} nodes")
+        view.note(f"on each node: {_OVERWRITE}")
         for node in self.nodes:
-            node.run("sh", "-c", _KILL)
+            node.run("sh", "-c", f"systemctl stop kubelet; {_KILL}; {_OVERWRITE} && systemctl start kubelet")
         view.progress("waiting for the cluster to go down")
         code = wait_for(self._error_code_if_down, "etcd to stop", SHUTDOWN_TIMEOUT_S)
         view.note(f"the cluster is down: etcd is unreachable ({code}), and no API server is ready")

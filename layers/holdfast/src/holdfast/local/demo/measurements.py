@@ -72,7 +72,7 @@ def recovery_of(
     expected = plan.expected_hash
     if expected is None:
         raise DamagedError("demo_mismatch", "the backup has no expected HashKV for the restored members")
-    client = scene.client()
+    client, is_gone = scene.client(), scene.is_new_config_map_gone()
     members = {node.name: endpoint for node, endpoint in zip(scene.nodes, scene.endpoints, strict=True)}
     recovery = Recovery(
         run_id=plan.run_id,
@@ -87,7 +87,8 @@ def recovery_of(
         hashes={node: client.hash_kv(endpoint, expected.revision) for node, endpoint in members.items()},
         keys_backup=report.database.live_keys,
         keys={node: client.key_count(endpoint, "", revision=expected.revision) for node, endpoint in members.items()},
-        gone=str(ADDED) if scene.is_new_config_map_gone() else "",
+        gone=str(ADDED) if is_gone and not scene.keeps_writes else "",
+        kept=str(ADDED) if scene.keeps_writes and not is_gone else "",
         back=str(scene.deleted) if scene.is_deleted_config_map_back() else "",
         followed_by=followed_by,
     )

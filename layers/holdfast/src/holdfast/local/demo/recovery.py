@@ -1,8 +1,9 @@
-"""The second half of the demo: the cluster is changed, lost, and restored from the backup by the state machine."""
+"""The second half of the demo: the cluster is changed, lost, and restored by the state machine."""
 
 import time
 from collections.abc import Callable
 
+from holdfast.engine.backups.verification import load_report
 from holdfast.engine.restore.approval import approve
 from holdfast.engine.restore.follow import follow_change
 from holdfast.engine.restore.run_state import change_status
@@ -32,15 +33,16 @@ def destroy_and_restore(
     backup_id = backup.manifest.backup_id
     if scene.kubeconfig():
         restore_deleted(view, services, folder, scene, backup_id)
+    if scene.kubeconfig() and not scene.keeps_writes:
         scene.delete_config_map()
         view.note(f"ConfigMap {scene.deleted} is deleted again, to test the full restore")
     scene.destroy(view)
     if scene.machines_lost:
         register()
-    view.step(f"Start a restore of {backup_id}: it checks the nodes, makes a plan and waits for approval")
-    run_id, plan = start_and_plan(
-        view, services, folder, ChangeRequest(cluster=CLUSTER_ID, backup=backup_id, mode=scene.mode)
-    )
+    request = ChangeRequest(cluster=CLUSTER_ID, backup=None if scene.keeps_writes else backup_id, mode=scene.mode)
+    work = f" of {backup_id}: it checks the nodes" if request.backup else ": it replays the nodes' write-ahead logs"
+    view.step(f"Start a restore{work}, makes a plan and waits for approval")
+    run_id, plan = start_and_plan(view, services, folder, request)
     view.plan(plan)
     view.step("The demo approves its own plan (normally an operator does); then the phases run")
     view.note(f"equivalent to: holdfast restore approve {run_id}")
@@ -53,8 +55,12 @@ def destroy_and_restore(
     outcome = successful_outcome(observed, folder)
     view.step("The cluster is back: check its objects and compare its members with the backup")
     records = change_status(services, CLUSTER_ID, run_id).records
-    recovery = recovery_of(plan, approval, records, scene, backup.report, followed_by=outcome.followed_by)
-    view.note(f"{recovery.gone}, created after the backup, is gone; {recovery.back}, deleted after it, is restored")
+    report = load_report(services.reader, CLUSTER_ID, plan.backup_id or backup_id)
+    recovery = recovery_of(plan, approval, records, scene, report, followed_by=outcome.followed_by)
+    if recovery.kept:
+        view.note(f"no write is lost: {recovery.kept}, created after the backup, is there, and so is {recovery.back}")
+    else:
+        view.note(f"{recovery.gone}, created after the backup, is gone; {recovery.back}, deleted after it, is restored")
     members = ", ".join(f"{node} {each.hash}" for node, each in recovery.hashes.items())
     view.note(
         f"HashKV at revision {recovery.revision}: {members}; expected from the backup: {recovery.hash_backup.hash}"

@@ -35,6 +35,7 @@ class Scene(ABC):
     node_description: ClassVar[str]  # what is real on each node, and what is simulated
     stand_in: ClassVar[str] = ""  # a note for the demo's summary about which program is simulated
     mode: ClassVar[RestoreMode] = "etcd"
+    keeps_writes: ClassVar[bool] = False  # the disaster spares the nodes' logs, so the restore names no backup
     deleted: ClassVar[ConfigMapName]  # the ConfigMap that is deleted after the backup
 
     machines_lost = 0  # the number of destroyed machines
