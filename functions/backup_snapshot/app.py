@@ -1,4 +1,4 @@
-"""Snapshot: stream the chosen member's database into the bucket, poll while its node uploads it, or merge a point."""
+"""Snapshot: stream a member's database into the bucket, poll while its node uploads it, or merge or replay a log."""
 
 from holdfast.engine.backups import backup
 from holdfast.engine.services import Services
@@ -9,6 +9,10 @@ from holdfast.models.run import BackupState, StateEvent
 
 @state("Snapshot", StateEvent)
 def handler(event: StateEvent, services: Services) -> BackupState:
+    if event.state.replay:
+        from holdfast.engine.continuous.replay import replay_snapshot  # other runs need not load its code
+
+        return replay_snapshot(services, event.state, event.state.replay, work_dir())
     if is_merged(event.state.run.backup_id):
         from holdfast.engine.continuous.merge_phases import merge_snapshot  # other runs need not load the log's code
 

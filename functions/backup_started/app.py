@@ -1,7 +1,7 @@
 """Started: parse the input, acquire the lease, check the cluster and store the plan.
 
 The run takes a snapshot of a member, adopts an existing snapshot, merges a point of the continuous log,
-or verifies an existing backup again.
+replays members' write-ahead logs, or verifies an existing backup again.
 """
 
 from holdfast.engine.backups import backup
@@ -16,6 +16,8 @@ from holdfast.models.run import BackupRequest, BackupState, StartedEvent
 @state("Started", StartedEvent)
 def handler(event: StartedEvent, services: Services) -> BackupState:
     request = parse(BackupRequest, event.input)
+    if request.replay:  # the restore that asks for it holds the lease
+        return BackupState(run=backup.run_of_request(request, event.run_id, event.started_at), replay=request.replay)
     begin = start_adoption if request.adopt else start_if_changed if request.when else backup.start
     if request.verify:
         begin = start_verification

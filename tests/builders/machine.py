@@ -4,6 +4,7 @@ At a Wait state, the machine calls `on_wait` with the number of seconds, and adv
 not. builders/asl.py lists what is not simulated.
 """
 
+import json
 from collections.abc import Callable, Sequence
 from datetime import datetime, timedelta
 from typing import Any
@@ -121,16 +122,18 @@ def fail_compare(phase: str) -> None:
 
 
 def run_merges(services: Services, on_wait: Callable[[int], None] = lambda _seconds: None) -> None:
-    """Run the merges and verifications in the in-memory `services.executions`, and store their results there."""
+    """Run the merges, replays and verifications in the in-memory `services.executions`, and store the results."""
     executions = services.executions
     if not isinstance(executions, MemoryExecutions):
         return
     for name, payload in list(executions.payloads.items()):
         request = BackupRequest.model_validate_json(payload)
-        if (request.target or request.verify) and executions.view(name).status == "RUNNING":
+        if (request.target or request.verify or request.replay) and executions.view(name).status == "RUNNING":
             machine = BackupMachine(
                 services, on_wait=on_wait, target=request.target, allow=request.allow, verify=request.verify
             )
+            if request.replay:
+                machine.input = json.loads(payload)
             output = machine.output(request.cluster, services.clock(), name)
             error = output.error.code if isinstance(output, Outcome) and output.error else ""
             executions.finish(name, error=error, output="" if error else output.model_dump_json())

@@ -18,6 +18,8 @@ recover-as-advised prod-1 what=wipe minutes=5
 recover-as-advised prod-1 what=etcd-crashes minutes=5
 write prod-1
 recover-as-advised prod-1 what=etcd-stops minutes=5
+power-fails prod-1
+repair prod-1
 recover-as-advised prod-1 what=kubelet-fails minutes=5
 kubelet-fails prod-1 hosts=1
 repair prod-1

@@ -60,7 +60,15 @@ HARMLESS = {"write", "refill", "days-pass", "minutes-pass", "back-up", "hold", "
 HARMLESS |= {"grow", "retire-workloads", "events-pile-up", "events-expire", "shrink-nightly", "accept-meant-fall"}
 HARMLESS |= {"upgrade", "replace-member", "retain-by", "log-runs", "busy-spell", "back-up-after-write"}
 # With these too, a cluster can lose its data, but nothing stands in the way of a restore.
-ORDINARY = HARMLESS | {"recover-as-advised", "wipe", "etcd-crashes", "etcd-stops", "mass-deletion", "repair"}
+ORDINARY = HARMLESS | {
+    "recover-as-advised",
+    "wipe",
+    "etcd-crashes",
+    "etcd-stops",
+    "power-fails",
+    "mass-deletion",
+    "repair",
+}
 
 
 def event[F: Action](

@@ -78,6 +78,7 @@ def etcd_crashes(world: World, cluster: Cluster, hosts: int) -> None:
         host.crashed = True
         if cluster.access == "ssh":
             world.nodes.readable_files.discard(host.name)
+            world.nodes.readable_logs.discard(host.name)
 
 
 def _has_serving_nodes(world: World, cluster: Cluster) -> bool:
@@ -90,6 +91,16 @@ def etcd_stops(world: World, cluster: Cluster) -> None:
     for host in (each for each in cluster.hosts.values() if each.runs(ETCD)):
         host.crashed = True
         world.nodes.readable_files.add(host.name)
+        world.nodes.readable_logs.add(host.name)
+
+
+@event("restores", 1.5, _has_serving_nodes)
+def power_fails(world: World, cluster: Cluster) -> None:
+    """Every host's database is damaged, and its write-ahead log is not."""
+    for host in (each for each in cluster.hosts.values() if each.runs(ETCD)):
+        host.crashed = True
+        world.nodes.readable_files.discard(host.name)
+        world.nodes.readable_logs.add(host.name)
 
 
 @event("restores", 0.7, _has_serving_nodes, hosts=(3, 1))

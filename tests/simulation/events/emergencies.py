@@ -21,7 +21,7 @@ _MEANWHILE: dict[str, dict[str, str | int]] = {
     "restore": {"backup": 1, "mode": "etcd"},
     "back-up": {},
 }
-_OUTAGES: dict[str, dict[str, str | int]] = {"etcd-stops": {}, "kubelet-fails": {"hosts": 3}}
+_OUTAGES: dict[str, dict[str, str | int]] = {"etcd-stops": {}, "power-fails": {}, "kubelet-fails": {"hosts": 3}}
 
 
 def _is_ready(_: World, cluster: Cluster) -> bool:
@@ -48,7 +48,13 @@ def _approve(world: World, request: Reply) -> None:
         world.scheduler.settle()
 
 
-@event("emergencies", 4, _is_ready, what=("wipe", "etcd-crashes", "etcd-stops", "kubelet-fails"), minutes=(5, 5, 1500))
+@event(
+    "emergencies",
+    4,
+    _is_ready,
+    what=("wipe", "etcd-crashes", "etcd-stops", "power-fails", "kubelet-fails"),
+    minutes=(5, 5, 1500),
+)
 def recover_as_advised(world: World, cluster: Cluster, what: str, minutes: int) -> None:
     """Lose etcd, notice that after some minutes, and run the command that `member status` recommends."""
     _let_happen(world, cluster, "write")

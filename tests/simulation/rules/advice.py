@@ -31,14 +31,24 @@ def verdict_in(reply: Reply) -> dict[str, Any]:
 def wanted_data_on_nodes(world: World, cluster: Cluster) -> State | None:
     """Return the state that a cluster which is down still has on its nodes, if that continues a wanted backup."""
     model, wanted = cluster.model, cluster.model.wanted(world.now)
-    readable = (host for host in cluster.hosts.values() if host.runs(ETCD) or host.name in world.nodes.readable_files)
     current = model.datastores[-1]
-    if cluster.etcd or not any(host.data is current for host in readable) or not (wanted and wanted[0].state):
+    if cluster.etcd or not (wanted and wanted[0].state):
+        return None
+    names = world.nodes.readable_files | (world.nodes.readable_logs if _can_replay(model, wanted[0]) else set())
+    if not any(host.data is current for host in cluster.hosts.values() if host.runs(ETCD) or host.name in names):
         return None
     state = model.state_of(current)
     # After a manual restore, the nodes' revision is below the backups', as if they were stale.
     is_continued = model.situation == 1 or (model.replaced_by[-1] and model.situation not in model.restarts_empty)
     return state if is_continued and state.includes(wanted[0].state) else None
+
+
+def _can_replay(model: ClusterModel, backup: Backup) -> bool:
+    """A restored cluster's log proves nothing about a backup that has none of its writes."""
+    etcd = model.datastores[-1]
+    written = (each.revision for each in etcd.history if each.data is not None)
+    has_writes = backup.situation == model.situation and not backup.is_emergency
+    return not etcd.is_restored or (has_writes and any(each <= backup.revision for each in written))
 
 
 @rule(9, "step")
@@ -73,7 +83,7 @@ def the_advice_loses_nothing(world: World) -> Violations:
     members = verdict_in(world.terminal.observe("member", "status", cluster.id))
     if on_nodes and members:
         world.count("advice with data on the nodes")
-        if (members["data"], members["cure"]) != ("intact", "restore_own_data"):
+        if members["data"] not in ("intact", "unchecked") or members["cure"] != "restore_own_data":
             yield "advice-ignores-nodes", f"the nodes have every write, but: {members['summary']}. {members['advice']}"
     statuses = world.terminal.observe("status", cluster.id).value.get("clusters", ())
     for words in recommended_restores([members, *(each.get("lost_data") for each in statuses)]):

@@ -20,14 +20,19 @@ from builders.bolt_writer import (
     revision_bump,
     with_checksum,
 )
+from builders.wal_writer import WalWriter, delete_request, grant_request, put_request
 
 _PAGE_BYTES = 4096
+_FIRST_ENTRIES = 3
 
 
 @dataclass(frozen=True)
 class Value:
+    """`record` is the one that it was restored from, which has its version too."""
+
     revision: int
     data: bytes
+    record: tuple[bytes, bytes] | None = field(default=None, compare=False, repr=False)
 
 
 @dataclass(frozen=True)
@@ -95,17 +100,34 @@ class Etcd:
     def snapshot(self) -> bytes:
         """Return a snapshot that was taken right after a compaction."""
         buckets = etcd_buckets(self._records(), finished=self.revision, scheduled=self.revision)
+        buckets[b"meta"][0] = (b"consistent_index", (_FIRST_ENTRIES + 2 * len(self.history)).to_bytes(8))
         buckets[b"members"] = sorted(
             (f"{self.member_id(name):x}".encode(), json.dumps({"id": self.member_id(name), "name": name}).encode())
             for name in self.members
         )
         return with_checksum(BoltWriter(per_leaf=32).database(buckets, inline=SMALL_BUCKETS))
 
+    def write_ahead_log(self, member: str) -> dict[str, bytes]:
+        """Return a member's files. Each change takes two entries, the first of them for a lease."""
+        log = WalWriter(self.member_id(member), self.cluster_id, term=1)
+        log.append(*[b""] * _FIRST_ENTRIES)
+        if self.is_restored:
+            log.snapshot(_FIRST_ENTRIES, 1)
+        log.term = 2
+        for change in self.history:
+            key, lease = change.key.encode(), lease_of(change.key)
+            request = delete_request(key) if change.data is None else put_request(key, change.data, lease=lease)
+            log.append(grant_request(lease) if lease else b"", request)
+        return log.files()
+
     def hash_kv(self) -> int:
         return int(google_crc32c.value(b"key" + b"".join(key + value for key, value in self._records())))
 
     def _records(self) -> Items:
-        records = [put(each.revision, key.encode(), each.data, lease=lease_of(key)) for key, each in self.keys.items()]
+        records = [
+            each.record or put(each.revision, key.encode(), each.data, lease=lease_of(key))
+            for key, each in self.keys.items()
+        ]
         return sorted([*records, *([revision_bump(self.bumped_to)] if self.bumped_to else [])])
 
 
@@ -137,7 +159,7 @@ def read_snapshot(snapshot: bytes) -> tuple[dict[str, Value], int]:
         if name[17:] == b"t":
             keys.pop(fields[1].decode(), None)
         elif fields:
-            keys[fields[1].decode()] = Value(main, fields.get(5, b""))
+            keys[fields[1].decode()] = Value(main, fields.get(5, b""), (name, record))
     return keys, revision
 
 

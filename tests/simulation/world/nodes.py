@@ -13,6 +13,7 @@ from builders.fake_nodes import ETCD as ETCD_FRAME
 from builders.fake_nodes import SURVEY, FakeNodes, failure
 from builders.frames import framed_output
 from builders.services import MemoryServices
+from builders.wal_writer import uploaded_log
 from holdfast import node as scripts
 from holdfast.facts.sections import sections
 from holdfast.models.command import Command, CommandResult
@@ -77,6 +78,7 @@ class Nodes(MemoryTransport):
         self._version = "3.5.16" if bumps else "3.5.1"
         self._upgrades = 0
         self.readable_files: set[str] = set()  # the hosts whose database file survives a crash
+        self.readable_logs: set[str] = set()  # the same for the write-ahead log
         self._rebuilt: dict[str, Etcd] = {}
         self._surveys: dict[str, dict[str, str]] = {}
 
@@ -155,7 +157,11 @@ class Nodes(MemoryTransport):
             raise ScriptError("etcd_unreachable")
         command = replace(command, values={"member_id": "0", **command.values})
         member = {"member_id": f"{host.data.member_id(host.name):x}"}
-        uploader = FakeNodes(self._services(), snapshot_file=host.data.snapshot(), edit=lambda report: report | member)
+        is_log = command.values.get("database_file", "").endswith("/wal")
+        if "database_file" in command.values and not is_log and host.name in self.readable_logs - self.readable_files:
+            raise ScriptError("node_snapshot_damaged")
+        file = uploaded_log(host.data.write_ahead_log(host.name)) if is_log else host.data.snapshot()
+        uploader = FakeNodes(self._services(), snapshot_file=file, edit=lambda report: report | member)
         return uploader.program(host.name, command)
 
     def _bundle(self, host: Host, values: Values) -> Report:
@@ -174,6 +180,7 @@ class Nodes(MemoryTransport):
             "pods": [{"container": pod, "path": f"/etc/kubernetes/manifests/{pod}.yaml"} for pod in pods],
             "data_exists": host.data is not None,
             "db_size": 24_576 if host.data and host.name in self.readable_files else 0,
+            "wal_size": 64_000_000 if host.data and host.name in self.readable_logs else 0,
             "data_free": 100 * 1024**3,
             "etcd_tool": self._version,
             "tool_bumps": self.bumps,

@@ -228,7 +228,7 @@ class Distribution(ABC):
         return Command(node.program("own_snapshot", "sending"), values, timeout_s=snapshot_timeout_s(expected_bytes))
 
     def upload_database_file(self, path: str, *, expected_bytes: int, part_bytes: int) -> Command:
-        """Like `snapshot`, but upload a copy of a stopped member's database."""
+        """Like `snapshot`, but upload a copy of a stopped member's database, or an archive of its log folder."""
         values = {"database_file": path, "expected_bytes": str(expected_bytes), "part_bytes": str(part_bytes)}
         return Command(node.program("database_file", "sending"), values, timeout_s=snapshot_timeout_s(expected_bytes))
 

@@ -9,6 +9,7 @@ from holdfast.models.continuous import RecoveryPoint
 from holdfast.models.database import DatabaseHead, DatabaseSummary, SqliteDatabase
 from holdfast.models.listing import ApiListing
 from holdfast.models.node import Certificate
+from holdfast.models.salvage import SalvageReport
 from holdfast.models.signature import SignatureState
 
 Kind = Literal["recurring", "manual"]
@@ -133,6 +134,8 @@ class Manifest(StoredModel):
     emergency: bool = Field(default=False, exclude_if=lambda value: not value)
     failed_bundle_nodes: tuple[str, ...] = Field(default=(), exclude_if=lambda value: not value)
     cluster_warnings: tuple[ClusterWarning, ...] = Field(default=(), exclude_if=lambda value: not value)
+    # Set if the snapshot was rebuilt from a stopped member's write-ahead log.
+    salvage: SalvageReport | None = Field(default=None, exclude_if=lambda value: value is None)
 
     @property
     def nodes_without_bundle(self) -> tuple[str, ...]:

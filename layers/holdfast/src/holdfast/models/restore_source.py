@@ -2,19 +2,22 @@
 
 from typing import Literal
 
+from pydantic import Field
+
 from holdfast.models.base import BackupId, Model, Utc
 from holdfast.models.continuous import RecoveryTarget
 from holdfast.models.run import BackupState
+from holdfast.models.salvage import SalvageReport
 
 
 class RestoreSource(Model):
     """The state that Holdfast chose.
 
-    `member` is a snapshot of a running member and `file` a copy of a stopped member's database. With `vendor`, the
-    distribution's own script restores the quorum.
+    `member` is a snapshot of a running member and `file` a copy of a stopped member's database. `wal` is a
+    member's write-ahead log, replayed onto a base. With `vendor`, the distribution's own script restores the quorum.
     """
 
-    kind: Literal["member", "file", "vendor", "log", "backup"]
+    kind: Literal["member", "file", "wal", "vendor", "log", "backup"]
     node: str = ""
     backup: BackupId | None = None
     target: RecoveryTarget | None = None
@@ -25,10 +28,12 @@ class RestoreSource(Model):
     is_quorum_restore: bool = False  # the request allowed only the nodes' own data
     files_from: BackupId | None = None  # the backup whose secrets bundles replace the nodes' files
     left_out: tuple[str, ...] = ()  # the unreachable nodes, without which the cluster is restored
+    # What the members' logs showed, if they lead to this revision.
+    salvage: SalvageReport | None = Field(default=None, exclude_if=lambda value: value is None)
 
     @property
     def is_own_data(self) -> bool:
-        return self.kind in ("member", "file")
+        return self.kind in ("member", "file", "wal")
 
 
 class NodeCopy(Model):
@@ -41,6 +46,7 @@ class NodeCopy(Model):
     problem: str = ""  # why it cannot be the source; continues a sentence that starts with the node's name
     is_unread: bool = False  # the upload failed, so the database may well be sound
     is_damaged: bool = False  # as its verification found
+    is_log: bool = False  # it is the node's write-ahead log instead, which has no revision but 0
 
     @property
     def backup_id(self) -> str:
@@ -66,6 +72,10 @@ class SourceSearch(Model):
     history: OwnHistory = OwnHistory()
     stored: RestoreSource | None = None  # the best backup or point
     copies: tuple[NodeCopy, ...] = ()
+    logs: tuple[NodeCopy, ...] = ()  # until they have been replayed
+    replaying_since: Utc | None = None
+    salvage: SalvageReport | None = None
+    notes: tuple[str, ...] = ()  # what kept logs from being replayed
     is_split: bool = False  # the members have diverged, so every copy is kept
     verifying_since: Utc | None = None
     attempt: int = 1  # counts the verifications, each of which needs its own run id

@@ -28,7 +28,9 @@ from holdfast.models.etcd import EndpointFailure
 from holdfast.models.imports import Upload
 from holdfast.models.listing import ApiListing
 from holdfast.models.node import NodeEtcd, NodeStep, NodeSurvey, SnapshotName, StepKey
+from holdfast.models.replay import ReplayRequest
 from holdfast.models.restore_options import Allowance
+from holdfast.models.salvage import SalvageReport
 from holdfast.models.text import SafeText
 
 # The placeholder for an execution whose input names no cluster.
@@ -62,6 +64,8 @@ class BackupRequest(ExecutionInput):
     # Merge this point of the continuous log into a backup, without contacting the cluster.
     target: RecoveryTarget | None = Field(default=None, exclude_if=lambda value: value is None)
     allow: tuple[Allowance, ...] = Field(default=(), exclude_if=lambda value: not value)  # only with `target`
+    # Only for a restore, which seals the result itself: replay the write-ahead logs that it has uploaded.
+    replay: ReplayRequest | None = Field(default=None, exclude_if=lambda value: value is None)
 
     @model_validator(mode="after")
     def _check_verify_is_exclusive(self) -> Self:
@@ -69,6 +73,10 @@ class BackupRequest(ExecutionInput):
             raise ValueError("verify cannot be combined with options for a new backup")
         if self.target and (self.force or self.when or self.adopt or self.own_snapshot or self.verify):
             raise ValueError("target can only be combined with allow")
+        if self.replay and (self.force or self.when or self.adopt or self.verify or self.target or self.name):
+            raise ValueError("replay cannot be combined with other options")
+        if self.replay and not all(key.startswith(f"{self.cluster}/") for key in self.replay.keys):
+            raise ValueError("replay can only read the cluster's own objects")
         if self.name and (self.verify or self.target or self.kind != "manual"):
             raise ValueError("only a new manual backup can have a name")
         if self.upload and (not self.adopt or self.own_snapshot or self.kind != "manual"):
@@ -188,6 +196,9 @@ class BackupState(Model):
     # For a backup through the Kubernetes API: what was listed, and the snapshot's key, encrypted by KMS and in base64.
     listing: ApiListing | None = Field(default=None, exclude_if=lambda value: value is None)
     wrapped_key: str = Field(default="", exclude_if=lambda value: not value)
+    # A replay ends after Snapshot, with `salvage` or `refusal`. It has no `snapshot` if a member's file is as new.
+    replay: ReplayRequest | None = Field(default=None, exclude_if=lambda value: value is None)
+    salvage: SalvageReport | None = Field(default=None, exclude_if=lambda value: value is None)
 
 
 class StartedEvent(Model):

@@ -1,8 +1,10 @@
 # shellcheck shell=sh disable=SC2154 # the caller sets the variables
 # Upload a stopped member's database as a snapshot: a copy of the file, followed by its hash. The file is only read.
+# If it is the folder of a write-ahead log, a tar archive of its newest files is uploaded in the same way.
 # Needs common.sh and sending.sh.
 #
 # Variables: database_file. See also sending.sh.
+MAX_LOG_FILES=12
 
 clean() {
 	trap '' TERM INT HUP
@@ -21,6 +23,15 @@ copy_database() { # fails if etcd committed meanwhile, as one that keeps restart
 	[ "$(meta_pages)" = "$before" ]
 }
 
+archive_log() { # a member without a leader may still append its votes, which leaves at most a torn last record
+	# shellcheck disable=SC2086 # split into words on purpose
+	LC_ALL=C tar -chf work/snapshot.db -C "$database_file" $log_files 2>work/tool && return
+	status=$?
+	if [ $status -ne 1 ] || [ ! -s work/tool ] || grep -qv 'file changed as we read it' work/tool; then
+		failed $status work/tool node_tool_failed "copying $database_file"
+	fi
+}
+
 append_hash() {
 	for byte in $(sha256 <work/snapshot.db | sed 's/../& /g'); do
 		# shellcheck disable=SC2059 # the format is an octal escape
@@ -32,14 +43,27 @@ trap clean EXIT
 trap 'exit 143' TERM INT HUP
 need curl sha256sum awk sed od df dd tail head mkfifo mv cat tr
 prepare_work_dir
-[ -s "$database_file" ] || give_up node_snapshot_damaged "$database_file is missing or empty"
-file_size=$(size_of "$database_file")
-[ $((file_size % 512)) -eq 0 ] || give_up node_snapshot_damaged "$database_file is truncated: it has $file_size bytes"
+log_files=""
+if [ -d "$database_file" ]; then
+	need tar
+	log_files=$(cd "$database_file" && printf '%s\n' *.wal | grep -x '[0-9a-f]*-[0-9a-f]*\.wal' | tail -n $MAX_LOG_FILES)
+	[ -n "$log_files" ] || give_up node_snapshot_damaged "$database_file has no log files"
+	file_size=0
+	for each in $log_files; do file_size=$((file_size + $(size_of "$database_file/$each"))); done
+else
+	[ -s "$database_file" ] || give_up node_snapshot_damaged "$database_file is missing or empty"
+	file_size=$(size_of "$database_file")
+	[ $((file_size % 512)) -eq 0 ] || give_up node_snapshot_damaged "$database_file is truncated: it has $file_size bytes"
+fi
 [ "$(free_bytes .)" -ge $((file_size * 2)) ] ||
 	give_up node_disk_short "$PWD has $(free_bytes .) bytes free; copying $database_file needs twice its $file_size bytes"
 fetch_plan
-copy_database || copy_database || copy_database ||
-	give_up node_snapshot_failed "$database_file keeps changing, so etcd is running although it does not respond"
+if [ -n "$log_files" ]; then
+	archive_log
+else
+	copy_database || copy_database || copy_database ||
+		give_up node_snapshot_failed "$database_file keeps changing, so etcd is running although it does not respond"
+fi
 append_hash
 send_snapshot
 report_snapshot ""

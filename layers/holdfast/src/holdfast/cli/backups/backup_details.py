@@ -11,6 +11,7 @@ from holdfast.models.copies import CopyKind
 from holdfast.models.listing import ApiListing
 from holdfast.models.signature import SignatureState
 from holdfast.planning.naming import backup_prefix, bundle_owner, parse_backup_id
+from holdfast.planning.text.salvage import salvage_loss, salvage_source
 from holdfast.storage.base import LockState
 
 if TYPE_CHECKING:
@@ -133,6 +134,9 @@ def _lines(backup: BackupDetails) -> Iterator[tuple[str, str]]:
     if manifest.merge:
         yield "point", f"{moment(manifest.merge.point.at)}, revision {manifest.merge.point.revision}"
         yield "merged", f"{moment(snapshot.started_at)} {speed}"
+    elif manifest.salvage:
+        yield "rebuilt", f"{moment(snapshot.started_at)} from {salvage_source(manifest.salvage)}"
+        yield "lost", salvage_loss(manifest.salvage)
     elif manifest.imported:
         yield "taken", moment(parse_backup_id(manifest.backup_id)[0])
         yield "imported", f"{moment(snapshot.started_at)} from {source.own_snapshot}"

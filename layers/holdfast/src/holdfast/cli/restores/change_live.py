@@ -23,7 +23,7 @@ from holdfast.engine.restore.follow import ObservedChange
 from holdfast.engine.restore.gate import BACKING_UP, INSPECTING
 from holdfast.engine.restore.phase import WAITING_FOR_BACKUP
 from holdfast.engine.restore.point import MERGING
-from holdfast.engine.restore.source_search import SAVING, VERIFYING
+from holdfast.engine.restore.source_search import REPLAYING, SAVING, VERIFYING
 from holdfast.engine.restore.step_states import State, StepState, step_states
 from holdfast.models.restore import CHANGE_PHASES, CONTROL_PLANE_PHASES
 from holdfast.planning.restores.lost_nodes import describe_unreachable
@@ -136,6 +136,7 @@ def wait_reason(progress: "Progress") -> str:
     """Return why a run has no plan yet, or what an approved run does besides its steps, or ""."""
     reasons = {
         SAVING: "saving the data on the nodes",
+        REPLAYING: "replaying the members' write-ahead logs",
         VERIFYING: "verifying the data from the nodes",
         MERGING: "merging the point into a backup",
         WAITING_FOR_BACKUP: "waiting for a backup that is in progress",

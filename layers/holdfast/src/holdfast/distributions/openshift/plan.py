@@ -39,6 +39,7 @@ _UNSUPPORTED_TOPOLOGY_CODES = ("topology_unsupported", "openshift_topology_unsup
 @dataclass(frozen=True)
 class OpenShiftPlanner(Planner):
     modes = ("etcd",)  # no "full" mode: the vendor's script already restores the files
+    restores_stopped_data = True
 
     def quorum_survivor(self, observed: ObservedCluster) -> str:
         host = quorum_host(observed)

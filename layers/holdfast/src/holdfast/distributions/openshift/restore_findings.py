@@ -54,7 +54,7 @@ def _restore_checks(
     yield from host_checks.disks(observed, backup)
     yield from _encryption(observed, backup)
     yield from node_checks.check_cluster_health(observed)
-    yield from _prefer_quorum_restore(spec, observed)
+    yield from _prefer_quorum_restore(spec, observed, backup)
     yield from host_checks.same_cluster(observed, backup)
     yield from backup_checks.check_member_names(observed, backup)
     yield from node_checks.check_unlisted_members(observed)
@@ -152,8 +152,10 @@ def _encryption(observed: ObservedCluster, backup: ChosenBackup) -> Iterator[Fin
         )
 
 
-def _prefer_quorum_restore(spec: ClusterSpec, observed: ObservedCluster) -> Iterator[Finding]:
+def _prefer_quorum_restore(spec: ClusterSpec, observed: ObservedCluster, backup: ChosenBackup) -> Iterator[Finding]:
     chosen = quorum_host(observed)
+    if backup.source and (backup.is_own_data or backup.source.rejected):  # the run has read the hosts' data
+        return
     if chosen is None or len(observed.surveys) == 1 or has_quorum(observed):
         return
     yield refuse(

@@ -309,6 +309,7 @@ def put_manifest(
         imported=run.imported,
         emergency=emergency,
         cluster_warnings=cluster_warnings(plan.findings, run.cluster_id),
+        salvage=state.salvage,
     )
     body = manifest.model_dump_json(indent=2).encode()
     key = backup_key(run.cluster_id, run.backup_id, MANIFEST)

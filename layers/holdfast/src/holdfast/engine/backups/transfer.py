@@ -50,7 +50,7 @@ def transfer_packed(
     *,
     part_bytes: int,
     clock: Callable[[], datetime],
-    progress: Callable[[int], None],
+    progress: Callable[[int], None] = lambda _done: None,
 ) -> SnapshotObject:
     """Like `transfer_snapshot`, for a database that Holdfast has built and compressed."""
 

@@ -25,7 +25,7 @@ from holdfast.engine.restore.history import backup_revision
 from holdfast.engine.restore.observe import transport_of
 from holdfast.engine.restore.run_state import EMERGENCY, find_record, load_and_check_hash, put_with_hash, require_record
 from holdfast.engine.services import Services
-from holdfast.errors import HoldfastError, PermanentError, RefusedError
+from holdfast.errors import DamagedError, HoldfastError, PermanentError, RefusedError
 from holdfast.models.base import Model
 from holdfast.models.cluster import ClusterSpec
 from holdfast.models.etcd import EndpointFailure
@@ -37,6 +37,7 @@ from holdfast.planning.backups.member_choice import choose_member
 from holdfast.planning.naming import backup_id, backup_prefix, run_id, run_key
 from holdfast.planning.node_facts import unusable_nodes
 from holdfast.planning.restores.observed_cluster import ObservedCluster
+from holdfast.planning.restores.source_choice import is_saved_in
 from holdfast.transports.base import Transport
 
 # Only errors from Holdfast's own services are retried. A step that fails on a node has already used up its retries.
@@ -194,9 +195,10 @@ def poll_later(
     state = poll_node_snapshot(services, transport, distribution_of(spec.driver), plan, state, step_owner=owner)
     if state.pending is None and state.snapshot is not None:
         first = plans.plan.emergency if plan.database_file else None
-        if first and read_stored_head(services.reader, state.snapshot).revision == backup_revision(
-            services.reader, run.cluster_id, first
-        ):
+        revision, source = read_stored_head(services.reader, state.snapshot).revision, plans.plan.source
+        if first and revision == backup_revision(services.reader, run.cluster_id, first):
+            return state
+        if first and source and source.kind == "wal" and is_saved_in(source, revision):
             return state
         put_manifest(services, plan, state, state.snapshot, plan_sha256=sha256, emergency=True)
     return state
@@ -246,6 +248,11 @@ def _bound_names(services: Services, run: ChangeRun, suffix: str) -> list[str]:
 def is_sealed(services: Services, cluster_id: str, backup: str) -> bool:
     existing = find_backup(services.reader, cluster_id, backup)
     return existing is not None and existing.state != "unsealed"
+
+
+def is_damage(error: HoldfastError) -> bool:
+    """Return whether a database file could not be copied because it is damaged or gone."""
+    return isinstance(error, DamagedError) or error.code == "node_snapshot_damaged"
 
 
 def is_final(error: HoldfastError) -> bool:

@@ -203,7 +203,11 @@ class Gate:
             if not emergency.is_final(error):
                 raise
             emergency.abandon_later(self._services, state)
-            self._without_backup(poll, EndpointFailure.of("", error))
+            is_replayed = self._plan.source is not None and self._plan.source.kind == "wal"
+            if is_replayed and poll.datastore is None and emergency.is_damage(error):
+                self._clear(poll, "is still down, and its database file is damaged")
+            else:
+                self._without_backup(poll, EndpointFailure.of("", error))
             return None
         if state.pending:
             return self._wait(poll.model_copy(update={"backup": state}), state.pending.wait_s)

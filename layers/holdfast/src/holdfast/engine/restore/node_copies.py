@@ -4,6 +4,7 @@ Each is uploaded like an emergency backup. Only those that are then sealed becom
 """
 
 import hashlib
+import posixpath
 from collections.abc import Sequence
 from contextlib import closing
 
@@ -14,13 +15,14 @@ from holdfast.engine.backups.stored_head import read_stored_head
 from holdfast.engine.restore import emergency
 from holdfast.engine.restore.observe import transport_of
 from holdfast.engine.services import Services
-from holdfast.errors import DamagedError, HoldfastError
+from holdfast.errors import HoldfastError
 from holdfast.models.base import Model
 from holdfast.models.cluster import ClusterSpec
 from holdfast.models.etcd import EtcdFacts
 from holdfast.models.plan import BackupPlan, MemberChoice
 from holdfast.models.restore import ChangeRun, RestorePlan
 from holdfast.models.restore_source import NodeCopy
+from holdfast.models.run import BackupState
 from holdfast.planning.backups.backup_plan import plan_backup
 from holdfast.planning.backups.parts import node_part_size
 from holdfast.planning.naming import backup_id, run_id
@@ -50,14 +52,15 @@ def begin_copies(
         backup = _plan_copy(services, spec, run, observed, data)
         body = _CopyPlans(backup=backup, plan=plan).model_dump_json(indent=2).encode()
         state = emergency.begin_separate(services, run, backup, body, emergency.COPY)
-        copies.append(NodeCopy(node=data.node, is_running=data.status is not None, state=state))
+        copies.append(NodeCopy(node=data.node, is_running=data.status is not None, state=state, is_log=data.is_log))
     return tuple(copies)
 
 
 def _plan_copy(
     services: Services, spec: ClusterSpec, run: ChangeRun, observed: ObservedCluster, data: NodeData
 ) -> BackupPlan:
-    status, backup = data.status, backup_id(run.started_at, "manual", f"{run.run_id} copy of {data.node}")
+    seed = f"{run.run_id} {'log' if data.is_log else 'copy'} of {data.node}"
+    status, backup = data.status, backup_id(run.started_at, "manual", seed)
     name = next(each.etcd.name for each in observed.surveys if each.node == data.node and each.etcd)
     if status:
         member = MemberChoice(
@@ -108,12 +111,16 @@ def _poll(services: Services, transport: Transport, run: ChangeRun, copy: NodeCo
         state = poll_node_snapshot(
             services, transport, distribution_of(plan.driver), plan, copy.state, step_owner=owner
         )
-        revision = read_stored_head(services.reader, state.snapshot).revision if state.snapshot else None
+        revision = None
+        if state.snapshot:
+            revision = 0 if copy.is_log else read_stored_head(services.reader, state.snapshot).revision
     except HoldfastError as error:
         if not emergency.is_final(error):
             raise
         emergency.abandon_later(services, copy.state)
-        if isinstance(error, DamagedError) or error.code == "node_snapshot_damaged":
+        if copy.is_log:
+            return copy.model_copy(update={"problem": f"has a log that could not be read: {error.message}"})
+        if emergency.is_damage(error):
             return copy.model_copy(
                 update={"problem": f"has a damaged database ({plan.member.endpoint}): {error.message}"}
             )
@@ -133,6 +140,23 @@ def seal_copy(services: Services, run: ChangeRun, copy: NodeCopy) -> str:
         plans, sha256 = _load(services, run, copy)
         put_manifest(services, plans.backup, copy.state, copy.state.snapshot, plan_sha256=sha256, emergency=True)
     return copy.backup_id
+
+
+def replayed_copy(services: Services, run: ChangeRun, log: NodeCopy, state: BackupState, revision: int) -> NodeCopy:
+    """Store a plan for the snapshot that was rebuilt from a node's log, so that it can be sealed like any copy."""
+    plan = _load(services, run, log)[0].backup
+    reason = f"{plan.member.name} does not respond, so its write-ahead log was replayed"
+    changes = {
+        "run_id": state.run.run_id,
+        "backup_id": state.run.backup_id,
+        "member": plan.member.model_copy(update={"reason": reason}),
+        "database_file": f"{posixpath.dirname(plan.member.endpoint)}/snap/db",  # shows later whether etcd has run
+    }
+    plan = plan.model_copy(update=changes)
+    emergency.begin_separate(
+        services, run, plan, _CopyPlans(backup=plan).model_dump_json(indent=2).encode(), emergency.COPY
+    )
+    return NodeCopy(node=log.node, is_running=False, state=state.model_copy(update={"replay": None}), revision=revision)
 
 
 def waiting_plan(services: Services, run: ChangeRun, copy: NodeCopy) -> RestorePlan:

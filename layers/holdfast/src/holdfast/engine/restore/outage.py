@@ -21,6 +21,7 @@ from holdfast.planning.outages.node_health import InspectedNode
 from holdfast.planning.restores.lost_data import live_sample
 from holdfast.planning.restores.members import nodes_without_files
 from holdfast.planning.restores.observed_cluster import ChosenBackup, ObservedCluster, node_names
+from holdfast.planning.restores.source_choice import reads_nodes
 
 
 def inspect_hosts(
@@ -78,7 +79,7 @@ def _with_hosts(
     nodes = tuple(InspectedNode(name, observed, files, controls(name), history, now) for name in names)
     planner = driver.planner
     facts = replace(
-        facts, nodes=nodes, restores_own_data=planner.restores_own_data or bool(planner.quorum_survivor(observed))
+        facts, nodes=nodes, restores_own_data=reads_nodes(planner, observed) or bool(planner.quorum_survivor(observed))
     )
     return replace(facts, buckets=services.buckets(spec.id)) if any(node.missing_files for node in nodes) else facts
 

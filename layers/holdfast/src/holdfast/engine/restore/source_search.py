@@ -1,16 +1,18 @@
 """The search for the source of a restore that names none (planning/restores/source_choice.py decides).
 
-The nodes' databases are uploaded, and the newest is verified by a run of the backup state machine. If it is not sound,
-the next one is tried, and then what is stored. After that, the restore is planned like one that names its backup.
+The nodes' databases and write-ahead logs are uploaded, the logs are replayed, and the newest result is verified by a
+run of the backup state machine. If it is not sound, the next one is tried, and then what is stored. After that, the
+restore is planned like one that names its backup.
 """
 
 from collections.abc import Iterator
-from datetime import timedelta
+from functools import partial
 
 from holdfast.distributions import planner_of
 from holdfast.engine.catalogue.standing import find_latest, read_standings
 from holdfast.engine.idempotency import start_once
 from holdfast.engine.leases import take_lease
+from holdfast.engine.restore.log_replay import is_running, poll_replay
 from holdfast.engine.restore.node_copies import begin_copies, copies_wait_s, poll_copies, seal_copy
 from holdfast.engine.restore.observe import load_first_usable, observe_for_restore
 from holdfast.engine.restore.outage import with_outage
@@ -20,7 +22,6 @@ from holdfast.engine.restore.stored_state import newest_with_files as newest_wit
 from holdfast.engine.runs import none_if_run_unknown
 from holdfast.engine.services import Services
 from holdfast.errors import PermanentError, RefusedError
-from holdfast.executions.base import ExecutionView
 from holdfast.models.cluster import ClusterSpec
 from holdfast.models.plan import Finding
 from holdfast.models.restore import ChangeRequest, ChangeRun, StartedPoll
@@ -37,7 +38,9 @@ from holdfast.planning.restores.restore_node_checks import check_cluster_health,
 from holdfast.planning.restores.source_choice import (
     data_on_nodes,
     history_problem,
+    logs_on_nodes,
     newest_copy,
+    reads_nodes,
     standing_problem,
     stored_alternative,
     without_own_data,
@@ -45,7 +48,7 @@ from holdfast.planning.restores.source_choice import (
 from holdfast.planning.waiting import wait_in_restore
 
 # The steps in a run's progress meanwhile.
-SAVING, VERIFYING = "saving-nodes", "verifying-nodes"
+SAVING, REPLAYING, VERIFYING = "saving-nodes", "replaying-logs", "verifying-nodes"
 # How long to wait for a backup that took the lease before the verification could.
 _LEASE_RETRY_S = 15
 
@@ -76,15 +79,23 @@ def poll_source(
         checks = (*check_unfinished_restores(observed), *check_repairs(observed, request), *health)
         raise_if_refused(override_and_sort(request.allow, checks))
         search = _new_search(services, spec, observed)
-        if not planner_of(spec.driver).restores_own_data:
+        if not reads_nodes(planner_of(spec.driver), observed):
             return _vendor_or_stored(spec, request, observed, search)
+        begin = partial(begin_copies, services, spec, run, observed)
         search = search.model_copy(
-            update={"copies": begin_copies(services, spec, run, observed, data_on_nodes(observed))}
+            update={"copies": begin(data_on_nodes(observed)), "logs": begin(logs_on_nodes(observed))}
         )
-    if any(each.is_uploading for each in search.copies):
+    if any(each.is_uploading for each in (*search.copies, *search.logs)):
         take_lease(services, spec.id, run.run_id, LEASE_DURATION)
-        copies = tuple(_judged(each, search.history) for each in poll_copies(services, spec, run, search.copies))
-        return _wait(services, run, search.model_copy(update={"copies": copies}), SAVING, copies_wait_s(copies) or 1)
+        polled = poll_copies(services, spec, run, (*search.copies, *search.logs))
+        copies = tuple(_judged(each, search.history) for each in polled if not each.is_log)
+        search = search.model_copy(update={"copies": copies, "logs": tuple(each for each in polled if each.is_log)})
+        return _wait(services, run, search, SAVING, copies_wait_s(polled) or 1)
+    if search.logs:
+        take_lease(services, spec.id, run.run_id, LEASE_DURATION)
+        search = poll_replay(services, run, search)
+        waited = services.clock() - (search.replaying_since or services.clock())
+        return _wait(services, run, search, REPLAYING, wait_in_restore(waited.total_seconds()) if search.logs else 1)
     best = newest_copy([each for each in search.copies if not each.problem])
     if best is None:
         return _fall_back(services, request, run, search)
@@ -107,7 +118,7 @@ def _is_verifying_earlier_backup(services: Services, run: ChangeRun, *, is_first
     """
     name, now = run_id(run.cluster_id, backup_id(run.started_at, "manual", f"before {run.run_id}")), services.clock()
     if not is_first_poll:
-        return _is_running(none_if_run_unknown(lambda: services.executions.view(name)), now - run.started_at)
+        return is_running(none_if_run_unknown(lambda: services.executions.view(name)), now - run.started_at)
     newer = (
         each.entry for each in find_latest(services.reader, run.cluster_id, now).passed_over if each.has("not_verified")
     )
@@ -123,25 +134,20 @@ def _start_verification(services: Services, run: ChangeRun, name: str, backup: s
     start_once(services.executions, name, request.model_dump_json(exclude_defaults=True))
 
 
-def _is_running(view: ExecutionView | None, waited: timedelta) -> bool:
-    """A new execution may not be visible at once."""
-    return view.status == "RUNNING" if view else waited < timedelta(minutes=1)
-
-
 def preview_source(
     services: Services, spec: ClusterSpec, request: ChangeRequest, observed: ObservedCluster
 ) -> RestoreSource:
     """Predict the source without reading any database. For the nodes' own data, `backup` is a stand-in."""
     search = _new_search(services, spec, observed)
-    if not planner_of(spec.driver).restores_own_data:
+    if not reads_nodes(planner_of(spec.driver), observed):
         return _vendor_or_stored(spec, request, observed, search)
-    found = data_on_nodes(observed)
+    found, has_logs = data_on_nodes(observed), bool(logs_on_nodes(observed)) and not observed.lost_data
     revisions = {each.node: each.status.revision for each in found if each.status and each.status.revision}
     problems = {
         node: text for node, revision in revisions.items() if (text := history_problem(node, revision, search.history))
     }
     rejected = tuple(f"{node} {text}" for node, text in problems.items())
-    if len(problems) == len(found):
+    if len(problems) == len(found) and not has_logs:
         return without_own_data(request, search.stored, rejected)
     ranked = read_standings(services.reader, spec.id, services.clock(), drills=False)
     candidates = filter(None, (choose_latest(ranked).chosen, *(each for each in ranked if each.can_be_latest)))
@@ -153,7 +159,7 @@ def preview_source(
         ((revision, node) for node, revision in revisions.items() if node not in problems), default=(0, "")
     )
     return RestoreSource(
-        kind="member" if node else "file",
+        kind="member" if node else "wal" if has_logs else "file",
         node=node,
         backup=stand_in.manifest.backup_id,
         revision=revision,
@@ -194,7 +200,7 @@ def _judged(copy: NodeCopy, history: OwnHistory) -> NodeCopy:
 
 
 def _rejected(search: SourceSearch) -> tuple[str, ...]:
-    return tuple(f"{each.node} {each.problem}" for each in search.copies if each.problem)
+    return (*(f"{each.node} {each.problem}" for each in search.copies if each.problem), *search.notes)
 
 
 def _fall_back(services: Services, request: ChangeRequest, run: ChangeRun, search: SourceSearch) -> RestoreSource:
@@ -224,7 +230,7 @@ def _poll_verification(
         return _wait(services, run, search.model_copy(update={"verifying_since": now}), VERIFYING, 1)
     view = none_if_run_unknown(lambda: services.executions.view(name))
     waited = now - search.verifying_since
-    if _is_running(view, waited):
+    if is_running(view, waited):
         return _wait(services, run, search, VERIFYING, wait_in_restore(waited.total_seconds()))
     ranked = read_standings(services.reader, cluster_id, now, drills=False)
     standing = next((each for each in ranked if each.backup_id == copy.backup_id), None)
@@ -244,13 +250,14 @@ def _poll_verification(
         f"the separate etcd on {each.node}: holdfast restore run {cluster_id} {each.backup_id}" for each in diverged
     )
     return RestoreSource(
-        kind="member" if copy.is_running else "file",
+        kind="wal" if copy.state.salvage else "member" if copy.is_running else "file",
         node=copy.node,
         backup=copy.backup_id,
         revision=copy.revision or 0,
         rejected=_rejected(search),
         alternatives=(*others, *stored_alternative(cluster_id, search.stored)),
         saved=copy.backup_id,
+        salvage=search.salvage if search.salvage and search.salvage.revision == copy.revision else None,
         is_quorum_restore=request.quorum,
     )
 

@@ -71,6 +71,7 @@ from holdfast.planning.restores.restore_scope import (
 from holdfast.planning.restores.source_choice import (
     as_prediction,
     data_on_nodes,
+    is_saved_in,
     needs_source,
     newer_data_findings,
     newest_copy,
@@ -205,7 +206,7 @@ def _plan_on_nodes(
     raise_if_refused(findings)
     plan = plan_of(scope, observed, backup, request, run, emergency_backup, findings, now)
     plan = plan.model_copy(update={"source": backup.source if backup else source})
-    if source and source.saved and all(each.status.revision == source.revision for each in observed.etcds):
+    if source and source.saved and all(is_saved_in(source, each.status.revision) for each in observed.etcds):
         return _back_up_first(services, spec, request, run, with_saved_data(plan, source.saved), None)
     has_read_files = source is not None and planner_of(spec.driver).restores_own_data
     if observed.etcd is None and rewinds_data(plan) and not has_read_files and (files := data_on_nodes(observed)):
@@ -227,6 +228,7 @@ def _with_scope(
     if backup is None or not isinstance(request.task, RestoreBackup):
         return spec, request, backup
     files = (backup.manifest.emergency and newest_with_files(services, spec)) or backup
+    needs_bundle = distribution_of(spec.driver).snapshot_includes_bundle and bool(source and source.is_own_data)
     if source:
         request = request.model_copy(
             update={"mode": choose_mode(planner_of(spec.driver), observed, backup, files, request)}
@@ -235,7 +237,7 @@ def _with_scope(
         source = source.model_copy(update={"files_from": files_from, "left_out": nodes_to_leave_out(observed, files)})
         spec = without_nodes(spec, source.left_out)
         backup = replace(backup, source=source, notes=() if source.is_own_data else backup.notes)
-    return spec, request, with_files_of(backup, files, request.mode)
+    return spec, request, with_files_of(backup, files, request.mode, needs_bundle=needs_bundle)
 
 
 def _poll_database_files(

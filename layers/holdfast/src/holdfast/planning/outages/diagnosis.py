@@ -23,6 +23,7 @@ from holdfast.planning.restores.observed_cluster import ObservedCluster
 from holdfast.planning.restores.quorum import Tally
 from holdfast.planning.restores.restore_node_checks import check_unfinished_restores
 from holdfast.planning.restores.restore_scope import are_unreachable_members_running, gone_nodes
+from holdfast.planning.restores.source_choice import logs_on_nodes
 from holdfast.planning.runbooks.runbook import Buckets
 from holdfast.planning.text.figures import human_bytes, minute
 from holdfast.planning.text.name_lists import join_all
@@ -273,7 +274,9 @@ def _restore(facts: OutageFacts, cause: Cause, problem: str, nodes: Nodes, first
     """Predict the source that `restore run` will choose. Only that run reads and verifies the nodes' data."""
     stored, command = facts.stored, _restore_command(facts)
     cure: Cure = "restore_backup"
-    if facts.restores_own_data and _data(facts)[0] in ("intact", "unchecked"):
+    if _with_only_a_log(facts):
+        cure, advice = "restore_own_data", "A restore would replay the logs onto a backup, up to the last write."
+    elif facts.restores_own_data and _data(facts)[0] in ("intact", "unchecked"):
         cure, advice = "restore_own_data", "A restore would use the nodes' own data."
     elif stored and stored.target:
         cure, advice = "restore_log", "A restore would use the continuous log, up to its last point."
@@ -323,10 +326,24 @@ def _data(facts: OutageFacts) -> tuple[DataState, str]:
         return "intact", f"the data is intact on {_names(intact)}"
     if unchecked := [node for node in facts.nodes if node.data == "unchecked"]:
         return "unchecked", f"there is still a database file on {_names(unchecked)}"
+    if logged := _with_only_a_log(facts):
+        return "unchecked", f"no database is sound, but the write-ahead log is still on {_names(logged)}"
     reached = [node for node in facts.nodes if node.health.reachable.state == "ok"]
     if facts.observed.lost_data or (reached and not any(node.data == "unknown" for node in reached)):
         return "lost", "no reachable node has a sound database"
     return "unknown", "it is unknown whether the data is intact"
+
+
+def _with_only_a_log(facts: OutageFacts) -> Nodes:
+    """Return the stopped members that have a log, if no node has a database that may be sound."""
+    if (
+        not facts.restores_own_data
+        or facts.observed.etcds
+        or any(node.data in ("intact", "unchecked") for node in facts.nodes)
+    ):
+        return []
+    logged = {each.node for each in logs_on_nodes(facts.observed)}
+    return [node for node in facts.nodes if node.name in logged and node.data != "empty"]
 
 
 def _describe(nodes: Nodes) -> str:

@@ -58,6 +58,8 @@ class Planner(ABC):
     nodes_are_hosts: bool = True
     # Whether a snapshot without its secrets bundle is enough, so that the nodes' own data can be restored.
     restores_own_data: bool = False
+    # Otherwise: whether it still takes a snapshot that was made from the files of members that have all stopped.
+    restores_stopped_data: bool = False
     # Whether a restore clears the snapshot's alarms, and shrinks a database that is close to its quota.
     reclaims_space: bool = False
 

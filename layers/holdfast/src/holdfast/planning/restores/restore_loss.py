@@ -12,6 +12,7 @@ from holdfast.planning.restores.lost_data import predates_loss
 from holdfast.planning.restores.observed_cluster import ChosenBackup, ObservedCluster
 from holdfast.planning.restores.restore_plan import MIN_REVISION_BUMP
 from holdfast.planning.text.figures import moment
+from holdfast.planning.text.salvage import salvage_loss
 
 WRITTEN_SINCE = "written_since_backup"
 NEWER_IN_LOG = "newer_in_log"
@@ -54,6 +55,10 @@ def _lost_from_own_data(observed: ObservedCluster, source: RestoreSource) -> str
     node = source.node or "the member"
     if observed.voters().has_quorum:
         return f"whatever the running cluster has besides {node}'s copy, including the writes from now on"
+    if source.salvage:
+        return salvage_loss(source.salvage)
+    if source.kind == "wal":
+        return "no acknowledged write, if the logs of a majority can be replayed"
     last_moments = (
         ", except writes from its last moments that had not reached the file" if source.kind == "file" else ""
     )

@@ -77,12 +77,15 @@ def has_lost_files(now: NodeSurvey, before: NodeSurvey) -> bool:
     return before.etcd is not None and before.etcd.container and not now.etcd
 
 
-def with_files_of(backup: ChosenBackup, files: ChosenBackup, mode: RestoreMode) -> ChosenBackup:
+def with_files_of(
+    backup: ChosenBackup, files: ChosenBackup, mode: RestoreMode, *, needs_bundle: bool = False
+) -> ChosenBackup:
     """Complete an emergency backup, which has only a database, from a backup that has the nodes' files.
 
     Both manifests have been checked against their signatures. The result only goes into a plan, and is never stored.
+    `needs_bundle` means that the distribution's restore takes the files in every mode.
     """
-    if mode in FILE_RESTORING_MODES:
+    if mode in FILE_RESTORING_MODES or needs_bundle:
         return replace(
             backup, manifest=backup.manifest.model_copy(update={"bundles": files.manifest.bundles}), plan=files.plan
         )

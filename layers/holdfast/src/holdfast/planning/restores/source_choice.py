@@ -20,6 +20,7 @@ from holdfast.planning.restores.backup_doubts import PASSED_OVER
 from holdfast.planning.restores.observed_cluster import ChosenBackup, ObservedCluster
 from holdfast.planning.restores.planner import Planner
 from holdfast.planning.text.figures import minute
+from holdfast.planning.text.salvage import salvage_source
 
 NEWER_ON_NODES = "newer_on_nodes"
 
@@ -32,6 +33,7 @@ class NodeData:
     size: int
     file: str | None
     status: MemberStatus | None = None
+    is_log: bool = False  # `file` is the folder of the write-ahead log
 
 
 def needs_source(planner: Planner, request: ChangeRequest) -> bool:
@@ -66,6 +68,26 @@ def data_on_nodes(observed: ObservedCluster) -> list[NodeData]:
     return found
 
 
+def logs_on_nodes(observed: ObservedCluster) -> list[NodeData]:
+    """Return the write-ahead logs to replay. A member that has a leader has applied all that they could add."""
+    statuses = {each.node: each.status for each in observed.etcds}
+    if any(each.file is None for each in data_on_nodes(observed)):
+        return []
+    logs = []
+    for survey in observed.surveys:
+        status, facts = statuses.get(survey.node), observed.facts.get(survey.node)
+        if survey.etcd and facts and facts.wal_size and (status is None or status.leader_id == "0"):
+            folder = f"{survey.etcd.host_data_dir}/member/wal"
+            logs.append(NodeData(survey.node, facts.wal_size, folder, is_log=True))
+    return logs
+
+
+def reads_nodes(planner: Planner, observed: ObservedCluster) -> bool:
+    """Return whether a restore that names no backup uploads the nodes' data, rather than leave it to a vendor."""
+    has_stopped = not observed.etcds and bool(logs_on_nodes(observed))
+    return planner.restores_own_data or (planner.restores_stopped_data and has_stopped)
+
+
 def newest_of_own_history(ranked: Sequence[Standing]) -> Standing | None:
     """Return the newest backup from which the cluster's data descends. Unlike `latest`, it may follow a recent fall."""
     for each in ranked:
@@ -94,9 +116,9 @@ def standing_problem(standing: Standing) -> str:
 
 
 def newest_copy(copies: Sequence[NodeCopy]) -> NodeCopy | None:
-    """Return the readable copy with the highest revision, preferring a running member's."""
+    """Return the readable copy with the highest revision, preferring a replayed log, then a running member's."""
     readable = (each for each in copies if each.revision is not None)
-    return max(readable, key=lambda each: (each.revision, each.is_running), default=None)
+    return max(readable, key=lambda each: (each.revision, bool(each.state.salvage), each.is_running), default=None)
 
 
 def stored_alternative(cluster_id: str, stored: RestoreSource | None) -> tuple[str, ...]:
@@ -144,6 +166,11 @@ def _newer_data_warning(cluster_id: str, node: str, revision: int) -> Finding:
 
 def _newest_hint(cluster_id: str) -> str:
     return f"To restore the newest sound data instead, name no backup: holdfast restore run {cluster_id} --wait"
+
+
+def is_saved_in(source: RestoreSource, revision: int) -> bool:
+    """Return whether the source has all of a member's data. A log goes beyond what its member has applied."""
+    return revision <= source.revision if source.kind == "wal" else revision == source.revision
 
 
 def with_saved_data(plan: RestorePlan, backup: str | None) -> RestorePlan:
@@ -198,6 +225,11 @@ def describe_source(source: RestoreSource) -> Iterator[tuple[str, str]]:
 
 
 def _source_text(source: RestoreSource) -> str:
+    if source.kind == "wal":
+        prediction = (
+            "the members' write-ahead logs and database files, which only a run reads; otherwise the first alternative"
+        )
+        return salvage_source(source.salvage) if source.salvage else prediction
     if source.is_own_data and not source.node:
         return "the newest sound database file on the nodes, which only a run reads; otherwise the first alternative"
     return {

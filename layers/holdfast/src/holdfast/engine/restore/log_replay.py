@@ -1,0 +1,115 @@
+"""Have the write-ahead logs that a source search has uploaded replayed, by a run of the backup state machine.
+
+The result joins the copies of the nodes' databases. Whatever goes wrong here only becomes a note in the plan.
+"""
+
+from collections.abc import Iterator, Sequence
+from datetime import timedelta
+from itertools import islice
+
+from holdfast.engine.catalogue.standing import read_standings
+from holdfast.engine.idempotency import start_once
+from holdfast.engine.restore.node_copies import replayed_copy
+from holdfast.engine.restore.observe import load_first_usable
+from holdfast.engine.runs import none_if_run_unknown
+from holdfast.engine.services import Services
+from holdfast.errors import PermanentError
+from holdfast.executions.base import ExecutionView
+from holdfast.models.backup import Manifest
+from holdfast.models.continuous import RecoveryTarget
+from holdfast.models.replay import ReplayBase, ReplayRequest
+from holdfast.models.restore import ChangeRun
+from holdfast.models.restore_source import SourceSearch
+from holdfast.models.run import BackupRequest, BackupState
+from holdfast.planning.lifecycle.standing import Standing
+from holdfast.planning.naming import backup_id, run_id
+from holdfast.planning.restores.source_choice import history_problem
+
+# A log that does not reach back to the newest backup reaches no older one, but that backup may be damaged or foreign.
+_BACKUPS = 2
+
+
+def is_running(view: ExecutionView | None, waited: timedelta) -> bool:
+    """A new execution may not be visible at once."""
+    return view.status == "RUNNING" if view else waited < timedelta(minutes=1)
+
+
+def poll_replay(services: Services, run: ChangeRun, search: SourceSearch) -> SourceSearch:
+    """Poll once. The returned search has no `logs` once the replay has ended."""
+    name, now = run_id(run.cluster_id, backup_id(run.started_at, "manual", f"{run.run_id} replay")), services.clock()
+    logs = {each.node: each.state.snapshot for each in search.logs if each.state.snapshot}
+    if not logs:
+        return _ended(search)
+    view = none_if_run_unknown(lambda: services.executions.view(name))
+    if view is None and search.replaying_since is None:
+        request = BackupRequest(
+            cluster=run.cluster_id, replay=ReplayRequest(logs=logs, bases=_bases(services, run, search))
+        )
+        start_once(services.executions, name, request.model_dump_json(exclude_defaults=True))
+    if is_running(view, now - (search.replaying_since or now)):
+        return search.model_copy(update={"replaying_since": search.replaying_since or now})
+    if view is None or view.status != "SUCCEEDED":
+        return _ended(search, f"the logs were not replayed: {name} failed ({view.error if view else 'run_unknown'})")
+    state = BackupState.model_validate_json(view.output)
+    report = state.salvage
+    if report is None:
+        return _ended(search, f"the logs were not replayed: {state.refusal.message if state.refusal else name}")
+    search = search.model_copy(update={"salvage": report})
+    log = next((each for each in search.logs if each.node == report.member), None)
+    if state.snapshot is None or log is None:
+        return _ended(search, *report.unused)
+    if problem := history_problem(log.node, report.revision, search.history):
+        return _ended(search, *report.unused, f"the log of {log.node} {problem}")
+    copy = replayed_copy(services, run, log, state, report.revision)
+    return _ended(search.model_copy(update={"copies": (*search.copies, copy)}), *report.unused)
+
+
+def _ended(search: SourceSearch, *notes: str) -> SourceSearch:
+    unread = (f"{each.node} {each.problem}" for each in search.logs if each.problem)
+    return search.model_copy(update={"logs": (), "notes": (*unread, *notes)})
+
+
+def _bases(services: Services, run: ChangeRun, search: SourceSearch) -> tuple[ReplayBase, ...]:
+    own = (
+        ReplayBase(
+            name=f"the database of {each.node}", revision=each.revision, snapshot=each.state.snapshot, is_own=True
+        )
+        for each in search.copies
+        if each.revision and each.state.snapshot and not each.problem
+    )
+    ranked = read_standings(services.reader, run.cluster_id, services.clock(), drills=False)
+    usable = [
+        each for each in ranked if each.is_usable and not (each.has("undone") or (each.loss and each.loss.is_wipe))
+    ]
+    backups = (
+        ReplayBase(name=f"backup {each.backup_id}", revision=each.database.revision, snapshot=each.snapshot)
+        for each in islice(_trusted(services, usable), _BACKUPS)
+    )
+    newest_first = sorted(own, key=lambda base: -base.revision)
+    return (*newest_first, *backups, *_end_of_log(services, run, search, ranked))
+
+
+def _trusted(services: Services, candidates: list[Standing]) -> Iterator[Manifest]:
+    """Skip backups without a signature, because that of the result would vouch for them."""
+    for standing in candidates:
+        backup = load_first_usable(services, [standing], lambda each: each.signature != "missing")
+        if backup and not backup.manifest.snapshot.sqlite and not backup.manifest.listing:
+            yield backup.manifest
+
+
+def _end_of_log(
+    services: Services, run: ChangeRun, search: SourceSearch, ranked: Sequence[Standing]
+) -> Iterator[ReplayBase]:
+    """A busy cluster can fill its log files between two backups."""
+    if search.stored is None or search.stored.target is None:
+        return
+    from holdfast.engine.continuous.points import resolve_point  # imported late, because it loads cryptography
+
+    try:
+        point = resolve_point(services, run.cluster_id, RecoveryTarget(newest=True))
+    except PermanentError:  # if the restore falls back to that point, its merge reports this error
+        return
+    for base in _trusted(services, [each for each in ranked if each.backup_id == point.base]):
+        yield ReplayBase(
+            name="the end of the continuous log", revision=point.revision, snapshot=base.snapshot, point=point
+        )

@@ -1,0 +1,26 @@
+"""What a restore asks the backup state machine to replay (engine/continuous/replay.py)."""
+
+from holdfast.models.backup import SnapshotObject
+from holdfast.models.base import Model
+from holdfast.models.continuous import RecoveryPoint
+
+
+class ReplayBase(Model):
+    """A stored database. With `point`, it is that point's base, and the continuous log is merged into it first."""
+
+    name: str
+    revision: int
+    snapshot: SnapshotObject
+    is_own: bool = False  # a copy of a member's file
+    point: RecoveryPoint | None = None
+
+
+class ReplayRequest(Model):
+    """`logs` has an uploaded archive for each node. `bases` are in the order in which to try them."""
+
+    logs: dict[str, SnapshotObject]
+    bases: tuple[ReplayBase, ...] = ()
+
+    @property
+    def keys(self) -> list[str]:
+        return [each.key for each in (*self.logs.values(), *(base.snapshot for base in self.bases))]
