@@ -56,7 +56,8 @@ class KubernetesNode(Machine):
         self._ssh: Relay | None = None
         for each in programs:
             _link(each, self.path(f"/usr/local/bin/{each.name}"))
-        self.write("/usr/local/bin/systemctl", program("systemctl"), mode=0o755)
+        for name in ("systemctl", "journalctl"):
+            self.write(f"/usr/local/bin/{name}", program(name), mode=0o755)
         self.write("/etc/containerd/config.toml", _CONTAINERD)
         self.write("/etc/cni/net.d/10-none.conflist", _NETWORK)
         self.write("/etc/resolv.conf", "")

@@ -10,7 +10,7 @@ from pathlib import Path
 from typing import Any
 
 import pytest
-from bench import api, api_backup, backup, catalogue, chat, continuous, drill, node_path, velero
+from bench import api, api_backup, backup, catalogue, chat, continuous, drill, node_path, salvage, velero
 from bench.applications import count_differences
 from bench.etcdbrctl import PROGRAM_VARIABLE
 from bench.problem import BenchError
@@ -52,6 +52,12 @@ def test_listing_and_freshness_are_measured_and_counted(s3_url: str, tmp_path: P
     assert one["list_calls"] == {"ListObjectsV2": 3}  # the catalogue, the drills and the newest backup's objects
     assert one["retention_sees"] == 120
     assert 4 <= float(str(many["freshness_calls_per_cluster"])) <= 5
+
+
+def test_a_salvage_is_measured_with_ten_times_the_keys() -> None:
+    figures = salvage.measure(MB, 100_000)
+    assert figures["ten_times_the_keys"]["keys"] == 10 * figures["five_files"]["keys"]
+    assert figures["five_files"]["entries"] > figures["base_alone"]["entries"] == 0
 
 
 def test_continuous_backup_is_measured_and_priced() -> None:

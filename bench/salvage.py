@@ -1,0 +1,106 @@
+"""Measure `holdfast snapshot salvage`: a generated base, and five full log files of a busy cluster.
+
+python -m bench.salvage [--mb 1000] [--log-mb 64]     needs about three times the base's size on disk
+
+Each salvage runs in a new process. The second base has the same size, but ten times as many keys.
+"""
+
+import argparse
+import json
+import multiprocessing
+import tempfile
+import time
+from concurrent.futures import ProcessPoolExecutor
+from itertools import islice
+from pathlib import Path
+
+from bench import database
+from bench.command import describe_machine
+from bench.continuous_merge import Figures, busy_events, peak_mb
+from bench.problem import BenchError
+from builders.wal_writer import WalWriter, delete_request, put_request
+from holdfast.engine.backups.data_folders import salvage_folders
+from holdfast.engine.backups.download import write_database
+from holdfast.engine.backups.inspect import open_file
+from holdfast.etcd.format.bolt import BoltFile
+from holdfast.etcd.format.events import Event, put_event
+from holdfast.etcd.format.head import read_head
+from holdfast.etcd.format.writer import write_snapshot
+
+FILES = 5
+_OVERLAP = 8  # the log starts with the base's last revisions
+_RECORD_OVERHEAD_BYTES = 110
+
+
+def measure(megabytes: int, log_bytes: int) -> dict[str, Figures]:
+    with tempfile.TemporaryDirectory(prefix="salvage-") as name:
+        folder = Path(name)
+        database.write_snapshot(folder / "base.db", megabytes * 10**6)
+        figures = {"base_alone": _run(folder, 0), "five_files": _run(folder, log_bytes)}
+        _write_small_keys(folder / "base.db", 10 * int(figures["five_files"]["keys"]), megabytes * 10**6)
+        return figures | {"ten_times_the_keys": _run(folder, log_bytes)}
+
+
+def _write_small_keys(path: Path, count: int, size: int) -> None:
+    digits = max(size // count - _RECORD_OVERHEAD_BYTES, 10)
+    events = (
+        put_event(b"/registry/configmaps/namespace-%d/configuration-%d" % (n % 500, n), b"%0*d" % (digits, n), n)
+        for n in range(count + 1, 1, -1)
+    )
+    with path.open("w+b") as file:
+        write_snapshot(file, (each.record for each in events), revision=count + 1)
+
+
+def _run(folder: Path, log_bytes: int) -> Figures:
+    with open_file(folder / "base.db") as snapshot:
+        head, leaves = read_head(snapshot.source), BoltFile(snapshot.source).leaves(b"key")
+        records = (data[start:end] for data, elements in leaves for _, start, end in reversed(elements))
+        newest = [Event(0, 0, False, each) for each in islice(records, _OVERLAP)]
+    log = WalWriter(index=max(head.consistent_index - _OVERLAP, 0))
+    log.append(*(put_request(each.key, each.value) for each in reversed(newest)))
+    revision = _fill(log, head.revision, log_bytes) if log_bytes else head.revision
+    with tempfile.TemporaryDirectory(dir=folder) as wal:
+        for name, content in log.files().items():
+            Path(wal, name).write_bytes(content)
+        with ProcessPoolExecutor(1, multiprocessing.get_context("spawn")) as pool:
+            figures = pool.submit(_salvage, Path(wal), folder / "base.db", revision).result()
+    return {"keys": head.revision - 1, "entries": revision - head.revision} | figures
+
+
+def _fill(log: WalWriter, after: int, file_bytes: int) -> int:
+    """Append the transactions of an API server until the files are full, and return the last revision."""
+    modified: dict[bytes, int] = {}
+    files, events = 1, busy_events(after)
+    while True:
+        event = next(events)
+        if event.deleted:
+            log.append(delete_request(event.key))
+        else:
+            log.append(put_request(event.key, event.value, if_modified=modified.get(event.key, 0)))
+            modified[event.key] = event.revision
+        if log.size >= file_bytes:
+            if files == FILES:
+                return event.revision
+            files += 1
+            log.cut()
+
+
+def _salvage(wal: Path, base: Path, revision: int) -> Figures:
+    started = time.process_time()
+    with salvage_folders([wal], base) as salvaged:
+        write_database(wal / "out.db", salvaged.pages)
+    if salvaged.report.revision != revision:
+        raise BenchError(f"the salvage did not reach revision {revision}: {salvaged.report}")
+    return {"cpu_seconds": round(time.process_time() - started, 1), "peak_mb": peak_mb()}
+
+
+def main() -> None:
+    parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
+    parser.add_argument("--mb", type=int, default=1000, help="size of the base (default 1000)")
+    parser.add_argument("--log-mb", type=int, default=64, help="size of each log file (default 64)")
+    arguments = parser.parse_args()
+    print(json.dumps({"machine": describe_machine()} | measure(arguments.mb, arguments.log_mb * 10**6), indent=2))
+
+
+if __name__ == "__main__":
+    main()
