@@ -106,6 +106,7 @@ class _World(World):
         else:
             for name in _CORRUPTED[kind]:
                 hosts[name].crashed = True
+            self._nodes.readable_logs = set(hosts)
         if kind == "restore":
             self.faults.failing_scripts.append(("swap", "n2"))
             self._holdfast("restore", "run", _CLUSTER, "latest", "--wait")

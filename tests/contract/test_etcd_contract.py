@@ -61,7 +61,7 @@ def test_facts_list_every_endpoint_and_one_leader(subject: Subject) -> None:
 def test_facts_report_the_remaining_validity_of_the_client_certificate(subject: Subject) -> None:
     remaining = subject.cluster.facts().client_certificate_left
     assert remaining is not None
-    assert timedelta(days=29) < remaining <= timedelta(days=30)
+    assert timedelta(days=364) < remaining <= timedelta(days=365)
 
 
 def test_the_member_list_names_all_members_and_their_urls(subject: Subject) -> None:

@@ -15,7 +15,7 @@ from simulation.world.world import World
 
 FOLDER = Path(__file__).parent
 # Each group has to reach the rarer restores.
-_SEEDS = ((-3, -1, 0, 2, 4, 6), (-2, 1, 3, 5, 7, 9))
+_SEEDS = ((-3, -1, 2, 4, 6, 11), (-2, 1, 3, 5, 7, 9))
 _TWO_BACKUPS = ("setup prod-1 keep=2", "days-pass prod-1 days=2")
 
 
@@ -110,4 +110,5 @@ def test_the_model_shares_no_code_with_holdfast(file: str) -> None:
         "simulation.retention_model",
         "simulation.world.etcd",
         "builders.bolt_writer",
+        "builders.wal_writer",
     }

@@ -183,8 +183,8 @@ def test_unfinished_phase_is_called_again_after_a_wait(phase: str) -> None:
 
 
 def test_secrets_phase_is_skipped_without_bundles() -> None:
-    bundled, plain = machine()["States"]["SnapshotDone"]["Choices"]
-    assert (bundled["Next"], plain["Next"]) == ("Secrets", "Seal")
+    bundled, plain, replayed = machine()["States"]["SnapshotDone"]["Choices"]
+    assert (bundled["Next"], plain["Next"], replayed["Next"]) == ("Secrets", "Seal", "Unchanged")
     assert {"Variable": "$.bundled", "BooleanEquals": True} in bundled["And"]
 
 

@@ -19,6 +19,7 @@ from builders.logged_objects import logged_objects
 from builders.machine import BackupMachine
 from builders.object_backups import backups_of
 from builders.object_restores import scene_with, stored_object
+from builders.real_etcd import real_snapshot
 from builders.services import START, MemoryServices, services_with
 from builders.specs import cluster_spec
 from builders.ssh_keys import CLIENT
@@ -112,6 +113,7 @@ KEYS = {
     "run watch": {"run"},
     "explain": {"explained"},
     "snapshot inspect": {"file", "verdict", "reason", "database"},
+    "snapshot salvage": {"file", "salvage"},
     "snapshot diff": {
         "changes",
         "unreadable",
@@ -339,6 +341,7 @@ ARGUMENTS = {
     "snapshot get": [str(ROOT / "tests" / "data" / "kubeadm-134-a.db.zst"), "sa/default", "-n", "harbour"],
     "snapshot list": [str(ROOT / "tests" / "data" / "kubeadm-b.db.zst")],
     "snapshot inspect": [str(ROOT / "tests" / "data" / "kubeadm-b.db.zst")],
+    "snapshot salvage": ["DIR", "--out", "FILE"],
 }
 
 
@@ -370,6 +373,8 @@ def test_json_output_has_the_recorded_keys(command: str, tmp_path: Path, monkeyp
     if command.startswith("drill"):
         write_record(services.writer, drill_record("prod-1", names["BACKUP"], START))
         Path(names["FILE"]).write_bytes(AMD64)
+    if command == "snapshot salvage":
+        (tmp_path / "db").write_bytes(real_snapshot("a")[:-32])
     if command.startswith("evidence"):
         holdfast("evidence", "--from", "2026-11", "--to", "2026-11", "--html", names["FILE"], services=services)
     arguments = [names.get(argument, argument) for argument in ARGUMENTS[command]]

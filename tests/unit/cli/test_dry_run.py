@@ -28,7 +28,7 @@ READ_ONLY = {
     *("run list", "run show", "run watch", "restore plan", "restore status", "rancher snapshots", "rancher watch"),
     *("drill list", "drill show", "drill tools list", "evidence verify", "evidence sample"),
     *("object find", "object list", "object get", "object diff", "object extract", "object history", "timeline"),
-    *("snapshot list", "snapshot get", "snapshot diff", "snapshot inspect"),
+    *("snapshot list", "snapshot get", "snapshot diff", "snapshot inspect", "snapshot salvage"),
     *("context add", "context use", "context list", "context remove", "local up", "local down", "local status"),
 }
 # Commands that write only backups, or records about them.

@@ -4,6 +4,7 @@ from collections.abc import Iterable, Iterator
 from typing import TYPE_CHECKING
 
 from holdfast.cli.output.render import echo, human_seconds, key_value_table, table
+from holdfast.planning.text.salvage import salvage_loss, salvage_source
 
 if TYPE_CHECKING:
     from rich.console import Console
@@ -96,6 +97,9 @@ class ConsoleView:
 
 def _header(plan: "RestorePlan") -> Iterator[tuple[str, str]]:
     yield "plan", f"{plan.job} {plan.cluster_id} from {plan.backup_id}, mode {plan.mode}, over {plan.transport}"
+    if plan.source and plan.source.salvage:
+        yield "source", salvage_source(plan.source.salvage)
+        yield "lost", salvage_loss(plan.source.salvage)
     yield "backup", f"revision {plan.revision}, HashKV {plan.hash_kv}, {sum(plan.counts.values())} keys"
     yield "digest", f"{plan.digest}: approval applies only to this plan"
     for finding in plan.findings:

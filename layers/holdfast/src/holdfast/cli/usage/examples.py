@@ -81,6 +81,7 @@ EXAMPLES = {
     "run watch": "holdfast run watch latest",
     "runbook": "holdfast runbook prod-1 latest > restore.md",
     "snapshot diff": "holdfast snapshot diff monday.db tuesday.db -n shop",
+    "snapshot salvage": "holdfast snapshot salvage n1/ n2/ n3/ --base snapshot.db --out salvaged.db",
     "snapshot get": "holdfast snapshot get snapshot.db deploy/web -n shop -o yaml",
     "snapshot inspect": "holdfast snapshot inspect snapshot.db",
     "snapshot list": "holdfast snapshot list snapshot.db --kind deployment -n shop",

@@ -2,15 +2,11 @@
 # Sign certificates in the unpacked bundle again. Their keys, names and extensions stay. Only $keep/files is changed.
 # Variables: keep, data_dir, paths (lines: PEM files, and kubeconfigs that end in .conf), authorities (lines), days.
 keep_dir
-tree=$keep/files/tree work=$keep/files/renewal
+tree=$keep/files/tree work=$keep/files/renewal files=0
 [ -d "$tree" ] || give_up restore_bundle_missing "$keep/files does not exist"
-umask 077
-mkdir -p "$work" || give_up restore_disk_full "cannot create $work"
+(umask 077 && mkdir -p "$work") || give_up restore_disk_full "cannot create $work"
 key_of() { # CERTIFICATE: print the path of its key, as kubeadm or Kubespray names it, or its own if it has the key
-	for key in "$tree${1%.*}.key" "$tree${1%.*}-key.pem" "$tree$1"; do
-		! grep -qs 'PRIVATE KEY' "$key" || { echo "$key" && return; }
-	done
-	return 1
+	grep -ls 'PRIVATE KEY' "$tree${1%.*}.key" "$tree${1%.*}-key.pem" "$tree$1" | head -n 1 | grep .
 }
 embedded() { # FIELD: decode the first such field of the kubeconfig $file
 	sed -n "s/^[-[:space:]]*$1:[[:space:]]*//p" "$file" | head -n 1 | tr -d "\"'\r " | openssl base64 -d -A
@@ -25,12 +21,10 @@ extensions() { # print those of $work/old.pem as a configuration file, because O
 		{ is("Basic Constraints", "basicConstraints"); is("Subject Alternative Name", "subjectAltName") }
 		END { print "\nauthorityKeyIdentifier=keyid" }'
 }
-sign_again() { # PATH: write $work/new.pem from $work/old.pem and $work/old.key
-	output=$(openssl x509 -x509toreq -in "$work/old.pem" -signkey "$work/old.key" -passin pass: -out "$work/request" 2>&1) ||
-		stopped_by certificate_expires "cannot read $1 or its key" "$output"
-	issuer=$(openssl x509 -noout -issuer_hash -in "$work/old.pem")
+sign_again() { # write $work/new.pem from $work/old.pem, which has the certificate and its key
+	output=$(openssl x509 -x509toreq -in "$work/old.pem" -signkey "$work/old.pem" -passin pass: -out "$work/request" 2>&1) || return
+	issuer=$(openssl x509 -noout -issuer_hash -in "$work/old.pem") output="the backup has no key of its certificate authority"
 	extensions >"$work/extensions"
-	output="the backup has no key of its certificate authority"
 	for authority in $authorities; do
 		[ "$(openssl x509 -noout -subject_hash -in "$tree$authority" 2>/dev/null)" = "$issuer" ] || continue
 		key=$(key_of "$authority") || continue
@@ -38,41 +32,24 @@ sign_again() { # PATH: write $work/new.pem from $work/old.pem and $work/old.key
 			-passin pass: -sha256 -days "$days" -set_serial "0x$(openssl rand -hex 16)" -out "$work/new.pem" 2>&1 </dev/null &&
 			openssl verify -partial_chain -CAfile "$tree$authority" "$work/new.pem" 2>&1) && return
 	done
-	stopped_by certificate_expires "cannot renew $1" "$output"
+	return 1
 }
-renew() { # PATH
-	file=$tree$1
-	case $1 in
-	*.conf)
-		embedded client-certificate-data >"$work/old.pem"
-		embedded client-key-data >"$work/old.key"
-		;;
-	*)
-		sed -n '/^-----BEGIN CERTIFICATE/,/^-----END CERTIFICATE/p' "$file" >"$work/old.pem"
-		cat "$(key_of "$1" || echo /dev/null)" >"$work/old.key"
-		;;
-	esac
-	sign_again "$1"
-	cp -p "$file" "$work/file" || give_up restore_disk_full "cannot write to $work"
-	case $1 in
-	*.conf)
-		awk -v data="$(openssl base64 -A <"$work/new.pem")" '
-			!is_done && sub(/client-certificate-data:.*/, "client-certificate-data: " data) { is_done = 1 }
-			{ print }' "$file"
-		;;
-	*) # the file may also have a key and a chain
-		awk -v new="$work/new.pem" '
-			!is_done && /^-----BEGIN CERTIFICATE/ { is_done = is_old = 1; while ((getline line <new) > 0) print line }
-			!is_old { print }
-			/^-----END CERTIFICATE/ { is_old = 0 }' "$file"
-		;;
-	esac >"$work/file" || give_up restore_disk_full "cannot write to $work"
-	move "$work/file" "$file"
+renewed() { # print $file with the new certificate in place of its first one, which a key and a chain may follow
+	awk -v new="$work/new.pem" -v data="$(openssl base64 -A <"$work/new.pem")" '
+		!is_done && sub(/client-certificate-data:.*/, "client-certificate-data: " data) { is_done = 1 }
+		!is_done && /^-----BEGIN CERTIFICATE/ { is_done = is_old = 1; while ((getline line <new) > 0) print line }
+		!is_old { print }
+		/^-----END CERTIFICATE/ { is_old = 0 }' "$file"
 }
-files=0
 for path in $paths; do # a survey reports no path with a blank
-	renew "$path"
-	files=$((files + 1))
+	file=$tree$path files=$((files + 1))
+	case $path in
+	*.conf) embedded client-certificate-data && echo && embedded client-key-data ;;
+	*) cat "$file" && echo && cat "$(key_of "$path" || echo /dev/null)" ;;
+	esac >"$work/old.pem"
+	sign_again || stopped_by certificate_expires "cannot renew $path" "$output"
+	{ cp -p "$file" "$work/file" && renewed >"$work/file"; } || give_up restore_disk_full "cannot write to $work"
+	move "$work/file" "$file"
 done
 rm -rf "$work"
 result "{\"files\":$files}"
