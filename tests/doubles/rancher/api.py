@@ -89,6 +89,11 @@ class _Handler(BaseHTTPRequestHandler):
         kind, name = segments[1], "/".join(segments[2:])
         if self.command == "PUT":
             return 200, _render(kind, rancher.update(kind, name, body))
+        if self.command == "DELETE":
+            with rancher.lock:
+                if (deleted := rancher.objects_of(kind).pop(name, None)) is None:
+                    raise ErrorResponse(404, "NotFound", f'{kind} "{name}" not found')
+                return 200, _render(kind, deleted)
         if self.command == "POST":
             return 201, _render(kind, self._create(kind, body))
         if name:

@@ -2,12 +2,15 @@
 
 It starts when the generation in a cluster's configuration differs from that in its control plane's status. An operation
 requested through a separate object reports its steps on that object.
+
+As in pkg/capr/planner, no restore starts while a snapshot is unfinished, a request without a name is ignored, and the
+shutdown waits for every Linux machine that has joined.
 """
 
 from dataclasses import dataclass, field
 from datetime import UTC, datetime
 
-from doubles.rancher.clusters import CONTROL_PLANES, PROVISIONED, SNAPSHOTS
+from doubles.rancher.clusters import CONTROL_PLANES, MACHINES, PROVISIONED, SNAPSHOTS
 from doubles.rancher.state import Object, RancherServer
 
 RESTORES, SAVES = "operation.cattle.io.etcdsnapshotrestores", "operation.cattle.io.etcdsnapshotsaves"
@@ -37,6 +40,7 @@ class Planner:
     error: str = ""
     bootstrapped: bool = True
     visited_phases: list[str] = field(default_factory=list)
+    starts_restores: bool = True
 
     def __post_init__(self) -> None:
         self.rancher.on_request = self.on_request
@@ -61,7 +65,16 @@ class Planner:
         requested = self.rancher.objects[PROVISIONED][key]["spec"]["rkeConfig"].get(section)
         plane = self.rancher.objects[CONTROL_PLANES][key]
         status = plane["status"]
-        if requested is None or (section == "etcdSnapshotCreate" and not self.bootstrapped):
+        if requested is None or requested.get("name") == "":
+            for each in (section, f"{section}Phase"):
+                status.pop(each, None)
+            return
+        if section == "etcdSnapshotCreate" and not self.bootstrapped:
+            return
+        is_saving = status.get("etcdSnapshotCreatePhase", "Finished") not in ("Finished", "Failed")
+        if section == "etcdSnapshotRestore" and (is_saving or not self.starts_restores):
+            return
+        if status.get(section) == requested and status[f"{section}Phase"] == "Shutdown" and self._has_dead_machine(key):
             return
         phases = [each for each in PHASES[section] if each not in self.skipped_phases]
         if status.get(section) != requested:
@@ -82,10 +95,22 @@ class Planner:
         if section == "etcdSnapshotCreate" and phase == "Finished":
             add_snapshot(self.rancher, key, f"on-demand-s1-{requested['generation']}")
 
+    def _has_dead_machine(self, key: str) -> bool:
+        return any(
+            name.startswith(f"{key}-")
+            and "nodeRef" in each["status"]
+            and each["status"]["conditions"][0]["status"] != "True"
+            and each["metadata"]["labels"].get("cattle.io/os") != "windows"
+            and not (
+                each["metadata"].get("deletionTimestamp") and "rke.cattle.io/etcd-role" in each["metadata"]["labels"]
+            )
+            for name, each in self.rancher.objects.get(MACHINES, {}).items()
+        )
+
     def _operate(self, kind: str, operation: Object) -> None:
         status, steps = operation.setdefault("status", {}), STEPS[kind]
         step = status.get("step", "")
-        if not self.rancher.operations_enabled(operation["spec"]["clusterRef"]["name"]):
+        if not self.starts_restores or not self.rancher.operations_enabled(operation["spec"]["clusterRef"]["name"]):
             waiting = {"type": "Pending", "status": "True", "message": "waiting for beacon creation"}
             operation["status"] = {"phase": "Pending", "conditions": [waiting | {"reason": "WaitingForBeacon"}]}
             return

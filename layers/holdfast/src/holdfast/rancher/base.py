@@ -33,6 +33,8 @@ class Rancher(Protocol):
 
     def create(self, kind: str, made: Object) -> Object: ...
 
+    def delete(self, kind: str, name: str) -> None: ...
+
     def knows(self, kind: str) -> bool:
         """Return whether this Rancher has the kind and the user may list it."""
 

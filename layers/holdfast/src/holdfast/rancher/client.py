@@ -64,6 +64,9 @@ class RancherClient:
     def create(self, kind: str, made: Object) -> Object:
         return self._request(f"create an object of kind {kind}", "POST", _path(kind), made)
 
+    def delete(self, kind: str, name: str) -> None:
+        self._request(f"delete {name}", "DELETE", _path(kind, name), allow_empty=True)
+
     def knows(self, kind: str) -> bool:
         try:
             self._request(f"check for {kind}", "GET", f"{_path(kind)}?limit=1")

@@ -56,6 +56,22 @@ def with_operation(cluster: Object, operation: Operation) -> Object:
     return cluster | {"spec": section_at(cluster, "spec") | {"rkeConfig": settings}}
 
 
+def without_snapshot_request(cluster: Object) -> Object:
+    """Return a copy of the cluster's configuration in which Rancher gives up its current snapshot."""
+    settings = {
+        name: each for name, each in section_at(cluster, "spec", "rkeConfig").items() if name != SECTIONS["save"]
+    }
+    return cluster | {"spec": section_at(cluster, "spec") | {"rkeConfig": settings}}
+
+
+def withdrawn(restore: Operation) -> Operation:
+    """Return the request that replaces a withdrawn one. Rancher ignores a restore that names no snapshot.
+
+    The number stays, so that no later request can equal a finished one that is still in the control plane's status.
+    """
+    return restore.model_copy(update={"snapshot": "", "config": "none"})
+
+
 def progress_of(control_plane: Object, operation: Operation) -> Progress:
     """Return the operation's progress. If the status still shows another request, ours has not started."""
     section = SECTIONS[operation.kind]

@@ -1,6 +1,7 @@
 """Parse Rancher's snapshot objects."""
 
 import json
+import re
 import zlib
 from base64 import b64decode
 from collections.abc import Iterable
@@ -14,6 +15,15 @@ SNAPSHOTS = "rke.cattle.io.etcdsnapshots"
 # A cluster's configuration takes a few kB; anything that expands beyond this limit is invalid.
 _MAX_CONFIG_BYTES = 4 << 20
 MIN_TIME = datetime.min.replace(tzinfo=UTC)
+# Where a server keeps its snapshots, relative to the folder `server` in its data directory.
+FILES_DIR = "db/snapshots/"
+_FILE_PATH = re.compile(rf"(?:.*/)?{FILES_DIR}([A-Za-z0-9][A-Za-z0-9._-]{{0,199}})", re.ASCII)
+
+
+def file_name_in(path: str) -> str:
+    """Return the name of the file if `path` leads into a server's snapshot folder, otherwise ""."""
+    match = _FILE_PATH.fullmatch(path)
+    return match[1] if match else ""
 
 
 def snapshots_of(cluster: ManagedCluster, objects: Iterable[Object]) -> tuple[RancherSnapshot, ...]:

@@ -5,7 +5,7 @@ from collections.abc import Callable, Iterable
 from dataclasses import dataclass
 from datetime import UTC, datetime
 from enum import StrEnum
-from typing import TYPE_CHECKING, Annotated
+from typing import TYPE_CHECKING, Annotated, cast
 
 import typer
 
@@ -33,6 +33,9 @@ if TYPE_CHECKING:
 
     from rich.console import RenderableType
 
+    from holdfast.engine.rancher.rancher_restore import RestoreChoice
+    from holdfast.models.plan import Finding
+    from holdfast.models.restore_options import Allowance
     from holdfast.rancher.base import Rancher
     from holdfast.rancher.models import ManagedCluster, Operation, Progress, RancherSnapshot
 
@@ -170,7 +173,13 @@ def save(
 def restore(
     context: typer.Context,
     cluster: ClusterArgument,
-    snapshot: Annotated[str, typer.Argument(metavar="SNAPSHOT", help="Snapshot name, or part of it.")] = "latest",
+    snapshot: Annotated[
+        str,
+        typer.Argument(
+            metavar="SNAPSHOT",
+            help="Snapshot name or part of it, or db/snapshots/FILE for a file that you copied to the server.",
+        ),
+    ] = "latest",
     config: Annotated[
         RestoreScope,
         typer.Option(
@@ -209,22 +218,27 @@ def restore(
     selection = _select(session, cluster, rancher, credentials, ca)
     request = RancherRequest.model_construct(snapshot=snapshot, config=config.value, replace=replace)
     choice = choose_restore(
-        selection.rancher, selection.cluster, request, _now(), watch_command=selection.command("watch")
+        selection.rancher,
+        selection.cluster,
+        request,
+        _now(),
+        watch_command=selection.command("watch"),
+        allow=cast("tuple[Allowance, ...]", override_codes(allow)),
     )
     if not session.as_json:
-        for part in _plan_view(selection, choice.snapshot, config):
+        for part in _plan_view(selection, choice, config):
             echo(console(stderr=True), part)
     if rancher:
         echo(console(stderr=True), f"warning: {_NOT_RECORDED}")
     if dry_run:
-        _print_preview(session, selection, choice.work)
+        _print_preview(session, selection, choice.work, choice.warnings)
         return
     if confirm is None:
         session.require_interactive("approval_unattended", hint="pass --confirm with the id of the cluster")
         confirm = session.ask("Type the cluster id to restore it").strip()
     require_confirmation(confirm, selection.name)
     requested = request_operation(selection.rancher, selection.cluster, choice.work, last_seen=choice.last_seen)
-    _follow(session, selection, requested)
+    _follow(session, selection, requested, is_own=True)
 
 
 @app.command(epilog=GLOBAL_OPTIONS_HELP)
@@ -249,9 +263,11 @@ def watch(
     _follow(session, selection, current[0])
 
 
-def _print_preview(session: Session, selection: _Selection, operation: "Operation") -> None:
+def _print_preview(
+    session: Session, selection: _Selection, operation: "Operation", findings: "tuple[Finding, ...]" = ()
+) -> None:
     print_result(
-        {"cluster": selection.cluster, "work": operation, "progress": None, "dry_run": True},
+        {"cluster": selection.cluster, "work": operation, "progress": None, "dry_run": True, "findings": findings},
         lambda: [f"Rancher would start a {_describe(operation)} of {selection.name}", NOTHING_CHANGED],
         as_json=session.as_json,
     )
@@ -263,8 +279,8 @@ def _describe(operation: "Operation") -> str:
     return describe_operation(operation)
 
 
-def _plan_view(selection: _Selection, snapshot: "RancherSnapshot", config: RestoreScope) -> "Iterable[RenderableType]":
-    cluster, taken = selection.cluster, snapshot.taken_at
+def _plan_view(selection: _Selection, choice: "RestoreChoice", config: RestoreScope) -> "Iterable[RenderableType]":
+    cluster, snapshot, taken = selection.cluster, choice.snapshot, choice.snapshot.taken_at
     scopes = {
         RestoreScope.none: "the database only",
         RestoreScope.kubernetes_version: f"the database, and Kubernetes {snapshot.kubernetes}",
@@ -283,21 +299,22 @@ def _plan_view(selection: _Selection, snapshot: "RancherSnapshot", config: Resto
         )
     )
     yield ""
-    if snapshot.warning:
-        yield f"warning: {snapshot.warning}. Check the file first: {snapshot.file}"
+    for each in choice.warnings:
+        yield f"warning: {each.text}. {each.hint}".rstrip()
     yield "Rancher stops Kubernetes on every node. Data written since the snapshot is lost."
     if selection.options:
         yield f"To save the current data first, if the cluster still responds: {selection.backup_command()}"
     yield ""
 
 
-def _follow(session: Session, selection: _Selection, operation: "Operation") -> None:
+def _follow(session: Session, selection: _Selection, operation: "Operation", *, is_own: bool = False) -> None:
     from holdfast.engine.rancher.rancher_work import follow
 
     started = _now()
     try:
         progress = _show_progress(
-            follow(selection.rancher, selection.cluster, operation, clock=_now, sleep=session.sleep), _now
+            follow(selection.rancher, selection.cluster, operation, clock=_now, sleep=session.sleep, is_own=is_own),
+            _now,
         )
     except KeyboardInterrupt:
         typer.echo(f"Rancher continues; to follow it again: {selection.command('watch')}", err=True)

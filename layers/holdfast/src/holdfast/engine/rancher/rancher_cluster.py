@@ -89,9 +89,9 @@ def find_snapshot(available: Sequence[RancherSnapshot], query: str) -> RancherSn
             newest = [each for each in restorable if each.file == restorable[0].file]
             return next((each for each in newest if each.place.startswith("s3://")), newest[0])
         text = "Rancher has no restorable snapshot of this cluster"
-        raise InvalidInputError(
-            "rancher_snapshot_unknown", text, hint="List all snapshots: holdfast rancher snapshots ID"
-        )
+        hint = "List all snapshots: holdfast rancher snapshots ID\nTo restore a Holdfast backup instead, see "
+        hint += "docs/distributions/rancher.md#from-a-holdfast-backup."
+        raise InvalidInputError("rancher_snapshot_unknown", text, hint=hint)
     matches = [each for each in available if query in (each.name, each.file)] or [
         each for each in available if query in each.name or query in each.file
     ]

@@ -1,10 +1,18 @@
 """Choose what Rancher restores, and send that request at most once."""
 
+from collections.abc import Iterator
+from contextlib import suppress
 from dataclasses import dataclass
 from datetime import datetime
 
 from holdfast.engine.rancher import rancher_actions as actions
 from holdfast.engine.rancher.rancher_cluster import find_snapshot, list_snapshots
+from holdfast.engine.rancher.rancher_machines import (
+    check_file_holder,
+    check_machines,
+    list_machines,
+    with_holder_checked,
+)
 from holdfast.engine.rancher.rancher_work import (
     current_operation,
     last_request,
@@ -12,11 +20,17 @@ from holdfast.engine.rancher.rancher_work import (
     require_restorable,
     require_supported,
 )
-from holdfast.errors import RefusedError
+from holdfast.errors import InvalidInputError, RefusedError
+from holdfast.models.plan import Finding, warn
 from holdfast.models.rancher_restore import RancherRequest
+from holdfast.models.restore_options import Allowance
+from holdfast.planning.backups.backup_plan import raise_if_refused
+from holdfast.planning.naming import parse_backup_id
+from holdfast.planning.restores.restore_findings import override_and_sort
 from holdfast.rancher.base import Rancher
 from holdfast.rancher.models import ManagedCluster, Operation, RancherSnapshot
 from holdfast.rancher.operation_requests import OPERATIONS
+from holdfast.rancher.snapshots import FILES_DIR, file_name_in
 
 
 @dataclass(frozen=True)
@@ -26,26 +40,75 @@ class RestoreChoice:
     snapshot: RancherSnapshot
     work: Operation
     last_seen: Operation | None
+    warnings: tuple[Finding, ...] = ()
 
 
 def choose_restore(
-    rancher: Rancher, cluster: ManagedCluster, request: RancherRequest, now: datetime, *, watch_command: str
+    rancher: Rancher,
+    cluster: ManagedCluster,
+    request: RancherRequest,
+    now: datetime,
+    *,
+    watch_command: str,
+    allow: tuple[Allowance, ...] = (),
 ) -> RestoreChoice:
     """Check the request against Rancher's present state, without changing anything.
 
     Raises the errors of `require_supported`, `find_snapshot`, `require_restorable`, `refuse_if_busy` and
-    `require_operation`.
+    `require_operation`, and RefusedError `node_needs_repair` or `rancher_machines_unfit`.
     """
     require_supported(cluster)
-    snapshot = find_snapshot(list_snapshots(rancher, cluster), request.snapshot)
+    machines, file = list_machines(rancher, cluster), file_name_in(request.snapshot)
+    if file:
+        snapshot = _unlisted_snapshot(cluster, file)
+    else:
+        listed = [with_holder_checked(each, machines) for each in list_snapshots(rancher, cluster)]
+        snapshot = find_snapshot(listed, request.snapshot)
     require_restorable(cluster, snapshot, request.config)
     if not request.replace:
         refuse_if_busy(rancher, cluster, now, "running", "waiting", watch_command=watch_command)
     if cluster.asked_by == "object":
         require_operation(rancher, cluster, "restore")
     config = "" if cluster.asked_by == "object" else request.config
-    work = Operation(kind="restore", snapshot=snapshot.name, config=config)
-    return RestoreChoice(snapshot, work, last_request(rancher, cluster, "restore"))
+    findings = (
+        *(check_file_holder(snapshot, machines) if file else ()),
+        *check_machines(cluster, machines),
+        *_check_snapshot(cluster, snapshot, request),
+    )
+    findings = override_and_sort(allow, findings)
+    raise_if_refused(findings)
+    work = Operation(kind="restore", snapshot=file or snapshot.name, config=config)
+    return RestoreChoice(snapshot, work, last_request(rancher, cluster, "restore"), findings)
+
+
+def _unlisted_snapshot(cluster: ManagedCluster, file: str) -> RancherSnapshot:
+    """Describe a file that the user has copied to a server. One that is named after a backup has its time."""
+    if cluster.asked_by != "counter":
+        raise RefusedError(
+            "rancher_snapshot_unfit",
+            "Rancher restores a file that it does not list only on K3s and RKE2 clusters that it provisioned",
+            hint="Use Holdfast on the cluster's servers instead: holdfast restore plan ID",
+        )
+    taken_at = None
+    with suppress(InvalidInputError):
+        taken_at, _ = parse_backup_id(file.removesuffix(".db"))
+    return RancherSnapshot(
+        name=f"{FILES_DIR}{file}", file=file, node="", place="on the server", taken_at=taken_at, size=0
+    )
+
+
+def _check_snapshot(cluster: ManagedCluster, snapshot: RancherSnapshot, request: RancherRequest) -> Iterator[Finding]:
+    if snapshot.warning:
+        yield warn("rancher_snapshot_unchecked", snapshot.warning, f"Check the file first: {snapshot.file}")
+    # RKE1 adds a suffix such as -rancher1-1 to the release that the cluster reports.
+    if not snapshot.kubernetes or f"{snapshot.kubernetes}-".startswith(f"{cluster.version}-"):
+        return
+    text = f"the snapshot is from Kubernetes {snapshot.kubernetes}, and the cluster runs {cluster.version or 'unknown'}"
+    if request.config != "none":
+        yield warn("kubernetes_version_differs", f"{text}; Rancher installs the snapshot's release")
+        return
+    hint = "" if cluster.asked_by == "object" else "To restore the release too: --config kubernetesVersion"
+    yield warn("kubernetes_version_differs", f"{text}, which it keeps", hint)
 
 
 def refuse_if_busy(rancher: Rancher, cluster: ManagedCluster, now: datetime, *states: str, watch_command: str) -> None:

@@ -24,6 +24,8 @@ from holdfast.rancher.operation_requests import (
     progress_of,
     requested_operation,
     with_operation,
+    withdrawn,
+    without_snapshot_request,
 )
 from holdfast.rancher.operations import FEATURE, FEATURES, SETTING, SETTINGS, disabled_reason
 from holdfast.rancher.parsing import CLUSTERS, PROVISIONED, text_at
@@ -32,6 +34,11 @@ POLL_S = 5.0
 _ATTEMPTS = 10
 _FINAL_STATES = ("succeeded", "failed")
 _WATCH_COMMAND = "holdfast rancher watch"
+_WITHDRAWN = Progress(
+    phase="",
+    state="failed",
+    words="Rancher did not start the restore, so the request was withdrawn and nothing changed",
+)
 
 
 def require_supported(cluster: ManagedCluster) -> None:
@@ -102,7 +109,7 @@ def _operations(
         yield from actions.active_operations(rancher, cluster, kind, now)
     elif cluster.asked_by == "counter":
         work = last_request(rancher, cluster, kind)
-        if work is not None:
+        if work is not None and (kind == "save" or work.snapshot):
             yield work, progress_of(_control_plane(rancher, cluster), work)
     elif rancher.knows(OPERATIONS[kind]):
         for resource in rancher.objects(OPERATIONS[kind]):
@@ -134,6 +141,8 @@ def request_operation(
             return work
         if current != last_seen:
             raise concurrent_request(cluster.name)
+        if work.kind == "restore" and _is_saving(rancher, cluster, configuration):
+            configuration = without_snapshot_request(configuration)  # Rancher starts no restore until it has ended
         try:
             stored = rancher.update(PROVISIONED, cluster.place, with_operation(configuration, work))
         except TransientError as error:  # Rancher itself updates this object constantly
@@ -143,6 +152,49 @@ def request_operation(
             raise concurrent_request(cluster.name)
         return work
     raise conflict or concurrent_request(cluster.name)
+
+
+def _is_saving(rancher: Rancher, cluster: ManagedCluster, configuration: Object) -> bool:
+    save = requested_operation(configuration, "save")
+    return save is not None and progress_of(_control_plane(rancher, cluster), save).state not in _FINAL_STATES
+
+
+def withdraw_if_overdue(
+    rancher: Rancher, cluster: ManagedCluster, work: Operation, progress: Progress, in_phase: timedelta
+) -> Progress:
+    """Withdraw a restore that Rancher has not started in time, and return it as failed. Otherwise return `progress`.
+
+    A request that stayed would roll the cluster back whenever Rancher got to it. If it cannot be withdrawn,
+    `require_progress` reports that.
+    """
+    is_overdue = not progress.phase and in_phase > timedelta(minutes=deadline_minutes(work.kind, ""))
+    if work.kind != "restore" or not is_overdue or progress.state != "waiting" or cluster.asked_by == "action":
+        return progress
+    for _ in range(_ATTEMPTS):
+        try:
+            current = _withdraw(rancher, cluster, work)
+        except TransientError:
+            continue
+        except PermanentError as error:
+            return progress.model_copy(update={"words": error.message})
+        if current.phase or not progress.words:
+            return current
+        return current.model_copy(update={"words": f"{current.words}; Rancher reports: {progress.words}"})
+    return progress
+
+
+def _withdraw(rancher: Rancher, cluster: ManagedCluster, work: Operation) -> Progress:
+    """Return the restore's progress, which is that of a running one if Rancher has only just started it."""
+    if (current := _poll(rancher, cluster, work)).state != "waiting":
+        return current
+    if work.operation:
+        rancher.delete(OPERATIONS["restore"], f"{cluster.id}/{work.operation}")
+        return _WITHDRAWN
+    configuration = _configuration(rancher, cluster)
+    if requested_operation(configuration, "restore") != work:
+        raise replaced(cluster.name)
+    rancher.update(PROVISIONED, cluster.place, with_operation(configuration, withdrawn(work)))
+    return _WITHDRAWN
 
 
 def _disabled_reason(rancher: Rancher, cluster: ManagedCluster) -> tuple[str, str]:
@@ -198,8 +250,11 @@ def follow(
     *,
     clock: Callable[[], datetime],
     sleep: Callable[[float], None],
+    is_own: bool = False,
 ) -> Iterator[Progress]:
     """Poll until the operation ends. While Rancher is unreachable, yield the last phase with a message saying so.
+
+    `is_own` means that the caller made the request, which is then withdrawn if it never starts.
 
     Raises PermanentError `rancher_phase_stuck` if a phase exceeds its deadline, or `rancher_work_replaced` if a newer
     request superseded this one.
@@ -207,6 +262,8 @@ def follow(
     last, since = Progress(phase="", state="waiting"), clock()
     while True:
         progress = poll_operation(rancher, cluster, work, last)
+        if is_own:
+            progress = withdraw_if_overdue(rancher, cluster, work, progress, clock() - since)
         yield progress
         if progress.state in _FINAL_STATES:
             return
@@ -241,7 +298,10 @@ def _poll(rancher: Rancher, cluster: ManagedCluster, work: Operation) -> Progres
         if resource is None:
             raise replaced(cluster.name)
         return operation_progress(resource)
-    if requested_operation(_configuration(rancher, cluster), work.kind) != work:
+    requested = requested_operation(_configuration(rancher, cluster), work.kind)
+    if requested != work:
+        if requested == withdrawn(work):
+            return _WITHDRAWN
         raise replaced(cluster.name)
     return progress_of(_control_plane(rancher, cluster), work)
 
@@ -257,7 +317,7 @@ def _stuck_error(rancher: Rancher, cluster: ManagedCluster, work: Operation, pro
         hint = enable_hint or "Check Rancher's agent on the servers: journalctl -u rancher-system-agent"
     elif not progress.phase:
         text = f"the Rancher operation has not started after {minutes} minutes{detail}"
-        hint = "Wait until the cluster is provisioned. Until then, Rancher silently skips snapshots."
+        hint = "Wait until the cluster is provisioned. Until then, Rancher silently skips the request."
     elif cluster.asked_by == "action":
         text = f"phase {progress.phase} has not finished after {minutes} minutes{detail}"
         hint = (
@@ -267,10 +327,27 @@ def _stuck_error(rancher: Rancher, cluster: ManagedCluster, work: Operation, pro
     else:
         text = f"phase {progress.phase} has not finished after {minutes} minutes{detail}"
         hint = (
-            "Rancher never times out. Fix the agent on the server named in Rancher's message (see journalctl -u "
-            f"rancher-system-agent), then resume watching: {_WATCH_COMMAND} ID."
+            "Rancher never times out. Fix the agent on the machine named in Rancher's message (see journalctl -u "
+            "rancher-system-agent), or delete that machine in Rancher if it is gone. Then resume watching: "
+            f"{_WATCH_COMMAND} ID."
+        )
+    if not progress.phase and work.kind == "restore":
+        text = f"the request is still in Rancher, which may restore the cluster at any time: {text}"
+        hint = (
+            f"{hint}\nTo withdraw the request, run this in the cluster that hosts Rancher: {_withdrawal(cluster, work)}"
         )
     return PermanentError("rancher_phase_stuck", text, hint=hint)
+
+
+def _withdrawal(cluster: ManagedCluster, work: Operation) -> str:
+    if work.operation:
+        return f"kubectl -n {cluster.id} delete etcdsnapshotrestores.operation.cattle.io {work.operation}"
+    if cluster.asked_by == "action":
+        patch = '{"spec":{"rancherKubernetesEngineConfig":{"restore":{"restore":false}}}}'
+        return f"kubectl patch clusters.management.cattle.io {cluster.id} --type=merge -p '{patch}'"
+    namespace, _, name = cluster.place.partition("/")
+    patch = '{"spec":{"rkeConfig":{"etcdSnapshotRestore":{"name":""}}}}'
+    return f"kubectl -n {namespace} patch clusters.provisioning.cattle.io {name} --type=merge -p '{patch}'"
 
 
 def _reread_configuration(rancher: Rancher, cluster: ManagedCluster, previous_error: TransientError | None) -> Object:

@@ -110,7 +110,7 @@ def advance(services: Services, state: PhaseState, *, run_ahead: bool = False) -
         nodes = node_transport(spec.transport)  # only for the gate
         with closing(services.nodes(nodes)) if nodes else nullcontext() as gate_transport:
             gate = Gate(services, gate_transport, spec, run, record, plan, journal, state.gate)
-            pending = RancherSteps(services, spec, state, plan.rancher, journal, gate).advance(steps)
+            pending = RancherSteps(services, spec, state, plan.rancher, journal, gate, plan.allowed).advance(steps)
         gate_poll = gate.poll
     else:
         with closing(services.nodes(_planned_transport(spec, plan))) as transport:

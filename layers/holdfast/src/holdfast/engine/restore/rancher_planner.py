@@ -15,7 +15,7 @@ from holdfast.engine.restore.history import with_history
 from holdfast.engine.services import Services
 from holdfast.models.cluster import ClusterSpec
 from holdfast.models.etcd import EndpointFailure
-from holdfast.models.plan import BackupPlan, Finding, info, warn
+from holdfast.models.plan import BackupPlan, Finding, info
 from holdfast.models.rancher_restore import RancherPlan, RancherRequest
 from holdfast.models.restore import ChangeRequest, ChangeRun, RestorePlan, StartedPoll
 from holdfast.models.run import Pending
@@ -43,11 +43,11 @@ def poll_rancher_plan(
     """Poll the members once. Raises the errors of `rancher_access_of`, `find_cluster` and `choose_restore`."""
     now = services.clock()
     # Ask Rancher first, so that a request that it cannot serve starts nothing on the nodes.
-    described = None if poll else _ask_rancher(services, spec, wanted, now)
+    described = None if poll else _ask_rancher(services, spec, wanted, request, now)
     reports = _inspect(services, spec, run, poll)
     if isinstance(reports, Pending):
         return StartedPoll(wait_s=reports.wait_s, since=poll.since if poll else now, nodes=reports)
-    rancher_plan, warnings = described or _ask_rancher(services, spec, wanted, now)
+    rancher_plan, warnings = described or _ask_rancher(services, spec, wanted, request, now)
     observed = with_history(services.reader, spec.id, one_cluster(reports, None))
     planned = emergency.emergency_plan(services, spec, observed, run)
     backup = planned if isinstance(planned, BackupPlan) else None
@@ -71,12 +71,13 @@ def poll_rancher_plan(
 
 
 def _ask_rancher(
-    services: Services, spec: ClusterSpec, wanted: RancherRequest, now: datetime
+    services: Services, spec: ClusterSpec, wanted: RancherRequest, request: ChangeRequest, now: datetime
 ) -> tuple[RancherPlan, tuple[Finding, ...]]:
     access, rancher_id = rancher_access_of(services, spec)
     rancher = services.rancher(access)
     cluster = find_cluster(rancher, rancher_id)
-    choice = choose_restore(rancher, cluster, wanted, now, watch_command=f"holdfast rancher watch {spec.id}")
+    watch_command = f"holdfast rancher watch {spec.id}"
+    choice = choose_restore(rancher, cluster, wanted, now, watch_command=watch_command, allow=request.allow)
     snapshot = choice.snapshot
     plan = RancherPlan(
         request=wanted.model_copy(update={"snapshot": snapshot.name}),
@@ -89,9 +90,7 @@ def _ask_rancher(
         cluster=cluster.model_dump(mode="json"),
         last_request=choice.last_seen.model_dump(mode="json") if choice.last_seen else None,
     )
-    if not snapshot.warning:
-        return plan, ()
-    return plan, (warn("rancher_snapshot_unchecked", snapshot.warning, f"Check the file first: {snapshot.file}"),)
+    return plan, choice.warnings
 
 
 def _inspect(services: Services, spec: ClusterSpec, run: ChangeRun, poll: StartedPoll | None) -> Pending | NodeReports:

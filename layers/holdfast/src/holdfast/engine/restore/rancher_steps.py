@@ -11,7 +11,13 @@ from typing import Any
 
 from holdfast.engine.rancher.rancher_cluster import rancher_access_of
 from holdfast.engine.rancher.rancher_restore import choose_restore, identified, was_received
-from holdfast.engine.rancher.rancher_work import last_request, poll_operation, request_operation, require_progress
+from holdfast.engine.rancher.rancher_work import (
+    last_request,
+    poll_operation,
+    request_operation,
+    require_progress,
+    withdraw_if_overdue,
+)
 from holdfast.engine.restore.gate import Gate
 from holdfast.engine.restore.journal import Journal, Status
 from holdfast.engine.restore.run_state import require_ownership, require_permission_to_start
@@ -20,6 +26,7 @@ from holdfast.errors import HoldfastError, PermanentError
 from holdfast.models.cluster import ClusterSpec
 from holdfast.models.rancher_restore import RancherPlan
 from holdfast.models.restore import ChangePending, PhaseState, RestoreStep, StepRecord
+from holdfast.models.restore_options import Allowance
 from holdfast.models.run import ErrorInfo
 from holdfast.models.text import sanitize
 from holdfast.planning.restores.gate import why_not_sent_again
@@ -54,10 +61,17 @@ class RancherSteps:
     """One poll of a phase."""
 
     def __init__(
-        self, services: Services, spec: ClusterSpec, state: PhaseState, plan: RancherPlan, journal: Journal, gate: Gate
+        self,
+        services: Services,
+        spec: ClusterSpec,
+        state: PhaseState,
+        plan: RancherPlan,
+        journal: Journal,
+        gate: Gate,
+        allow: tuple[Allowance, ...] = (),
     ) -> None:
         self._services, self._spec, self._state = services, spec, state
-        self._plan, self._journal, self._gate = plan, journal, gate
+        self._plan, self._journal, self._gate, self._allow = plan, journal, gate, allow
         self._cluster = ManagedCluster.model_validate(plan.cluster)
 
     def advance(self, steps: tuple[RestoreStep, ...]) -> ChangePending | None:
@@ -101,7 +115,9 @@ class RancherSteps:
         if (first_at := requested_at(records)) and (reason := why_not_sent_again(first_at, services.clock())):
             raise self._gate.outdated_error(reason)
         watch_command = f"holdfast rancher watch {run.cluster_id}"
-        choice = choose_restore(rancher, cluster, self._plan.request, services.clock(), watch_command=watch_command)
+        choice = choose_restore(
+            rancher, cluster, self._plan.request, services.clock(), watch_command=watch_command, allow=self._allow
+        )
         if choice.snapshot.name != self._plan.request.snapshot:  # a part of a name matches too
             text = f"Rancher no longer has the snapshot {self._plan.request.snapshot}"
             raise PermanentError("rancher_snapshot_unfit", text, hint="Start a new run with another snapshot.")
@@ -123,15 +139,16 @@ class RancherSteps:
         now, before = self._services.clock(), self._pending(step)
         last = Progress(phase=before.rancher_phase if before else "", state="waiting")
         progress = poll_operation(self._rancher, self._cluster, work, last)
+        since = before.since if before and progress.phase == last.phase else now
+        progress = withdraw_if_overdue(self._rancher, self._cluster, work, progress, now - since)
         if progress.state == "succeeded":
             self._record(step, "done", progress.model_dump())
             return None
         if progress.state == "failed":
             text = f"Rancher reports that the restore failed: {progress.words or progress.phase}"
-            error = PermanentError(RANCHER_FAILED, text)
+            error = PermanentError(RANCHER_FAILED, text if progress.phase else progress.words)
             self._record(step, "failed", progress.model_dump(), error)
             raise error
-        since = before.since if before and progress.phase == last.phase else now
         require_progress(self._rancher, self._cluster, work, progress, now - since)
         line = (progress.phase or "not started") + (f": {progress.words}" if progress.words else "")
         return self._wait(step, since, line, progress.phase)

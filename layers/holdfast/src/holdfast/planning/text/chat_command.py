@@ -130,7 +130,7 @@ def parse_command(text: str) -> ChatCommand:
     allowed = tuple(dict.fromkeys(each.lower().replace("-", "_") for each in options.get("allow", ())))
     if name == "rancher restore":  # the names of Rancher's objects are in lower case, timestamps included
         config = options.get("config", ["none"])[-1].lower()
-        names = tuple(each.lower() for each in rest)
+        names = tuple(each if "/" in each else each.lower() for each in rest)  # but not the path of a file
         scope = _RANCHER_SCOPES.get(config, config)
         return ChatCommand(name, names, allowed, config=scope, replace="replace" in options)
     modes = ["new-hosts"] if "new-hosts" in options else [each.lower() for each in options.get("mode", ())]
