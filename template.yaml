@@ -2664,7 +2664,7 @@ Resources:
         Statement: [{Effect: Allow, Principal: {Service: lambda.amazonaws.com}, Action: sts:AssumeRole}]
       ManagedPolicyArns:
         - !Ref TelemetryPolicy
-        - !Ref SnapshotsKeyReadPolicy
+        - !Ref SnapshotsKeyUsePolicy
         - !Ref ClusterAccessPolicy
         - !If [InVpc, !Ref VpcPolicy, !Ref AWS::NoValue]
         - !If [HasStoreCredentials, !Ref StoreCredentialsPolicy, !Ref AWS::NoValue]
@@ -2683,6 +2683,9 @@ Resources:
               - Effect: Allow
                 Action: s3:ListBucket
                 Resource: !GetAtt SnapshotsBucket.Arn
+              - Effect: Allow # to record that a guard was switched on again
+                Action: s3:PutObject
+                Resource: !Sub ${SnapshotsBucket.Arn}/*/runs/*/steps/guard-off*.-.*.json
 
   RestoreEndedFunction:
     Type: AWS::Serverless::Function
@@ -2803,6 +2806,7 @@ Resources:
                 Resource:
                   - !Sub ${SnapshotsBucket.Arn}/*/runs/*/report.json
                   - !Sub ${SnapshotsBucket.Arn}/*/runs/*/upload.txt
+                  - !Sub ${SnapshotsBucket.Arn}/*/runs/*/steps/guard-off*.-.*.json
 
   # ---------------------------------------------------------------- freshness: based on the bucket, not on run records
   CheckFreshnessFunction:

@@ -139,6 +139,8 @@ class OutageLab:
         run = self.holdfast(line.removesuffix(" --wait"))["started"]["run_id"]
 
         def is_waiting() -> bool:
+            if not any(each["run_id"] == run for each in self.holdfast(f"run list {self.cluster_id}")["runs"]):
+                return False  # the execution has not created the run's record yet
             record = self.holdfast(f"restore status {run}")["status"]["record"]
             if record["outcome"]:
                 raise BenchError(f"holdfast {line}: {record['outcome']['error']}")

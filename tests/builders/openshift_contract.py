@@ -7,7 +7,6 @@ It runs against the double, and against a real kube-apiserver with OpenShift's k
 import base64
 import json
 import uuid
-from pathlib import Path
 from typing import Any
 
 import pytest
@@ -291,25 +290,6 @@ class ClientContract:
         missing = 'Error from server (NotFound): certificatesigningrequests.certificates.k8s.io "nobody" not found\n'
         assert (result.stderr, result.code) == (missing, 1)
 
-    def test_oc_waits_until_every_operator_is_stable_for_long_enough(self, server: OpenShiftApi) -> None:
-        name = unique_name()
-        value = {"apiVersion": OPERATOR.api_version, "kind": OPERATOR.name, "metadata": {"name": name}, "spec": {}}
-        server.api.create(OPERATOR, "", value)
-        wait = ("adm", "wait-for-stable-cluster", "--minimum-stable-period=1s", "--timeout=3s")
-        try:
-            for progressing in ("True", "False"):
-                states = {"Available": "True", "Progressing": progressing, "Degraded": "False"}
-                status = {"conditions": [{"type": each, "status": expected} for each, expected in states.items()]}
-                server.api.patch(OPERATOR, "", name, {"status": status}, "status")
-                result = server.oc(*wait)
-                if progressing == "True":
-                    assert (f"clusteroperators/{name} is progressing" in result.stdout, result.code) == (True, 1)
-                    assert result.stderr == "error: timed out waiting for the condition\n"
-                else:
-                    assert (result.stdout.splitlines()[-1], result.code) == ("All clusteroperators are stable", 0)
-        finally:
-            server.api.delete(OPERATOR, "", name)
-
     def test_oc_gets_patches_and_prints(self, server: OpenShiftApi) -> None:
         name = unique_name()
         server.api.create(ETCD, "", etcd(name, spec={"a": 1}))
@@ -323,13 +303,6 @@ class ClientContract:
         assert server.oc("get", "etcd", name, "-o", "name").stdout == f"etcd.operator.openshift.io/{name}\n"
         assert json.loads(server.oc("get", "etcd", name, "-ojson").stdout)["spec"]["a"] == 1
         assert name in server.oc("get", "etcds.operator.openshift.io").stdout
-
-    def test_oc_help_needs_no_server_and_shows_whether_a_command_exists(self, server: OpenShiftApi) -> None:
-        offline = OpenShiftApi(Path("/nowhere"), server.unprivileged_kubeconfig)
-        for arguments, has_command in ((("adm", "wait-for-stable-cluster"), True), (("adm", "no-such-command"), False)):
-            result = offline.oc(*arguments, "--help")
-            assert (result.code, result.stderr, "--minimum-stable-period" in result.stdout) == (0, "", has_command)
-        assert offline.oc("no-such-command", "--help").code == 1
 
     def test_oc_reports_missing_objects_and_kinds(self, server: OpenShiftApi) -> None:
         result = server.oc("get", "etcd", "nobody")
@@ -359,8 +332,8 @@ class ClientContract:
         assert (result.stdout, result.code) == ("".join(f'secret "{name}" deleted\n' for name in names), 0)
         name = unique_name()
         server.api.create(MACHINE, NAMESPACE, machine(name, finalizers=["machine.machine.openshift.io"]))
-        assert server.oc("delete", "machine", name, "-n", NAMESPACE, "--wait=false").code == 0
-        result = server.oc("delete", "machine", name, "-n", NAMESPACE, "--timeout=1s")
+        assert server.oc("delete", MACHINE.resource, name, "-n", NAMESPACE, "--wait=false").code == 0
+        result = server.oc("delete", MACHINE.resource, name, "-n", NAMESPACE, "--timeout=1s")
         assert (result.code, "timed out waiting for the condition" in result.stderr) == (1, True)
         server.api.patch(MACHINE, NAMESPACE, name, {"metadata": {"finalizers": []}})
-        assert server.oc("delete", "machine", name, "--ignore-not-found").code == 0
+        assert server.oc("delete", MACHINE.resource, name, "--ignore-not-found").code == 0

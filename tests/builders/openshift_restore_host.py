@@ -49,8 +49,6 @@ state={folder}/api
 answer() {{ [ -f "$state/$1" ] || {{ echo "Error from server (NotFound): $1" >&2; exit 1; }}; cat "$state/$1"; }}
 echo "$*" >>$state/asked
 case "$*" in
-"adm wait-for-stable-cluster --help") [ ! -f $state/can-wait ] || echo "--minimum-stable-period=5m0s"; exit 0 ;;
-*"adm wait-for-stable-cluster "*) sh $state/can-wait ;;
 *"get --raw /readyz") answer readyz ;;
 *"get pods -n openshift-etcd"*) answer pods ;;
 *"get pods -A "*) answer all-pods ;;

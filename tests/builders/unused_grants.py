@@ -63,6 +63,9 @@ UNUSED: tuple[UnusedGrant, ...] = (
         "SecretsKey.Arn",
         "for backups through the Kubernetes API; the embedded stack's clusters have etcd access",
     ),
+    UnusedGrant(
+        "Restore(Failed|Stopped)Role", "s3:PutObject", r".*/steps/guard-off.*", "for OpenShift, which has no nodes here"
+    ),
     UnusedGrant("VpcPolicy", ".*", ".*", "only in a VPC (InVpc); the embedded stack has none"),
     UnusedGrant("AuditorPolicy", "ec2:.*", ".*", "only in a VPC (InVpc); the embedded stack has none"),
     UnusedGrant("AuditorPolicy", "cloudwatch:.*", ".*", "the gate checks no metrics and alarms"),

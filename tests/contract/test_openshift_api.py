@@ -69,7 +69,7 @@ def tables(server: OpenShiftApi) -> OpenShiftApi:
     ("line", "expected"),
     [
         (
-            "get machine -n tables",
+            "get machines.machine.openshift.io -n tables",
             (
                 "NAME        PHASE     TYPE   REGION   ZONE         AGE\n"
                 "m-1         Running                   eu-west-1a   0s\n"
@@ -77,7 +77,7 @@ def tables(server: OpenShiftApi) -> OpenShiftApi:
             ),
         ),
         (
-            "get machines m-1 -n tables -o wide --no-headers",
+            "get machines.machine.openshift.io m-1 -n tables -o wide --no-headers",
             "m-1   Running               eu-west-1a   0s    node-of-m-1         \n",
         ),
         (
@@ -87,9 +87,12 @@ def tables(server: OpenShiftApi) -> OpenShiftApi:
                 "etcd   4.18.12   True        True          False      <unknown>\n"
             ),
         ),
-        ("get machine -n tables -o name", "".join(f"machine.machine.openshift.io/{name}\n" for name in NAMES)),
         (
-            "get machine -A --field-selector metadata.name=m-1 --no-headers",
+            "get machines.machine.openshift.io -n tables -o name",
+            "".join(f"machine.machine.openshift.io/{name}\n" for name in NAMES),
+        ),
+        (
+            "get machines.machine.openshift.io -A --field-selector metadata.name=m-1 --no-headers",
             "tables   m-1   Running               eu-west-1a   0s\n",
         ),
     ],

@@ -6,7 +6,7 @@ from functools import cache
 from typing import Never
 
 from doubles.oc.failures import OcError
-from holdfast.local.machines.apiserver.kinds import Kind, kind_by_name
+from holdfast.local.machines.apiserver.kinds import KINDS, Kind, kind_by_name
 
 _UNITS = {"h": 3600.0, "m": 60.0, "s": 1.0, "ms": 0.001, "": 1.0}
 _VALUE_FLAGS = (
@@ -41,7 +41,7 @@ def _parser() -> _Parser:
     parser.add_argument("--no-headers", action="store_true")
     parser.add_argument("--ignore-not-found", nargs="?", const="true", default="false")
     parser.add_argument("--wait", nargs="?", const="true", default="true")
-    for name, default in (("--request-timeout", "0"), ("--timeout", "1h"), ("--minimum-stable-period", "5m")):
+    for name, default in (("--request-timeout", "0"), ("--timeout", "1h")):
         parser.add_argument(name, default=default, type=parse_duration)
     parser.add_argument("words", nargs="*")
     return parser
@@ -59,7 +59,10 @@ def resolve_kind(name: str) -> Kind:
     kind = kind_by_name(name)
     if kind is None:
         raise OcError(f'error: the server doesn\'t have a resource type "{name}"')
-    return kind
+    if "." in name or not kind.custom:
+        return kind
+    # Among custom kinds with the same name, kubectl takes the group that sorts first.
+    return min((each for each in KINDS if each.plural == kind.plural), key=lambda each: each.group)
 
 
 def parse_resources(words: list[str]) -> tuple[Kind, list[str]]:

@@ -1,4 +1,7 @@
-"""A new cluster's initial API objects, written directly to etcd and backdated."""
+"""A cluster's initial API objects, written directly to etcd and backdated.
+
+Like most real clusters, it is untidy: it has a dead worker, a degraded operator and a proxy.
+"""
 
 import base64
 import json
@@ -22,6 +25,8 @@ OPERATOR_RESOURCES = {
     "kube-controller-manager": "kubecontrollermanagers.operator.openshift.io",
     "kube-scheduler": "kubeschedulers.operator.openshift.io",
 }
+DEAD_WORKER, DEGRADED_OPERATOR = "worker-9", "insights"
+PROXY = {"httpsProxy": "http://127.0.0.1:1", "noProxy": "localhost,127.0.0.0/8"}
 MACHINE_NAMESPACE = "openshift-machine-api"
 HOOK = {"name": "EtcdQuorumOperator", "owner": "clusteroperator/etcd"}
 FINALIZER = "machine.machine.openshift.io"
@@ -92,10 +97,13 @@ def _objects(
     infrastructure = {"controlPlaneTopology": topology, "platform": platform, "infrastructureName": "test-x7k2p"}
     infrastructure["platformStatus"] = {"type": platform}  # type: ignore[assignment]
     yield "infrastructures", "", {"metadata": {"name": "cluster"}, "spec": {}, "status": infrastructure}
-    yield "proxies", "", {"metadata": {"name": "cluster"}, "spec": {}, "status": {}}
+    yield "proxies", "", {"metadata": {"name": "cluster"}, "spec": {}, "status": PROXY}
     yield "clusterversion", "", _cluster_version(version, created)
-    for name in OPERATORS:
-        conditions = [("Available", "True"), ("Progressing", "False"), ("Degraded", "False"), ("Upgradeable", "True")]
+    dead = {"conditions": [condition("Ready", "Unknown", "NodeStatusUnknown", since=created)]}
+    yield "node", "", {"metadata": {"name": DEAD_WORKER}, "spec": {}, "status": dead}
+    for name in (*OPERATORS, DEGRADED_OPERATOR):
+        degraded = str(name == DEGRADED_OPERATOR)
+        conditions = [("Available", "True"), ("Progressing", "False"), ("Degraded", degraded), ("Upgradeable", "True")]
         status = {
             "conditions": [condition(kind, value, since=created) for kind, value in conditions],
             "versions": [{"name": "operator", "version": version}],

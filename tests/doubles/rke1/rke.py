@@ -5,7 +5,10 @@ cluster/validation.go). It reads cluster.yml and the state file next to it, clea
 certificates from its CA. Unreachable hosts are skipped with a warning. It searches the hosts in turn for the snapshot,
 restores a member from it on each host, and starts the containers.
 
-Not implemented: SSH, S3, other commands, and all settings in cluster.yml except the hosts, release and images.
+etcd's URLs come from `internal_address`, and a bucket in cluster.yml is always unreachable. The clean-up after a
+restore then fails on each host that lacks the snapshot as a zip (rancher/rke-tools, main.go).
+
+Not implemented: SSH, other commands, and all settings in cluster.yml except the hosts, release and images.
 """
 
 import json
@@ -54,6 +57,11 @@ def rke(reachable: Sequence[RkeNode], folder: Path, arguments: Sequence[str]) ->
     if not snapshots:
         raise RkeError("failed to start backup server on all etcd nodes")
     initial = restore_members(folder, snapshots[0].read_bytes(), [host.member for host in hosts])
+    bucket = (settings.get("services", {}).get("etcd", {}).get("backup_config") or {}).get("s3backupconfig")
+    if bucket and not all(host.path(f"{SNAPSHOTS}/{options['--name']}.zip").exists() for host in hosts):
+        raise RkeError("[etcd] Failed to restore etcd snapshot: failed to set s3 server")
+    if any(each.get("internal_address", each["address"]) != each["address"] for each in settings["nodes"]):
+        raise RkeError("[etcd] Failed to bring up Etcd Plane: etcd cluster is unhealthy")
     for host in hosts:
         host.run_containers(initial, ",".join(each.endpoint for each in hosts))
 

@@ -23,6 +23,7 @@ def rke_state(authority: CertificateAuthority, addresses: Sequence[str]) -> dict
         {"nodeName": "", "address": each, "port": "22", "role": roles, "hostnameOverride": f"r{number}", "user": "core"}
         for number, each in enumerate(addresses, 1)
     ]
+    more = {"sshKeyPath": "~/.ssh/id_rsa", "labels": {"myTeam": "a"}, "taints": None}
     etcd = {
         "image": "rancher/mirrored-coreos-etcd:v3.5.1",
         "extraArgs": {"election-timeout": "5000", "myArg": "kept"},
@@ -34,7 +35,7 @@ def rke_state(authority: CertificateAuthority, addresses: Sequence[str]) -> dict
         },
     }
     settings = {
-        "nodes": [each | {"sshKeyPath": "~/.ssh/id_rsa", "labels": {"myTeam": "a"}, "taints": None} for each in nodes],
+        "nodes": [each | {"internalAddress": each["address"]} | more for each in nodes],
         "services": {
             "etcd": etcd,
             "kubeApi": {"serviceClusterIpRange": "10.43.0.0/16", "secretsEncryptionConfig": {"enabled": True}},

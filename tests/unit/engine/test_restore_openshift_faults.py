@@ -20,7 +20,7 @@ from builders.services import services_with
 from holdfast.distributions import planner_of
 from holdfast.distributions.openshift.shared_steps import guard_left_off
 from holdfast.engine.restore.outcome import decide, end
-from holdfast.engine.restore.step_states import past_no_return
+from holdfast.engine.restore.step_states import past_no_return, step_states
 from holdfast.errors import HoldfastError, RefusedError, TransientError
 from holdfast.models.restore import (
     CHANGE_PHASES,
@@ -189,25 +189,46 @@ def test_a_failure_is_rolled_back_before_the_vendors_script_and_resumed_after_it
         _assert_rolls_back(scene)
 
 
-@pytest.mark.parametrize(
-    ("at", "off"),
-    [("api-back", False), ("guard-off", True), ("wait-stable", True), ("guard-on", True), ("tidy", False)],
-)
-def test_a_run_that_ends_with_the_quorum_guard_off_warns_about_it(at: str, off: bool) -> None:
-    scene = scene_of("4.18")
-    fail_once(scene, scene.plan.step(at), "m1")
+def fail_and_end(scene: PhaseScene, at: str, *, can_switch_on: bool = True) -> Outcome:
+    step = scene.plan.step(at)
+    fail_once(scene, step, step.commands[0].node)
     with pytest.raises(HoldfastError, match="the test says so"):
         run_all_phases(scene)
-    warnings = guard_left_off(scene.plan, scene.journal)
-    assert bool(warnings) == off
-    assert all("oc patch etcd/cluster" in each for each in warnings)
+    if not can_switch_on:
+        scene.nodes.reports["openshift/guard_on"] = lambda _node: failing()
     error = CaughtError(Error="TransientError", Cause="{}")
     execution = ExecutionContext.model_validate({"Name": RUN, "StartTime": scene.services.clock()})
     failure = decide(scene.services, ChangeFailedEvent(execution=execution, run=scene.run, error=error))
     ended = EndedState(run=scene.run, decided=FailureDecision(told=failure))
     outcome = end(scene.services, ChangeEndedEvent(execution=execution, state=ended))
     assert isinstance(outcome, Outcome)
-    assert set(warnings) <= set(outcome.warnings)
+    return outcome
+
+
+def steps_without_the_guard() -> Iterator[tuple[str, str]]:
+    for name, (_, plan) in PLANS.items():
+        steps = [step.name for step in plan.steps if step.commands]
+        if "guard-off" in steps:
+            yield from ((name, at) for at in steps[steps.index("guard-off") : steps.index("guard-on") + 1])
+
+
+@pytest.mark.parametrize(("name", "at"), list(steps_without_the_guard()))
+def test_a_failed_run_switches_the_guard_on_and_would_switch_it_off_again(name: str, at: str) -> None:
+    scene = scene_of(name)
+    outcome = fail_and_end(scene, at)
+    assert "guard-on was run after the failure" in outcome.warnings[0]
+    assert guard_left_off(scene.plan, scene.journal) == ()
+    off = scene.plan.step("guard-off")
+    assert not scene.journal.is_done(off, off.commands[0].node)
+    assert next(each.state for each in step_states(scene.plan, scene.journal) if each.step == off) == "open"
+
+
+@pytest.mark.parametrize(("at", "off"), [("api-back", False), ("wait-stable", True), ("tidy", False)])
+def test_a_guard_that_stays_off_is_the_first_thing_that_the_outcome_says(at: str, off: bool) -> None:
+    outcome = fail_and_end(scene_of("4.18"), at, can_switch_on=False)
+    assert outcome.error
+    firsts = (outcome.error.hint.splitlines()[0], *outcome.warnings[:1])
+    assert {"oc patch etcd/cluster" in each for each in firsts} == {off}
 
 
 def _assert_resumes(scene: PhaseScene) -> None:

@@ -8,7 +8,7 @@ from pathlib import Path
 import pytest
 
 from builders.messages import mentions
-from builders.openshift_restore_host import CONNECTION_REFUSED, OpenShiftNode
+from builders.openshift_restore_host import COMPONENTS, CONNECTION_REFUSED, OpenShiftNode
 from builders.shell import Shell
 from builders.waiting import wait_for
 
@@ -158,44 +158,38 @@ def test_a_guard_that_was_never_turned_off_is_left_on(host: OpenShiftNode) -> No
     assert host.run_ok("guard_put_back") == {"guard": "on", "was": "on"}
 
 
-HEALTHY_OPERATORS = "etcd True False False\nkube-apiserver True False False\n"
+def operators(**states: str) -> str:
+    """List the control plane's operators and others. A state is Available, Progressing and Degraded."""
+    healthy = dict.fromkeys(COMPONENTS, "True False False")
+    line = "{} Available={} Progressing={} Degraded={}\n"
+    return "".join(line.format(name, *state.split(" ")) for name, state in (healthy | states).items())
 
 
-def test_oc_waits_for_a_stable_cluster_if_it_supports_that(host: OpenShiftNode) -> None:
-    host.set_oc_response("can-wait", "echo All clusteroperators are stable\n")
-    assert host.run_ok("wait_stable", limit_s="5") == {"stable": True, "by": "oc"}
+UNHEALTHY = ["False False False", "True True False", "True False True", "Unknown False False", "  "]
 
 
-def test_oc_wait_is_retried_after_an_api_error(host: OpenShiftNode) -> None:
-    """Requests from oc fail while the API servers are being replaced."""
-    state = host.folder / "api"
-    host.set_oc_response(
-        "can-wait",
-        f"[ -e {state}/once ] && exit 0; : >{state}/once; echo 'Unable to connect to the server: EOF'; exit 1\n",
-    )
-    assert host.run_ok("wait_stable", limit_s="10") == {"stable": True, "by": "oc"}
+def test_control_plane_is_stable_after_it_has_been_healthy_for_long_enough(host: OpenShiftNode) -> None:
+    host.set_oc_response("operators", operators(dns="True False False"))
+    assert host.run_ok("wait_stable", limit_s="10", stable_s="2") == {"stable": True, "by": "looking", "warnings": []}
 
 
-def test_an_older_oc_falls_back_to_polling_the_operators(host: OpenShiftNode) -> None:
-    host.set_oc_response("operators", HEALTHY_OPERATORS)
-    assert host.run_ok("wait_stable", limit_s="10", stable_s="2") == {"stable": True, "by": "looking"}
-
-
-@pytest.mark.parametrize(
-    "state", ["False False False", "True True False", "True False True", "Unknown False False", ""]
-)
-def test_unhealthy_operator_makes_the_cluster_unstable(host: OpenShiftNode, state: str) -> None:
-    host.set_oc_response("operators", f"{HEALTHY_OPERATORS}dns {state}\n")
+@pytest.mark.parametrize("state", UNHEALTHY)
+def test_unhealthy_operator_of_the_control_plane_fails_the_step(host: OpenShiftNode, state: str) -> None:
+    host.set_oc_response("operators", operators(etcd=state))
     result = host.run("wait_stable", stable_s="0")
-    assert result.code == "openshift_not_stable"
-    assert "dns" in result.report["message"]
+    assert (result.code, "etcd Available=" in result.report["message"]) == ("openshift_not_stable", True)
 
 
-def test_unstable_operators_are_named_if_the_oc_wait_times_out(host: OpenShiftNode) -> None:
-    host.set_oc_response("can-wait", "sleep 1; echo timed out; exit 1\n")
-    host.set_oc_response("operators", f"{HEALTHY_OPERATORS}dns True True False\n")
-    result = host.run("wait_stable", limit_s="2")
-    assert (result.code, "dns" in result.report["message"]) == ("openshift_not_stable", True)
+@pytest.mark.parametrize("state", UNHEALTHY)
+def test_any_other_unhealthy_operator_is_a_warning(host: OpenShiftNode, state: str) -> None:
+    host.set_oc_response("operators", operators(dns=state, insights=state))
+    (warning,) = host.run_ok("wait_stable", stable_s="0")["warnings"]
+    assert "not healthy yet: dns insights;" in warning
+
+
+def test_missing_operator_of_the_control_plane_fails_the_step(host: OpenShiftNode) -> None:
+    host.set_oc_response("operators", operators().split("\n", 1)[1])
+    assert "only 3 of" in host.run("wait_stable", stable_s="0").report["message"]
 
 
 def test_api_is_back_when_it_is_ready_and_one_etcd_pod_runs(host: OpenShiftNode) -> None:

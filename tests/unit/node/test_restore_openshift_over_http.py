@@ -11,7 +11,7 @@ from typing import Any
 import pytest
 
 from builders.openshift_api import FAKE_OC, OpenShiftApi, openshift_api
-from builders.openshift_restore_host import OpenShiftNode
+from builders.openshift_restore_host import COMPONENTS, OpenShiftNode
 from doubles.oc.client import Api
 from doubles.oc.failures import OcError
 from holdfast.local.machines.apiserver.kinds import Kind, kind_by_name
@@ -144,17 +144,11 @@ def test_pods_nodes_and_operators_are_read_from_the_api(api: Api, host: OpenShif
     for name, ready in (("m1", "True"), ("w1", "False")):
         create_object(api, NODE, name, conditions([("Ready", ready)]))
     assert host.run_ok("nodes_ready", node_names="m1", limit_s="10") == {"ready": ["m1"], "away": ["w1"]}
-    create_object(api, OPERATOR, "etcd", conditions(HEALTHY))
-    assert host.run_ok("wait_stable", limit_s="30") == {"stable": True, "by": "oc"}
-
-
-def test_operators_that_do_not_settle_are_named(api: Api, host: OpenShiftNode) -> None:
-    create_object(api, OPERATOR, "etcd", conditions(HEALTHY))
-    create_object(
-        api, OPERATOR, "dns", conditions([("Available", "True"), ("Progressing", "True"), ("Degraded", "False")])
-    )
-    result = host.run("wait_stable", limit_s="4")
-    assert (result.code, "dns" in result.report["message"]) == ("openshift_not_stable", True)
+    for name in COMPONENTS:
+        create_object(api, OPERATOR, name, conditions(HEALTHY))
+    create_object(api, OPERATOR, "dns", conditions([*HEALTHY[:2], ("Degraded", "True")]))
+    (warning,) = host.run_ok("wait_stable", limit_s="30", stable_s="0")["warnings"]
+    assert "dns" in warning
 
 
 def test_guard_step_fails_if_the_etcd_resource_is_missing(api: Api, host: OpenShiftNode) -> None:

@@ -58,7 +58,7 @@ def test_up_to_4_17_all_pods_stop_on_other_hosts_and_four_components_roll_out() 
         *("check-hosts", "fetch", "fetch-bundle", "save-old"),
         *("stop-etcd", "stop-api", "stop-controllers", "put-data-aside"),
         "cluster-restore",
-        *("restart-kubelets", "etcd-alone", "api-back", "csrs-client", "csrs-serving", "guard-off"),
+        *("restart-kubelets", "etcd-alone", "api-back", "csrs-client", "csrs-serving", "one-etcd-pod", "guard-off"),
         *("redeploy-etcd", "redeploy-kubeapiserver", "redeploy-kubecontrollermanager", "redeploy-kubescheduler"),
         *("wait-stable", "guard-on", *FINISHED),
     ]

@@ -1,7 +1,9 @@
 """The files and commands for restoring RKE1 onto new hosts, after all the original hosts are lost."""
 
 import json
+import re
 import subprocess
+from collections.abc import Mapping
 from pathlib import Path
 
 import pytest
@@ -41,7 +43,6 @@ def test_state_file_is_converted_to_cluster_yml() -> None:
                 "backup_config": {
                     "enabled": False,
                     "interval_hours": 12,
-                    "s3backupconfig": {"bucket_name": "rke"},
                     "timeout": 300,
                 },
             },
@@ -61,6 +62,27 @@ def test_state_file_is_converted_to_cluster_yml() -> None:
     }
 
 
+def uncommented(settings: Mapping[str, object]) -> str:
+    """Return cluster.yml after the user has uncommented the bucket."""
+    text = cluster_file(json.dumps({"desiredState": {"rkeConfig": settings}}).encode()).decode()
+    return re.sub(r"(?m)^( +)# (?=s3backupconfig| )", r"\1", text)
+
+
+def test_bucket_is_commented_out_and_can_be_put_back() -> None:
+    bucket = {"bucketName": "rke", "customCa": "-----BEGIN\nMIIB\n\n-----END\n"}
+    settings = {"services": {"etcd": {"backupConfig": {"s3BackupConfig": bucket, "timeout": 300}}}}
+    as_written = cluster_file(json.dumps({"desiredState": {"rkeConfig": settings}}).encode())
+    assert yaml.safe_load(as_written)["services"]["etcd"]["backup_config"] == {"timeout": 300}
+    restored = yaml.safe_load(uncommented(settings))["services"]["etcd"]["backup_config"]["s3backupconfig"]
+    assert restored == {"bucket_name": "rke", "custom_ca": bucket["customCa"]}
+
+
+def test_internal_address_is_kept_only_if_it_differs_from_the_address() -> None:
+    nodes = [{"address": "192.0.2.1", "internalAddress": each} for each in ("192.0.2.1", "192.0.2.101")]
+    converted = yaml.safe_load(uncommented({"nodes": nodes}))
+    assert [each.get("internal_address") for each in converted["nodes"]] == [None, "192.0.2.101"]
+
+
 def test_every_setting_has_the_name_that_rke_reads() -> None:
     """Each setting is converted on its own, under its parent. Objects that rke reads as JSON are not converted."""
     rows = (line.split() for line in SETTINGS.read_text().splitlines() if not line.startswith("#"))
@@ -68,7 +90,7 @@ def test_every_setting_has_the_name_that_rke_reads() -> None:
     for name, expected in rows:
         parent, _, key = name.rpartition(".")
         settings = {parent: {key: "set"}} if parent else {key: "set"}
-        converted = yaml.safe_load(cluster_file(json.dumps({"desiredState": {"rkeConfig": settings}}).encode()))
+        converted = yaml.safe_load(uncommented(settings))
         (found,) = next(iter(converted.values())) if parent else converted
         if found != expected:
             wrong[name] = found

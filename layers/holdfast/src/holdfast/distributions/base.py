@@ -51,6 +51,8 @@ class StepJournal(Protocol):
 
     def is_undone(self, step: RestoreStep, node: str) -> bool: ...
 
+    def is_reverted(self, step: RestoreStep, node: str) -> bool: ...
+
 
 class CertificateRequests(Protocol):
     """Lists and checks kubelet certificate signing requests that need approval."""
@@ -300,6 +302,10 @@ class Distribution(ABC):
         del plan
         return ()
 
+    # Maps each script that switches one of the cluster's guards off to the script that switches it on again. If a run
+    # fails between the two, the engine runs the second one (engine/restore/guards.py).
+    guard_scripts: Mapping[str, str] = {}
+
     def unreverted_changes(self, plan: RestorePlan, journal: StepJournal) -> tuple[str, ...]:
         """Describe the changes that a failed run did not revert. The run's outcome lists them."""
         del plan, journal
@@ -335,6 +341,21 @@ def layout_of(survey: NodeSurvey) -> EtcdLayout:
     if survey.etcd is None:
         raise PermanentError("no_etcd_here", f"{survey.node} has no etcd member to query")
     return survey.etcd
+
+
+def guards_left_off(
+    plan: RestorePlan, journal: StepJournal, scripts: Mapping[str, str]
+) -> tuple[tuple[RestoreStep, RestoreStep], ...]:
+    """Return each step that may have left a guard off, with the step that switches it on again."""
+
+    def is_off(off: RestoreStep, on: RestoreStep) -> bool:
+        node = off.commands[0].node
+        if journal.is_undone(off, node) or journal.is_reverted(off, node):
+            return False
+        return journal.was_started(off, node) and not journal.is_done(on, on.commands[0].node)
+
+    pairs = ((off, on) for off in plan.steps for on in plan.steps if scripts.get(off.script) == on.script)
+    return tuple(pair for pair in pairs if is_off(*pair))
 
 
 def new_kubeconfig_hint(plan: RestorePlan, why: str) -> str:

@@ -96,10 +96,11 @@ class GuardReport(StoredModel):
 
 
 class StableReport(StoredModel):
-    """Report of wait_stable. `by` is "looking" if oc lacks wait-for-stable-cluster, so the script had to poll."""
+    """Report of wait_stable. `by` is "oc" in runs of earlier releases, which waited for every operator."""
 
     stable: bool
     by: Literal["oc", "looking"]
+    warnings: tuple[SafeText, ...] = ()
 
 
 class NodesReport(StoredModel):

@@ -15,7 +15,7 @@ listed: kubelets start at different times, and a refused request may pass once i
 
 import ipaddress
 import re
-from collections.abc import Iterable, Mapping
+from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import dataclass
 from datetime import UTC, datetime, timedelta
 from typing import Any
@@ -37,6 +37,7 @@ from holdfast.models.csr import (
 from holdfast.models.restore import StepRecord
 from holdfast.models.text import sanitize
 from holdfast.planning.restores.rounds import Round
+from holdfast.planning.text.name_lists import join_first
 
 BOOTSTRAPPER = "system:serviceaccount:openshift-machine-config-operator:node-bootstrapper"
 BOOTSTRAPPER_GROUPS = frozenset(
@@ -373,3 +374,9 @@ def describe_refusals(records: Iterable[StepRecord]) -> tuple[str, ...]:
     if more := len(refused) - len(lines):
         lines.append(f"{more} more certificate requests were not approved; to list them: holdfast csr list")
     return tuple(lines)
+
+
+def describe_unready_nodes(records: Sequence[StepRecord]) -> tuple[str, ...]:
+    """Describe the nodes that were not Ready in the last round."""
+    names = records[-1].report.get("not_ready", ()) if records else ()
+    return (f"these nodes are not Ready: {join_first(names, MAX_REPORTED)}",) if names else ()

@@ -9,12 +9,18 @@ from holdfast import node
 from holdfast.distributions.base import Distribution, StepJournal, layout_of
 from holdfast.distributions.openshift.api import reported_releases
 from holdfast.distributions.openshift.backup_findings import backup_script_problem, node_findings
-from holdfast.distributions.openshift.csr import after_round, describe_refusals
+from holdfast.distributions.openshift.csr import after_round, describe_refusals, describe_unready_nodes
 from holdfast.distributions.openshift.csr_plan import KubeletRequests
 from holdfast.distributions.openshift.failures import FAILURES
-from holdfast.distributions.openshift.plan import OpenShiftPlanner, replacement_hints
+from holdfast.distributions.openshift.plan import (
+    OpenShiftPlanner,
+    network_hints,
+    replacement_hints,
+    restore_pod_warning,
+)
 from holdfast.distributions.openshift.runbook import OpenShiftRunbookText
 from holdfast.distributions.openshift.shared_steps import (
+    GUARD_SCRIPTS,
     OPENSHIFT_SURVEY_S,
     QUERIES_S,
     guard_left_off,
@@ -66,6 +72,7 @@ class OpenShift(Distribution):
     forceable_codes = FORCE_OVERRIDES
     rollout_waits = RETRY_DELAYS_S
     csrs = KubeletRequests()
+    guard_scripts = GUARD_SCRIPTS
     failures = FAILURES
     reports = REPORTS
     runbook = OpenShiftRunbookText()
@@ -169,10 +176,11 @@ class OpenShift(Distribution):
         return after_round(name, values, report)
 
     def unfinished_work(self, records: Iterable[StepRecord]) -> tuple[str, ...]:
-        return describe_refusals(records)
+        in_order = tuple(records)
+        return (*describe_refusals(in_order), *describe_unready_nodes(in_order))
 
     def follow_up_actions(self, plan: RestorePlan) -> tuple[str, ...]:
-        return replacement_hints(plan)
+        return (*restore_pod_warning(plan), *replacement_hints(plan), *network_hints(plan))
 
     def unreverted_changes(self, plan: RestorePlan, journal: StepJournal) -> tuple[str, ...]:
         return guard_left_off(plan, journal)

@@ -36,7 +36,7 @@ _BACKUP_FAILURES: dict[str, str] = {
     "openshift_script_missing": "Check `oc get co etcd`: the operator installs the script with each etcd pod.",
     "node_not_root": "Give the transport's user passwordless sudo, or connect as root.",
 }
-_DESCRIBE = "Check `oc describe machine -n openshift-machine-api`"
+_DESCRIBE = "Check `oc describe machines.machine.openshift.io -n openshift-machine-api`"
 _REFUSED: dict[str, str] = {
     "member_host_awaited": "Follow the steps in the message, in order.",
     "member_returned": "Check again in a few minutes with holdfast member status. Nothing was removed.",
@@ -57,7 +57,8 @@ _CHANGE_FAILURES: dict[str, str] = {
     "openshift_machine_stays": f"{_DESCRIBE}. If the host is gone for good, remove the finalizer "
     "machine.machine.openshift.io from the Machine.",
     "openshift_machine_unknown": (
-        "The Machine was removed. Check `oc get machines -n openshift-machine-api`, then make a new plan."
+        "The Machine was removed. Check `oc get machines.machine.openshift.io -n openshift-machine-api`, then make a "
+        "new plan."
     ),
     "openshift_machine_unreadable": (
         "Write the new manifest manually, and create it with oc apply -f. Then make a new plan."

@@ -197,6 +197,35 @@ def replacement_hints(plan: RestorePlan) -> tuple[str, ...]:
     return (*commands, f"then take a backup: holdfast backup run {plan.cluster_id}") if commands else ()
 
 
+def restore_pod_warning(plan: RestorePlan) -> tuple[str, ...]:
+    """The restore pod exits unless its data directory is empty. No rollout can replace it while a host is lost."""
+    if plan.job != "restore" or not (plan.comparison and plan.comparison.of_kind("lost")):
+        return ()
+    host = plan.step("cluster-restore").commands[0].node
+    warning = (
+        f"do not reboot {host} until the lost hosts are replaced: etcd runs in the vendor's restore pod, which starts "
+        f"only once. If etcd stops, this brings it back with its data: holdfast restore run {plan.cluster_id}"
+    )
+    return (warning,)
+
+
+def network_hints(plan: RestorePlan) -> tuple[str, ...]:
+    """Return the parts of the vendor's procedure, up to 4.17, that depend on the cluster's network."""
+    if not any(step.name == "restart-kubelets" for step in plan.steps):
+        return ()
+    ovn = (
+        "if the network is OVN-Kubernetes, reset it now, or pods may have no network: on each node in turn, starting "
+        "with the recovery host, remove OVN's databases and delete its ovnkube pods. The commands depend on the "
+        'release: see "Restoring to a previous cluster state" in its documentation'
+    )
+    keepalived = (
+        "if keepalived holds the API's address, as on bare metal, and the API is unreachable there: on each host "
+        "without a running API server, move /etc/kubernetes/manifests/keepalived.yaml away and remove the address "
+        "with ip address del"
+    )
+    return ovn, keepalived
+
+
 def no_usable_host(findings: tuple[Finding, ...]) -> RefusedError:
     return no_plan_error(findings, "layout_unknown", "no usable OpenShift control-plane host found")
 

@@ -156,7 +156,9 @@ def _prefer_quorum_restore(spec: ClusterSpec, observed: ObservedCluster, backup:
     chosen = quorum_host(observed)
     if backup.source and (backup.is_own_data or backup.source.rejected):  # the run has read the hosts' data
         return
-    if chosen is None or len(observed.surveys) == 1 or has_quorum(observed):
+    # Lost hosts are no longer in the cluster file, so one host alone does not mean a single-node cluster.
+    is_single_node = max(len(observed.surveys), len(backup.surveys), len(backup.manifest.database.members)) == 1
+    if chosen is None or is_single_node or has_quorum(observed):
         return
     yield refuse(
         "quorum_restore_instead",

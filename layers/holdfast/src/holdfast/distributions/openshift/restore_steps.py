@@ -64,11 +64,14 @@ def _start(task: OpenShiftTask) -> Iterator[RestoreStep]:
         yield restart_kubelets(task.hosts)
     files = task.files
     yield etcd_alone(task.recovery, revision=files.revision, size=files.raw_size, old_cluster=task.old_cluster)
-    yield api_back(task.recovery, single_member=bool(task.others) and task.generation != "4.18" and not task.lost)
-    # Approve the kubelets' certificates first, because rollouts skip nodes that are not Ready.
+    yield api_back(task.recovery, single_member=False)
+    # Approve the kubelets' certificates first. Only a working kubelet updates its pods in the API, and rollouts skip
+    # nodes that are not Ready.
     yield from csr_steps(task.recovery.node, phase="RestartCluster", wait=not task.lost)
     if task.lost:
         return
+    if task.others and task.generation != "4.18":
+        yield api_back(task.recovery, single_member=True)
     if task.others and task.guarded:
         yield shared.guard_off(task.recovery, task.run_id)
     if task.others and task.generation != "4.18":
@@ -280,9 +283,11 @@ def api_back(host: TaskNode, *, single_member: bool) -> RestoreStep:
     """Wait for the API. With `single_member`, the API must no longer list the other hosts' etcd pods."""
     pod_check = ", and the API lists exactly one etcd pod, which is running" if single_member else ""
     return RestoreStep(
-        name="api-back",
+        name="one-etcd-pod" if single_member else "api-back",
         phase="RestartCluster",
-        title="Wait until the API server responds",
+        title="Wait until the other hosts' etcd pods are gone"
+        if single_member
+        else "Wait until the API server responds",
         script="openshift/api_back",
         commands=(node_command(host, {"alone": "1" if single_member else ""}, limit(2 * API_READY_S)),),
         timeout_s=2 * API_READY_S + TIMEOUT_MARGIN_S,

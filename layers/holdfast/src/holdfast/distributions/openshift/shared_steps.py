@@ -7,7 +7,7 @@ from collections.abc import Sequence
 from dataclasses import dataclass
 from typing import Literal, get_args
 
-from holdfast.distributions.base import StepJournal
+from holdfast.distributions.base import StepJournal, guards_left_off
 from holdfast.distributions.openshift import survey
 from holdfast.distributions.openshift.survey import DATA_DIR
 from holdfast.models.backup import Compression
@@ -280,11 +280,11 @@ def wait_stable(host: TaskNode, *, phase: ChangePhase = "RestartCluster") -> Res
     return RestoreStep(
         name="wait-stable",
         phase=phase,
-        title="Wait until all cluster operators are stable",
+        title="Wait until the control plane's operators are stable, and report other unhealthy ones",
         script="openshift/wait_stable",
         commands=(node_command(host, {"stable_s": str(STABLE_FOR_S)}, limit(STABLE_TIMEOUT_S)),),
         timeout_s=STABLE_TIMEOUT_S + 2 * TIMEOUT_MARGIN_S,
-        done_when=f"oc adm wait-for-stable-cluster finds all of them healthy for {STABLE_FOR_S // 60} minutes",
+        done_when=f"those of etcd and the three Kubernetes components are healthy for {STABLE_FOR_S // 60} minutes",
     )
 
 
@@ -306,7 +306,7 @@ def tidy(run_id: str, hosts: Sequence[TaskNode], *, stage: str = "", all_manifes
     )
 
 
-_GUARD_OFF_SCRIPT, _GUARD_ON_SCRIPT = "openshift/guard_off", "openshift/guard_on"
+GUARD_SCRIPTS = {"openshift/guard_off": "openshift/guard_on"}
 _GUARD_ON_PATCH = '{"spec":{"unsupportedConfigOverrides":{"useUnsupportedUnsafeNonHANonProductionUnstableEtcd":null}}}'
 
 
@@ -315,10 +315,7 @@ def guard_left_off(plan: RestorePlan, journal: StepJournal) -> tuple[str, ...]:
 
     This is easy to miss: nothing fails until an ordinary rollout loses the quorum, long after the run.
     """
-    off = [(step, command.node) for step in plan.steps if step.script == _GUARD_OFF_SCRIPT for command in step.commands]
-    on = [(step, command.node) for step in plan.steps if step.script == _GUARD_ON_SCRIPT for command in step.commands]
-    is_off = any(journal.was_started(*each) and not journal.is_undone(*each) for each in off)
-    if not is_off or (on and all(journal.is_done(*each) for each in on)):
+    if not guards_left_off(plan, journal, GUARD_SCRIPTS):
         return ()
     text = "the etcd operator's quorum guard is off, so a rollout may lose the quorum; resume the run to turn it on"
     return (f"{text}. Or run: oc patch etcd/cluster --type=merge -p '{_GUARD_ON_PATCH}'",)

@@ -11,7 +11,8 @@ node then shows how the command ended.
 Some steps repeat in rounds. Every round except the last ends with the status "again".
 
 A step's results stay valid unless the nodes' reports disagree. In that case, every node runs the step again, with a
-higher attempt number than any of the conflicting results.
+higher attempt number than any of the conflicting results. The same goes for a step whose effect was reverted when the
+run failed (guards.py).
 """
 
 from collections.abc import Collection, Iterator
@@ -28,6 +29,8 @@ from holdfast.storage.base import ObjectReader
 Status = Literal["started", "again", "done", "failed"]
 # The node name used when a record holds the result of comparing all nodes' reports.
 ALL_NODES = "-"
+# The suffix of the step name in the record that a step's effect was reverted.
+REVERTED = "-reverted"
 
 
 @dataclass(frozen=True, order=True)
@@ -118,6 +121,11 @@ class Journal:
 
     def is_undone(self, step: RestoreStep, node: str) -> bool:
         return self._has(step.name, node, undo=True, status="done")
+
+    def is_reverted(self, step: RestoreStep, node: str) -> bool:
+        """Return whether the effect of the step's last attempt was reverted when the run failed."""
+        name = f"{step.name}{REVERTED}"
+        return Mark(name, ALL_NODES, self.last_attempt(step, node), undo=False, status="done") in self._marks
 
     def undo_attempt(self, step: str, node: str) -> int:
         undo_marks = [mark for mark in self._marks_for(step, node) if mark.undo]

@@ -14,6 +14,7 @@ from holdfast.engine.object_restore.results import result_warnings
 from holdfast.engine.restore.emergency import clear_urls, forward_command, later_backup_notes
 from holdfast.engine.restore.final_check import final_check_warnings
 from holdfast.engine.restore.follow_up_backup import start_backup_after
+from holdfast.engine.restore.guards import switch_guards_on
 from holdfast.engine.restore.journal import Journal
 from holdfast.engine.restore.lost_record import run_without_record
 from holdfast.engine.restore.markers import marker_time, rancher_marker
@@ -93,6 +94,8 @@ def decide(services: Services, event: ChangeFailedEvent) -> Failure:
         plan, journal = plan_if_intact(services, run), Journal(services, run)
         if problems and plan and plan.preparation and not _has_begun(plan, journal):
             warnings = (describe_leftovers(plan.preparation, "; ".join(problems)),)
+        if plan and past_no_return(plan, journal):
+            warnings += switch_guards_on(services, run, plan, journal)
         roll_back = plan is not None and _has_begun(plan, journal) and not past_no_return(plan, journal)
         roll_back = roll_back and not needs_new_approval(find_record(services, run.cluster_id, run.run_id))
     error = caught_error(event.error, phase)
@@ -320,6 +323,9 @@ def _conclude(services: Services, run: ChangeRun | None, execution: ExecutionCon
         retry_command=rerun_command(plan) if plan else "",
         by_rancher=bool(plan and plan.rancher),
     )
+    unreverted = _unreverted_changes(plan, journal)
+    if unreverted:  # a notification may show nothing but the error
+        error = error.model_copy(update={"hint": "\n".join((*(f"Warning: {each}" for each in unreverted), error.hint))})
     rollback_warning = (
         f"some steps could not be rolled back: {rollback_error.code}: {rollback_error.message}"
         if rollback_error
@@ -336,14 +342,10 @@ def _conclude(services: Services, run: ChangeRun | None, execution: ExecutionCon
         finished_at=services.clock(),
         error=error,
         warnings=(
+            *unreverted,
             *((rollback_warning,) if rollback_warning else ()),
             *failure.warnings,
             *(journal.still_down_warnings() if journal else ()),
-            *(
-                distribution_of(plan.driver).unreverted_changes(plan, journal)
-                if plan and journal and not (plan.objects or plan.rancher)
-                else ()
-            ),
             *(
                 tasks_after_failure(services, run, plan, journal)
                 if run and plan and journal and error.code != PLAN_OUTDATED
@@ -354,6 +356,12 @@ def _conclude(services: Services, run: ChangeRun | None, execution: ExecutionCon
         ),
     )
     return _close(services, run, outcome)
+
+
+def _unreverted_changes(plan: RestorePlan | None, journal: Journal | None) -> tuple[str, ...]:
+    if plan is None or journal is None or plan.objects or plan.rancher:
+        return ()
+    return distribution_of(plan.driver).unreverted_changes(plan, journal)
 
 
 def _is_aborted(services: Services, run: ChangeRun | None) -> bool:

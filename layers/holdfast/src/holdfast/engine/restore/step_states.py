@@ -5,6 +5,7 @@ from dataclasses import dataclass
 from itertools import dropwhile
 from typing import Literal, Protocol
 
+from holdfast.engine.restore.journal import ALL_NODES
 from holdfast.models.restore import RestorePlan, RestoreStep, StepRecord
 
 State = Literal["open", "at work", "done", "failed", "going back", "taken back", "not taken back"]
@@ -70,6 +71,9 @@ def step_states(plan: RestorePlan, entries: Iterable[JournalEntry]) -> tuple[Ste
 def _state(entries: list[JournalEntry], step: str, node: str) -> State:
     records = [each for each in entries if each.step == step and each.node == node]
     rollbacks = [each for each in records if each.undo]
+    reverted = (each.attempt for each in entries if (each.step, each.node, each.status) == (step, ALL_NODES, "again"))
+    if max(reverted, default=0) >= max((each.attempt for each in records), default=1):
+        return "open"
     if rollbacks:
         return _latest_state(rollbacks, {"started": "going back", "done": "taken back", "failed": "not taken back"})
     return (

@@ -37,7 +37,7 @@ class Kind:
 
     @property
     def custom(self) -> bool:
-        return self.group.endswith("openshift.io")
+        return self.group.endswith(("openshift.io", "x-k8s.io"))
 
     @property
     def api_version(self) -> str:
@@ -200,6 +200,7 @@ KINDS = (
         short=("cpms",),
         columns=(*_SET_COLUMNS[:-1], Column("State", "{.spec.state}"), AGE),
     ),
+    Kind("Machine", "machines", "cluster.x-k8s.io", "v1beta1", namespaced=True),
 )
 
 

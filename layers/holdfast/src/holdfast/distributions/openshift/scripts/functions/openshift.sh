@@ -5,6 +5,8 @@
 : "${vendor_bin:=/usr/local/bin}" "${proxy_file:=/etc/mco/proxy.env}"
 : "${corosync:=/etc/corosync/corosync.conf}"
 oc_config=$resources/kube-apiserver-certs/secrets/node-kubeconfigs/localhost.kubeconfig
+# With Cluster API installed, a bare `machine` means that API's kind.
+MACHINE_KIND=machines.machine.openshift.io
 
 ask_oc() { # ARGUMENTS
 	oc --kubeconfig "$oc_config" --request-timeout=15s "$@"
@@ -66,7 +68,7 @@ node_is_ready() { # NAME
 }
 
 machine_runs() { # NAME: whether it is Running with a Ready node; sets node
-	oc_get machine "$1" -n openshift-machine-api \
+	oc_get "$MACHINE_KIND" "$1" -n openshift-machine-api \
 		-o 'jsonpath={.status.phase}/{.status.nodeRef.name}/{.status.errorMessage}' || return 1
 	node=${output#*/} error=${output#*/*/}
 	node=${node%%/*}

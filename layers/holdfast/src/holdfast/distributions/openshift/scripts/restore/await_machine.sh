@@ -5,7 +5,7 @@
 # empty), limit_s.
 masters='machine.openshift.io/cluster-api-machine-role=master'
 is_replaced() {
-	oc_get machines -n openshift-machine-api -l "$masters" -o 'jsonpath={.items[*].metadata.name}' || return 1
+	oc_get "$MACHINE_KIND" -n openshift-machine-api -l "$masters" -o 'jsonpath={.items[*].metadata.name}' || return 1
 	new="" names=$output output="the only Machines are $output"
 	for name in $names; do
 		case " $known " in *" $name "*) ;; *) new=$name ;; esac

@@ -81,7 +81,7 @@ list_nodes() { # set nodes (one NAME|READY|ADDRESSES line per node), and two lis
 
 list_machines() { # set machines (NODE|ADDRESSES lines), and has_machines (false without the Machine API)
 	has_machines=true
-	output=$(ask_oc get machines.machine.openshift.io -n openshift-machine-api -o jsonpath='{range .items[*]}{.status.nodeRef.name}{"|"}{.status.addresses[*].address}{"\n"}{end}' 2>&1) || case $output in
+	output=$(ask_oc get "$MACHINE_KIND" -n openshift-machine-api -o jsonpath='{range .items[*]}{.status.nodeRef.name}{"|"}{.status.addresses[*].address}{"\n"}{end}' 2>&1) || case $output in
 	*"doesn't have a resource type"*) output="" has_machines=false ;;
 	*) return 1 ;;
 	esac

@@ -3,7 +3,7 @@
 # (status, annotations, finalizers, uid, providerID, ...) is omitted.
 # Variables: keep, machine, new_machine, limit_s.
 need_keep
-oc_get_with_retry machine "$machine" -n openshift-machine-api --ignore-not-found -o json
+oc_get_with_retry "$MACHINE_KIND" "$machine" -n openshift-machine-api --ignore-not-found -o json
 old=$output
 [ -n "$old" ] || give_up openshift_machine_unknown "the Machine $machine no longer exists"
 # oc prints one key per line, indented by four spaces per level. Strings contain no raw line breaks.
