@@ -1,5 +1,6 @@
 """OpenShift restore plans: the vendor's two procedures, a single host, and a quorum restore without a backup."""
 
+from dataclasses import replace
 from pathlib import Path
 
 import pytest
@@ -10,8 +11,9 @@ from builders.restore_shapes import BACKUP, NOW, RUN
 from holdfast import node
 from holdfast.cli.output.render import console, echo
 from holdfast.cli.restores.plan_view import plan_view
-from holdfast.distributions import REPORTS, planner_of
+from holdfast.distributions import REPORTS, distribution_of, planner_of
 from holdfast.errors import RefusedError
+from holdfast.models.cluster import SshTransport
 from holdfast.models.openshift import OpenShiftView
 from holdfast.models.restore import ChangeRequest, RestorePlan
 from holdfast.planning.restores.observed_cluster import ChosenBackup, ObservedCluster
@@ -234,3 +236,26 @@ def test_plan_matches_golden_file(era: ClusterRelease, name: str, capsys: pytest
     # The digest covers the plan's whole JSON, including fields that are not shown.
     shown = shown.replace(planned(era).digest, "<SHA-256 of the plan>")
     assert shown == (GOLDEN / f"restore-plan-openshift-{name}.txt").read_text()
+
+
+def test_only_releases_that_need_it_are_told_to_reset_their_network() -> None:
+    follow_up = distribution_of("openshift").follow_up_actions
+    assert [("OVN" in each, "keepalived" in each) for each in follow_up(planned(MIDDLE))] == [
+        (True, False),
+        (False, True),
+    ]
+    assert follow_up(planned(NEWEST)) == ()
+
+
+def test_last_host_of_three_is_no_single_node_cluster() -> None:
+    """The lost hosts have been removed from the cluster file, as the manual says."""
+    spec, observed = shapes.spec(NEWEST), shapes.observed_cluster(NEWEST, without=("m2", "m3"))
+    assert isinstance(spec.transport, SshTransport)
+    spec = spec.model_copy(update={"transport": spec.transport.model_copy(update={"nodes": spec.transport.nodes[:1]})})
+    observed, backup, planner = replace(observed, failures=()), shapes.backup(NEWEST), planner_of("openshift")
+    assert "quorum_restore_instead" in {
+        each.code for each in planner.findings(spec, observed, backup, shapes.request(), NOW)
+    }
+    plan = planner.plan(spec, observed, backup, shapes.request(), run_id=RUN, emergency=None, findings=(), now=NOW)
+    plan = plan.model_copy(update={"comparison": planner.compare(spec, observed, backup, "etcd")})
+    assert distribution_of("openshift").follow_up_actions(plan)[0].startswith("do not reboot m1")

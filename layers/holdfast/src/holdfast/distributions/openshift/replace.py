@@ -252,6 +252,7 @@ def plan_openshift_replacement(
         allowed=request.allow,
         findings=findings,
         steps=replace_steps(task),
+        backup_after=not task.others_lost,
     )
 
 
@@ -301,8 +302,10 @@ def _instructions(spec: ClusterSpec, cluster: OpenShiftCluster, diagnosis: Diagn
     name, machine = diagnosis.name, diagnosis.machine
     if cluster.platform == "BareMetal" and machine:
         steps = [
-            (f"oc delete machines.machine.openshift.io {machine.name} -n openshift-machine-api; if it hangs, "
-            "remove its finalizer"),
+            (
+                f"oc delete machines.machine.openshift.io {machine.name} -n openshift-machine-api; if it hangs, "
+                "remove its finalizer"
+            ),
             f"delete the BareMetalHost and the node {name}",
             _BARE_METAL_HOST,
         ]
