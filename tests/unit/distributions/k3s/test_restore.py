@@ -223,9 +223,7 @@ def test_a_lost_server_needs_a_replacement_only_if_it_has_none(is_replaced: bool
     assert any("join new servers" in each for each in cleanup_hints(plan)) is not is_replaced
 
 
-@pytest.mark.parametrize(
-    "change", [{"mode": "full"}, {"backup": None, "replace": "n1"}, {"backup": None, "csrs": True}]
-)
+@pytest.mark.parametrize("change", [{"mode": "full"}, {"backup": None, "csrs": True}])
 def test_unsupported_request_is_refused(change: dict[str, Any]) -> None:
     assert refusals(seen(), **change) == {"mode_unsupported"}
     with pytest.raises(RefusedError) as refused:
@@ -233,10 +231,10 @@ def test_unsupported_request_is_refused(change: dict[str, Any]) -> None:
     assert refused.value.code == "mode_unsupported"
 
 
-def test_member_status_shows_that_replacement_is_unsupported() -> None:
+def test_member_status_shows_that_a_replacement_needs_a_quorum() -> None:
     report = member_report(planner_of("k3s"), spec(), seen(), NOW)
     codes = {each.node: [refusal.code for refusal in each.refusals] for each in report.replacements}
-    assert codes == {node: ["mode_unsupported"] for node in ("n1", "n2", "n3")}
+    assert codes == {node: ["quorum_would_be_lost"] for node in ("n1", "n2", "n3")}
 
 
 SCRIPT_REPORTS: dict[str, dict[str, Any]] = {

@@ -7,7 +7,7 @@ from pathlib import Path
 import pytest
 
 from builders.bolt_writer import etcd_database, put, with_checksum
-from builders.restore_node import RestoreProgram
+from builders.restore_node import RestoreNode, RestoreProgram
 from builders.shell import ScriptResult, Shell, toolbox
 
 SNAPSHOT_TOKEN = "the token that the snapshot needs"
@@ -232,3 +232,20 @@ def test_server_that_lacks_a_configured_address_is_refused(server: OneServer, se
     config.write_text(f"# node-ip: 10.0.0.7\n{setting}\ntls-san: 10.0.0.8\n")
     assert server.run("k3s/check_server", new="1", addresses="192.0.2.2").report["code"] == "server_address_missing"
     assert server.run("k3s/check_server", new="1", addresses="192.0.2.2 10.0.0.2").report == {"ready": True}
+
+
+@pytest.mark.parametrize(
+    ("readyz", "lease", "expected"),
+    [
+        ("echo ok", "cat /proc/sys/kernel/random/uuid", "ready"),
+        ("echo ok", "echo 2026-12-24T11:00:00Z", "warning"),
+        ('echo >>"$0.calls"; [ $(($(wc -l <"$0.calls") % 2)) -eq 1 ] || echo ok', "date +%N", "api_not_ready"),
+    ],
+    ids=["steady", "silent kubelet", "crash loop"],
+)
+def test_one_answer_from_the_api_is_not_enough(tmp_path: Path, readyz: str, lease: str, expected: str) -> None:
+    node = RestoreNode(tmp_path, "dash", {"k3s": f'case "$*" in *readyz*) {readyz} ;; *) {lease} ;; esac'})
+    values = {"product": "k3s", "data": str(tmp_path), "unit": "k3s", "node_names": "s1 s2", "every_s": "0.1"}
+    report = node.run("k3s/api_ready", limit_s="3", **values).report
+    assert report.get("code", "warning" if report.get("warnings") else "ready") == expected
+    assert expected != "warning" or "kubelet of s1 s2" in report["warnings"][0]

@@ -150,6 +150,8 @@ class NodeSurvey(Model):
     openshift: OpenShiftView | None = None  # OpenShift hosts only
     own_snapshots: tuple[OwnSnapshot, ...] = ()  # the distribution's newest snapshots on this node
     own: dict[str, str] = Field(default_factory=dict)  # distribution-specific facts
+    # Kernel parameters and users, for distributions whose settings demand them. Empty in older backups.
+    host_settings: dict[str, str] = Field(default_factory=dict, exclude_if=lambda value: not value)
 
     @property
     def uses_sqlite(self) -> bool:

@@ -139,6 +139,12 @@ class ReadyReport(StoredModel):
     renewed: bool = False
 
 
+class ServingReport(ReadyReport):
+    """Report of k3s/api_ready, with warnings about nodes that did not renew their leases."""
+
+    warnings: tuple[SafeText, ...] = ()
+
+
 class ActiveReport(StoredModel):
     """Report of restart_kubelet."""
 
@@ -157,6 +163,7 @@ class WriteWatchReport(StoredModel):
 
     wrote: bool
     seen: bool
+    warnings: tuple[SafeText, ...] = ()
 
 
 class ApiWritesReport(StoredModel):

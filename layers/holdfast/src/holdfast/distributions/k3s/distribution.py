@@ -27,7 +27,15 @@ from holdfast.models.etcd import EtcdFacts
 from holdfast.models.node import TOOLS, EtcdLayout, NodeEtcd, NodeSurvey
 from holdfast.models.plan import Finding, refuse
 from holdfast.models.restore import RestorePlan
-from holdfast.models.restore_reports import BundleFilesReport, EtcdReadyReport, FetchReport, OldDataReport, ReadyReport
+from holdfast.models.restore_reports import (
+    BundleFilesReport,
+    EtcdReadyReport,
+    FetchReport,
+    OldDataReport,
+    ReadyReport,
+    RemovedMember,
+    ServingReport,
+)
 from holdfast.planning.backups.node_requirements import why_unusable
 from holdfast.planning.outages.controls import ETCDCTL_OF_CONTAINER, NodeControls, etcdctl_line
 from holdfast.planning.timeouts import ETCD_FACTS_S, SURVEY_S, snapshot_timeout_s
@@ -45,7 +53,9 @@ REPORTS: dict[str, type[StoredModel]] = {
     "k3s/put_files": BundleFilesReport,
     "k3s/reset": ReadyReport,
     "k3s/start_server": EtcdReadyReport,
-    "k3s/api_ready": ReadyReport,
+    "k3s/api_ready": ServingReport,
+    "k3s/remove_member": RemovedMember,
+    "k3s/join_settings": ReadyReport,
     "k3s/prepare_db": FetchReport,
     "k3s/db_closed": ReadyReport,
     "k3s/put_db_aside": OldDataReport,

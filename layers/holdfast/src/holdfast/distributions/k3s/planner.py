@@ -5,7 +5,9 @@ from dataclasses import dataclass, replace
 from datetime import datetime
 from typing import Unpack
 
+from holdfast.distributions.k3s.host_needs import check_hardening, check_public_addresses
 from holdfast.distributions.k3s.moved_servers import ON_NEW_HOSTS, MovedServers
+from holdfast.distributions.k3s.replacement import Replacement, listed_member
 from holdfast.distributions.k3s.restore import ServerTask, restore_steps
 from holdfast.distributions.k3s.roles import Roles, settings_after_restore
 from holdfast.distributions.k3s.sqlite import DB_SUBDIR
@@ -33,6 +35,7 @@ from holdfast.planning.restores.differences import WITH_OWN_FILES
 from holdfast.planning.restores.host_pairs import HostPair, pair_hosts, with_current_names
 from holdfast.planning.restores.observed_cluster import ChosenBackup, ObservedCluster, node_names, with_restored_layout
 from holdfast.planning.restores.planner import RunDetails, no_plan_error
+from holdfast.planning.restores.restore_findings import override_and_sort
 from holdfast.planning.restores.restore_only_planner import RestoreOnlyPlanner, describe_request
 from holdfast.planning.restores.restore_plan import plan_from_backup
 from holdfast.planning.restores.restore_task import RestoreTask, TaskNode
@@ -64,9 +67,41 @@ class K3sPlanner(RestoreOnlyPlanner):
         return refuse(
             "mode_unsupported",
             f"{spec.driver} does not support {describe_request(request)}",
-            "To replace a lost server, delete its Node and join a new one with the same token. To restore the "
-            "cluster, use --mode etcd on its existing servers, or --mode new-hosts on new ones.",
+            "To restore the cluster, use --mode etcd on its existing servers, or --mode new-hosts on new ones.",
         )
+
+    def precheck(self, spec: ClusterSpec, request: ChangeRequest) -> None:
+        if not request.replace:
+            super().precheck(spec, request)
+
+    def findings(
+        self,
+        spec: ClusterSpec,
+        observed: ObservedCluster,
+        backup: ChosenBackup | None,
+        request: ChangeRequest,
+        now: datetime,
+    ) -> tuple[Finding, ...]:
+        if not request.replace:
+            return super().findings(spec, observed, backup, request, now)
+        replacement = Replacement(self.product, self.unit, spec, observed, request.replace, backup)
+        return override_and_sort(request.allow, replacement.findings())
+
+    def plan(
+        self,
+        spec: ClusterSpec,
+        observed: ObservedCluster,
+        backup: ChosenBackup | None,
+        request: ChangeRequest,
+        **run: Unpack[RunDetails],
+    ) -> RestorePlan:
+        if not request.replace:
+            return super().plan(spec, observed, backup, request, **run)
+        return Replacement(self.product, self.unit, spec, observed, request.replace, backup).plan(request, **run)
+
+    def member_name(self, spec: ClusterSpec, observed: ObservedCluster, node: str) -> str:
+        del spec
+        return listed_member(observed, node)
 
     def check_restore(
         self, spec: ClusterSpec, observed: ObservedCluster, backup: ChosenBackup, request: ChangeRequest, now: datetime
@@ -95,6 +130,10 @@ class K3sPlanner(RestoreOnlyPlanner):
             moved = MovedServers(recorded, pairs, _as_reported(observed, first))
             yield from moved.check(join_urls, new_hosts=request.mode == "new-hosts")
         yield from _check_releases(pairs)
+        for server in observed.surveys:
+            yield from check_hardening(server, settings_after_restore(server, backup, request))
+        for pair in pairs if request.mode == "new-hosts" else ():
+            yield from check_public_addresses(pair)
         yield from _check_bundles(
             _etcd_servers(spec, observed), _api_only_servers(spec, observed, backup, request), backup, request
         )
@@ -287,7 +326,8 @@ def _check_rancher(
             f"{describe_rancher(observed.surveys)} manages {', '.join(managed)}, and would undo the restore",
             f"Restore through Rancher: holdfast rancher restore {spec.id} --rancher {url or 'URL'}. If Rancher is "
             "gone for good, stop its agent on all nodes, including those without etcd (systemctl disable --now "
-            "rancher-system-agent), and plan again.",
+            "rancher-system-agent), and plan again. Rancher can also restore this backup: see "
+            "docs/distributions/rancher.md#from-a-holdfast-backup.",
         )
         return
     backup_surveys = (

@@ -73,6 +73,69 @@ def restore_steps(task: ServerTask) -> tuple[RestoreStep, ...]:
     return tuple(step for step in steps if step is not None)
 
 
+def replace_steps(
+    task: ServerTask, *, helper: TaskNode, api: TaskNode, member_id: str, voters: int, config: str, join_url: str
+) -> tuple[RestoreStep, ...]:
+    """Return the steps that recreate the member of `task.first`.
+
+    `helper` is a healthy etcd server, and `api` a server that runs an API server. `member_id` is "" if the old member
+    is no longer listed. `config` is the path of the configuration file.
+    """
+    run_id, server = task.restore.run_id, task.first
+    check = check_servers(task).model_copy(
+        update={
+            "title": "Check the installed release and etcd's data directory",
+            "commands": (task.command(server, release=task.release, **_addresses(task, server)),),
+        }
+    )
+    steps = [
+        data_steps.fetch_bundle(run_id, (server,), phase="Shutdown"),
+        readdress(task),
+        check,
+        stop_servers((server,)),
+        _wait_for_etcd_exit(task),
+        _remove_member(task, helper, member_id) if member_id else None,
+        _put_aside(task),
+        put_files(task) if task.new_hosts else None,
+        _join_settings(task, config, join_url),
+        _start(task, server, voters=voters),
+        _join_settings(task, config, ""),
+        api_ready(task, api),
+        data_steps.tidy(run_id, (server,)),
+        report_step(),
+    ]
+    return tuple(step for step in steps if step is not None)
+
+
+def _remove_member(task: ServerTask, helper: TaskNode, member_id: str) -> RestoreStep:
+    return RestoreStep(
+        name="remove-member",
+        phase="Restore",
+        title=f"Remove the old member of {task.first.name} from the member list",
+        script="k3s/remove_member",
+        commands=(task.command(helper, member_id=str(int(member_id, 16)), limit_s=str(ETCD_READY_S)),),
+        timeout_s=ETCD_READY_S + TIMEOUT_MARGIN_S,
+        done_when="the member is no longer listed",
+        no_return=True,
+    )
+
+
+def _join_settings(task: ServerTask, config: str, join_url: str) -> RestoreStep:
+    return RestoreStep(
+        name="set-join-url" if join_url else "unset-join-url",
+        phase="Restore" if join_url else "RestartCluster",
+        title=f"Make the server join {join_url}" if join_url else "Remove the settings for joining",
+        script="k3s/join_settings",
+        commands=(task.command(task.first, config=config, join_url=join_url),),
+        timeout_s=2 * TIMEOUT_MARGIN_S,
+        done_when=f"{config}.d {'has' if join_url else 'no longer has'} Holdfast's drop-in",
+    )
+
+
+def _addresses(task: ServerTask, node: TaskNode) -> dict[str, str]:
+    return {"addresses": " ".join(task.addresses[node.node])} if task.addresses.get(node.node) else {}
+
+
 def readdress(task: ServerTask) -> RestoreStep | None:
     """Edit the downloaded bundles. The rollback of `fetch-bundle` removes them."""
     if not task.replacements:
@@ -91,7 +154,7 @@ def readdress(task: ServerTask) -> RestoreStep | None:
 
 def check_servers(task: ServerTask, **more: str) -> RestoreStep:
     def role(node: TaskNode) -> dict[str, str]:
-        addresses = {"addresses": " ".join(task.addresses[node.node])} if task.addresses.get(node.node) else {}
+        addresses = _addresses(task, node)
         if node == task.first:
             return addresses | ({} if node.bundle else {"own_token": "1"})
         return addresses | ({"joins": "1"} if task.new_hosts else {})
@@ -204,15 +267,17 @@ def _start_without_etcd(nodes: Sequence[TaskNode]) -> RestoreStep | None:
     )
 
 
-def api_ready(task: ServerTask) -> RestoreStep:
+def api_ready(task: ServerTask, at: TaskNode | None = None) -> RestoreStep:
     """Check the API. Prefer an API-only server: if there is one, the etcd servers may not run an API server."""
-    node = (*task.without_etcd, task.first)[0]
+    node = at or (*task.without_etcd, task.first)[0]
     return RestoreStep(
         name="api-ready",
         phase="RestartCluster",
-        title="Wait until the API is ready",
+        title="Wait until the API is ready and the servers' kubelets run",
         script="k3s/api_ready",
-        commands=(task.command(node, limit_s=str(API_READY_S)),),
-        timeout_s=API_READY_S + TIMEOUT_MARGIN_S,
-        done_when="/readyz returns ok",
+        commands=(
+            task.command(node, limit_s=str(API_READY_S), node_names=" ".join(each.name for each in task.servers)),
+        ),
+        timeout_s=2 * API_READY_S + TIMEOUT_MARGIN_S,
+        done_when="/readyz stays ok while each node renews its lease, or the outcome names those that do not",
     )

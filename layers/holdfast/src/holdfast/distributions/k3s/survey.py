@@ -3,6 +3,7 @@
 import re
 from collections.abc import Iterator, Mapping
 from datetime import datetime
+from pathlib import PurePosixPath
 from typing import Literal
 
 from holdfast.distributions.k3s.releases import MIN_RELEASE, is_too_old
@@ -34,6 +35,11 @@ SNAPSHOT_DIR = "folder"  # where the server keeps its snapshots
 SCHEDULE, SNAPSHOT_COUNT, NEWEST = "schedule", "kept", "newest"
 # If Rancher created the cluster: the agent's state ("runs" or "stopped"), and Rancher's URL.
 RANCHER, RANCHER_URL = "rancher", "rancher-url"
+CONFIG_FILE = "config"
+# Settings that hold an address which need not be on any of the host's interfaces; "?" for a list.
+PUBLIC_ADDRESSES = ("node-external-ip", "advertise-address")
+PROFILE, PROTECTS_KERNEL = "profile", "protect-kernel-defaults"
+_OPTIONAL_FACTS = (CONFIG_FILE, *PUBLIC_ADDRESSES, PROFILE, PROTECTS_KERNEL)
 _FACT_NAMES = (
     *(TOKEN_ORIGIN, IN_CONFIG_FILES, JOINS, JOIN_URL, CLUSTER_INIT, DATASTORE, SNAPSHOT_DIR),
     *(SCHEDULE, SNAPSHOT_COUNT, NEWEST, RANCHER, RANCHER_URL),
@@ -60,6 +66,7 @@ def read_survey(node: str, result: CommandResult, *, asked_at: datetime, read_at
     if datastore == "sqlite" and not problem:
         etcd = sqlite_layout(context, node, data)
     own = {name: about.get(name, "") for name in _FACT_NAMES} if datastore else {}
+    own |= {name: about[name] for name in _OPTIONAL_FACTS if datastore and about.get(name)}
     if TOOL_PROBLEM in about:
         own[TOOL_PROBLEM] = about[TOOL_PROBLEM][:200]
     data_disk = disks.of(f"{data}{ETCD_SUBDIR}")
@@ -76,6 +83,7 @@ def read_survey(node: str, result: CommandResult, *, asked_at: datetime, read_at
         kubernetes_version=release,
         bundle_paths=paths.existing(_bundle_paths(data, paths)) if datastore else (),
         own=own,
+        host_settings=pairs(output.get("host-settings", "")),
     )
 
 
@@ -136,9 +144,14 @@ def _bundle_paths(data: str, paths: NodeFiles) -> Iterator[str]:
     yield from (f"{data}/server/{name}" for name in _BUNDLED)
     # On hardened clusters, these folders hold files that the API server needs to start.
     yield f"{data}/etc"
-    yield from (
-        path for path in paths.files if path.rpartition("/")[0] in (data, f"{data}/server") and path.endswith(".yaml")
+    own_folders = (
+        f"{data}/server/db",
+        f"{data}/agent",
+        f"{data}/data",
+        *(f"{data}/server/{name}" for name in _BUNDLED),
     )
+    inside = (path for path in paths.files if path.startswith(f"{data}/"))
+    yield from (path for path in inside if not any(map(PurePosixPath(path).is_relative_to, own_folders)))
     yield from (path for path in paths.folders if path.startswith("/etc/"))
     yield from (path for path in paths.files if not path.startswith(f"{data}/"))
 

@@ -37,6 +37,9 @@ Product = Literal["k3s", "rke2"]
 #   environment  a file of environment variables
 ConfigStyle = Literal["file", "quoted", "rancher", "unit", "shared", "environment"]
 PASSWORD = "7d1f-the-password-of-the-servers"  # noqa: S105 - test value
+# Files that the settings name, outside the usual folders.
+AGENT_TOKEN_FILE, AUDIT_POLICY = "/etc/secrets/agent-token", "/etc/kubernetes/audit-policy.yaml"
+_PROXY = "HTTPS_PROXY=http://127.0.0.1:1\nNO_PROXY=127.0.0.0/8\n"
 _INSTALLATION = "/etc/k3s-stand-in"  # the stand-in's own files
 _SHARED_NAME = "api.cluster.example"  # the load balancer's name
 _ENCRYPTION = (
@@ -129,7 +132,7 @@ class Server(Machine):
         }
         if self.product == "rke2":
             programs["rke2-killall.sh"] = program("rke2-killall")
-            self.write(f"{self.data}/bin/kubectl", "#!/bin/sh\nexec rke2 kubectl\n", mode=0o755)
+            self.write(f"{self.data}/bin/kubectl", '#!/bin/sh\nexec rke2 kubectl "$@"\n', mode=0o755)
         for name, text in programs.items():
             self.write(f"/usr/local/bin/{name}", text, mode=0o755)
         for folder in ("without-etcd", "on-sqlite"):
@@ -159,6 +162,7 @@ class Server(Machine):
         """Configure the server as an installer would. `join_address` is the address of the server to join."""
         port, token = 6443 if self.product == "k3s" else 9345, f"K10{0:064}::server:{PASSWORD}"
         settings = {"cluster-cidr": "10.52.0.0/16", "token": token}
+        settings |= {"agent-token-file": AGENT_TOKEN_FILE, "kube-apiserver-arg": f"audit-policy-file={AUDIT_POLICY}"}
         if self.data != f"/var/lib/rancher/{self.product}":
             settings["data-dir"] = self.data
         if form == "shared":
@@ -172,6 +176,8 @@ class Server(Machine):
         files = {
             f"{self.data}/server/token": f"{token}\n",
             self.encryption_file: _ENCRYPTION,
+            AGENT_TOKEN_FILE: "the-password-of-the-agents\n",
+            AUDIT_POLICY: "kind: Policy\n",
             "/etc/rancher/node/password": f"the password of {self.name}\n",
             f"{_INSTALLATION}/initial": initial_cluster,
         }
@@ -185,7 +191,7 @@ class Server(Machine):
             return {f"{folder}/config.yaml.d/50-rancher.yaml": json.dumps(settings, indent=2)}
         if form in ("unit", "shared", "environment"):
             names = tuple(_VARIABLES) if form == "environment" else ("token",)
-            variables = "".join(
+            variables = _PROXY + "".join(
                 f"{self.product.upper()}_{_VARIABLES[name]}='{settings.pop(name)}'\n"
                 for name in names
                 if name in settings
@@ -278,13 +284,15 @@ class ServerCluster(EtcdAccessMixin):
             node.stop()
             shutil.rmtree(node.folder)
 
-    def replace(self, release: str = "") -> None:
+    def replace(self, release: str = "", only: str = "") -> None:
         """Create new machines with the old names and addresses, with the program installed but never started."""
         self.nodes = tuple(
             Server(self.folder, node.name, node.address, node.product, node.data, self.public_key)
+            if only in ("", node.name)
+            else node
             for node in self.nodes
         )
-        for node in self.nodes:
+        for node in (each for each in self.nodes if only in ("", each.name)):
             node.install(self.authority, release)
             node.point_load_balancer_at(self.nodes[0].address)
             node.start()

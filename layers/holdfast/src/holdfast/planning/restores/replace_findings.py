@@ -105,7 +105,7 @@ def replacement_findings(
         *check_root_access(observed),
         *check_unfinished_restores(observed),
         *quorum_loss(node, forecast, _RESTORE_HINT.format(spec.id)),
-        *_check_member_health(observed, node, forecast),
+        *check_member_health(observed, node, forecast),
         *joining_members(forecast, "Start and promote it, or remove it: etcdctl member remove ID."),
         *_check_layout(observed, node, backup),
         *(check_disk_space(observed, node, facts.data_free) if facts else ()),
@@ -155,7 +155,7 @@ def quorum_loss(node: str, forecast: QuorumForecast | None, hint: str) -> Iterat
     yield refuse("quorum_would_be_lost", text, hint)
 
 
-def _check_member_health(observed: ObservedCluster, node: str, forecast: QuorumForecast | None) -> Iterator[Finding]:
+def check_member_health(observed: ObservedCluster, node: str, forecast: QuorumForecast | None) -> Iterator[Finding]:
     if (
         forecast
         and forecast.outgoing

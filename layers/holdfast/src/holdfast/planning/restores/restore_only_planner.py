@@ -1,4 +1,4 @@
-"""The base planner for distributions that support restores but no other change."""
+"""The base planner for distributions with a procedure of their own for restores. It refuses every other change."""
 
 from abc import abstractmethod
 from collections.abc import Iterator

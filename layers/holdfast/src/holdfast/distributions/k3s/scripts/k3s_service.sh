@@ -101,7 +101,7 @@ _service='
 			sub(/^--?/, "", name)
 			at = index(name, "=")
 			if (at) report(substr(name, 1, at - 1), substr(name, at + 1))
-			else if (name ~ /^(cluster-init|disable-etcd|etcd-disable-snapshots)$/) report(name, "true")
+			else if (name ~ /^(cluster-init|disable-etcd|etcd-disable-snapshots|protect-kernel-defaults)$/) report(name, "true")
 			else if (name ~ /-arg$/ || given[each + 1] !~ /^-/) report(name, given[++each])
 		}
 	}

@@ -18,10 +18,12 @@ _report='
 			sub(/^https?:\/\/[^\/]*@/, "https://", value)
 			if (match(value, /^https?:\/\/[][A-Za-z0-9.:_-]+/)) value = substr(value, 1, RLENGTH)
 			else if (value != "") value = "?"
-		} else if (name ~ /^(cluster-init|disable-etcd|etcd-disable-snapshots)$/) {
+		} else if (name ~ /^(cluster-init|disable-etcd|etcd-disable-snapshots|protect-kernel-defaults)$/) {
 			value = tolower(value) ~ /^(1|t|true|y|yes|on)$/ ? "true" : "false"
 		} else if (name ~ /^(config|data-dir|etcd-snapshot-dir)$/) {
 			if (value !~ /^(\/[ -~]*)?$/) return
+		} else if (name ~ /^(node-external-ip|advertise-address|profile)$/) {
+			if (value !~ /^[-A-Za-z0-9.:,]*$/) value = "?"
 		} else if (name == "etcd-snapshot-schedule-cron") {
 			if (value !~ /^[-A-Za-z0-9 *\/,@?#=]*$/) return
 		} else return
@@ -70,6 +72,25 @@ settings() {
 	file_settings "$config"
 	printf '%s\n' "$given" | sed -n 's/^arg //p'
 	echo "config=$config"
+}
+
+# Print the paths that occur in the files on standard input, except in comments and as the value of a setting for a log.
+# Any setting may name a file, also inside kube-apiserver-arg and its like, so this does not go by their names.
+paths_in() {
+	while IFS= read -r each; do [ ! -f "$root$each" ] || { head -c 65536 "$root$each" && echo; }; done |
+		sed -e 's/^#.*//' -e 's/[[:space:]]#.*//' | tr -s "\"'=:, \t\r[]{}\\\\" '[\n*]' |
+		awk '/^\/[!-~]+$/ && before !~ /(^|-)log(-path|-file)?$/ { print } { before = $0 }' | sort -u
+}
+
+named_files() { # print the files that those on standard input name, except what belongs to the host itself
+	paths_in | while IFS= read -r each; do
+		case $each in
+		/dev/* | /proc/* | /sys/* | /run/* | /var/run/* | /var/log/* | *.log | */bin/* | */sbin/* | */../* | *//*) ;;
+		/etc/resolv.conf | /etc/hosts | /etc/hostname | /etc/machine-id | /etc/localtime | /etc/passwd | /etc/group) ;;
+		/etc/ssl/certs/ca-* | /etc/ssl/ca-bundle.pem | /etc/pki/tls/certs/ca-bundle* | /etc/pki/ca-trust/*) ;;
+		*) [ -z "$(find -L "$root$each" -prune -type f -size -16384 2>/dev/null)" ] || echo "$each" ;; # under 8 MiB
+		esac
+	done
 }
 
 setting() { # NAME, with settings on standard input

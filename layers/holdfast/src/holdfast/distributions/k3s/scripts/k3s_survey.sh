@@ -84,10 +84,21 @@ about() {
 	joined=$(configured server) # the URL of the server to join
 	if [ -n "$joined" ]; then echo "joins=yes"; else echo "joins=no"; fi
 	echo "joined=$joined"
-	echo "cluster-init=$(configured cluster-init)"
+	for each in cluster-init config node-external-ip advertise-address profile protect-kernel-defaults; do
+		echo "$each=$(configured $each)"
+	done
 	# The token is generated unless it was set at installation or given to a joining server.
 	if [ -n "$(configured token)$(configured token-file)$joined" ]; then echo "token=set"; else echo "token=generated"; fi
 	echo "token-in-files=$(file_settings "$configuration/config.yaml" | setting token)" # where Rancher looks
+}
+
+host_settings() { # print what a hardened server needs from its host
+	for each in vm/overcommit_memory vm/panic_on_oom kernel/panic kernel/panic_on_oops; do
+		[ ! -r "$root/proc/sys/$each" ] || echo "${each%/*}.${each#*/}=$(cat "$root/proc/sys/$each")"
+	done
+	for each in passwd group; do # RKE2 is a static binary, and reads only these files
+		if grep -qs '^etcd:' "$root/etc/$each"; then echo "etcd-in-$each=yes"; else echo "etcd-in-$each=no"; fi
+	done
 }
 
 paths() { # print the files that a new machine needs besides the database
@@ -99,12 +110,16 @@ paths() { # print the files that a new machine needs besides the database
 	for each in "$root$data"/*.yaml "$root$data/server"/*.yaml; do kind_of "${each#"$root"}"; done # API server policies
 	kind_of "$configuration"
 	kind_of /etc/rancher/node # the node password, without which the node cannot rejoin
-	{
+	own_files=$(
 		service_files | sed "s|^$root/|/|"
 		config_files "$(configured config)" | sed "s|^$root/|/|"
 		printf '%s\n' "$settings" | sed -n 's/^file=//p'
 		for each in "$root"/etc/systemd/system/"$product"*.service*; do echo "${each#"$root"}"; done
-	} | sort -u | while IFS= read -r each; do kind_of "$each"; done
+	)
+	named=$(printf '%s\n' "$own_files" | named_files)
+	# An admission or webhook configuration names further files.
+	printf '%s\n' "$own_files" "$named" "$(printf '%s\n' "$named" | named_files)" | sort -u |
+		while IFS= read -r each; do kind_of "$each"; done
 }
 
 server=$(server_process 2>/dev/null)
@@ -122,6 +137,7 @@ client_files=$(kubelet_client 2>/dev/null)
 {
 	about 2>/dev/null | section about
 	tools | section tools
+	host_settings 2>/dev/null | section host-settings
 	kubelet_certificate | section kubelet-certificate
 	head -c 65536 "$root$data/server/db/etcd/config" 2>/dev/null | section etcd-config
 	there=$(paths 2>/dev/null)

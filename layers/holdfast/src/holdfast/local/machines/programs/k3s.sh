@@ -1,6 +1,6 @@
 # shellcheck shell=sh disable=SC2034,SC2154 # k3s_settings.sh and k3s_snapshots.sh are prepended
 # A stand-in for k3s or rke2, depending on $0: server (with or without --cluster-reset), etcd-snapshot, kubectl get
-# --raw /readyz, --version. Based on K3s's source (pkg/cluster, pkg/etcd, pkg/cli) and compared with a real 1.21.
+# --raw /readyz or lease, --version. Based on K3s's source (pkg/cluster, pkg/etcd, pkg/cli) and compared with a real 1.21.
 #
 # If /run/server.fault contains "reset", a reset fails halfway through. /run/server.token and /run/server.settings
 # record the token and settings that the server was started with.
@@ -45,8 +45,10 @@ join() { # URL: joins as a learner, which is promoted once it has caught up
 	esac
 	first=${1#https://}
 	first=https://$(getent ahostsv4 "${first%:*}" | sed -n '1s/ .*//p'):2379
+	# After a reset, wait until the first server has shared its own settings.
 	until shared=$(etcdctl_at "$first" get $SHARED --print-value-only 2>/dev/null) && [ -n "$shared" ] &&
-		etcdctl_at "$first" member list | grep -qF ", $(printf '%s\n' "$shared" | head -n 1), "; do sleep 0.3; done
+		etcdctl_at "$first" member list | awk -v name=", $(printf '%s\n' "$shared" | head -n 1), " \
+			'index($0, name) { found = 1 } END { exit !(found || NR > 1) }'; do sleep 0.3; done
 	keys=$(read_bootstrap_keys "$first" "$token")
 	[ -n "$keys" ] || fatal "starting kubernetes: preparing server: failed to validate server configuration: $1/v1-$product/config: 401 Unauthorized"
 	[ "$(printf '%s\n' "$shared" | tail -n +2)" = "$(shared_settings)" ] || fatal "starting kubernetes: preparing server: failed \
@@ -104,7 +106,23 @@ kill_pods() { # NAME: kills the running pod, as the kubelet does when it replace
 	done
 }
 
+need_named_files() {
+	file=$(setting agent-token-file)
+	[ -z "$file" ] || [ -f "$file" ] || fatal "Timeout while trying to read the file"
+	file=$(setting kube-apiserver-arg | sed -n 's/^audit-policy-file=//p')
+	[ -z "$file" ] || [ -f "$file" ] || fatal "loading audit policy file: failed to read file path \"$file\""
+}
+
+run_kubectl() { # ARGUMENTS
+	serves_sqlite || local_etcdctl endpoint health >/dev/null 2>&1 || fatal "connection refused"
+	case $* in
+	*' lease '*) cat /proc/sys/kernel/random/uuid ;;
+	*) printf ok ;;
+	esac
+}
+
 run() {
+	need_named_files
 	token=$(configured_token) join_url=$(setting server)
 	mkdir -p "$server/db"
 	rm -f "$server/db/reset-flag"
@@ -148,6 +166,10 @@ panic() { # REASON: prints it with a 60-line stack trace
 }
 
 reset() {
+	need_named_files
+	# RKE2 pulls the images of its static pods first.
+	[ "$product" = k3s ] || [ -n "${HTTPS_PROXY:-}" ] || ! grep -qs ^HTTPS_PROXY /etc/default/rke2-server ||
+		fatal "failed to get runtime image: dial tcp: i/o timeout"
 	path=$(setting cluster-reset-restore-path) token=$(configured_token)
 	[ -z "$(setting server)" ] ||
 		fatal "cannot perform cluster-reset while server URL is set - remove server from configuration before resetting"
@@ -192,7 +214,7 @@ server=$data/server snapshots=$data/server/db/snapshots etcd=$data/server/db/etc
 case $verb in
 --version) echo "$product version $(cat "$installation/release") (6e6af988)" ;;
 server) if [ "$(setting cluster-reset)" = true ]; then reset; else run; fi ;;
-kubectl) if serves_sqlite || local_etcdctl endpoint health >/dev/null 2>&1; then printf ok; else fatal "connection refused"; fi ;;
+kubectl) run_kubectl "$@" ;;
 etcd-snapshot) etcd_snapshot "$@" ;;
 *) fatal "No help topic for '$verb'" ;;
 esac

@@ -15,13 +15,13 @@ words() { # split standard input into unquoted words, one per line
 	xargs printf '%s\n' 2>/dev/null
 }
 
-service_variables() { # print NAME=VALUE for the variables that the server reads
+service_variables() { # print NAME=VALUE for the service's variables, such as its proxy; lower-case ones are the script's
 	{
 		service_lines Environment | words
 		service_lines EnvironmentFile | sed 's/^-//' | while IFS= read -r file; do
 			[ ! -r "$file" ] || grep -v '^[[:space:]]*[#;]' "$file" | words
 		done
-	} | grep -E '^(K3S|RKE2)_[A-Z0-9_]+='
+	} | grep -E '^([A-Z][A-Z0-9_]*|[a-z]+_proxy)=' | grep -vE '^(PATH|IFS)='
 }
 
 service_arguments() { # print the server's arguments, one per line
@@ -59,6 +59,14 @@ run_server() (
 	! grep -rqsE "^[[:space:]]*[\"']?log[\"']?:" "/etc/rancher/$product" || set -- "$@" --log=
 	limited "$limit_s" "$product" server "$@"
 )
+
+server_kubectl() { # ARGUMENTS; kubectl is built into K3s, and a separate binary in RKE2
+	if [ "$product" = k3s ]; then
+		k3s kubectl "$@"
+	else
+		"$data/bin/kubectl" --kubeconfig "/etc/rancher/$product/$product.yaml" "$@"
+	fi
+}
 
 limited() { # SECONDS COMMAND...
 	if timeout --foreground 1 sh -c : 2>/dev/null; then set -- --foreground -k 10 "$@"; else set -- -k 10 "$@"; fi
