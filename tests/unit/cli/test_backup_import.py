@@ -22,6 +22,7 @@ from builders.services import START, MemoryServices, services_with
 from builders.specs import cluster_spec
 from builders.started_backups import run_started_backup
 from builders.wal_writer import WalWriter, put_request
+from doubles.rke1.state import rke_state
 from holdfast.distributions.k3s.token import token_bundle, token_key
 from holdfast.engine.catalogue.catalog import list_backups, load_manifest
 from holdfast.engine.catalogue.retention import plan_retention
@@ -292,3 +293,91 @@ def test_a_data_folder_is_imported_with_the_writes_in_its_log(tmp_path: Path, is
     assert started.code == 0, started.stderr
     manifest = load_manifest(site.services.reader, "prod-1", run_started_backup(site.services).backup_id or "")[0]
     assert (manifest.database.revision, "entries 18 to 18" in str(manifest.warnings)) == (3, True)
+
+
+def as_set(site: Site, files: dict[str, bytes], form: str) -> str:
+    """Save the files as a folder, an archive, or an archive in a folder or in another archive."""
+    packed = archived(files)
+    if form in ("tar", "tar in tar"):
+        return site.file("nightly.tar.gz", packed if form == "tar" else archived({"inner.tgz": packed}))
+    for name, body in ({"inner.tgz": packed} if form == "tar in folder" else files).items():
+        (site.folder / "nightly" / name).parent.mkdir(parents=True, exist_ok=True)
+        (site.folder / "nightly" / name).write_bytes(body)
+    if form == "zip":
+        return shutil.make_archive(str(site.folder / "nightly"), "zip", site.folder / "nightly")
+    return str(site.folder / "nightly")
+
+
+def import_set(site: Site, files: dict[str, bytes], form: str = "tar", *options: str) -> CliResult:
+    return holdfast("backup", "import", "prod-1", as_set(site, files, form), *options, services=site.services)
+
+
+def bundled(site: Site) -> set[str]:
+    backup = run_started_backup(site.services).backup_id or ""
+    (bundle,) = load_manifest(site.services.reader, "prod-1", backup)[0].bundles
+    with tarfile.open(fileobj=io.BytesIO(site.services.secrets.read(bundle.key))) as archive:
+        return set(archive.getnames())
+
+
+def pki_files(site: Site, folder: str) -> dict[str, bytes]:
+    return {f"{folder}/{each.name}": each.read_bytes() for each in pki_folder(site.folder).iterdir()}
+
+
+@pytest.mark.parametrize("form", ["folder", "tar", "zip", "tar in folder", "tar in tar"])
+def test_keys_beside_the_snapshot_are_kept_and_other_files_are_named(site: Site, form: str) -> None:
+    files = {"day/snapshot.db": SNAPSHOT, "day/notes.txt": b"x", "day/._notes.txt": b"x"}
+    shown = " ".join(import_set(site, files | pki_files(site, "day/pki"), form).stderr.split())
+    kept, left_out = shown.partition("kept:")[2].split("keep your copy:")
+    assert ("snapshot.db" in kept, "pki/ca.key" in kept, "day/notes.txt" in left_out) == (True, True, True)
+    assert "._notes" not in shown
+    assert bundled(site) == {f"etc/kubernetes/pki/{name}" for name in ("ca.crt", "ca.key", "sa.key")}
+
+
+def test_copy_of_etc_kubernetes_is_kept_whole_and_a_link_to_its_pki_is_followed(site: Site) -> None:
+    folder = site.folder / "kubernetes"
+    (folder / "manifests").mkdir(parents=True)
+    (folder / "manifests/etcd.yaml").write_text("kind: Pod\n")
+    (folder / "pki").symlink_to(pki_folder(site.folder))
+    assert site.start(SNAPSHOT, "--with", str(folder)).code == 0
+    assert {"etc/kubernetes/manifests/etcd.yaml", "etc/kubernetes/pki/ca.key"} <= bundled(site)
+
+
+def test_keys_of_another_cluster_are_left_out_with_the_reason(site: Site) -> None:
+    other = dated_snapshot(
+        MARCH, more={"/registry/configmaps/kube-system/kube-root-ca.crt": issue_ca().certificate.encode()}
+    )
+    shown = " ".join(import_set(site, {"snapshot.db": other} | pki_files(site, "pki")).stderr.split())
+    assert "pki/ca.crt is not the CA of the cluster" in shown.partition("keep your copy:")[2]
+    assert not any(each.body for each in site.services.secrets.objects.values())
+
+
+def test_the_zip_of_rke_can_be_restored_onto_new_hosts(site: Site) -> None:
+    site.use("rke1")
+    state = json.dumps(rke_state(issue_ca(), ["192.0.2.1"])).encode()
+    assert import_set(site, {"backup/daily": SNAPSHOT, "etc/kubernetes/daily.rkestate": state}, "zip").code == 0
+    assert bundled(site) == {"etc/kubernetes/cluster.rkestate"}
+    holdfast("backup", "download", "prod-1", "latest", str(site.folder / "out"), "--new-hosts", services=site.services)
+    assert (site.folder / "out/cluster.rkestate").read_bytes() == state
+    assert "192.0.2.1" in (site.folder / "out/cluster.yml").read_text()
+
+
+def test_the_right_token_is_picked_among_several(site: Site) -> None:
+    site.use("k3s")
+    snapshot = dated_snapshot(MARCH, more={token_key(TOKEN): b"keys"})
+    result = import_set(site, {"on-demand": snapshot, "agent-token": b"other", "server/token": TOKEN.encode()})
+    assert (result.code, "horse" in result.stderr, bundled(site)) == (0, False, {"server-token"})
+
+
+@pytest.mark.parametrize(("suffix", "refusal"), [("", ""), ("__POSSIBLY_DIRTY__", "backup_possibly_dirty")])
+def test_both_files_of_openshift_are_found_in_one_archive(site: Site, suffix: str, refusal: str) -> None:
+    site.use("openshift")
+    stamp, resources = f"2026-03-18_220218{suffix}", archived({"static-pod-resources/etcd-pod-3/etcd-pod.yaml": b"x"})
+    files = {f"snapshot_{stamp}.db": SNAPSHOT, f"static_kuberesources_{stamp}.tar.gz": resources}
+    result = import_set(site, files, "tar", "-o", "json")
+    assert result.error["code"] == refusal if refusal else set(result.value["kept"]) == set(files)
+
+
+@pytest.mark.parametrize("form", ["folder", "tar"])
+def test_two_snapshots_are_refused_with_a_hint_that_import_can_follow(site: Site, form: str) -> None:
+    error = import_set(site, {"a.db": SNAPSHOT, "b.db": SNAPSHOT}, form, "-o", "json").error
+    assert (error["code"], "a.db, b.db" in error["message"], "|" in error["hint"]) == ("snapshot_several", True, False)

@@ -178,7 +178,7 @@ class Distribution(ABC):
     # only a warning.
     bundle_needed: bool = False
     # What accompanies an imported snapshot file, and becomes its secrets bundle (engine/backups/companions.py).
-    companion: Literal["pki", "token", "archive"] | None = None
+    companion: Literal["pki", "token", "archive", "state"] | None = None
 
     def token_key(self, token: str) -> str:
         """Return an etcd key that exists only if `token` is the cluster's server token (K3s and RKE2).

@@ -28,7 +28,7 @@ def import_backup(
         typer.Argument(
             metavar="FILE",
             readable=False,
-            help="Snapshot file (plain, compressed, or in a zip or tar archive), or a stopped member's data folder.",
+            help="Snapshot file, or a folder or archive with a snapshot or a stopped member's data, and their keys.",
         ),
     ],
     companion: Annotated[
@@ -37,7 +37,7 @@ def import_backup(
             "--with",
             metavar="PATH",
             readable=False,
-            help="kubeadm's PKI folder, the K3s or RKE2 token file, or OpenShift's archive of static resources.",
+            help="Keys that are not in FILE: a PKI folder, token file, rke state file or OpenShift's archive.",
         ),
     ] = None,
     name: NameOption = None,
@@ -75,18 +75,26 @@ def import_backup(
         watch_backup(session, cluster, started.run_id, just_started=True)
         return
     print_result(
-        {"started": started, "backup_id": checked.backup_id, "upload": checked.upload},
+        {
+            "started": started,
+            "backup_id": checked.backup_id,
+            "upload": checked.upload,
+            "kept": checked.kept,
+            "left_out": checked.left_out,
+        },
         lambda: [f"run {started.run_id} has started; to follow it: holdfast run watch {started.run_id}"],
         as_json=session.as_json,
     )
 
 
 def _describe(file: "CheckedFile", *, with_warnings: bool) -> Iterator[str]:
+    from holdfast.engine.backups.importing import summarize_names
     from holdfast.planning.lifecycle.retention import IMPORT_GRACE
 
     upload, database = file.upload, file.database
     yield f"{upload.file}: {human_bytes(upload.raw_size)}, revision {database.head.revision}, {database.live_keys} keys"
     yield f"taken {moment(upload.taken_at)}, according to {upload.dated_by}"
+    yield from [f"kept: {summarize_names(file.kept)}"] if file.kept else ()
     yield from (f"warning: {each}" for each in upload.warnings if with_warnings)
     if not file.is_compared:
         members = ", ".join(database.head.members) or "unknown"

@@ -13,6 +13,7 @@ from holdfast.distributions.rke1.planner import Rke1Planner
 from holdfast.distributions.rke1.restore import API, DOCKER_ONLY, STATIC_PODS_DIR, restore_steps
 from holdfast.distributions.rke1.runbook import Rke1RunbookText
 from holdfast.distributions.rke1.survey import API_PORT, find_ssl_dir, node_findings, read_survey
+from holdfast.errors import PermanentError
 from holdfast.models.base import StoredModel
 from holdfast.models.cluster import ClusterSpec
 from holdfast.models.command import Command, CommandResult
@@ -49,6 +50,7 @@ class Rke1(Distribution):
     runbook = Rke1RunbookText()
     renewal_hint = "Renew them: rke cert rotate."
     state_file = STATE_FILE
+    companion = "state"
 
     @property
     def planner(self) -> Rke1Planner:
@@ -94,7 +96,12 @@ class Rke1(Distribution):
         return Command(node.program("bundle", "rke1/state_file"), {**base.values, **values}, timeout_s=base.timeout_s)
 
     def new_host_files(self, state: bytes) -> Mapping[str, bytes]:
-        return {"cluster.rkestate": state, "cluster.yml": cluster_file(state)}
+        """The state file has the keys, so it is handed out even if no cluster.yml can be made from it."""
+        try:
+            settings = cluster_file(state)
+        except PermanentError as error:
+            settings = f"# {error.message}. Replace this file with your own cluster.yml.\n".encode()
+        return {"cluster.rkestate": state, "cluster.yml": settings}
 
     def new_host_commands(self, spec: ClusterSpec | None, folder: str) -> tuple[str, ...]:
         return rke_restore_commands(spec, folder)

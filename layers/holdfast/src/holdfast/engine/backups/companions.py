@@ -1,4 +1,4 @@
-"""What accompanies an imported snapshot: a PKI folder, a server token, or OpenShift's archive of static resources.
+"""What accompanies an imported snapshot: a PKI folder, a server token, rke's state, or OpenShift's static resources.
 
 The command line checks it against the snapshot, and uploads it as a gzipped tar. The Secrets state then stores that as
 the backup's secrets bundle.
@@ -11,16 +11,18 @@ import os
 import re
 import tarfile
 import zlib
-from collections.abc import Iterator, Mapping
+from collections.abc import Callable, Iterator, Mapping
 from contextlib import suppress
-from pathlib import Path
+from pathlib import Path, PurePosixPath
+from typing import NamedTuple
 
 from holdfast.credentials.decoding import decode_text
 from holdfast.distributions import distribution_of
 from holdfast.distributions.base import Distribution
+from holdfast.engine.backups.named_files import NamedFiles, named_files
 from holdfast.engine.backups.secrets import MAX_CERTIFICATES
 from holdfast.engine.services import Services
-from holdfast.errors import InvalidInputError, RefusedError
+from holdfast.errors import DamagedError, InvalidInputError, RefusedError
 from holdfast.etcd.format.live import live_keys
 from holdfast.etcd.format.source import PageSource
 from holdfast.facts.certificates import read_certificates
@@ -39,6 +41,23 @@ _ROOT = "etc/kubernetes"
 _ROOT_CA = b"/configmaps/kube-system/kube-root-ca.crt"
 _PEM = re.compile(rb"-----BEGIN CERTIFICATE-----([A-Za-z0-9+/=\s]+)-----END")
 _STAMP = re.compile(r"\d{4}-\d\d-\d\d_\d{6}")
+# How the last part of a companion's name looks. A PKI folder is found by its CA key.
+_NAMES = {
+    "token": re.compile(r"(?i).*token.*"),
+    "archive": re.compile(r"static_kuberesources.*"),
+    "state": re.compile(r".*\.rkestate"),
+    "pki": re.compile(r"ca\.key"),
+}
+_PKI_HINT = "Pass a copy of a control-plane node's /etc/kubernetes/pki, or of /etc/kubernetes."
+
+type _Files = Mapping[str, Callable[[], bytes] | None]
+
+
+class Companion(NamedTuple):
+    """`packed` is a gzipped tar of the files that `names` lists."""
+
+    packed: bytes
+    names: tuple[str, ...]
 
 
 def archive_beside(snapshot: Path) -> Path | None:
@@ -55,64 +74,117 @@ def pack_companion(driver: Distribution, path: Path, snapshot: Path, source: Pag
     if driver.companion is None:
         raise _invalid(f"a snapshot of {driver.name} has no companion", "Omit --with.")
     try:
-        if driver.companion == "token":
-            return _pack_token(driver, path, source)
-        return _pack_pki(path, source) if driver.companion == "pki" else _check_archive(path, snapshot)
+        if driver.companion == "pki":
+            path.stat()
+            return _pack_pki_below(path, source)
+        return _pack_file(driver, str(path), _read(path), snapshot.name, source)
     except OSError as error:
         # On any distribution, the user may have passed a secret instead of a path. Only a path that exists is shown.
         subject = (error.filename or path) if os.path.lexists(path) else "the path given to --with"
         raise _invalid(f"{subject} cannot be read: {error.strerror}", "Check the path and its permissions.") from None
 
 
-def _pack_token(driver: Distribution, path: Path, source: PageSource) -> bytes:
+def find_companion(driver: Distribution, files: NamedFiles, snapshot: str, source: PageSource) -> Companion | None:
+    """Return the first companion among the files that fits the snapshot, or None if there is no candidate.
+
+    If none of the candidates fits, raises the first one's error, which is one of those of `pack_companion`.
+    """
+    errors: list[InvalidInputError | RefusedError] = []
+    pattern = _NAMES.get(driver.companion or "")
+    for name, read in sorted(files.others.items(), key=lambda each: (each[0].count("/"), each[0])):
+        if read is None or pattern is None or not pattern.fullmatch(PurePosixPath(name).name):
+            continue
+        try:
+            if driver.companion == "pki":
+                return _pack_pki(files.others, PurePosixPath(name).parent, source)
+            return Companion(_pack_file(driver, name, read(), snapshot, source), (name,))
+        except (InvalidInputError, RefusedError) as error:
+            errors.append(error)
+    if errors:
+        raise errors[0]
+    return None
+
+
+def _pack_file(driver: Distribution, name: str, body: bytes, snapshot: str, source: PageSource) -> bytes:
+    if driver.companion == "token":
+        return _pack_token(driver, name, body, source)
+    if driver.companion == "state":
+        return _pack_state(driver, name, body, source)
+    return _check_archive(name, body, snapshot)
+
+
+def _pack_token(driver: Distribution, name: str, body: bytes, source: PageSource) -> bytes:
     hint = f"Pass the file /var/lib/rancher/{driver.name}/server/token, from the time of the snapshot."
-    words = (decode_text(_read(path)) or "").split()
+    words = (decode_text(body) or "").split()
     if len(words) != 1:
-        raise _invalid(f"{path} must contain the server token and nothing else", hint)
+        raise _invalid(f"{name} must contain the server token and nothing else", hint)
     # Releases from before July 2021 encrypt the cluster's keys with an empty token.
     expected = {driver.token_key(token).encode() for token in (words[0], "")}
     if not any(each.key in expected for each in live_keys(source)):
-        text = f"the token in {path} is not the one that the snapshot was encrypted with"
+        text = f"the token in {name} is not the one that the snapshot was encrypted with"
         raise RefusedError("server_token_unfit", text, hint=hint)
     return driver.token_bundle(words[0])
 
 
-def _pack_pki(folder: Path, source: PageSource) -> bytes:
-    hint = "Pass a copy of a control-plane node's /etc/kubernetes/pki, or of /etc/kubernetes."
-    folder.stat()
-    if not folder.is_dir():
-        raise _invalid(f"{folder} is not a folder", f"{hint} If it is in an archive, unpack it first.")
-    pki = folder / "pki" if (folder / "pki").is_dir() else folder
-    if missing := [name for name in ("ca.crt", "ca.key", "sa.key") if not (pki / name).exists()]:
-        raise _invalid(f"{pki} has no {', '.join(missing)}", hint)
-    authorities = _certificates(_read(pki / "ca.crt"))
+def _pack_state(driver: Distribution, name: str, body: bytes, source: PageSource) -> bytes:
+    hint = "Pass this cluster's cluster.rkestate."
+    state = (decode_text(body) or "").encode()
+    if b'"desiredState"' not in state:
+        raise _invalid(f"{name} is not a state file of rke", hint)
+    if (authorities := _certificates(state)) and not _has_ca_of(source, authorities):
+        raise _invalid(f"{name} does not have the CA of the cluster in the snapshot", hint)
+    return _tar({driver.state_file: state})
+
+
+def _pack_pki_below(path: Path, source: PageSource) -> bytes:
+    """`path` is a folder or an archive."""
+    try:
+        files = named_files(path).others
+    except (DamagedError, InvalidInputError) as error:
+        raise _invalid(f"{path}: {error.message}", _PKI_HINT) from error
+    keys = [PurePosixPath(name) for name in files if PurePosixPath(name).name == "ca.key"]
+    pki = min(keys, key=lambda key: len(key.parts)).parent if keys else PurePosixPath()
+    return _pack_pki(files, pki, source, within=path).packed
+
+
+def _pack_pki(files: _Files, pki: PurePosixPath, source: PageSource, within: Path = Path()) -> Companion:
+    """Pack the folder `pki` or, if that is in a copy of /etc/kubernetes, that whole copy."""
+    if missing := [name for name in ("ca.crt", "ca.key", "sa.key") if not files.get(str(pki / name))]:
+        raise _invalid(f"{within / pki} has no {', '.join(missing)}", _PKI_HINT)
+    beside = (PurePosixPath(name) for name in files if PurePosixPath(name).is_relative_to(pki.parent))
+    has_manifests = any(each.parent == pki.parent / "manifests" or each == pki.parent / "admin.conf" for each in beside)
+    is_whole = pki.name == "pki" and (has_manifests or (pki.parent == PurePosixPath() and within != Path()))
+    folder, root = (pki.parent, _ROOT) if is_whole else (pki, f"{_ROOT}/pki")
+    contents = dict(_files_in(files, folder, str(within / folder)))
+    authorities = _certificates(contents[str(pki / "ca.crt")])
     if not authorities:
-        raise _invalid(f"{pki / 'ca.crt'} contains no certificate", hint)
-    # The ConfigMap exists since Kubernetes 1.20, and may be encrypted.
+        raise _invalid(f"{within / pki / 'ca.crt'} contains no certificate", _PKI_HINT)
+    if not _has_ca_of(source, authorities):
+        raise _invalid(f"{within / pki / 'ca.crt'} is not the CA of the cluster in the snapshot", _PKI_HINT)
+    packed = _tar({f"{root}/{PurePosixPath(name).relative_to(folder)}": each for name, each in contents.items()})
+    return Companion(packed, tuple(contents))
+
+
+def _has_ca_of(source: PageSource, authorities: set[bytes]) -> bool:
+    """The ConfigMap that publishes the CA exists since Kubernetes 1.20, and may be encrypted."""
     published = next((_certificates(each.value) for each in live_keys(source) if each.key.endswith(_ROOT_CA)), None)
-    if published and not published & authorities:
-        raise _invalid(f"{pki / 'ca.crt'} is not the CA of the cluster in the snapshot", hint)
-    root = f"{_ROOT}/pki" if pki == folder else _ROOT
-    return _tar({f"{root}/{name}": content for name, content in _files_in(folder)})
+    return not published or bool(published & authorities)
 
 
 def _certificates(data: bytes) -> set[bytes]:
     return {b"".join(body.split()) for body in _PEM.findall(data.replace(rb"\n", b"\n"))}
 
 
-def _files_in(folder: Path) -> Iterator[tuple[str, bytes]]:
+def _files_in(files: _Files, folder: PurePosixPath, subject: str) -> Iterator[tuple[str, bytes]]:
     size = count = 0
-    for parent, folders, names in folder.walk(on_error=_raise):
-        folders[:] = set(folders) - {"tmp"}  # where `kubeadm upgrade` keeps copies of etcd's data
-        for path in (parent / name for name in names if (parent / name).is_file()):
-            content = _read(path)
-            size, count = size + len(content), count + 1
-            _check_size(str(folder), size, count)
-            yield path.relative_to(folder).as_posix(), content
-
-
-def _raise(error: OSError) -> None:
-    raise error
+    for name, read in files.items():
+        parts = PurePosixPath(name).relative_to(folder).parts if PurePosixPath(name).is_relative_to(folder) else ()
+        # `kubeadm upgrade` keeps copies of etcd's data in tmp.
+        if parts and not {"tmp", ".."} & set(parts[:-1]):
+            content = read() if read else b""
+            size, count = size + (len(content) if read else _MAX_BYTES + 1), count + 1
+            _check_size(subject, size, count)
+            yield name, content
 
 
 def _tar(files: Mapping[str, bytes]) -> bytes:
@@ -125,15 +197,15 @@ def _tar(files: Mapping[str, bytes]) -> bytes:
     return gzip.compress(packed.getvalue(), mtime=0)
 
 
-def _check_archive(path: Path, snapshot: Path) -> bytes:
+def _check_archive(name: str, body: bytes, snapshot: str) -> bytes:
     hint = "Pass the static_kuberesources_*.tar.gz that cluster-backup.sh wrote along with the snapshot."
-    body = _read(path)
     if body.startswith(b"ustar", 257):  # some browsers decompress what they download
         body = gzip.compress(body, mtime=0)
-    if not any(name.startswith("static-pod-resources/") for name in _unpack(str(path), body)):
-        raise _invalid(f"{path} has no folder static-pod-resources", hint)
-    if len({stamp[0] for each in (path, snapshot) if (stamp := _STAMP.search(each.name))}) > 1:
-        raise _invalid(f"{path.name} and {snapshot.name} are from different runs of cluster-backup.sh", hint)
+    if not any(each.startswith("static-pod-resources/") for each in _unpack(name, body)):
+        raise _invalid(f"{name} has no folder static-pod-resources", hint)
+    pair = [PurePosixPath(each).name for each in (name, snapshot)]
+    if len({stamp[0] for each in pair if (stamp := _STAMP.search(each))}) > 1:
+        raise _invalid(f"{' and '.join(pair)} are from different runs of cluster-backup.sh", hint)
     return body
 
 

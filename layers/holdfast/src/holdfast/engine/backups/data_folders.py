@@ -8,6 +8,7 @@ from collections import defaultdict
 from collections.abc import Iterable, Iterator, Sequence
 from contextlib import ExitStack, contextmanager
 from io import BufferedReader
+from itertools import combinations
 from pathlib import Path
 from tempfile import TemporaryFile
 from typing import Any, BinaryIO
@@ -17,6 +18,7 @@ from holdfast.engine.backups.inspect import open_file
 from holdfast.engine.backups.unpacking import buffered, chunks_of, free_bytes, too_large
 from holdfast.errors import DamagedError, InvalidInputError, PermanentError, RefusedError
 from holdfast.etcd.format.source import FileSource, PageSource
+from holdfast.etcd.wal.alignment import may_have_diverged
 from holdfast.etcd.wal.log import FILE_NAME, MemberLog, read_log
 from holdfast.etcd.wal.salvage import NOTHING_EXACT, Base, Salvaged, salvage
 from holdfast.models.text import sanitize
@@ -24,6 +26,9 @@ from holdfast.models.text import sanitize
 _LOG_FILE = re.compile(rf"(?:^|/|: )({FILE_NAME.pattern})$")
 # A database that the leader has sent keeps its own name until etcd applies it.
 _MEMBER_FILE = re.compile(rf"{_LOG_FILE.pattern}|(?:^|/|: )(?:db|[0-9a-f]{{16}}\.snap\.db)$")
+_BOOKKEEPING = re.compile(r"(?:^|/)(?:member|snap|wal)/")
+_KEPT_BY_A_RESTORE = re.compile(r"\.holdfast-[^/]+")
+_ARCHIVE, _MAX_NAMED = re.compile(r"\.(zip|tar|tgz|tar\.[a-z0-9]+)$"), 10
 _HOW_TO = "See docs/how-to/salvage-a-damaged-database.md."
 
 type _Files = dict[str, PageSource]
@@ -38,17 +43,15 @@ def salvage_folders(
     Raises PermanentError `salvage_impossible`, RefusedError `file_in_use`, or as `open_file`.
     """
     with ExitStack() as stack:
-        files: _Files = {}
-        for path in dict.fromkeys(paths):
-            files |= _member_files(path, stack, work_dir)
+        files, skipped = _all_member_files(paths, stack, work_dir)
         logs = _read_logs(files)
         _require_one_cluster(logs)
         bases, unused = _own_bases(files)
         if base:
             source = stack.enter_context(open_file(base, work_dir=work_dir)).source
-            bases.append(Base.of(str(base), source))
+            bases.insert(0, Base.of(str(base), source))  # it has a hash, so it wins if it gets as far
         try:
-            yield stack.enter_context(salvage(logs, bases, work_dir, unused=unused))
+            yield stack.enter_context(salvage(logs, bases, work_dir, unused=(*skipped, *unused)))
         except PermanentError as error:
             if error.code != NOTHING_EXACT:
                 raise
@@ -61,11 +64,16 @@ def salvage_folders(
             raise too_large("there is no space left for the replayed entries") from error
 
 
+def is_member_file(name: str) -> bool:
+    """Return whether a file belongs to a data folder, by its name in a folder or an archive."""
+    return bool(_MEMBER_FILE.search(name) or _BOOKKEEPING.search(name))
+
+
 def has_log(path: Path) -> bool:
     """Return whether a path is a folder or an archive with a write-ahead log in it."""
-    with _reading(path):
+    with reading(path):
         if path.is_dir():
-            return any(FILE_NAME.fullmatch(each.name) for each in _files_below(path))
+            return any(FILE_NAME.fullmatch(each.name) for each in files_below(path))
         if not path.is_file():  # a pipe can be read only once
             return False
         with path.open("rb") as file:
@@ -85,7 +93,8 @@ def unpack_log(chunks: Iterable[bytes], stack: ExitStack, work_dir: Path) -> Mem
 
 
 @contextmanager
-def _reading(path: Path) -> Iterator[None]:
+def reading(path: Path) -> Iterator[None]:
+    """Turn an OSError into InvalidInputError `file_unreadable`."""
     try:
         yield
     except OSError as error:
@@ -95,10 +104,35 @@ def _reading(path: Path) -> Iterator[None]:
         raise InvalidInputError("file_unreadable", f"{error.filename or path}: {error.strerror}", hint=hint) from error
 
 
+def _all_member_files(paths: Sequence[Path], stack: ExitStack, work_dir: Path | None) -> tuple[_Files, list[str]]:
+    """Return the files to use, and why others are not used."""
+    files: _Files = {}
+    skipped: list[str] = []
+    for path in dict.fromkeys(paths):
+        try:
+            found = _member_files(path, stack, work_dir)
+        except DamagedError as error:
+            raise DamagedError(
+                error.code, f"{path}: {error.message}", hint="Copy it again, or leave it out."
+            ) from error
+        outer = len(sanitize(str(path), 400))
+        kept = {name: match for name in found if (match := _KEPT_BY_A_RESTORE.search(name, outer))}
+        if len(kept) == len(found):
+            kept = {}
+        files |= {name: source for name, source in found.items() if name not in kept}
+        skipped += {f"{name[: match.end()]}: a restore left it behind": None for name, match in kept.items()}
+        with reading(path):
+            archives = [each for each in files_below(path) if _ARCHIVE.search(each.name)] if path.is_dir() else []
+        skipped += (
+            f"{sanitize(str(each), 400)}: archives in a folder are not opened" for each in archives[:_MAX_NAMED]
+        )
+    return files, skipped
+
+
 def _member_files(path: Path, stack: ExitStack, work_dir: Path | None) -> _Files:
-    with _reading(path):
+    with reading(path):
         if path.is_dir() or _MEMBER_FILE.search(path.name):
-            found = (each for each in _files_below(path) if _MEMBER_FILE.search(each.name))
+            found = (each for each in files_below(path) if _MEMBER_FILE.search(each.name))
             files: _Files = {sanitize(str(each), 400): _open_stopped(each, stack) for each in found}
         else:
             with path.open("rb", buffering=0) as file:
@@ -110,7 +144,9 @@ def _member_files(path: Path, stack: ExitStack, work_dir: Path | None) -> _Files
     return files
 
 
-def _files_below(path: Path) -> Iterator[Path]:
+def files_below(path: Path) -> Iterator[Path]:
+    """Yield a folder's files in order, following links. Raises InvalidInputError if there are too many."""
+
     def fail(error: OSError) -> None:
         if Path(error.filename).name != "lost+found":
             raise error
@@ -176,10 +212,14 @@ def _read_logs(files: _Files) -> dict[str, MemberLog]:
 
 def _require_one_cluster(logs: dict[str, MemberLog]) -> None:
     clusters = {log.cluster_id: name for name, log in logs.items() if log.cluster_id}
+    hint = "Pass only the folders that were in use when the cluster stopped, and none from before a restore."
     if len(clusters) > 1:
         details = ", ".join(f"{name} is from cluster {cluster:x}" for cluster, name in clusters.items())
-        hint = "Pass only the folders of one cluster. A restore gives a cluster a new id."
         raise PermanentError(NOTHING_EXACT, f"the logs are from different clusters: {details}", hint=hint)
+    for (name, log), (other_name, other) in combinations(logs.items(), 2):
+        if may_have_diverged(log, other):  # a manual restore with the old flags keeps all ids
+            text = f"the logs in {name} and {other_name} do not share a history, so a restore may lie between them"
+            raise PermanentError(NOTHING_EXACT, text, hint=hint)
 
 
 def _own_bases(files: _Files) -> tuple[list[Base], list[str]]:

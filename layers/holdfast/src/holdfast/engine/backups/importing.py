@@ -5,6 +5,7 @@ again, sign its manifest and verify it, as they do for any backup.
 """
 
 import hashlib
+from collections import Counter
 from collections.abc import Callable, Iterator
 from contextlib import ExitStack, contextmanager
 from dataclasses import dataclass
@@ -17,10 +18,11 @@ from typing import NamedTuple
 from holdfast.distributions import distribution_of
 from holdfast.distributions.base import Distribution
 from holdfast.engine.backups.adoption import refuse_imported
-from holdfast.engine.backups.companions import archive_beside, pack_companion
-from holdfast.engine.backups.data_folders import has_log, salvage_folders
+from holdfast.engine.backups.companions import Companion, archive_beside, find_companion, pack_companion
+from holdfast.engine.backups.data_folders import has_log, is_member_file, salvage_folders
 from holdfast.engine.backups.download import write_database
 from holdfast.engine.backups.inspect import OpenSnapshot, open_file
+from holdfast.engine.backups.named_files import NamedFiles, named_files
 from holdfast.engine.backups.transfer import transfer_snapshot
 from holdfast.engine.backups.unpacking import READ_BYTES
 from holdfast.engine.catalogue.names import backups_named
@@ -42,14 +44,19 @@ from holdfast.planning.backups.imports import imported_backup_id, is_compared, o
 from holdfast.planning.backups.parts import part_size
 from holdfast.planning.backups.snapshot_time import TOLERANCE, time_of_import
 from holdfast.planning.naming import backup_id, run_id, upload_key
+from holdfast.planning.text.name_lists import join_first
 from holdfast.planning.text.salvage import salvage_loss, salvage_source
 
 _FORCE = "To import it anyway, add --force."
+_MAX_NAMES = 10
 
 
 @dataclass(frozen=True)
 class CheckedFile:
-    """An open snapshot that can be imported. `is_compared` if the cluster's backups could show where it is from."""
+    """An open snapshot that can be imported. `is_compared` if the cluster's backups could show where it is from.
+
+    `kept` and `left_out` name the files of a folder or an archive.
+    """
 
     cluster_id: str
     backup_id: str
@@ -59,6 +66,8 @@ class CheckedFile:
     is_compared: bool
     source: PageSource
     companion: bytes | None
+    kept: tuple[str, ...] = ()
+    left_out: tuple[str, ...] = ()
 
 
 @contextmanager
@@ -72,7 +81,7 @@ def check_file(
     taken_at: datetime | None = None,
     force: bool = False,
 ) -> Iterator[CheckedFile]:
-    """Read a whole file, and check that it can become a backup of the cluster. This stores nothing.
+    """Read a file, folder or archive, and check that it can become a backup of the cluster. This stores nothing.
 
     With `force`, doubts about the file's origin and time become warnings. Damage is never overridden. Raises the same
     errors as `open_file`, `time_of_import` and `pack_companion`, and RefusedError `own_snapshot_of_other_cluster`,
@@ -82,20 +91,38 @@ def check_file(
     spec, now = services.clusters.get(cluster_id), services.clock()
     require_etcd(spec)
     pin_storage(services, spec)
-    driver, file = distribution_of(spec.driver), sanitize(path.name, 200).lstrip(". ") or "snapshot"
-    if companion is None and driver.companion == "archive":
-        companion = archive_beside(path)
+    driver = distribution_of(spec.driver)
     with ExitStack() as stack:
-        salvaged = stack.enter_context(_salvaged(path))
         with _about(path):
-            snapshot = stack.enter_context(open_file(salvaged.file if salvaged else path))
+            files, is_data_folder = named_files(path), has_log(path)
+        inner = _only_snapshot(path, files, is_data_folder=is_data_folder)
+        holder = files.databases.get(inner, path)
+        file = sanitize(holder.name, 200).lstrip(". ") or "snapshot"
+        if companion is None and driver.companion == "archive" and not files.others:
+            companion = archive_beside(holder)
+        salvaged = stack.enter_context(_salvaged(path)) if is_data_folder else None
+        with _about(holder):
+            snapshot = stack.enter_context(open_file(salvaged.file if salvaged else holder))
             database = read_summary(snapshot.source, snapshot.sha256, snapshot.size)
         entries = [each.entry for each in read_standings(services.reader, spec.id, now, drills=False)]
-        findings = (*origin_findings(spec, file, database, entries), *_file_findings(driver, file, snapshot, companion))
-        findings += salvaged.findings if salvaged else ()
+        found, problem = (None, "") if companion else _companion_among(driver, files, inner or file, snapshot.source)
+        kept, left_out = _sort_files(files, inner, found, is_data_folder=is_data_folder)
+        findings = (
+            *origin_findings(spec, file, database, entries),
+            *_file_findings(
+                driver,
+                sanitize(f"{file}: {inner}", 300) if inner not in ("", file) else file,
+                snapshot,
+                has_companion=bool(companion or found),
+            ),
+            *(salvaged.findings if salvaged else ()),
+            *_left_out_findings(left_out, problem),
+        )
         if not force and (refusal := next((each for each in findings if each.level == "refuse"), None)):
             raise RefusedError(refusal.code, refusal.text, hint=refusal.hint)
-        packed = pack_companion(driver, companion, path, snapshot.source) if companion else None
+        packed = found.packed if found else None
+        if companion:
+            packed = pack_companion(driver, companion, Path(inner or path), snapshot.source)
         renewed_at = newest_renewal(_chunks(snapshot.source), not_after=now + TOLERANCE)
         time = time_of_import(file, renewed_at, taken_at, now=now, force=force)
         upload = Upload(
@@ -111,9 +138,63 @@ def check_file(
         refuse_imported(services, spec.id, upload, backup)
         if name:
             _require_name_selects(services, spec.id, name, backup)
-        yield CheckedFile(
-            spec.id, backup, name, upload, database, is_compared(database, entries), snapshot.source, packed
+        compared = is_compared(database, entries)
+        yield CheckedFile(spec.id, backup, name, upload, database, compared, snapshot.source, packed, kept, left_out)
+
+
+def _only_snapshot(path: Path, files: NamedFiles, *, is_data_folder: bool) -> str:
+    """Return the snapshot's name among the files; "" for a plain file or a data folder."""
+    names = [name for name in files.databases if not (is_data_folder and is_member_file(name))]
+    if len(names) + is_data_folder > 1:
+        listed = join_first([*(["a data folder"] if is_data_folder else []), *names], _MAX_NAMES)
+        first = "Pass one of them" if path.is_dir() else "Unpack it, and pass one of them"
+        raise InvalidInputError(
+            "snapshot_several",
+            sanitize(f"{path} holds more than one database: {listed}", 1000),
+            hint=f"{first}. Add its keys, if any, with --with PATH.",
         )
+    return names[0] if names else ""
+
+
+def _companion_among(
+    driver: Distribution, files: NamedFiles, snapshot: str, source: PageSource
+) -> tuple[Companion | None, str]:
+    """Return the companion, or why an optional one does not fit."""
+    try:
+        return find_companion(driver, files, snapshot, source), ""
+    except InvalidInputError as error:
+        if driver.companion in ("token", "archive"):
+            raise
+        return None, error.message
+
+
+def _sort_files(
+    files: NamedFiles, snapshot: str, companion: Companion | None, *, is_data_folder: bool
+) -> tuple[tuple[str, ...], tuple[str, ...]]:
+    """Return the names of the files that are kept, and of those that are left out."""
+    names = [name for name in (*files.databases, *files.others) if name]
+    kept = {snapshot, *(companion.names if companion else ())}
+    kept.update(name for name in names if is_data_folder and is_member_file(name))
+    return (
+        tuple(sanitize(name, 200) for name in names if name in kept),
+        tuple(sanitize(name, 200) for name in names if name not in kept),
+    )
+
+
+def _left_out_findings(left_out: tuple[str, ...], problem: str) -> Iterator[Finding]:
+    if left_out:
+        reason = f" ({problem})" if problem else ""
+        text = f"these files are not in the backup, so keep your copy: {summarize_names(left_out)}{reason}"
+        yield warn("files_left_out", sanitize(text, 1000))
+
+
+def summarize_names(names: tuple[str, ...]) -> str:
+    """List the names, or their folders if there are many."""
+    if len(names) > _MAX_NAMES:
+        folders = Counter(name.rpartition("/")[0] for name in names)
+        crowded = {folder: f"{folder}/ ({count} files)" for folder, count in folders.items() if folder and count > 2}
+        names = tuple(dict.fromkeys(crowded.get(name.rpartition("/")[0], name) for name in names))
+    return join_first(names, _MAX_NAMES)
 
 
 class _SalvagedFile(NamedTuple):
@@ -122,13 +203,8 @@ class _SalvagedFile(NamedTuple):
 
 
 @contextmanager
-def _salvaged(path: Path) -> Iterator[_SalvagedFile | None]:
-    """Rebuild a snapshot if the path is a data folder, or an archive of one. Raises as `salvage_folders`."""
-    with _about(path):
-        is_data_folder = has_log(path)
-    if not is_data_folder:
-        yield None
-        return
+def _salvaged(path: Path) -> Iterator[_SalvagedFile]:
+    """Rebuild a snapshot from a data folder, or an archive of one. Raises as `salvage_folders`."""
     with TemporaryDirectory(prefix="holdfast-") as folder:
         with salvage_folders([path]) as salvaged:
             write_database(Path(folder, "snapshot.db"), salvaged.pages)
@@ -154,7 +230,7 @@ def _about(path: Path) -> Iterator[None]:
         raise DamagedError(error.code, f"{path}: {error.message}", hint=hint) from error
     except InvalidInputError as error:
         if path.is_dir():
-            hint = "Pass the snapshot file in it, or a whole data folder."
+            hint = "Pass a snapshot, or a folder that holds one snapshot or one member's data."
             raise InvalidInputError(error.code, error.message, hint=hint) from error
         if error.code == "file_unreadable":
             raise
@@ -162,16 +238,16 @@ def _about(path: Path) -> Iterator[None]:
 
 
 def _file_findings(
-    driver: Distribution, file: str, snapshot: OpenSnapshot, companion: Path | None
+    driver: Distribution, file: str, snapshot: OpenSnapshot, *, has_companion: bool
 ) -> Iterator[Finding]:
     """Raises RefusedError `server_token_missing`, which cannot be overridden: such a backup is never verified."""
-    if companion is None and driver.companion == "token":
+    if not has_companion and driver.companion == "token":
         raise RefusedError(
             "server_token_missing",
             f"{file} cannot be restored onto new machines without the server token",
             hint=f"Add a copy of /var/lib/rancher/{driver.name}/server/token: --with FILE",
         )
-    if companion is None and driver.companion == "archive":
+    if not has_companion and driver.companion == "archive":
         text = f"{file} comes without its archive of static resources, which a restore of the cluster needs"
         yield refuse("bundle_missing", text, f"Add it: --with static_kuberesources_TIME.tar.gz. {_FORCE}")
     if "POSSIBLY_DIRTY" in file:
