@@ -126,6 +126,7 @@ test: ## lint, and run the tests that work in a clean checkout
 	@$(MAKE) --no-print-directory --jobs 2 suite slow-checks
 
 test-all: ## like test, with every shell, OpenShift generation, store and benchmark (tests/README.md)
+	@.ci/oc.sh .tools/oc || echo "NOT TESTED with a real oc, for the reason above" >&2
 	@HOLDFAST_TEST_SHELLS=all $(MAKE) --no-print-directory test SELECTION="-m ''"
 
 suite:

@@ -139,6 +139,13 @@ def test_watch_without_events_is_reported(node: RestoreNode) -> None:
         assert node.run("write_watch", api_url=url).code == "api_watch_silent"
 
 
+def test_webhook_that_is_down_does_not_fail_a_good_restore(node: RestoreNode) -> None:
+    status = r'{"message": "Internal error occurred: failed calling webhook \"policy.example\": timeout"}'
+    with api_server(lambda method, _path: (500, status) if method == "POST" else (200, "{}")) as url:
+        (warning,) = node.run_ok("write_watch", api_url=url)["warnings"]
+    assert "policy.example" in warning
+
+
 def test_rejected_write_is_reported(node: RestoreNode) -> None:
     with api_server(ConfigMaps(writes=False)) as url:
         result = node.run("write_watch", api_url=url)

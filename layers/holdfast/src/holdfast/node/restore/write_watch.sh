@@ -2,17 +2,32 @@
 # Create a test object through the API server, watch for it, and delete it.
 # Variables: api_url, api_ca, api_cert, api_key, run, limit_s.
 all=/api/v1/namespaces/kube-system/configmaps
+object="{\"kind\":\"ConfigMap\",\"apiVersion\":\"v1\",\"metadata\":{\"name\":\"holdfast-restore\"},\"data\":{\"run\":\"$run\"}}"
 write_configmap() {
 	output=$(ask_api DELETE "$all/holdfast-restore" 2>&1)
 	output=$(ask_api GET "$all?limit=1" 2>&1) || return 1
 	before=$(printf '%s' "$output" | sed 's/"items".*//' | sed -n 's/.*"resourceVersion": *"\([0-9]*\)".*/\1/p')
-	output=$(ask_api POST "$all" "{\"kind\":\"ConfigMap\",\"apiVersion\":\"v1\",\"metadata\":{\"name\":\"holdfast-restore\"},\"data\":{\"run\":\"$run\"}}" 2>&1)
+	output=$(ask_api POST "$all" "$object" 2>&1)
 }
 watch_sees_write() {
 	output=$(ask_api GET "$all?watch=1&fieldSelector=metadata.name%3Dholdfast-restore&resourceVersion=$before&timeoutSeconds=2" 2>&1)
 	case $output in *'"ADDED"'*"$run"*) ;; *) return 1 ;; esac
 }
-wait_for write_configmap || stopped_by api_write_failed "writing a ConfigMap" "$output"
+reaches_admission() { # a webhook's pods may be on a dead worker, which is no fault of the restore
+	write_configmap && return
+	# ask_api hides the body of an error.
+	webhook=$(curl -q -s -g -m 15 --noproxy '*' --cacert "$api_ca" --cert "$api_cert" --key "$api_key" \
+		-H 'Content-Type: application/json' -d "$object" "$api_url$all?dryRun=All" 2>/dev/null |
+		sed -En 's/.*(calling|admission) webhook \\*"([A-Za-z0-9._-]+).*/\2/p' | head -n 1)
+	[ -n "$webhook" ]
+}
+webhook=""
+wait_for reaches_admission || stopped_by api_write_failed "writing a ConfigMap" "$output"
+if [ -n "$webhook" ]; then
+	warning="the admission webhook $webhook rejected a test write to kube-system, so writes and watches were not checked"
+	result "{\"wrote\":false,\"seen\":false,\"warnings\":[\"$warning\"]}"
+	exit 0
+fi
 wait_for watch_sees_write || stopped_by api_watch_silent "watching ConfigMaps from revision $before" "$output"
 output=$(ask_api DELETE "$all/holdfast-restore" 2>&1) || stopped_by api_write_failed "removing the ConfigMap" "$output"
 result '{"wrote":true,"seen":true}'
