@@ -6,7 +6,9 @@ To try more seeds, set HOLDFAST_SALVAGE_SEEDS to their number. HOLDFAST_LOCAL_ET
 import os
 import random
 import shutil
+import subprocess
 import time
+from dataclasses import replace
 from pathlib import Path
 
 import pytest
@@ -14,8 +16,13 @@ import pytest
 from builders.killed_etcd import LEASES, Clients, Member, encoded, restored_state, running
 from holdfast.engine.backups.data_folders import salvage_folders
 from holdfast.engine.backups.download import write_database
+from holdfast.engine.backups.inspect import open_file
+from holdfast.errors import PermanentError
+from holdfast.etcd.format.source import BytesSource
+from holdfast.etcd.wal.log import read_log
+from holdfast.etcd.wal.salvage import Base, salvage
 from holdfast.local.etcd_binaries import etcd_binary
-from holdfast.models.salvage import SalvageReport
+from holdfast.models.salvage import RestoredCluster, SalvageReport
 
 pytestmark = pytest.mark.timeout(600)
 TOOLS = Path(__file__).parents[2] / ".tools"
@@ -115,3 +122,38 @@ def test_a_log_of_several_files_continues_a_snapshot_and_an_earlier_salvage(tmp_
     with running([member]):
         recovered = member.state()
     assert [restored_state(programs, tmp_path / f"{n}.db") for n in range(2)] == [recovered, recovered]
+
+
+@pytest.mark.parametrize("bump", [0, 10**12])
+def test_the_log_of_a_restored_cluster_continues_the_snapshot_that_was_restored(tmp_path: Path, bump: int) -> None:
+    programs = programs_of("newest")
+    old, member = Member(programs, tmp_path / "old"), Member(programs, tmp_path / "n1")
+    clients = Clients([old], 6)
+    with clients.in_background(), running([old]):
+        clients.wait_for_answers(100)
+        backup = old.save(tmp_path / "backup.db")
+    flags = ["--name=n1", f"--data-dir={member.data}", f"--initial-cluster=n1={member.peer}"]
+    flags += [f"--initial-advertise-peer-urls={member.peer}"]
+    flags += [f"--bump-revision={bump}", "--mark-compacted"] if bump else []
+    subprocess.run([programs / "etcdutl", "snapshot", "restore", backup, *flags], check=True, capture_output=True)
+    clients = Clients([member], 7)
+    with clients.in_background(), running([member]):
+        cluster_id = int(member.call("maintenance/status")["header"]["cluster_id"])
+        clients.wait_for_answers(150)
+    files = {each.name: BytesSource(each.read_bytes()) for each in member.data.glob("member/wal/*.wal")}
+
+    with open_file(backup) as snapshot:
+        base = Base.of("the backup", snapshot.source)
+        restored = RestoredCluster(cluster_id=f"{cluster_id:x}", revision=base.revision + bump)
+        with salvage({"n1": read_log(files)}, [replace(base, restored=restored)], tmp_path) as result:
+            write_database(tmp_path / "salvaged.db", result.pages)
+        foreign = replace(base, restored=restored.model_copy(update={"cluster_id": "1"}))
+        with (
+            pytest.raises(PermanentError, match="not from the cluster"),
+            salvage({"n1": read_log(files)}, [foreign], tmp_path),
+        ):
+            pytest.fail("a foreign log was replayed")
+
+    with running([member]):
+        recovered = member.state()
+    assert (restored_state(programs, tmp_path / "salvaged.db"), result.report.gap) == (recovered, "")

@@ -10,11 +10,12 @@ from typing import Any
 import pytest
 
 from builders.k3s_restore_scene import server_scene
+from builders.kubeadm_node import DATA
 from builders.messages import mentions
 from builders.node import why_no_nodes
 from builders.node_services import CLUSTER
 from builders.openshift_scene import openshift_scene
-from builders.restore_machine import ChangeMachine, approve_plan
+from builders.restore_machine import ChangeMachine, Stopped, approve_plan
 from builders.restore_scene import RestoreScene, restore_scene
 from builders.rke1_restore_scene import rke_scene
 from builders.waiting import wait_for
@@ -24,6 +25,7 @@ from holdfast.engine.restore.run_state import load_plan, run_of
 from holdfast.engine.services import Services
 from holdfast.errors import HoldfastError
 from holdfast.models.restore import ChangeRequest, ChangeRun
+from holdfast.models.run import Outcome
 
 pytestmark = [pytest.mark.timeout(900), pytest.mark.skipif(why_no_nodes() != "", reason=why_no_nodes())]
 LAST = "/registry/configmaps/last/"
@@ -79,3 +81,106 @@ def test_no_acknowledged_write_is_lost_even_if_the_approval_comes_late(
         assert mentions(summary["lost"], "no acknowledged write")
         assert load_manifest(scene.services.reader, CLUSTER, plan.backup_id or "")[0].salvage
         wait_for(lambda: not is_down(scene) and scene.counts(LAST) == {5}, "the last writes")
+
+
+def write(scene: RestoreScene, prefix: str, count: int) -> None:
+    for number in range(count):
+        scene.cluster.writer().put_many([(f"{prefix}{number}".encode(), b"x")])
+    time.sleep(0.5)
+
+
+def restore(
+    scene: RestoreScene, approve: Callable[[Services, ChangeRun], None] = approve_plan, **request: Any
+) -> Outcome:
+    machine = ChangeMachine(scene.services, on_wait=scene.wait, approve=approve)
+    return machine.execute(scene.next_run_name(), ChangeRequest(cluster=CLUSTER, **request))
+
+
+def abandon(_services: Services, _change: ChangeRun) -> None:
+    raise Stopped
+
+
+def cut_power(scene: RestoreScene) -> None:
+    for node in scene.cluster.nodes:
+        node.run("sh", text=CUT)
+    wait_for(lambda: is_down(scene), "etcd to stop")
+
+
+def test_second_power_cut_before_any_backup_of_the_restored_cluster_loses_nothing(tmp_path: Path) -> None:
+    with restore_scene(tmp_path) as scene:
+        assert restore(scene, backup=scene.backup, allow=("cluster_healthy",)).status == "succeeded"
+        write(scene, LAST, 5)
+        revision = max(each.revision for each in scene.cluster.client().facts().statuses)
+        cut_power(scene)
+
+        def check_and_abandon(services: Services, change: ChangeRun) -> None:
+            assert (
+                "write-ahead logs on n1, n2, n3 may have newer"
+                in dict(estimate_impact(load_plan(services, change)))["newer"]
+            )
+            abandon(services, change)
+
+        restore(scene, check_and_abandon, backup=scene.backup)
+        outcome = restore(scene)
+
+        assert outcome.status == "succeeded", str(outcome.error)
+        source = load_plan(scene.services, run_of(scene.services.runs.get(CLUSTER, outcome.run_id))).source
+        assert source
+        assert source.salvage
+        assert (source.revision >= revision, "restored it" in source.salvage.base) == (True, True)
+        wait_for(lambda: not is_down(scene) and scene.counts(LAST) == {5}, "the last writes")
+
+
+@pytest.mark.exhaustive
+def test_plans_that_were_abandoned_while_only_a_lagging_node_was_reachable_cost_nothing(tmp_path: Path) -> None:
+    with restore_scene(tmp_path) as scene:
+        assert restore(scene, backup=scene.backup, allow=("cluster_healthy",)).status == "succeeded"
+        write(scene, "/registry/configmaps/before/", 3)
+        scene.back_up()
+        write(scene, "/registry/configmaps/deleted/", 1)
+        scene.cluster.writer().delete_prefix(b"/registry/configmaps/deleted/")
+        *others, lagging = scene.cluster.nodes
+        lagging.stop_etcd()
+        time.sleep(3)  # for an election
+        write(scene, LAST, 5)
+        cut_power(scene)
+        lagging.start_etcd()
+        for node in others:
+            scene.disconnect(node.name)
+        for _ in range(2):
+            restore(scene, abandon)
+        for node in others:
+            node.run("systemctl", "start", "sshd")
+
+        assert restore(scene).status == "succeeded"
+        wait_for(lambda: not is_down(scene) and scene.counts(LAST) == {5}, "the last writes")
+
+
+def test_plan_is_refused_if_the_other_members_ran_and_stopped_again_before_its_approval(tmp_path: Path) -> None:
+    with restore_scene(tmp_path) as scene:
+        nodes = scene.cluster.nodes
+
+        def set_flag(node: Any, old: str, new: str) -> None:
+            node.stop_etcd()
+            (manifest,) = node.path("/etc/kubernetes").glob("*etcd.yaml*")
+            manifest.write_text(manifest.read_text().replace(f"snapshot-count={old}", f"snapshot-count={new}"))
+            node.start_etcd()
+
+        def run_meanwhile(services: Services, change: ChangeRun) -> None:
+            source = load_plan(services, change).source
+            assert source
+            others = [each for each in nodes if each.name != source.node]
+            for node in others:
+                set_flag(node, "invalid", "10000")
+            wait_for(lambda: not is_down(scene), "a quorum")
+            for node in others:
+                set_flag(node, "10000", "invalid")
+            approve_plan(services, change)
+
+        for node in nodes:
+            set_flag(node, "10000", "invalid")
+        error = restore(scene, run_meanwhile).error
+
+        assert error
+        assert (error.code, "etcd has run again" in error.message) == ("plan_outdated", True)
+        assert all(node.path(DATA).joinpath("member").exists() for node in nodes)

@@ -101,3 +101,25 @@ def test_mistaken_input_is_refused_with_its_cause(tmp_path: Path) -> None:
         fcntl.flock(database, fcntl.LOCK_EX)
         assert "file_in_use" in salvage(one, *out).stderr
     assert not (tmp_path / "out.db").exists()
+
+
+def test_a_folder_from_before_a_manual_restore_is_not_taken_for_the_newest(tmp_path: Path) -> None:
+    """A restore with the old flags keeps the cluster's id, and the member's."""
+    data_folder(tmp_path / "in/etcd.bak", 9)
+    log = WalWriter()
+    log.append(*(put_request(b"/registry/configmaps/since/%d" % n, b"x") for n in range(3)))
+    for name, content in log.files().items():
+        (tmp_path / "in/etcd/member/wal").mkdir(parents=True)
+        (tmp_path / "in/etcd/member/wal" / name).write_bytes(content)
+    result = salvage(tmp_path / "in", "--out", tmp_path / "out.db")
+    assert mentions(" ".join(result.stderr.split()), "salvage_impossible", "etcd.bak", "do not share a history")
+
+
+def test_what_is_not_read_is_named(tmp_path: Path) -> None:
+    folder = data_folder(tmp_path / "etcd", 5)
+    data_folder(folder / ".holdfast-run-1/old", 9, cluster_id=7)
+    archive = Path(shutil.make_archive(str(folder / "n2"), "gztar", folder / "member"))
+    shown = " ".join(salvage(folder, "--out", tmp_path / "out.db").stdout.split())
+    assert mentions(shown, "entries 1 to 5", ".holdfast-run-1: a restore left it behind", "n2.tar.gz: archives")
+    archive.write_bytes(archive.read_bytes()[:200])
+    assert "n2.tar.gz" in salvage(folder, archive, "--out", tmp_path / "other.db").stderr

@@ -131,7 +131,7 @@ def test_cluster_that_is_down_without_a_newer_backup_shows_the_backup_alone() ->
     scene.nodes.etcd_down = ALL_NODES
     assert dict(estimate_impact(scene.plan()))["undoes"].splitlines() == [
         "unfinished Jobs will run, perhaps again: shop/migrate",
-        "Not compared: nothing newer exists.",
+        "Not compared: nothing newer can be read.",
     ]
 
 

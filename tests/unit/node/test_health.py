@@ -53,6 +53,13 @@ def test_the_last_fatal_line_since_the_last_start_is_quoted(node: RestoreNode) -
         'bad config: password: "hunter2"',
         'secret=\\"hunter2\\"',
         "Authorization: Bearer hunter2",
+        'parse \\"postgres://k3s:hunter/2@db:5432/k3s\\": invalid port \\":hunter\\" after host',
+        "postgres://k3s:p@hunter@db:5432/k3s",
+        "invalid DSN k3s:hunter2@tcp(db:3306)/k3s",
+        'password: \\"correct hunter battery\\"',
+        'token \\"hunter\\" is invalid',
+        'keys[0].secret: Invalid value: \\"hunter\\"',
+        "illegal key QwErTyUiOphunterJkLzXw==",
         "bootstrap hunter.2123456789abcdef was rejected",
         "illegal key c2VjcmV0IGlzhunter2cmV0K3NlY3JldA==",
     ],
@@ -63,7 +70,7 @@ def test_a_quoted_line_has_no_secret(node: RestoreNode, text: str) -> None:
 
 
 def test_paths_and_flags_stay_readable(node: RestoreNode) -> None:
-    text = "Error: open /etc/kubernetes/pki/apiserver-etcd-client.crt for --encryption-provider-config: no such file"
+    text = "Error: open /etc/kubernetes/EncryptionConfig2.yaml for --encryption-provider-config: no such file"
     assert probe(node, text).service_log == text
 
 

@@ -25,6 +25,8 @@ class Assumptions(Model):
     last_restore: int = 0  # the serial of the newest entry in the restore history; 0 if there was none
     # The keys of the backup's Secrets ("provider:name") that the nodes have, unless the plan restores their files.
     encryption_keys: tuple[str, ...] = Field(default=(), exclude_if=lambda value: not value)
+    # If no member responded: the checksum of each node's newest write-ahead log file.
+    wal_sums: dict[str, str] = Field(default_factory=dict, exclude_if=lambda value: not value)
 
 
 class GatePoll(Model):

@@ -3,6 +3,7 @@
 from holdfast.models.backup import SnapshotObject
 from holdfast.models.base import Model
 from holdfast.models.continuous import RecoveryPoint
+from holdfast.models.salvage import RestoredCluster
 
 
 class ReplayBase(Model):
@@ -13,6 +14,7 @@ class ReplayBase(Model):
     snapshot: SnapshotObject
     is_own: bool = False  # a copy of a member's file
     point: RecoveryPoint | None = None
+    restored: RestoredCluster | None = None  # that cluster's log continues the database from its first entry
 
 
 class ReplayRequest(Model):

@@ -197,6 +197,7 @@ class RestoreFacts(StoredModel):
     # Control-plane manifests that the shell script cannot parse, so their containers are unknown.
     unread: tuple[SafeText, ...] = ()
     wal_size: int = 0  # of the files member/wal/*.wal
+    wal_sum: SafeText = ""  # a checksum of the newest of them; only on request
     wal_dir: SafeText = ""  # etcd's WAL directory; "" if inside the data directory
     health: HealthProbe | None = Field(default=None, exclude_if=lambda value: value is None)  # only on request
 

@@ -3,6 +3,13 @@
 from holdfast.models.base import StoredModel
 
 
+class RestoredCluster(StoredModel):
+    """The etcd cluster that a restore made from a snapshot, and the revision at which it began."""
+
+    cluster_id: str  # hexadecimal
+    revision: int
+
+
 class SalvageReport(StoredModel):
     """The entries from `first_index` to `last_index` of the log of `member` were replayed onto `base`.
 

@@ -48,14 +48,19 @@ telling_line() { # print the last fatal error since the program was last up, or 
 }
 
 without_secrets() { # hide passwords in URLs, the values of secret settings, and whatever looks like a key or a token
-	sed -E -e 's|://[^/@[:space:]]*@|://***@|g' -e 's/K10[0-9a-f]*::[^[:space:]"]*/***/g' \
+	sed -E -e 's|://[^[:space:]"]*@|://***@|g' -e 's/[^[:space:]"]+:[^[:space:]"]+@(tcp|unix)\(/***@\1(/g' \
+		-e '/\*\*\*@/s/(invalid (port|URL escape)) [^[:space:]]+/\1 ***/g' \
+		-e 's/(([Tt]oken|[Pp]ass(word|wd)|[Ss]ecret)(: Invalid value)?[=:]? *)\\"([^\\]|\\[^"])*\\"/\1***/g' \
+		-e 's/(([Tt]oken|[Pp]ass(word|wd))[=:] *)"[^"]*"/\1***/g' \
+		-e 's/K10[0-9a-f]*::[^[:space:]"]*/***/g' \
 		-e 's/(^|[^a-z0-9.])[a-z0-9]{6}\.[a-z0-9]{16}([^a-z0-9.]|$)/\1***\2/g' \
 		-e 's/([Bb]earer|--[a-z0-9-]*(token|password|secret|secret-key)) +[^[:space:]]+/\1 ***/g' \
 		-e 's/(([Tt]oken|TOKEN|[Pp]ass(word|wd)|PASS(WORD|WD)|[Ss]ecret|SECRET)([-_]?([Kk]ey|KEY))?\\?"?[=:] *)\\?"?[^[:space:]"]+/\1***/g' |
 		awk '{
 			for (rest = $0; match(rest, /[A-Za-z0-9+\/=_-]+/); rest = substr(rest, RSTART + RLENGTH)) {
 				word = substr(rest, RSTART, RLENGTH)
-				is_random = word ~ /[0-9]/ && (word ~ /^[0-9a-f]*$/ || word ~ /[a-z]/ && word ~ /[A-Z]/)
+				is_mixed = word ~ /[a-z]/ && word ~ /[A-Z]/ && word !~ /^\/(etc|var|opt|usr|run|srv)\//
+				is_random = word ~ /[0-9]/ && word ~ /^[0-9a-f]*$/ || is_mixed && word ~ /[0-9]|=$/
 				printf "%s%s", substr(rest, 1, RSTART - 1), (length(word) >= 20 && is_random ? "***" : word)
 			}
 			print rest

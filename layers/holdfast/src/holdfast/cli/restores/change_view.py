@@ -16,7 +16,7 @@ from holdfast.cli.restores.change_live import (
 )
 from holdfast.cli.restores.object_view import restored_objects
 from holdfast.engine.restore.commands import next_steps
-from holdfast.engine.restore.impact import point_facts
+from holdfast.engine.restore.impact import estimate_impact, point_facts
 from holdfast.engine.restore.step_states import StepState, step_states, unresolved_failures
 from holdfast.planning.text.step_labels import STATE_LABELS
 
@@ -58,6 +58,8 @@ def _header(status: "ChangeStatus", states: tuple[StepState, ...]) -> Iterator[t
         yield "mode", status.plan.mode
     if status.plan and status.plan.replaced:
         yield "node", status.plan.replaced
+    if status.plan and record.question and record.outcome is None:
+        yield from (each for each in estimate_impact(status.plan) if each[0] in ("source", "newer", "lost"))
     yield "started", moment(record.started_at)
     outcome = record.outcome
     if outcome:

@@ -57,7 +57,7 @@ def _replay(services: Services, state: BackupState, request: ReplayRequest, work
             except PermanentError as error:
                 unused.append(f"the log of {node}: {error.message}")
         bases = [
-            Base(each.name, each.revision, partial(_open_base, services, each, work_dir), each.is_own)
+            Base(each.name, each.revision, partial(_open_base, services, each, work_dir), each.is_own, each.restored)
             for each in request.bases
         ]
         salvaged = stack.enter_context(salvage(logs, bases, work_dir, unused=unused))

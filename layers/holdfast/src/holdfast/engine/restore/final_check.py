@@ -49,7 +49,7 @@ def poll_final_check(
     if isinstance(reports, Pending):
         return _wait(GatePoll(since=poll.since, query=query, nodes=reports), reports.wait_s)
     serving = serving_members(reports.etcds)
-    verdict = judge_restored_data(plan, serving, _restored_cluster_id(plan, journal), now - poll.since)
+    verdict = judge_restored_data(plan, serving, restored_cluster_id(plan, journal), now - poll.since)
     if verdict.action == "wait":
         return _wait(GatePoll(since=poll.since), RETRY_S)
     if not serving:
@@ -86,7 +86,7 @@ def _wait(poll: GatePoll, seconds: int) -> tuple[ChangePending, GatePoll]:
     return ChangePending(step=FINAL_CHECK, wait_s=seconds, since=poll.since, steps=()), poll
 
 
-def _restored_cluster_id(plan: RestorePlan, journal: Journal) -> str:
+def restored_cluster_id(plan: RestorePlan, journal: Journal) -> str:
     """Return etcd's cluster id when the members last agreed on it, or ""."""
     steps = [step for step in plan.steps if "one-leader" in step.agree]
     reports = journal.reports(steps[-1]).values() if steps else ()

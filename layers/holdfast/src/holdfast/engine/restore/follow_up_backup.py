@@ -1,4 +1,4 @@
-"""Starting a backup after a successful restore, because all existing backups predate the restore.
+"""Starting a backup after a successful restore or replacement, which all existing backups predate.
 
 The backup is a separate execution, and its failure does not fail the restore.
 """

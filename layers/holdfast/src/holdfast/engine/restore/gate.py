@@ -153,10 +153,10 @@ class Gate:
         answer = self._query_nodes(f"{self._run.run_id}.{query}", poll.nodes)
         if isinstance(answer, Pending):
             return self._wait(poll.model_copy(update={"query": query, "nodes": answer}), answer.wait_s)
-        reports, lost_keys = answer
+        reports, differences = answer
         assumed = (self._assumptions() or Assumptions()).datastore
         seen = inspection_of(services.reader, self._plan, self._journal, reports, assumed, now - poll.since)
-        seen = replace(seen, lost_keys=lost_keys)
+        seen = replace(seen, lost_keys=differences.lost_keys, changed_logs=differences.changed_logs)
         resuming = past_no_return(self._plan, self._journal)  # any other run was judged when it was resumed
         verdict = self._enforce(
             gather_facts(services, self._plan, self._journal, self._record, resuming=resuming, inspection=seen)
@@ -169,21 +169,21 @@ class Gate:
             return None
         return self._begin_backup(poll, reports, assumed)
 
-    def _query_nodes(self, query: str, pending: Pending | None) -> Pending | tuple[NodeReports, tuple[str, ...] | None]:
-        """Poll once. Return the nodes' reports, and `Inspection.lost_keys`."""
+    def _query_nodes(self, query: str, pending: Pending | None) -> Pending | tuple[NodeReports, gate_keys.Differences]:
+        """Poll once."""
         driver, clock = distribution_of(self._spec.driver).for_cluster(self._spec), self._services.clock
-        keys = self._plan.assumes.encryption_keys if self._plan.assumes else ()
+        assumes = self._plan.assumes or Assumptions()
         if pending is None or pending.stage != gate_keys.STAGE:
             reports = inspect_unless_down(self._nodes, driver, query, pending, clock)
             if isinstance(reports, Pending):
                 return reports
-            if not keys:
-                return reports, ()
+            if not (assumes.encryption_keys or (assumes.wal_sums and not reports.etcds)):
+                return reports, gate_keys.Differences()
             pending = gate_keys.begin_key_query(reports, query, clock())
-        lost_keys = gate_keys.poll_key_query(self._nodes, driver, keys, pending, clock)
-        if isinstance(lost_keys, Pending):
-            return lost_keys
-        return NodeReports(pending.surveys, pending.etcds, pending.failures, ()), lost_keys
+        differences = gate_keys.poll_key_query(self._nodes, driver, assumes, pending, clock)
+        if isinstance(differences, Pending):
+            return differences
+        return NodeReports(pending.surveys, pending.etcds, pending.failures, ()), differences
 
     def _begin_backup(self, poll: GatePoll, reports: NodeReports, assumed: Datastore | None) -> ChangePending | None:
         """Plan the backup. The next poll starts it, so that a retry of this one cannot start a second."""

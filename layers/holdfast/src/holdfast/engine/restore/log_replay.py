@@ -5,24 +5,30 @@ The result joins the copies of the nodes' databases. Whatever goes wrong here on
 
 from collections.abc import Iterator, Sequence
 from datetime import timedelta
-from itertools import islice
 
 from holdfast.engine.catalogue.standing import read_standings
 from holdfast.engine.idempotency import start_once
+from holdfast.engine.restore.final_check import restored_cluster_id
+from holdfast.engine.restore.history import read_history
+from holdfast.engine.restore.journal import Journal
 from holdfast.engine.restore.node_copies import replayed_copy
 from holdfast.engine.restore.observe import load_first_usable
+from holdfast.engine.restore.run_state import find_record, plan_if_intact, run_of
 from holdfast.engine.runs import none_if_run_unknown
 from holdfast.engine.services import Services
 from holdfast.errors import PermanentError
 from holdfast.executions.base import ExecutionView
 from holdfast.models.backup import Manifest
+from holdfast.models.base import is_merged
 from holdfast.models.continuous import RecoveryTarget
 from holdfast.models.replay import ReplayBase, ReplayRequest
 from holdfast.models.restore import ChangeRun
 from holdfast.models.restore_source import SourceSearch
 from holdfast.models.run import BackupRequest, BackupState
+from holdfast.models.salvage import RestoredCluster
 from holdfast.planning.lifecycle.standing import Standing
 from holdfast.planning.naming import backup_id, run_id
+from holdfast.planning.restores.gate import restored_revision
 from holdfast.planning.restores.source_choice import history_problem
 
 # A log that does not reach back to the newest backup reaches no older one, but that backup may be damaged or foreign.
@@ -83,10 +89,25 @@ def _bases(services: Services, run: ChangeRun, search: SourceSearch) -> tuple[Re
     ]
     backups = (
         ReplayBase(name=f"backup {each.backup_id}", revision=each.database.revision, snapshot=each.snapshot)
-        for each in islice(_trusted(services, usable), _BACKUPS)
+        for each in _newest_of_each_kind(_trusted(services, usable))
     )
     newest_first = sorted(own, key=lambda base: -base.revision)
-    return (*newest_first, *backups, *_end_of_log(services, run, search, ranked))
+    stored = (*backups, *_end_of_log(services, run, search, ranked), *_last_restore(services, run, ranked))
+    # A member's file has no checksum. Where one is visibly damaged, another may be so inside a value.
+    is_suspect = any(each.problem and each.revision is None and not each.is_unread for each in search.copies)
+    return (*stored, *newest_first) if is_suspect else (*newest_first, *stored)
+
+
+def _newest_of_each_kind(backups: Iterator[Manifest]) -> Iterator[Manifest]:
+    """A backup that Holdfast rebuilt cannot always be matched with a log, so those must not crowd out the others."""
+    rebuilt = taken = 0
+    for each in backups:
+        is_rebuilt = each.salvage is not None or is_merged(each.backup_id)
+        rebuilt, taken = rebuilt + is_rebuilt, taken + (not is_rebuilt)
+        if not is_rebuilt or rebuilt <= _BACKUPS:
+            yield each
+        if taken == _BACKUPS:
+            return
 
 
 def _trusted(services: Services, candidates: list[Standing]) -> Iterator[Manifest]:
@@ -95,6 +116,26 @@ def _trusted(services: Services, candidates: list[Standing]) -> Iterator[Manifes
         backup = load_first_usable(services, [standing], lambda each: each.signature != "missing")
         if backup and not backup.manifest.snapshot.sqlite and not backup.manifest.listing:
             yield backup.manifest
+
+
+def _last_restore(services: Services, run: ChangeRun, ranked: Sequence[Standing]) -> Iterator[ReplayBase]:
+    """Until the first backup after a restore, only the restored backup precedes the log.
+
+    Only a restore that Holdfast rebuilt itself has a cluster id of its own, and a known revision.
+    """
+    history = read_history(services.reader, run.cluster_id)
+    record = find_record(services, run.cluster_id, history[-1].run_id) if history else None
+    plan = plan_if_intact(services, run_of(record)) if record else None
+    if record is None or plan is None or not any(step.script == "rebuild" for step in plan.steps):
+        return
+    cluster_id, revision = restored_cluster_id(plan, Journal(services, run_of(record))), restored_revision(plan)
+    for base in _trusted(services, [each for each in ranked if cluster_id and each.backup_id == plan.backup_id]):
+        yield ReplayBase(
+            name=f"backup {base.backup_id}, as {record.run_id} restored it",
+            revision=revision,
+            snapshot=base.snapshot,
+            restored=RestoredCluster(cluster_id=cluster_id, revision=revision),
+        )
 
 
 def _end_of_log(

@@ -68,7 +68,7 @@ def _with_hosts(
     driver, names = distribution_of(spec.driver), node_names(spec, observed)
     history = OwnHistory()
     if len(observed.nodes) < len(names) or facts.stored:
-        history = own_history(services, spec.id, ranked, facts.stored.revision if facts.stored else 0)
+        history = own_history(services, spec.id, ranked, facts.stored.revision if facts.stored else 0, observed.surveys)
 
     def controls(name: str) -> NodeControls:
         current = next((each for each in observed.reported_surveys if each.node == name), None)

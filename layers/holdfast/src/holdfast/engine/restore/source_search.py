@@ -172,7 +172,7 @@ def preview_source(
 def _new_search(services: Services, spec: ClusterSpec, observed: ObservedCluster) -> SourceSearch:
     ranked = read_standings(services.reader, spec.id, services.clock(), drills=False)
     stored = best_stored(services, spec, ranked, observed)
-    history = own_history(services, spec.id, ranked, stored.revision if stored else 0)
+    history = own_history(services, spec.id, ranked, stored.revision if stored else 0, observed.surveys)
     is_split = bool(stray_failures(observed.etcds))
     return SourceSearch(history=history, stored=stored, is_split=is_split)
 

@@ -11,6 +11,7 @@ from holdfast.engine.services import Services
 from holdfast.errors import PermanentError
 from holdfast.models.cluster import ClusterSpec
 from holdfast.models.continuous import RecoveryTarget
+from holdfast.models.node import NodeSurvey
 from holdfast.models.restore_source import OwnHistory, RestoreSource
 from holdfast.planning.lifecycle.standing import Standing, choose_latest
 from holdfast.planning.restores.observed_cluster import ChosenBackup, ObservedCluster
@@ -59,8 +60,10 @@ def best_stored(
     return RestoreSource(kind="backup", backup=best.backup_id)
 
 
-def own_history(services: Services, cluster_id: str, ranked: Sequence[Standing], in_log: int) -> OwnHistory:
-    """`in_log` is the last revision in the continuous log, or 0."""
+def own_history(
+    services: Services, cluster_id: str, ranked: Sequence[Standing], in_log: int, current: Sequence[NodeSurvey] = ()
+) -> OwnHistory:
+    """`in_log` is the last revision in the continuous log, or 0. `current` are the nodes' present surveys."""
     newest = newest_of_own_history(ranked)
     if newest is None:
         return OwnHistory()
@@ -72,5 +75,7 @@ def own_history(services: Services, cluster_id: str, ranked: Sequence[Standing],
         return OwnHistory(revision=revision)
     backup = load_first_usable(services, [newest], lambda _: True)
     members = backup.manifest.database.members if backup else ()
-    nodes = (each.node for each in (backup.surveys if backup else ()) if each.etcd and each.etcd.name in members)
+    # An emergency backup has surveys only of the nodes that were reachable then.
+    surveys = {each.node: each for each in (*current, *(backup.surveys if backup else ())) if each.etcd}
+    nodes = (node for node, each in surveys.items() if each.etcd and each.etcd.name in members)
     return OwnHistory(revision=revision, nodes=tuple(nodes))

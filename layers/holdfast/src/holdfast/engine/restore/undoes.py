@@ -218,7 +218,9 @@ class Comparison:
         for present in self._presents(restored, emergency, problems):
             if found := _attempt(str(present), partial(self._with_moment, restored, present), problems):
                 return replace(found, gaps=(*found.gaps, *(f"Passed over: {each}." for each in problems)))
-        reason = "; ".join(problems) or f"nothing newer exists{' that is free of doubt' if self._passed_over else ''}"
+        reason = (
+            "; ".join(problems) or f"nothing newer can be read{' that is free of doubt' if self._passed_over else ''}"
+        )
         alone = _attempt("the backup", partial(self._alone, restored), problems)
         basis = f"Not compared: {reason}."
         return replace(alone, basis=basis) if alone else Assessment(basis, gaps=(f"Not inspected: {problems[-1]}.",))

@@ -36,14 +36,14 @@ def merged_pages(
     return DatabasePages(merged_records(base, events, revision), revision=revision, lease_ttls=lease_ttls, base=base)
 
 
-def merged_records(base: PageSource, events: Iterable[Event], revision: int) -> Iterator[Record]:
+def merged_records(base: PageSource, events: Iterable[Event], revision: int, *, bumped_to: int = 0) -> Iterator[Record]:
     """Yield the live records at `revision`, newest first, and the tombstones of that revision.
 
     `etcdutl` bumps the revision from the last record, so those tombstones must stay.
 
     `events` are newest first, from `revision` down to the one after the base's. If they go on to the base's own
     revision, they prove that the base and the log come from the same history. Raises DamagedError `log_mismatch` if
-    they do not, or if a revision is missing.
+    they do not, or if a revision is missing. `bumped_to` is the revision to which a restore raised the base's.
     """
     base_revision = read_head(base).revision
     is_new = SeenKeys().add
@@ -63,7 +63,7 @@ def merged_records(base: PageSource, events: Iterable[Event], revision: int) -> 
             overlap.add(event.record)
         elif is_new(record_key(data)) and (not deleted or number == revision):
             yield event.record
-    if not lowest - 1 <= base_revision <= revision:
+    if not lowest - 1 <= max(base_revision, bumped_to) <= revision:
         raise _mismatch(f"the base is at revision {base_revision}, but the log covers {lowest} to {revision}")
     compared = lowest <= base_revision
     last, target = revision_key(base_revision), revision_key(revision)

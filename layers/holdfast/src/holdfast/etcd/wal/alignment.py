@@ -12,7 +12,7 @@ from typing import NamedTuple
 from holdfast.etcd.format.bolt import BoltFile
 from holdfast.etcd.format.record import TOMBSTONE_KEY_BYTES, main_revision
 from holdfast.etcd.format.source import PageSource
-from holdfast.etcd.wal.log import Run
+from holdfast.etcd.wal.log import MemberLog, Run
 from holdfast.etcd.wal.requests import (
     Alarm,
     Delete,
@@ -30,10 +30,12 @@ from holdfast.models.database import DatabaseHead
 # The number of revisions with a put that must be explained, unless the base or the run has fewer.
 _PUTS_AS_PROOF = 4
 _MAX_LEASE_RECORD_BYTES = 256
+# How many of the newest common entries two logs must agree on. Empty entries are equal in any history.
+_ENTRIES_AS_PROOF = 32
 
 
 class UnprovenError(Exception):
-    """The message continues a sentence about the log, in which "it" is the base."""
+    """The message continues a sentence about the log, after the base's name."""
 
 
 class _Change(NamedTuple):
@@ -49,6 +51,30 @@ class Meeting(NamedTuple):
     newest: int
 
 
+def may_have_diverged(one: MemberLog, other: MemberLog) -> bool:
+    """Return whether two logs differ in a committed entry, or have none in common and the shorter follows a restore."""
+    common = [
+        (run, other_run, range(max(run.first, other_run.first), _last_committed(run, other_run) + 1))
+        for run in one.runs
+        for other_run in other.runs
+    ]
+    if any(_entry(a, index) != _entry(b, index) for a, b, indexes in common for index in indexes[-_ENTRIES_AS_PROOF:]):
+        return True
+    if not common or any(indexes for _, _, indexes in common):
+        return False
+    earlier, later = sorted((one, other), key=lambda log: log.runs[-1].last)
+    return earlier.is_restored and earlier.runs[-1].last < later.runs[0].first
+
+
+def _last_committed(*runs: Run) -> int:
+    return min(min(run.committed, run.last) for run in runs)
+
+
+def _entry(run: Run, index: int) -> bytes:
+    """Return an entry without its record's checksum, which depends on the member's earlier records."""
+    return Message(run.record(index)).bytes(3)
+
+
 def is_merged(head: DatabaseHead) -> bool:
     """Return whether Holdfast wrote the database. etcd's own has had several transactions before its first key."""
     return head.txid <= 1
@@ -58,9 +84,9 @@ def find_meeting(base: PageSource, head: DatabaseHead, run: Run) -> Meeting:
     """Raises UnprovenError."""
     index = _merged_index(base, run) if is_merged(head) else head.consistent_index
     if index < run.first:
-        raise UnprovenError(f"starts at entry {run.first}, and it ends earlier, at entry {index}")
+        raise UnprovenError(f"starts at entry {run.first}, and this base ends earlier, at entry {index}")
     if index > run.last:
-        raise UnprovenError(f"ends at entry {run.last}, and it is further, at entry {index}")
+        raise UnprovenError(f"ends at entry {run.last}, and this base is further, at entry {index}")
     term = dict(BoltFile(base).items(b"meta")).get(b"term")
     if term and not is_merged(head) and int.from_bytes(term) not in (0, run.term(index)):
         raise UnprovenError(f"is from another history: they disagree about the term of entry {index}")
@@ -72,11 +98,11 @@ def _merged_index(base: PageSource, run: Run) -> int:
     changes = next(_newest_revisions(base), [])
     put = next((each for each in changes if each.value is not None), None)
     if put is None:
-        raise UnprovenError("cannot be matched with it, because it was merged and ends in a deletion")
+        raise UnprovenError("cannot be matched with this base, which was merged and ends in a deletion")
     candidates = (index for index in range(run.first, run.last + 1) if (put.value or put.key) in run.record(index))
     found = [index for index in candidates if _explains(_request(run, index), changes)]
     if len(found) != 1:
-        raise UnprovenError(f"has {len(found)} entries that could have made its last revision")
+        raise UnprovenError(f"has {len(found)} entries that could have made this base's last revision")
     return found[0]
 
 
@@ -89,13 +115,13 @@ def _explain(base: PageSource, run: Run, index: int) -> int:
         if found is None:
             if puts and not any(_possible_puts(_request(run, each)) for each in earlier):
                 break  # older records came before the run
-            raise UnprovenError("does not explain its newest records, so they may be from different histories")
+            raise UnprovenError("does not explain this base's newest records, so they may be from different histories")
         newest, position = newest or found, found
         puts += any(each.value is not None for each in changes)
         if puts == _PUTS_AS_PROOF:
             break
     if not puts:
-        raise UnprovenError("cannot be matched with it, because it has no keys")
+        raise UnprovenError("cannot be matched with this base, which has no keys")
     return newest
 
 
@@ -151,7 +177,7 @@ def prepare(store: Store, run: Run, meeting: Meeting) -> None:
         if isinstance(request, Alarm | Grant | Revoke):  # earlier entries met other alarms or leases than the base has
             return
         if isinstance(request, Transaction) and _possible_puts(request) and _is_missing(store, request):
-            raise UnprovenError(f"has a write in entry {index} that it claims to include, but lacks")
+            raise UnprovenError(f"has a write in entry {index} that this base claims to include, but lacks")
 
 
 def _is_missing(store: Store, request: Transaction) -> bool:

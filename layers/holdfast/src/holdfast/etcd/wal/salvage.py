@@ -22,7 +22,7 @@ from holdfast.etcd.wal.alignment import Meeting, UnprovenError, find_meeting, pr
 from holdfast.etcd.wal.log import MemberLog, Run
 from holdfast.etcd.wal.requests import MODIFIED, Request, Transaction, UnknownRequestError
 from holdfast.etcd.wal.store import Store
-from holdfast.models.salvage import SalvageReport
+from holdfast.models.salvage import RestoredCluster, SalvageReport
 
 NOTHING_EXACT = "salvage_impossible"
 _EMPTY = "an empty database"
@@ -32,13 +32,15 @@ _EMPTY = "an empty database"
 class Base:
     """A database that a log may continue. It is opened only if it could improve on the result so far.
 
-    A member's own file is checked in full, because it has no hash, and is a result even without a log.
+    A member's own file is checked in full, because it has no hash, and is a result even without a log. A base that
+    was `restored` needs no other proof than that cluster's id, which no other restore has.
     """
 
     name: str
     revision: int
     open: Callable[[], AbstractContextManager[PageSource]]
     is_own: bool = False
+    restored: RestoredCluster | None = None
 
     @classmethod
     def of(cls, name: str, source: PageSource, *, is_own: bool = False) -> Self:
@@ -112,6 +114,13 @@ def _is_from_scratch(log: MemberLog, run: Run) -> bool:
     return run.first == 1 and not log.is_restored and run.term(run.last) > 1
 
 
+def _require_first_entries(candidate: _Candidate, restored: RestoredCluster) -> None:
+    if f"{candidate.log.cluster_id:x}" != restored.cluster_id:
+        raise UnprovenError("is not from the cluster that this restore created")
+    if candidate.run.first != 1 or not candidate.log.is_restored:
+        raise UnprovenError("does not reach back to this restore")
+
+
 class _Search:
     def __init__(self, logs: Mapping[str, MemberLog], work_dir: Path | None, unused: Iterable[str]) -> None:
         self._logs, self._work_dir = logs, work_dir
@@ -156,8 +165,13 @@ class _Search:
             if base.name == _EMPTY and not _is_from_scratch(candidate.log, candidate.run):
                 continue
             try:
-                meeting = Meeting(0, 0) if base.name == _EMPTY else find_meeting(source, head, candidate.run)
+                if base.restored:
+                    _require_first_entries(candidate, base.restored)
+                is_start = base.name == _EMPTY or base.restored
+                meeting = Meeting(0, 0) if is_start else find_meeting(source, head, candidate.run)
                 store = stack.enter_context(self._open_store(source))
+                if base.restored:
+                    store.restore(base.restored.revision)
                 if meeting.last:
                     prepare(store, candidate.run, meeting)
                 return self._replay(base, store, candidate, meeting.last), ""
@@ -172,32 +186,35 @@ class _Search:
         for index in range(after + 1, last + 1):
             try:
                 request = run.request(index)
-                if after == 0 and _expects_older_data(store, request):
+                if base.name == _EMPTY and _expects_older_data(store, request):
                     raise UnprovenError(f"expects older data in entry {index}")
                 store.apply(request)
             except UnknownRequestError as error:
                 last, gap = index - 1, f"entry {index} is {error}, which Holdfast cannot replay"
                 break
+        if base.restored and store.revision == base.restored.revision:  # no record would carry a bumped revision
+            raise UnprovenError("has no write since this restore")
         store.finish()
         report = SalvageReport(
             base=base.name,
-            base_revision=store.head.revision,
+            base_revision=base.restored.revision if base.restored else store.head.revision,
             revision=store.revision,
             member=candidate.member,
             first_index=after + 1,
             last_index=last,
-            gap=gap or self._doubt(candidate, len(store.members)),
+            gap=gap or self._doubt(candidate, store.members),
         )
         return _Result(report, store, candidate.is_first)
 
-    def _doubt(self, candidate: _Candidate, members: int) -> str:
+    def _doubt(self, candidate: _Candidate, members: set[bytes]) -> str:
         cluster = candidate.log.cluster_id
         if not candidate.is_first:
             first = next(each for each in self._candidates if each.log.cluster_id == cluster)
             return f"the log of {first.member} goes on to entry {first.run.last}, but no base is known to precede it"
-        whole = {log.member_id for log in self._logs.values() if log.cluster_id == cluster and log.is_whole}
-        if 2 * len(whole) <= members:
-            return f"only {len(whole)} of {members} members' logs could be read to their end, which is not a majority"
+        whole = {b"%x" % log.member_id for log in self._logs.values() if log.cluster_id == cluster and log.is_whole}
+        count = len(whole & members if members else whole)  # a removed member's log proves nothing
+        if 2 * count <= len(members):
+            return f"only {count} of {len(members)} members' logs could be read to their end, which is not a majority"
         return ""
 
 

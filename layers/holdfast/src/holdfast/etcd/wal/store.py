@@ -74,6 +74,7 @@ class Store:
         self.members = set(small.get(b"members", ()))
         self._alarms = {(each.number(1), each.number(2)) for each in map(Message, small.get(b"alarm", ()))}
         self._has_users = small.get(b"auth", {}).get(b"authEnabled") == b"\1"
+        self._bumped_to = 0
         self._cluster: dict[bytes, bytes] = {}
         self._locations: dict[bytes, int] = {}
         self._sorted: list[bytes] | None = None  # until a request names a range, which Kubernetes never does
@@ -91,6 +92,12 @@ class Store:
                     self._locations[key] = self._write(record) if page is None else _location(page + start, record)
                     if lease := lease_of(record):
                         self._attached[lease].add(key)
+
+    def restore(self, revision: int) -> None:
+        """Do what `etcdutl snapshot restore` does: forget the members, and bump the revision if that is higher."""
+        self.members.clear()
+        if revision > self.revision:
+            self.revision = self._compacted = self._bumped_to = revision
 
     def apply(self, request: Request) -> None:
         """Raises UnknownRequestError, before any change, if the outcome cannot be known."""
@@ -248,7 +255,7 @@ class Store:
     def pages(self) -> DatabasePages:
         """Return the database, compacted up to its revision and without alarms."""
         leases = {lease.to_bytes(8): record for lease, record in self.leases.items()}
-        records = merged_records(self._base, self._newest_first(), self.revision)
+        records = merged_records(self._base, self._newest_first(), self.revision, bumped_to=self._bumped_to)
         added = {b"lease": leases, b"cluster": self._cluster}
         return DatabasePages(records, revision=self.revision, base=self._base, added=added)
 

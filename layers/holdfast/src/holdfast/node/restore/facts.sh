@@ -120,6 +120,11 @@ data_exists=false
 [ ! -d "$data_dir/member" ] || data_exists=true
 db_size=$(stat -Lc %s "$data_dir/member/snap/db" 2>/dev/null) || db_size=0
 wal_size=$(stat -Lc %s "$data_dir"/member/wal/*.wal 2>/dev/null | awk '{ sum += $1 } END { printf "%.0f", sum }')
+wal_sum=""
+if [ -n "${sums_wal:-}" ] && [ "${wal_size:-0}" != 0 ]; then
+	for newest_wal in "$data_dir"/member/wal/*.wal; do :; done
+	wal_sum=$({ cksum <"$newest_wal" || sha256sum <"$newest_wal"; } 2>/dev/null | cut -d ' ' -f 1)
+fi
 existing_dir=$(data_dir_target)
 while [ ! -d "$existing_dir" ]; do existing_dir=$(dirname "$existing_dir"); done
 tool_version="" tool_bumps=false
@@ -134,6 +139,6 @@ result "$(printf '{"pods":[%s],"unit":"%s","data_exists":%s,"db_size":%s,"data_f
 	"$(pods)" "$found_unit" $data_exists "$db_size" "$(free_bytes "$existing_dir")")$(printf '"etcd_tool":"%s","tool_bumps":%s,"kubelet":%s,' \
 	"${tool_version#* }" $tool_bumps $kubelet)$(printf '"tools":[%s],"certificates":[%s],"encryption_keys":[%s],' \
 	"$(tool_names | as_json_strings)" "$(printf '%s\n' "$certificates" | expiries)" "$keys")$(printf \
-	'"unfinished":[%s],"unread":[%s],"wal_dir":"%s","wal_size":%s,"health":%s}' \
+	'"unfinished":[%s],"unread":[%s],"wal_dir":"%s","wal_size":%s,"wal_sum":"%s","health":%s}' \
 	"$(unfinished | as_json_strings)" "$(unparsable_manifests | as_json_strings)" "$(as_json "$(wal_dir)")" \
-	"${wal_size:-0}" "$health")"
+	"${wal_size:-0}" "$wal_sum" "$health")"

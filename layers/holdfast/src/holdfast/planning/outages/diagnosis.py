@@ -23,7 +23,6 @@ from holdfast.planning.restores.observed_cluster import ObservedCluster
 from holdfast.planning.restores.quorum import Tally
 from holdfast.planning.restores.restore_node_checks import check_unfinished_restores
 from holdfast.planning.restores.restore_scope import are_unreachable_members_running, gone_nodes
-from holdfast.planning.restores.source_choice import logs_on_nodes
 from holdfast.planning.runbooks.runbook import Buckets
 from holdfast.planning.text.figures import human_bytes, minute
 from holdfast.planning.text.name_lists import join_all
@@ -180,7 +179,7 @@ def _no_quorum(facts: OutageFacts) -> _Verdict | None:
     advice = ""
     if unreachable:
         advice = f"First try to bring back {_names(unreachable)}. Unreachable members must stay off after a restore."
-    elif facts.with_first_fault("unknown"):
+    elif facts.with_first_fault("unknown") and 2 * len(facts.with_first_fault("data_damaged")) < len(facts.nodes):
         advice = "First try to start the stopped members, which loses nothing."
     return _restore(facts, cause, _describe(lost), lost, advice)
 
@@ -275,7 +274,7 @@ def _restore(facts: OutageFacts, cause: Cause, problem: str, nodes: Nodes, first
     stored, command = facts.stored, _restore_command(facts)
     cure: Cure = "restore_backup"
     if _with_only_a_log(facts):
-        cure, advice = "restore_own_data", "A restore would replay the logs onto a backup, up to the last write."
+        cure, advice = "restore_own_data", "A restore would try to replay the logs; its plan says how far that gets."
     elif facts.restores_own_data and _data(facts)[0] in ("intact", "unchecked"):
         cure, advice = "restore_own_data", "A restore would use the nodes' own data."
     elif stored and stored.target:
@@ -342,8 +341,7 @@ def _with_only_a_log(facts: OutageFacts) -> Nodes:
         or any(node.data in ("intact", "unchecked") for node in facts.nodes)
     ):
         return []
-    logged = {each.node for each in logs_on_nodes(facts.observed)}
-    return [node for node in facts.nodes if node.name in logged and node.data != "empty"]
+    return [node for node in facts.nodes if node.facts and node.facts.wal_size and node.data != "empty"]
 
 
 def _describe(nodes: Nodes) -> str:

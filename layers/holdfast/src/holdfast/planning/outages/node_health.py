@@ -160,7 +160,8 @@ class InspectedNode:
             return "absent"
         if self.facts is None or (self.layout and self.layout.is_sqlite):
             return "unknown"
-        if probe.data == "sound":
+        # etcd replaces a file of zero bytes with an empty database, and then finds that it does not match its log.
+        if probe.data == "sound" and not (probe.revision <= 1 and shows_damaged_data(probe.etcd_log)):
             return self._data_at(probe.revision)
         if probe.data == "damaged" or shows_damaged_data(probe.etcd_log):
             return "damaged"
@@ -329,7 +330,10 @@ class InspectedNode:
             yield Fault(cause="data_owner", text="etcd's data has the wrong owner on {nodes}", detail=reported)
         elif is_damaged:
             detail = "etcd has raised a CORRUPT alarm" if "CORRUPT" in self.alarms else etcd_said
-            yield Fault(cause="data_damaged", text="etcd's data is damaged on {nodes}", detail=detail)
+            text = "etcd's data is damaged on {nodes}"
+            if self.data == "intact":
+                text = "etcd cannot start from its files on {nodes}, although the database is sound"
+            yield Fault(cause="data_damaged", text=text, detail=detail)
         elif is_down and self.is_unlisted:
             yield Fault(cause="member_missing", text="etcd has no member on {nodes}")
         elif has_no_data:

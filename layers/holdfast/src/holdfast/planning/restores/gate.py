@@ -49,6 +49,7 @@ class Inspection:
     `unseen` are nodes that the plan changes, but whose state could not be read. `is_split` means that the members
     belong to several etcd clusters; `datastore` is then one of them. `is_saved` means that the plan's emergency backup
     is still in the store. `lost_keys` are the plan's encryption keys that a node no longer has, or None if unknown.
+    `changed_logs` are the nodes whose write-ahead log differs from the one that the plan saw.
     """
 
     assumed: Datastore | None
@@ -58,6 +59,7 @@ class Inspection:
     is_saved: bool = True
     waited: timedelta = timedelta()
     lost_keys: tuple[str, ...] | None = ()
+    changed_logs: tuple[str, ...] = ()
 
 
 @dataclass(frozen=True)
@@ -128,7 +130,12 @@ def decide(plan: RestorePlan, facts: GateFacts) -> Verdict:
 
 def assumptions_of(observed: ObservedCluster, plan: RestorePlan, backup: ChosenBackup | None = None) -> Assumptions:
     keys = _assumed_keys(observed, backup) if backup and plan.job == "restore" and not plan.bundle_keys else ()
-    return Assumptions(datastore=datastore_of(observed, plan), last_restore=observed.last_restore, encryption_keys=keys)
+    return Assumptions(
+        datastore=datastore_of(observed, plan),
+        last_restore=observed.last_restore,
+        encryption_keys=keys,
+        wal_sums={node: facts.wal_sum for node, facts in observed.facts.items() if facts.wal_sum},
+    )
 
 
 def _assumed_keys(observed: ObservedCluster, backup: ChosenBackup) -> tuple[str, ...]:
@@ -210,6 +217,9 @@ def _while_down(plan: RestorePlan, facts: GateFacts, seen: Inspection) -> Verdic
         return Verdict("refuse", f"has run since the last step (backup {backup}), and can no longer be backed up")
     if facts.stage in ("quiet", "stopped", "irreversible"):
         return Verdict("proceed", "was stopped by this run")
+    if _may_have_had_quorum(plan, seen):
+        nodes = ", ".join(seen.changed_logs)
+        return Verdict("refuse", f"may have taken writes since the plan was made: etcd has run again on {nodes}")
     if plan.emergency is None:
         return Verdict("proceed", "is down, and the plan promised no emergency backup")
     if _is_backup_recent(plan, facts, seen):
@@ -221,6 +231,14 @@ def _while_down(plan: RestorePlan, facts: GateFacts, seen: Inspection) -> Verdic
     if verdict.action == "refuse" and "no_emergency_snapshot" in plan.allowed:
         return Verdict("try to back up", verdict.reason)
     return verdict
+
+
+def _may_have_had_quorum(plan: RestorePlan, seen: Inspection) -> bool:
+    """A minority acknowledges no write, but may well write to its logs each time that it is restarted."""
+    if not (seen.changed_logs and plan.source and plan.assumes and _promises_own_data(plan)):
+        return False
+    unseen = len(plan.source.left_out)
+    return 2 * (len(seen.changed_logs) + unseen) > len(plan.assumes.wal_sums) + unseen
 
 
 def promises_newest_state(plan: RestorePlan) -> bool:

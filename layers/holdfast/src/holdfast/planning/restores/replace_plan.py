@@ -78,6 +78,7 @@ def plan_replacement(
         allowed=request.allow,
         findings=findings,
         steps=driver.replace_steps(task),
+        backup_after=True,  # the new member's log does not reach back to any backup
     )
 
 

@@ -181,7 +181,7 @@ def with_saved_data(plan: RestorePlan, backup: str | None) -> RestorePlan:
 
 def with_copied_files(plan: RestorePlan, copies: Sequence[NodeCopy]) -> RestorePlan:
     """Add what came of copying the database files. Unreadable ones are named, and do not block the restore."""
-    newest = newest_copy(copies)
+    newest, may_be_newer = newest_copy(copies), any(each.code == NEWER_ON_NODES for each in plan.findings)
     plan = with_saved_data(plan, newest.backup_id if newest else None)
     findings = [
         (warn if each.is_unread else info)("no_emergency_snapshot", f"{each.node} {each.problem}")
@@ -190,6 +190,9 @@ def with_copied_files(plan: RestorePlan, copies: Sequence[NodeCopy]) -> RestoreP
     ]
     if newest and newest.revision and newest.revision > plan.revision and plan.job == "restore" and not plan.source:
         findings.append(_newer_data_warning(plan.cluster_id, newest.node, newest.revision))
+    elif may_be_newer and (damaged := [each.node for each in copies if each.problem]):
+        text = f"the write-ahead logs on {', '.join(damaged)} may have newer writes, which this restore discards"
+        findings.append(warn(NEWER_ON_NODES, text, _newest_hint(plan.cluster_id)))
     return plan.model_copy(update={"findings": sort_findings((*plan.findings, *findings))})
 
 
