@@ -213,7 +213,7 @@ GRANTED: dict[str, set[str]] = {
         "states:StartExecution",
         *REPORT,
     },
-    "RestoreFailedRole": {"dynamodb:GetItem", "s3:GetObject", "s3:ListBucket"},
+    "RestoreFailedRole": {"dynamodb:GetItem", "s3:GetObject", "s3:ListBucket", "s3:PutObject"},
     "RestoreEndedRole": {
         "dynamodb:DeleteItem",
         "dynamodb:GetItem",
@@ -987,7 +987,9 @@ def test_restore_writes_only_run_files_markers_and_its_emergency_backup() -> Non
         "${SnapshotsBucket.Arn}/*/restores/*.entry",
         "${SecretsBucket.Arn}/*/runs/*/overwritten/*.objects",
     }
-    assert {resource for found in putting.values() for resource in found} == {runs + "report.json", runs + "upload.txt"}
+    assert {resource for found in putting.values() for resource in found} == {
+        runs + name for name in ("report.json", "upload.txt", "steps/guard-off*.-.*.json")
+    }
 
 
 @pytest.mark.parametrize("role", ONE_SECRET)

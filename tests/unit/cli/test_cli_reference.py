@@ -58,7 +58,7 @@ KEYS = {
     "backup run": {"started"},
     "backup all": {"fleet"},
     "backup adopt": {"started"},
-    "backup import": {"started", "backup_id", "upload"},
+    "backup import": {"started", "backup_id", "upload", "kept", "left_out"},
     "backup list": {"backups", "notes"},
     "backup recent": {"backups", "notes"},
     "backup index": {"written", "gone", "unreadable", "objects"},

@@ -81,8 +81,14 @@ def quorum_line(report: "MemberReport") -> str:
     if not report.voters:
         return "quorum: unknown, no member responds"
     counts = f"{report.healthy} of {plural(report.voters, 'voter')} healthy, {report.needed} needed"
-    if report.may_fail < 0 and any(row.is_leader and row.health == "healthy" for row in report.members):
-        return f"quorum: unknown: only {counts}, but there is a leader, so the others may be running"
+    verdict = report.verdict
+    if (
+        report.may_fail < 0
+        and verdict
+        and verdict.cause in ("node_unreachable", "unchecked")
+        and verdict.cure == "repair"
+    ):
+        return f"quorum: unknown: {counts}, but the others may be running"
     if report.may_fail < 0:
         return f"quorum: lost: {counts}; {-report.may_fail} more would bring it back"
     if report.may_fail == 0:

@@ -100,6 +100,8 @@ class Rke1(Distribution):
         try:
             settings = cluster_file(state)
         except PermanentError as error:
+            if b'"desiredState"' not in state:
+                raise
             settings = f"# {error.message}. Replace this file with your own cluster.yml.\n".encode()
         return {"cluster.rkestate": state, "cluster.yml": settings}
 
