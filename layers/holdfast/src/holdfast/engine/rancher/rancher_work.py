@@ -34,11 +34,6 @@ POLL_S = 5.0
 _ATTEMPTS = 10
 _FINAL_STATES = ("succeeded", "failed")
 _WATCH_COMMAND = "holdfast rancher watch"
-_WITHDRAWN = Progress(
-    phase="",
-    state="failed",
-    words="Rancher did not start the restore, so the request was withdrawn and nothing changed",
-)
 
 
 def require_supported(cluster: ManagedCluster) -> None:
@@ -189,12 +184,17 @@ def _withdraw(rancher: Rancher, cluster: ManagedCluster, work: Operation) -> Pro
         return current
     if work.operation:
         rancher.delete(OPERATIONS["restore"], f"{cluster.id}/{work.operation}")
-        return _WITHDRAWN
+        return _withdrawn_progress()
     configuration = _configuration(rancher, cluster)
     if requested_operation(configuration, "restore") != work:
         raise replaced(cluster.name)
     rancher.update(PROVISIONED, cluster.place, with_operation(configuration, withdrawn(work)))
-    return _WITHDRAWN
+    return _withdrawn_progress()
+
+
+def _withdrawn_progress() -> Progress:
+    words = "Rancher did not start the restore, so the request was withdrawn and nothing changed"
+    return Progress(phase="", state="failed", words=words)
 
 
 def _disabled_reason(rancher: Rancher, cluster: ManagedCluster) -> tuple[str, str]:
@@ -301,7 +301,7 @@ def _poll(rancher: Rancher, cluster: ManagedCluster, work: Operation) -> Progres
     requested = requested_operation(_configuration(rancher, cluster), work.kind)
     if requested != work:
         if requested == withdrawn(work):
-            return _WITHDRAWN
+            return _withdrawn_progress()
         raise replaced(cluster.name)
     return progress_of(_control_plane(rancher, cluster), work)
 

@@ -180,10 +180,12 @@ class Gate:
             if not (assumes.encryption_keys or (assumes.wal_sums and not reports.etcds)):
                 return reports, gate_keys.Differences()
             pending = gate_keys.begin_key_query(reports, query, clock())
-        differences = gate_keys.poll_key_query(self._nodes, driver, assumes, pending, clock)
-        if isinstance(differences, Pending):
-            return differences
-        return NodeReports(pending.surveys, pending.etcds, pending.failures, ()), differences
+        answer = gate_keys.poll_key_query(
+            self._nodes, driver, assumes.encryption_keys, pending, clock, assumes.wal_sums
+        )
+        if isinstance(answer, Pending):
+            return answer
+        return NodeReports(pending.surveys, pending.etcds, pending.failures, ()), gate_keys.Differences.of(answer)
 
     def _begin_backup(self, poll: GatePoll, reports: NodeReports, assumed: Datastore | None) -> ChangePending | None:
         """Plan the backup. The next poll starts it, so that a retry of this one cannot start a second."""

@@ -4,7 +4,7 @@ A rotation between the plan and its approval would leave the restored Secrets un
 both times may have run in between.
 """
 
-from collections.abc import Callable
+from collections.abc import Callable, Mapping, Sequence
 from dataclasses import dataclass, replace
 from datetime import datetime
 
@@ -13,7 +13,6 @@ from holdfast.engine.nodes.node_facts import NodeReports
 from holdfast.engine.nodes.node_steps import new_step, parse_step_report, poll_short_steps
 from holdfast.errors import HoldfastError
 from holdfast.models.command import Command
-from holdfast.models.gate import Assumptions
 from holdfast.models.restore import RestoreFacts
 from holdfast.models.run import Pending
 from holdfast.objects.key_names import missing_keys
@@ -33,6 +32,14 @@ class Differences:
     lost_keys: tuple[str, ...] | None = ()
     changed_logs: tuple[str, ...] = ()
 
+    @classmethod
+    def of(cls, answer: tuple[str, ...] | None) -> "Differences":
+        """Sort the final answer of `poll_key_query` into keys and logs."""
+        notes = (_UNREAD,) if answer is None else answer
+        logs = tuple(each.removeprefix(_CHANGED_LOG) for each in notes if each.startswith(_CHANGED_LOG))
+        keys = tuple(each for each in notes if not each.startswith(_CHANGED_LOG))
+        return cls(None if keys == (_UNREAD,) else keys, logs)
+
 
 def begin_key_query(reports: NodeReports, query: str, now: datetime) -> Pending:
     """Return the polling state, which also carries `reports` until the nodes have answered."""
@@ -43,14 +50,23 @@ def begin_key_query(reports: NodeReports, query: str, now: datetime) -> Pending:
 
 
 def poll_key_query(
-    transport: Transport, driver: Distribution, assumes: Assumptions, pending: Pending, clock: Callable[[], datetime]
-) -> Pending | Differences:
-    """Poll once. `lost_keys` is None if no node is known to lack a key, but not all have answered."""
+    transport: Transport,
+    driver: Distribution,
+    keys: Sequence[str],
+    pending: Pending,
+    clock: Callable[[], datetime],
+    wal_sums: Mapping[str, str] | None = None,
+) -> Pending | tuple[str, ...] | None:
+    """Poll once. Return the keys that some node lacks, and a mark for each log that differs from `wal_sums`.
+
+    Returns None if nothing is known to differ, but not all nodes have answered.
+    """
+    sums = wal_sums or {}
     surveys = {survey.node: survey for survey in pending.surveys}
 
     def command_of(node: str) -> Command:
         command = driver.restore_facts(surveys[node])
-        return replace(command, values={**command.values, "sums_wal": "1"}) if node in assumes.wal_sums else command
+        return replace(command, values={**command.values, "sums_wal": "1"}) if node in sums else command
 
     polled = poll_short_steps(transport, pending.steps, command_of, clock, wait_for_node=False)
     notes, unread = set(pending.notes), set(polled.failed)
@@ -61,16 +77,14 @@ def poll_key_query(
             unread.add(node)
             continue
         if surveys[node].apiserver:
-            notes.update(missing_keys(assumes.encryption_keys, facts.encryption_keys))
-        if facts.wal_sum and facts.wal_sum != assumes.wal_sums.get(node):
+            notes.update(missing_keys(keys, facts.encryption_keys))
+        if facts.wal_sum and facts.wal_sum != sums.get(node):
             notes.add(f"{_CHANGED_LOG}{node}")
-    if assumes.encryption_keys and any(surveys[node].apiserver for node in unread):
+    if keys and any(surveys[node].apiserver for node in unread):
         notes.add(_UNREAD)
     if polled.waiting:
         wait_s = next_wait((clock() - pending.since).total_seconds())
         return pending.model_copy(update={"steps": tuple(polled.waiting), "notes": tuple(notes), "wait_s": wait_s})
-    logs = {each for each in notes if each.startswith(_CHANGED_LOG)}
-    return Differences(
-        lost_keys=None if notes - logs == {_UNREAD} else tuple(sorted(notes - logs - {_UNREAD})),
-        changed_logs=tuple(sorted(each.removeprefix(_CHANGED_LOG) for each in logs)),
-    )
+    if any(each != _UNREAD and not each.startswith(_CHANGED_LOG) for each in notes):
+        notes.discard(_UNREAD)
+    return None if notes == {_UNREAD} else tuple(sorted(notes))
