@@ -16,6 +16,7 @@ import typer
 from typer.core import TyperCommand, TyperGroup
 
 from holdfast.cli.options import GLOBAL_OPTIONS_HELP, misuses_name_output, move_globals_first
+from holdfast.cli.repeated_options import handle_repeated_options
 
 # Set by the shell completion scripts.
 COMPLETION_VARIABLE = "_HOLDFAST_COMPLETE"
@@ -153,6 +154,7 @@ def load(name: str) -> Any:
     group: Any = typer.main.get_group(parent)
     for path, command in walk(group):
         _prepare_help(path, command)
+        handle_repeated_options(command)
     return group.commands[name]
 
 

@@ -13,7 +13,9 @@ if TYPE_CHECKING:
     from holdfast.planning.lifecycle.standing import Latest
 
 OptionalCluster = Annotated[str | None, typer.Argument(metavar="ID", help="Cluster id (default: all clusters).")]
-GroupOption = Annotated[str | None, typer.Option("--group", metavar="GROUP", help="Select all clusters in this group.")]
+GroupOption = Annotated[
+    str | None, typer.Option("--group", metavar="GROUP", help="Select all clusters in this group. Repeatable.")
+]
 
 
 def resolve_cluster(session: "Session", typed: str) -> str:

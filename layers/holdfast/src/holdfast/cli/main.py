@@ -16,6 +16,7 @@ from holdfast.cli.errors import run_guarded
 from holdfast.cli.options import DEFAULT_STACK, OUTPUT, GlobalOptions, OutputFormat, wants_debug, wants_json
 from holdfast.cli.output.text import escape_unencodable_output
 from holdfast.cli.pasted import normalize_pasted
+from holdfast.cli.repeated_options import handle_repeated_options
 from holdfast.state.failures import NotRegisteredError
 from holdfast.version import release
 
@@ -92,7 +93,9 @@ def _is_on_command_line(context: typer.Context, name: str) -> bool:
 
 @cache
 def _root_command() -> Any:
-    return typer.main.get_command(app)
+    command = typer.main.get_command(app)
+    handle_repeated_options(command)
+    return command
 
 
 def main(arguments: Sequence[str], session: Session | None = None) -> int:

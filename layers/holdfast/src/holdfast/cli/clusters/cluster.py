@@ -1,13 +1,14 @@
 """`holdfast cluster`: the registry of clusters and their schedules."""
 
 import secrets
-from collections.abc import Iterable
+from collections.abc import Iterable, Sequence
 from pathlib import Path
 from typing import TYPE_CHECKING, Annotated
 
 import typer
 
 from holdfast.cli.clusters import cluster_init
+from holdfast.cli.clusters.apply_view import applied_lines, without_file_lines
 from holdfast.cli.clusters.discover import discover
 from holdfast.cli.clusters.schedule_view import continuous_summary, schedule_summary, schedule_text
 from holdfast.cli.confirm_option import ConfirmOption
@@ -18,6 +19,7 @@ from holdfast.cli.ids import resolve_cluster
 from holdfast.cli.options import GLOBAL_OPTIONS_HELP
 from holdfast.cli.output.render import console, echo, key_value_table, print_result, table
 from holdfast.errors import RefusedError
+from holdfast.planning.text.name_lists import summarize
 
 if TYPE_CHECKING:
     from holdfast.engine.registry.clusters import ApplyResult
@@ -36,7 +38,10 @@ AbandonOption = Annotated[
 def apply(
     context: typer.Context,
     file: Annotated[
-        Path, typer.Option("--file", "-f", metavar="FILE", help="Cluster file (YAML), - for standard input.")
+        list[Path],
+        typer.Option(
+            "--file", "-f", metavar="FILE", help="Cluster file (YAML) or folder, - for standard input. Repeatable."
+        ),
     ],
     replace: Annotated[
         bool,
@@ -47,54 +52,88 @@ def apply(
     ] = False,
     abandon: AbandonOption = "",
     dry_run: DryRunOption = False,
+    validate: Annotated[bool, typer.Option("--validate", help="Only check the files. Needs no AWS access.")] = False,
+    # The shell turns `-f clusters/*.yaml` into one option and these arguments.
+    more_files: Annotated[list[Path] | None, typer.Argument(metavar="[FILE]...", help="More files.")] = None,
 ) -> None:
-    """Register or update a cluster and its schedules."""
-    from holdfast.cli.files.spec_file import load_cluster_spec
-    from holdfast.engine.registry.clusters import apply_cluster, preview_apply
+    """Register or update clusters and their schedules.
+
+    All files are checked before any is applied. No cluster is removed.
+    """
+    from holdfast.cli.files.spec_files import load_clusters
+    from holdfast.engine.registry.clusters import check_together
     from holdfast.planning.schedules.schedule_warnings import schedule_warnings
 
-    session = session_of(context)
-    spec = load_cluster_spec(file)
-    early = schedule_warnings(spec)
-    _warn(early)
+    session, paths = session_of(context), [*file, *(more_files or ())]
+    loaded = load_clusters(paths)
+    specs, has_folder = loaded.specs, any(each.is_dir() for each in paths)
+    is_batch = has_folder or len(specs) > 1
+    _warn(f"{each} was not read; to apply it too, add -f {each}" for each in loaded.skipped_folders)
+    for spec in specs:
+        _warn(schedule_warnings(spec), spec.id if is_batch else "")
+    check_together(specs)
+    if validate:
+        ids = [spec.id for spec in specs]
+        print_result({"valid": ids}, lambda: [f"cluster {each} is valid" for each in ids], as_json=session.as_json)
+    elif not is_batch:
+        _apply_one(session, specs[0], replace=replace, abandon=abandon, dry_run=dry_run)
+    elif abandon:
+        context.fail("--abandon needs a single cluster file")
+    else:
+        _apply_batch(session, specs, replace=replace, dry_run=dry_run, is_whole_fleet=has_folder)
+
+
+def _apply_one(session: Session, spec: "ClusterSpec", *, replace: bool, abandon: str, dry_run: bool) -> None:
+    from holdfast.engine.registry.clusters import apply_cluster, preview_apply
+
     abandon = _resolve_abandoned_run(session, spec.id, abandon)
     if dry_run:
         planned, fields = preview_apply(session.services, spec, replace=replace, abandon=abandon)
-        _warn(each for each in planned.warnings if each not in early)
-        changes = [f"fields that would change: {', '.join(fields)}"] if fields else []
+        _warn(_later_warnings(spec, planned))
         print_result(
             {"applied": planned, "fields": fields, "dry_run": True},
-            lambda: [*_applied_lines(spec, planned, f"would be {planned.change}"), *changes, NOTHING_CHANGED],
+            lambda: [*applied_lines(spec, planned, fields, dry_run=True), NOTHING_CHANGED],
             as_json=session.as_json,
         )
         return
     applied = apply_cluster(session.services, spec, replace=replace, abandon=abandon)
-    _warn(each for each in applied.warnings if each not in early)
-    print_result({"applied": applied}, lambda: _applied_lines(spec, applied, applied.change), as_json=session.as_json)
+    _warn(_later_warnings(spec, applied))
+    print_result({"applied": applied}, lambda: applied_lines(spec, applied), as_json=session.as_json)
 
 
-def _warn(texts: Iterable[str]) -> None:
+def _apply_batch(
+    session: Session, specs: Sequence["ClusterSpec"], *, replace: bool, dry_run: bool, is_whole_fleet: bool
+) -> None:
+    from holdfast.engine.registry.batch import apply_all, clusters_without_file
+
+    without_file = clusters_without_file(session.services, specs) if is_whole_fleet else ()
+    results = apply_all(session.services, specs, replace=replace, dry_run=dry_run)
+    warned: dict[str, list[str]] = {}
+    lines: list[str] = []
+    for spec, (applied, fields) in zip(specs, results, strict=True):
+        for text in _later_warnings(spec, applied):
+            warned.setdefault(text, []).append(spec.id)
+        lines += applied_lines(spec, applied, fields if dry_run else (), dry_run=dry_run)
+    for text, cluster_ids in warned.items():
+        _warn([text], summarize(cluster_ids))
+    clusters = [{"applied": applied, "fields": fields} for applied, fields in results]
+    print_result(
+        {"clusters": clusters, "without_file": without_file, "dry_run": dry_run},
+        lambda: [*lines, *without_file_lines(without_file), *([NOTHING_CHANGED] if dry_run else [])],
+        as_json=session.as_json,
+    )
+
+
+def _later_warnings(spec: "ClusterSpec", applied: "ApplyResult") -> list[str]:
+    """Return the warnings that were not already shown before AWS was called."""
+    from holdfast.planning.schedules.schedule_warnings import schedule_warnings
+
+    return [each for each in applied.warnings if each not in schedule_warnings(spec)]
+
+
+def _warn(texts: Iterable[str], subject: str = "") -> None:
     for text in texts:
-        echo(console(stderr=True), f"warning: {text}")
-
-
-def _applied_line(applied: "ApplyResult", change: str) -> str:
-    watch = f"; version watch: {schedule_text(applied.watch)}" if applied.watch else ""
-    return f"cluster {applied.cluster_id} {change}; schedule: {schedule_text(applied.schedule)}{watch}"
-
-
-def _applied_lines(spec: "ClusterSpec", applied: "ApplyResult", change: str) -> list[str]:
-    lines = [_applied_line(applied, change)]
-    if applied.monthly_cost is not None:
-        when = " once it resumes" if spec.continuous and spec.continuous.paused else ""
-        lines.append(f"continuous backup: {continuous_summary(spec)}; about ${applied.monthly_cost:.2f} a month{when}")
-    lines += [f"  {note}" for note in applied.cost_notes]
-    if applied.weakened:
-        lines += [
-            "this file weakens the cluster's protection:",
-            *(f"  {each.field}: {each.text}" for each in applied.weakened),
-        ]
-    return lines
+        echo(console(stderr=True), f"warning: {subject}: {text}" if subject else f"warning: {text}")
 
 
 app.command("init")(cluster_init.init)

@@ -56,6 +56,8 @@ def parse_file[M: BaseModel](
     problems: list[FileProblem] = []
     try:
         document = read_document(text, kind.single_item_hint)
+        if kind is CLUSTER and _is_output_of_show(document):
+            document = document.section("cluster")
         _reject_kubernetes_resource(document, kind.top_level_hint)
         problems += check_document(document)
         spec = kind.model.model_validate(document.value)
@@ -71,6 +73,11 @@ def parse_file[M: BaseModel](
     lines = [each.format(name) for each in sorted(problems)]
     code = codes.pop() if len(codes) == 1 else ""
     raise InvalidInputError(code or kind.invalid_code, "\n".join(lines), hint=kind.reference_hint)
+
+
+def _is_output_of_show(document: Document) -> bool:
+    """Return whether `cluster show` printed this. Its other two fields only reflect the state of EventBridge."""
+    return isinstance(document.value, dict) and document.value.keys() == {"cluster", "schedule", "watch"}
 
 
 def _reject_kubernetes_resource(document: Document, hint: str) -> None:

@@ -64,6 +64,11 @@ class Document:
             position = _node_position(key if of_key else node)
         return position
 
+    def section(self, key: str) -> "Document":
+        """Return the value of a top-level key as a document of its own. Positions stay the same."""
+        entry = _entry(self._root, key)
+        return Document(self.value[key], entry[1]) if entry else self
+
     def is_blank(self, path: tuple[int | str, ...]) -> bool:
         """Return whether the key at `path` has nothing after it, not even `null`."""
         node = self._root

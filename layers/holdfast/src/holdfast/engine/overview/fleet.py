@@ -25,10 +25,14 @@ _MIN_WAIT_S = 2.0
 
 
 def clusters_in_group(services: Services, group: str) -> tuple[str, ...]:
-    """Return a group's cluster ids in backup order. Raises PermanentError `group_unknown`."""
+    """Return a group's cluster ids in backup order. Raises PermanentError `group_unknown`.
+
+    `group` may be several names, separated by commas.
+    """
     specs, _ = services.clusters.readable()
     try:
-        return tuple(each.id for each in group_members(specs, group))
+        names = dict.fromkeys(name.strip() for name in group.split(","))
+        return tuple(each.id for name in names for each in group_members(specs, name))
     except PermanentError as error:
         if specs:
             raise

@@ -12,7 +12,7 @@ from holdfast.engine.evidence.recording import record_configuration, record_if_u
 from holdfast.engine.registry.lookup import look_up_clusters, recorded_spec
 from holdfast.engine.registry.unfinished import refuse_unfinished, registration_lease
 from holdfast.engine.services import Services
-from holdfast.errors import HoldfastError, PermanentError, RefusedError, TransientError
+from holdfast.errors import HoldfastError, InvalidInputError, PermanentError, RefusedError, TransientError
 from holdfast.models.base import Model
 from holdfast.models.cluster import ClusterSpec
 from holdfast.models.schedule import CONTINUOUS_PURPOSES, Purpose, ScheduleRequest
@@ -41,6 +41,8 @@ class ApplyResult(Model):
     monthly_cost: float | None = Field(default=None, exclude_if=lambda value: value is None)
     # What that estimate leaves out, and the charges for commands on hybrid nodes.
     cost_notes: tuple[str, ...] = Field(default=(), exclude_if=lambda value: not value)
+    # How the schedules in EventBridge differ from those of the stored spec. Applying a spec repairs them.
+    drift: tuple[str, ...] = Field(default=(), exclude_if=lambda value: not value)
 
 
 def apply_cluster(
@@ -51,6 +53,7 @@ def apply_cluster(
     abandon: str = "",
     check_credentials: bool = True,
     recovering: bool = False,
+    together: Sequence[ClusterSpec] = (),
 ) -> ApplyResult:
     """Store a spec and update its schedules. `check_credentials` reads its secrets, to catch a wrong secret name.
 
@@ -58,10 +61,11 @@ def apply_cluster(
     `storage_moved` if the storage location has changed. Also raises `storage_shared` if two clusters' objects would
     overlap, and `cluster_at_work` if nodes or storage change during an unfinished run. `abandon` names a failed run to
     ignore. Unless `replace` or `recovering` is set, raises RefusedError `cluster_lost` if the table has lost the
-    cluster, and the spec is weaker than its recorded one or describes another cluster.
+    cluster, and the spec is weaker than its recorded one or describes another cluster. `together` are the specs that
+    the same command applies: they are checked against in place of their stored versions.
     """
     before, spec, result = _check_spec(
-        services, spec, replace=replace, check_credentials=check_credentials, recovering=recovering
+        services, spec, replace=replace, check_credentials=check_credentials, recovering=recovering, together=together
     )
     # Registering a new id takes no lease, so that a removed cluster can be registered again even if it has an
     # unfinished run. That run may need the spec in order to finish.
@@ -88,13 +92,18 @@ def apply_cluster(
 
 
 def preview_apply(
-    services: Services, spec: ClusterSpec, *, replace: bool = False, abandon: str = ""
+    services: Services,
+    spec: ClusterSpec,
+    *,
+    replace: bool = False,
+    abandon: str = "",
+    together: Sequence[ClusterSpec] = (),
 ) -> tuple[ApplyResult, tuple[str, ...]]:
     """Return what `apply_cluster` would return, and the fields that would change, without storing anything.
 
     Raises the same errors, except for a running backup: only taking the lease would reveal one.
     """
-    before, spec, result = _check_spec(services, spec, replace=replace, check_credentials=True)
+    before, spec, result = _check_spec(services, spec, replace=replace, check_credentials=True, together=together)
     if before is None:
         return result, ()
     if not same_target(before, spec):
@@ -103,15 +112,19 @@ def preview_apply(
 
 
 def _check_spec(
-    services: Services, spec: ClusterSpec, *, replace: bool, check_credentials: bool, recovering: bool = False
+    services: Services,
+    spec: ClusterSpec,
+    *,
+    replace: bool,
+    check_credentials: bool,
+    recovering: bool = False,
+    together: Sequence[ClusterSpec] = (),
 ) -> tuple[ClusterSpec | None, ClusterSpec, ApplyResult]:
     """Return the stored spec, if any, the spec to store in its place, and the result of doing so."""
     before = _stored_spec(services, spec.id, replace=replace)
     spec = _keep_window(before, spec)
     request, watch = schedule_request(spec), watch_request(spec)
-    if check_credentials:
-        for name, read in secret_readers(services, spec):
-            read(name)
+    unchecked = _check_secrets(services, spec) if check_credentials else ()
     if before is not None and not replace:
         _refuse_different_cluster(before, spec)
         _refuse_moved_storage(before, spec)
@@ -119,10 +132,11 @@ def _check_spec(
         _refuse_sqlite(services, spec.id)
     # Another cluster's unreadable spec must not block this one.
     others, unreadable = services.clusters.readable()
-    _refuse_overlap(others, spec)
-    refuse_second_group_schedule(others, spec)
-    change, warnings = _change(before, spec), (*schedule_warnings(spec), *skipped_member_warnings(others, spec))
-    weakened = weakened_protections(before, spec, others, now=services.clock()) if before else ()
+    fleet = list({each.id: each for each in (*others, *together)}.values())
+    _refuse_conflicts(fleet, spec)
+    change = _change(before, spec)
+    warnings = (*schedule_warnings(spec), *skipped_member_warnings(fleet, spec), *unchecked)
+    weakened = weakened_protections(before, spec, fleet, now=services.clock()) if before else ()
     if before is None and not recovering:
         weakened, notes = _compare_with_trail(services, spec, others, unreadable, replace=replace)
         warnings += notes
@@ -136,8 +150,55 @@ def _check_spec(
         weakened=weakened,
         monthly_cost=cost.continuous,
         cost_notes=cost.notes,
+        drift=tuple(_drift(services, before)) if before else (),
     )
     return before, spec, result
+
+
+def check_together(specs: Sequence[ClusterSpec]) -> None:
+    """Check files against each other, without AWS. Raises RefusedError `storage_shared` or `group_scheduled`."""
+    for spec in specs:
+        _refuse_conflicts(specs, spec)
+
+
+def _refuse_conflicts(fleet: Sequence[ClusterSpec], spec: ClusterSpec) -> None:
+    _refuse_overlap(fleet, spec)
+    refuse_second_group_schedule(fleet, spec)
+
+
+def _check_secrets(services: Services, spec: ClusterSpec) -> tuple[str, ...]:
+    """Read the cluster's secrets. A pipeline should not be able to, so a denial is only a warning."""
+    for name, read in secret_readers(services, spec):
+        try:
+            read(name)
+        except PermanentError as error:
+            if error.code != "secret_access_denied":
+                raise
+            return (
+                "the secrets were not checked, because you may not read them. To see if they exist: holdfast doctor",
+            )
+    return ()
+
+
+def _drift(services: Services, stored: ClusterSpec) -> Iterator[str]:
+    try:
+        wanted: dict[Purpose, ScheduleRequest | None] = {
+            "backup": schedule_request(stored),
+            "version-watch": watch_request(stored),
+        }
+    except InvalidInputError:  # an earlier release accepted this schedule, and the new file replaces it
+        return
+    for purpose, request in (wanted | {each.purpose: each for each in continuous_requests(stored)}).items():
+        actual = services.schedules.get(stored.id, purpose)
+        if actual == request:
+            continue
+        if actual is None:
+            yield f"the {purpose} schedule is missing from EventBridge, or starts another function"
+        elif request is None:
+            yield f"EventBridge has a {purpose} schedule that the registered file lacks"
+        else:
+            fields = ", ".join(changed_fields(request.model_dump(), actual.model_dump()))
+            yield f"the {purpose} schedule was changed in EventBridge: {fields}"
 
 
 def _compare_with_trail(

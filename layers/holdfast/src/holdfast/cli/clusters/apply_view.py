@@ -1,0 +1,40 @@
+"""The output of `holdfast cluster apply`."""
+
+from collections.abc import Sequence
+from typing import TYPE_CHECKING
+
+from holdfast.cli.clusters.schedule_view import continuous_summary, schedule_text
+
+if TYPE_CHECKING:
+    from holdfast.engine.registry.clusters import ApplyResult
+    from holdfast.models.cluster import ClusterSpec
+
+
+def applied_lines(
+    spec: "ClusterSpec", applied: "ApplyResult", fields: Sequence[str] = (), *, dry_run: bool = False
+) -> list[str]:
+    """Describe what was done to a cluster. `fields` are those that a dry run would change."""
+    change = "repaired" if applied.drift and applied.change == "unchanged" else applied.change
+    watch = f"; version watch: {schedule_text(applied.watch)}" if applied.watch else ""
+    tense = "would be " if dry_run else ""
+    lines = [f"cluster {applied.cluster_id} {tense}{change}; schedule: {schedule_text(applied.schedule)}{watch}"]
+    lines += [f"  drift: {each}" for each in applied.drift]
+    if applied.monthly_cost is not None:
+        when = " once it resumes" if spec.continuous and spec.continuous.paused else ""
+        lines.append(f"continuous backup: {continuous_summary(spec)}; about ${applied.monthly_cost:.2f} a month{when}")
+    lines += [f"  {note}" for note in applied.cost_notes]
+    if applied.weakened:
+        lines.append("this file weakens the cluster's protection:")
+        lines += [f"  {each.field}: {each.text}" for each in applied.weakened]
+    if fields:
+        lines.append(f"fields that would change: {', '.join(fields)}")
+    return lines
+
+
+def without_file_lines(cluster_ids: Sequence[str]) -> list[str]:
+    if not cluster_ids:
+        return []
+    return [
+        f"registered, but not in these files: {', '.join(cluster_ids)}",
+        "hint: They stay registered. To remove one: holdfast cluster remove ID",
+    ]
