@@ -22,7 +22,7 @@ WAITING = ("Started", "Snapshot", "Secrets", "Compare")
 LOOPS = {f"{phase}{suffix}" for phase in WAITING for suffix in ("Done", "Waits")} | {"VerifyDone", "LockDone"}
 NAMES = frozenset({"Entered", "Compare", *get_args(PhaseName), *LOOPS, "Failed", "NotStarted", "Ended", "Unchanged"})
 SERVICE_ERRORS = re.compile(r"Lambda\.\w+Exception")
-ALSO_AFTER_A_KILL = {"Lambda.Unknown", "Runtime.ExitError", "Sandbox.Timedout", "States.Timeout"}
+ALSO_AFTER_A_KILL = {"Lambda.Unknown", "Runtime.ExitError", "Runtime.OutOfMemory", "Sandbox.Timedout", "States.Timeout"}
 
 
 def task(**changes: Any) -> dict[str, Any]:

@@ -410,7 +410,7 @@ class ApiTransport(_Transport):
     @property
     def demand(self) -> TransportDemand:
         # Signing a token for EKS is local, but the function first assumes a role.
-        return TransportDemand(frozenset({"sts"})) if self.eks else TransportDemand(secrets=1)
+        return TransportDemand() if self.eks else TransportDemand(secrets=1)
 
     @property
     def eks_cluster(self) -> EksCluster | None:

@@ -25,6 +25,9 @@ from typing import Literal, Protocol
 
 from holdfast.models.command import Command, CommandResult
 
+# Steps with such a key are sent every minute, and end within one.
+CAPTURE_KEY_PREFIX = "capture-"
+
 Capability = Literal["run", "upload_file", "fetch_file", "stream", "port_forward", "exec"]
 
 

@@ -23,7 +23,7 @@ from holdfast.models.continuous import CaptureReport
 from holdfast.models.etcd import EtcdHead
 from holdfast.models.node import EtcdLayout, NodeSurvey
 from holdfast.planning.continuous.keys import UPLOAD_SLOTS, upload_key
-from holdfast.transports.base import Transport
+from holdfast.transports.base import CAPTURE_KEY_PREFIX, Transport
 
 _STEP_TIMEOUT = timedelta(seconds=60)
 _WATCH_S, _POLL_WAIT_S, _URL_LIFETIME_S = 20, 5, 300
@@ -46,7 +46,7 @@ class NodeCommands:
 
     def run(self, command: Command) -> CommandResult:
         """Unlike a backup, give up on a silent node at once: another member can take over."""
-        key, handle = f"capture-{secrets.token_hex(8)}", ""
+        key, handle = f"{CAPTURE_KEY_PREFIX}{secrets.token_hex(8)}", ""
         deadline = self.services.clock() + _STEP_TIMEOUT
         while True:
             result = self.transport.run(self.node, key, replace(command, poll_wait_s=_POLL_WAIT_S), handle)

@@ -14,8 +14,9 @@ from holdfast.planning.continuous.cost import Usage, capture_slots, continuous_u
 from holdfast.planning.schedules.firings import parse_expression
 from holdfast.planning.schedules.schedule import schedule_request, watch_request
 
-# What the functions in the subnets call for any cluster, by the names in `network_routes.SERVICES`.
-COMMON_SERVICES = frozenset({"s3", "dynamodb", "kms", "secretsmanager", "events", "sns"})
+# What the functions in the subnets call for any cluster, by the names in `network_routes.SERVICES`. STS confirms
+# who requested and who approved a restore in the console.
+COMMON_SERVICES = frozenset({"s3", "dynamodb", "kms", "secretsmanager", "events", "sns", "sts"})
 # A backup that reads the database itself, and replaces an older one. S3's calls to KMS are an assumption.
 _BACKUP = Usage(
     invocations=7,
@@ -59,8 +60,6 @@ def cluster_demand(spec: ClusterSpec) -> Demand:
 
 def _services(spec: ClusterSpec) -> frozenset[str]:
     services = COMMON_SERVICES | spec.transport.demand.services
-    if any(store and store.role for store in (spec.storage, spec.own_snapshots)):
-        services |= {"sts"}
     if spec.continuous is not None:  # a capture starts the backup that a new timeline needs
         services |= {"states"} | (spec.capture_transport or spec.transport).demand.services
     return services

@@ -27,6 +27,12 @@ def _notes(spec: ClusterSpec, demand: Demand) -> Iterator[str]:
     if spec.continuous is not None:
         nat = "" if spec.captures_by_script else f", a NAT gateway's traffic (about ${NAT_DOLLARS:.0f} if busy)"
         yield f"not included: backups, copies, metrics{nat}; list prices of us-east-1"
+        if spec.captures_by_script:
+            yield (
+                "the SSM Agent keeps each command's files on the node's disk, 1.7 GB in its default 14 days. Captures "
+                "delete theirs after an hour, if they are below /var/lib/amazon/ssm as usual. To send no commands, "
+                "set capture_transport; to have the agent delete all, set its OrchestrationDirectoryCleanup"
+            )
     if demand.continuous.hybrid_commands:
         yield f"captures send {_commands(demand.continuous)} of that amount; set capture_transport to avoid them"
     if demand.backup.hybrid_commands:

@@ -106,7 +106,6 @@ def _required_services(stack: StackState, specs: Sequence[ClusterSpec]) -> froze
     """
     store_in_vpc = stack.parameters.get("StoreInVpc") == "yes"
     of_stack = {
-        "sts": '"role"' in stack.outputs.get("Storage", ""),
         "states": store_in_vpc,
         "lambda": store_in_vpc and stack.parameters.get("HttpApi") == "yes",
     }
@@ -151,7 +150,7 @@ def _endpoints_hint(unreachable: Sequence[UnreachableService]) -> str:
 def _subscriptions(facts: InstallationFacts) -> Iterator[Finding]:
     if facts.subscriptions is None:
         return
-    if unconfirmed := [each.endpoint for each in facts.subscriptions if not each.confirmed]:
+    if unconfirmed := list(dict.fromkeys(each.endpoint for each in facts.subscriptions if not each.confirmed)):
         yield warn(
             "subscription_unconfirmed",
             f"outcomes and alarms do not reach {summarize(unconfirmed)}: the subscription was never confirmed",

@@ -68,9 +68,12 @@ class RunCommand:
     def __init__(self, client: Any) -> None:
         self._client = client
 
-    def send(self, where: str, instance: str, text: str, *, comment: str, timeout_s: int) -> str:
-        """Send a command and return its id. The command may run even if the service's response is lost."""
-        text = _encode(text)
+    def send(self, where: str, instance: str, text: str, *, comment: str, timeout_s: int, preamble: str = "") -> str:
+        """Send a command and return its id. The command may run even if the service's response is lost.
+
+        `preamble` runs first, directly in the agent's script.
+        """
+        text = preamble + _encode(text)
         if not _fits(text):
             raise PermanentError(
                 "ssm_command_too_large",

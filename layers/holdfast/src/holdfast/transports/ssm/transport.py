@@ -14,7 +14,7 @@ from typing import Any
 from holdfast.errors import HoldfastError, PermanentError, TransientError
 from holdfast.models.cluster import SsmTransport
 from holdfast.models.command import Command, CommandResult
-from holdfast.transports.base import Capability, Running
+from holdfast.transports.base import CAPTURE_KEY_PREFIX, Capability, Running
 from holdfast.transports.failures import unknown_node, unsupported_operation
 from holdfast.transports.ssm.commands import Invocation, RunCommand, State
 from holdfast.transports.ssm.handle import Handle, Phase, read_handle
@@ -36,6 +36,16 @@ MAX_FAILURES = 2
 # Appended to a command's output. Systems Manager may strip trailing newlines, and the output would then look truncated.
 _PADDING = "\n" * 64
 _NO_PROGRESS = Running()
+# The agent keeps a folder for each command for 14 days, and captures send thousands a day. Each capture marks its own
+# folder, and deletes those that were marked over an hour ago, whose commands have long ended. The agent runs
+# orchestration/COMMAND_ID/awsrunShellScript/0.awsrunShellScript/_script.sh.
+_CLEAN_UP = """\
+case $0 in /*/amazon/ssm/*/orchestration/"${SSM_COMMAND_ID:-none}"/*) (
+  cd "${0%/"$SSM_COMMAND_ID"/*}" && : >"$SSM_COMMAND_ID/.holdfast" &&
+    find . -mindepth 2 -maxdepth 2 -name .holdfast -mmin +60 | head -n 200 |
+    while IFS= read -r mark; do rm -rf -- "${mark%/.holdfast}"; done
+) </dev/null >/dev/null 2>&1 ;; esac
+"""
 
 
 class SsmNodes:
@@ -193,7 +203,10 @@ class SsmNodes:
     def _send(self, node: str, key: str, script: str, phase: Phase, timeout_s: int) -> Handle:
         now = int(self._clock())
         comment = f"holdfast {key}"
-        command_id = self._commands.send(node, self._instance(node), script, comment=comment, timeout_s=timeout_s)
+        preamble = _CLEAN_UP if key.startswith(CAPTURE_KEY_PREFIX) else ""
+        command_id = self._commands.send(
+            node, self._instance(node), script, comment=comment, timeout_s=timeout_s, preamble=preamble
+        )
         self._last_command_ids[node, key] = command_id
         return Handle(phase=phase, command=command_id, sent=now)
 
