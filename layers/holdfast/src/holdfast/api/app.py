@@ -23,7 +23,7 @@ from holdfast.api import (
     runs,
 )
 from holdfast.api.body import with_decoded_body
-from holdfast.api.path import require_canonical_path
+from holdfast.api.path import require_canonical_path, subjects_in_path
 from holdfast.api.problems import as_json, invalid_input_error, problem_response, to_lambda_response
 from holdfast.api.request_context import (
     RequestContext,
@@ -39,6 +39,7 @@ from holdfast.engine.services import Services
 from holdfast.errors import HoldfastError, InvalidInputError, PermanentError
 from holdfast.handler import logger, metrics, services
 from holdfast.planning.access import format_caller
+from holdfast.planning.text.log_query import log_query
 from holdfast.state.failures import NotRegisteredError
 
 app = APIGatewayRestResolver(enable_validation=True, serializer=as_json)
@@ -71,7 +72,7 @@ def _unknown_route(_error: NotFoundError) -> Response[str]:
 def _unexpected(_error: Exception) -> Response[str]:
     """Log an unexpected error and return a generic response, because the message may contain sensitive data."""
     logger.exception("unexpected")
-    hint = "Search the function's log for the request id to find the cause."
+    hint = f"Find the cause in the function's log: {log_query(level='ERROR', phase='Api')}"
     return problem_response(PermanentError("unclassified", "internal error", hint=hint))
 
 
@@ -96,8 +97,9 @@ def respond(
     budget = sleep if isinstance(sleep, TimeBudget) else TimeBudget(sleep=sleep or time.sleep)
     try:
         caller = authenticated_caller(event)
-        logger.append_keys(caller=format_caller(caller))
-        set_current_request(RequestContext(request_services, caller, budget))
+        cluster, run = subjects_in_path(event)
+        logger.append_keys(caller=format_caller(caller), phase="Api", cluster=cluster or None, run=run or None)
+        set_current_request(RequestContext(request_services, caller, budget, cluster, run))
         require_canonical_path(event)
         decoded = with_decoded_body(event)
     except HoldfastError as error:

@@ -1,8 +1,11 @@
 """Routes for clusters, their freshness and their status."""
 
+from collections.abc import Callable
+
 from holdfast.api.fields import Cluster, new_router
 from holdfast.api.pages import Cursor, Limit, Page, paginate
 from holdfast.api.request_context import current_request
+from holdfast.engine.permission import cluster_filter
 from holdfast.engine.recovery.losses import lost_clusters
 from holdfast.models.base import Utc
 from holdfast.models.cluster import ClusterSpec
@@ -31,12 +34,16 @@ class ClustersStatus(Page):
 
 @router.get("/clusters", summary="List the registered clusters", tags=_TAGS)
 def list_clusters(cursor: Cursor = "", limit: Limit = 50) -> Clusters:
-    current_request().require("view")
-    services = current_request().services
+    services, is_visible = current_request().services, _visibility()
     specs, unreadable = services.clusters.readable()
     lost = lost_clusters(services, {*(spec.id for spec in specs), *unreadable})
-    page, next_cursor = paginate(specs, lambda spec: spec.id, cursor, limit)
-    return Clusters(clusters=page, unreadable=tuple(sorted(unreadable)), lost=tuple(lost), next=next_cursor)
+    page, next_cursor = paginate([spec for spec in specs if is_visible(spec.id)], lambda spec: spec.id, cursor, limit)
+    return Clusters(
+        clusters=page,
+        unreadable=tuple(filter(is_visible, sorted(unreadable))),
+        lost=tuple(filter(is_visible, lost)),
+        next=next_cursor,
+    )
 
 
 @router.get("/clusters/<cluster>", summary="Show a cluster's configuration", tags=_TAGS)
@@ -49,7 +56,6 @@ def show_cluster(cluster: Cluster) -> ClusterSpec:
 def show_freshness(cursor: Cursor = "", limit: Limit = 50) -> FreshClusters:
     from holdfast.engine.overview.freshness import check_freshness
 
-    current_request().require("view")
     ids, next_cursor = page_cluster_ids(cursor, limit)
     report = check_freshness(current_request().services, ids)
     return FreshClusters(checked_at=report.checked_at, clusters=report.clusters, next=next_cursor)
@@ -59,13 +65,18 @@ def show_freshness(cursor: Cursor = "", limit: Limit = 50) -> FreshClusters:
 def show_status(cursor: Cursor = "", limit: Limit = 50) -> ClustersStatus:
     from holdfast.engine.overview.status import fleet_status
 
-    current_request().require("view")
     ids, next_cursor = page_cluster_ids(cursor, limit)
     status = fleet_status(current_request().services, ids)
     return ClustersStatus(checked_at=status.checked_at, clusters=status.clusters, next=next_cursor)
 
 
 def page_cluster_ids(cursor: str, limit: int) -> tuple[tuple[str, ...], str]:
-    """Return the cluster ids of a page and the next cursor."""
+    """Return a page of the cluster ids that the caller may view, and the next cursor."""
+    is_visible = _visibility()
     specs, _ = current_request().services.clusters.readable()
-    return paginate([spec.id for spec in specs], lambda name: name, cursor, limit)
+    return paginate([spec.id for spec in specs if is_visible(spec.id)], lambda name: name, cursor, limit)
+
+
+def _visibility() -> Callable[[str], bool]:
+    """Raises RefusedError `access_denied` if the caller has no role."""
+    return cluster_filter(current_request().services, current_request().caller) or (lambda _cluster: True)

@@ -15,6 +15,7 @@ from pydantic import Field
 from holdfast.api.fields import Backup, Cluster, JsonBody, RequestBody, new_router, resolved
 from holdfast.api.pages import Cursor, Limit, Page, decode_cursor, encode_cursor
 from holdfast.api.request_context import current_request
+from holdfast.engine.permission import authorize
 from holdfast.errors import InvalidInputError
 from holdfast.models.backup import Manifest
 from holdfast.models.base import BackupReference, Model
@@ -255,6 +256,8 @@ def extract_objects(
     from holdfast.planning.object_restore.export import export, export_warnings
 
     current_request().require("restore", "approve")
+    if into:
+        authorize(current_request().services, current_request().caller, "restore", "approve", cluster=into)
     target = current_request().services.clusters.get(into).id if into else cluster
     names = split_list(name or ())
     request = object_request(
@@ -281,7 +284,7 @@ def reveal_secret(cluster: Cluster, backup: Backup, body: Annotated[RevealReques
     """Only admins who are named in the access file may call this route."""
     from holdfast.engine.objects.reveal import permit_reveal, record_reveal
 
-    permit_reveal(current_request().services, current_request().caller)
+    permit_reveal(current_request().services, current_request().caller, cluster)
     backup = resolved(cluster, backup)
     with open_indexed(cluster, backup) as snapshot:
         stored = snapshot.get(body.kind, body.name, body.namespace or None)

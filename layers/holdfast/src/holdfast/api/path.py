@@ -8,6 +8,7 @@ from holdfast.errors import InvalidInputError
 
 # Names of clusters, nodes, backups and runs need no other characters.
 _PATH = re.compile(r"(/[A-Za-z0-9._-]+)+")
+_SUBJECTS = re.compile(r"/clusters/([^/]+)(?:/(?:runs|restores|points)/([^/]+))?")
 
 
 def require_canonical_path(event: Mapping[str, Any]) -> None:
@@ -23,3 +24,9 @@ def require_canonical_path(event: Mapping[str, Any]) -> None:
             "the path has a trailing slash, a double slash or encoded characters",
             hint="Use the path exactly as it is listed in docs/reference/api.md.",
         )
+
+
+def subjects_in_path(event: Mapping[str, Any]) -> tuple[str, str]:
+    """Return the ids of the cluster and the run that the request is about. Each may be empty."""
+    match = _SUBJECTS.match(str(event.get("path") or ""))
+    return (match[1], match[2] or "") if match else ("", "")

@@ -6,6 +6,7 @@ from holdfast.api.clusters import page_cluster_ids
 from holdfast.api.fields import new_router
 from holdfast.api.pages import Cursor, Limit
 from holdfast.api.request_context import current_request
+from holdfast.engine.permission import cluster_filter
 
 router = new_router()
 _LINK_HEADER = {
@@ -30,10 +31,10 @@ def show_report(cursor: Cursor = "", limit: Limit = 200) -> Response[str]:
     from holdfast.engine.overview.report import fleet_report
     from holdfast.pages.fleet import content_policy, fleet_page
 
-    current_request().require("view")
+    is_limited = cluster_filter(current_request().services, current_request().caller) is not None
     ids, next_cursor = page_cluster_ids(cursor, limit)
     is_only_page = not cursor and not next_cursor
-    page = fleet_page(fleet_report(current_request().services, None if is_only_page else ids))
+    page = fleet_page(fleet_report(current_request().services, None if is_only_page and not is_limited else ids))
     headers: dict[str, str | list[str]] = {
         # Browsers ignore frame-ancestors in a meta element.
         "Content-Security-Policy": f"{content_policy()}; frame-ancestors 'none'",

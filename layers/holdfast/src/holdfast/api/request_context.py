@@ -50,10 +50,13 @@ class RequestContext:
     services: Services
     caller: Caller
     sleep: TimeBudget
+    # The cluster and the run in the request's path, if any.
+    cluster: str = ""
+    run: str = ""
 
     def require(self, *actions: Action) -> Decision:
-        """Raise RefusedError `access_denied` unless the caller may perform one of the actions."""
-        return authorize(self.services, self.caller, *actions)
+        """Raise RefusedError `access_denied` unless the caller may perform one of the actions on the cluster."""
+        return authorize(self.services, self.caller, *actions, cluster=self.cluster, run=self.run)
 
 
 _CURRENT: ContextVar[RequestContext] = ContextVar("request")

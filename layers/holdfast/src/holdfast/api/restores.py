@@ -11,6 +11,7 @@ from holdfast.api.points import PointFields, repeated_target
 from holdfast.api.request_context import current_request
 from holdfast.api.runs import PublicRun, public_run
 from holdfast.engine.optional_services import restore_executions
+from holdfast.engine.permission import authorize
 from holdfast.errors import InvalidInputError
 from holdfast.models.approval import Approval, RunDecision
 from holdfast.models.base import BackupReference, ClusterId, Model, Sha256Hex, id_or_none
@@ -94,6 +95,8 @@ def request_for(cluster: str, body: RestoreWish, key: str = "") -> ChangeRequest
     from holdfast.engine.restore.commands import change_request
     from holdfast.engine.short_ids import resolve_backup_id
 
+    if body.objects and body.objects.from_cluster:
+        authorize(current_request().services, current_request().caller, "view", cluster=body.objects.from_cluster)
     arguments = {"cluster": cluster, "allow": body.allow, "quorum": body.quorum, "objects": body.objects}
     arguments["prevent_dangers"] = body.prevent_dangers
     if body.rancher:
@@ -140,8 +143,13 @@ def start_restore(
 def show_restore(cluster: Cluster, run: Run) -> RestoreStatus:
     from holdfast.engine.object_restore.results import abridged
     from holdfast.engine.restore.run_state import change_status
+    from holdfast.engine.runs import starting_record
 
     current_request().require("view")
+    if starting := starting_record(current_request().services, cluster, run):
+        return RestoreStatus(
+            record=public_run(starting), plan=None, digest=None, approval=None, records=(), decisions=()
+        )
     status = change_status(current_request().services, cluster, run)
     plan, records, omitted = abridged(status.plan, status.records)
     return RestoreStatus(

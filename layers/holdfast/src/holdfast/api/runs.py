@@ -62,5 +62,8 @@ def _parse_cursor(cursor: str) -> tuple[datetime, str] | None:
 
 @router.get("/clusters/<cluster>/runs/<run>", summary="Show a run's progress or outcome", tags=_TAGS)
 def show_run(cluster: Cluster, run: Run) -> PublicRun:
+    from holdfast.engine.runs import starting_record
+
     current_request().require("view")
-    return public_run(current_request().services.runs.get(cluster, run))
+    services = current_request().services
+    return public_run(starting_record(services, cluster, run) or services.runs.get(cluster, run))

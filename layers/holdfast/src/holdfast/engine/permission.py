@@ -1,22 +1,65 @@
 """Authorizing API callers and chat users against the stored access file."""
 
+from collections.abc import Callable
+
 from holdfast.engine.recovery.losses import access_unless_lost
 from holdfast.engine.services import Services
-from holdfast.errors import RefusedError
-from holdfast.models.access import Action, Caller, Decision
-from holdfast.planning.access import decide
+from holdfast.errors import PermanentError, RefusedError, none_on
+from holdfast.models.access import AccessSpec, Action, Caller, Decision
+from holdfast.planning.access import decide, limited_roles
+from holdfast.planning.naming import cluster_of_run
 
 
-def authorize(services: Services, caller: Caller, *actions: Action) -> Decision:
-    """Return the decision that allows one of the actions. Raises RefusedError `access_denied`."""
-    # Without a file, chat callers are denied anyway.
-    access = access_unless_lost(services) if caller.kind == "iam" else services.access.get()
-    decisions = [decide(access, caller, action) for action in actions]
+def authorize(services: Services, caller: Caller, *actions: Action, cluster: str = "", run: str = "") -> Decision:
+    """Return the decision that allows one of the actions. Raises RefusedError `access_denied`.
+
+    Limited roles count only if `cluster` is given, and `run`, if any, belongs to it.
+    """
+    access = _access(services, caller)
+    limits = limited_roles(access, caller)
+    if limits and run and not _is_run_of(services, cluster, run):
+        cluster = ""
+    group = _group_of(services, cluster) if cluster and any(each.groups for each in limits) else ""
+    decisions = [decide(access, caller, action, cluster, group) for action in actions]
     allowed = next((each for each in decisions if each.allowed), None)
     if allowed is None:
-        raise RefusedError(
-            "access_denied",
-            decisions[0].reason,
-            hint="Ask an admin for access. To see who has which role: holdfast access show",
-        )
+        raise _denied(decisions[0])
     return allowed
+
+
+def cluster_filter(services: Services, caller: Caller) -> Callable[[str], bool] | None:
+    """Return a test of which cluster ids the caller may view, or None if all. Raises RefusedError `access_denied`."""
+    access = _access(services, caller)
+    decision = decide(access, caller, "view")
+    if decision.allowed:
+        return None
+    if not limited_roles(access, caller):
+        raise _denied(decision)
+    groups = {spec.id: spec.group or "" for spec in services.clusters.readable()[0]}
+    return lambda cluster: decide(access, caller, "view", cluster, groups.get(cluster, "")).allowed
+
+
+def _access(services: Services, caller: Caller) -> AccessSpec | None:
+    # Without a file, chat callers are denied anyway.
+    return access_unless_lost(services) if caller.kind == "iam" else services.access.get()
+
+
+def _group_of(services: Services, cluster: str) -> str:
+    try:
+        return services.clusters.get(cluster).group or ""
+    except PermanentError as error:
+        if error.code not in ("cluster_unknown", "cluster_unreadable"):
+            raise
+        return ""
+
+
+def _is_run_of(services: Services, cluster: str, run: str) -> bool:
+    """Step Functions knows a run by its id alone, so another cluster's run could be reached through this cluster."""
+    if named := cluster_of_run(run):
+        return named == cluster
+    return bool(cluster) and none_on("run_unknown", lambda: services.runs.get(cluster, run)) is not None
+
+
+def _denied(decision: Decision) -> RefusedError:
+    hint = "Ask an admin for access. To see who has which role: holdfast access show"
+    return RefusedError("access_denied", decision.reason, hint=hint)

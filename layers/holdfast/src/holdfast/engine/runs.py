@@ -3,13 +3,15 @@
 from collections.abc import Callable, Iterator
 from dataclasses import dataclass
 from datetime import datetime
+from functools import partial
 from typing import Any, Protocol, get_args
 
 from holdfast.engine.optional_services import restore_executions
 from holdfast.engine.services import Services
 from holdfast.errors import PermanentError, TransientError, none_on
-from holdfast.executions.base import ExecutionView
-from holdfast.models.run import PhaseName, Progress, RunRecord
+from holdfast.executions.base import Executions, ExecutionView
+from holdfast.models.run import Job, PhaseName, Progress, RunRecord
+from holdfast.planning.naming import cluster_of_run
 
 PHASES: tuple[str, ...] = get_args(PhaseName)
 # Phases that only some runs go through.
@@ -101,6 +103,20 @@ def observe(services: Services, cluster_id: str, run_id: str) -> Observation:
 
 def none_if_run_unknown[T](lookup: Callable[[], T]) -> T | None:
     return none_on("run_unknown", lookup)
+
+
+def starting_record(services: Services, cluster_id: str, run_id: str) -> RunRecord | None:
+    """Return a stand-in for the record of a run whose first state has not stored one yet, or else None."""
+    stored = none_if_run_unknown(lambda: services.runs.get(cluster_id, run_id))
+    if stored is not None or cluster_of_run(run_id) != cluster_id:
+        return None
+    machines: dict[Job, Executions] = {"backup": services.executions, "restore": restore_executions(services)}
+    for job, executions in machines.items():
+        view = none_if_run_unknown(partial(executions.view, run_id))
+        if view is not None and view.status == "RUNNING" and set(view.phases) <= {"Started"}:
+            started_at = view.entered_at("Started") or services.clock()
+            return RunRecord(run_id=run_id, cluster_id=cluster_id, job=job, status="running", started_at=started_at)
+    return None
 
 
 def is_change(services: Services, cluster_id: str, run_id: str) -> bool:

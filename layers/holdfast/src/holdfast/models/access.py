@@ -5,11 +5,11 @@ console or the CLI.
 """
 
 import re
-from typing import Annotated, Literal
+from typing import Annotated, Any, Literal
 
 from pydantic import AfterValidator, Field, StringConstraints
 
-from holdfast.models.base import Model
+from holdfast.models.base import ClusterId, Model
 from holdfast.models.text import SafeText
 
 Action = Literal["view", "backup", "restore", "approve", "administer"]
@@ -51,27 +51,46 @@ PersonName = Annotated[str, StringConstraints(pattern=r"^[a-z0-9](?:[a-z0-9._@-]
 Roles = Annotated[tuple[Role, ...], Field(min_length=1, max_length=5)]
 
 
+class LimitedRoles(Model):
+    """Roles that apply only to these clusters, and to the clusters whose file names one of these groups."""
+
+    roles: Roles
+    clusters: Annotated[tuple[ClusterId, ...], Field(max_length=500)] = ()
+    groups: Annotated[tuple[ClusterId, ...], Field(max_length=100)] = ()
+
+    @property
+    def scope(self) -> str:
+        return ", ".join((*self.clusters, *(f"the group {name}" for name in self.groups)))
+
+
+def _limited_roles() -> Any:
+    return Field(default=(), max_length=20, exclude_if=lambda value: not value)
+
+
 class Person(Model):
     """A person or program. The four-eyes rule treats all identities in `iam` and `slack` as one person."""
 
     name: PersonName
-    roles: Roles
+    roles: Annotated[tuple[Role, ...], Field(max_length=5)] = ()
     iam: Annotated[tuple[Principal, ...], Field(max_length=20)] = ()
     slack: Annotated[tuple[SlackUser, ...], Field(max_length=20)] = ()
+    limited_roles: tuple[LimitedRoles, ...] = _limited_roles()
 
 
 class Group(Model):
     """Everyone who assumes one of these IAM roles. The session name identifies the person."""
 
     name: PersonName
-    roles: Roles
+    roles: Annotated[tuple[Role, ...], Field(max_length=5)] = ()
     iam: Annotated[tuple[Principal, ...], Field(min_length=1, max_length=20)]
+    limited_roles: tuple[LimitedRoles, ...] = _limited_roles()
 
 
 class Channel(Model):
     """Everyone in the Amazon Q channel. Holdfast cannot tell them apart, so they cannot have restore roles."""
 
-    roles: Annotated[tuple[Literal["viewer", "operator"], ...], Field(min_length=1, max_length=2)]
+    roles: Annotated[tuple[Literal["viewer", "operator"], ...], Field(max_length=2)] = ()
+    limited_roles: tuple[LimitedRoles, ...] = _limited_roles()
 
 
 class BreakGlass(Model):

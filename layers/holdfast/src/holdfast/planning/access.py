@@ -3,7 +3,19 @@
 from collections.abc import Iterator, Sequence
 from typing import Literal
 
-from holdfast.models.access import AccessSpec, Action, BreakGlass, Caller, Decision, Group, Person, Role
+from holdfast.models.access import (
+    AccessSpec,
+    Action,
+    BreakGlass,
+    Caller,
+    Channel,
+    Decision,
+    Group,
+    LimitedRoles,
+    Person,
+    Role,
+)
+from holdfast.planning.text.name_lists import summarize
 
 ACTIONS: dict[Role, frozenset[Action]] = {
     "viewer": frozenset({"view"}),
@@ -15,8 +27,11 @@ ACTIONS: dict[Role, frozenset[Action]] = {
 _SLACK, _CHANNEL = "slack:", "channel"
 
 
-def decide(access: AccessSpec | None, caller: Caller, action: Action) -> Decision:
-    """Authorize an action. Without an access file, IAM callers are always allowed and chat callers never are."""
+def decide(access: AccessSpec | None, caller: Caller, action: Action, cluster: str = "", group: str = "") -> Decision:
+    """Authorize an action on a cluster, which belongs to `group`. Without a cluster, limited roles do not count.
+
+    Without an access file, IAM callers are always allowed and chat callers never are.
+    """
     person = person_of(access, caller)
     if access is None:
         if caller.kind == "iam":
@@ -24,10 +39,16 @@ def decide(access: AccessSpec | None, caller: Caller, action: Action) -> Decisio
         else:
             reason = "no access file is stored, so chat identities have no access"
         return Decision(allowed=caller.kind == "iam", person=person, reason=reason)
-    roles = _roles(access, caller)
+    limits = limited_roles(access, caller)
+    roles = {role for entry in _entries(access, caller) for role in entry.roles}
+    roles.update(role for each in limits if cluster in each.clusters or group in each.groups for role in each.roles)
     granting = [role for role in ACTIONS if role in roles and action in ACTIONS[role]]
     if granting:
         return Decision(allowed=True, person=person, reason=f"{person} is {granting[0]}")
+    if elsewhere := [each.scope for each in limits if any(action in ACTIONS[role] for role in each.roles)]:
+        reason = f"{person} may {action} only {summarize(elsewhere)}, not {cluster[:60] or 'the whole fleet'}"
+        return Decision(allowed=False, person=person, reason=reason)
+    roles.update(role for each in limits for role in each.roles)
     if not roles:
         subject = "the channel (the file has no channel field)" if caller.kind == "channel" else format_caller(caller)
         return Decision(allowed=False, person=person, reason=f"the access file does not name {subject}")
@@ -37,15 +58,16 @@ def decide(access: AccessSpec | None, caller: Caller, action: Action) -> Decisio
     return Decision(allowed=False, person=person, reason=reason)
 
 
-def _roles(access: AccessSpec, caller: Caller) -> set[Role]:
+def limited_roles(access: AccessSpec | None, caller: Caller) -> list[LimitedRoles]:
+    return [each for entry in _entries(access, caller) for each in entry.limited_roles] if access else []
+
+
+def _entries(access: AccessSpec, caller: Caller) -> list[Person | Group | Channel]:
     if caller.kind == "channel":
-        return set(access.channel.roles) if access.channel else set()
+        return [access.channel] if access.channel else []
     person = _person(access, caller)
-    roles = set(person.roles) if person else set()
-    for group in access.groups:
-        if caller.kind == "iam" and any(_matches(caller, arn) for arn in group.iam):
-            roles |= set(group.roles)
-    return roles
+    groups = [each for each in access.groups if caller.kind == "iam" and any(_matches(caller, arn) for arn in each.iam)]
+    return [person, *groups] if person else [*groups]
 
 
 def _person(access: AccessSpec | None, caller: Caller) -> Person | None:
@@ -141,6 +163,9 @@ def validation_errors(access: AccessSpec) -> Iterator[tuple[Path, str]]:
             if entry.name in names:
                 yield (section, number, "name"), f"{entry.name} is listed twice"
             names[entry.name] = (section, number)
+            yield from _role_errors((section, number), entry)
+    if access.channel:
+        yield from _role_errors(("channel",), access.channel)
     for number, person in enumerate(access.people):
         if not person.iam and not person.slack:
             yield ("people", number), f"{person.name} has no identity: set iam or slack"
@@ -152,5 +177,19 @@ def validation_errors(access: AccessSpec) -> Iterator[tuple[Path, str]]:
     for index, name in enumerate(access.break_glass.people if access.break_glass else ()):
         if name not in people:
             yield ("break_glass", "people", index), f"there is no person {name} in this file"
-        elif not any("approve" in ACTIONS[role] for role in people[name].roles):
+        elif not any("approve" in ACTIONS[role] for role in _all_roles(people[name])):
             yield ("break_glass", "people", index), f"{name} cannot approve: add approver to their roles"
+
+
+def _all_roles(person: Person) -> list[Role]:
+    return [*person.roles, *(role for each in person.limited_roles for role in each.roles)]
+
+
+def _role_errors(path: Path, entry: Person | Group | Channel) -> Iterator[tuple[Path, str]]:
+    if not entry.roles and not entry.limited_roles:
+        yield (*path, "roles"), "there is no role: set roles or limited_roles"
+    for number, limited in enumerate(entry.limited_roles):
+        if not limited.scope:
+            yield (*path, "limited_roles", number), "these roles apply to no cluster: set clusters or groups"
+        if isinstance(entry, Channel) and not {"viewer", "operator"}.issuperset(limited.roles):
+            yield (*path, "limited_roles", number, "roles"), "a channel can only be viewer or operator"

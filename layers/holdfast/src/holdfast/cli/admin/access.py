@@ -15,7 +15,7 @@ if TYPE_CHECKING:
     from rich.console import RenderableType
 
     from holdfast.cli.context import Session
-    from holdfast.models.access import AccessSpec
+    from holdfast.models.access import AccessSpec, Channel, Group, Person
 
 app = typer.Typer(help="Control who may use the HTTP API and chat commands.", no_args_is_help=True)
 
@@ -95,10 +95,15 @@ def access_view(spec: "AccessSpec") -> "Iterator[RenderableType]":
         )
 
 
+def _roles(entry: "Person | Group | Channel") -> str:
+    limited = (f"{', '.join(each.roles)} for {each.scope}" for each in entry.limited_roles)
+    return "\n".join(filter(None, (", ".join(entry.roles), *limited)))
+
+
 def _rows(spec: "AccessSpec") -> Iterator[tuple[str, str, str]]:
     for person in spec.people:
-        yield person.name, ", ".join(person.roles), "\n".join((*person.iam, *person.slack))
+        yield person.name, _roles(person), "\n".join((*person.iam, *person.slack))
     for group in spec.groups:
-        yield f"members of {group.name}", ", ".join(group.roles), "\n".join(group.iam)
+        yield f"members of {group.name}", _roles(group), "\n".join(group.iam)
     if spec.channel:
-        yield "everyone in the channel", ", ".join(spec.channel.roles), "Amazon Q"
+        yield "everyone in the channel", _roles(spec.channel), "Amazon Q"

@@ -72,7 +72,7 @@ def _approval_summary(status: ChangeStatus) -> str:
 def approval_dialog(services: Services, caller: Caller, target: ApprovalTarget) -> Block:
     """Build the approval dialog, which shows either the plan's impact or why the caller may not approve it."""
     try:
-        authorize(services, caller, "approve")
+        authorize(services, caller, "approve", cluster=target.cluster_id)
         plan = pending_plan(services, target)
         needs_reason = _needs_reason(services, caller, plan)
     except HoldfastError as error:
@@ -101,7 +101,7 @@ def _needs_reason(services: Services, caller: Caller, plan: RestorePlan) -> bool
 
 def approve_run(services: Services, caller: Caller, target: ApprovalTarget, *, typed: str, reason: str) -> None:
     """Approve the run. Raises the same errors as `pending_plan` and `approve_for`."""
-    authorize(services, caller, "approve")
+    authorize(services, caller, "approve", cluster=target.cluster_id)
     pending_plan(services, target)
     approve_for(
         services,
@@ -119,6 +119,6 @@ def deny(services: Services, caller: Caller, target: ApprovalTarget) -> None:
 
     If the run has just been approved, it is not stopped.
     """
-    authorize(services, caller, "approve", "restore")
+    authorize(services, caller, "approve", "restore", cluster=target.cluster_id)
     pending_plan(services, target)
     decline_for(services, caller, target.cluster_id, target.run_id)

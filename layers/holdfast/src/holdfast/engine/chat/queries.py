@@ -1,6 +1,7 @@
 """Read-only commands, shared by Slack and Amazon Q."""
 
-from collections.abc import Callable
+from collections.abc import Callable, Sequence
+from dataclasses import replace
 from difflib import get_close_matches
 
 from holdfast.chat.blocks import Message
@@ -10,18 +11,46 @@ from holdfast.engine.chat.drills import drills_message
 from holdfast.engine.chat.run_message import run_message
 from holdfast.engine.continuous.timeline import report_timeline
 from holdfast.engine.overview.status import fleet_status
-from holdfast.engine.permission import authorize
+from holdfast.engine.permission import authorize, cluster_filter
 from holdfast.engine.services import Services
 from holdfast.engine.short_ids import LATEST, resolve_cluster_id, resolve_run_id
+from holdfast.errors import InvalidInputError
 from holdfast.models.access import Caller
+from holdfast.planning.naming import cluster_of_run
 from holdfast.planning.text.chat_command import ChatCommand
 from holdfast.state.failures import NotRegisteredError
 
 
 def run_query(services: Services, caller: Caller, command: ChatCommand) -> Message:
     """Answer a read-only command. Raises RefusedError `access_denied`, or PermanentError for an unknown id."""
-    authorize(services, caller, "view")
-    return QUERIES[command.name](services, command)
+    is_visible = cluster_filter(services, caller)
+    if is_visible is None:
+        return QUERIES[command.name](services, command)
+    visible = [each for each in _registered_cluster_ids(services) if is_visible(each)]
+    if not command.args:
+        specs = [spec.id for spec in services.clusters.readable()[0] if spec.id in visible]
+        return fleet_message(fleet_status(services, specs), show_all=command.name == "status")
+    return QUERIES[command.name](services, _within_limits(services, caller, command, visible))
+
+
+def _within_limits(services: Services, caller: Caller, command: ChatCommand, visible: Sequence[str]) -> ChatCommand:
+    """Return the command with full ids, so that no search reaches a cluster that the caller may not view."""
+    typed, *others = command.args
+    is_run = command.name == "run" and (bool(others) or typed.lower() not in visible)
+    wanted = (others[0] if others else cluster_of_run(typed) or "") if is_run else typed
+    if not wanted:
+        hint = f"Add its cluster: /holdfast run {typed[:100]} CLUSTER"
+        raise InvalidInputError(
+            "cluster_not_named", "your roles are limited, so a short run id needs a cluster", hint=hint
+        )
+    matches = [each for each in visible if each.startswith(wanted.lower())]
+    cluster = matches[0] if len(matches) == 1 else wanted.lower()
+    authorize(services, caller, "view", cluster=cluster)
+    services.clusters.get(cluster)  # an id that is not registered would be expanded as a prefix
+    if not is_run:
+        return replace(command, args=(cluster,))
+    run = resolve_run_id(services, typed, cluster)[1]
+    return replace(command, args=(run, cluster))
 
 
 def _status(services: Services, command: ChatCommand) -> Message:

@@ -11,7 +11,7 @@ from holdfast.models.access import Caller
 from holdfast.planning.naming import reveal_key
 
 
-def permit_reveal(services: Services, caller: Caller) -> None:
+def permit_reveal(services: Services, caller: Caller, cluster: str = "") -> None:
     """Raise RefusedError `access_denied` unless the access file makes the API caller an admin.
 
     Without an access file, revealing Secrets is always denied, although all other actions are allowed.
@@ -19,7 +19,7 @@ def permit_reveal(services: Services, caller: Caller) -> None:
     if services.access.get() is None:
         text = "only an admin may reveal Secrets, and no access file is stored"
         raise RefusedError("access_denied", text, hint="Store one: holdfast access apply -f FILE")
-    authorize(services, caller, "administer")
+    authorize(services, caller, "administer", cluster=cluster)
 
 
 def record_reveal(

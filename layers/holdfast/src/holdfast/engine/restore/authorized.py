@@ -24,9 +24,10 @@ from holdfast.planning.access import format_caller, interface_of
 
 def start_for(services: Services, caller: Caller, request: ChangeRequest, seed: str, *, key: str = "") -> StartedRun:
     """Start a run. Raises RefusedError `access_denied`, and the same errors as `start_change`."""
-    person = authorize(services, caller, "restore").person
+    person = authorize(services, caller, "restore", cluster=request.cluster).person
     if request.objects and request.objects.is_copy:
-        permit_reveal(services, caller)
+        for cluster in dict.fromkeys((request.cluster, request.objects.from_cluster or request.cluster)):
+            permit_reveal(services, caller, cluster)
     started = start_change(services, request, seed, requested_by=format_caller(caller), key=scoped_key(caller, key))
     if started.new:
         _record_decision(services, caller, person, request.cluster, started.run_id, "start", None)
@@ -44,7 +45,7 @@ def approve_for(
     self_approval_reason: str = "",
 ) -> Approval:
     """Approve a run. Raises RefusedError `access_denied`, and the same errors as `approve`."""
-    person = authorize(services, caller, "approve").person
+    person = authorize(services, caller, "approve", cluster=cluster_id, run=run_id).person
 
     def record_approval() -> None:
         _record_decision(services, caller, person, cluster_id, run_id, "approve", digest, self_approval_reason)
@@ -66,7 +67,7 @@ def abort_for(
     services: Services, caller: Caller, cluster_id: str, run_id: str, *, sleep: Callable[[float], None]
 ) -> StartedRun | None:
     """Abort a run; both restorers and approvers may do so. Raises the same errors as `abort_change`."""
-    person = authorize(services, caller, "restore", "approve").person
+    person = authorize(services, caller, "restore", "approve", cluster=cluster_id, run=run_id).person
     rollback = abort_change(services, cluster_id, run_id, aborted_by=format_caller(caller), sleep=sleep)
     _record_decision(services, caller, person, cluster_id, run_id, "abort", _digest(services, cluster_id, run_id))
     return rollback
@@ -77,7 +78,7 @@ def decline_for(services: Services, caller: Caller, cluster_id: str, run_id: str
 
     Unlike `abort_for`, this never stops a run that has just been approved.
     """
-    person = authorize(services, caller, "restore", "approve").person
+    person = authorize(services, caller, "restore", "approve", cluster=cluster_id, run=run_id).person
     decline(services, cluster_id, run_id, declined_by=format_caller(caller))
     _record_decision(services, caller, person, cluster_id, run_id, "abort", _digest(services, cluster_id, run_id))
 
@@ -86,7 +87,7 @@ def resume_for(
     services: Services, caller: Caller, cluster_id: str, run_id: str, *, sleep: Callable[[float], None]
 ) -> StartedRun:
     """Resume a run. Raises the same errors as `resume_change`."""
-    person = authorize(services, caller, "restore").person
+    person = authorize(services, caller, "restore", cluster=cluster_id, run=run_id).person
     started = resume_change(services, cluster_id, run_id, sleep=sleep)
     _record_decision(services, caller, person, cluster_id, run_id, "resume", _digest(services, cluster_id, run_id))
     return started

@@ -107,7 +107,7 @@ class History:
                 since = grants.pop().start if grants and grants[-1].end == start else start
                 identities = (*entry.get("iam", ()), *entry.get("slack", ()))
                 grants.append(
-                    Grant(start=since, end=end, name=entry["name"], roles=entry["roles"], identities=identities)
+                    Grant(start=since, end=end, name=entry["name"], roles=_roles(entry), identities=identities)
                 )
         all_grants = (grant for grants in by_entry.values() for grant in grants)
         return tuple(sorted(all_grants, key=lambda each: (each.name, each.start)))
@@ -127,6 +127,14 @@ class History:
                     after=new,
                 )
             before = record.settings
+
+
+def _roles(entry: Mapping[str, Any]) -> tuple[str, ...]:
+    roles = list(entry.get("roles", ()))
+    for limited in entry.get("limited_roles", ()):
+        scope = (*limited.get("clusters", ()), *(f"the group {name}" for name in limited.get("groups", ())))
+        roles += [f"{role} (only {', '.join(scope)})" for role in limited["roles"]]
+    return tuple(roles)
 
 
 def _group_led_by(record: Configuration) -> str:
