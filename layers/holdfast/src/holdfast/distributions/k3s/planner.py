@@ -139,7 +139,7 @@ class K3sPlanner(RestoreOnlyPlanner):
         )
         yield from _check_tools(_etcd_servers(spec, observed), backup)
         yield from node_checks.check_disk_space(observed, backup, request)
-        yield from node_checks.check_cluster_health(observed)
+        yield from node_checks.check_cluster_health(observed, spec.id)
         yield from node_checks.check_unlisted_members(observed)
         yield from backup_checks.check_kubernetes_versions(observed, backup)
         yield warn(

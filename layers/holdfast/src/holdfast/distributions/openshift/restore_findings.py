@@ -53,7 +53,7 @@ def _restore_checks(
     yield from host_checks.tools(observed, backup)
     yield from host_checks.disks(observed, backup)
     yield from _encryption(observed, backup)
-    yield from node_checks.check_cluster_health(observed)
+    yield from node_checks.check_cluster_health(observed, spec.id)
     yield from _prefer_quorum_restore(spec, observed, backup)
     yield from host_checks.same_cluster(observed, backup)
     yield from backup_checks.check_member_names(observed, backup)

@@ -69,7 +69,7 @@ class Rke1Planner(RestoreOnlyPlanner):
         yield from backup_checks.check_encryption_keys(observed, backup, request)
         yield from backup_checks.check_certificates(self.driver, observed, backup, request, now)
         yield from node_checks.check_disk_space(observed, backup, request)
-        yield from node_checks.check_cluster_health(observed)
+        yield from node_checks.check_cluster_health(observed, spec.id)
         yield from backup_checks.check_member_names(observed, backup)
         yield from node_checks.check_unlisted_members(observed)
         yield from backup_checks.check_kubernetes_versions(observed, backup)

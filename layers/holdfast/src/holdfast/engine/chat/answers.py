@@ -5,6 +5,7 @@ from datetime import UTC, datetime
 
 from holdfast.chat.blocks import Markup, Message, format_markup, message
 from holdfast.engine.catalogue.listing import Listing
+from holdfast.engine.chat.hints import hint_line
 from holdfast.errors import HoldfastError
 from holdfast.models.access import Caller
 from holdfast.models.base import is_merged
@@ -22,8 +23,9 @@ _HELP = (
     Markup("*/holdfast* shows problems and running restores"),
     Markup("*/holdfast status* shows all clusters; *status CLUSTER* shows one"),
     Markup("*/holdfast backups CLUSTER* lists the newest backups; *timeline CLUSTER* shows the recoverable periods"),
-    Markup("*/holdfast backup CLUSTER* takes a backup now"),
+    Markup("*/holdfast backup CLUSTER* takes a backup now; *--name NAME* names it"),
     Markup("*/holdfast drill CLUSTER [BACKUP | at TIME]* runs a test restore; *drills CLUSTER* lists the results"),
+    Markup("*/holdfast object restore CLUSTER [BACKUP | at TIME] -n NAMESPACE* brings back deleted objects"),
     Markup("*/holdfast restore CLUSTER [BACKUP]* restores (default: the newest data); *allow CODE* overrides a check"),
     Markup("*/holdfast restore CLUSTER at TIME* restores a point (UTC); also *revision N*, *before-deletion ns/NAME*"),
     Markup("*/holdfast rancher restore CLUSTER [SNAPSHOT]* has Rancher restore it; also *--config SCOPE*, *--replace*"),
@@ -40,7 +42,7 @@ def error_message(error: HoldfastError, command: str, caller: Caller | None = No
     """Describe an error. If access was denied, include the caller's id, which an admin needs for the access file."""
     lines = [format_markup("{} (`{}`)", error.message, error.code)]
     if error.hint:
-        lines.append(format_markup("*To do:* {}", error.hint))
+        lines.append(hint_line(error.hint))
     if caller and error.code == "access_denied":
         lines.append(format_markup("In the access file you are `{}`.", caller.id))
     return message(format_markup("{}", error.message), lines, command=command)
@@ -51,7 +53,8 @@ def fleet_message(fleet: FleetStatus, *, show_all: bool) -> Message:
     unhealthy = [cluster for cluster in fleet.clusters if cluster.needs_attention]
     lines = [format_markup("*{}*", _headline(fleet, len(unhealthy)))]
     for cluster in fleet.clusters:
-        if show_all or cluster.needs_attention or any(run.job != "backup" for run in cluster.runs):
+        is_changing = any(run.job != "backup" for run in cluster.runs)
+        if show_all or cluster.needs_attention or cluster.has_warnings or is_changing:
             lines += _cluster_lines(cluster)
     text = format_markup("{}", _headline(fleet, len(unhealthy)))
     if unhealthy:
@@ -64,6 +67,9 @@ def _headline(fleet: FleetStatus, unhealthy: int) -> str:
     if not fleet.clusters:
         return "No cluster is registered"
     count = len(fleet.clusters)
+    warned = sum(cluster.has_warnings for cluster in fleet.clusters)
+    if warned and not unhealthy:
+        return f"{warned} of {plural(count, 'cluster')} {'has' if warned == 1 else 'have'} warnings"
     if not unhealthy:
         return "The cluster is healthy" if count == 1 else f"All {count} clusters are healthy"
     verb = "needs" if unhealthy == 1 else "need"
@@ -83,11 +89,11 @@ def _cluster_lines(cluster: ClusterStatus) -> Iterator[Markup]:
     yield format_markup(
         "{} *{}* {}, {}", "✗" if cluster.needs_attention else "✓", cluster.cluster_id, cluster.state, summary
     )
-    for finding in cluster.findings:
+    for finding in cluster.causes:
         if finding.level != "info":
             yield format_markup("      {} (`{}`)", finding.text, finding.code)
             if finding.hint:
-                yield format_markup("      *To do:* {}", finding.hint)
+                yield format_markup("      {}", hint_line(finding.hint))
     for run in cluster.runs:
         yield format_markup("      the {} `{}` {}", run.job, run.run_id, run.text)
 
@@ -138,6 +144,6 @@ def timeline_message(report: TimelineReport) -> Message:
     lines = [format_markup("*{}*: {}", report.cluster_id, summary)]
     lines += [format_markup("{} to {}: {}, {}", *row) for row in rows[-_MAX_PERIODS:]]
     for finding in report.findings:
-        lines += [format_markup("{} (`{}`)", finding.text, finding.code), format_markup("*To do:* {}", finding.hint)]
+        lines += [format_markup("{} (`{}`)", finding.text, finding.code), hint_line(finding.hint)]
     text = format_markup("{}: {}", report.cluster_id, summary)
     return message(text, lines, command=f"holdfast timeline {report.cluster_id}")

@@ -57,7 +57,7 @@ def _parse(text: str) -> ChatCommand:
     except InvalidInputError as error:
         # The original hint refers to /holdfast, which is not available here.
         raise InvalidInputError(error.code, error.message, hint=_HELP) from None
-    if command.name == "restore":
+    if command.name in ("restore", "object restore"):
         _refuse_restores()
     return command
 
@@ -77,10 +77,12 @@ def _refuse_restores() -> NoReturn:
 
 
 def _backup(services: Services, command: ChatCommand) -> Message:
-    authorize(services, CHANNEL, "backup")
+    authorize(services, CHANNEL, "backup", cluster=command.args[0])
     cluster = require_exact_cluster_id(services, command.args[0])
     # Requests within the same minute start only one backup.
-    started = start_manual(services, cluster, "", key=scoped_key(CHANNEL, minute(services.clock())))
+    started = start_manual(
+        services, cluster, "", key=scoped_key(CHANNEL, minute(services.clock())), name=command.backup_name
+    )
     summary = format_markup("A backup of {} has {}started", cluster, "" if started.new else "already ")
     return message(
         summary,
@@ -90,7 +92,7 @@ def _backup(services: Services, command: ChatCommand) -> Message:
 
 
 def _drill(services: Services, command: ChatCommand) -> Message:
-    authorize(services, CHANNEL, "backup")
+    authorize(services, CHANNEL, "backup", cluster=command.args[0])
     cluster = require_exact_cluster_id(services, command.args[0])
     now = services.clock()
     target = parse_target(command.at, command.revision, command.before_deletion, now=now, zone=UTC)

@@ -5,6 +5,7 @@ from datetime import timedelta
 from itertools import islice
 
 from holdfast.chat.blocks import Markup, Message, format_markup, message
+from holdfast.engine.chat.hints import hint_line
 from holdfast.engine.drills.history import record_if_readable
 from holdfast.engine.drills.on_request import poll_drill
 from holdfast.engine.drills.records import list_drills
@@ -80,5 +81,5 @@ def _lines(drill: DrillEntry) -> list[Markup]:
     ]
     if isinstance(drill, DrillRecord) and drill.error:
         lines.append(format_markup("      {} (`{}`)", drill.error.message, drill.error.display_code))
-        lines += [format_markup("      *To do:* {}", drill.error.hint)] if drill.error.hint else []
+        lines += [format_markup("      {}", hint_line(drill.error.hint))] if drill.error.hint else []
     return lines

@@ -18,10 +18,12 @@ from holdfast.engine.chat.approvals import (
     section_lines,
 )
 from holdfast.engine.chat.drills import await_result, started_message
+from holdfast.engine.chat.hints import hint_line
 from holdfast.engine.chat.live_message import follow, post_first_message, update_from_outcome
 from holdfast.engine.chat.queries import QUERIES, require_exact_cluster_id, run_query
 from holdfast.engine.chat.run_message import DENY, STEPS, steps_message
 from holdfast.engine.drills.on_request import request_drill
+from holdfast.engine.object_restore.request import object_request
 from holdfast.engine.permission import authorize
 from holdfast.engine.registry.lookup import explain_error
 from holdfast.engine.restore.authorized import start_for
@@ -36,8 +38,10 @@ from holdfast.planning.access import format_caller, person_of
 from holdfast.planning.continuous.merges import target_options
 from holdfast.planning.continuous.targets import parse_target
 from holdfast.planning.naming import parse_backup_id
+from holdfast.planning.object_restore.summary import cli_arguments
 from holdfast.planning.text.chat_command import ChatCommand, parse_command
 from holdfast.planning.text.figures import age, minute
+from holdfast.planning.text.log_query import log_query
 from holdfast.planning.text.notices import notice_of
 
 type Sleep = Callable[[float], None]
@@ -71,7 +75,9 @@ def _handle_request(services: Services, request: ChatRequest, sleep: Sleep) -> N
         _reply(services, request, error_message(explain_error(services, error), _command_line(request), request.caller))
         return
     except Exception:
-        text = format_markup("Unexpected error. See the log of the chat-worker function.")
+        text = format_markup(
+            "Unexpected error. See the log of the chat-worker function: `{}`", log_query(level="ERROR")
+        )
         _reply(services, request, message(text, [text], command="holdfast status"))
         raise
     if result.answer is not None:
@@ -118,16 +124,18 @@ def _command(services: Services, request: ChatRequest) -> RequestResult:
 
 
 def _backup(services: Services, request: ChatRequest, command: ChatCommand) -> RequestResult:
-    authorize(services, request.caller, "backup")
+    authorize(services, request.caller, "backup", cluster=command.args[0])
     cluster = require_exact_cluster_id(services, command.args[0])
-    started = start_manual(services, cluster, request.id, requester=format_caller(request.caller))
+    started = start_manual(
+        services, cluster, request.id, requester=format_caller(request.caller), name=command.backup_name
+    )
     summary = format_markup("{} has started a backup of {}", _requester_name(services, request), cluster)
     first_message = message(summary, [format_markup("*{}*", summary)], command=f"holdfast run watch {started.run_id}")
     return _announce(services, request, cluster, started, first_message, follow_run=True)
 
 
 def _drill(services: Services, request: ChatRequest, command: ChatCommand) -> RequestResult:
-    authorize(services, request.caller, "backup")
+    authorize(services, request.caller, "backup", cluster=command.args[0])
     cluster = require_exact_cluster_id(services, command.args[0])
     now = services.clock()
     target = parse_target(command.at, command.revision, command.before_deletion, now=now, zone=UTC)
@@ -144,7 +152,7 @@ def _drill_result(services: Services, cluster: str, drill_id: str, sleep: Sleep)
 
 def _restore(services: Services, request: ChatRequest, command: ChatCommand) -> RequestResult:
     """Request a restore. The SNS topic later announces that the plan is ready for approval."""
-    authorize(services, request.caller, "restore")
+    authorize(services, request.caller, "restore", cluster=command.args[0])
     cluster = require_exact_cluster_id(services, command.args[0])
     now = services.clock()
     options = {"mode": command.mode, "allow": command.allow, "prevent_dangers": command.prevent_dangers}
@@ -165,8 +173,22 @@ def _restore(services: Services, request: ChatRequest, command: ChatCommand) -> 
     return _request_restore(services, request, change, data_loss)
 
 
+def _object_restore(services: Services, request: ChatRequest, command: ChatCommand) -> RequestResult:
+    authorize(services, request.caller, "restore", cluster=command.args[0])
+    cluster = require_exact_cluster_id(services, command.args[0])
+    objects = object_request(**command.objects)
+    point = (command.at, command.revision, command.before_deletion)
+    if target := parse_target(*point, objects.namespace, now=services.clock(), zone=UTC):
+        change = change_request(cluster=cluster, target=target, objects=objects, allow=command.allow)
+    else:
+        backup = resolve_backup_id(services, cluster, (*command.args[1:], LATEST)[0])
+        change = change_request(cluster=cluster, backup=backup, objects=objects, allow=command.allow)
+    effect = "Objects that differ will be overwritten" if objects.overwrite else "No existing object will be changed"
+    return _request_restore(services, request, change, format_markup("Only {}. {}.", cli_arguments(objects), effect))
+
+
 def _rancher_restore(services: Services, request: ChatRequest, command: ChatCommand) -> RequestResult:
-    authorize(services, request.caller, "restore")
+    authorize(services, request.caller, "restore", cluster=command.args[0])
     cluster = require_exact_cluster_id(services, command.args[0])
     wanted = {"snapshot": (*command.args[1:], LATEST)[0], "config": command.config, "replace": command.replace}
     change = change_request(cluster=cluster, rancher=wanted, allow=command.allow)
@@ -207,7 +229,7 @@ def _announce(
             *section_lines(first_message),
             format_markup("*The run continues without a message in this channel:* {}", error.message),
         ]
-        lines += [format_markup("*To do:* {}", error.hint)] if error.hint else []
+        lines += [hint_line(error.hint)] if error.hint else []
         return RequestResult(message(first_message.text, lines, command=f"holdfast run watch {started.run_id}"))
     return RequestResult(run=started.run_id if follow_run else "")
 
@@ -219,7 +241,7 @@ def _button_click(services: Services, request: ChatRequest) -> RequestResult:
 
 
 def _show_steps(services: Services, request: ChatRequest, target: ApprovalTarget) -> RequestResult:
-    authorize(services, request.caller, "view")
+    authorize(services, request.caller, "view", cluster=target.cluster_id)
     return RequestResult(steps_message(pending_plan(services, target)))
 
 
@@ -267,6 +289,7 @@ _COMMANDS: dict[str, Callable[[Services, ChatRequest, ChatCommand], RequestResul
     "backup": _backup,
     "drill": _drill,
     "restore": _restore,
+    "object restore": _object_restore,
     "rancher restore": _rancher_restore,
 }
 _BUTTONS: dict[str, Callable[[Services, ChatRequest, ApprovalTarget], RequestResult]] = {

@@ -8,7 +8,9 @@ from collections.abc import Callable, Iterator
 
 from holdfast.chat.blocks import Button, Markup, Message, format_markup, message
 from holdfast.chat.dialogs import APPROVE
+from holdfast.engine.chat.hints import hint_line
 from holdfast.engine.restore.approval import recovery_notes
+from holdfast.engine.restore.approval_summary import plan_facts
 from holdfast.engine.restore.commands import next_steps
 from holdfast.engine.restore.impact import estimate_impact
 from holdfast.engine.restore.journal import Journal, Mark
@@ -21,11 +23,7 @@ from holdfast.models.restore import RestorePlan
 from holdfast.models.run import Outcome, RunRecord
 from holdfast.notify.message import body
 from holdfast.planning.access import parse_caller, person_of
-from holdfast.planning.lifecycle.data_loss import CLUSTER_LOST_DATA
-from holdfast.planning.restores.backup_doubts import PASSED_OVER
 from holdfast.planning.restores.lost_nodes import describe_unreachable
-from holdfast.planning.restores.restore_scope import NODES_LEFT_OUT
-from holdfast.planning.restores.source_choice import NEWER_ON_NODES
 from holdfast.planning.text.figures import human_bytes, human_seconds, minute
 from holdfast.planning.text.step_labels import JOB_NAMES
 from holdfast.planning.undoes.section import danger_count
@@ -134,25 +132,11 @@ def _labelled(name: str, text: str) -> Iterator[Markup]:
 
 
 def _plan_facts(plan: RestorePlan, display_name: DisplayName) -> Iterator[Markup]:
-    nodes = sorted({command.node for step in plan.steps for command in step.commands})
-    no_return_step = next((step.name for step in plan.steps if step.no_return), "")
-    rollback_note = f"; everything can be rolled back until {no_return_step} begins" if no_return_step else ""
-    yield format_markup("*Steps:* {} on {}{}", len(plan.steps), ", ".join(nodes) or "no node", rollback_note)
-    if plan.emergency:
-        yield format_markup("*Saved first:* the current database, as backup `{}`", plan.emergency)
-    yield format_markup("*Requested by:* {}", display_name(plan.requested_by) if plan.requested_by else "unknown")
-    if plan.allowed:
-        yield format_markup("*Overridden checks:* {}", ", ".join(plan.allowed))
-    for finding in plan.findings:
-        if finding.level == "warn" and finding.code not in (
-            PASSED_OVER,
-            CLUSTER_LOST_DATA,
-            NEWER_ON_NODES,
-            NODES_LEFT_OUT,
-        ):
-            yield format_markup("*Warning:* {}", finding.text)
-            if finding.hint:
-                yield format_markup("      *To do:* {}", finding.hint)
+    for name, text in plan_facts(plan, display_name):
+        if name == "to do":
+            yield format_markup("      {}", hint_line(text))
+        else:
+            yield from _labelled(name, text)
 
 
 def _self_approvals(status: ChangeStatus, display_name: DisplayName) -> Iterator[Markup]:
@@ -216,10 +200,10 @@ def _outcome_message(outcome: Outcome, suggestions: tuple[str, ...]) -> Message:
         )
     if outcome.error:
         lines.append(format_markup("{} (`{}`)", outcome.error.message, outcome.error.display_code))
-        lines += [format_markup("*To do:* {}", outcome.error.hint)] if outcome.error.hint else []
+        lines += [hint_line(outcome.error.hint)] if outcome.error.hint else []
         text = format_markup("{} {}", text, outcome.error.message)
     else:
-        lines += [format_markup("*Next:* {}", each) for each in suggestions]
+        lines += [hint_line(each, "Next") for each in suggestions]
     lines += [format_markup("*Warning:* {}", warning) for warning in outcome.warnings]
     subcommand = "run show" if outcome.job == "backup" else "restore status"
     return message(text, lines, command=f"holdfast {subcommand} {outcome.run_id}")

@@ -1,9 +1,11 @@
 """Approval of a plan: request it, record the decision, and verify it before anything is changed."""
 
+import json
 from collections.abc import Callable
 from datetime import timedelta
 
 from holdfast.engine.optional_services import restore_executions
+from holdfast.engine.restore.approval_summary import summary_lines
 from holdfast.engine.restore.break_glass import break_glass_reason, needs_second_person
 from holdfast.engine.restore.console import proven_approval
 from holdfast.engine.restore.run_state import (
@@ -24,6 +26,7 @@ from holdfast.errors import PermanentError, RefusedError
 from holdfast.models.approval import Approval, ApprovalRequest, ApprovalResponse, ProvenApproval
 from holdfast.models.restore import ChangeRun, RestorePlan
 from holdfast.models.run import Outcome, Progress, RunRecord
+from holdfast.planning.naming import run_key
 
 # Equals TimeoutSeconds of the Approval state; a test compares them.
 APPROVAL_TIMEOUT = timedelta(hours=24)
@@ -39,8 +42,12 @@ def request_approval(services: Services, run: ChangeRun, token: str) -> Approval
     require_ownership(services, run, record)
     pin_run_storage(services, run, record)
     now = services.clock()
-    digest = load_plan(services, run, record).digest
-    question = ApprovalRequest(token=token, digest=digest, asked_at=now, expires_at=now + APPROVAL_TIMEOUT)
+    plan = load_plan(services, run, record)
+    summary = summary_lines(plan)
+    # The console's approver reads this file. Nothing else does, so it needs no hash in the run's record.
+    stored = json.dumps({"summary": [*summary, *recovery_notes(record)]}, indent=2, ensure_ascii=False)
+    services.writer.put(run_key(run.cluster_id, run.run_id, "summary.json"), stored.encode())
+    question = ApprovalRequest(token=token, digest=plan.digest, asked_at=now, expires_at=now + APPROVAL_TIMEOUT)
     services.runs.progress(run.cluster_id, run.run_id, Progress(phase="Approval"))
     services.runs.ask(run.cluster_id, run.run_id, question)
     services.notifier.publish(
@@ -53,6 +60,7 @@ def request_approval(services: Services, run: ChangeRun, token: str) -> Approval
             phase="Approval",
             started_at=run.started_at,
             finished_at=now,
+            summary=summary,
             warnings=(
                 f"needs approval by {question.expires_at:%Y-%m-%d %H:%M} UTC: holdfast restore approve {run.run_id}",
                 *recovery_notes(record),

@@ -6,6 +6,7 @@ reads only the stored facts, at the point of no return.
 """
 
 import hashlib
+import logging
 from dataclasses import replace
 from datetime import datetime
 
@@ -41,6 +42,7 @@ from holdfast.transports.base import Transport
 # The names of the pending step while the gate queries the nodes, and while it takes an emergency backup.
 INSPECTING, BACKING_UP = "gate-inspection", "gate-backup"
 RETRY_S = 10
+_LOG = logging.getLogger(__name__)
 
 
 def query_id(run: ChangeRun, now: datetime) -> str:
@@ -135,6 +137,7 @@ class Gate:
 
     def _enforce(self, facts: GateFacts) -> Verdict:
         verdict = decide(self._plan, facts)
+        _LOG.info("the gate's verdict is %s", verdict.action)
         if verdict.action == "abort":
             raise aborted_error()
         if verdict.action == "refuse":

@@ -15,6 +15,7 @@ higher attempt number than any of the conflicting results. The same goes for a s
 run failed (guards.py).
 """
 
+import logging
 from collections.abc import Collection, Iterator
 from dataclasses import dataclass
 from typing import Literal, get_args
@@ -26,6 +27,7 @@ from holdfast.planning.naming import run_key
 from holdfast.planning.restores.rounds import ROUND_VARIABLES
 from holdfast.storage.base import ObjectReader
 
+_LOG = logging.getLogger(__name__)
 Status = Literal["started", "again", "done", "failed"]
 # The node name used when a record holds the result of comparing all nodes' reports.
 ALL_NODES = "-"
@@ -76,6 +78,8 @@ class Journal:
             if error.code != "object_exists":  # a concurrent poll wrote the same record
                 raise
         self._marks.add(mark)
+        fields = {"step": mark.step, "node": mark.node, "attempt": mark.attempt, "undo": mark.undo}
+        _LOG.info("%s: %s", mark.step, mark.status, extra=fields)
 
     def attempt(self, step: str, node: str) -> int:
         """Return the current attempt number. It advances after a failure, a finished round or a disagreement."""

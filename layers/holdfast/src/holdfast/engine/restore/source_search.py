@@ -105,7 +105,10 @@ def poll_source(
 def _health_findings(cluster_id: str, observed: ObservedCluster) -> Iterator[Finding]:
     for finding in check_cluster_health(observed):
         text = f"etcd is running ({observed.voters()}), so the cluster already has its newest data"
-        hint = f"To go back to an earlier state, name it: holdfast restore plan {cluster_id} latest"
+        hint = (
+            f"To bring back only deleted objects: holdfast object restore {cluster_id} latest -n NAMESPACE. "
+            f"To go back to an earlier state, name it: holdfast restore plan {cluster_id} latest"
+        )
         if (diagnosis := observed.diagnosis) and diagnosis.cure != "none":
             text, hint = f"{text}. Diagnosis: {diagnosis.summary}", cure_hint(diagnosis, cluster_id)
         yield finding.model_copy(update={"text": text, "hint": hint})

@@ -52,7 +52,7 @@ _EPOCH = re.compile(r"@?(\d{10})(?:\.(\d{1,9})|(\d{3}|\d{6}|\d{9}))?")
 _IN_UTC = re.compile(r"\b(2\d{3}-\d\d-\d\d \d\d:\d\d:\d\d) UTC")
 _FLOAT_EPOCH = re.compile(r"\d\.(\d+)e\+?0?9")
 # Go adds the zone's name to an offset of four digits.
-_OFFSET = re.compile(r"(?:utc ?|gmt ?)?([+-])(\d{1,2}?):?([0-5]\d)?(?:(?<=\d{4}) (?:[a-z]{3,5}|[+-]\d{2,4}))?")
+_OFFSET = re.compile(r"(?:utc ?|gmt ?)?([+-])(\d{1,2}?):?([0-5]\d)?(?:(?<=\d{4}) ([a-z]{3,5}|[+-]\d{2,4}))?")
 _CLOCK = re.compile(
     r"(?<![\d:+-])(\d{1,2})(?::(\d\d)(?::(\d\d)(?:[.,](\d+))?)?|(?= ?[ap]\.?m))(?![\d:])(?: ?([ap])\.?m\b\.?)?"
 )
@@ -281,9 +281,21 @@ def _named_zone(name: str) -> tzinfo | None:
         return UTC
     if offset := _OFFSET.fullmatch(name):
         size = timedelta(hours=int(offset[2]), minutes=int(offset[3] or 0))
-        return timezone(-size if offset[1] == "-" else size) if size <= timedelta(hours=14) else None
+        signed = -size if offset[1] == "-" else size
+        if offset[4] and (usual := _offsets_called(offset[4])) and signed not in usual:
+            raise _TimeError(f"contradicts itself: {offset[4].upper()} has another offset", "Give only one of them.")
+        return timezone(signed) if size <= timedelta(hours=14) else None
     key = _REGIONS.get(name) or (_zone_keys().get(name) if "/" in name else None)
     return ZoneInfo(key) if key else None
+
+
+def _offsets_called(name: str) -> set[timedelta | None]:
+    """Return the offsets that a zone's abbreviation can stand for, or none if it is unknown."""
+    if fixed := (None if name in _REGIONS else _named_zone(name)):
+        return {fixed.utcoffset(None)}
+    keys = re.findall(r"\w+/\w+", _ABBREVIATIONS.get(name) or _AMBIGUOUS.get(name, ""))
+    seasons = (datetime(2025, month, 1, tzinfo=ZoneInfo(key)) for key in keys for month in (1, 7))
+    return {each.utcoffset() for each in seasons if each.tzname() == name.upper()}
 
 
 @cache

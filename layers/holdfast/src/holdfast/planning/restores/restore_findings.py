@@ -56,7 +56,7 @@ def _run_checks(
     yield from backup_checks.check_encryption_keys(observed, backup, request)
     yield from backup_checks.check_certificates(driver, observed, backup, request, now)
     yield from node_checks.check_disk_space(observed, backup, request)
-    yield from node_checks.check_cluster_health(observed)
+    yield from node_checks.check_cluster_health(observed, spec.id)
     yield from backup_checks.check_member_names(observed, backup)
     yield from node_checks.check_unlisted_members(observed)
     if request.mode not in FILE_RESTORING_MODES:

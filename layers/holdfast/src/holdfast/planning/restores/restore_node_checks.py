@@ -224,19 +224,21 @@ def check_disk_space(observed: ObservedCluster, backup: ChosenBackup, request: C
         )
 
 
-def check_cluster_health(observed: ObservedCluster) -> Iterator[Finding]:
+def check_cluster_health(observed: ObservedCluster, cluster_id: str = "ID") -> Iterator[Finding]:
+    gentlest = f"To bring back only deleted objects: holdfast object restore {cluster_id} latest -n NAMESPACE."
     voters = observed.voters()
     if voters.has_quorum and observed.etcd and observed.etcd.is_sqlite:
         yield refuse(
             "cluster_healthy",
             "the server is running: a restore would discard everything written since the backup",
-            "To restore anyway: --allow cluster_healthy.",
+            f"{gentlest} To restore anyway: --allow cluster_healthy.",
         )
     elif voters.has_quorum:
         yield refuse(
             "cluster_healthy",
             f"the cluster is healthy ({voters}): a restore would discard everything written since the backup",
-            "To replace a single lost member: holdfast member replace. To restore anyway: --allow cluster_healthy.",
+            f"{gentlest} To replace a single lost member: holdfast member replace. "
+            "To restore anyway: --allow cluster_healthy.",
         )
 
 

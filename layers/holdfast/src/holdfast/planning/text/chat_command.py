@@ -1,10 +1,11 @@
 """Parse the text after `/holdfast`, tolerating the changes made by phone keyboards and by copy and paste."""
 
+import dataclasses
 import re
 import shlex
 import unicodedata
-from collections.abc import Iterator
-from dataclasses import dataclass
+from collections.abc import Iterator, Mapping
+from dataclasses import dataclass, field
 from difflib import get_close_matches
 
 from holdfast.errors import InvalidInputError
@@ -20,6 +21,7 @@ COMMANDS = {
     "drills": (1, 1),
     "drill": (1, 2),
     "restore": (1, 2),
+    "object restore": (1, 2),
     "rancher restore": (1, 2),
     "run": (1, 2),
     "help": (0, 0),
@@ -33,19 +35,36 @@ _ALIASES = {
     ("restore", "run"): "restore",
     ("restore", "plan"): "restore",
     ("rancher", "restore"): "rancher restore",
+    ("object", "restore"): "object restore",
     ("restore", "status"): "run",
+    ("run", "list"): "run",
     ("run", "show"): "run",
     ("run", "watch"): "run",
 }
+# The commands that only the command line has: whole groups, and the others of the groups above.
+_CLI_GROUPS = (
+    *("access", "cluster", "context", "credentials", "csr", "deploy", "doctor", "evidence", "explain", "freshness"),
+    *("member", "object", "outputs", "rancher", "recover", "report", "retention", "runbook", "snapshot"),
+)
+_CLI_SUBCOMMANDS = {
+    "backup": ("adopt", "download", "hold", "import", "index", "release", "show", "verify"),
+    "drill": ("show", "tools"),
+    "restore": ("abort", "approve", "resume"),
+}
+# A command in a hint ends with its sentence or clause.
+_SUGGESTED = re.compile(r"(?<![\w/-])holdfast [a-z].*?(?=[.,;`](?:\s|$)|$)")
+_SHORT_OPTIONS = {"n": "namespace", "a": "all-namespaces"}
 # Options take a value, flags do not. A run's progress is always posted to the chat, so --wait has no effect.
 _POINT_OPTIONS = ("at", "revision", "before-deletion")
 _OPTIONS = ("allow", "mode", *_POINT_OPTIONS)
 _FLAGS = ("new-hosts", "prevent-dangers", "wait")
-_TAKE_VALUE = (*_OPTIONS, "config")
+_TAKE_VALUE = (*_OPTIONS, "config", "name", "namespace", "kind")
+_OBJECT_OPTIONS = ("namespace", "all-namespaces", "kind", "overwrite", "decrypt")
 _RANCHER_SCOPES = {"none": "none", "kubernetesversion": "kubernetesVersion", "all": "all"}
 _ACCEPTED_OPTIONS = {
     "restore": (*_OPTIONS, *_FLAGS),
-    "backup": ("wait",),
+    "object restore": (*_OBJECT_OPTIONS, "allow", *_POINT_OPTIONS, "wait"),
+    "backup": ("name", "wait"),
     "drill": (*_POINT_OPTIONS, "wait"),
     "rancher restore": ("allow", "config", "replace", "wait"),
 }
@@ -77,6 +96,8 @@ class ChatCommand:
     config: str = "none"
     replace: bool = False
     prevent_dangers: bool = False
+    backup_name: str = ""
+    objects: Mapping[str, str | bool] = field(default_factory=dict)  # the fields of an ObjectRequest
 
     @property
     def command_line(self) -> str:
@@ -90,6 +111,12 @@ class ChatCommand:
         if self.name == "rancher restore":
             options += f" --config {self.config}" if self.config != "none" else ""
             return f"holdfast rancher restore {shlex.join(self.args)}{options}{' --replace' if self.replace else ''}"
+        if self.name == "object restore":
+            for name, value in self.objects.items():
+                options += f" --{name.replace('_', '-')}" + ("" if value is True else f" {shlex.quote(str(value))}")
+            return f"holdfast object restore {args}{point}{options}"
+        if self.name == "backup" and self.backup_name:
+            return f"holdfast backup run {args} --name {shlex.quote(self.backup_name)} --wait"
         if self.name == "restore":
             return f"holdfast restore run {args}{point}{options}"
         return {
@@ -108,6 +135,25 @@ def clean(word: str) -> str:
     return _DASHES.sub("-", word).strip(_PUNCTUATION + " ")
 
 
+def _clean_word(word: str) -> str:
+    """Like `clean`, but keep what changes the meaning: the point of `.5h`, and the star of a pattern."""
+    cleaned = clean(word)
+    if cleaned[:1].isdigit() and f".{cleaned}" in word:
+        return f".{cleaned}"
+    is_pattern = word.count("*") == 1 and f"{cleaned}*" in word
+    return f"{cleaned}*" if is_pattern and cleaned.endswith("-") else cleaned
+
+
+def works_in_chat(hint: str) -> bool:
+    """Return whether every `holdfast` command in a hint is also a chat command."""
+    try:
+        for command in _SUGGESTED.findall(hint):
+            parse_command(command)
+    except InvalidInputError:
+        return False
+    return True
+
+
 def normalize_id(text: str) -> str:
     """Normalize a typed cluster id, which a phone may have capitalized."""
     return clean("".join(_visible_characters(text))).lower()
@@ -116,11 +162,13 @@ def normalize_id(text: str) -> str:
 def parse_command(text: str) -> ChatCommand:
     """Parse a command. Raises InvalidInputError `chat_command_invalid` with a suggestion."""
     normalized = _DASH_WITHOUT_SPACE.sub(" --", "".join(_visible_characters(text)))
-    words = [word for each in normalized.split() if (word := clean(each)).strip("-")]
+    words = [word for each in normalized.split() if (word := _clean_word(each)).strip("-")]
     if words and words[0].lower().lstrip("/") == "holdfast":
         del words[0]
     positional, options = _split_options(words)
     name, rest = _split_name(positional)
+    if name == "restore" and options.keys() & {"namespace", "all-namespaces"}:
+        name = "object restore"
     _reject_unknown_options(name, options)
     min_count, max_count = COMMANDS[name]
     if not min_count <= len(rest) <= max_count:
@@ -141,7 +189,21 @@ def parse_command(text: str) -> ChatCommand:
         raise _invalid(f"{revision[:40]} is not a revision", "pass a number, such as --revision 48213")
     number = None if revision is None else int(revision)
     mode, prevents = (modes or ["etcd"])[-1], "prevent-dangers" in options
-    return ChatCommand(name, tuple(ids), allowed, mode, at, number, deleted, prevent_dangers=prevents)
+    command = ChatCommand(name, tuple(ids), allowed, mode, at, number, deleted, prevent_dangers=prevents)
+    if name == "object restore":
+        return dataclasses.replace(command, objects=_object_fields(options))
+    return dataclasses.replace(command, backup_name=options.get("name", [""])[-1].lower())
+
+
+def _object_fields(options: Mapping[str, list[str]]) -> dict[str, str | bool]:
+    if not options.keys() & {"namespace", "all-namespaces"}:
+        raise _invalid("object restore needs a namespace", "/holdfast object restore CLUSTER -n NAMESPACE")
+    fields: dict[str, str | bool] = {}
+    for option in (each for each in _OBJECT_OPTIONS if each in options):
+        if option not in _TAKE_VALUE and options[option]:
+            raise _invalid(f"--{option} takes no value", "pass it alone, or omit it")
+        fields[option.replace("-", "_")] = ",".join(options[option]).lower() if option in _TAKE_VALUE else True
+    return fields
 
 
 def _canonical_id(word: str) -> str:
@@ -170,6 +232,7 @@ def _split_options(words: list[str]) -> tuple[list[str], dict[str, list[str]]]:
     for word in words:
         name, sign, value = word.lstrip("-").partition("=")
         name, dashed = name.lower(), word.startswith("-") and not (last_option == "at" and name[:1].isdigit())
+        name = _SHORT_OPTIONS.get(name, name) if dashed else name
         if pending_option:
             options[pending_option].append(word)
             pending_option = ""
@@ -202,6 +265,10 @@ def _split_name(words: list[str]) -> tuple[str, list[str]]:
     first = words[0].lower()
     if len(words) > 2 and (alias := _ALIASES.get((first, words[1].lower()))):
         return alias, words[2:]
+    is_subcommand = len(words) > 2 and words[1].lower() in _CLI_SUBCOMMANDS.get(first, ())
+    if is_subcommand or (first in _CLI_GROUPS and not (first in ("object", "rancher") and words[1:] == ["restore"])):
+        command = " ".join(words)[:200]
+        raise _invalid("this command is only available on the command line", f"Run it there: holdfast {command}")
     if first in COMMANDS:
         return first, words[1:]
     close_matches = get_close_matches(first, COMMANDS, n=1)
