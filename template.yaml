@@ -10,7 +10,13 @@ Parameters:
   NotificationEmail:
     Type: String
     Default: ""
-    Description: Email address for all outcomes and alarms. The subscription must be confirmed once. Empty for none.
+    Description: Email address for notifications and alarms. AWS asks it to confirm two subscriptions. Empty for none.
+  NotifyRoutine:
+    Type: String
+    Default: "no"
+    AllowedValues: ["yes", "no"]
+    Description: >-
+      Set to "yes" to send everything to email and chat, including successful scheduled backups and repeated failures.
   SlackSecret:
     Type: String
     Default: ""
@@ -295,6 +301,7 @@ Conditions:
   HasAmazonQ: !Or [!Condition HasAmazonQInTeams, !Condition HasAmazonQInSlack]
   HasWebhook: !Not [!Equals [!Ref WebhookSecret, ""]]
   HasEmail: !Not [!Equals [!Ref NotificationEmail, ""]]
+  FiltersEmail: !And [!Condition HasEmail, !Equals [!Ref NotifyRoutine, "no"]]
   NamesSnapshotsBucket: !Not [!Equals [!Ref SnapshotsBucketName, ""]]
   NamesSecretsBucket: !Not [!Equals [!Ref SecretsBucketName, ""]]
   MakesSigningKey: !Equals [!Ref SigningKeyArn, stack]
@@ -1024,6 +1031,46 @@ Resources:
     Condition: HasEmail
     Properties:
       TopicArn: !Ref Topic
+      Protocol: email
+      Endpoint: !Ref NotificationEmail
+      FilterPolicy: !If [FiltersEmail, {audience: [people]}, !Ref AWS::NoValue]
+
+  # Alarms have no message attributes, so SNS drops them for any subscription with a filter, even "exists": false.
+  # They reach the email address through this topic instead, except for those whose cause Holdfast announces itself.
+  AlarmTopic:
+    Type: AWS::SNS::Topic
+    Condition: FiltersEmail
+    Properties:
+      TopicName: !Sub ${AWS::StackName}-alarms
+      DisplayName: Holdfast
+      KmsMasterKeyId: !Ref TopicKey
+
+  AlarmTopicPolicy:
+    Type: AWS::SNS::TopicPolicy
+    Condition: FiltersEmail
+    Properties:
+      Topics: [!Ref AlarmTopic]
+      PolicyDocument:
+        Version: "2012-10-17"
+        Statement:
+          - Sid: AlarmsOfThisAccount
+            Effect: Allow
+            Principal: {Service: cloudwatch.amazonaws.com}
+            Action: sns:Publish
+            Resource: !Ref AlarmTopic
+            Condition: {StringEquals: {aws:SourceAccount: !Ref AWS::AccountId}}
+          - Sid: TlsOnly
+            Effect: Deny
+            Principal: "*"
+            Action: sns:Publish
+            Resource: !Ref AlarmTopic
+            Condition: {Bool: {aws:SecureTransport: "false"}}
+
+  AlarmEmailSubscription:
+    Type: AWS::SNS::Subscription
+    Condition: FiltersEmail
+    Properties:
+      TopicArn: !Ref AlarmTopic
       Protocol: email
       Endpoint: !Ref NotificationEmail
 
@@ -2169,6 +2216,10 @@ Resources:
           PolicyDocument:
             Version: "2012-10-17"
             Statement:
+              # To tell a new failure from one that was already announced.
+              - Effect: Allow
+                Action: dynamodb:Query
+                Resource: !Sub ${Table.Arn}/index/by_start
               - Effect: Allow
                 Action: [dynamodb:GetItem, dynamodb:UpdateItem, dynamodb:DeleteItem]
                 Resource: !GetAtt Table.Arn
@@ -2229,6 +2280,10 @@ Resources:
           PolicyDocument:
             Version: "2012-10-17"
             Statement:
+              # To tell a new failure from one that was already announced.
+              - Effect: Allow
+                Action: dynamodb:Query
+                Resource: !Sub ${Table.Arn}/index/by_start
               - Effect: Allow
                 Action: s3:ListBucketMultipartUploads
                 Resource: !GetAtt SnapshotsBucket.Arn
@@ -2438,7 +2493,7 @@ Resources:
       ManagedPolicyArns:
         - !Ref TelemetryPolicy
         - !Ref TellPolicy
-        - !Ref SnapshotsKeyReadPolicy
+        - !Ref SnapshotsKeyUsePolicy
         - !If [HasStoreInVpc, !Ref VpcPolicy, !Ref AWS::NoValue]
         - !If [HasStoreCredentials, !Ref StoreCredentialsPolicy, !Ref AWS::NoValue]
         - !If [HasStoreRoles, !Ref StoreRolesPolicy, !Ref AWS::NoValue]
@@ -2453,6 +2508,9 @@ Resources:
               - Effect: Allow
                 Action: s3:GetObject
                 Resource: !Sub ${SnapshotsBucket.Arn}/*/runs/*/plan.json
+              - Effect: Allow
+                Action: s3:PutObject
+                Resource: !Sub ${SnapshotsBucket.Arn}/*/runs/*/summary.json
               - Effect: Allow
                 Action: s3:ListBucket
                 Resource: !GetAtt SnapshotsBucket.Arn
@@ -2858,6 +2916,14 @@ Resources:
           PolicyDocument:
             Version: "2012-10-17"
             Statement:
+              # The earlier schedules of a cluster that seems late.
+              - Effect: Allow
+                Action: s3:GetObject
+                Resource: !Sub ${SnapshotsBucket.Arn}/_evidence/configuration/*.json
+              # To tell a new failure from one that was already announced.
+              - Effect: Allow
+                Action: dynamodb:Query
+                Resource: !Sub ${Table.Arn}/index/by_start
               - Effect: Allow
                 Action: s3:PutObject
                 Resource: !Sub ${SnapshotsBucket.Arn}/_evidence/alerts/*.json
@@ -3302,6 +3368,7 @@ Resources:
       EventInvokeConfig: {MaximumRetryAttempts: 2, MaximumEventAgeInSeconds: 3600}
       Environment:
         Variables:
+          HOLDFAST_NOTIFY_ROUTINE: !Ref NotifyRoutine
           HOLDFAST_NOTIFY_SECRET: !Ref SlackSecret
           # An invalid Storage parameter breaks the other functions. This one must still be able to report that.
           HOLDFAST_STORAGE: "{}"
@@ -3501,6 +3568,10 @@ Resources:
           PolicyDocument:
             Version: "2012-10-17"
             Statement:
+              # The earlier schedules of a cluster that seems late.
+              - Effect: Allow
+                Action: s3:GetObject
+                Resource: !Sub ${SnapshotsBucket.Arn}/_evidence/configuration/*.json
               - Effect: Allow
                 Action: s3:PutObject
                 Resource: !Sub ${SnapshotsBucket.Arn}/_evidence/runs/*.json
@@ -3749,6 +3820,10 @@ Resources:
           PolicyDocument:
             Version: "2012-10-17"
             Statement:
+              # The earlier schedules of a cluster that seems late.
+              - Effect: Allow
+                Action: s3:GetObject
+                Resource: !Sub ${SnapshotsBucket.Arn}/_evidence/configuration/*.json
               - Effect: Allow
                 Action: [dynamodb:GetItem, dynamodb:Query]
                 Resource: !GetAtt Table.Arn
@@ -3818,14 +3893,14 @@ Resources:
       EventInvokeConfig: {MaximumRetryAttempts: 2, MaximumEventAgeInSeconds: 3600}
       Environment:
         Variables:
+          HOLDFAST_NOTIFY_ROUTINE: !Ref NotifyRoutine
           HOLDFAST_TOPIC_ARN: !Ref AmazonQTopic
           # An invalid Storage parameter breaks the other functions. This one must still be able to report that.
           HOLDFAST_STORAGE: "{}"
       Events:
         Told:
           Type: SNS
-          # No filter: SNS would drop alarms, which have no message attributes. The function skips successful scheduled
-          # runs.
+          # No filter: SNS would drop alarms, which have no message attributes. The function skips routine messages.
           Properties: {Topic: !Ref Topic}
 
   NotifyAmazonQRole:
@@ -4401,7 +4476,7 @@ Resources:
             - !Ref AWS::NoValue
           - Effect: Allow
             Action: sns:ListSubscriptionsByTopic
-            Resource: !Ref Topic
+            Resource: [!Ref Topic, !If [FiltersEmail, !Ref AlarmTopic, !Ref AWS::NoValue]]
           - Effect: Allow
             Action: cloudwatch:DescribeAlarms
             Resource: !Sub arn:${AWS::Partition}:cloudwatch:${AWS::Region}:${AWS::AccountId}:alarm:*
@@ -4567,6 +4642,36 @@ Resources:
                 kms:ViaService: !Sub "s3.${AWS::Region}.amazonaws.com"
                 kms:EncryptionContext:aws:s3:arn: !GetAtt SecretsBucket.Arn
 
+  RegistrarPolicy:
+    Type: AWS::IAM::ManagedPolicy
+    Properties:
+      Description: "Holdfast: register and update clusters with holdfast cluster apply; no secrets, no snapshots"
+      PolicyDocument:
+        Version: "2012-10-17"
+        Statement:
+          # The cluster files, the end of a pause in a continuous log, and the lease for a change of nodes or storage.
+          - Effect: Allow
+            Action: [dynamodb:DeleteItem, dynamodb:PutItem]
+            Resource: !GetAtt Table.Arn
+            Condition: {"ForAllValues:StringLike": {dynamodb:LeadingKeys: [CLUSTERS, CAPTURES, "CLUSTER#*"]}}
+          - Effect: Allow
+            Action: [scheduler:CreateSchedule, scheduler:DeleteSchedule, scheduler:UpdateSchedule]
+            Resource: !Sub arn:${AWS::Partition}:scheduler:${AWS::Region}:${AWS::AccountId}:schedule/${AWS::StackName}/*
+          - Effect: Allow
+            Action: iam:PassRole
+            Resource: !GetAtt ScheduleRole.Arn
+            Condition: {StringEquals: {iam:PassedToService: scheduler.amazonaws.com}}
+          - Effect: Allow
+            Action: s3:PutObject
+            Resource: !Sub ${SnapshotsBucket.Arn}/_evidence/configuration/*.json
+          - Effect: Allow
+            Action: kms:GenerateDataKey
+            Resource: !GetAtt SnapshotsKey.Arn
+            Condition:
+              StringEquals:
+                kms:ViaService: !Sub "s3.${AWS::Region}.amazonaws.com"
+                kms:EncryptionContext:aws:s3:arn: !GetAtt SnapshotsBucket.Arn
+
   ReviewerPolicy:
     Type: AWS::IAM::ManagedPolicy
     Properties:
@@ -4719,7 +4824,7 @@ Resources:
       Threshold: 1
       ComparisonOperator: GreaterThanOrEqualToThreshold
       TreatMissingData: notBreaching
-      AlarmActions: [!Ref Topic]
+      AlarmActions: [!Ref Topic, !If [FiltersEmail, !Ref AlarmTopic, !Ref AWS::NoValue]]
 
   ScheduleDroppedAlarm:
     Type: AWS::CloudWatch::Alarm
@@ -4734,7 +4839,7 @@ Resources:
       Threshold: 1
       ComparisonOperator: GreaterThanOrEqualToThreshold
       TreatMissingData: notBreaching
-      AlarmActions: [!Ref Topic]
+      AlarmActions: [!Ref Topic, !If [FiltersEmail, !Ref AlarmTopic, !Ref AWS::NoValue]]
 
   BackupFailedAlarm:
     Type: AWS::CloudWatch::Alarm
@@ -4764,7 +4869,7 @@ Resources:
       Threshold: 1
       ComparisonOperator: GreaterThanOrEqualToThreshold
       TreatMissingData: notBreaching
-      AlarmActions: [!Ref Topic]
+      AlarmActions: [!Ref Topic, !If [FiltersEmail, !Ref AlarmTopic, !Ref AWS::NoValue]]
 
   StoppedFailedAlarm:
     Type: AWS::CloudWatch::Alarm
@@ -4779,7 +4884,7 @@ Resources:
       Threshold: 1
       ComparisonOperator: GreaterThanOrEqualToThreshold
       TreatMissingData: notBreaching
-      AlarmActions: [!Ref Topic]
+      AlarmActions: [!Ref Topic, !If [FiltersEmail, !Ref AlarmTopic, !Ref AWS::NoValue]]
 
   RestoreFailedAlarm:
     Type: AWS::CloudWatch::Alarm
@@ -4794,7 +4899,7 @@ Resources:
       Threshold: 1
       ComparisonOperator: GreaterThanOrEqualToThreshold
       TreatMissingData: notBreaching
-      AlarmActions: [!Ref Topic]
+      AlarmActions: [!Ref Topic, !If [FiltersEmail, !Ref AlarmTopic, !Ref AWS::NoValue]]
 
   RestoreTimedOutAlarm:
     Type: AWS::CloudWatch::Alarm
@@ -4809,7 +4914,7 @@ Resources:
       Threshold: 1
       ComparisonOperator: GreaterThanOrEqualToThreshold
       TreatMissingData: notBreaching
-      AlarmActions: [!Ref Topic]
+      AlarmActions: [!Ref Topic, !If [FiltersEmail, !Ref AlarmTopic, !Ref AWS::NoValue]]
 
   RestoreStoppedFailedAlarm:
     Type: AWS::CloudWatch::Alarm
@@ -4824,7 +4929,7 @@ Resources:
       Threshold: 1
       ComparisonOperator: GreaterThanOrEqualToThreshold
       TreatMissingData: notBreaching
-      AlarmActions: [!Ref Topic]
+      AlarmActions: [!Ref Topic, !If [FiltersEmail, !Ref AlarmTopic, !Ref AWS::NoValue]]
 
   MembersDifferAlarm:
     Type: AWS::CloudWatch::Alarm
@@ -4841,7 +4946,7 @@ Resources:
       Threshold: 1
       ComparisonOperator: GreaterThanOrEqualToThreshold
       TreatMissingData: notBreaching
-      AlarmActions: [!Ref Topic]
+      AlarmActions: [!Ref Topic, !If [FiltersEmail, !Ref AlarmTopic, !Ref AWS::NoValue]]
 
   # ---------------------------------------------------------------- freshness alarms (docs/reference/metrics.md)
   BackupStaleAlarm:
@@ -4886,6 +4991,22 @@ Resources:
       AlarmDescription: Objects of a verified backup are missing from the bucket. Run holdfast freshness to find the cluster.
       Namespace: Holdfast
       MetricName: BackupObjectsGone
+      Dimensions: [{Name: Stack, Value: !Ref AWS::StackName}]
+      Statistic: Maximum
+      Period: 1800
+      EvaluationPeriods: 1
+      Threshold: 1
+      ComparisonOperator: GreaterThanOrEqualToThreshold
+      TreatMissingData: notBreaching
+      AlarmActions: [!Ref Topic]
+      OKActions: [!Ref Topic]
+
+  ClusterDegradedAlarm:
+    Type: AWS::CloudWatch::Alarm
+    Properties:
+      AlarmDescription: A backup found etcd without a quorum, full, corrupt or split. Run holdfast status to find the cluster.
+      Namespace: Holdfast
+      MetricName: ClustersDegraded
       Dimensions: [{Name: Stack, Value: !Ref AWS::StackName}]
       Statistic: Maximum
       Period: 1800
@@ -4945,8 +5066,8 @@ Resources:
       Threshold: 1
       ComparisonOperator: GreaterThanOrEqualToThreshold
       TreatMissingData: notBreaching
-      AlarmActions: [!Ref Topic]
-      OKActions: [!Ref Topic]
+      AlarmActions: [!Ref Topic, !If [FiltersEmail, !Ref AlarmTopic, !Ref AWS::NoValue]]
+      OKActions: [!Ref Topic, !If [FiltersEmail, !Ref AlarmTopic, !Ref AWS::NoValue]]
 
   EvidenceFailedAlarm:
     Type: AWS::CloudWatch::Alarm
@@ -4962,7 +5083,7 @@ Resources:
       Threshold: 1
       ComparisonOperator: GreaterThanOrEqualToThreshold
       TreatMissingData: notBreaching
-      AlarmActions: [!Ref Topic]
+      AlarmActions: [!Ref Topic, !If [FiltersEmail, !Ref AlarmTopic, !Ref AWS::NoValue]]
 
   # Uses the minimum, to ignore a store that is unreachable for only one check.
   FreshnessUnknownAlarm:
@@ -4980,8 +5101,8 @@ Resources:
       Threshold: 1
       ComparisonOperator: GreaterThanOrEqualToThreshold
       TreatMissingData: notBreaching
-      AlarmActions: [!Ref Topic]
-      OKActions: [!Ref Topic]
+      AlarmActions: [!Ref Topic, !If [FiltersEmail, !Ref AlarmTopic, !Ref AWS::NoValue]]
+      OKActions: [!Ref Topic, !If [FiltersEmail, !Ref AlarmTopic, !Ref AWS::NoValue]]
 
   # Monitors the freshness check itself: missing data also raises the alarm.
   FreshnessNotCheckedAlarm:
@@ -4997,8 +5118,8 @@ Resources:
       Threshold: 1
       ComparisonOperator: LessThanThreshold
       TreatMissingData: breaching
-      AlarmActions: [!Ref Topic]
-      OKActions: [!Ref Topic]
+      AlarmActions: [!Ref Topic, !If [FiltersEmail, !Ref AlarmTopic, !Ref AWS::NoValue]]
+      OKActions: [!Ref Topic, !If [FiltersEmail, !Ref AlarmTopic, !Ref AWS::NoValue]]
 
   CheckFreshnessFailedAlarm:
     Type: AWS::CloudWatch::Alarm
@@ -5013,7 +5134,7 @@ Resources:
       Threshold: 2
       ComparisonOperator: GreaterThanOrEqualToThreshold
       TreatMissingData: notBreaching
-      AlarmActions: [!Ref Topic]
+      AlarmActions: [!Ref Topic, !If [FiltersEmail, !Ref AlarmTopic, !Ref AWS::NoValue]]
 
   NotifySlackFailedAlarm:
     Type: AWS::CloudWatch::Alarm
@@ -5029,7 +5150,7 @@ Resources:
       Threshold: 3
       ComparisonOperator: GreaterThanOrEqualToThreshold
       TreatMissingData: notBreaching
-      AlarmActions: [!Ref Topic]
+      AlarmActions: [!Ref Topic, !If [FiltersEmail, !Ref AlarmTopic, !Ref AWS::NoValue]]
 
   NotifyWebhookFailedAlarm:
     Type: AWS::CloudWatch::Alarm
@@ -5045,7 +5166,7 @@ Resources:
       Threshold: 3
       ComparisonOperator: GreaterThanOrEqualToThreshold
       TreatMissingData: notBreaching
-      AlarmActions: [!Ref Topic]
+      AlarmActions: [!Ref Topic, !If [FiltersEmail, !Ref AlarmTopic, !Ref AWS::NoValue]]
 
   ChatFailedAlarm:
     Type: AWS::CloudWatch::Alarm
@@ -5061,7 +5182,7 @@ Resources:
       Threshold: 3
       ComparisonOperator: GreaterThanOrEqualToThreshold
       TreatMissingData: notBreaching
-      AlarmActions: [!Ref Topic]
+      AlarmActions: [!Ref Topic, !If [FiltersEmail, !Ref AlarmTopic, !Ref AWS::NoValue]]
 
   NotifyAmazonQFailedAlarm:
     Type: AWS::CloudWatch::Alarm
@@ -5077,7 +5198,7 @@ Resources:
       Threshold: 3
       ComparisonOperator: GreaterThanOrEqualToThreshold
       TreatMissingData: notBreaching
-      AlarmActions: [!Ref Topic]
+      AlarmActions: [!Ref Topic, !If [FiltersEmail, !Ref AlarmTopic, !Ref AWS::NoValue]]
 
   Dashboard:
     Type: AWS::CloudWatch::Dashboard
@@ -5225,6 +5346,9 @@ Outputs:
     Value: !Ref DrillStateMachine
   TopicArn:
     Value: !Ref Topic
+  AlarmTopicArn:
+    Condition: FiltersEmail
+    Value: !Ref AlarmTopic
   EventBus:
     Value: !Ref EventBusName
   ScheduleGroup:
@@ -5272,6 +5396,8 @@ Outputs:
     Value: !Ref ApproverPolicy
   ImporterPolicyArn:
     Value: !Ref ImporterPolicy
+  RegistrarPolicyArn:
+    Value: !Ref RegistrarPolicy
   ReviewerPolicyArn:
     Value: !Ref ReviewerPolicy
   DrillPolicyArn:

@@ -8,4 +8,4 @@ from holdfast.models.notice import SnsEvent
 
 @state("NotifySlack", SnsEvent)
 def handler(event: SnsEvent, services: Services) -> None:
-    relay_to_slack(services, event, settings().require("notify_secret"))
+    relay_to_slack(services, event, settings().require("notify_secret"), routine=settings().notify_routine == "yes")

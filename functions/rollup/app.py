@@ -8,7 +8,6 @@ from holdfast.models.rollup import RolledUp, RollupEvent
 
 @state("Rollup", RollupEvent)
 def handler(event: RollupEvent, services: Services) -> RolledUp:
-    logger.append_keys(cluster=event.cluster)
     result = roll_up(services, event.cluster)
     if result.unsigned:
         logger.warning("segments stay unsigned: the table does not vouch for them", extra={"count": result.unsigned})

@@ -30,6 +30,20 @@ class UnusedGrant:
 
 UNUSED: tuple[UnusedGrant, ...] = (
     UnusedGrant(".*TelemetryPolicy", ".*", ".*", "the gate checks no logs and traces"),
+    UnusedGrant(
+        "RegistrarPolicy",
+        ".*",
+        ".*",
+        "its session is also denied the secrets, so it counts as a trial",
+        timing_dependent=True,
+    ),
+    UnusedGrant(
+        "(CheckFreshness|ChatWorker|AmazonQAnswer)Role",
+        "s3:GetObject|dynamodb:Query",
+        r".*/_evidence/configuration/.*|.*/index/by_start",
+        "only for a cluster that is late",
+        timing_dependent=True,
+    ),
     UnusedGrant("ImporterPolicy", "kms:Decrypt", ".*", "S3 may need it to write with a bucket key"),
     UnusedGrant("BackupVerifyRole", "s3:AbortMultipartUpload", ".*", "an index above 8 MiB whose upload fails"),
     UnusedGrant(

@@ -68,6 +68,7 @@ WRITERS = sorted(
         "BreakGlassRole",
         "DrillPolicy",
         "ImporterPolicy",
+        "RegistrarPolicy",
         "ReviewerPolicy",
         "OperatorPolicy",
         "SecretRevealPolicy",
@@ -368,6 +369,24 @@ def test_the_api_finds_and_shows_objects(ground: RoleScene) -> None:
     assert set(api.get(f"{backup}/object?{secret}").value["object"]["data"].values()) == {"***"}
     assert api.get(f"{backup}/objects?namespace=team-03").value["objects"]
     assert api.get(f"{backup}/changes/{found['last_backup']}").value["changes"] == []
+
+
+def test_a_pipeline_registers_changes_and_removes_clusters_without_reading_secrets(
+    ground: RoleScene, tmp_path: Path
+) -> None:
+    product, file = ground.product, tmp_path / "from-git.json"
+    spec = product.apply("from-git").model_dump(mode="json", exclude_defaults=True)
+    policies = [physical_id(product, f"{name}Policy") for name in ("Auditor", "Registrar")]
+    role = make_role(product.client("iam"), "pipeline", *policies)
+    services = services_as(product, session_as(product, role, TRIAL))
+    for cron in ("0 2 1 1 *", "0 3 1 1 *"):
+        file.write_text(json.dumps(spec | {"schedule": {"cron": cron}}))
+        result = holdfast("cluster", "apply", "-f", str(tmp_path), services=services)
+        assert (result.code, "secrets were not checked" in result.stderr) == (0, True), result.stderr
+        assert "audit trail" not in result.stderr
+    assert product.services.schedules.get("from-git") is not None
+    assert holdfast("cluster", "remove", "from-git", services=services).code == 0
+    assert product.services.schedules.get("from-git") is None
 
 
 def test_only_importers_turn_files_into_signed_backups(ground: RoleScene, tmp_path: Path) -> None:

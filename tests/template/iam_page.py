@@ -36,6 +36,7 @@ Attach these managed policies to users, groups or permission sets. Outputs such 
 | `AuditorPolicy` | read-only access. To use the command line, holders of the other policies need this one too |
 | `OperatorPolicy` | starting drills, starting and aborting runs, holding backups, accepting suspicious backups |
 | `ImporterPolicy` | with `OperatorPolicy`: [importing files](../how-to/import.md) as signed backups |
+| `RegistrarPolicy` | registering, changing and removing clusters, for example [from git](../how-to/git.md) |
 | `ApproverPolicy` | approving restores |
 | `ReviewerPolicy` | signing off [evidence](evidence.md) and accepting gaps in it |
 | `DrillPolicy` | `holdfast drill run --here` |
@@ -46,13 +47,9 @@ Attach these managed policies to users, groups or permission sets. Outputs such 
 Only `ObjectReaderPolicy` and `DrillPolicy` allow reading snapshots, which contain the cluster's Secrets.
 `ImporterPolicy` allows reading those that wait to be imported. None of the policies allows connecting to nodes.
 
-To register, move and remove clusters, add your own policy with:
-
-- `dynamodb:PutItem` and `dynamodb:DeleteItem` on the table
-- `scheduler:CreateSchedule`, `scheduler:UpdateSchedule` and `scheduler:DeleteSchedule` on the stack's schedules, and
-  `iam:PassRole` on `ScheduleRole`
-- the permissions to write [the audit trail](evidence.md#permissions)
-- `secretsmanager:GetSecretValue` on the secrets named in the cluster file
+Guard `RegistrarPolicy` as you would an administrator's. A cluster file decides where credentials and backups are sent,
+and IAM cannot tell a cluster's lease from its run records, so the policy allows writing both. With
+`secretsmanager:GetSecretValue` on the secrets that a file names, `cluster apply` also checks those.
 
 `BreakGlassRole` is for emergencies and requires MFA. It is the only way for a person to release holds, bypass
 governance locks, delete objects manually, read secrets bundles, and change the buckets' policies, lifecycle and lock

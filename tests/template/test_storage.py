@@ -7,6 +7,7 @@ from typing import Any
 
 import pytest
 
+from holdfast.planning.text.notices import ANNOUNCED_ALARMS
 from holdfast.state import items
 from template.stack import ROOT, declared_machines, resources, stack, statements
 
@@ -228,7 +229,8 @@ def test_every_alarm_notifies_the_topic() -> None:
     alarms = resources("AWS::CloudWatch::Alarm")
     assert len(alarms) >= 8
     for name, alarm in alarms.items():
-        assert alarm["AlarmActions"] == [{"Ref": "Topic"}], name
+        mail = [{"Fn::If": ["FiltersEmail", {"Ref": "AlarmTopic"}, {"Ref": "AWS::NoValue"}]}]
+        assert alarm["AlarmActions"] == [{"Ref": "Topic"}, *([] if name in ANNOUNCED_ALARMS else mail)], name
         missing = "breaching" if name == "FreshnessNotCheckedAlarm" else "notBreaching"
         assert alarm["TreatMissingData"] == missing, name
 

@@ -88,6 +88,22 @@ def test_a_function_reports_a_lost_cluster_as_lost(
             assert json.loads(str(raised.value))["code"] == code
 
 
+def test_a_function_logs_one_line_with_its_cluster_and_phase_and_no_payload() -> None:
+    code = (
+        "import logging; from unit.test_handler import *\n"
+        "from holdfast.handler import logger\n"
+        "handler_that(None)(EVENT, Context()); logging.getLogger('holdfast.engine.restore.journal').info('a step')"
+    )
+    environment = os.environ | {"AWS_LAMBDA_FUNCTION_NAME": "f", "PYTHONPATH": os.pathsep.join(sys.path)}
+    output = subprocess.run([sys.executable, "-c", code], env=environment, capture_output=True, text=True, check=True)
+    lines = [line for line in map(json.loads, output.stdout.splitlines()) if "message" in line]
+    assert [(each["message"], each["cluster"], each["phase"]) for each in lines] == [
+        ("Test is done", "prod-1", "Test"),
+        ("a step", "prod-1", "Test"),
+    ]
+    assert "scheduled_time" not in output.stdout
+
+
 def test_unclassified_error_is_permanent() -> None:
     with pytest.raises(PermanentError) as raised:
         call(handler_that(KeyError("x")), EVENT)

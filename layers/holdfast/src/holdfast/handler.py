@@ -5,7 +5,9 @@ Step Functions matches errors by class name, so each error is re-raised as its f
 """
 
 import json
+import logging
 import os
+import re
 from collections.abc import Callable, Iterable, Iterator, Mapping
 from contextlib import contextmanager
 from contextvars import ContextVar
@@ -28,11 +30,13 @@ from holdfast.errors import (
     PermanentError,
 )
 from holdfast.models.run import Outcome
+from holdfast.planning.text.log_query import log_query
 from holdfast.settings import Settings
 from holdfast.wiring import AwsServices
 
 logger = Logger(service="holdfast")
 metrics = Metrics(namespace="Holdfast", service="holdfast")
+_ID = re.compile(r"[\w.-]{1,100}")
 
 type Work[E: BaseModel] = Callable[[E, Services], BaseModel | None]
 type Handler = Callable[[dict[str, Any], LambdaContext], Any]
@@ -45,6 +49,16 @@ class _Caller(NamedTuple):
 
 _caller: ContextVar[_Caller | None] = ContextVar("caller", default=None)
 logger.addFilter(lambda _record: _caller.get() is None)
+
+
+def _is_wanted(record: logging.LogRecord) -> bool:
+    """Drop the engine's lines about its steps outside Lambda, where standard output belongs to a command."""
+    return record.name == "holdfast" or record.levelno > logging.INFO or "AWS_LAMBDA_FUNCTION_NAME" in os.environ
+
+
+logger.registered_handler.addFilter(_is_wanted)
+# The fields of a result that say what was decided. Other fields may hold user data, and are never logged.
+_DECISIONS = ("status", "result", "done", "backup_id", "step", "checked", "late", "told")
 
 
 class RunEnded(Exception):  # noqa: N818 - the raising function itself has not failed
@@ -104,18 +118,25 @@ def state[E: BaseModel](phase: str, event_type: type[E]) -> Callable[[Work[E]], 
     def decorate(work: Work[E]) -> Handler:
         @wraps(work)
         def handle(event: dict[str, Any], _context: LambdaContext) -> Any:
+            keys = {"phase": phase}
             try:
-                result = work(parse(event_type, event), _current_services())
+                parsed = parse(event_type, event)
+                keys |= _subject_keys(parsed)
+                if not _caller.get():
+                    logger.append_keys(**keys)
+                result = work(parsed, _current_services())
             except RunEnded as ended:
+                logger.info("the run has ended", extra=_decisions(ended.outcome))
                 raise ended.as_error() from None
             except Exception as error:
                 # This is the only place where unexpected exceptions are classified.
-                classified = _explained(classify_error(error))
+                classified = _explained(classify_error(error, keys))
                 logger.exception(
                     classified.message, extra={"code": classified.code, "family": classified.family, "phase": phase}
                 )
                 _count(f"{phase}Failed")
                 raise for_step_functions(classified, phase) from None
+            logger.info("%s is done", phase, extra=_decisions(result))
             _count(f"{phase}Done")
             return None if result is None else result.model_dump(mode="json")
 
@@ -128,6 +149,23 @@ def state[E: BaseModel](phase: str, event_type: type[E]) -> Callable[[Work[E]], 
         return handler
 
     return decorate
+
+
+def _subject_keys(event: BaseModel) -> dict[str, str]:
+    """Return the cluster and the run that an event is about, as far as it names them."""
+    sources = (getattr(event, "run", None), event, getattr(event, "request", None), getattr(event, "input", None))
+    keys: dict[str, str] = {}
+    for key, field in (("cluster", "cluster_id"), ("cluster", "cluster"), ("run", "run_id"), ("run", "execution")):
+        for source in sources:
+            value = source.get(field) if isinstance(source, dict) else getattr(source, field, None)
+            if isinstance(value, str) and _ID.fullmatch(value):
+                keys.setdefault(key, value)
+    return keys
+
+
+def _decisions(result: BaseModel | None) -> dict[str, object]:
+    values = ((name, getattr(result, name, None)) for name in _DECISIONS)
+    return {name: value for name, value in values if isinstance(value, int) or _ID.fullmatch(str(value or ""))}
 
 
 def _count(name: str) -> None:
@@ -178,12 +216,13 @@ def _field_error(event_type: type[BaseModel], error: ErrorDetails) -> str:
     return f"{field}: {error['msg'].removeprefix('Value error, ')}"
 
 
-def classify_error(error: Exception) -> HoldfastError:
-    """Return the error as a HoldfastError. Unknown errors are permanent."""
+def classify_error(error: Exception, log_keys: Mapping[str, str] | None = None) -> HoldfastError:
+    """Return the error as a HoldfastError. Unknown errors are permanent. `log_keys` find their stack trace."""
     if isinstance(error, HoldfastError):
         return error
     text = f"{type(error).__name__}: {error}"[:500]
-    return PermanentError("unclassified", text, hint="see the stack trace in the function's log")
+    query = log_query(os.environ.get("HOLDFAST_STACK_NAME", "STACK"), level="ERROR", **(log_keys or {}))
+    return PermanentError("unclassified", text, hint=f"see the stack trace in the function's log: {query}")
 
 
 def _explained(error: HoldfastError) -> HoldfastError:

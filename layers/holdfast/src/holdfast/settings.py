@@ -49,6 +49,7 @@ class Settings(Model):
     stack_name: str = "holdfast"
     four_eyes: Literal["yes", "no"] = "no"
     scheduled_drills: Literal["yes", "no"] = "yes"
+    notify_routine: Literal["yes", "no"] = "no"
     notify_secret: str = ""
     chat_secret: str = ""
     chat_channel: str = ""

@@ -44,6 +44,7 @@ from holdfast.planning.naming import (
     run_key,
 )
 from holdfast.planning.text.failure import error_of, phase_of
+from holdfast.planning.text.last_runs import RUNS_TO_COMPARE, compared_with_earlier
 from holdfast.planning.text.listing import describe_gaps
 
 REPORT = "report.json"
@@ -218,6 +219,8 @@ def _clean_up(services: Services, run: BackupRun) -> tuple[str, ...]:
 
 def _conclude(services: Services, outcome: Outcome) -> Outcome:
     """Store the outcome and release the lease before notifying, so that a subscriber can start the next run at once."""
+    with suppress(HoldfastError):  # without the earlier runs, a failure is announced as new
+        outcome = compared_with_earlier(outcome, services.runs.list(outcome.cluster_id, RUNS_TO_COMPARE))
     outcome = _store_report(services, outcome)
     try:
         services.runs.close(outcome)

@@ -170,11 +170,12 @@ class _Inspection:
         facts["secrets"] = self._try("secrets' keys", "secretsmanager:ListSecrets", self._secrets) or ()
         if group := stack.outputs.get("ScheduleGroup"):
             facts["schedules"] = self._try("schedules", "scheduler:ListSchedules", lambda: self._schedules(group))
-        if topic := stack.outputs.get("TopicArn"):
-            subscriptions = self._try(
-                "subscriptions", "sns:ListSubscriptionsByTopic", lambda: self._subscriptions(topic)
+        if topics := [stack.outputs[name] for name in ("TopicArn", "AlarmTopicArn") if stack.outputs.get(name)]:
+            facts["subscriptions"] = self._try(
+                "subscriptions",
+                "sns:ListSubscriptionsByTopic",
+                lambda: tuple(each for topic in topics for each in self._subscriptions(topic)),
             )
-            facts["subscriptions"] = subscriptions
         if subnets := tuple(filter(None, stack.parameters.get("SubnetIds", "").split(","))):
             permissions = "ec2:DescribeSubnets, ec2:DescribeRouteTables, ec2:DescribeVpcEndpoints"
             facts["network"] = self._try("network", permissions, lambda: describe_network(self._client("ec2"), subnets))

@@ -50,6 +50,8 @@ class Freshness(Model):
     # The longest gap between scheduled times, plus the grace period. None if no backup is expected.
     expected_s: int | None = None
     missed: int = 0  # the number of scheduled backups that are overdue
+    # The state is `never`, but the first scheduled backup is not overdue yet.
+    awaits_first_backup: bool = Field(default=False, exclude_if=lambda value: not value)
     suspicious: bool = False  # the newest backup's content suggests data loss
     findings: tuple[Finding, ...] = ()
     last_drill: DrillEntry | None = None  # the latest drill, whether or not it passed
@@ -80,7 +82,18 @@ class Freshness(Model):
     @property
     def late(self) -> bool:
         """Whether a scheduled backup is overdue."""
-        return self.state in ("stale", "never")
+        return self.state in ("stale", "never") and not self.awaits_first_backup
+
+    @property
+    def has_warnings(self) -> bool:
+        return any(finding.level == "warn" for finding in self.findings)
+
+    @property
+    def causes(self) -> tuple[Finding, ...]:
+        """The findings to show to people. If backups fail, it goes without saying that they are late."""
+        is_failing = any(finding.code == "backup_failed" for finding in self.findings)
+        symptoms = ("backup_stale", "never_backed_up") if is_failing else ()
+        return tuple(finding for finding in self.findings if finding.code not in symptoms)
 
     @property
     def needs_attention(self) -> bool:
@@ -100,6 +113,8 @@ class FreshnessChange(Model):
     checked_at: Utc
     worse: tuple[Freshness, ...] = ()  # clusters with findings that differ from those last reported
     cleared: tuple[ClusterId, ...] = ()
+    # Backups became late or caught up, and the outcomes of their runs have already told people so.
+    is_known: bool = Field(default=False, exclude_if=lambda value: not value)
 
 
 class ClearedFreshness(Model):

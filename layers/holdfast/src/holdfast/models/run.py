@@ -325,6 +325,12 @@ class Outcome(StoredModel):
     unlisted: str = Field(default="", exclude_if=lambda value: not value)
     # Set if this backup shows that the cluster has lost its data. The first warning then describes it.
     lost_data: LostData | None = Field(default=None, exclude_if=lambda value: value is None)
+    # In a request for approval: what the approver must know about the plan, as lines of text.
+    summary: tuple[str, ...] = Field(default=(), exclude_if=lambda value: not value)
+    # The backup failed with the same code as the previous one.
+    repeated: bool = Field(default=False, exclude_if=lambda value: not value)
+    # The backup succeeded, and the previous one had failed.
+    recovered: bool = Field(default=False, exclude_if=lambda value: not value)
 
     @property
     def is_merge(self) -> bool:

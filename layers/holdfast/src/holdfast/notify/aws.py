@@ -11,6 +11,7 @@ from holdfast.models.deletions import DeletionNotice
 from holdfast.models.freshness import ClearedFreshness, Freshness, FreshnessChange
 from holdfast.models.run import Outcome
 from holdfast.notify import freshness_message, message
+from holdfast.planning.text.last_runs import is_routine_outcome
 
 SOURCE = "holdfast"
 # The limit of one PutEvents call (EventBridge API reference).
@@ -44,6 +45,7 @@ class AwsNotifier:
                 f"the message about {outcome.run_id}",
                 message.subject(outcome),
                 message.body(outcome),
+                audience="programs" if is_routine_outcome(outcome) else "people",
                 cluster=outcome.cluster_id,
                 kind=outcome.kind,
                 status=outcome.status,
@@ -59,6 +61,7 @@ class AwsNotifier:
                 "the message about backup freshness",
                 freshness_message.subject(change),
                 freshness_message.body(change),
+                audience="programs" if change.is_known else "people",
                 status="freshness",
             )
 
@@ -67,6 +70,7 @@ class AwsNotifier:
             f"the message about deletions in {notice.cluster_id}",
             message.subject_line(notice.subject),
             notice.text,
+            audience="people",
             cluster=notice.cluster_id,
             status="deletion",
         )

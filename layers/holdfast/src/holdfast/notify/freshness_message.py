@@ -15,14 +15,16 @@ DETAIL_TYPE = "Holdfast Freshness Changed"
 def subject(change: FreshnessChange) -> str:
     if emptied := [each.cluster_id for each in change.worse if each.lost_data]:
         others = f"; {len(change.worse)} clusters need attention" if len(change.worse) > 1 else ""
-        return subject_line(f"Holdfast: {emptied[0]} has lost its data{others}")
+        return subject_line(f"Holdfast: {emptied[0]} has lost its data; restore it{others}")
     if len(change.worse) == 1:
         (only,) = change.worse
-        return subject_line(f"Holdfast: {only.cluster_id}: {', '.join(finding.code for finding in only.findings)}")
+        return subject_line(
+            f"Holdfast: check {only.cluster_id}: {', '.join(finding.code for finding in only.findings)}"
+        )
     if change.worse:
         return subject_line(f"Holdfast: {len(change.worse)} clusters need attention")
     clusters = change.cleared[0] if len(change.cleared) == 1 else f"{len(change.cleared)} clusters"
-    return subject_line(f"Holdfast: {clusters}: all findings resolved")
+    return subject_line(f"Holdfast: {clusters}: all findings resolved; nothing to do")
 
 
 def body(change: FreshnessChange) -> str:

@@ -12,12 +12,16 @@ _MAX_TEXT_LENGTH = 2000
 
 
 def subject(outcome: Outcome) -> str:
-    """Return the subject: the cluster, the status and the error code, if any."""
+    """Return the subject: the cluster, the status, the error code if any, and what the reader must do."""
     if outcome.lost_data:
-        return subject_line(f"Holdfast: {outcome.cluster_id} has lost its data")
+        return subject_line(f"Holdfast: {outcome.cluster_id} has lost its data; restore it")
+    if outcome.status == "running":
+        return subject_line(f"Holdfast: approve or deny the {_job(outcome)} of {outcome.cluster_id}")
+    if outcome.recovered:
+        return subject_line(f"Holdfast: backup of {outcome.cluster_id} succeeded again; nothing to do")
     text = f"Holdfast: {_job(outcome)} of {outcome.cluster_id} {outcome.status}"
     if outcome.error is not None:
-        text += f" ({outcome.error.display_code})"
+        text += f" ({outcome.error.display_code}); fix the cause"
     return subject_line(text)
 
 
@@ -34,6 +38,7 @@ def body(outcome: Outcome) -> str:
         "",
         *_error_lines(outcome),
         *_figure_lines(outcome.figures),
+        *([*(_one_line(line) for line in outcome.summary), ""] if outcome.summary else []),
         *(f"Warning: {_one_line(warning)}" for warning in outcome.warnings),
         *([f"Backup:  {outcome.backup_id}"] if outcome.backup_id else []),
         *([f"Next:    a fresh backup has started: {outcome.followed_by}"] if outcome.followed_by else []),

@@ -84,7 +84,7 @@ def last_restored_id(cluster: "Freshness") -> str:
 
 def finding_lines(cluster: "Freshness") -> Iterator[str]:
     """Yield each finding with its hint, after an empty line."""
-    for finding in cluster.findings:
+    for finding in cluster.causes:
         yield ""
         yield f"{cluster.cluster_id}: {_LEVEL_PREFIXES[finding.level]}{finding.text} ({finding.code})"
         if finding.hint:

@@ -47,6 +47,13 @@ def _view(fleet: "FleetStatus") -> "Iterator[RenderableType]":
 
     yield headline(fleet.clusters)
     yield from filter(None, [objects_only_summary(fleet.clusters)])
+    for each in fleet.clusters:
+        yield from finding_lines(each)
+        for run in each.runs:
+            if run.job != "backup":
+                yield ""
+                yield f"{each.cluster_id}: the {JOB_NAMES[run.job]} {run.run_id} {run.text}"
+                yield f"hint: {run.hint}"
     yield ""
     drop = ("EXPECTED", "DRIVER", "NEXT BACKUP")
     wide = ("BACKUP", "MISSED", "DRILLED BACKUP")
@@ -60,13 +67,6 @@ def _view(fleet: "FleetStatus") -> "Iterator[RenderableType]":
         for each in fleet.clusters
     )
     yield table((*COLUMNS, *log, *wide), rows, right=("LAST VERIFIED", "MISSED"), drop=drop, wide=wide)
-    for each in fleet.clusters:
-        yield from finding_lines(each)
-        for run in each.runs:
-            if run.job != "backup":
-                yield ""
-                yield f"{each.cluster_id}: the {JOB_NAMES[run.job]} {run.run_id} {run.text}"
-                yield f"hint: {run.hint}"
 
 
 def _row(cluster: "ClusterStatus") -> "tuple[str | Text, ...]":

@@ -40,9 +40,10 @@ from holdfast.planning.continuous.proof import (
     wait_for_capture,
 )
 from holdfast.planning.continuous.recoverable import find_recoverable
+from holdfast.planning.text.log_query import log_query
 
 _STAGE = "log"
-_UNFINISHED = "the comparison did not finish; see the log of the function backup-compare"
+_UNFINISHED = f"the comparison did not finish; see the log: {log_query(phase='Compare')}"
 _RESULTS: dict[str, ProofResult] = {"log_mismatch": "mismatch", "log_damaged": "damaged"}
 
 

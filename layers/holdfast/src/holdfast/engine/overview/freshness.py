@@ -8,6 +8,7 @@ objects. The objects themselves are fetched only to explain a finding. The recor
 continuous log adds the requests that engine/continuous/status.py describes.
 """
 
+import logging
 from collections.abc import Callable, Collection, Mapping, Sequence
 from concurrent.futures import ThreadPoolExecutor
 from datetime import datetime, timedelta
@@ -29,6 +30,7 @@ from holdfast.models.cluster import ClusterSpec
 from holdfast.models.freshness import Freshness, FreshnessReport, FreshnessSummary, GoodBackup
 from holdfast.models.log_status import LogStatus
 from holdfast.models.plan import Finding, refuse, warn
+from holdfast.planning.backups.cluster_findings import warning_findings
 from holdfast.planning.backups.suspicion import entries_until
 from holdfast.planning.drills.results import drill_findings, restored_backup
 from holdfast.planning.lifecycle.data_loss import with_diagnosis_first
@@ -38,6 +40,7 @@ from holdfast.planning.lifecycle.standing import Standing, own_or_imported, veri
 from holdfast.planning.naming import GZIPPED_SNAPSHOT, MANIFEST, SNAPSHOT, backup_prefix
 from holdfast.planning.schedules.freshness import (
     CLOCK_SKEW,
+    LATE_CODES,
     ObservedBackup,
     changes,
     codes,
@@ -46,8 +49,10 @@ from holdfast.planning.schedules.freshness import (
 )
 from holdfast.planning.schedules.groups import with_effective_schedules
 from holdfast.planning.text.figures import minute, plural
+from holdfast.planning.text.last_runs import RUNS_TO_COMPARE, failing_backup, has_recovered
 from holdfast.storage.base import ObjectInfo, ObjectReader
 
+_LOG = logging.getLogger(__name__)
 THREADS = 16
 # If this many backups in a row have lost their objects, the search assumes that the bucket was emptied, and stops.
 MAX_BACKUPS_CHECKED = 20
@@ -170,7 +175,12 @@ def _check_cluster(
     # A backup that has lost objects still shows what the cluster held, so it takes part in the comparisons.
     judged = [each.model_copy(update={"state": "damaged"}) if each.backup_id in defects else each for each in entries]
     findings += rewind_findings(find_rewinds(judged, find_future_dated(reader, judged, now)))
-    result = freshness(spec, complete, findings, _suspicions(reader, judged, complete, now), now)
+    suspicions = _suspicions(reader, judged, complete, now)
+    result = freshness(spec, complete, findings, suspicions, now)
+    if result.late and services:
+        from holdfast.engine.overview.past_schedules import past_schedules  # `holdfast status` must start quickly
+
+        result = freshness(spec, complete, findings, suspicions, now, past_schedules(services, spec, result.at))
     if result.suspicious:
         from holdfast.engine.restore.diagnosis import diagnose_cluster  # `holdfast status` must start quickly
 
@@ -271,7 +281,7 @@ def _warning_findings(reader: ObjectReader, present: Sequence[BackupEntry]) -> l
         return []
     report = none_on("report_unreadable", lambda: read_report(reader, newest.cluster_id, newest.backup_id))
     when = f"as of the backup of {minute(newest.taken_at)}"
-    return [warn(each.code, f"{each.text} ({when})", each.hint) for each in (report.cluster_warnings if report else ())]
+    return warning_findings(report.cluster_warnings if report else (), when)
 
 
 def _complete_backups(
@@ -389,16 +399,34 @@ def report_changes(services: Services, report: FreshnessReport) -> bool:
 
     The findings are saved only after they are published, so a crash repeats a message instead of losing it.
     """
-    change = changes(report, services.freshness_notes.told())
+    reported = services.freshness_notes.told()
+    change = changes(report, reported)
     if change is None:
         return False
-    services.notifier.publish_freshness(change)
+    current = {each.cluster_id: codes(each) for each in change.worse} | dict.fromkeys(change.cleared, ())
+    is_known = all(_is_known(services, name, reported.get(name, ()), found) for name, found in current.items())
+    services.notifier.publish_freshness(change.model_copy(update={"is_known": is_known}))
+    for name, found in current.items():
+        _LOG.info("findings changed", extra={"cluster": name, "codes": found})
     for cluster in change.worse:
         record_alert(services, cluster.cluster_id, codes(cluster))
         services.freshness_notes.remember(cluster.cluster_id, codes(cluster))
     for cluster_id in change.cleared:
         services.freshness_notes.remember(cluster_id, ())
     return True
+
+
+def _is_known(services: Services, cluster_id: str, before: Collection[str], after: Collection[str]) -> bool:
+    """Return whether the change only repeats the message about a failed backup, or about the next one that worked."""
+    if not set(before) ^ set(after) <= LATE_CODES:
+        return False
+    try:
+        records = services.runs.list(cluster_id, RUNS_TO_COMPARE)
+    except HoldfastError:
+        return False
+    if LATE_CODES & set(after):
+        return failing_backup(records) is not None
+    return has_recovered(records, services.clock())
 
 
 def summary(report: FreshnessReport, *, notified: bool) -> FreshnessSummary:

@@ -3,6 +3,7 @@
 Each cluster needs a freshness check, one query for its newest runs, and one Step Functions call per unfinished run.
 """
 
+import re
 from collections.abc import Sequence
 from concurrent.futures import ThreadPoolExecutor
 from datetime import datetime, timedelta
@@ -131,6 +132,9 @@ def severity_key(cluster: Freshness) -> tuple[int, int, str]:
         rank = 0
     elif cluster.state == "never":
         rank = 1
+    elif cluster.needs_attention:
+        rank = 2
     else:
-        rank = 2 if cluster.needs_attention else 3
-    return rank, -cluster.missed, cluster.cluster_id
+        rank = 3 if cluster.has_warnings else 4
+    # Padding the numbers puts prod-2 before prod-10.
+    return rank, -cluster.missed, re.sub(r"\d+", lambda number: number[0].zfill(20), cluster.cluster_id)

@@ -26,8 +26,6 @@ SMALL_DATABASE_BYTES = 64 * 1024**2
 # certificates, this one is not renewed automatically.
 EXPIRY_WARNING_PERIOD = timedelta(days=14)
 CONTROL_PLANE_WARNING_PERIOD = timedelta(days=30)
-# The warnings that foretell or show an outage. Those of the newest backup are findings of the cluster.
-_CLUSTER_WARNINGS = ("certificate_expires", "database_near_quota", "nospace_alarm", ETCD_CLUSTERS_DIFFER)
 
 
 def backup_findings(facts: EtcdFacts, *, through_nodes: bool = False) -> tuple[Finding, ...]:
@@ -67,7 +65,7 @@ def cluster_warnings(findings: Sequence[Finding], cluster_id: str) -> tuple[Clus
     return tuple(
         ClusterWarning(code=each.code, text=each.text, hint=each.hint.replace("status ID", f"status {cluster_id}"))
         for each in findings
-        if each.level == "warn" and each.code in _CLUSTER_WARNINGS
+        if each.level == "warn"
     )
 
 
@@ -77,7 +75,7 @@ def _quorum(facts: EtcdFacts) -> Iterator[Finding]:
             "quorum_lost",
             "no member has a leader: the quorum is lost, or an election is running. The snapshot holds one member's "
             "state and may lack the latest writes",
-            "Keep this backup: it may be the newest state available. Then recover the lost members, or restore.",
+            "Keep this backup: it may be the newest state available. To find the cause: holdfast member status ID",
         )
 
 

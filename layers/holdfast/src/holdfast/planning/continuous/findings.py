@@ -16,6 +16,7 @@ from holdfast.planning.continuous.keys import parse_timeline_id
 from holdfast.planning.continuous.proof import MAX_LAG, describe_proof
 from holdfast.planning.continuous.timeline_text import gap_text, gaps_to_report
 from holdfast.planning.text.figures import age, minute, moment
+from holdfast.planning.text.log_query import log_query
 
 # The time that a backup has to get its proof, and that a new log has to get its first backup.
 _GRACE = timedelta(hours=1)
@@ -135,7 +136,8 @@ def _current_proof(facts: LogFacts, now: datetime) -> LogProof | None:
 
 def _capture_findings(facts: LogFacts, status: LogStatus, now: datetime) -> Iterator[Finding]:
     name, survey = facts.cluster_id, facts.survey
-    hint = f"Test the connection: holdfast cluster check {name}. Then read the log of the function capture."
+    query = log_query(phase="Capture", cluster=name)
+    hint = f"Test the connection: holdfast cluster check {name}. Then read the log of the function capture: {query}"
     if status.lag_s is None:
         yield refuse("log_not_started", f"{name} has continuous backup, but no capture has succeeded", hint)
     elif status.lag_s > MAX_LAG.total_seconds() and not _has_resumed(facts.capture, now - MAX_LAG):
@@ -149,7 +151,7 @@ def _capture_findings(facts: LogFacts, status: LogStatus, now: datetime) -> Iter
         )
     if survey.unsigned_since and survey.at - survey.unsigned_since > _ROLLUP_OVERDUE_AFTER:
         text = f"the log since {minute(survey.unsigned_since)} is in no roll-up, so it is not signed or locked"
-        yield refuse("log_rollup_overdue", text, "Read the log of the function rollup.")
+        yield refuse("log_rollup_overdue", text, f"Read the log of the function rollup: {log_query(phase='Rollup')}")
 
 
 def _gap_findings(cluster_id: str, status: LogStatus, now: datetime, *, is_resuming: bool) -> Iterator[Finding]:

@@ -15,6 +15,7 @@ from holdfast.planning.drills.schedule import SCHEDULER, is_nightly
 from holdfast.planning.lifecycle.standing import is_verified
 from holdfast.planning.naming import parse_backup_id
 from holdfast.planning.text.figures import human_seconds, minute
+from holdfast.planning.text.log_query import log_query
 
 OVERDUE_AFTER = timedelta(days=2)
 # The result of a point's drill counts until the next weekly one is overdue.
@@ -137,7 +138,8 @@ def drill_findings(spec: ClusterSpec, results: DrillResults, now: datetime) -> I
         yield warn("drill_inconclusive", *_explain(inconclusive, "was inconclusive"))
     if isinstance(latest, DrillRecord) and latest.started_by == SCHEDULER and is_overdue(spec, latest, now):
         text = f"no drill has finished since {minute(latest.requested_at)}"
-        hint = f"Check the log of the function schedule-drills, then run: holdfast drill run {spec.id}"
+        query = log_query(phase="ScheduleDrills")
+        hint = f"Check the log of the function schedule-drills: {query}. Then run: holdfast drill run {spec.id}"
         yield warn("drill_overdue", text, hint)
     if restored and target and (seconds := restored.restore_seconds or 0) > target:
         text = f"restoring {restored.backup_id} took {human_seconds(seconds)}; the target is {human_seconds(target)}"

@@ -12,6 +12,7 @@ from datetime import datetime, timedelta
 from holdfast.errors import HoldfastError, TransientError
 from holdfast.models.base import Model
 from holdfast.models.cluster import ClusterSpec
+from holdfast.models.evidence import ScheduleSpan
 from holdfast.models.freshness import Freshness, FreshnessChange, FreshnessReport, FreshnessState
 from holdfast.models.plan import Finding
 from holdfast.planning.schedules.firings import Cron, parse_expression
@@ -23,6 +24,7 @@ GRACE = timedelta(hours=1)
 CLOCK_SKEW = timedelta(minutes=15)
 # Missed firings are counted up to this limit.
 MAX_MISSED = 1000
+LATE_CODES = frozenset({"backup_stale", "never_backed_up"})
 
 
 @dataclass(frozen=True)
@@ -55,6 +57,7 @@ class Expectation(Model):
 
     longest: timedelta | None
     missed: int
+    is_from_history: bool = False
 
 
 def freshness(
@@ -63,13 +66,15 @@ def freshness(
     other_findings: Sequence[Finding],
     suspicious: Sequence[Finding],
     now: datetime,
+    past: Sequence[ScheduleSpan] = (),
 ) -> Freshness:
     """Evaluate a cluster's freshness from the newest backup in `observed`.
 
     `suspicious` holds the findings about that backup's content, and `other_findings` holds all other findings so far.
+    `past` is as for `expectation`.
     """
     newest = max(observed, key=lambda each: each.at, default=None)
-    expected = expectation(spec, newest.at if newest else None, now)
+    expected = expectation(spec, newest.at if newest else None, now, past)
     findings = [*other_findings, *_clock_findings(spec, observed, newest, now)]
     state = _state(spec, newest, expected, now)
     findings += _late_findings(spec, state, newest, expected)
@@ -80,7 +85,8 @@ def freshness(
         at=newest.at if newest else None,
         age_s=max(0, int((now - newest.at).total_seconds())) if newest else None,
         expected_s=int(expected.longest.total_seconds()) if expected.longest is not None else None,
-        missed=expected.missed,
+        missed=expected.missed if newest else 0,
+        awaits_first_backup=state == "never" and expected.is_from_history and not expected.missed,
         suspicious=any(finding.level == "refuse" for finding in suspicious),
         findings=(*findings, *suspicious),
     )
@@ -94,7 +100,10 @@ def unknown_freshness(cluster_id: str, error: HoldfastError) -> Freshness:
     )
 
 
-def expectation(spec: ClusterSpec, last_backup_at: datetime | None, now: datetime) -> Expectation:
+def expectation(
+    spec: ClusterSpec, last_backup_at: datetime | None, now: datetime, past: Sequence[ScheduleSpan] = ()
+) -> Expectation:
+    """`past` has the schedules that were in force since the last backup, and is ignored unless it ends in today's."""
     request = schedule_request(spec)
     if request is None or not request.enabled:
         return Expectation(longest=None, missed=0)
@@ -103,17 +112,31 @@ def expectation(spec: ClusterSpec, last_backup_at: datetime | None, now: datetim
     cutoff = now - grace
     # An adopted snapshot predates the firing by up to one interval, so allow one extra interval.
     extra_intervals = 1 if request.adopt else 0
-    if isinstance(firings, Cron):
-        gap = firings.longest_gap(now)
-        missed = 0 if last_backup_at is None else firings.count(last_backup_at, cutoff, limit=MAX_MISSED)
-        return Expectation(
-            longest=None if gap is None else gap * (1 + extra_intervals) + grace,
-            missed=max(0, missed - extra_intervals),
-        )
-    missed = 0 if last_backup_at is None else min(MAX_MISSED, max(0, (cutoff - last_backup_at) // firings.interval))
+    gap = firings.longest_gap(now) if isinstance(firings, Cron) else firings.interval
+    today = (request.expression, request.timezone, False)
+    is_from_history = bool(past) and (past[-1].expression, past[-1].timezone, past[-1].paused) == today
+    if is_from_history:
+        running = (each for each in past if each.expression and not each.paused)
+        missed = sum(_missed_in(each, last_backup_at, cutoff) for each in running)
+    else:
+        missed = _count(request.expression, request.timezone, last_backup_at, cutoff) if last_backup_at else 0
     return Expectation(
-        longest=firings.interval * (1 + extra_intervals) + grace, missed=max(0, missed - extra_intervals)
+        longest=None if gap is None else gap * (1 + extra_intervals) + grace,
+        missed=max(0, min(missed, MAX_MISSED) - extra_intervals),
+        is_from_history=is_from_history,
     )
+
+
+def _missed_in(span: ScheduleSpan, last_backup_at: datetime | None, cutoff: datetime) -> int:
+    start = max(span.start, last_backup_at or span.start)
+    return _count(span.expression, span.timezone, start, min(span.end, cutoff))
+
+
+def _count(expression: str, timezone: str, after: datetime, until: datetime) -> int:
+    firings = parse_expression(expression, timezone)
+    if isinstance(firings, Cron):
+        return firings.count(after, until, limit=MAX_MISSED)
+    return max(0, (until - after) // firings.interval)
 
 
 def _state(spec: ClusterSpec, newest: ObservedBackup | None, expected: Expectation, now: datetime) -> FreshnessState:
@@ -168,7 +191,9 @@ def _finding(level: str, code: str, text: str, hint: str) -> Finding:
 
 
 def codes(cluster: Freshness) -> tuple[str, ...]:
-    return tuple(sorted({finding.code for finding in cluster.findings if finding.level != "info"}))
+    """Return the codes to announce. That a new cluster has no backup yet is no news."""
+    found = {finding.code for finding in cluster.findings if finding.level != "info"}
+    return tuple(sorted(found - {"never_backed_up"} if cluster.awaits_first_backup else found))
 
 
 def changes(report: FreshnessReport, reported: Mapping[str, Sequence[str]]) -> FreshnessChange | None:

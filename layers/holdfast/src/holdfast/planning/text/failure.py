@@ -4,6 +4,7 @@ import json
 
 from holdfast.errors import FAMILIES, PermanentError
 from holdfast.models.run import ErrorInfo
+from holdfast.planning.text.log_query import log_query
 
 _FAMILIES = {each.__name__: each.family for each in FAMILIES}
 # Errors raised outside Holdfast's code (Step Functions developer guide, "Error names"; Runtime.ExitError and
@@ -63,7 +64,7 @@ def error_of(name: str, cause: str) -> ErrorInfo:
         code="unclassified",
         family=PermanentError.family,
         message=f"{name}: {message}"[:500],
-        hint="See the stack trace in the log of this phase's function.",
+        hint=f"See the stack trace in the log of this phase's function: {log_query(level='ERROR')}",
     )
 
 

@@ -1,6 +1,7 @@
 """Derive findings from a cluster's last runs. A failure counts until a later run succeeds."""
 
 from collections.abc import Iterable, Iterator
+from datetime import datetime, timedelta
 
 from holdfast.models.plan import Finding, refuse
 from holdfast.models.run import Outcome, RunRecord
@@ -10,6 +11,10 @@ from holdfast.planning.text.listing import GAPS_HINT
 from holdfast.planning.text.step_labels import JOB_NAMES
 
 BACKUP_FAILED, CHANGE_FAILED = "backup_failed", "change_failed"
+# How many of the newest runs show whether backups are failing.
+RUNS_TO_COMPARE = 20
+# Longer than the longest interval between freshness checks.
+_RECENT = timedelta(hours=1)
 _MAX_MESSAGE_LENGTH = 200
 # These refusals only mean that another run was in progress.
 _HARMLESS_CODES = frozenset(("lease_held", "cluster_being_changed"))
@@ -23,6 +28,34 @@ def last_failures(records: Iterable[RunRecord]) -> tuple[Finding, ...]:
         code = BACKUP_FAILED if outcome.job == "backup" else CHANGE_FAILED
         findings.setdefault(code, _finding(code, outcome))
     return tuple(findings.values())
+
+
+def failing_backup(records: Iterable[RunRecord]) -> Outcome | None:
+    """Return the last backup's outcome if it failed."""
+    outcomes = [each.outcome for each in records if each.outcome is not None and each.job == "backup"]
+    return next(_failed_since_success(sorted(outcomes, key=lambda each: each.finished_at, reverse=True)), None)
+
+
+def compared_with_earlier(outcome: Outcome, records: Iterable[RunRecord]) -> Outcome:
+    """Mark an outcome that repeats the last backup's failure, or ends it."""
+    earlier = failing_backup(each for each in records if each.run_id != outcome.run_id)
+    if earlier is None or earlier.error is None or outcome.read_again or outcome.is_merge or outcome.imported:
+        return outcome
+    if outcome.error is None:
+        return outcome.model_copy(update={"recovered": True})
+    return outcome.model_copy(update={"repeated": outcome.error.code == earlier.error.code})
+
+
+def has_recovered(records: Iterable[RunRecord], now: datetime) -> bool:
+    """Return whether a backup has just ended a series of failures."""
+    return any(each.outcome.recovered and now - each.outcome.finished_at < _RECENT for each in records if each.outcome)
+
+
+def is_routine_outcome(outcome: Outcome) -> bool:
+    """Return whether a scheduled run has nothing new for people. Its warnings are announced as findings."""
+    if outcome.kind != "recurring" or outcome.lost_data or outcome.recovered:
+        return False
+    return outcome.error is None or outcome.repeated or outcome.error.code in _HARMLESS_CODES
 
 
 def last_gaps(records: Iterable[RunRecord]) -> tuple[Finding, ...]:

@@ -11,6 +11,7 @@ from typing import Any, Literal
 from holdfast.models.comparison import Comparison
 from holdfast.models.freshness import Freshness, FreshnessReport
 from holdfast.models.run import Outcome
+from holdfast.planning.backups.cluster_findings import DEGRADED_CODES
 from holdfast.planning.continuous.findings import is_log_stale
 
 NAMESPACE = "Holdfast"
@@ -30,6 +31,7 @@ _PER_STACK, _PER_CLUSTER = (STACK,), (STACK, CLUSTER)
 METRICS: Mapping[tuple[str, tuple[str, ...]], Unit] = {
     ("ClustersChecked", _PER_STACK): "Count",
     ("ClustersStale", _PER_STACK): "Count",
+    ("ClustersDegraded", _PER_STACK): "Count",
     ("ClustersPaused", _PER_STACK): "Count",
     ("SuspiciousBackups", _PER_STACK): "Count",
     ("BackupObjectsGone", _PER_STACK): "Count",
@@ -62,6 +64,7 @@ def freshness_metrics(stack: str, report: FreshnessReport) -> Iterator[Document]
         {
             "ClustersChecked": len(clusters),
             "ClustersStale": sum(each.late or is_log_stale(each, report.checked_at) for each in clusters),
+            "ClustersDegraded": _count_with(report, *DEGRADED_CODES),
             "ClustersPaused": sum(each.state == "paused" for each in clusters),
             "SuspiciousBackups": sum(each.suspicious for each in clusters),
             "BackupObjectsGone": _count_with(report, "backup_object_gone", "bundle_missing"),

@@ -10,12 +10,24 @@ from pydantic import ValidationError
 from holdfast.chat.plain_text import neutralize
 from holdfast.models.notice import Alarm, Notice, SnsMessage
 from holdfast.models.run import Outcome
+from holdfast.planning.text.last_runs import is_routine_outcome
 
 # Slack, Block Kit reference: a header has at most 150 characters, and a section's text has at most 3000.
 _HEADER_LIMIT = 150
 _SECTION_LIMIT = 2900
 
 SIGNATURE_HEADER = "X-Holdfast-Signature"
+# The alarms whose cause Holdfast announces itself, with the cluster's name. If it cannot, another alarm fires.
+# CloudFormation names an alarm STACK-LOGICAL_ID-SUFFIX.
+ANNOUNCED_ALARMS = (
+    "BackupFailedAlarm",
+    "BackupStaleAlarm",
+    "BackupSuspiciousAlarm",
+    "BackupGoneAlarm",
+    "ClusterDegradedAlarm",
+    "CopyMissingAlarm",
+    "DrillFailedAlarm",
+)
 
 
 def notice_of(message: SnsMessage) -> Notice:
@@ -35,11 +47,18 @@ def notice_of(message: SnsMessage) -> Notice:
 
 
 def is_routine(notice: Notice) -> bool:
-    """Return whether the notice reports a successful scheduled run that found no loss of data."""
-    outcome = notice.outcome
-    return (
-        outcome is not None and (outcome.kind, outcome.status) == ("recurring", "succeeded") and not outcome.lost_data
-    )
+    """Return whether the notice reports a scheduled run that has nothing new for people."""
+    return notice.outcome is not None and is_routine_outcome(notice.outcome)
+
+
+def is_for_people(message: SnsMessage) -> bool:
+    """Return whether a chat should get the message. The template applies the same rules to e-mail."""
+    if audience := message.MessageAttributes.get("audience"):
+        return audience.Value == "people"
+    alarm = _alarm(message.Message)
+    if alarm is None:
+        return not is_routine(notice_of(message))
+    return not any(f"-{name}-" in alarm.name for name in ANNOUNCED_ALARMS)
 
 
 def is_first_ok(message: SnsMessage) -> bool:
@@ -77,8 +96,7 @@ def amazon_q_body(notice: Notice) -> str:
     """
     outcome = notice.outcome
     awaits_approval = outcome is not None and outcome.status == "running"
-    # For a restore that awaits approval, the subject says "running", so use the first line of the text instead.
-    title = neutralize(_truncate(notice.text.partition("\n")[0] if awaits_approval else notice.subject, _HEADER_LIMIT))
+    title = neutralize(_truncate(notice.subject, _HEADER_LIMIT))
     content: dict[str, Any] = {
         "textType": "client-markdown",
         "title": title,

@@ -63,7 +63,8 @@ def headline(clusters: Sequence[Freshness]) -> str:
     if unhealthy:
         return f"{total}: {unhealthy} {'needs' if unhealthy == 1 else 'need'} attention"
     if all(each.state == "fresh" for each in clusters):
-        return f"{total}: all backups are fresh"
+        warned = [each.cluster_id for each in clusters if each.has_warnings]
+        return f"{total}: all backups are fresh" + (f"; warnings for {summarize(warned)}" if warned else "")
     unchecked = [each.cluster_id for each in clusters if each.state == "unknown"]
     if unchecked:
         return f"{total}: could not check {summarize(unchecked)}"

@@ -1,0 +1,45 @@
+"""The schedules that a cluster had since its last backup, from the audit trail."""
+
+from collections.abc import Iterator
+from datetime import UTC, datetime, timedelta
+
+from holdfast.engine.evidence.trail import entries
+from holdfast.engine.services import Services
+from holdfast.errors import HoldfastError
+from holdfast.models.audit import Configuration
+from holdfast.models.cluster import ClusterSpec
+from holdfast.models.evidence import Period, ScheduleSpan
+from holdfast.planning.evidence.history import History
+from holdfast.planning.schedules.groups import is_group_leader
+
+_MAX_RECORDS = 50
+_BEGINNING = datetime(2000, 1, 1, tzinfo=UTC)
+
+
+def past_schedules(services: Services, spec: ClusterSpec, since: datetime | None) -> tuple[ScheduleSpan, ...]:
+    """Return the schedules from `since`, or from the registration, until now.
+
+    Returns none if the trail is unreadable or does not reach that far back. The caller then assumes that the schedule
+    has never changed, which can raise a false alarm but hides no missed backup.
+    """
+    if not hasattr(services, "audit_trail"):  # see optional_services.py
+        return ()
+    start = since or _BEGINNING
+    try:
+        specs = services.clusters.readable()[0] if spec.group else ()
+        subjects = {spec.id, *(each.id for each in specs if each.group == spec.group and is_group_leader(each))}
+        history = History(record for subject in subjects for record in _records(services, subject, start))
+    except (HoldfastError, ValueError):
+        return ()
+    own = history.records(spec.id)
+    if not own or (own[0].at > start and not own[0].created):
+        return ()
+    return history.schedules(spec.id, Period(start=start, end=services.clock() + timedelta(seconds=1)))
+
+
+def _records(services: Services, subject: str, start: datetime) -> Iterator[Configuration]:
+    """Yield the record that was in force at `start`, and the later ones."""
+    listed = list(entries(services.audit_trail, Configuration, subject))
+    first = max(sum(each.at <= start for each in listed) - 1, 0)
+    for entry in listed[first:][-_MAX_RECORDS:]:
+        yield Configuration.model_validate_json(services.audit_trail.read(entry.key))

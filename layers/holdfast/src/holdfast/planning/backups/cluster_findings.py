@@ -1,0 +1,27 @@
+"""Turn the warnings of a cluster's newest backup into findings of the cluster, with one finding for each cause."""
+
+from collections.abc import Sequence
+
+from holdfast.models.backup import ClusterWarning
+from holdfast.models.plan import Finding, refuse, warn
+
+# etcd is down, rejects writes or serves wrong data. These need attention, and raise an alarm.
+DEGRADED_CODES = ("quorum_lost", "nospace_alarm", "corrupt_alarm", "etcd_clusters_differ")
+# Warnings that only restate another.
+_SYMPTOMS = {
+    "quorum_lost": ("endpoint_failed", "member_cut_off"),
+    "nospace_alarm": ("database_near_quota",),
+}
+
+
+def warning_findings(warnings: Sequence[ClusterWarning], when: str) -> list[Finding]:
+    symptoms = {code for each in warnings for code in _SYMPTOMS.get(each.code, ())}
+    by_code: dict[str, list[ClusterWarning]] = {}
+    for each in warnings:
+        if each.code not in symptoms:
+            by_code.setdefault(each.code, []).append(each)
+    findings = []
+    for code, same in by_code.items():
+        finding = refuse if code in DEGRADED_CODES else warn
+        findings.append(finding(code, f"{'; '.join(each.text for each in same)} ({when})", same[0].hint))
+    return findings

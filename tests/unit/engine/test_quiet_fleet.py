@@ -1,0 +1,132 @@
+"""A healthy fleet sends people nothing. A fault sends one message when it begins, and one when it ends."""
+
+import random
+from datetime import datetime, timedelta
+
+import pytest
+
+from builders.audit_fleet import apply_at, at, back_up, empty_fleet
+from builders.command_line import holdfast
+from builders.etcd_facts import etcd_facts, failure, status
+from builders.machine import BackupMachine
+from builders.subscribers import Subscribers
+from holdfast.engine.chat.answers import fleet_message
+from holdfast.engine.overview.status import fleet_status
+from holdfast.errors import TransientError
+
+DAY, HOUR = timedelta(days=1), timedelta(hours=1)
+START = at("10-01 00:00")
+
+
+def nightly(hour: int, **more: bool) -> dict[str, object]:
+    return {"cron": f"0 {hour} * * *", "flexible_minutes": 0} | more
+
+
+def test_a_month_of_thirty_healthy_clusters_sends_no_message_and_raises_no_alarm() -> None:
+    dice, subscribers = random.Random(58), Subscribers(empty_fleet())
+    services, hours = subscribers.services, (2, 10, 18)
+    schedules: dict[str, tuple[int, bool]] = {}
+
+    def apply(cluster: str, now: datetime) -> None:
+        schedules[cluster] = hour, paused = dice.choice(hours), dice.random() < 0.3
+        apply_at(services, now, cluster, schedule=nightly(hour, paused=paused), retention={"keep_last": 2})
+
+    for number in range(20):
+        apply(f"prod-{number}", START)
+    for now in (START + day * DAY + hour * HOUR for day in range(30) for hour in hours):
+        for cluster in (name for name, schedule in schedules.items() if schedule == (now.hour, False)):
+            services.clock.now = now
+            assert BackupMachine(services).execute(cluster, now).status == "succeeded"
+        is_new = len(schedules) < 30 and dice.random() < 0.2
+        apply(f"prod-{len(schedules)}" if is_new else dice.choice(sorted(schedules)), now + 2 * HOUR)
+        services.clock.now = now + 3 * HOUR
+        assert subscribers.check() == [], now
+    assert (len(schedules), subscribers.alarms) == (30, set())
+    assert len(subscribers.topic) > 400  # programs still get every outcome
+
+
+@pytest.fixture
+def subscribers() -> Subscribers:
+    made = Subscribers(empty_fleet())
+    apply_at(made.services, START, schedule=nightly(2))
+    assert night(made, 0) == []
+    return made
+
+
+def night(subscribers: Subscribers, day: int, *, fails_in: str = "", runs: bool = True) -> list[str]:
+    """Return the messages of a night: its backup, and the checks before and after the backup is overdue."""
+    due, subjects = START + day * DAY + 2 * HOUR, []
+    if runs:
+        back_up(subscribers.services, due, fails_in=fails_in)
+    for delay in (HOUR / 4, 2 * HOUR):
+        subscribers.services.clock.now = due + delay
+        subjects += subscribers.check()
+    return subjects
+
+
+def test_failing_backups_are_announced_once_and_so_is_their_end(subscribers: Subscribers) -> None:
+    nights = [night(subscribers, day, fails_in="Snapshot") for day in (1, 2, 3)]
+    assert nights == [["Holdfast: backup of prod-1 failed (etcd_unreachable); fix the cause"], [], []]
+    shown = holdfast("status", services=subscribers.services).stdout
+    assert ("backup_failed" in shown, "backup_stale" in shown) == (True, False)
+    assert night(subscribers, 4) == ["Holdfast: backup of prod-1 succeeded again; nothing to do"]
+    assert night(subscribers, 5) == []
+    assert subscribers.alarms == {"ClustersStale"}
+
+
+def test_a_schedule_that_stops_firing_is_announced_once(subscribers: Subscribers) -> None:
+    assert [night(subscribers, day, runs=False) for day in (1, 2)] == [["Holdfast: check prod-1: backup_stale"], []]
+    assert night(subscribers, 3) == ["Holdfast: prod-1: all findings resolved; nothing to do"]
+
+
+def test_a_lost_quorum_is_one_finding_in_every_view(subscribers: Subscribers) -> None:
+    services = subscribers.services
+    services.member.facts_result = etcd_facts(status(1, leader=0), failures=(failure(2), failure(3)))
+    assert [night(subscribers, day) for day in (1, 2)] == [["Holdfast: check prod-1: quorum_lost"], []]
+    assert subscribers.alarms == {"ClustersDegraded"}
+    shown = holdfast("status", services=services)
+    assert shown.code == 1
+    assert shown.stdout.index("quorum_lost") < shown.stdout.index("CLUSTER")
+    assert "quorum_lost" in fleet_message(fleet_status(services), show_all=False).text
+    assert "quorum" in holdfast("report", "--html", "-", services=services).stdout
+    services.member.facts_result = etcd_facts()
+    assert night(subscribers, 3) == ["Holdfast: prod-1: all findings resolved; nothing to do"]
+
+
+def test_one_parameter_brings_the_successes_back(subscribers: Subscribers) -> None:
+    back_up(subscribers.services, START + DAY + 2 * HOUR)
+    assert subscribers.check(routine=True) == ["Holdfast: backup of prod-1 succeeded"]
+
+
+def test_changing_a_schedule_does_not_hide_a_backup_that_was_missed(subscribers: Subscribers) -> None:
+    assert night(subscribers, 1, runs=False)
+    apply_at(subscribers.services, START + DAY + 10 * HOUR, schedule=nightly(4))
+    (cluster,) = fleet_status(subscribers.services).clusters
+    assert (cluster.state, cluster.missed, subscribers.check()) == ("stale", 1, [])
+
+
+def test_without_the_audit_trail_the_schedule_counts_as_unchanged(subscribers: Subscribers) -> None:
+    apply_at(subscribers.services, START + 10 * HOUR, schedule=nightly(4))
+    assert fleet_status(subscribers.services).clusters[0].state == "fresh"
+    trail = subscribers.services.audit_trail
+
+    def unreadable(_key: str) -> bytes:
+        raise TransientError("storage_unavailable", "S3 is unreachable")
+
+    subscribers.services.audit_trail = type("Trail", (), {"list": trail.list, "read": staticmethod(unreadable)})()
+    assert fleet_status(subscribers.services).clusters[0].state == "stale"
+
+
+def test_a_new_cluster_is_announced_only_when_its_first_backup_is_overdue() -> None:
+    subscribers = Subscribers(empty_fleet())
+    apply_at(subscribers.services, START, schedule=nightly(2))
+    assert (subscribers.check(), subscribers.alarms) == ([], set())
+    assert holdfast("status", services=subscribers.services).code == 1  # it is not protected yet
+    assert night(subscribers, 0, runs=False) == ["Holdfast: check prod-1: never_backed_up"]
+
+
+def test_clusters_are_sorted_by_the_value_of_their_numbers() -> None:
+    services = empty_fleet()
+    for cluster in ("prod-10", "prod-2"):
+        apply_at(services, START, cluster, schedule=None)
+    assert [each.cluster_id for each in fleet_status(services).clusters] == ["prod-2", "prod-10"]
