@@ -5233,6 +5233,7 @@ Resources:
                 "title": "Clusters checked", "region": "${AWS::Region}", "stat": "Maximum", "period": 900,
                 "metrics": [
                   ["Holdfast", "ClustersChecked", "Stack", "${AWS::StackName}"],
+                  ["Holdfast", "ClustersDegraded", "Stack", "${AWS::StackName}"],
                   ["Holdfast", "ClustersPaused", "Stack", "${AWS::StackName}"]
                 ]
               }

@@ -114,6 +114,7 @@ USES = {
     "notify_webhook": {"credentials"},
     "restore_started": {"buckets", "clusters", "executions", "leases", "runs", "reader", "writer", "grants", "signing"},
     "check_freshness": {
+        "runs",
         "audit_trail",
         "captures",
         "clusters",
@@ -124,7 +125,7 @@ USES = {
         "writer",
         "notifier",
     },
-    "restore_approval": {"clusters", "runs", "reader", "notifier"},
+    "restore_approval": {"clusters", "runs", "reader", "writer", "notifier"},
     "restore_phase": {
         "clusters",
         "leases",

@@ -113,7 +113,7 @@ def test_every_input_on_the_console_page_is_valid() -> None:
         "restore": ChangeRequest,
     }
     rows = re.findall(r"`STACK-([a-z]+)` \| `(\{.*\})` \|", page)
-    assert len(rows) == 12
+    assert len(rows) == 16
     for machine, given in rows:
         models[machine].model_validate_json(given)
 
@@ -271,7 +271,7 @@ def test_metrics_are_written_even_if_publishing_fails(
 @pytest.mark.parametrize(
     ("name", "case", "expected"),
     [
-        ("notify_slack", "alarm", "BackupStaleAlarm"),
+        ("notify_slack", "alarm", "FreshnessNotCheckedAlarm"),
         ("notify_slack", "freshness", "lab-a: stale"),
         ("notify_webhook", "outcome", '"code": "etcd_unreachable"'),
     ],
@@ -292,5 +292,5 @@ def test_topic_message_is_forwarded_to_the_webhook(
 def test_topic_message_is_forwarded_to_amazon_q(services: MemoryServices) -> None:
     _, used = watched("notify_amazon_q", sample("notify_amazon_q-alarm"), services)
     (forwarded,) = map(json.loads, services.notifier.texts)
-    assert "BackupStaleAlarm" in forwarded["content"]["title"]
+    assert "FreshnessNotCheckedAlarm" in forwarded["content"]["title"]
     assert used == USES["notify_amazon_q"]

@@ -96,7 +96,13 @@ def test_environment_has_the_settings_of_every_service_that_is_used(name: str, m
 
 
 # Valid values for the settings that reject arbitrary text. The list of trusted keys may be empty.
-VALID_VALUES = {"HOLDFAST_FOUR_EYES": "no", "FourEyes": "no", "HOLDFAST_TRUSTED_KEYS": "", "TrustedKeys": ""} | {
+VALID_VALUES = {
+    "HOLDFAST_NOTIFY_ROUTINE": "no",
+    "HOLDFAST_FOUR_EYES": "no",
+    "FourEyes": "no",
+    "HOLDFAST_TRUSTED_KEYS": "",
+    "TrustedKeys": "",
+} | {
     "HOLDFAST_SCHEDULED_DRILLS": "yes",
     "ScheduledDrills": "yes",
     "HOLDFAST_COPY_REGION": "eu-west-1",
@@ -144,6 +150,7 @@ def test_every_setting_that_the_cli_needs_is_a_stack_output() -> None:
         "copy_account",
         "eks_role_arn",
         "snapshots_key_arn",
+        "notify_routine",
         "notify_secret",
         "retain_function",
         "scheduled_drills",

@@ -148,6 +148,7 @@ GRANTED: dict[str, set[str]] = {
         "s3:PutObject",
     },
     "BackupFinishedRole": {
+        "dynamodb:Query",
         "dynamodb:DeleteItem",
         "dynamodb:GetItem",
         "dynamodb:UpdateItem",
@@ -157,6 +158,7 @@ GRANTED: dict[str, set[str]] = {
         *NOTIFY_ACTIONS,
     },
     "BackupFailedRole": {
+        "dynamodb:Query",
         "dynamodb:DeleteItem",
         "dynamodb:GetItem",
         "dynamodb:UpdateItem",
@@ -188,6 +190,7 @@ GRANTED: dict[str, set[str]] = {
         "states:StartExecution",
     },
     "RestoreApprovalRole": {
+        "s3:PutObject",
         "dynamodb:GetItem",
         "dynamodb:UpdateItem",
         "s3:GetObject",
@@ -997,7 +1000,7 @@ def test_restore_writes_only_run_files_markers_and_its_emergency_backup() -> Non
         "${SecretsBucket.Arn}/*/runs/*/overwritten/*.objects",
     }
     assert {resource for found in putting.values() for resource in found} == {
-        runs + name for name in ("report.json", "upload.txt", "steps/guard-off*.-.*.json")
+        runs + name for name in ("report.json", "summary.json", "upload.txt", "steps/guard-off*.-.*.json")
     }
 
 
@@ -1013,6 +1016,7 @@ def test_notifier_reads_only_the_secret_that_its_parameter_names(role: str) -> N
 def test_freshness_check_reads_no_snapshot_and_writes_only_its_findings() -> None:
     role = "CheckFreshnessRole"
     assert resources_of(role, "s3:GetObject") == [
+        "${SnapshotsBucket.Arn}/_evidence/configuration/*.json",
         "${SnapshotsBucket.Arn}/*/verified.json",
         "${SnapshotsBucket.Arn}/*/drills/*.json",
         "${SnapshotsBucket.Arn}/*/manifest.json",
@@ -1029,7 +1033,7 @@ def test_freshness_check_reads_no_snapshot_and_writes_only_its_findings() -> Non
         for each in ALL
         if each.owner == role
         for action in each.actions
-        if action.startswith("dynamodb:")
+        if action.startswith("dynamodb:") and not text_of(each.resources[0]).endswith("/by_start")
     }
     assert keys["dynamodb:PutItem"] == keys["dynamodb:DeleteItem"] == [items.REPORTED]
     assert keys["dynamodb:Query"] == [items.CAPTURES, items.SPECS, items.REPORTED]

@@ -126,7 +126,8 @@ def test_every_adapter_can_be_created_with_only_the_layers(unpacked: Path) -> No
 from functools import cached_property
 from holdfast.settings import Settings
 from holdfast.wiring import AwsServices
-text_fields = set(Settings.model_fields) - {"storage", "four_eyes", "scheduled_drills", "trusted_keys"}
+choices = {"four_eyes", "notify_routine", "scheduled_drills"}
+text_fields = set(Settings.model_fields) - choices - {"storage", "trusted_keys"}
 role = {"eks_role_arn": "arn:aws:iam::123456789012:role/eks"}
 services = AwsServices(Settings(**dict.fromkeys(text_fields, "x") | role))
 names = [name for name, value in vars(AwsServices).items() if isinstance(value, cached_property | property)]

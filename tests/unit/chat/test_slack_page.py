@@ -20,6 +20,7 @@ NEEDS = {
     "backups": "view",
     "run": "view",
     "backup": "backup",
+    "object restore": "restore",
     "restore": "restore",
     "rancher restore": "restore",
     "timeline": "view",

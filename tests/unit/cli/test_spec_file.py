@@ -135,7 +135,7 @@ def test_quoted_numeric_id_is_accepted() -> None:
         ("driver: kubeadm", "<<: {driver: kubeadm}", "2:1: merge keys (<<) are not supported"),
         ("driver: kubeadm", "? [driver]\n: kubeadm", "2:3: a field name must be a string"),
         ("driver: kubeadm", "driver: kube\x00adm", "2:13: ... character ... not allow"),
-        ("retention:", "---\nretention:", "12:1: ... second document ... one cluster"),
+        ("retention:", "---\nretention:", "12:1: ... second document ... each cluster"),
         (
             '"0 3 * * *"',
             "@daily",

@@ -66,7 +66,7 @@ def test_unfinished_restore_ranks_worst_and_shows_the_next_command() -> None:
     changes.end(services, code="restore_disk_short", phase="Restore")
     result = holdfast("status", services=services)
     assert result.stdout.startswith("2 clusters: 1 needs attention\n")
-    assert result.stdout.splitlines()[3].startswith("prod-1")
+    assert result.stdout.splitlines()[2].startswith("prod-1:")
     assert f"prod-1: the restore {changes.RUN} ended" in result.stdout
     assert f"holdfast restore abort {changes.RUN}" in result.stdout
     assert result.code == 1
@@ -88,7 +88,7 @@ def test_failed_backup_and_restore_are_reported_even_if_the_backup_is_fresh() ->
     result = holdfast("status", services=services)
     assert result.code == 1
     assert result.stdout.startswith("2 clusters: 1 needs attention\n")
-    assert result.stdout.splitlines()[3].startswith("prod-1")
+    assert result.stdout.splitlines()[2].startswith("prod-1:")
     assert mentions(
         result.stdout, "prod-1:", "backup failed", "2026-11-21 11:41:00Z", "etcd runs on no node [no_node_answers]"
     )

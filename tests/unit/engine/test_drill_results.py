@@ -91,7 +91,7 @@ def test_drill_results_affect_findings_retention_metrics_and_the_fleet_page(
     assert (site.codes, site.kept) == (codes, kept)
     stack_metrics = next(freshness_metrics("holdfast", check_freshness(site.services)))
     assert stack_metrics["DrillsFailed"] == any(code.endswith("failed") for code in codes)
-    assert f"<h1>{proven:d} of 1 " in fleet_page(fleet_report(site.services))
+    assert f"{proven:d} of 1 cluster proven" in fleet_page(fleet_report(site.services))
 
 
 def test_a_failure_is_reported_once_with_its_cause_and_next_step() -> None:
@@ -207,6 +207,6 @@ def test_drills_that_cannot_be_listed_prove_nothing_and_stop_retention(monkeypat
 
     monkeypatch.setattr(site.services.bucket, "list", deny_drills)
     assert site.freshness.state == "unknown"
-    assert "<h1>0 of 1 " in fleet_page(fleet_report(site.services))
+    assert "0 of 1 cluster proven" in fleet_page(fleet_report(site.services))
     with pytest.raises(PermanentError, match="storage_access_denied"):
         plan_retention(site.services, CLUSTER)

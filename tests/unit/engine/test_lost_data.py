@@ -150,12 +150,16 @@ def test_status_messages_and_fleet_page_give_the_time_and_the_restore_command(si
 
     report = check_freshness(site.services)
     change = FreshnessChange(checked_at=report.checked_at, worse=report.clusters)
-    assert message.subject(outcome) == freshness_message.subject(change) == "Holdfast: prod-1 has lost its data"
+    assert (
+        message.subject(outcome)
+        == freshness_message.subject(change)
+        == "Holdfast: prod-1 has lost its data; restore it"
+    )
     assert mentions(" ".join(freshness_message.body(change).split()), *facts)
 
     status = site.run("status")
     assert status.code == 1
-    assert mentions(text_of(status), "lost data", *facts)
+    assert mentions(text_of(status), *facts, "lost data")
     assert text_of(status).count("retention accept") == 1
     site.run("report", "--html", str(tmp_path / "fleet.html"))
     assert mentions(re.sub(r"(<[^>]*>|\s)+", " ", (tmp_path / "fleet.html").read_text()), "lost data", *facts)

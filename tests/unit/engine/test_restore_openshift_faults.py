@@ -216,7 +216,7 @@ def steps_without_the_guard() -> Iterator[tuple[str, str]]:
 def test_a_failed_run_switches_the_guard_on_and_would_switch_it_off_again(name: str, at: str) -> None:
     scene = scene_of(name)
     outcome = fail_and_end(scene, at)
-    assert "guard-on was run after the failure" in outcome.warnings[0]
+    assert "undid guard-off by running guard-on" in outcome.warnings[0]
     assert guard_left_off(scene.plan, scene.journal) == ()
     off = scene.plan.step("guard-off")
     assert not scene.journal.is_done(off, off.commands[0].node)

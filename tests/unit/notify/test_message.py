@@ -55,7 +55,7 @@ def test_long_reason_is_truncated() -> None:
 
 def test_subject_names_the_cluster_the_status_and_the_code() -> None:
     assert subject(succeeded()) == "Holdfast: backup of prod-1 succeeded"
-    assert subject(failed()) == "Holdfast: backup of prod-1 failed (etcd_unreachable)"
+    assert subject(failed()) == "Holdfast: backup of prod-1 failed (etcd_unreachable); fix the cause"
 
 
 @pytest.mark.parametrize("code", ["c" * 200, "größe\nzwei\x7f"])

@@ -74,7 +74,7 @@ def test_each_command_has_a_cli_equivalent(text: str, line: str) -> None:
         ("run", "/holdfast run RUN"),
         ("backup prod 1", "/holdfast backup prod-1"),
         ("backup prod-1 please", "/holdfast backup prod-1, "),
-        ("backup prod-1 \u2014force", "--force /holdfast backup takes --wait"),
+        ("backup prod-1 \u2014force", "--force /holdfast backup takes --name NAME, --wait"),
         ("backup prod-1 --mode full", "option --mode"),
         ("status \u2014all", "/holdfast status takes no options"),
         ("help me", "takes no arguments"),

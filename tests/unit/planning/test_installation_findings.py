@@ -182,14 +182,15 @@ def test_buckets_are_compared_with_the_template() -> None:
 
 
 def test_unreachable_service_is_reported_with_a_fix() -> None:
-    (closed,) = findings_for(network=network(default_route="", endpoints=endpoints("kms", "ssm", "sts")))[:1]
+    (closed,) = findings_for(network=network(default_route="", endpoints=endpoints("kms", "ssm")))[:1]
     assert (closed.level, closed.code) == ("refuse", "service_unreachable")
     assert closed.text.endswith("cannot reach KMS")
     assert mentions(closed.hint, "NAT gateway", "endpoints", "private DNS", "for kms.")
 
 
-def test_systems_manager_and_sts_are_required_only_if_a_cluster_uses_them() -> None:
-    closed = network(default_route="", endpoints=endpoints("ssm", "sts"))
+def test_sts_is_always_required_and_systems_manager_only_if_a_cluster_uses_it() -> None:
+    assert codes(network=network(default_route="", endpoints=endpoints("sts"))) == [("refuse", "service_unreachable")]
+    closed = network(default_route="", endpoints=endpoints("ssm"))
     assert codes(network=closed) == [("info", "service_unreachable")]
     by_ssm = {"kind": "ssm", "nodes": [{"name": "a", "instance": "i-0123456789abcdef0"}]}
     role = {"arn": "arn:aws:iam::123456789012:role/a"}

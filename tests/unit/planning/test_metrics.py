@@ -45,6 +45,7 @@ def test_stack_has_one_document_with_totals() -> None:
     assert values(first) == {
         "ClustersChecked": 6,
         "ClustersStale": 2,
+        "ClustersDegraded": 0,
         "ClustersPaused": 1,
         "SuspiciousBackups": 1,
         "BackupObjectsGone": 1,

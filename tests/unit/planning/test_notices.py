@@ -136,7 +136,7 @@ def test_amazon_q_notification_has_the_run_for_its_button_and_thread() -> None:
 def test_amazon_q_notification_explains_how_to_approve_a_restore() -> None:
     outcome = failed().model_copy(update={"status": "running", "error": None, "job": "restore"})
     body = amazon_q(notice_of(message("The restore waits.\n\nRun: a", outcome=outcome.model_dump_json())))
-    assert body["content"]["title"] == "The restore waits."
+    assert body["content"]["title"] == "A subject"
     (step,) = body["content"]["nextSteps"]
     assert f"holdfast restore approve {outcome.run_id}" in step
 

@@ -155,6 +155,8 @@ class K3s(Distribution):
         )
 
     def follow_up_actions(self, plan: RestorePlan) -> tuple[str, ...]:
+        if plan.job == "replace-member":
+            return tuple(cleanup_hints(plan))
         agents = (AGENT_RESTART_HINT,) if restores_sqlite(plan) else ()
         return (*cleanup_hints(plan), *agents, pod_restart_hint(plan.driver))
 

@@ -2,6 +2,7 @@
 
 from collections.abc import Iterator, Mapping
 from dataclasses import dataclass
+from ipaddress import ip_address
 from urllib.parse import urlsplit
 
 from holdfast.distributions.k3s.survey import JOIN_URL
@@ -12,6 +13,7 @@ from holdfast.models.restore import RestorePlan
 from holdfast.planning.restores.differences import kubernetes_name
 from holdfast.planning.restores.host_pairs import HostPair, advertised_addresses, short_name
 
+STALE_JOIN_URL = "join_url_stale"
 ON_NEW_HOSTS: Mapping[DifferenceKind, str] = {
     "lost": "the cluster is restored without it",
     "entry": "it gets that server's configuration",
@@ -44,7 +46,7 @@ class MovedServers:
 
     def new_join_url(self, url: str) -> str:
         """Return the URL that must replace one that names a lost or moved server, or "" if `url` can stay."""
-        host, port = _split(url)
+        host, port = split_url(url)
         target = self._server_at(host)
         if target is None or port is None or host == self.first_host.strip("[]"):
             return ""
@@ -69,13 +71,23 @@ class MovedServers:
                 f"`server:` names a server that is lost or has moved, on {nodes}",
                 f"Set it to {new_url} there, and plan again.",
             )
-        shared = sorted({url for url in join_urls.values() if url and not self._server_at(_split(url)[0])})
+        shared = sorted({url for url in join_urls.values() if url and not self._server_at(split_url(url)[0])})
         if shared and self.addresses:
             yield warn(
                 "join_url_external",
                 f"servers join through {', '.join(shared)}, which must lead to the new addresses",
                 f"Point that load balancer or DNS name at {self.first_host} before you approve the plan.",
             )
+
+    def unknown_join_address(self, url: str) -> bool:
+        """Return whether the URL names an IP address that no server has. It may be that of a replaced server."""
+        host, port = split_url(url)
+        try:
+            ip_address(host)
+        except ValueError:
+            return False
+        is_current = any(host in (*_addresses(each.now), *each.now.addresses) for each in self.pairs)
+        return port is not None and not is_current and self._server_at(host) is None
 
     def _server_at(self, host: str) -> NodeSurvey | None:
         def is_at(survey: NodeSurvey) -> bool:
@@ -90,7 +102,7 @@ def _addresses(survey: NodeSurvey) -> tuple[str, ...]:
     return advertised_addresses(survey) or survey.addresses
 
 
-def _split(url: str) -> tuple[str, int | None]:
+def split_url(url: str) -> tuple[str, int | None]:
     try:
         parts = urlsplit(url)
         return parts.hostname or "", parts.port
@@ -100,6 +112,7 @@ def _split(url: str) -> tuple[str, int | None]:
 
 def cleanup_hints(plan: RestorePlan) -> Iterator[str]:
     """Yield what is left to do about the old servers."""
+    yield from (f"{each.text}. {each.hint}" for each in plan.findings if each.code == STALE_JOIN_URL)
     if plan.comparison is None:
         return
     lost = [each.node for each in plan.comparison.of_kind("lost")]

@@ -7,12 +7,13 @@ from typing import Unpack
 
 from holdfast.distributions.k3s.host_needs import check_hardening, check_public_addresses
 from holdfast.distributions.k3s.moved_servers import ON_NEW_HOSTS, MovedServers
-from holdfast.distributions.k3s.replacement import Replacement, listed_member
+from holdfast.distributions.k3s.replacement import SUPERVISOR_PORTS, Replacement, listed_member
 from holdfast.distributions.k3s.restore import ServerTask, restore_steps
 from holdfast.distributions.k3s.roles import Roles, settings_after_restore
 from holdfast.distributions.k3s.sqlite import DB_SUBDIR
 from holdfast.distributions.k3s.sqlite_restore import check_datastore, sqlite_steps
 from holdfast.distributions.k3s.survey import (
+    CONFIG_FILE,
     DATASTORE,
     JOIN_URL,
     RANCHER,
@@ -178,6 +179,12 @@ class K3sPlanner(RestoreOnlyPlanner):
             replace(self._node(each, backup, request), data_dir=first.etcd.host_data_dir)
             for each in _api_only_servers(spec, observed, backup, request)
         )
+        moved = MovedServers(recorded, pairs, _as_reported(observed, first))
+        detours = {
+            each.node: each.own.get(CONFIG_FILE) or f"/etc/rancher/{self.product}/config.yaml"
+            for each in servers
+            if not new_hosts and moved.unknown_join_address(each.own.get(JOIN_URL, ""))
+        }
         task = ServerTask(
             restore=RestoreTask(
                 run_id=run["run_id"],
@@ -197,9 +204,9 @@ class K3sPlanner(RestoreOnlyPlanner):
             others=nodes[1:],
             new_hosts=new_hosts,
             without_etcd=without_etcd,
-            replacements=MovedServers(recorded, pairs, _as_reported(observed, first)).replacements()
-            if new_hosts
-            else {},
+            replacements=moved.replacements() if new_hosts else {},
+            detours=detours,
+            join_url=f"https://{moved.first_host}:{SUPERVISOR_PORTS[self.product]}",
             addresses={pair.now.node: pair.now.addresses for pair in pairs if new_hosts or pair.moved_addresses},
         )
         bundle_nodes = task.servers if new_hosts else nodes[:1]

@@ -6,12 +6,19 @@ from functools import cached_property
 from typing import Unpack
 
 from holdfast.distributions.k3s.host_needs import check_hardening, check_public_addresses
-from holdfast.distributions.k3s.moved_servers import MovedServers
+from holdfast.distributions.k3s.moved_servers import STALE_JOIN_URL, MovedServers, split_url
 from holdfast.distributions.k3s.restore import ServerTask, replace_steps
-from holdfast.distributions.k3s.survey import CONFIG_FILE, DATASTORE, RANCHER, describe_rancher, product_data_dir
+from holdfast.distributions.k3s.survey import (
+    CONFIG_FILE,
+    DATASTORE,
+    JOIN_URL,
+    RANCHER,
+    describe_rancher,
+    product_data_dir,
+)
 from holdfast.models.cluster import ClusterSpec
 from holdfast.models.node import NodeSurvey
-from holdfast.models.plan import Finding, info, refuse
+from holdfast.models.plan import Finding, info, refuse, warn
 from holdfast.models.restore import ChangeRequest, RestorePlan
 from holdfast.planning.restores import replace_findings as checks
 from holdfast.planning.restores.host_pairs import HostPair, short_name
@@ -22,7 +29,7 @@ from holdfast.planning.restores.restore_backup_checks import check_signature
 from holdfast.planning.restores.restore_node_checks import check_root_access, check_unfinished_restores
 from holdfast.planning.restores.restore_task import RestoreTask, TaskNode
 
-_SUPERVISOR_PORTS = {"k3s": 6443, "rke2": 9345}
+SUPERVISOR_PORTS = {"k3s": 6443, "rke2": 9345}
 
 
 def listed_member(observed: ObservedCluster, node: str, backup: ChosenBackup | None = None) -> str:
@@ -103,6 +110,14 @@ class Replacement:
             yield info("files_from_backup", f"{self.node} gets its files from backup {self.backup.manifest.backup_id}")
             yield from check_signature(self.backup)
             yield from check_public_addresses(self._pair)
+            yield from self._check_join_urls(self._pair)
+
+    def _check_join_urls(self, pair: HostPair) -> Iterator[Finding]:
+        for old, new in pair.moved_addresses.items():
+            peers = (each for each in self.observed.surveys if each.node != self.node)
+            if names := [each.node for each in peers if old == split_url(each.own.get(JOIN_URL, ""))[0]]:
+                text = f"`server:` on {', '.join(names)} names {old}, the old address of {self.node}"
+                yield warn(STALE_JOIN_URL, text, f"Change it to {new} there, and in agents and load balancers.")
 
     def plan(self, request: ChangeRequest, **run: Unpack[RunDetails]) -> RestorePlan:
         """Build the plan. Raises the first refusal if the server or all healthy members are unreachable."""
@@ -145,7 +160,7 @@ class Replacement:
             member_id=forecast.outgoing.member_id if forecast.outgoing else "",
             voters=forecast.after_promotion.voters,
             config=self._settings.get(CONFIG_FILE) or f"/etc/rancher/{self.product}/config.yaml",
-            join_url=f"https://{MovedServers((), (), helper).first_host}:{_SUPERVISOR_PORTS[self.product]}",
+            join_url=f"https://{MovedServers((), (), helper).first_host}:{SUPERVISOR_PORTS[self.product]}",
         )
         return RestorePlan(
             job="replace-member",

@@ -25,7 +25,7 @@ class ServerTask:
     "k3s" or "rke2", `data` is its data directory, and `release` is its version at the time of the backup. `new_hosts`
     means that the servers are new hosts with only the binary installed. `replacements` maps old addresses in the
     backup's configuration to new ones. `addresses` has the IP addresses of each server whose configuration may name
-    others.
+    others. `detours` has the configuration file of each server that must join `join_url` instead of its own `server:`.
     """
 
     restore: RestoreTask
@@ -38,6 +38,8 @@ class ServerTask:
     without_etcd: tuple[TaskNode, ...] = ()
     replacements: Mapping[str, str] = field(default_factory=dict)
     addresses: Mapping[str, tuple[str, ...]] = field(default_factory=dict)
+    detours: Mapping[str, str] = field(default_factory=dict)
+    join_url: str = ""
 
     @property
     def servers(self) -> tuple[TaskNode, ...]:
@@ -64,7 +66,9 @@ def restore_steps(task: ServerTask) -> tuple[RestoreStep, ...]:
         put_files(task) if task.new_hosts else None,
         _reset(task),
         _start(task, task.first, voters=1, at=task.restore.revision),
+        _detour(task, task.join_url),
         *(_start(task, node, voters=number) for number, node in enumerate(task.others, start=2)),
+        _detour(task, ""),
         _start_without_etcd(task.without_etcd),
         api_ready(task),
         data_steps.tidy(run_id, task.servers),
@@ -130,6 +134,15 @@ def _join_settings(task: ServerTask, config: str, join_url: str) -> RestoreStep:
         timeout_s=2 * TIMEOUT_MARGIN_S,
         done_when=f"{config}.d {'has' if join_url else 'no longer has'} Holdfast's drop-in",
     )
+
+
+def _detour(task: ServerTask, join_url: str) -> RestoreStep | None:
+    servers = (each for each in task.others if each.node in task.detours)
+    commands = tuple(task.command(each, config=task.detours[each.node], join_url=join_url) for each in servers)
+    if not commands:
+        return None
+    step = _join_settings(task, next(iter(task.detours.values())), join_url)
+    return step.model_copy(update={"commands": commands, "phase": "RestartCluster"})
 
 
 def _addresses(task: ServerTask, node: TaskNode) -> dict[str, str]:

@@ -7,6 +7,7 @@ the backup's secrets bundle.
 import gzip
 import hashlib
 import io
+import json
 import os
 import re
 import tarfile
@@ -58,6 +59,7 @@ class Companion(NamedTuple):
 
     packed: bytes
     names: tuple[str, ...]
+    left_out: tuple[str, ...] = ()
 
 
 def archive_beside(snapshot: Path) -> Path | None:
@@ -71,13 +73,18 @@ def pack_companion(driver: Distribution, path: Path, snapshot: Path, source: Pag
 
     Raises InvalidInputError `companion_invalid`, or RefusedError `server_token_unfit`.
     """
+    return read_companion(driver, path, snapshot, source).packed
+
+
+def read_companion(driver: Distribution, path: Path, snapshot: Path, source: PageSource) -> Companion:
+    """Like `pack_companion`, but also name the files in `path` that are kept and left out."""
     if driver.companion is None:
         raise _invalid(f"a snapshot of {driver.name} has no companion", "Omit --with.")
     try:
         if driver.companion == "pki":
             path.stat()
             return _pack_pki_below(path, source)
-        return _pack_file(driver, str(path), _read(path), snapshot.name, source)
+        return Companion(_pack_file(driver, str(path), _read(path), snapshot.name, source), (str(path),))
     except OSError as error:
         # On any distribution, the user may have passed a secret instead of a path. Only a path that exists is shown.
         subject = (error.filename or path) if os.path.lexists(path) else "the path given to --with"
@@ -91,7 +98,7 @@ def find_companion(driver: Distribution, files: NamedFiles, snapshot: str, sourc
     """
     errors: list[InvalidInputError | RefusedError] = []
     pattern = _NAMES.get(driver.companion or "")
-    for name, read in sorted(files.others.items(), key=lambda each: (each[0].count("/"), each[0])):
+    for name, read in sorted(files.others.items(), key=lambda each: _preference(each[0])):
         if read is None or pattern is None or not pattern.fullmatch(PurePosixPath(name).name):
             continue
         try:
@@ -103,6 +110,11 @@ def find_companion(driver: Distribution, files: NamedFiles, snapshot: str, sourc
     if errors:
         raise errors[0]
     return None
+
+
+def _preference(name: str) -> tuple[bool, int, str]:
+    """Sort the folder `pki` before copies such as `pki.old` or `backup`, and otherwise shallow names first."""
+    return PurePosixPath(name).parent.name not in ("pki", ""), name.count("/"), name
 
 
 def _pack_file(driver: Distribution, name: str, body: bytes, snapshot: str, source: PageSource) -> bytes:
@@ -131,20 +143,25 @@ def _pack_state(driver: Distribution, name: str, body: bytes, source: PageSource
     state = (decode_text(body) or "").encode()
     if b'"desiredState"' not in state:
         raise _invalid(f"{name} is not a state file of rke", hint)
+    try:
+        json.loads(state)
+    except (ValueError, RecursionError):
+        raise _invalid(f"{name} is cut off or damaged: it is not valid JSON", hint) from None
     if (authorities := _certificates(state)) and not _has_ca_of(source, authorities):
         raise _invalid(f"{name} does not have the CA of the cluster in the snapshot", hint)
     return _tar({driver.state_file: state})
 
 
-def _pack_pki_below(path: Path, source: PageSource) -> bytes:
+def _pack_pki_below(path: Path, source: PageSource) -> Companion:
     """`path` is a folder or an archive."""
     try:
         files = named_files(path).others
     except (DamagedError, InvalidInputError) as error:
         raise _invalid(f"{path}: {error.message}", _PKI_HINT) from error
-    keys = [PurePosixPath(name) for name in files if PurePosixPath(name).name == "ca.key"]
-    pki = min(keys, key=lambda key: len(key.parts)).parent if keys else PurePosixPath()
-    return _pack_pki(files, pki, source, within=path).packed
+    keys = [name for name in files if PurePosixPath(name).name == "ca.key"]
+    found = _pack_pki(files, PurePosixPath(min(keys, key=_preference, default="")).parent, source, within=path)
+    left_out = tuple(str(path / name) for name in files if name not in found.names)
+    return Companion(found.packed, tuple(str(path / name) for name in found.names), left_out)
 
 
 def _pack_pki(files: _Files, pki: PurePosixPath, source: PageSource, within: Path = Path()) -> Companion:
@@ -153,7 +170,8 @@ def _pack_pki(files: _Files, pki: PurePosixPath, source: PageSource, within: Pat
         raise _invalid(f"{within / pki} has no {', '.join(missing)}", _PKI_HINT)
     beside = (PurePosixPath(name) for name in files if PurePosixPath(name).is_relative_to(pki.parent))
     has_manifests = any(each.parent == pki.parent / "manifests" or each == pki.parent / "admin.conf" for each in beside)
-    is_whole = pki.name == "pki" and (has_manifests or (pki.parent == PurePosixPath() and within != Path()))
+    is_named = pki.parent.name == "kubernetes" or (pki.parent == PurePosixPath() and within != Path())
+    is_whole = pki.name == "pki" and (has_manifests or is_named)
     folder, root = (pki.parent, _ROOT) if is_whole else (pki, f"{_ROOT}/pki")
     contents = dict(_files_in(files, folder, str(within / folder)))
     authorities = _certificates(contents[str(pki / "ca.crt")])
@@ -180,9 +198,9 @@ def _files_in(files: _Files, folder: PurePosixPath, subject: str) -> Iterator[tu
     for name, read in files.items():
         parts = PurePosixPath(name).relative_to(folder).parts if PurePosixPath(name).is_relative_to(folder) else ()
         # `kubeadm upgrade` keeps copies of etcd's data in tmp.
-        if parts and not {"tmp", ".."} & set(parts[:-1]):
-            content = read() if read else b""
-            size, count = size + (len(content) if read else _MAX_BYTES + 1), count + 1
+        if read and parts and not {"tmp", ".."} & set(parts[:-1]):
+            content = read()
+            size, count = size + len(content), count + 1
             _check_size(subject, size, count)
             yield name, content
 

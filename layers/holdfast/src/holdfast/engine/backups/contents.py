@@ -55,6 +55,7 @@ class DatabaseScanner:
     def __init__(self, work_dir: Path | None = None, also: re.Pattern[str] | None = None) -> None:
         self._work_dir, self._also = work_dir, also
         self.database_names: list[str] = []
+        self.link_names: list[str] = []  # the links in tar archives, which are not followed
         self._others: list[tuple[str, HoldfastError]] = []
         self._entries = self._skipped_bytes = 0
 
@@ -153,6 +154,7 @@ class DatabaseScanner:
                 self._count_entry()
                 content = archive.extractfile(entry) if entry.isreg() else None
                 if content is None:
+                    self.link_names += [_display_name(name, entry.name)] if entry.issym() or entry.islnk() else []
                     continue
                 chunks = source.content(_entry_chunks(content, "tar"))
                 yield from self.databases(buffered(chunks), _display_name(name, entry.name), depth)

@@ -20,7 +20,7 @@ from holdfast.errors import DamagedError, InvalidInputError, PermanentError, Ref
 from holdfast.etcd.format.source import FileSource, PageSource
 from holdfast.etcd.wal.alignment import may_have_diverged
 from holdfast.etcd.wal.log import FILE_NAME, MemberLog, read_log
-from holdfast.etcd.wal.salvage import NOTHING_EXACT, Base, Salvaged, salvage
+from holdfast.etcd.wal.salvage import NOTHING_EXACT, ONE_HISTORY_HINT, Base, Salvaged, salvage
 from holdfast.models.text import sanitize
 
 _LOG_FILE = re.compile(rf"(?:^|/|: )({FILE_NAME.pattern})$")
@@ -51,9 +51,9 @@ def salvage_folders(
             source = stack.enter_context(open_file(base, work_dir=work_dir)).source
             bases.insert(0, Base.of(str(base), source))  # it has a hash, so it wins if it gets as far
         try:
-            yield stack.enter_context(salvage(logs, bases, work_dir, unused=(*skipped, *unused)))
+            yield stack.enter_context(salvage(logs, bases, work_dir, unused=(*skipped, *unused), may_be_mixed=True))
         except PermanentError as error:
-            if error.code != NOTHING_EXACT:
+            if error.code != NOTHING_EXACT or error.hint:
                 raise
             advice = "Try a newer snapshot, or restore this one as it is" if base else "Name the newest snapshot"
             hint = f"Nothing was written. {advice}: holdfast snapshot salvage FOLDER --base SNAPSHOT --out FILE"
@@ -67,6 +67,12 @@ def salvage_folders(
 def is_member_file(name: str) -> bool:
     """Return whether a file belongs to a data folder, by its name in a folder or an archive."""
     return bool(_MEMBER_FILE.search(name) or _BOOKKEEPING.search(name))
+
+
+def is_salvaged_file(name: str) -> bool:
+    """Return whether a salvage reads the file, or it is only etcd's bookkeeping."""
+    is_etcds = _MEMBER_FILE.search(name) or re.search(r"(?:^|/)(?:snap/[0-9a-f-]+\.snap|wal/\d+\.tmp)$", name)
+    return bool(is_etcds) and not _KEPT_BY_A_RESTORE.search(name)
 
 
 def has_log(path: Path) -> bool:
@@ -212,7 +218,7 @@ def _read_logs(files: _Files) -> dict[str, MemberLog]:
 
 def _require_one_cluster(logs: dict[str, MemberLog]) -> None:
     clusters = {log.cluster_id: name for name, log in logs.items() if log.cluster_id}
-    hint = "Pass only the folders that were in use when the cluster stopped, and none from before a restore."
+    hint = ONE_HISTORY_HINT
     if len(clusters) > 1:
         details = ", ".join(f"{name} is from cluster {cluster:x}" for cluster, name in clusters.items())
         raise PermanentError(NOTHING_EXACT, f"the logs are from different clusters: {details}", hint=hint)

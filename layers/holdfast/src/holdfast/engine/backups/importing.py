@@ -18,8 +18,8 @@ from typing import NamedTuple
 from holdfast.distributions import distribution_of
 from holdfast.distributions.base import Distribution
 from holdfast.engine.backups.adoption import refuse_imported
-from holdfast.engine.backups.companions import Companion, archive_beside, find_companion, pack_companion
-from holdfast.engine.backups.data_folders import has_log, is_member_file, salvage_folders
+from holdfast.engine.backups.companions import Companion, archive_beside, find_companion, read_companion
+from holdfast.engine.backups.data_folders import has_log, is_member_file, is_salvaged_file, salvage_folders
 from holdfast.engine.backups.download import write_database
 from holdfast.engine.backups.inspect import OpenSnapshot, open_file
 from holdfast.engine.backups.named_files import NamedFiles, named_files
@@ -106,7 +106,10 @@ def check_file(
             database = read_summary(snapshot.source, snapshot.sha256, snapshot.size)
         entries = [each.entry for each in read_standings(services.reader, spec.id, now, drills=False)]
         found, problem = (None, "") if companion else _companion_among(driver, files, inner or file, snapshot.source)
+        given = read_companion(driver, companion, Path(inner or path), snapshot.source) if companion else None
         kept, left_out = _sort_files(files, inner, found, is_data_folder=is_data_folder)
+        if given:
+            kept, left_out = _with_given(path, kept, left_out, given)
         findings = (
             *origin_findings(spec, file, database, entries),
             *_file_findings(
@@ -120,9 +123,7 @@ def check_file(
         )
         if not force and (refusal := next((each for each in findings if each.level == "refuse"), None)):
             raise RefusedError(refusal.code, refusal.text, hint=refusal.hint)
-        packed = found.packed if found else None
-        if companion:
-            packed = pack_companion(driver, companion, Path(inner or path), snapshot.source)
+        packed = chosen.packed if (chosen := given or found) else None
         renewed_at = newest_renewal(_chunks(snapshot.source), not_after=now + TOLERANCE)
         time = time_of_import(file, renewed_at, taken_at, now=now, force=force)
         upload = Upload(
@@ -174,10 +175,22 @@ def _sort_files(
     """Return the names of the files that are kept, and of those that are left out."""
     names = [name for name in (*files.databases, *files.others) if name]
     kept = {snapshot, *(companion.names if companion else ())}
-    kept.update(name for name in names if is_data_folder and is_member_file(name))
+    kept.update(name for name in names if is_data_folder and is_salvaged_file(name))
     return (
         tuple(sanitize(name, 200) for name in names if name in kept),
         tuple(sanitize(name, 200) for name in names if name not in kept),
+    )
+
+
+def _with_given(
+    path: Path, kept: tuple[str, ...], left_out: tuple[str, ...], given: Companion
+) -> tuple[tuple[str, ...], tuple[str, ...]]:
+    """Add the files of `--with` to both lists. They may be inside the imported folder."""
+    known = {Path(name).resolve() for name in (*given.names, *given.left_out)}
+    others = (name for name in left_out if (path / name).resolve() not in known)
+    return (
+        (*kept, *(sanitize(name, 200) for name in given.names)),
+        (*others, *(sanitize(name, 200) for name in given.left_out)),
     )
 
 

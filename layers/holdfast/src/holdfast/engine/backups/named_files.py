@@ -24,7 +24,8 @@ _DESKTOP_FILE = re.compile(r"(^|/)(__MACOSX/|\._|\.DS_Store$|Thumbs\.db$)")
 class NamedFiles:
     """`databases` maps the name of each etcd database to the file on disk that holds it.
 
-    `others` maps the remaining names to a function that reads the file, or to None if it is too large for a companion.
+    `others` maps the remaining names to a function that reads the file, or to None if it is too large for a
+    companion, or is a link in an archive.
     """
 
     databases: dict[str, Path] = field(default_factory=dict)
@@ -54,6 +55,8 @@ class NamedFiles:
                 self._add_entry(name, entry, path, depth)
             for _ in chunks_of(entry) if inner else ():  # what is left unread would count against the archive's limit
                 continue
+        for link in scanner.link_names:
+            self.others["/".join(filter(None, (outer, link.removeprefix("./"))))] = None
 
     def _add_entry(self, name: str, entry: "io.BufferedReader[Any]", path: Path, depth: int) -> None:
         content, known = entry.read(_MAX_FILE_BYTES + 1), len(self.databases)

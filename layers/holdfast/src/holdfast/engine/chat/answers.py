@@ -20,8 +20,7 @@ from holdfast.planning.text.status_text import last_restored
 
 _MAX_BACKUPS = _MAX_PERIODS = 10
 _HELP = (
-    Markup("*/holdfast* shows problems and running restores"),
-    Markup("*/holdfast status* shows all clusters; *status CLUSTER* shows one"),
+    Markup("*/holdfast* shows problems and running restores; *status* shows all clusters, *status CLUSTER* one"),
     Markup("*/holdfast backups CLUSTER* lists the newest backups; *timeline CLUSTER* shows the recoverable periods"),
     Markup("*/holdfast backup CLUSTER* takes a backup now; *--name NAME* names it"),
     Markup("*/holdfast drill CLUSTER [BACKUP | at TIME]* runs a test restore; *drills CLUSTER* lists the results"),

@@ -81,7 +81,7 @@ def _backup(services: Services, command: ChatCommand) -> Message:
     cluster = require_exact_cluster_id(services, command.args[0])
     # Requests within the same minute start only one backup.
     started = start_manual(
-        services, cluster, "", key=scoped_key(CHANNEL, minute(services.clock())), name=command.backup_name
+        services, cluster, "", key=scoped_key(CHANNEL, minute(services.clock())), name=command.backup_name or None
     )
     summary = format_markup("A backup of {} has {}started", cluster, "" if started.new else "already ")
     return message(

@@ -127,7 +127,7 @@ def _backup(services: Services, request: ChatRequest, command: ChatCommand) -> R
     authorize(services, request.caller, "backup", cluster=command.args[0])
     cluster = require_exact_cluster_id(services, command.args[0])
     started = start_manual(
-        services, cluster, request.id, requester=format_caller(request.caller), name=command.backup_name
+        services, cluster, request.id, requester=format_caller(request.caller), name=command.backup_name or None
     )
     summary = format_markup("{} has started a backup of {}", _requester_name(services, request), cluster)
     first_message = message(summary, [format_markup("*{}*", summary)], command=f"holdfast run watch {started.run_id}")

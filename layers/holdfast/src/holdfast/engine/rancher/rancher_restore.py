@@ -1,9 +1,10 @@
 """Choose what Rancher restores, and send that request at most once."""
 
-from collections.abc import Iterator
+from collections.abc import Iterator, Sequence
 from contextlib import suppress
 from dataclasses import dataclass
 from datetime import datetime
+from itertools import takewhile
 
 from holdfast.engine.rancher import rancher_actions as actions
 from holdfast.engine.rancher.rancher_cluster import find_snapshot, list_snapshots
@@ -20,6 +21,7 @@ from holdfast.engine.rancher.rancher_work import (
     require_restorable,
     require_supported,
 )
+from holdfast.engine.short_ids import LATEST
 from holdfast.errors import InvalidInputError, RefusedError
 from holdfast.models.plan import Finding, warn
 from holdfast.models.rancher_restore import RancherRequest
@@ -59,7 +61,9 @@ def choose_restore(
     """
     require_supported(cluster)
     machines, file = list_machines(rancher, cluster), file_name_in(request.snapshot)
+    listed: list[RancherSnapshot] = []
     if file:
+        _require_snapshot_folder(request.snapshot, file)
         snapshot = _unlisted_snapshot(cluster, file)
     else:
         listed = [with_holder_checked(each, machines) for each in list_snapshots(rancher, cluster)]
@@ -74,11 +78,30 @@ def choose_restore(
         *(check_file_holder(snapshot, machines) if file else ()),
         *check_machines(cluster, machines),
         *_check_snapshot(cluster, snapshot, request),
+        *(_check_passed_over(snapshot, listed) if request.snapshot == LATEST else ()),
     )
     findings = override_and_sort(allow, findings)
     raise_if_refused(findings)
     work = Operation(kind="restore", snapshot=file or snapshot.name, config=config)
     return RestoreChoice(snapshot, work, last_request(rancher, cluster, "restore"), findings)
+
+
+def _require_snapshot_folder(path: str, file: str) -> None:
+    """Rancher deletes etcd's data before it looks for the file, so a wrong path must not get that far."""
+    folder = path.removesuffix(f"{FILES_DIR}{file}")
+    if folder not in ("", "./") and not folder.endswith("server/"):
+        text = f"Rancher looks for the file only in server/{FILES_DIR} of the data directory, not in {folder}"
+        raise RefusedError("rancher_snapshot_unfit", text, hint=f"Copy it there, and name it as {FILES_DIR}{file}")
+    if file.endswith((".gz", ".zst", ".tar", ".tgz", ".xz")):
+        text = f"a server can restore only a plain or zipped snapshot, not {file}"
+        raise RefusedError("rancher_snapshot_unfit", text, hint="Unpack it on the server, and name the result.")
+
+
+def _check_passed_over(chosen: RancherSnapshot, listed: Sequence[RancherSnapshot]) -> Iterator[Finding]:
+    """`listed` is newest first."""
+    newer = (each for each in takewhile(lambda each: each != chosen, listed) if each.file != chosen.file)
+    if skipped := next((each for each in newer if each.why_not), None):
+        yield warn("rancher_snapshot_unfit", f"{skipped.name} is newer, but cannot be restored: {skipped.why_not}")
 
 
 def _unlisted_snapshot(cluster: ManagedCluster, file: str) -> RancherSnapshot:

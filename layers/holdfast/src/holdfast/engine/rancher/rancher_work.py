@@ -193,7 +193,10 @@ def _withdraw(rancher: Rancher, cluster: ManagedCluster, work: Operation) -> Pro
 
 
 def _withdrawn_progress() -> Progress:
-    words = "Rancher did not start the restore, so the request was withdrawn and nothing changed"
+    words = (
+        "Rancher did not start the restore, so the request was withdrawn. With --config, Rancher may already have "
+        "changed the cluster's version or settings, and with --replace, the earlier restore may have stopped it"
+    )
     return Progress(phase="", state="failed", words=words)
 
 

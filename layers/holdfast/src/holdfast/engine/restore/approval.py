@@ -5,7 +5,6 @@ from collections.abc import Callable
 from datetime import timedelta
 
 from holdfast.engine.optional_services import restore_executions
-from holdfast.engine.restore.approval_summary import summary_lines
 from holdfast.engine.restore.break_glass import break_glass_reason, needs_second_person
 from holdfast.engine.restore.console import proven_approval
 from holdfast.engine.restore.run_state import (
@@ -38,6 +37,8 @@ def request_approval(services: Services, run: ChangeRun, token: str) -> Approval
     Raises RefusedError `lease_lost` if the run has ended or another execution owns it. That can happen if an
     execution is stopped in this state and then redriven.
     """
+    from holdfast.engine.restore.approval_summary import summary_lines  # imported late, because it loads the drivers
+
     record = services.runs.get(run.cluster_id, run.run_id)
     require_ownership(services, run, record)
     pin_run_storage(services, run, record)

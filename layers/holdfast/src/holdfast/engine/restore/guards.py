@@ -38,7 +38,9 @@ def switch_guards_on(services: Services, run: ChangeRun, plan: RestorePlan, jour
         except HoldfastError as error:
             notes.append(f"the step {on.name} was tried after the failure, and failed too: {error.message}")
         else:
-            notes.append(f"the step {on.name} was run after the failure; a resumed run repeats {off.name} first")
+            notes.append(
+                f"after the failure, Holdfast undid {off.name} by running {on.name}; a resumed run repeats both"
+            )
     return tuple(notes)
 
 

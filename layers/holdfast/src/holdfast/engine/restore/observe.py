@@ -126,7 +126,7 @@ def _facts_command(driver: Distribution, survey: NodeSurvey, surveyed: Pending) 
     if not driver.planner.nodes_are_hosts:
         return command
     responds = any(each.node == survey.node for each in surveyed.etcds)
-    more = probe_variables(driver.controls(survey), survey, responds) | ({} if surveyed.etcds else {"sums_wal": "1"})
+    more = probe_variables(driver.controls(survey), survey, responds) | {"sums_wal": "1"}
     return replace(command, values={**command.values, **more})
 
 

@@ -25,6 +25,10 @@ from holdfast.etcd.wal.store import Store
 from holdfast.models.salvage import RestoredCluster, SalvageReport
 
 NOTHING_EXACT = "salvage_impossible"
+ONE_HISTORY_HINT = (
+    "Pass only the folders that were in use when the cluster stopped: none from before a restore, and none of a member "
+    "that had long been down."
+)
 _EMPTY = "an empty database"
 
 
@@ -69,20 +73,28 @@ class _Result(NamedTuple):
 
 @contextmanager
 def salvage(
-    logs: Mapping[str, MemberLog], bases: Sequence[Base], work_dir: Path | None, *, unused: Iterable[str] = ()
+    logs: Mapping[str, MemberLog],
+    bases: Sequence[Base],
+    work_dir: Path | None,
+    *,
+    unused: Iterable[str] = (),
+    may_be_mixed: bool = False,
 ) -> Iterator[Salvaged]:
     """Yield the newest state, whose pages can be read within the block. `logs` are by their members' names.
 
-    `unused` names what the caller could not read. Raises PermanentError `salvage_impossible`.
+    `unused` names what the caller could not read. If the files `may_be_mixed` with those from before a restore, a
+    database without a log must not contradict a replay. Raises PermanentError `salvage_impossible`.
     """
     search = _Search(logs, work_dir, unused)
     best: _Result | None = None
+    replays: list[SalvageReport] = []
     with ExitStack() as kept:
         for base in (*bases, *_empty_base(logs)):
             if best and best.is_of_first_log and base.revision <= best.report.revision:
                 continue
             with ExitStack() as stack:
                 result = search.attempt(base, stack)
+                replays += [result.report] if result and result.report.member else []
                 if result and (best is None or _merit(result) > _merit(best)):
                     kept.close()
                     kept.push(stack.pop_all())
@@ -90,11 +102,28 @@ def salvage(
         if best is None:
             reasons = "; ".join(search.problems) or "there is no database that a log could continue"
             raise PermanentError(NOTHING_EXACT, f"no exact state can be built: {reasons}")
-        report = best.report.model_copy(update={"unused": tuple(search.problems)})
+        if may_be_mixed and not best.report.member:
+            _require_same_history(best.report, replays, logs)
+        # A restored backup is tried both as itself and as the start of the restored cluster.
+        problems = (each for each in search.problems if not each.startswith(f"{best.report.base}: "))
+        report = best.report.model_copy(update={"unused": tuple(problems)})
         if ahead := next((base for base in bases if base.revision > report.revision and not base.is_own), None):
             gap = f"{ahead.name} is further, at revision {ahead.revision}, but no log continues it"
             report = report.model_copy(update={"gap": gap})
         yield Salvaged(report, best.store.pages())
+
+
+def _require_same_history(
+    unlinked: SalvageReport, replays: Iterable[SalvageReport], logs: Mapping[str, MemberLog]
+) -> None:
+    """No member can be ahead of a complete replay. And what is ahead of a restored cluster may precede the restore."""
+    for replay in replays:
+        if not replay.gap or logs[replay.member].is_restored:
+            text = (
+                f"{unlinked.base} is at revision {unlinked.revision}, but the log of {replay.member} ends at "
+                f"{replay.revision} and does not lead to it, so a restore may lie between them"
+            )
+            raise PermanentError(NOTHING_EXACT, text, hint=ONE_HISTORY_HINT)
 
 
 def _merit(result: _Result) -> tuple[int, bool]:
@@ -121,6 +150,11 @@ def _require_first_entries(candidate: _Candidate, restored: RestoredCluster) -> 
         raise UnprovenError("does not reach back to this restore")
 
 
+def _ends_alike(one: Run, other: Run) -> bool:
+    """In Raft, logs whose last entries have the same index and term are equal."""
+    return (one.last, one.term(one.last), one.ending) == (other.last, other.term(other.last), other.ending)
+
+
 class _Search:
     def __init__(self, logs: Mapping[str, MemberLog], work_dir: Path | None, unused: Iterable[str]) -> None:
         self._logs, self._work_dir = logs, work_dir
@@ -131,7 +165,9 @@ class _Search:
         runs = [(name, log, run) for name, log in logs.items() for run in log.runs]
         runs.sort(key=lambda each: (each[2].term(each[2].last), each[2].last, not each[2].ending), reverse=True)
         firsts = {log.cluster_id: run for _, log, run in reversed(runs)}
-        self._candidates = [_Candidate(name, log, run, firsts[log.cluster_id] is run) for name, log, run in runs]
+        self._candidates = [
+            _Candidate(name, log, run, _ends_alike(run, firsts[log.cluster_id])) for name, log, run in runs
+        ]
 
     def attempt(self, base: Base, stack: ExitStack) -> _Result | None:
         try:
@@ -212,7 +248,9 @@ class _Search:
             first = next(each for each in self._candidates if each.log.cluster_id == cluster)
             return f"the log of {first.member} goes on to entry {first.run.last}, but no base is known to precede it"
         whole = {b"%x" % log.member_id for log in self._logs.values() if log.cluster_id == cluster and log.is_whole}
-        count = len(whole & members if members else whole)  # a removed member's log proves nothing
+        # A removed member's log proves nothing. But a restore gives all members ids that its base does not have.
+        is_listed = bool(members) and not (candidate.log.is_restored and whole.isdisjoint(members))
+        count = len(whole & members if is_listed else whole)
         if 2 * count <= len(members):
             return f"only {count} of {len(members)} members' logs could be read to their end, which is not a majority"
         return ""

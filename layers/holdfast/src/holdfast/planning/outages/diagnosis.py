@@ -223,6 +223,12 @@ def _lost_member(facts: OutageFacts) -> _Verdict | None:
         "node_unreachable": f"Try to bring {first.name} back. If it is gone for good, replace its member.",
         "unknown": "First try to start it. Otherwise replace its member: the others have all the data.",
     }.get(cause, "Replace its member. The others have all the data, so do not restore a backup.")
+    is_member_list_short = len(facts.observed.member_list()) < sum(each.should_run_etcd for each in facts.nodes)
+    if cause == "node_unreachable" and first.member is None and is_member_list_short:
+        advice = (
+            f"{first.name} is no longer a member. Do not start etcd on it with its old data: together with others, it "
+            "could form a second cluster. Give it a new machine or an empty disk, and replace its member."
+        )
     return _Verdict(cause, _describe(lost), "replace_member", advice, (_replace_command(facts, first),), lost)
 
 

@@ -45,9 +45,22 @@ _ALIASES = {
 _CLI_GROUPS = (
     *("access", "cluster", "context", "credentials", "csr", "deploy", "doctor", "evidence", "explain", "freshness"),
     *("member", "object", "outputs", "rancher", "recover", "report", "retention", "runbook", "snapshot"),
+    *("demo", "local"),
 )
 _CLI_SUBCOMMANDS = {
-    "backup": ("adopt", "download", "hold", "import", "index", "release", "show", "verify"),
+    "backup": (
+        "adopt",
+        "all",
+        "download",
+        "hold",
+        "import",
+        "index",
+        "recent",
+        "show",
+        "signing-key",
+        "unhold",
+        "verify",
+    ),
     "drill": ("show", "tools"),
     "restore": ("abort", "approve", "resume"),
 }

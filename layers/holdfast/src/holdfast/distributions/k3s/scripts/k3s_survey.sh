@@ -116,9 +116,10 @@ paths() { # print the files that a new machine needs besides the database
 		printf '%s\n' "$settings" | sed -n 's/^file=//p'
 		for each in "$root"/etc/systemd/system/"$product"*.service*; do echo "${each#"$root"}"; done
 	)
-	named=$(printf '%s\n' "$own_files" | named_files)
-	# An admission or webhook configuration names further files.
-	printf '%s\n' "$own_files" "$named" "$(printf '%s\n' "$named" | named_files)" | sort -u |
+	named=$(printf '%s\n' "$own_files" "/etc/rancher/$product/registries.yaml" | named_files)
+	# An admission or authorization configuration names a kubeconfig, which names a key.
+	further=$(printf '%s\n' "$named" | named_files)
+	printf '%s\n' "$own_files" "$named" "$further" "$(printf '%s\n' "$further" | named_files)" | sort -u |
 		while IFS= read -r each; do kind_of "$each"; done
 }
 
