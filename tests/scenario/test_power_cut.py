@@ -156,7 +156,10 @@ def test_plans_that_were_abandoned_while_only_a_lagging_node_was_reachable_cost_
         wait_for(lambda: not is_down(scene) and scene.counts(LAST) == {5}, "the last writes")
 
 
-def test_plan_is_refused_if_the_other_members_ran_and_stopped_again_before_its_approval(tmp_path: Path) -> None:
+@pytest.mark.parametrize("survivors", [0, 1])
+def test_plan_is_refused_if_the_other_members_ran_and_stopped_again_before_its_approval(
+    tmp_path: Path, survivors: int
+) -> None:
     with restore_scene(tmp_path) as scene:
         nodes = scene.cluster.nodes
 
@@ -173,11 +176,11 @@ def test_plan_is_refused_if_the_other_members_ran_and_stopped_again_before_its_a
             for node in others:
                 set_flag(node, "invalid", "10000")
             wait_for(lambda: not is_down(scene), "a quorum")
-            for node in others:
+            for node in (*others, *nodes[:survivors]):
                 set_flag(node, "10000", "invalid")
             approve_plan(services, change)
 
-        for node in nodes:
+        for node in nodes[survivors:]:
             set_flag(node, "10000", "invalid")
         error = restore(scene, run_meanwhile).error
 

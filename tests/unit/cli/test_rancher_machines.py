@@ -176,6 +176,7 @@ def test_unlisted_file_needs_its_path_one_etcd_machine_and_no_configuration(clus
         return str(directly(cluster, *arguments, "-o", "json").error["code"])
 
     assert refusal(FILE) == refusal("db/snapshots/../token") == "rancher_snapshot_unknown"
+    assert refusal(f"/root/old/db/snapshots/{FILE}") == refusal(f"db/snapshots/{FILE}.gz") == "rancher_snapshot_unfit"
     assert refusal(f"db/snapshots/{FILE}", "--config", "all") == "rancher_snapshot_unfit"
     assert "2026-11-01 02:00" in said(directly(cluster, f"db/snapshots/{FILE}", "--dry-run"))
     add_machine(cluster.scene.rancher, PLACE, "s2", roles=ALL_ROLES)

@@ -11,6 +11,7 @@ import pytest
 
 from builders.command_line import CliResult, holdfast
 from builders.messages import mentions
+from builders.services import small_snapshot
 from builders.wal_writer import WalWriter, put_request
 from holdfast.engine.backups.inspect import inspect_file
 
@@ -113,6 +114,15 @@ def test_a_folder_from_before_a_manual_restore_is_not_taken_for_the_newest(tmp_p
         (tmp_path / "in/etcd/member/wal" / name).write_bytes(content)
     result = salvage(tmp_path / "in", "--out", tmp_path / "out.db")
     assert mentions(" ".join(result.stderr.split()), "salvage_impossible", "etcd.bak", "do not share a history")
+
+
+def test_a_database_without_a_log_that_is_ahead_of_a_complete_replay_is_not_trusted(tmp_path: Path) -> None:
+    old = tmp_path / "in/etcd.bak/member/snap/db"
+    old.parent.mkdir(parents=True)
+    old.write_bytes(small_snapshot()[:-32])
+    data_folder(tmp_path / "in/etcd", 3)
+    result = salvage(tmp_path / "in", "--out", tmp_path / "out.db")
+    assert mentions(" ".join(result.stderr.split()), "salvage_impossible", "etcd.bak", "a restore may lie between")
 
 
 def test_what_is_not_read_is_named(tmp_path: Path) -> None:

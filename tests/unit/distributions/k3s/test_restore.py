@@ -22,6 +22,7 @@ from holdfast.distributions import distribution_of, planner_of
 from holdfast.distributions.k3s.moved_servers import cleanup_hints
 from holdfast.distributions.k3s.restore import ServerTask, restore_steps
 from holdfast.distributions.k3s.runbook import K3sRunbookText
+from holdfast.distributions.k3s.survey import JOIN_URL
 from holdfast.engine.restore.step_states import past_no_return
 from holdfast.errors import HoldfastError, RefusedError
 from holdfast.models.cluster import ClusterSpec
@@ -183,6 +184,16 @@ def test_joining_server_is_never_restored_first() -> None:
     assert refusals(swapped) == set()
     assert planned(observed=swapped).step("reset").commands[0].node == "n2"
     assert refusals(seen(server(1), server(2, own=alone), server(3))) == {"server_joins"}
+
+
+def test_a_server_whose_join_address_belongs_to_no_server_joins_the_restored_one() -> None:
+    """That is the state after the first server was replaced by a machine with another address."""
+    stale, current = ({"token": "set", "joins": "yes", JOIN_URL: f"https://10.0.0.{host}:6443"} for host in (99, 1))
+    plan = planned(observed=seen(server(1), server(2, own=stale), server(3, own=current)))
+    names = [step.name for step in plan.steps]
+    assert names[names.index("start-server") + 1 :][:4] == ["set-join-url", "join-2", "join-3", "unset-join-url"]
+    (command,) = plan.step("set-join-url").commands
+    assert (command.node, command.values["join_url"]) == ("n2", "https://10.0.0.1:6443")
 
 
 def test_backup_without_bundle_needs_the_token_of_the_original_servers() -> None:
