@@ -81,8 +81,8 @@ def test_a_limited_role_works_on_its_own_cluster_from_the_first_poll() -> None:
     by_ssm = {"kind": "ssm", "nodes": [{"name": "n1", "instance": "i-0123456789abcdef0"}]}
     services.clusters.put(cluster_spec(OWN, transport=by_ssm, group="labs"), replace=True)
     api = HttpApi(services)
-    for collection, body in (("backups", None), ("restores", {})):
-        started = api.post(f"/clusters/{OWN}/{collection}", body)
+    for collection, key in (("backups", ""), ("backups", "upgrade-1"), ("restores", ""), ("restores", "upgrade-1")):
+        started = api.post(f"/clusters/{OWN}/{collection}", {}, key=key)
         polled = api.get(f"/clusters/{OWN}/{started.headers['Location']}")
         assert (started.status, polled.status) == (202, 200)
         assert polled.value.get("record", polled.value)["status"] == "running"

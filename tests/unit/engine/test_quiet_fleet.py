@@ -1,6 +1,7 @@
 """A healthy fleet sends people nothing. A fault sends one message when it begins, and one when it ends."""
 
 import random
+from contextlib import suppress
 from datetime import datetime, timedelta
 
 import pytest
@@ -12,7 +13,7 @@ from builders.machine import BackupMachine
 from builders.subscribers import Subscribers
 from holdfast.engine.chat.answers import fleet_message
 from holdfast.engine.overview.status import fleet_status
-from holdfast.errors import TransientError
+from holdfast.errors import PermanentError, TransientError
 
 DAY, HOUR = timedelta(days=1), timedelta(hours=1)
 START = at("10-01 00:00")
@@ -93,6 +94,30 @@ def test_a_lost_quorum_is_one_finding_in_every_view(subscribers: Subscribers) ->
     assert night(subscribers, 3) == ["Holdfast: prod-1: all findings resolved; nothing to do"]
 
 
+def test_a_pause_is_no_all_clear_and_what_is_still_wrong_afterwards_is_announced(subscribers: Subscribers) -> None:
+    assert night(subscribers, 1, fails_in="Snapshot")
+    apply_at(subscribers.services, START + DAY + 10 * HOUR, schedule=nightly(2, paused=True))
+    assert subscribers.check() == ["Holdfast: prod-1: backups were late, and no schedule runs now"]
+    apply_at(subscribers.services, START + 30 * DAY, schedule=nightly(2))
+    assert subscribers.check() == ["Holdfast: check prod-1: backup_stale"]
+
+
+def test_a_failure_that_could_not_be_published_does_not_count_as_known(subscribers: Subscribers) -> None:
+    subscribers.services.notifier.fail("publish", PermanentError("notify_refused", "denied"))
+    with suppress(Exception):  # the execution ends with the publisher's error
+        back_up(subscribers.services, START + DAY + 2 * HOUR, fails_in="Snapshot")
+    assert night(subscribers, 1, runs=False) == ["Holdfast: check prod-1: backup_stale"]
+    assert "failed" in night(subscribers, 2, fails_in="Snapshot")[0]
+
+
+def test_removing_a_groups_leader_is_announced_for_the_others(subscribers: Subscribers) -> None:
+    services = subscribers.services
+    apply_at(services, START + 5 * HOUR, "lead-1", group="shops", schedule=nightly(2, group=True))
+    apply_at(services, START + 5 * HOUR, group="shops", schedule=None)
+    assert "other clusters: prod-1" in holdfast("cluster", "remove", "lead-1", services=services).stderr
+    assert subscribers.check() == ["Holdfast: check prod-1: group_unscheduled"]
+
+
 def test_one_parameter_brings_the_successes_back(subscribers: Subscribers) -> None:
     back_up(subscribers.services, START + DAY + 2 * HOUR)
     assert subscribers.check(routine=True) == ["Holdfast: backup of prod-1 succeeded"]
@@ -103,6 +128,22 @@ def test_changing_a_schedule_does_not_hide_a_backup_that_was_missed(subscribers:
     apply_at(subscribers.services, START + DAY + 10 * HOUR, schedule=nightly(4))
     (cluster,) = fleet_status(subscribers.services).clusters
     assert (cluster.state, cluster.missed, subscribers.check()) == ("stale", 1, [])
+
+
+def test_moving_a_groups_schedule_does_not_hide_missed_backups(subscribers: Subscribers) -> None:
+    services, leads = subscribers.services, nightly(2, group=True)
+    apply_at(services, START + 5 * HOUR, "lead-1", group="shops", schedule=leads)
+    apply_at(services, START + 5 * HOUR, group="shops", schedule=None)
+    apply_at(services, START + 3 * DAY, "lead-1", group="shops", schedule=None)
+    apply_at(services, START + 3 * DAY, group="shops", schedule=leads)
+    assert fleet_status(services, ["prod-1"]).clusters[0].missed == 2
+
+
+def test_editing_a_rate_schedule_again_and_again_does_not_keep_it_fresh(subscribers: Subscribers) -> None:
+    for edit in range(5):
+        schedule = {"rate": "7 days", "flexible_minutes": edit}
+        apply_at(subscribers.services, START + 5 * HOUR + 5 * edit * DAY, schedule=schedule)
+    assert fleet_status(subscribers.services).clusters[0].state == "stale"
 
 
 def test_without_the_audit_trail_the_schedule_counts_as_unchanged(subscribers: Subscribers) -> None:

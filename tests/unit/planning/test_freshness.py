@@ -67,7 +67,7 @@ def test_a_flexible_window_gives_more_time() -> None:
 def test_every_missed_firing_is_counted() -> None:
     result = evaluate(DAILY, observed(at(3, day=11)))
     assert result.missed == 10
-    assert "the schedule fired 10 times since" in result.findings[0].text
+    assert "10 backups were due since" in result.findings[0].text
 
 
 def test_count_of_missed_firings_is_capped() -> None:

@@ -231,7 +231,12 @@ def _conclude(services: Services, outcome: Outcome) -> Outcome:
         if outcome.status != "succeeded":
             services.notifier.publish(outcome)
         raise
-    services.notifier.publish(outcome)
+    try:
+        services.notifier.publish(outcome)
+    except HoldfastError:
+        with suppress(HoldfastError):  # report the first error
+            services.runs.close(outcome.model_copy(update={"unpublished": True}))
+        raise
     return outcome
 
 

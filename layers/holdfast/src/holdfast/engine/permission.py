@@ -7,7 +7,7 @@ from holdfast.engine.services import Services
 from holdfast.errors import PermanentError, RefusedError, none_on
 from holdfast.models.access import AccessSpec, Action, Caller, Decision
 from holdfast.planning.access import decide, limited_roles
-from holdfast.planning.naming import cluster_of_run
+from holdfast.planning.naming import is_named_after
 
 
 def authorize(services: Services, caller: Caller, *actions: Action, cluster: str = "", run: str = "") -> Decision:
@@ -55,8 +55,8 @@ def _group_of(services: Services, cluster: str) -> str:
 
 def _is_run_of(services: Services, cluster: str, run: str) -> bool:
     """Step Functions knows a run by its id alone, so another cluster's run could be reached through this cluster."""
-    if named := cluster_of_run(run):
-        return named == cluster
+    if is_named_after(run, cluster):
+        return True
     return bool(cluster) and none_on("run_unknown", lambda: services.runs.get(cluster, run)) is not None
 
 

@@ -11,7 +11,7 @@ from holdfast.engine.services import Services
 from holdfast.errors import PermanentError, TransientError, none_on
 from holdfast.executions.base import Executions, ExecutionView
 from holdfast.models.run import Job, PhaseName, Progress, RunRecord
-from holdfast.planning.naming import cluster_of_run
+from holdfast.planning.naming import is_named_after
 
 PHASES: tuple[str, ...] = get_args(PhaseName)
 # Phases that only some runs go through.
@@ -108,7 +108,7 @@ def none_if_run_unknown[T](lookup: Callable[[], T]) -> T | None:
 def starting_record(services: Services, cluster_id: str, run_id: str) -> RunRecord | None:
     """Return a stand-in for the record of a run whose first state has not stored one yet, or else None."""
     stored = none_if_run_unknown(lambda: services.runs.get(cluster_id, run_id))
-    if stored is not None or cluster_of_run(run_id) != cluster_id:
+    if stored is not None or not is_named_after(run_id, cluster_id):
         return None
     machines: dict[Job, Executions] = {"backup": services.executions, "restore": restore_executions(services)}
     for job, executions in machines.items():

@@ -90,10 +90,8 @@ class Freshness(Model):
 
     @property
     def causes(self) -> tuple[Finding, ...]:
-        """The findings to show to people. If backups fail, it goes without saying that they are late."""
-        is_failing = any(finding.code == "backup_failed" for finding in self.findings)
-        symptoms = ("backup_stale", "never_backed_up") if is_failing else ()
-        return tuple(finding for finding in self.findings if finding.code not in symptoms)
+        """The findings to show to people."""
+        return self.findings
 
     @property
     def needs_attention(self) -> bool:
@@ -113,6 +111,8 @@ class FreshnessChange(Model):
     checked_at: Utc
     worse: tuple[Freshness, ...] = ()  # clusters with findings that differ from those last reported
     cleared: tuple[ClusterId, ...] = ()
+    # Those of `cleared` that are no longer late only because they no longer have a running schedule.
+    stopped: tuple[ClusterId, ...] = Field(default=(), exclude_if=lambda value: not value)
     # Backups became late or caught up, and the outcomes of their runs have already told people so.
     is_known: bool = Field(default=False, exclude_if=lambda value: not value)
 

@@ -1,8 +1,11 @@
 """A cluster's status: its last verified backup, its next backup, and its runs in progress."""
 
+from pydantic import Field
+
 from holdfast.models.base import ClusterId, Model, Utc
 from holdfast.models.cluster import Driver
 from holdfast.models.freshness import Freshness
+from holdfast.models.plan import Finding
 from holdfast.models.run import ExecutionName, Job
 
 
@@ -27,6 +30,13 @@ class ClusterStatus(Freshness):
     next_at: Utc | None = None
     every_s: int | None = None
     runs: tuple[RunAtWork, ...] = ()
+    is_late_by_failure: bool = Field(default=False, exclude=True)
+
+    @property
+    def causes(self) -> tuple[Finding, ...]:
+        """If the scheduled backups fail, it goes without saying that they are late."""
+        symptoms = ("backup_stale", "never_backed_up") if self.is_late_by_failure else ()
+        return tuple(finding for finding in self.findings if finding.code not in symptoms)
 
 
 class FleetStatus(Model):

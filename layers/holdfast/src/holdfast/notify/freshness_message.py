@@ -5,6 +5,7 @@ from collections.abc import Iterator
 from holdfast.models.freshness import Freshness, FreshnessChange
 from holdfast.models.text import sanitize
 from holdfast.notify.message import subject_line
+from holdfast.planning.text.name_lists import summarize
 
 # Keeps the message readable; the dashboard covers larger incidents.
 _MAX_CLUSTERS = 40
@@ -23,6 +24,8 @@ def subject(change: FreshnessChange) -> str:
         )
     if change.worse:
         return subject_line(f"Holdfast: {len(change.worse)} clusters need attention")
+    if change.stopped:
+        return subject_line(f"Holdfast: {summarize(change.stopped)}: backups were late, and no schedule runs now")
     clusters = change.cleared[0] if len(change.cleared) == 1 else f"{len(change.cleared)} clusters"
     return subject_line(f"Holdfast: {clusters}: all findings resolved; nothing to do")
 
@@ -33,9 +36,11 @@ def body(change: FreshnessChange) -> str:
         lines += _cluster_lines(cluster)
     if len(change.worse) > _MAX_CLUSTERS:
         lines += [f"And {len(change.worse) - _MAX_CLUSTERS} more. To list them: holdfast freshness", ""]
-    if change.cleared:
-        names = ", ".join(change.cleared[:_MAX_CLUSTERS])
-        more = f" and {len(change.cleared) - _MAX_CLUSTERS} more" if len(change.cleared) > _MAX_CLUSTERS else ""
+    if change.stopped:
+        lines.append(f"Still without a recent backup, but paused or unscheduled: {summarize(change.stopped)}.")
+    if resolved := [each for each in change.cleared if each not in change.stopped]:
+        names = ", ".join(resolved[:_MAX_CLUSTERS])
+        more = f" and {len(resolved) - _MAX_CLUSTERS} more" if len(resolved) > _MAX_CLUSTERS else ""
         lines.append(f"All findings resolved: {names}{more}.")
     return "\n".join(lines).rstrip() + "\n"
 

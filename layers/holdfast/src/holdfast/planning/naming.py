@@ -1,6 +1,7 @@
 """Ids, names and object keys. Every key starts with the cluster id, sorts by time, and contains no colon."""
 
 import hashlib
+import re
 from datetime import UTC, datetime
 
 from pydantic import TypeAdapter
@@ -226,3 +227,8 @@ def split_backup_key(key: str) -> tuple[str, str, str] | None:
 def initial_cluster_token(run: str) -> str:
     """Return the --initial-cluster-token of a restore: unique to the run, and the same on every node."""
     return f"holdfast-{hashlib.sha256(run.encode()).hexdigest()[:20]}"
+
+
+def is_named_after(run: str, cluster_id: str) -> bool:
+    """Return whether Holdfast gave this id to a run of the cluster, with or without an idempotency key."""
+    return cluster_of_run(run) == cluster_id or bool(re.fullmatch(rf"{re.escape(cluster_id)}-key-[0-9a-f]+", run))

@@ -243,10 +243,11 @@ def remove(
     dry_run: DryRunOption = False,
 ) -> None:
     """Remove a cluster and its schedules. Keeps its backups."""
-    from holdfast.engine.registry.clusters import check_removal, remove_cluster
+    from holdfast.engine.registry.clusters import check_removal, removal_warnings, remove_cluster
 
     session = session_of(context)
     abandon = _resolve_abandoned_run(session, cluster, abandon)
+    _warn(removal_warnings(session.services, cluster))
     if confirm is None and not dry_run and session.is_interactive() and not session.as_json:
         confirm = _prompt(session, cluster, abandon)
     if confirm not in (None, cluster):

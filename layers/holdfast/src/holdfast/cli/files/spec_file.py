@@ -77,7 +77,13 @@ def parse_file[M: BaseModel](
 
 def _is_output_of_show(document: Document) -> bool:
     """Return whether `cluster show` printed this. Its other two fields only reflect the state of EventBridge."""
-    return isinstance(document.value, dict) and document.value.keys() == {"cluster", "schedule", "watch"}
+    if not isinstance(document.value, dict) or document.value.keys() != {"cluster", "schedule", "watch"}:
+        return False
+    for key in ("schedule", "watch"):
+        if (state := document.value[key]) is not None and not (isinstance(state, dict) and "cluster_id" in state):
+            text = f"{key}: in the output of `cluster show`, this field is ignored"
+            raise YamlError(document.locate((key,), of_key=True), text, "edit the fields under `cluster` instead")
+    return True
 
 
 def _reject_kubernetes_resource(document: Document, hint: str) -> None:

@@ -16,6 +16,7 @@ _SUFFIXES = (".yaml", ".yml", ".json")
 _MAX_ERRORS = 20
 # YAML forbids this marker at the start of a line anywhere else, even inside a string.
 _DOCUMENT_START = re.compile(r"^(?=---(?:\s|$))", re.MULTILINE)
+_DIRECTIVE = re.compile(r"^%.*", re.MULTILINE)
 _CONTENT = re.compile(r"^(?!%|(?:---|\.\.\.)?[ \t]*(?:#.*)?$)", re.MULTILINE)
 
 
@@ -32,7 +33,7 @@ def load_clusters(paths: Sequence[Path]) -> LoadedClusters:
     specs: dict[str, ClusterSpec] = {}
     sources: dict[str, str] = {}
     errors: list[InvalidInputError] = []
-    files = {file.absolute(): file for path in paths for file in _files(path)}
+    files = {file.resolve(): file for path in paths for file in _files(path)}
     for result in (each for file in files.values() for each in _load(file)):
         if isinstance(result, InvalidInputError):
             errors.append(result)
@@ -71,7 +72,7 @@ def _is_cluster_file(path: Path) -> bool:
 
 
 def _is_skipped(folder: Path, loaded: dict[Path, Path]) -> bool:
-    return any(_is_cluster_file(each) and each.absolute() not in loaded for each in folder.rglob("*"))
+    return any(_is_cluster_file(each) and each.resolve() not in loaded for each in folder.rglob("*"))
 
 
 def _load(path: Path) -> Iterator[tuple[str, ClusterSpec] | InvalidInputError]:
@@ -97,7 +98,7 @@ def _documents(text: str) -> Iterator[str]:
     line = 0
     for part in parts:
         if _CONTENT.search(part):
-            yield "\n" * line + part
+            yield "\n" * line + _DIRECTIVE.sub("", part)  # a directive belongs to the next document
         line += part.count("\n")
 
 

@@ -78,7 +78,7 @@ def _refuse_restores() -> NoReturn:
 
 def _backup(services: Services, command: ChatCommand) -> Message:
     authorize(services, CHANNEL, "backup", cluster=command.args[0])
-    cluster = require_exact_cluster_id(services, command.args[0])
+    cluster = require_exact_cluster_id(services, command.args[0], CHANNEL)
     # Requests within the same minute start only one backup.
     started = start_manual(
         services, cluster, "", key=scoped_key(CHANNEL, minute(services.clock())), name=command.backup_name or None
@@ -93,7 +93,7 @@ def _backup(services: Services, command: ChatCommand) -> Message:
 
 def _drill(services: Services, command: ChatCommand) -> Message:
     authorize(services, CHANNEL, "backup", cluster=command.args[0])
-    cluster = require_exact_cluster_id(services, command.args[0])
+    cluster = require_exact_cluster_id(services, command.args[0], CHANNEL)
     now = services.clock()
     target = parse_target(command.at, command.revision, command.before_deletion, now=now, zone=UTC)
     this_minute = now.replace(second=0, microsecond=0)

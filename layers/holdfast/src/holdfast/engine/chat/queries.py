@@ -4,7 +4,7 @@ from collections.abc import Callable, Sequence
 from dataclasses import replace
 from difflib import get_close_matches
 
-from holdfast.chat.blocks import Message
+from holdfast.chat.blocks import Message, format_markup, message
 from holdfast.engine.catalogue.listing import backups_of
 from holdfast.engine.chat.answers import backups_message, fleet_message, timeline_message
 from holdfast.engine.chat.drills import drills_message
@@ -29,6 +29,9 @@ def run_query(services: Services, caller: Caller, command: ChatCommand) -> Messa
     visible = [each for each in _registered_cluster_ids(services) if is_visible(each)]
     if not command.args:
         specs = [spec.id for spec in services.clusters.readable()[0] if spec.id in visible]
+        if not specs:
+            text = format_markup("None of the clusters that you may view is registered")
+            return message(text, [text])
         return fleet_message(fleet_status(services, specs), show_all=command.name == "status")
     return QUERIES[command.name](services, _within_limits(services, caller, command, visible))
 
@@ -94,15 +97,16 @@ def _registered_cluster_ids(services: Services) -> list[str]:
     return [*(spec.id for spec in specs), *unreadable]
 
 
-def require_exact_cluster_id(services: Services, typed: str) -> str:
+def require_exact_cluster_id(services: Services, typed: str, caller: Caller | None = None) -> str:
     """Return the cluster id, which must be typed in full because the command starts a run.
 
-    Raises PermanentError `cluster_unknown`, which suggests similar ids.
+    Raises PermanentError `cluster_unknown`, which suggests similar ids that `caller` may view.
     """
     registered = _registered_cluster_ids(services)
     if typed in registered:
         return typed
-    similar = get_close_matches(typed, registered, n=3, cutoff=0.5)
+    is_visible = cluster_filter(services, caller) if caller else None
+    similar = get_close_matches(typed, list(filter(is_visible, registered)), n=3, cutoff=0.5)
     hint = f"Did you mean {' or '.join(similar)}?" if similar else "List the clusters: holdfast status"
     raise NotRegisteredError(
         "cluster_unknown", f"no cluster {typed[:60]} is registered", hint=hint, cluster_ids=[typed]

@@ -125,7 +125,7 @@ def _command(services: Services, request: ChatRequest) -> RequestResult:
 
 def _backup(services: Services, request: ChatRequest, command: ChatCommand) -> RequestResult:
     authorize(services, request.caller, "backup", cluster=command.args[0])
-    cluster = require_exact_cluster_id(services, command.args[0])
+    cluster = require_exact_cluster_id(services, command.args[0], request.caller)
     started = start_manual(
         services, cluster, request.id, requester=format_caller(request.caller), name=command.backup_name or None
     )
@@ -136,7 +136,7 @@ def _backup(services: Services, request: ChatRequest, command: ChatCommand) -> R
 
 def _drill(services: Services, request: ChatRequest, command: ChatCommand) -> RequestResult:
     authorize(services, request.caller, "backup", cluster=command.args[0])
-    cluster = require_exact_cluster_id(services, command.args[0])
+    cluster = require_exact_cluster_id(services, command.args[0], request.caller)
     now = services.clock()
     target = parse_target(command.at, command.revision, command.before_deletion, now=now, zone=UTC)
     drill_id = request_drill(services, request.caller, cluster, *command.args[1:], at=now, target=target)
@@ -153,7 +153,7 @@ def _drill_result(services: Services, cluster: str, drill_id: str, sleep: Sleep)
 def _restore(services: Services, request: ChatRequest, command: ChatCommand) -> RequestResult:
     """Request a restore. The SNS topic later announces that the plan is ready for approval."""
     authorize(services, request.caller, "restore", cluster=command.args[0])
-    cluster = require_exact_cluster_id(services, command.args[0])
+    cluster = require_exact_cluster_id(services, command.args[0], request.caller)
     now = services.clock()
     options = {"mode": command.mode, "allow": command.allow, "prevent_dangers": command.prevent_dangers}
     if target := parse_target(command.at, command.revision, command.before_deletion, now=now, zone=UTC):
@@ -175,7 +175,7 @@ def _restore(services: Services, request: ChatRequest, command: ChatCommand) -> 
 
 def _object_restore(services: Services, request: ChatRequest, command: ChatCommand) -> RequestResult:
     authorize(services, request.caller, "restore", cluster=command.args[0])
-    cluster = require_exact_cluster_id(services, command.args[0])
+    cluster = require_exact_cluster_id(services, command.args[0], request.caller)
     objects = object_request(**command.objects)
     point = (command.at, command.revision, command.before_deletion)
     if target := parse_target(*point, objects.namespace, now=services.clock(), zone=UTC):
@@ -189,7 +189,7 @@ def _object_restore(services: Services, request: ChatRequest, command: ChatComma
 
 def _rancher_restore(services: Services, request: ChatRequest, command: ChatCommand) -> RequestResult:
     authorize(services, request.caller, "restore", cluster=command.args[0])
-    cluster = require_exact_cluster_id(services, command.args[0])
+    cluster = require_exact_cluster_id(services, command.args[0], request.caller)
     wanted = {"snapshot": (*command.args[1:], LATEST)[0], "config": command.config, "replace": command.replace}
     change = change_request(cluster=cluster, rancher=wanted, allow=command.allow)
     data_loss = format_markup("Everything written since Rancher's snapshot will be lost.")

@@ -49,7 +49,7 @@ from holdfast.planning.schedules.freshness import (
 )
 from holdfast.planning.schedules.groups import with_effective_schedules
 from holdfast.planning.text.figures import minute, plural
-from holdfast.planning.text.last_runs import RUNS_TO_COMPARE, failing_backup, has_recovered
+from holdfast.planning.text.last_runs import RUNS_TO_COMPARE, explains_lateness, has_recovered
 from holdfast.storage.base import ObjectInfo, ObjectReader
 
 _LOG = logging.getLogger(__name__)
@@ -404,7 +404,8 @@ def report_changes(services: Services, report: FreshnessReport) -> bool:
     if change is None:
         return False
     current = {each.cluster_id: codes(each) for each in change.worse} | dict.fromkeys(change.cleared, ())
-    is_known = all(_is_known(services, name, reported.get(name, ()), found) for name, found in current.items())
+    checked = {each.cluster_id: each for each in report.clusters}
+    is_known = all(name in checked and _is_known(services, checked[name], reported.get(name, ())) for name in current)
     services.notifier.publish_freshness(change.model_copy(update={"is_known": is_known}))
     for name, found in current.items():
         _LOG.info("findings changed", extra={"cluster": name, "codes": found})
@@ -416,17 +417,17 @@ def report_changes(services: Services, report: FreshnessReport) -> bool:
     return True
 
 
-def _is_known(services: Services, cluster_id: str, before: Collection[str], after: Collection[str]) -> bool:
+def _is_known(services: Services, cluster: Freshness, before: Collection[str]) -> bool:
     """Return whether the change only repeats the message about a failed backup, or about the next one that worked."""
-    if not set(before) ^ set(after) <= LATE_CODES:
+    if not set(before) ^ set(codes(cluster)) <= LATE_CODES:
         return False
     try:
-        records = services.runs.list(cluster_id, RUNS_TO_COMPARE)
+        records = services.runs.list(cluster.cluster_id, RUNS_TO_COMPARE)
     except HoldfastError:
         return False
-    if LATE_CODES & set(after):
-        return failing_backup(records) is not None
-    return has_recovered(records, services.clock())
+    if cluster.late:
+        return explains_lateness(records, cluster.expected_s, services.clock())
+    return cluster.state == "fresh" and has_recovered(records, services.clock())
 
 
 def summary(report: FreshnessReport, *, notified: bool) -> FreshnessSummary:

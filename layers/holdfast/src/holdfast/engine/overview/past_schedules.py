@@ -13,6 +13,7 @@ from holdfast.planning.evidence.history import History
 from holdfast.planning.schedules.groups import is_group_leader
 
 _MAX_RECORDS = 50
+_SHORT_HOLE = timedelta(hours=1)
 _BEGINNING = datetime(2000, 1, 1, tzinfo=UTC)
 
 
@@ -32,9 +33,14 @@ def past_schedules(services: Services, spec: ClusterSpec, since: datetime | None
     except (HoldfastError, ValueError):
         return ()
     own = history.records(spec.id)
-    if not own or (own[0].at > start and not own[0].created):
+    # An observed record is dated later than the change that it describes.
+    if not own or (own[0].at > start and not own[0].created) or any(each.observed and each.at > start for each in own):
         return ()
-    return history.schedules(spec.id, Period(start=start, end=services.clock() + timedelta(seconds=1)))
+    spans = history.schedules(spec.id, Period(start=start, end=services.clock() + timedelta(seconds=1)))
+    # Only today's leader was read, so a time without a schedule may have been another leader's.
+    was_in_group = any("group" in (each.settings or {}) for each in own)
+    has_hole = any(not each.expression and each.end - max(each.start, start) > _SHORT_HOLE for each in spans)
+    return () if since and was_in_group and has_hole else spans
 
 
 def _records(services: Services, subject: str, start: datetime) -> Iterator[Configuration]:

@@ -22,7 +22,7 @@ from holdfast.models.status import ClusterStatus, FleetStatus, RunAtWork
 from holdfast.planning.schedules.firings import Cron, parse_expression
 from holdfast.planning.schedules.freshness import unknown_freshness
 from holdfast.planning.schedules.schedule import schedule_request
-from holdfast.planning.text.last_runs import CHANGE_FAILED, last_failures, last_gaps
+from holdfast.planning.text.last_runs import BACKUP_FAILED, CHANGE_FAILED, explains_lateness, last_failures, last_gaps
 from holdfast.planning.text.step_labels import JOB_NAMES
 
 # Four days of runs, at one backup per hour.
@@ -57,7 +57,8 @@ def cluster_status(
     )
     if bundles:
         freshness = with_lost_bundles(services, spec, freshness)
-    runs, findings = _runs(services, spec.id)
+    runs, findings, records = _runs(services, spec.id)
+    is_failing = any(each.code == BACKUP_FAILED for each in findings)
     next_at, interval = _next_backup(spec, services.clock())
     return ClusterStatus.model_validate(
         dict(freshness)
@@ -68,6 +69,7 @@ def cluster_status(
             "next_at": next_at,
             "every_s": int(interval.total_seconds()) if interval else None,
             "runs": runs,
+            "is_late_by_failure": is_failing and explains_lateness(records, freshness.expected_s, services.clock()),
         }
     )
 
@@ -84,22 +86,22 @@ def _next_backup(spec: ClusterSpec, now: datetime) -> tuple[datetime | None, tim
     return (firings.next_firing(now), None) if isinstance(firings, Cron) else (None, firings.interval)
 
 
-def _runs(services: Services, cluster_id: str) -> tuple[tuple[RunAtWork, ...], tuple[Finding, ...]]:
-    """Return the runs in progress and the findings about recent runs."""
+def _runs(services: Services, cluster_id: str) -> tuple[tuple[RunAtWork, ...], tuple[Finding, ...], list[RunRecord]]:
+    """Return the runs in progress, the findings about recent runs, and those runs."""
     try:
         records = services.runs.list(cluster_id, _RECENT_RUNS)
         backups = tuple(_active_backup(record) for record in records if _is_running_backup(services, record))
         change = find_unfinished(services, records)
     except HoldfastError as error:
-        return (), (warn("runs_unknown", f"{error.code}: {error.message}", error.hint),)
+        return (), (warn("runs_unknown", f"{error.code}: {error.message}", error.hint),), []
     failures = (*last_failures(records), *last_gaps(records))
     if change is None:
-        return backups, failures
+        return backups, failures, records
     if change.is_running:
-        return (_active_run(change.record, change.status_text, change.hint), *backups), failures
+        return (_active_run(change.record, change.status_text, change.hint), *backups), failures, records
     text = f"the {JOB_NAMES[change.record.job]} {change.record.run_id} {change.status_text}"
     backup_failures = (each for each in failures if each.code != CHANGE_FAILED)  # reported below
-    return backups, (refuse(CHANGE_UNFINISHED, text, change.hint), *backup_failures)
+    return backups, (refuse(CHANGE_UNFINISHED, text, change.hint), *backup_failures), records
 
 
 def _is_running_backup(services: Services, record: RunRecord) -> bool:

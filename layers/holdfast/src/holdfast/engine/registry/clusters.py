@@ -21,7 +21,7 @@ from holdfast.planning.installation.cluster_target import same_target
 from holdfast.planning.installation.protections import Weakening, weakened_protections
 from holdfast.planning.installation.quote import quote
 from holdfast.planning.installation.storage_locations import overlapping_cluster, storage_locations
-from holdfast.planning.schedules.groups import refuse_second_group_schedule, skipped_member_warnings
+from holdfast.planning.schedules.groups import is_group_leader, refuse_second_group_schedule, skipped_member_warnings
 from holdfast.planning.schedules.schedule import continuous_requests, schedule_request, watch_request
 from holdfast.planning.schedules.schedule_warnings import schedule_warnings
 from holdfast.state.failures import NotRegisteredError
@@ -392,6 +392,17 @@ def remove_cluster(services: Services, cluster_id: str, *, abandon: str = "") ->
         if not services.clusters.remove(cluster_id) and not _is_lost(services, cluster_id):
             raise _not_registered(cluster_id)
     record_configuration(services, cluster_id, None)
+
+
+def removal_warnings(services: Services, cluster_id: str) -> tuple[str, ...]:
+    """Name the clusters whose backups this cluster's schedule starts."""
+    specs = services.clusters.readable()[0]
+    spec = next((each for each in specs if each.id == cluster_id and is_group_leader(each)), None)
+    if spec is None:
+        return ()
+    others = [each for each in specs if each.id != cluster_id]
+    weakened = weakened_protections(spec, spec.model_copy(update={"schedule": None}), others, now=services.clock())
+    return tuple(each.text for each in weakened if each.field == "schedule.group")
 
 
 def check_removal(services: Services, cluster_id: str, *, abandon: str = "") -> None:

@@ -7,6 +7,7 @@ from holdfast.models.plan import Finding, refuse, warn
 
 # etcd is down, rejects writes or serves wrong data. These need attention, and raise an alarm.
 DEGRADED_CODES = ("quorum_lost", "nospace_alarm", "corrupt_alarm", "etcd_clusters_differ")
+_HINT = "Find the cause: holdfast member status ID"
 # Warnings that only restate another.
 _SYMPTOMS = {
     "quorum_lost": ("endpoint_failed", "member_cut_off"),
@@ -23,5 +24,5 @@ def warning_findings(warnings: Sequence[ClusterWarning], when: str) -> list[Find
     findings = []
     for code, same in by_code.items():
         finding = refuse if code in DEGRADED_CODES else warn
-        findings.append(finding(code, f"{'; '.join(each.text for each in same)} ({when})", same[0].hint))
+        findings.append(finding(code, f"{'; '.join(each.text for each in same)} ({when})", same[0].hint or _HINT))
     return findings

@@ -15,6 +15,7 @@ from holdfast.models.cluster import ClusterSpec
 from holdfast.models.evidence import ScheduleSpan
 from holdfast.models.freshness import Freshness, FreshnessChange, FreshnessReport, FreshnessState
 from holdfast.models.plan import Finding
+from holdfast.planning.naming import parse_backup_id
 from holdfast.planning.schedules.firings import Cron, parse_expression
 from holdfast.planning.schedules.schedule import schedule_request
 
@@ -116,8 +117,7 @@ def expectation(
     today = (request.expression, request.timezone, False)
     is_from_history = bool(past) and (past[-1].expression, past[-1].timezone, past[-1].paused) == today
     if is_from_history:
-        running = (each for each in past if each.expression and not each.paused)
-        missed = sum(_missed_in(each, last_backup_at, cutoff) for each in running)
+        missed = _missed_in([each for each in past if each.expression and not each.paused], last_backup_at, cutoff)
     else:
         missed = _count(request.expression, request.timezone, last_backup_at, cutoff) if last_backup_at else 0
     return Expectation(
@@ -127,9 +127,15 @@ def expectation(
     )
 
 
-def _missed_in(span: ScheduleSpan, last_backup_at: datetime | None, cutoff: datetime) -> int:
-    start = max(span.start, last_backup_at or span.start)
-    return _count(span.expression, span.timezone, start, min(span.end, cutoff))
+def _missed_in(spans: Sequence[ScheduleSpan], last_backup_at: datetime | None, cutoff: datetime) -> int:
+    """A change may restart a rate's interval. That excuses one interval, however often the schedule was changed."""
+    missed, intervals = 0, 0.0
+    for span in spans:
+        start, end = max(span.start, last_backup_at or span.start), min(span.end, cutoff)
+        missed += _count(span.expression, span.timezone, start, end)
+        if not isinstance(firings := parse_expression(span.expression, span.timezone), Cron):
+            intervals += max(0.0, (end - start) / firings.interval)
+    return max(missed, int(intervals) - 1)
 
 
 def _count(expression: str, timezone: str, after: datetime, until: datetime) -> int:
@@ -172,7 +178,14 @@ def _clock_findings(
 def _late_findings(
     spec: ClusterSpec, state: FreshnessState, newest: ObservedBackup | None, expected: Expectation
 ) -> list[Finding]:
-    hint = f"Check the last runs: holdfast run list {spec.id}; back up now: holdfast backup run {spec.id} --wait"
+    hint = (
+        f"Check the last runs: holdfast run list {spec.id}; back up now: holdfast backup run {spec.id} --wait. "
+        "If no scheduled run has started, repair the schedule: holdfast cluster apply -f FILE"
+    )
+    if state == "unscheduled" and spec.group and newest and parse_backup_id(newest.backup_id)[1] == "recurring":
+        text = f"scheduled backups have stopped, because the group {spec.group} has no schedule"
+        hint = "Add a schedule to this cluster's file, or one with `group: true` to a cluster of the group."
+        return [_finding("warn", "group_unscheduled", text, hint)]
     if state == "never":
         return [_finding("refuse", "never_backed_up", f"{spec.id} has a schedule but no verified backup", hint)]
     if state != "stale" or newest is None:
@@ -183,7 +196,7 @@ def _late_findings(
 
 def _describe_missed(missed: int) -> str:
     number = f"{missed} or more" if missed == MAX_MISSED else str(missed)
-    return f"the schedule fired {number} times" if missed > 1 else "the schedule fired once"
+    return f"{number} backups were due" if missed > 1 else "one backup was due"
 
 
 def _finding(level: str, code: str, text: str, hint: str) -> Finding:
@@ -207,7 +220,9 @@ def changes(report: FreshnessReport, reported: Mapping[str, Sequence[str]]) -> F
     cleared = sorted(name for name, before in reported.items() if before and name not in with_findings)
     if not worse and not cleared:
         return None
-    return FreshnessChange(checked_at=report.checked_at, worse=tuple(worse), cleared=tuple(cleared))
+    idle = {each.cluster_id for each in report.clusters if each.state in ("paused", "unscheduled")}
+    stopped = tuple(name for name in cleared if name in idle and LATE_CODES.intersection(reported[name]))
+    return FreshnessChange(checked_at=report.checked_at, worse=tuple(worse), cleared=tuple(cleared), stopped=stopped)
 
 
 def _is_transient(cluster: Freshness) -> bool:

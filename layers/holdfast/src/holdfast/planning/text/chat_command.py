@@ -65,7 +65,7 @@ _CLI_SUBCOMMANDS = {
     "restore": ("abort", "approve", "resume"),
 }
 # A command in a hint ends with its sentence or clause.
-_SUGGESTED = re.compile(r"(?<![\w/-])holdfast [a-z].*?(?=[.,;`](?:\s|$)|$)")
+_SUGGESTED = re.compile(r"(?<![\w/-])holdfast [a-z].*?(?=[.,;`](?:\s|$)|$)", re.MULTILINE)
 _SHORT_OPTIONS = {"n": "namespace", "a": "all-namespaces"}
 # Options take a value, flags do not. A run's progress is always posted to the chat, so --wait has no effect.
 _POINT_OPTIONS = ("at", "revision", "before-deletion")
@@ -250,6 +250,8 @@ def _split_options(words: list[str]) -> tuple[list[str], dict[str, list[str]]]:
             options[pending_option].append(word)
             pending_option = ""
         elif dashed or (name in (*_OPTIONS, "new-hosts", "prevent-dangers") and positional[1:]):
+            if name in _POINT_OPTIONS and name in options:
+                raise _invalid(f"--{name} is given twice", "give one point")
             options.setdefault(name, []).extend([value] if sign else [])
             pending_option, last_option = name if name in _TAKE_VALUE and not sign else "", name
         elif last_option == "at" and positional[1:]:

@@ -43,7 +43,25 @@ def compared_with_earlier(outcome: Outcome, records: Iterable[RunRecord]) -> Out
         return outcome
     if outcome.error is None:
         return outcome.model_copy(update={"recovered": True})
-    return outcome.model_copy(update={"repeated": outcome.error.code == earlier.error.code})
+    is_same = (outcome.error.code, outcome.phase) == (earlier.error.code, earlier.phase)
+    if outcome.error.code == "unclassified":
+        is_same = outcome.error.message == earlier.error.message
+    return outcome.model_copy(update={"repeated": is_same and _is_known_failure(earlier)})
+
+
+def _is_known_failure(outcome: Outcome) -> bool:
+    return outcome.kind == "recurring" and not outcome.unpublished
+
+
+def explains_lateness(records: Iterable[RunRecord], expected_s: int | None, now: datetime) -> bool:
+    """Return whether the backup that is overdue has run and failed, and people were told.
+
+    `expected_s` is the age at which a backup is overdue. An older failure does not explain why no run has followed.
+    """
+    last = failing_backup(records)
+    return (
+        last is not None and _is_known_failure(last) and (now - last.finished_at).total_seconds() <= (expected_s or 0)
+    )
 
 
 def has_recovered(records: Iterable[RunRecord], now: datetime) -> bool:
