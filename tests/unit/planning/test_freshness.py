@@ -73,7 +73,7 @@ def test_every_missed_firing_is_counted() -> None:
 def test_count_of_missed_firings_is_capped() -> None:
     result = evaluate({"cron": "*/5 * * * *"}, observed(NOW - YEAR))
     assert result.missed == MAX_MISSED
-    assert "1000 or more times" in result.findings[0].text
+    assert "1000 or more backups" in result.findings[0].text
 
 
 def test_frequent_schedule_tolerates_one_failure() -> None:
