@@ -345,8 +345,8 @@ def test_copy_of_etc_kubernetes_is_kept_whole_and_a_link_to_its_pki_is_followed(
 def test_with_prefers_the_pki_to_a_copy_of_it_and_names_what_it_leaves_out(site: Site) -> None:
     files = pki_files(site, "etc/pki")
     files |= {name.replace("etc/pki", "backup"): b"old" for name in files}
-    shown = " ".join(site.start(SNAPSHOT, "--with", as_set(site, files, "folder")).stderr.split())
-    assert "backup/ca.key" in shown.partition("keep your copy:")[2]
+    started = site.start(SNAPSHOT, "--with", as_set(site, files, "folder"))
+    assert str(site.folder / "nightly/backup/ca.key") in started.value["left_out"]
     assert "etc/kubernetes/pki/ca.key" in bundled(site)
 
 
