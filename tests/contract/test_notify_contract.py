@@ -83,11 +83,11 @@ def test_outcome_is_published_as_one_human_readable_message() -> None:
         mailbox.notifier().publish(failed())
         (message,) = mailbox.received("messages")
 
-    assert message["Subject"] == "Holdfast: backup of prod-1 failed (etcd_unreachable)"
+    assert message["Subject"] == "Holdfast: backup of prod-1 failed (etcd_unreachable); fix the cause"
     assert message["Message"].startswith("The recurring backup of prod-1 failed.")
     values = {name: item["Value"] for name, item in message["MessageAttributes"].items()}
     assert Outcome.model_validate_json(values.pop("outcome")) == failed()
-    assert values == {"cluster": "prod-1", "kind": "recurring", "status": "failed"}
+    assert values == {"audience": "people", "cluster": "prod-1", "kind": "recurring", "status": "failed"}
 
 
 def test_text_is_forwarded_unchanged() -> None:
@@ -105,7 +105,7 @@ def test_oversized_outcome_is_sent_without_the_outcome_attribute() -> None:
         mailbox.notifier().publish(failed(warnings=("w" * 150_000,)))
         (message,) = mailbox.received("messages")
 
-    assert set(message["MessageAttributes"]) == {"cluster", "kind", "status"}
+    assert set(message["MessageAttributes"]) == {"audience", "cluster", "kind", "status"}
 
 
 def test_subscriber_gets_only_messages_that_match_its_filter() -> None:
@@ -115,7 +115,7 @@ def test_subscriber_gets_only_messages_that_match_its_filter() -> None:
             mailbox.notifier().publish(outcome)
 
         assert [message["Subject"] for message in mailbox.received("messages")] == [
-            "Holdfast: backup of prod-1 failed (etcd_unreachable)"
+            "Holdfast: backup of prod-1 failed (etcd_unreachable); fix the cause"
         ]
 
 
@@ -211,7 +211,10 @@ def test_freshness_change_is_one_event_per_cluster_and_one_message() -> None:
     states = {event["detail"]["cluster_id"]: event["detail"]["state"] for event in events}
     assert states == {**{f"late-{number}": "stale" for number in range(23)}, "back": "cleared"}
     assert message["Subject"] == "Holdfast: 23 clusters need attention"
-    assert {name: item["Value"] for name, item in message["MessageAttributes"].items()} == {"status": "freshness"}
+    assert {name: item["Value"] for name, item in message["MessageAttributes"].items()} == {
+        "audience": "people",
+        "status": "freshness",
+    }
 
 
 def test_bus_that_rejects_freshness_events_does_not_silence_the_topic() -> None:

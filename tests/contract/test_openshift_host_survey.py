@@ -140,7 +140,7 @@ def test_survey_through_a_privileged_pod_matches_the_one_over_ssh(facts: NodeFac
 
 
 def test_healthy_cluster_has_no_findings(facts: NodeFacts) -> None:
-    assert finding_levels(facts) == {}
+    assert finding_levels(facts) == {"openshift_proxy": "info"}  # only a note: the double has a cluster-wide proxy
 
 
 def test_operator_conditions_produce_findings(cluster: OpenShiftCluster) -> None:
@@ -163,6 +163,7 @@ def test_operator_conditions_produce_findings(cluster: OpenShiftCluster) -> None
     assert finding_levels(found) == {
         "openshift_progressing": "refuse",
         "openshift_encryption_migrating": "refuse",
+        "openshift_proxy": "info",
         "openshift_upgrading": "warn",
         "openshift_members_unavailable": "warn",
     }
