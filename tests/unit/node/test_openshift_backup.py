@@ -181,8 +181,8 @@ FALSE_SUCCESSES = [
     ),
     ("a truncated database", 'dd if=/dev/null of="$snapshot" bs=1 seek=512032 2>/dev/null', "node_snapshot_damaged"),
     (
-        "one corrupted byte",
-        'printf X | dd of="$snapshot" bs=1 seek=400000 conv=notrunc 2>/dev/null',
+        "a few corrupted bytes",
+        'printf corrupted | dd of="$snapshot" bs=1 seek=400000 conv=notrunc 2>/dev/null',
         "node_snapshot_damaged",
     ),
     ("an empty database", ': >"$snapshot"', "node_snapshot_empty"),

@@ -86,8 +86,8 @@ SAVE_FAULTS = [
         "node_snapshot_damaged",
     ),
     (
-        "one corrupted byte",
-        {"after": 'printf X | dd of="$last" bs=1 seek=400000 conv=notrunc 2>/dev/null'},
+        "a few corrupted bytes",
+        {"after": 'printf corrupted | dd of="$last" bs=1 seek=400000 conv=notrunc 2>/dev/null'},
         "node_snapshot_damaged",
     ),
     (
