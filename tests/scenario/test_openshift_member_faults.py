@@ -18,7 +18,7 @@ from builders.restore_faults import FaultKind, round_robin
 from builders.waiting import wait_for
 from doubles.openshift.layout import MANIFESTS
 from doubles.openshift.pods import DATA
-from doubles.openshift.seed import require_kind
+from doubles.openshift.seed import DEAD_WORKER, require_kind
 from holdfast.models.run import Outcome
 
 # Each kind of fault, and whether it occurs after the step has done its work.
@@ -104,7 +104,7 @@ def fail_and_resume(scene: ReplaceScene, steps: tuple[str, ...]) -> Outcome:
 
 
 def assert_replaced(scene: ReplaceScene, names: set[str]) -> None:
-    assert scene.nodes() == names
+    assert scene.nodes() == {*names, DEAD_WORKER}
     assert scene.member_names() == names
     assert scene.guard_is_on()
     scene.hosts.wait_until_healthy()

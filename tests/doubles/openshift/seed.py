@@ -25,7 +25,7 @@ OPERATOR_RESOURCES = {
     "kube-controller-manager": "kubecontrollermanagers.operator.openshift.io",
     "kube-scheduler": "kubeschedulers.operator.openshift.io",
 }
-DEAD_WORKER, DEGRADED_OPERATOR = "worker-9", "insights"
+DEAD_WORKER, DEGRADED_OPERATOR = "worker-lost", "insights"
 PROXY = {"httpsProxy": "http://127.0.0.1:1", "noProxy": "localhost,127.0.0.0/8"}
 MACHINE_NAMESPACE = "openshift-machine-api"
 HOOK = {"name": "EtcdQuorumOperator", "owner": "clusteroperator/etcd"}
