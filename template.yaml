@@ -4476,7 +4476,13 @@ Resources:
             - !Ref AWS::NoValue
           - Effect: Allow
             Action: sns:ListSubscriptionsByTopic
-            Resource: [!Ref Topic, !If [FiltersEmail, !Ref AlarmTopic, !Ref AWS::NoValue]]
+            Resource: !Ref Topic
+          - !If
+            - FiltersEmail
+            - Effect: Allow
+              Action: sns:ListSubscriptionsByTopic
+              Resource: !Ref AlarmTopic
+            - !Ref AWS::NoValue
           - Effect: Allow
             Action: cloudwatch:DescribeAlarms
             Resource: !Sub arn:${AWS::Partition}:cloudwatch:${AWS::Region}:${AWS::AccountId}:alarm:*

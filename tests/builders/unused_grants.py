@@ -80,6 +80,7 @@ UNUSED: tuple[UnusedGrant, ...] = (
     UnusedGrant(
         "Restore(Failed|Stopped)Role", "s3:PutObject", r".*/steps/guard-off.*", "for OpenShift, which has no nodes here"
     ),
+    UnusedGrant("AuditorPolicy", "sns:.*", "AlarmTopic", "only with NotificationEmail"),
     UnusedGrant("VpcPolicy", ".*", ".*", "only in a VPC (InVpc); the embedded stack has none"),
     UnusedGrant("AuditorPolicy", "ec2:.*", ".*", "only in a VPC (InVpc); the embedded stack has none"),
     UnusedGrant("AuditorPolicy", "cloudwatch:.*", ".*", "the gate checks no metrics and alarms"),
