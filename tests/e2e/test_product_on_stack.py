@@ -25,10 +25,12 @@ from holdfast.engine.catalogue.holds import hold, lock_statuses, unhold
 from holdfast.engine.catalogue.removal import remove_backup
 from holdfast.engine.catalogue.retention import plan_retention
 from holdfast.engine.catalogue.signing import load_signed
+from holdfast.engine.evidence.trail import append, entries
 from holdfast.engine.overview.status import fleet_status
 from holdfast.errors import RefusedError
 from holdfast.local import template
 from holdfast.local.etcd_binaries import etcd_version
+from holdfast.models.audit import Configuration
 from holdfast.planning.naming import SNAPSHOT, backup_key, bundle_key, scheduled_run_id
 from holdfast.storage.base import LockState
 from holdfast.storage.s3 import S3Bucket
@@ -289,9 +291,15 @@ def test_unreachable_cluster_fails_with_the_reason(product: Product, events: str
 
 
 def test_freshness_check_reports_each_change_once_and_the_alarms_exist(product: Product) -> None:
-    product.apply("looked-at", schedule={"cron": "0 3 1 1 *"})
+    before = invoke_freshness_check(product)
+    settings = product.apply("looked-at", schedule={"cron": "0 3 1 1 *"}).model_dump(mode="json", exclude_defaults=True)
+    assert invoke_freshness_check(product)["late"] == before["late"]  # its first backup is not due yet
+    # With such a record, the trail no longer shows since when the schedule has been in force.
+    trail = product.services.audit_trail
+    label = list(entries(trail, Configuration, "looked-at"))[-1].label
+    append(trail, Configuration(subject="looked-at", at=now(), settings=settings, observed=True), label)
     first, again = invoke_freshness_check(product), invoke_freshness_check(product)
-    assert first["late"] >= 1
+    assert first["late"] == before["late"] + 1
     assert (first["told"], again["told"]) == (True, False)
     assert product.run("looked-at")["status"] == "SUCCEEDED"
     after = invoke_freshness_check(product)
