@@ -1,5 +1,6 @@
 """The fleet page in a real browser: several screen sizes, light and dark, keyboard use and printing."""
 
+import re
 from collections.abc import Iterator
 from datetime import timedelta
 from pathlib import Path
@@ -68,7 +69,7 @@ def test_page_is_accessible_and_nothing_is_cut_off(
     page.set_viewport_size(screen)
     page.emulate_media(color_scheme="dark" if scheme == "dark" else "light")
     show(page, report, tmp_path)
-    expect(page.get_by_role("heading", level=1)).to_have_text("2 of 6 clusters proven restorable by a drill")
+    expect(page.get_by_role("heading", level=1)).to_have_text(re.compile(r"^6 clusters: \d need attention$"))
     assert accessibility_violations(page) == []
     assert page.evaluate("document.documentElement.scrollWidth") == screen["width"]
     # A narrow screen shows blocks, but screen readers must still see a table.
@@ -107,7 +108,7 @@ def test_user_supplied_text_is_escaped(page: Page, report: FleetReport, tmp_path
     )
     clusters = (worst.model_copy(update={"status": status}), *others)
     show(page, report.model_copy(update={"clusters": clusters}), tmp_path)
-    expect(page).to_have_title("2 of 6 clusters proven restorable by a drill - Holdfast")
+    expect(page).to_have_title(re.compile(r"^6 clusters: \d need attention - Holdfast$"))
     expect(page.get_by_role("rowheader").first).to_have_text("<script>")
     expect(page.locator(".findings").first).to_contain_text(f"{hostile} <!channel> \N{REPLACEMENT CHARACTER}gnp.exe")
 

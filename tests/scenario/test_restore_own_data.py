@@ -60,7 +60,7 @@ def test_lost_files_come_from_the_bundle_and_the_data_from_the_only_sound_databa
         node.run("sh", "-c", "rm /etc/kubernetes/manifests/*")
     wait_for(lambda: not any(node.runs("etcd") or node.runs("kube-apiserver") for node in nodes), "the pods", 60)
     for node in nodes:
-        node.run("rm", "-r", "/etc/kubernetes")
+        node.run("rm", "-r", "/etc/kubernetes", DATABASE.replace("snap/db", "wal"))  # a log would be replayed instead
     n1.run("sh", "-c", f"yes | head -c 65536 >{DATABASE}")
     n2.run("cp", "/root/stale.db", DATABASE)
     assert mentions(preview(scene), "possible", "database file", "mode full")
