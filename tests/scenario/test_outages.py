@@ -183,4 +183,5 @@ def test_members_that_were_restored_one_by_one_are_called_a_split(scene: Restore
     assert diagnosis.commands[-1].line == f"holdfast restore run {CLUSTER} --allow cluster_healthy --wait"
     restore(scene, backup=None)
     verdict(scene, "healthy")
-    assert load_manifest(scene.services.reader, CLUSTER, scene.back_up())[0].cluster_warnings == ()
+    warnings = load_manifest(scene.services.reader, CLUSTER, scene.back_up())[0].cluster_warnings
+    assert {each.code for each in warnings} <= {"etcd_version_flawed"}  # the nodes run an old etcd
