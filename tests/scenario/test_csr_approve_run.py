@@ -180,6 +180,6 @@ def test_inspection_lists_pending_requests_with_verdicts_and_approves_nothing(jo
         UNKNOWN: ("refuse", "node_unknown", "worker-9"),
         IMPOSTOR: ("refuse", "names_differ", "worker-2"),
     }
-    assert (found.host, found.not_ready) == ("n1", ("worker-1",))
+    assert (found.host, found.not_ready) == ("n1", ("worker-1", "worker-lost"))
     assert joining.approvals == []
     assert services.leases.holder(CLUSTER) is None
