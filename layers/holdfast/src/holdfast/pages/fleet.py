@@ -196,7 +196,7 @@ def _restore_cell(cluster: ClusterReport) -> Markup:
     if blocker:
         return element("span", blocker.label)
     if cluster.passed_recent_drill and (restored := status.last_restored):
-        text = "drill passed" + (decryption_caveat(restored) or f" in {human_seconds(restored.restore_seconds)}")
+        text = "drilled" + (decryption_caveat(restored) or f" in {human_seconds(restored.restore_seconds)}")
         return element("span", text, class_="pill good" if cluster.is_proven else "pill plain")
     return element("span", _UNPROVEN[status.drill_result], class_="pill plain")
 
