@@ -283,6 +283,8 @@ def _restore(facts: OutageFacts, cause: Cause, problem: str, nodes: Nodes, first
         cure, advice = "restore_own_data", "A restore would try to replay the logs; its plan says how far that gets."
     elif facts.restores_own_data and _data(facts)[0] in ("intact", "unchecked"):
         cure, advice = "restore_own_data", "A restore would use the nodes' own data."
+        if cause == "node_unreachable" and (survivors := [node for node in facts.nodes if node.status]):
+            advice += f" It survives on {_names(survivors)}."
     elif stored and stored.target:
         cure, advice = "restore_log", "A restore would use the continuous log, up to its last point."
     elif stored and stored.backup:
