@@ -7,7 +7,7 @@ from typing import Unpack
 
 from holdfast.distributions.k3s.host_needs import check_hardening, check_public_addresses
 from holdfast.distributions.k3s.moved_servers import ON_NEW_HOSTS, MovedServers
-from holdfast.distributions.k3s.replacement import SUPERVISOR_PORTS, Replacement, listed_member
+from holdfast.distributions.k3s.replacement import SUPERVISOR_PORTS, Replacement, listed_member, task_node
 from holdfast.distributions.k3s.restore import ServerTask, restore_steps
 from holdfast.distributions.k3s.roles import Roles, settings_after_restore
 from holdfast.distributions.k3s.sqlite import DB_SUBDIR
@@ -224,15 +224,7 @@ class K3sPlanner(RestoreOnlyPlanner):
         return plan.model_copy(update={"hash_kv": None, "compact_revision": None}) if manifest.snapshot.sqlite else plan
 
     def _node(self, survey: NodeSurvey, backup: ChosenBackup, request: ChangeRequest) -> TaskNode:
-        return TaskNode(
-            node=survey.node,
-            name=survey.node_name or survey.hostname.lower(),
-            data_dir=survey.etcd.host_data_dir if survey.etcd else "",
-            member=survey.etcd,
-            unit=self.unit,
-            kubelet=False,
-            bundle=_bundle(backup, survey, request),
-        )
+        return replace(task_node(survey, self.unit), bundle=_bundle(backup, survey, request))
 
 
 def _pairs(

@@ -129,7 +129,7 @@ class Replacement:
             text = f"{self.node} is unreachable, or no healthy member responded"
             raise no_plan_error(run["findings"], "node_unreachable", text)
         backup = self.backup if pair else None
-        server = replace(self._task_node(layout), bundle=backup.bundle_of(self.node) if backup else None)
+        server = replace(task_node(layout, self.unit), bundle=backup.bundle_of(self.node) if backup else None)
         size = max((each.db_size for each in observed.etcd.statuses), default=0)
         task = ServerTask(
             restore=RestoreTask(
@@ -155,8 +155,8 @@ class Replacement:
         api = next((each for each in observed.surveys if each.own.get(DATASTORE) == "elsewhere"), helper)
         steps = replace_steps(
             task,
-            helper=self._task_node(helper),
-            api=self._task_node(api),
+            helper=task_node(helper, self.unit),
+            api=task_node(api, self.unit),
             member_id=forecast.outgoing.member_id if forecast.outgoing else "",
             voters=forecast.after_promotion.voters,
             config=self._settings.get(CONFIG_FILE) or f"/etc/rancher/{self.product}/config.yaml",
@@ -180,12 +180,13 @@ class Replacement:
             backup_after=True,  # the new member's log does not reach back to any backup
         )
 
-    def _task_node(self, survey: NodeSurvey) -> TaskNode:
-        return TaskNode(
-            node=survey.node,
-            name=survey.node_name or survey.hostname.lower(),
-            data_dir=survey.etcd.host_data_dir if survey.etcd else "",
-            member=survey.etcd,
-            unit=self.unit,
-            kubelet=False,
-        )
+
+def task_node(survey: NodeSurvey, unit: str) -> TaskNode:
+    return TaskNode(
+        node=survey.node,
+        name=survey.node_name or survey.hostname.lower(),
+        data_dir=survey.etcd.host_data_dir if survey.etcd else "",
+        member=survey.etcd,
+        unit=unit,
+        kubelet=False,
+    )
