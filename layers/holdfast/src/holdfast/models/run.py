@@ -327,7 +327,7 @@ class Outcome(StoredModel):
     lost_data: LostData | None = Field(default=None, exclude_if=lambda value: value is None)
     # In a request for approval: what the approver must know about the plan, as lines of text.
     summary: tuple[str, ...] = Field(default=(), exclude_if=lambda value: not value)
-    # The backup failed in the same way as the previous scheduled one, which people were told about.
+    # The backup failed in the same way as the previous scheduled one, whose failure was announced.
     repeated: bool = Field(default=False, exclude_if=lambda value: not value)
     # The outcome could not be published, so people do not know of it.
     unpublished: bool = Field(default=False, exclude_if=lambda value: not value)

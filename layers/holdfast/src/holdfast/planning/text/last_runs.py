@@ -54,7 +54,7 @@ def _is_known_failure(outcome: Outcome) -> bool:
 
 
 def explains_lateness(records: Iterable[RunRecord], expected_s: int | None, now: datetime) -> bool:
-    """Return whether the backup that is overdue has run and failed, and people were told.
+    """Return whether the overdue backup ran and failed, and that failure was announced.
 
     `expected_s` is the age at which a backup is overdue. An older failure does not explain why no run has followed.
     """
