@@ -100,6 +100,7 @@ stop() { # MANIFEST_NAME...: stops containers in parallel, so a slow one does no
 api=https://$ip:6443 api_ca=/etc/kubernetes/pki/ca.crt
 api_cert=/var/lib/kubelet/pki/kubelet-client-current.pem api_key=$api_cert
 [ $register = 0 ] || renew &
+heartbeat=$!
 # The loop reads its ticks from a pipe: starting `sleep` for each would double the CPU time of an idle node.
 rm -f /run/kubelet.ticks && mkfifo /run/kubelet.ticks
 bash -c 'exec 3<> <(:); while echo; do read -r -t 0.4 -u 3; done' >/run/kubelet.ticks &
@@ -135,3 +136,6 @@ while [ $stopping = 0 ] && read -r _ <&3; do
 		fi
 	done
 done
+# The heartbeat has the kubelet's process name, so a stopped kubelet would seem to run until its next beat.
+kill "$heartbeat" 2>/dev/null
+wait "$heartbeat"
