@@ -44,7 +44,9 @@ class RealEtcd:
         self.client_url = client_url
 
     def etcdctl(self, *arguments: str) -> Any:
-        command = [str(etcd_binary("etcdctl")), f"--endpoints={self.client_url}", "-w", "json", *arguments]
+        # By default a login has 2 s and a command 5 s, which a busy machine exceeds.
+        patient = ("--dial-timeout=30s", "--command-timeout=30s")
+        command = [str(etcd_binary("etcdctl")), f"--endpoints={self.client_url}", *patient, "-w", "json", *arguments]
         response = subprocess.run(command, capture_output=True, timeout=60, check=True).stdout
         return json.loads(response) if response.startswith((b"{", b"[")) else response
 
@@ -98,7 +100,7 @@ def _wait_until_ready(etcd: RealEtcd, process: subprocess.Popen[bytes], log: Pat
     deadline = time.monotonic() + 30
     while process.poll() is None and time.monotonic() < deadline:
         with contextlib.suppress(subprocess.CalledProcessError):
-            etcd.etcdctl("endpoint", "health", "--command-timeout=1s")
+            etcd.etcdctl("endpoint", "health", "--dial-timeout=1s", "--command-timeout=1s")
             return
     raise AssertionError(f"etcd did not start: {log.read_text()[-2000:]}")
 

@@ -162,8 +162,13 @@ def judges(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Callable[[str],
         plane.wait_until(lambda: "tides" in plane.run("kubectl", "api-resources").stdout, "the custom resources")
         return judge
 
+    def reconnected(prefix: str) -> Judge:
+        """The server closes a connection that has been idle for 90 s, as it may be while the other judge is in use."""
+        judge_of(prefix).connection.close()
+        return judge_of(prefix)
+
     with ExitStack() as stack:
-        yield judge_of
+        yield reconnected
 
 
 def drill(work: Path, prefix: str, changes: Values, *, with_api_server: bool) -> DrillRecord:

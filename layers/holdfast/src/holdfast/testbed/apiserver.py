@@ -58,6 +58,8 @@ def configure_apiserver(
         "--disable-admission-plugins=MutatingAdmissionWebhook,ValidatingAdmissionWebhook",
         # The watch cache would hold every object in memory.
         "--watch-cache=false",
+        # A compaction would fail a slow list at its next page, which would look like damage.
+        "--etcd-compaction-interval=0",
         *(["--encryption-provider-config=encryption.json"] if encryption_config else []),
     ]
 

@@ -131,7 +131,8 @@ class EtcdClient:
             raise self._failure(error) from error
 
     def _failure(self, error: grpc.RpcError) -> HoldfastError:
-        if error.code() == grpc.StatusCode.DEADLINE_EXCEEDED:
+        # etcd may notice the deadline before the client does, and reports that with the code UNKNOWN.
+        if error.code() == grpc.StatusCode.DEADLINE_EXCEEDED or error.details() == "context deadline exceeded":
             return self._deadline.error()
         if self._process.wait(1) is not None:
             return DamagedError("drill_restore_failed", self._process.exit_reason())
