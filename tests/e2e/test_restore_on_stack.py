@@ -101,13 +101,16 @@ class Restores:
 
     @contextmanager
     def holding_shutdown(self) -> Iterator[None]:
-        """Keep `stop-api` from finishing. Otherwise the swap follows within seconds, and a test would race it."""
+        """Keep `stop-api` from finishing. Otherwise the swap follows within seconds, and a test would race it.
+
+        The kubelet is only frozen, because a stopped one would fail the step.
+        """
         node = self.site.cluster.nodes[-1]
-        node.run("systemctl", "stop", "kubelet")
+        node.run("sh", "-c", 'kill -STOP "$(cat /run/units/kubelet)"')
         try:
             yield
         finally:
-            node.run("systemctl", "start", "kubelet")
+            node.run("sh", "-c", 'kill -CONT "$(cat /run/units/kubelet)"')
 
     def wait_for_outcome(self, run: str) -> Outcome:
         def outcome() -> Outcome | None:
@@ -333,7 +336,8 @@ def test_the_api_serves_only_known_callers(restores: Restores, callers: dict[str
     wait_for(lambda: health() == ["healthy"] * 2, "two healthy members", DEADLINE_S)
     assert lead.get(f"{cluster}/certificate-requests").value["code"] == "mode_unsupported"
     assert _retry_timeouts(lambda: lead.post(f"{cluster}/restore-plans", {"backup": "latest"}))["refused"] is True
-    restores.site.services.clusters.put(cluster_spec("away"), replace=True)
+    nowhere = {"kind": "etcd", "endpoints": ["https://127.0.0.1:1"], "credentials": "holdfast/missing/etcd"}
+    restores.site.services.clusters.put(cluster_spec("away", transport=nowhere), replace=True)
     started, again = (lead.post("/clusters/away/backups", key="once") for _ in range(2))
     assert (started.value["new"], again.value["new"]) == (True, False)
     assert restores.end_of(restores.site.backup_arn(started.value["run_id"]))["status"] == "FAILED", (

@@ -71,12 +71,13 @@ log_line() { # pod|docker|unit NAME
 	as_json "$(read_log "$@" | telling_line | without_secrets)"
 }
 
-kubelet_age_s() { # print the age of the kubelet process; fails if there is none
-	process=$(grep -slx kubelet /proc/[0-9]*/comm | head -n 1)
-	{ [ -n "$process" ] && read -r stat <"${process%comm}stat"; } 2>/dev/null || return 1
-	# shellcheck disable=SC2086 # split into words on purpose
-	set -- ${stat##*) }
-	[ "$1" != Z ] && echo $(($(uptime_s) - ${20} / 100))
+kubelet_age_s() { # print the age of the oldest kubelet process, since its forks have its name; fails if there is none
+	grep -slx kubelet /proc/[0-9]*/comm | while read -r process; do
+		{ read -r stat <"${process%comm}stat"; } 2>/dev/null || continue
+		# shellcheck disable=SC2086 # split into words on purpose
+		set -- ${stat##*) }
+		[ "$1" = Z ] || echo $(($(uptime_s) - ${20} / 100))
+	done | sort -n | tail -n 1 | grep .
 }
 
 is_kubelet_active() { # OpenShift before 4.6 runs kubelet as hyperkube
