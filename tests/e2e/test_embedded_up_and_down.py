@@ -29,6 +29,11 @@ def test_the_stack_listens_on_loopback_only(probe: Probe) -> None:
         assert other.getsockname()[1] == probe.info.port
 
 
+def test_the_stack_never_asks_the_metadata_service_for_credentials(probe: Probe) -> None:
+    variables = Path(f"/proc/{probe.info.pid}/environ").read_text().split("\0")
+    assert "AWS_EC2_METADATA_DISABLED=true" in variables
+
+
 def test_second_up_reports_the_running_stack(probe: Probe) -> None:
     lines: list[str] = []
     again = stack.up(probe.home, lines.append)

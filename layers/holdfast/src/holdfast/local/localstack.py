@@ -114,6 +114,8 @@ def _environment(home: Home, environments: Environments, launch: Launch) -> dict
         "GATEWAY_LISTEN": address,
         "LOCALSTACK_HOST": address,
         "AWS_DEFAULT_REGION": REGION,
+        # Having no credentials, its own AWS clients would otherwise ask the metadata service for the machine's.
+        "AWS_EC2_METADATA_DISABLED": "true",
         "OVERRIDE_IN_DOCKER": "0",
         "LS_LOG": "info",
         # No downloads, no name server, no telemetry.
