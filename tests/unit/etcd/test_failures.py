@@ -36,6 +36,7 @@ CASES: list[tuple[grpc.StatusCode, str | None, type[HoldfastError], str]] = [
     (Status.UNAVAILABLE, "etcdserver: rpc not supported for learner", PermanentError, "etcd_learner_refuses"),
     (Status.UNAVAILABLE, "failed to connect to all addresses", TransientError, "etcd_unreachable"),
     (Status.DEADLINE_EXCEEDED, "Deadline Exceeded", TransientError, "etcd_timeout"),
+    (Status.UNKNOWN, "context deadline exceeded", TransientError, "etcd_timeout"),
     (Status.PERMISSION_DENIED, "etcdserver: permission denied", PermanentError, "etcd_permission_denied"),
     (Status.INVALID_ARGUMENT, "etcdserver: user name is empty", PermanentError, "etcd_permission_denied"),
     (Status.UNAUTHENTICATED, "etcdserver: invalid auth token", PermanentError, "etcd_permission_denied"),

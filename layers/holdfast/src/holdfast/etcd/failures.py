@@ -114,6 +114,8 @@ def _translate(status: grpc.StatusCode, details: str, *, mid_stream: bool) -> _T
     for message, translation in _MESSAGES:
         if message in details:
             return translation
+    if status is grpc.StatusCode.UNKNOWN and details == "context deadline exceeded":
+        status = grpc.StatusCode.DEADLINE_EXCEEDED  # etcd noticed the deadline before the client did
     if mid_stream and status in _TRANSPORT:
         return _BROKEN_STREAM
     if mid_stream and status is grpc.StatusCode.DEADLINE_EXCEEDED:
