@@ -81,7 +81,7 @@ def run_isolated(unpacked: Path, code: str, timeout_s: int = 60) -> str:
         capture_output=True,
         text=True,
         timeout=timeout_s,
-        env={"PATH": os.environ["PATH"], "AWS_DEFAULT_REGION": "eu-central-1"},
+        env={"PATH": os.environ["PATH"], "AWS_DEFAULT_REGION": "eu-central-1", "AWS_EC2_METADATA_DISABLED": "true"},
     )
     assert result.returncode == 0, result.stderr
     return result.stdout

@@ -26,7 +26,7 @@ pytestmark = pytest.mark.builds
 
 
 def run(*command: str | Path, cwd: Path, **variables: str) -> str:
-    environment = {"PATH": os.environ["PATH"], "HOME": str(cwd), **variables}
+    environment = {"PATH": os.environ["PATH"], "HOME": str(cwd), "AWS_EC2_METADATA_DISABLED": "true", **variables}
     done = subprocess.run(command, cwd=cwd, env=environment, capture_output=True, text=True, timeout=120)
     assert done.returncode == 0, done.stderr
     return done.stdout
