@@ -15,17 +15,24 @@ from builders.disk_space import FixtureCleanup, StopWhenFull
 from builders.progress import Progress
 from builders.quick_run import QuickRun
 from builders.s3_server import client_of, new_bucket, s3_server
+from builders.skips import Skips
+from builders.strict_copies import reject_unknown_fields
 from holdfast.local.etcd_binaries import ENV_VAR, etcd_binary
 
 # Keep the developer's own Holdfast contexts from affecting the tests.
 os.environ["XDG_CONFIG_HOME"] = str(Path(gettempdir()) / "holdfast-tests-without-contexts")
+# A search for credentials must never reach the machine's metadata service.
+os.environ["AWS_EC2_METADATA_DISABLED"] = "true"
 # The test processes already use every core. With one thread, Go programs such as etcdctl start in half the CPU time.
 os.environ["GOMAXPROCS"] = "1"
 # No test downloads etcd. The default, 3.5.1, is the harder case: it cannot bump revisions, and backups warn about it.
 os.environ[ENV_VAR] = str(etcd_binary("etcd").parent)
 # Disable Hypothesis deadlines, which fail on a busy machine. Each test already has a timeout.
-settings.register_profile("no-deadline", deadline=None)
+# `make test` generates a quarter of the examples that `make test-all` does.
+_IS_EXHAUSTIVE = os.environ.get("HOLDFAST_TEST_SHELLS") == "all"
+settings.register_profile("no-deadline", deadline=None, max_examples=100 if _IS_EXHAUSTIVE else 25)
 settings.load_profile("no-deadline")
+reject_unknown_fields()
 
 # Tests allocate many long-lived objects; at the default threshold of 2,000, the GC takes a tenth of the run time.
 gc.set_threshold(50_000)
@@ -50,6 +57,9 @@ GROUPS = (
     ("scenario/test_real_kubernetes",),
     ("scenario/test_object_",),
     ("e2e/test_demo",),
+    ("e2e/test_proof",),
+    ("e2e/test_tutorial",),
+    ("scenario/test_power_cut",),
     ("e2e/test_upgrade",),
     ("scenario/test_restore_faults",),
     ("scenario/test_openshift_member_faults",),
@@ -100,6 +110,7 @@ def pytest_sessionstart(session: pytest.Session) -> None:
         plugins.register(QuickRun())
     if not hasattr(session.config, "workerinput"):
         plugins.register(StopWhenFull())
+        plugins.register(Skips())
     if plugins.has_plugin("dsession") and (terminal := plugins.get_plugin("terminalreporter")):
         plugins.register(Progress(terminal))
 
@@ -112,7 +123,7 @@ def pytest_collection_finish() -> None:
 def pytest_collection_modifyitems(config: pytest.Config, items: list[pytest.Item]) -> None:
     order = [*_GROUP_OF, ""]
     items.sort(key=lambda item: (order.index(_prefix_of(item.nodeid)), not item.nodeid.startswith(_MOSTLY_IDLE)))
-    if os.environ.get("HOLDFAST_TEST_SHELLS") != "all":
+    if not _IS_EXHAUSTIVE:
         _keep_one_shell_per_test(config, items)
 
 

@@ -7,9 +7,10 @@ from datetime import datetime
 from functools import cache
 from importlib.util import module_from_spec, spec_from_file_location
 from pathlib import Path
-from typing import Any
+from typing import Any, cast
 
-from builders.asl import Json, StatesError
+from builders.asl import DefinitionError, Json, StatesError
+from builders.role_checks import RoleServices
 from holdfast.engine.services import Services
 from holdfast.handler import in_process
 from holdfast.models.run import Outcome
@@ -22,16 +23,23 @@ class RuntimeExit(BaseException):
 
 
 def invoke(services: Services, function: str, event: Json) -> Any:
-    """Invoke a function by its name in a definition, such as `${BackupSealFunction}`. Raises StatesError."""
+    """Invoke a function by its name in a definition, such as `${BackupSealFunction}`. Raises StatesError.
+
+    Raises DefinitionError if the function's role does not allow what it did.
+    """
     handler, payload = _handler(function), json.loads(json.dumps(event))
+    checked = RoleServices(services, function.strip("${}"))
     try:
-        with in_process(services, Path(tempfile.gettempdir())):
+        with in_process(cast("Services", checked), Path(tempfile.gettempdir())):
             return handler(payload, None)
     except RuntimeExit as killed:
         cause = {"errorType": "Runtime.ExitError", "errorMessage": "Runtime exited with error: signal: killed"}
         raise StatesError("Runtime.ExitError", json.dumps(cause)) from killed
     except Exception as error:
         raise function_error(error) from error
+    finally:
+        if checked.denied:
+            raise DefinitionError(f"template.yaml does not allow {checked.role}: {sorted(checked.denied)}")
 
 
 def function_error(error: Exception) -> StatesError:

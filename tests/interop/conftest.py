@@ -41,11 +41,9 @@ def localstack(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Site]:
 
 
 @pytest.fixture(scope="package")
-def minio(request: pytest.FixtureRequest, tmp_path_factory: pytest.TempPathFactory) -> Iterator[Site]:
-    """MinIO, or LocalStack as a substitute if MinIO is not installed. `make test` reports the substitution."""
-    if why_no_minio():
-        yield request.getfixturevalue("localstack")
-        return
+def minio(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Site]:
+    if reason := why_no_minio():
+        pytest.skip(reason)
     with minio_site(tmp_path_factory.mktemp("minio") / "m") as site:
         yield site
 

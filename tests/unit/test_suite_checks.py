@@ -1,0 +1,58 @@
+"""The checks that apply to every test: roles' permissions, `model_copy`, and the list of skips."""
+
+from typing import Any
+
+import pytest
+
+from builders.role_checks import Request, RoleServices
+from builders.services import services_with
+from builders.skips import VARIABLE, Skips
+from builders.specs import cluster_spec
+
+SKIPPING = """
+import pytest
+
+@pytest.mark.parametrize("number", range(2))
+def test_root(number):
+    pytest.skip("mounting needs root")
+
+@pytest.mark.xfail
+def test_known():
+    raise AssertionError
+"""
+
+
+def test_a_request_that_the_role_does_not_allow_is_recorded() -> None:
+    services: Any = RoleServices(services_with(), "BackupRetainFunction")
+    services.writer.put("prod-1/trimmed.json", b"{}")
+    services.remover.remove(key for key in ("prod-1/b/manifest.json", "prod-1/notes.txt"))
+    services.leases.release("prod-1", "run")
+    services.clusters.remove("prod-1")
+    services.signing.key.sign(bytes(32))
+    assert services.denied == {
+        Request("s3:DeleteObjectVersion", "${SnapshotsBucket.Arn}/prod-1/notes.txt"),
+        Request("dynamodb:DeleteItem", "Table.Arn", "CLUSTERS"),
+        Request("kms:Sign", "SigningKey.Arn"),
+    }
+
+
+def test_a_copy_with_an_unknown_field_is_rejected() -> None:
+    assert cluster_spec().model_copy(update={"id": "other"}).id == "other"
+    with pytest.raises(AssertionError, match="ClusterSpec has no field shedule"):
+        cluster_spec().model_copy(update={"shedule": None})
+
+
+@pytest.mark.parametrize(
+    ("expected", "exit_code"), [(None, 0), ("cgroup v1\n needs root\n", 0), ("cgroup v1\n\n", 1), ("", 1)]
+)
+def test_a_run_ends_with_its_skips_and_fails_on_an_unlisted_one(
+    pytester: pytest.Pytester, monkeypatch: pytest.MonkeyPatch, expected: str | None, exit_code: int
+) -> None:
+    monkeypatch.delenv(VARIABLE, raising=False)
+    if expected is not None:
+        monkeypatch.setenv(VARIABLE, expected)
+    pytester.makepyfile(test_disks=SKIPPING)
+    result = pytester.runpytest_inprocess("-p", "no:timeout", plugins=[Skips()])
+    result.stdout.fnmatch_lines(["Skipped:", "    2  mounting needs root", "       in test_disks.py"], consecutive=True)
+    assert result.ret == exit_code
+    assert ("does not list this skip: mounting needs root" in result.stdout.str()) == bool(exit_code)
