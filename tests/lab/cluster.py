@@ -84,8 +84,13 @@ class KubernetesCluster:
 
 
 @contextmanager
-def kubernetes_cluster(folder: Path, count: int = 1, *, ports: tuple[int, ...] = ()) -> Iterator[KubernetesCluster]:
-    """Start the nodes n1, ... and wait until they are ready. The host's loopback `ports` are reachable on each node."""
+def kubernetes_cluster(
+    folder: Path, count: int = 1, *, ports: tuple[int, ...] = (), prefix: str = "n"
+) -> Iterator[KubernetesCluster]:
+    """Start the nodes n1, ... and wait until they are ready.
+
+    The host's loopback `ports` are reachable on each node. `prefix` replaces the n in their names.
+    """
     archives = _images()
     programs = tuple(directory / name for directory, names in (_NODE_PROGRAMS, _RUNTIME_PROGRAMS) for name in names)
     with ExitStack() as stack:
@@ -96,7 +101,7 @@ def kubernetes_cluster(folder: Path, count: int = 1, *, ports: tuple[int, ...] =
         for number in range(1, count + 1):
             network = switch.add_port(number)
             stack.callback(network.close)
-            node = KubernetesNode(folder, f"n{number}", network, programs)
+            node = KubernetesNode(folder, f"{prefix}{number}", network, programs)
             nodes.append(node)
             stack.callback(node.stop)
             node.launch()
