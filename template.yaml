@@ -5336,7 +5336,7 @@ Resources:
 Outputs:
   Release:
     Description: Version of the package that this template belongs to
-    Value: "0.3.0"
+    Value: "0.4.0"
   SnapshotsBucket:
     Value: !Ref SnapshotsBucket
   SecretsBucket:

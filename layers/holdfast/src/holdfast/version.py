@@ -6,7 +6,7 @@ from typing import TYPE_CHECKING
 if TYPE_CHECKING:  # every cold start loads this module, so the functions import what they need
     from pathlib import Path
 
-__version__ = "0.3.0"
+__version__ = "0.4.0"
 
 # The Lambda layer omits part of the source, so its Makefile records the build id in this file.
 _STAMP = "build-id"
@@ -16,7 +16,7 @@ _SKIPPED_FOLDERS = ("__pycache__", "project")
 
 @cache
 def release() -> str:
-    """Return the running code's version and build id, such as "0.3.0+3f9c2a1b7d4e"."""
+    """Return the running code's version and build id, such as "0.4.0+3f9c2a1b7d4e"."""
     return f"{__version__}+{build_id()}"
 
 
