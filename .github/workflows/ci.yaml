@@ -4,34 +4,52 @@ on:
   push:
     branches: [main]
   pull_request:
+  schedule:
+    - cron: "17 2 * * *"
+  workflow_dispatch:
 
 permissions:
   contents: read
 
 concurrency:
-  group: ${{ github.workflow }}-${{ github.ref }}
+  group: ${{ github.workflow }}-${{ github.event_name }}-${{ github.ref }}
   cancel-in-progress: ${{ github.event_name == 'pull_request' }}
 
 jobs:
-  test:
+  quick:
+    name: make check
+    if: github.event_name != 'schedule'
     runs-on: ubuntu-24.04
-    timeout-minutes: 60
-    # The tests install Debian's packages, and need root to create namespaces, mounts and cgroups.
-    container:
-      image: python:3.13-bookworm
-      options: --privileged --init --cgroupns=host
-      # The test cluster's container runtime cannot keep its overlays on the container's own overlay.
-      volumes: [/tmp]
+    timeout-minutes: 15
+    env:
+      HOLDFAST_EXPECTED_SKIPS: starts a program or a server
     steps:
       - uses: actions/checkout@v5
         with:
-          fetch-depth: 0 # the upgrade test deploys an earlier commit
           persist-credentials: false
-      # Without micromamba, the tests on a real Kubernetes and MinIO are skipped.
-      - uses: mamba-org/setup-micromamba@v2
+      - uses: actions/setup-python@v6
         with:
-          micromamba-binary-path: /usr/local/bin/micromamba
-          init-shell: none
-      # The workspace belongs to the runner's user, not to root.
-      - run: git config --global --add safe.directory "$GITHUB_WORKSPACE"
-      - run: .ci/run
+          python-version: "3.13"
+      - uses: actions/cache@v4
+        with:
+          path: |
+            ~/.cache/uv
+            .mypy_cache
+          key: quick-${{ hashFiles('requirements/*.txt') }}
+      - run: make check
+
+  full:
+    name: make test
+    if: github.event_name != 'schedule'
+    uses: ./.github/workflows/suite.yaml
+    with:
+      target: test
+      minutes: 45
+
+  nightly:
+    name: make test-all
+    if: github.event_name == 'schedule' || github.event_name == 'workflow_dispatch'
+    uses: ./.github/workflows/suite.yaml
+    with:
+      target: test-all
+      minutes: 180
