@@ -109,12 +109,13 @@ lint-quick: setup system
 lint-template: .build/template-linted
 
 # This linter has no cache of its own.
-.build/template-linted: $(SAM) template.yaml $(wildcard statemachine/*)
+.build/template-linted: $(SAM) template.yaml $(wildcard statemachine/*) docs/examples/proof-cluster.yaml
 	SAM_CLI_TELEMETRY=0 AWS_DEFAULT_REGION=eu-west-1 $(SAM) validate --lint
+	$(dir $(SAM))cfn-lint --regions eu-west-1 --template docs/examples/proof-cluster.yaml
 	@mkdir -p $(@D) && touch $@
 
 check: lint ## lint, and run the template and unit tests that start no program or server (3 minutes; needs no root)
-	$(TESTS) --quick -rfE -m 'not builds and not exhaustive' tests/template $(QUICK)
+	$(TESTS) --quick -m 'not builds and not exhaustive' tests/template $(QUICK)
 
 format: setup ## format the code and apply ruff's fixes
 	$(BIN)/ruff format .
@@ -125,9 +126,10 @@ test: ## lint, and run the tests that work in a clean checkout
 	@$(MAKE) $(PARALLEL) before-tests
 	@$(MAKE) --no-print-directory --jobs 2 suite slow-checks
 
-test-all: ## like test, with every shell, OpenShift generation, store and benchmark (tests/README.md)
+test-all: ## like test, with every run on stacks and nodes, every shell and the benchmarks (tests/README.md)
 	@.ci/oc.sh .tools/oc || echo "NOT TESTED with a real oc, for the reason above" >&2
 	@HOLDFAST_TEST_SHELLS=all $(MAKE) --no-print-directory test SELECTION="-m ''"
+	@$(MAKE) --no-print-directory newest-etcd
 
 suite:
 	$(TESTS) $(SELECTION)
@@ -135,7 +137,6 @@ suite:
 # These run alongside the suite, whose tests often wait for nodes. With `nice`, the linters use only idle CPU time.
 slow-checks:
 	@nice $(MAKE) --no-print-directory lint-types lint-template
-	@$(MAKE) --no-print-directory --output-sync newest-etcd PROCESSES=0
 
 before-tests: SYSTEM += $(CEPH) $(BROWSER) $(NETWORK)
 before-tests: system compile-tests programs lint-quick $(AXE) $(SAM) $(AWS_CLI)
@@ -160,7 +161,7 @@ page-test: SYSTEM = $(BROWSER)
 page-test: setup system $(AXE) ## test the fleet page in a real browser: wide, narrow, light, dark and by keyboard
 	$(BIN)/pytest --quiet tests/page
 
-newest-etcd: setup system ## run the etcd tests against Debian's newest etcd (`make test` covers restores with it)
+newest-etcd: setup system ## run the etcd tests against Debian's newest etcd (part of test-all)
 	@if .ci/newest_etcd.sh .tools/etcd; then \
 		HOLDFAST_LOCAL_ETCD="$(CURDIR)/.tools/etcd" $(TESTS) tests/contract/test_etcd_*.py; \
 	else echo "NOT TESTED on the newest etcd, for the reason above" >&2; fi
@@ -181,7 +182,7 @@ recording: setup ## record the demo as docs/demo.svg
 	$(BIN)/python -m bench.recording
 
 samples: SYSTEM = $(NODES)
-samples: setup system ## follow docs/tutorial.md and docs/emergency.md on the demo's machines, and update their samples
+samples: setup system ## follow docs/tutorial.md and docs/emergency.md on the demo's machines, and update their samples and the README's
 	HOLDFAST_UPDATE_SAMPLES=1 $(BIN)/pytest --quiet -m exhaustive tests/e2e/test_tutorial.py
 
 picture: SYSTEM = $(BROWSER)

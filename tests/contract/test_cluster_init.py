@@ -79,6 +79,7 @@ def remote_user_ids(secrets: Any, transport: SshTransport) -> list[str]:
         nodes.close()
 
 
+@pytest.mark.exhaustive
 @pytest.mark.parametrize("user", ["root", "core"])
 def test_init_writes_a_cluster_file_that_gives_root_on_every_node(
     user: str, cluster: KubeadmCluster, secrets: Any, tmp_path: Path

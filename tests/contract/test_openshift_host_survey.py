@@ -26,6 +26,7 @@ from holdfast.transports.kubernetes.transport import KubernetesNodes
 from holdfast.transports.ssh.connection import SshDeadlines
 from holdfast.transports.ssh.transport import SshNodes
 
+pytestmark = pytest.mark.exhaustive
 DRIVER = distribution_of("openshift")
 _SHORT_DEADLINES = SshDeadlines(connect_s=2.0, handshake_s=3.0, exchange_s=30.0)
 

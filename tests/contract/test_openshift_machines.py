@@ -21,6 +21,7 @@ from holdfast.errors import HoldfastError, PermanentError
 from holdfast.local.etcd_binaries import etcd_version
 from holdfast.models.openshift import Generation
 
+pytestmark = pytest.mark.exhaustive
 SUCCESS = "snapshot db and kube resources are successfully saved to"
 KEY = b"/kubernetes.io/configmaps/default/"
 SUPPORTS_FORCE = ("4.6", "4.9", "4.11", "4.18")

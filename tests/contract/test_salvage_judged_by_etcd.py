@@ -87,6 +87,7 @@ def test_every_base_gives_the_state_that_etcd_recovers(tmp_path: Path, release: 
         assert restored_state(programs, tmp_path / f"{name}.db") == recovered, name
 
 
+@pytest.mark.exhaustive
 def test_a_log_of_several_files_continues_a_snapshot_and_an_earlier_salvage(tmp_path: Path) -> None:
     programs = programs_of("newest")
     member = Member(programs, tmp_path / "n1")

@@ -50,6 +50,7 @@ from holdfast.settings import Settings
 from holdfast.state import items
 from holdfast.wiring import AwsServices
 
+pytestmark = pytest.mark.exhaustive
 CLUSTER = "from-chat"
 BACKUP = "20261120T120000Z-r-1a2b3c"
 

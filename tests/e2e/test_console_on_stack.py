@@ -28,6 +28,7 @@ from holdfast.engine.restore.run_state import change_status, find_record
 from holdfast.models.cluster import ClusterSpec
 from holdfast.rancher.client import RancherClient
 
+pytestmark = pytest.mark.exhaustive
 AWS_CLI = embedded.PROJECT / ".tools/awscli/bin/aws"
 PAGE = embedded.PROJECT / "docs/how-to/console.md"
 CLUSTER, PLACE = "by-rancher", "fleet-default/by-rancher"

@@ -32,6 +32,7 @@ from holdfast.planning.drills.record_key import new_drill_id
 from holdfast.planning.installation.demand import COMMON_SERVICES, cluster_demand
 from holdfast.wiring import AwsServices
 
+pytestmark = pytest.mark.exhaustive
 CLUSTER = "logged"
 KEY = b"/registry/configmaps/default/short-lived"
 CONFIG_MAP = {"apiVersion": "v1", "kind": "ConfigMap", "metadata": {"name": "short-lived", "namespace": "default"}}

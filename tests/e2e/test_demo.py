@@ -22,6 +22,7 @@ from holdfast.local import stack
 from holdfast.local.etcd_binaries import ENV_VAR
 from holdfast.local.home import find
 
+pytestmark = pytest.mark.exhaustive
 PROJECT = Path(__file__).resolve().parents[2]
 PROGRAM = (sys.executable, "-c", "from holdfast.cli.main import run; run()", "demo", "-o", "json")
 PHASES = ["Started", "Snapshot", "Secrets", "Seal", "Verify", "Retain", "Finished"]

@@ -7,6 +7,8 @@ from builders.probe import Probe
 from holdfast.local.deploy import REGION
 from holdfast.local.plugin.lambda_limits import MAX_MEMORY_MB
 
+pytestmark = pytest.mark.exhaustive
+
 
 @pytest.fixture(autouse=True)
 def credentials(probe: Probe, monkeypatch: pytest.MonkeyPatch) -> None:

@@ -5,11 +5,14 @@ from datetime import timedelta
 from pathlib import Path
 from typing import Any
 
+import pytest
+
 from builders.command_line import holdfast
 from builders.product import Product, now
 from builders.stack_roles import make_role, physical_id, services_as, session_as
 from holdfast.wiring import AwsServices
 
+pytestmark = pytest.mark.exhaustive
 CLUSTER = "audited"
 
 

@@ -59,6 +59,7 @@ from holdfast.planning.naming import MANIFEST, backup_id, backup_key, bundle_key
 from holdfast.version import release
 from holdfast.wiring import AwsServices
 
+pytestmark = pytest.mark.exhaustive
 CLUSTER = "people"
 PERSON = "anna"
 FOLDER = Path(__file__).parent

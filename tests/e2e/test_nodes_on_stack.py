@@ -16,6 +16,7 @@ from builders.waiting import wait_for
 from holdfast.engine.backups.verification import load_report
 from holdfast.engine.registry.clusters import apply_cluster
 
+pytestmark = pytest.mark.exhaustive
 TRANSPORTS = ("ssh", "ssm")
 
 

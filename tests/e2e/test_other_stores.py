@@ -20,6 +20,7 @@ from holdfast.engine.catalogue.catalog import list_backups
 from holdfast.etcd.client import GrpcEtcdCluster
 from holdfast.local.pki import CertificateAuthority, issue_ca
 
+pytestmark = pytest.mark.exhaustive
 KMS = {"kind": "kms", "key": "the-key", "secrets_key": "the-other-key"}
 _KMS_HEADER = ("x-amz-server-side-encryption-aws-kms-key-id", "the-key")
 # Simulates a bucket policy that requires a KMS key header on requests that create an object. As in S3, part uploads and

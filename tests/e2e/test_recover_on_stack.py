@@ -36,6 +36,7 @@ from holdfast.models.audit import ACCESS, INSTALLATION
 from holdfast.signing.memory import MemorySigningKey
 from holdfast.signing.public_keys import pem
 
+pytestmark = pytest.mark.exhaustive
 PAGE = (embedded.PROJECT / "docs/how-to/recover.md").read_text()
 ROLE = "recovered-caller"
 GROUP = {"name": "team", "roles": ["viewer"], "iam": [f"arn:aws:iam::000000000000:role/{ROLE}"]}
@@ -253,7 +254,6 @@ def idle(restores: Restores) -> Restores:
     return restores
 
 
-@pytest.mark.exhaustive
 def test_a_run_without_a_record_is_aborted_and_a_new_one_restores(idle: Restores, operator: Operator) -> None:
     execution = idle.start(**HEALTHY)
     run = name_of(execution)
@@ -270,14 +270,12 @@ def test_a_run_without_a_record_is_aborted_and_a_new_one_restores(idle: Restores
     restore_afterwards(idle, operator)
 
 
-@pytest.mark.exhaustive
 def test_a_restore_follows_the_recovery_of_a_deleted_stack(idle: Restores, operator: Operator) -> None:
     lose_stack(idle, operator, idle.site.client("s3"))
     operator.follow("The stack was deleted")
     restore_afterwards(idle, operator)
 
 
-@pytest.mark.exhaustive
 @pytest.mark.skipif(bool(why_no_minio()), reason=why_no_minio())
 def test_aws_is_down(idle: Restores, operator: Operator, tmp_path: Path) -> None:
     with minio_site(tmp_path / "minio") as store:

@@ -172,6 +172,7 @@ def callers(site: Site) -> dict[str, HttpClient]:
     return {name: HttpClient(site.info.api, session_as(site, role, name)) for name in names}
 
 
+@pytest.mark.exhaustive
 def test_healthy_cluster_is_not_restored_without_an_override(restores: Restores) -> None:
     result = restores.end_of(restores.start())
     assert (result["status"], result["error"]) == ("FAILED", "cluster_healthy")
@@ -179,6 +180,7 @@ def test_healthy_cluster_is_not_restored_without_an_override(restores: Restores)
     assert restores.lease_is_free()
 
 
+@pytest.mark.exhaustive
 def test_declined_restore_changes_nothing(restores: Restores, callers: dict[str, HttpClient]) -> None:
     before = restores.keys()
     execution = restores.start(**HEALTHY)
@@ -194,6 +196,7 @@ def test_declined_restore_changes_nothing(restores: Restores, callers: dict[str,
     assert restores.keys() == before
 
 
+@pytest.mark.exhaustive
 def test_a_deleted_object_is_restored_through_the_api_after_its_approval(
     restores: Restores, callers: dict[str, HttpClient]
 ) -> None:
@@ -210,6 +213,7 @@ def test_a_deleted_object_is_restored_through_the_api_after_its_approval(
     assert (outcome.status, config_maps.read(namespace, name)) == ("succeeded", data), outcome.error
 
 
+@pytest.mark.exhaustive
 def test_an_overwritten_object_with_a_secret_is_saved_and_put_back(
     restores: Restores, callers: dict[str, HttpClient]
 ) -> None:
@@ -238,6 +242,7 @@ def test_an_overwritten_object_with_a_secret_is_saved_and_put_back(
     replace(data or {})
 
 
+@pytest.mark.exhaustive
 def test_restore_that_fails_before_the_point_of_no_return_is_rolled_back(
     restores: Restores, callers: dict[str, HttpClient]
 ) -> None:
@@ -266,6 +271,7 @@ def test_restore_that_fails_before_the_point_of_no_return_is_rolled_back(
     assert restores.end_of(restores.site.backup_arn(read.value["run_id"]))["status"] == "SUCCEEDED"
 
 
+@pytest.mark.exhaustive
 def test_restore_aborted_while_stopping_the_cluster_is_rolled_back(
     restores: Restores, callers: dict[str, HttpClient]
 ) -> None:
@@ -311,6 +317,7 @@ def test_restore_aborted_while_stopping_the_cluster_is_rolled_back(
     ]
 
 
+@pytest.mark.exhaustive
 def test_the_api_serves_only_known_callers(restores: Restores, callers: dict[str, HttpClient]) -> None:
     lead, cluster = callers["lead"], f"/clusters/{CLUSTER}"
     assert HttpClient(lead.address).get("/clusters").status == 403

@@ -38,7 +38,7 @@ from holdfast.version import release
 from holdfast.wiring import AwsServices
 
 # Two deployments, two backups and a restore each take minutes when other tests run in parallel.
-pytestmark = pytest.mark.timeout(1800)
+pytestmark = [pytest.mark.exhaustive, pytest.mark.timeout(1800)]
 SECRET = "holdfast/kept/ssh"
 KEPT, MADE = b"/registry/configmaps/kept/1", b"/registry/configmaps/made-since/1"
 CONFIG_MAPS = "/registry/configmaps/default/"
@@ -279,7 +279,6 @@ def updated(probe: Probe, tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> It
         )
 
 
-@pytest.mark.exhaustive
 def test_upgrade_keeps_backups_pending_restores_and_schedules(updated: Updated) -> None:
     assert removed_data(updated.changes) == []
 

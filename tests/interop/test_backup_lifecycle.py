@@ -6,6 +6,8 @@ from datetime import UTC, datetime, timedelta
 from pathlib import Path
 from typing import Any
 
+import pytest
+
 from builders.sites import Site
 from builders.stored_backups import StackResources, StoredCluster, register_cluster
 from holdfast.local.etcd_cluster import LocalEtcd, restore_throwaway
@@ -56,6 +58,7 @@ def test_tampered_manifest_is_refused_wherever_it_is_read(keep: StoredCluster, t
         assert (result.code, result.error["code"]) == (3, "manifest_signature_invalid")
 
 
+@pytest.mark.exhaustive
 def test_checksums_can_be_turned_off_on_a_store_that_supports_them(
     controlled: StackResources, localstack: Site
 ) -> None:
@@ -65,6 +68,7 @@ def test_checksums_can_be_turned_off_on_a_store_that_supports_them(
     assert manifest["snapshot"]["checksum"].startswith("etag:")
 
 
+@pytest.mark.exhaustive
 def test_retention_removes_every_version_of_expired_backups_and_nothing_else(
     controlled: StackResources, site: Site
 ) -> None:
@@ -88,6 +92,7 @@ def test_retention_removes_every_version_of_expired_backups_and_nothing_else(
     assert [rule["ID"] for rule in kept_rules] == ["theirs"]
 
 
+@pytest.mark.exhaustive
 def test_unfinished_upload_of_a_dead_run_is_aborted_by_the_next_run(keep: StoredCluster) -> None:
     abandoned = f"{keep.cluster}/20261120T154300Z-r-1a2b3c/snapshot.db.zst"
     upload = keep.services.writer.start_upload(abandoned)
@@ -99,6 +104,7 @@ def test_unfinished_upload_of_a_dead_run_is_aborted_by_the_next_run(keep: Stored
     keep.client.abort_multipart_upload(Bucket=keep.snapshots, Key="somebody/else", UploadId=other)
 
 
+@pytest.mark.exhaustive
 def test_second_run_with_the_same_timestamp_overwrites_nothing(keep: StoredCluster) -> None:
     moment = datetime.now(UTC) - timedelta(hours=1)
     first, second = keep.backup(moment), keep.backup(moment)

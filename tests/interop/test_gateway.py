@@ -13,6 +13,7 @@ from builders.embedded import PROJECT
 from builders.proc import scan_processes
 from builders.waiting import wait_for
 
+pytestmark = pytest.mark.exhaustive
 _START_GATEWAY = """
 import sys
 from pathlib import Path

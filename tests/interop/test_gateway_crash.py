@@ -16,6 +16,8 @@ from holdfast.engine.backups.readback import read_back
 from holdfast.errors import TransientError
 from holdfast.storage.s3 import S3Bucket
 
+pytestmark = pytest.mark.exhaustive
+
 
 @pytest.fixture(autouse=True)
 def restart_gateway(gateway: CephGateway) -> Iterator[None]:

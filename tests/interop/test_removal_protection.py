@@ -10,6 +10,8 @@ from builders.sites import Site
 from builders.stored_backups import StackResources, StoredCluster, register_cluster
 from holdfast.planning.naming import backup_prefix
 
+pytestmark = pytest.mark.exhaustive
+
 
 # test_locks_contract.py and test_retention.py always run on both stores.
 @pytest.fixture(params=["minio", pytest.param("ceph", marks=pytest.mark.exhaustive)])

@@ -17,6 +17,7 @@ from builders.sites import Site
 from builders.ssh_keys import CLIENT
 from builders.stored_backups import StackResources, StoredCluster, register_cluster
 
+pytestmark = pytest.mark.exhaustive
 SSH = "holdfast/interop/ssh"
 FOLDER = "kubernetes/lab"
 

@@ -71,6 +71,7 @@ def leftovers_on(made: Scene) -> list[str]:
     return found
 
 
+@pytest.mark.exhaustive
 def test_a_container_without_a_shell_reports_the_hash_of_the_backup(three: Scene) -> None:
     with services_by_pod(three.url, three.cluster.nodes[:1], "kubeadm", via="exec") as services:
         comparison = run_comparison(services, three.backup(services)).comparison
@@ -124,11 +125,13 @@ def degraded(three: Scene) -> Manifest:
         three.cluster.wait_until_healthy()
 
 
+@pytest.mark.exhaustive
 def test_backup_succeeds_with_a_warning_when_a_node_is_down(degraded: Manifest) -> None:
     assert [bundle.node for bundle in degraded.bundles] == ["n1", "n2"]
     assert any("n3" in warning for warning in degraded.warnings)
 
 
+@pytest.mark.exhaustive
 def test_snapshot_falls_back_to_gzip_without_zstd(degraded: Manifest) -> None:
     assert degraded.snapshot.compression == "gzip"
     assert degraded.snapshot.key.endswith("snapshot.db.gz")
@@ -146,6 +149,7 @@ def test_events_are_captured_over_ssh_without_a_stored_certificate(one: Scene) -
     assert not assert_captures_writes(one.services(), one.cluster.writer()).by_script
 
 
+@pytest.mark.exhaustive
 def test_captures_share_one_pod_and_run_a_script_if_they_may_not_forward_a_port(one: Scene) -> None:
     with services_by_pod(one.url, one.cluster.nodes, "kubeadm") as services:
         services.server.permissions = {*product(("get", "list", "create", "delete"), ("nodes", "pods", "pods/exec"))}
@@ -178,6 +182,7 @@ def test_events_are_captured_over_systems_manager_and_leave_no_copy_behind(one: 
     assert not any(base64.b64encode(b"/captured/a") in each for each in files)
 
 
+@pytest.mark.exhaustive
 def test_store_that_is_unreachable_from_the_nodes_is_reported(one: Scene) -> None:
     services = one.services(node_url="http://127.0.0.1:9")
     with short_retries(one) as on_phase:
@@ -191,6 +196,7 @@ def test_store_that_is_unreachable_from_the_nodes_is_reported(one: Scene) -> Non
     assert leftovers_on(one) == []
 
 
+@pytest.mark.exhaustive
 def test_snapshot_restarts_after_the_node_reboots(one: Scene) -> None:
     services = one.services()
     rebooted: list[str] = []
@@ -211,6 +217,7 @@ def test_snapshot_restarts_after_the_node_reboots(one: Scene) -> None:
     assert leftovers_on(one) == []
 
 
+@pytest.mark.exhaustive
 def test_snapshot_command_that_silently_writes_nothing_fails_the_run(one: Scene) -> None:
     services = one.services()
     for node in one.cluster.nodes:
@@ -225,6 +232,7 @@ def test_snapshot_command_that_silently_writes_nothing_fails_the_run(one: Scene)
     assert services.stored_keys(1) == []
 
 
+@pytest.mark.exhaustive
 def test_run_fails_if_the_chosen_member_stops_after_planning(one: Scene) -> None:
     services = one.services()
     stopped: list[KubeadmNode] = []

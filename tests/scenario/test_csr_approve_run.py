@@ -27,6 +27,7 @@ from holdfast.models.restore import ChangeRun, RestorePlan
 from holdfast.models.run import Outcome
 from holdfast.transports.base import Running
 
+pytestmark = pytest.mark.exhaustive
 NO_FAULT = Fault("fails", "none")
 FIRST, SECOND, UNKNOWN, IMPOSTOR = "csr-a-worker-1", "csr-b-worker-1", "csr-unknown", "csr-thief"
 REFUSED = [

@@ -68,6 +68,7 @@ def test_page_lists_pending_requests_and_their_nodes(server: OpenShiftApi, tmp_p
     assert (page.next, page.not_ready, page.not_ready_count) == ("", ("worker-1",), 1)
 
 
+@pytest.mark.exhaustive
 def test_many_requests_are_approved_page_by_page(cluster: CsrCluster) -> None:
     nodes = [
         CsrNode(

@@ -94,6 +94,7 @@ def test_archive_is_stored_intact_and_its_database_is_verified(
     assert not list(workstation.path("/var/lib/holdfast").rglob("backup.tar.gz"))
 
 
+@pytest.mark.exhaustive
 @pytest.mark.parametrize(
     ("fault", "code"),
     [
@@ -113,6 +114,7 @@ def test_gkectl_failure_produces_no_backup(services: NodeServices, workstation: 
     assert not list(workstation.path("/var/lib/holdfast").rglob("backup.tar.gz"))
 
 
+@pytest.mark.exhaustive
 def test_forced_backup_of_an_unhealthy_cluster_is_marked_possibly_dirty(
     services: NodeServices, workstation: Machine
 ) -> None:
@@ -122,6 +124,7 @@ def test_forced_backup_of_an_unhealthy_cluster_is_marked_possibly_dirty(
     assert load_manifest(services.reader, CLUSTER, str(outcome.backup_id))[0].possibly_dirty
 
 
+@pytest.mark.exhaustive
 def test_low_memory_workstation_backs_up_on_disk_and_keeps_the_vsphere_copies(
     services: NodeServices, workstation: Machine
 ) -> None:
@@ -131,6 +134,7 @@ def test_low_memory_workstation_backs_up_on_disk_and_keeps_the_vsphere_copies(
     assert {"--keep-all-backups", "--use-disk"} <= set(workstation.path("/run/gkectl.saved").read_text().split())
 
 
+@pytest.mark.exhaustive
 def test_database_without_a_hash_is_stored_with_a_warning(services: NodeServices, workstation: Machine) -> None:
     workstation.write("/run/gkectl.fault", "file")
     outcome = run_backup(services)
@@ -138,6 +142,7 @@ def test_database_without_a_hash_is_stored_with_a_warning(services: NodeServices
     assert any("no hash from etcd" in each for each in outcome.warnings)
 
 
+@pytest.mark.exhaustive
 def test_check_reports_what_the_workstation_lacks(services: NodeServices, workstation: Machine) -> None:
     found = check_cluster(services, spec_of(workstation), "a-check", wait=lambda _look: time.sleep(0.2))
     assert found.choice is not None
@@ -178,6 +183,7 @@ def test_gkectl_restores_a_lost_cluster_but_not_a_healthy_one(services: NodeServ
     assert not list(workstation.path("/var/lib/holdfast-old").rglob("backup.tar.gz"))
 
 
+@pytest.mark.exhaustive
 def test_one_command_registers_the_user_clusters_of_an_admin_cluster(
     services: NodeServices, workstation: Machine
 ) -> None:

@@ -10,6 +10,7 @@ from builders.node_services import spec_over_ssh
 from builders.restore_scene import ADDED_PREFIX, BACKED_UP_PREFIX, RestoreScene, scene_with_backup, shorten_sleeps
 from builders.s3_server import s3_server
 
+pytestmark = pytest.mark.exhaustive
 DISK = "/opt/data"
 OWNER = 2001  # etcd's uid on these nodes
 

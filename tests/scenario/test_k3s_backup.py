@@ -88,6 +88,7 @@ def test_backup_includes_the_server_token_and_is_compared_with_the_members(tmp_p
         assert all("Not Found" in each.error for each in comparison.members), comparison
 
 
+@pytest.mark.exhaustive
 def test_rke2_is_backed_up_with_a_custom_data_directory(tmp_path: Path) -> None:
     """Releases before April 2024 do not print what they saved."""
     with k3s_scene(tmp_path, 1, product="rke2", data="/srv/rke2", form="rancher", release="v1.27.9+rke2r1") as made:
@@ -101,6 +102,7 @@ def test_events_are_captured_through_a_port_forward_and_by_script(k3s: K3sScene)
     assert assert_captures_writes(services, k3s.cluster.writer(), by_script=True).by_script
 
 
+@pytest.mark.exhaustive
 def test_backup_does_not_depend_on_the_s3_bucket_of_the_servers(k3s: K3sScene) -> None:
     setting = "/etc/rancher/k3s/config.yaml.d/s3.yaml"
     for node in k3s.cluster.nodes:
@@ -113,6 +115,7 @@ def test_backup_does_not_depend_on_the_s3_bucket_of_the_servers(k3s: K3sScene) -
             node.path(setting).unlink()
 
 
+@pytest.mark.exhaustive
 def test_server_snapshot_is_adopted_even_when_the_cluster_is_down(k3s: K3sScene) -> None:
     """The server keeps its file, and the backup includes the token."""
     services, node = k3s.services(), k3s.cluster.nodes[0]
@@ -141,6 +144,7 @@ def test_server_snapshot_is_adopted_even_when_the_cluster_is_down(k3s: K3sScene)
     assert_no_leftovers(k3s, services)
 
 
+@pytest.mark.exhaustive
 @pytest.mark.parametrize("through", [direct, through_rancher])
 def test_a_privileged_pod_makes_the_same_backup_as_ssh(k3s: K3sScene, through: Route) -> None:
     with services_by_pod(k3s.url, k3s.cluster.nodes, "k3s", through=through) as services:
@@ -150,12 +154,14 @@ def test_a_privileged_pod_makes_the_same_backup_as_ssh(k3s: K3sScene, through: R
         assert_no_leftovers(k3s, services)
 
 
+@pytest.mark.exhaustive
 def test_backup_waits_for_a_save_that_outlives_its_command(k3s: K3sScene) -> None:
     for node in k3s.cluster.nodes:
         node.break_program("late")
     assert_backup_is_complete(k3s)
 
 
+@pytest.mark.exhaustive
 @pytest.mark.parametrize(
     ("how", "code"),
     [
@@ -175,6 +181,7 @@ def test_command_that_saves_nothing_fails_the_run_whatever_its_exit_code(k3s: K3
     assert_no_leftovers(k3s, services)
 
 
+@pytest.mark.exhaustive
 def test_backup_fails_after_token_rotation_until_the_servers_restart(k3s: K3sScene) -> None:
     """The old key stays in the database, and so in every snapshot, until the next compaction."""
     services, database = k3s.services(), k3s.cluster.writer()

@@ -11,6 +11,8 @@ from holdfast.local.machines.k3s import AGENT_TOKEN_FILE, AUDIT_POLICY, Server
 from holdfast.models.restore import ChangeRequest
 from holdfast.models.run import Outcome
 
+pytestmark = pytest.mark.exhaustive
+
 
 @pytest.fixture(scope="module", params=["k3s", pytest.param("rke2", marks=pytest.mark.exhaustive)])
 def servers(request: pytest.FixtureRequest, tmp_path_factory: pytest.TempPathFactory) -> Iterator[ServerScene]:

@@ -141,6 +141,7 @@ def test_emergency_backup_undoes_a_restore(k3s: SqliteScene) -> None:
     assert k3s.state() == "changed"
 
 
+@pytest.mark.exhaustive
 def test_lost_machine_is_restored_from_the_bucket_alone(k3s: SqliteScene) -> None:
     k3s.replace_machine()
     outcome = k3s.machine().execute(k3s.next_run_name(), k3s.request(mode="new-hosts", allow=()))

@@ -188,6 +188,7 @@ def test_damage_to_gzip_members_is_accepted_only_if_etcd_accepts_it(make: Make, 
     assert outcomes["sound"] < 60  # the extra field, the timestamp or the OS byte
 
 
+@pytest.mark.exhaustive
 @pytest.mark.parametrize(("make", "number"), [(resigned_then_compressed, 5), (resigned_then_gzipped, 6)])
 def test_damage_before_compression_is_accepted_only_if_etcd_accepts_it(make: Make, number: int, tmp_path: Path) -> None:
     outcomes = batch_of(make, number, tmp_path)
@@ -195,6 +196,7 @@ def test_damage_before_compression_is_accepted_only_if_etcd_accepts_it(make: Mak
     assert outcomes["sound"] > 10
 
 
+@pytest.mark.exhaustive
 @pytest.mark.parametrize(
     ("make", "code"), [(real_compressed, "snapshot_compression_invalid"), (real_resigned, "sound")]
 )

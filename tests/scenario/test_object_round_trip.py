@@ -212,6 +212,7 @@ def is_rolled_out(plane: ControlPlane) -> bool:
     )
 
 
+@pytest.mark.exhaustive
 def test_a_copy_in_another_namespace_works_and_takes_nothing_from_the_original(shop: Shop) -> None:
     plane = shop.plane
     outcome = shop.real.scene.restore(into_namespace={"shop": "last-week"})
@@ -243,6 +244,7 @@ def test_a_copy_in_another_namespace_works_and_takes_nothing_from_the_original(s
     shop.assert_equals_original(now)
 
 
+@pytest.mark.exhaustive
 def test_a_copy_in_a_second_cluster_works_with_that_clusters_storage(shop: Shop) -> None:
     second = shop.real.planes[SECOND_CLUSTER]
     second.create(
@@ -264,6 +266,7 @@ def test_a_copy_in_a_second_cluster_works_with_that_clusters_storage(shop: Shop)
     assert (can(shop.plane, "auditor", "list", "nodes"), can(second, "auditor", "list", "nodes")) == (True, False)
 
 
+@pytest.mark.exhaustive
 def test_the_token_for_backups_can_only_list_and_restores_need_another(shop: Shop) -> None:
     services, secrets = shop.listed.services, "/api/v1/namespaces/shop/secrets"
     backup_access = services.credentials.kubernetes(f"holdfast/{CLUSTER}/backup")
@@ -334,6 +337,7 @@ def test_a_backup_through_the_api_reproduces_the_applications_in_an_empty_eks_cl
     }
 
 
+@pytest.mark.exhaustive
 def test_a_deleted_namespace_comes_back_with_its_volumes_and_all_that_it_needs(shop: Shop) -> None:
     plane = shop.plane
     delete_namespace(plane, "shop")
@@ -360,6 +364,7 @@ def test_a_deleted_namespace_comes_back_with_its_volumes_and_all_that_it_needs(s
     assert_works(shop, plane, "shop")
 
 
+@pytest.mark.exhaustive
 def test_an_overwrite_keeps_helm_working_and_can_be_undone(shop: Shop) -> None:
     plane, scene = shop.plane, shop.real.scene
 
@@ -416,6 +421,7 @@ def test_workloads_that_do_not_become_ready_fail_the_run_with_the_reasons_from_k
     assert scene.results(resumed)["Deployment/web"].ready
 
 
+@pytest.mark.exhaustive
 def test_a_namespace_that_no_backup_contains_comes_back_from_before_its_deletion(shop: Shop) -> None:
     plane, real = shop.plane, replace(shop.real, scene=replace(shop.real.scene))
     services = real.services

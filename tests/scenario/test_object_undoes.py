@@ -22,7 +22,7 @@ from holdfast.models.undoes import Undoes
 from holdfast.planning.undoes.section import describe_undoes, to_do_list
 from holdfast.transports.kubernetes.client import KubernetesApi
 
-pytestmark = pytest.mark.timeout(900)
+pytestmark = [pytest.mark.exhaustive, pytest.mark.timeout(900)]
 ROUTINE = ("persistentvolume-binder", "pv-protection", "pvc-protection", "deployment", "replicaset", "serviceaccount")
 BATCH = ("cronjob", "job")
 CORE, JOBS = "/api/v1/namespaces/shop", "/apis/batch/v1/namespaces/shop"

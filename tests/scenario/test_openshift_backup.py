@@ -93,6 +93,7 @@ def test_backup_holds_the_snapshot_and_archive_from_the_vendor_script(scene: Ope
     assert_no_leftovers(scene, services)
 
 
+@pytest.mark.exhaustive
 def test_a_forced_backup_is_possibly_dirty_and_never_verified(scene: OpenShiftScene) -> None:
     """The 4.4 script has no --force and checks nothing, so there only Holdfast's own check is overridden."""
     services = scene.services()
@@ -110,6 +111,7 @@ def test_a_forced_backup_is_possibly_dirty_and_never_verified(scene: OpenShiftSc
     assert_no_leftovers(scene, services)
 
 
+@pytest.mark.exhaustive
 @pytest.mark.parametrize("phase", ["Snapshot", "Secrets", "Seal"])
 @newest_only
 def test_failed_run_leaves_nothing_on_the_host(scene: OpenShiftScene, phase: str) -> None:
@@ -123,6 +125,7 @@ def test_failed_run_leaves_nothing_on_the_host(scene: OpenShiftScene, phase: str
     assert_no_backup(scene, services, scene.backup(services, on_phase=die))
 
 
+@pytest.mark.exhaustive
 @newest_only
 def test_failed_run_kills_the_running_vendor_script(scene: OpenShiftScene) -> None:
     services = scene.services()
@@ -144,6 +147,7 @@ def test_failed_run_kills_the_running_vendor_script(scene: OpenShiftScene) -> No
     assert_no_backup(scene, services, outcome)
 
 
+@pytest.mark.exhaustive
 @newest_only
 def test_script_that_falsely_reports_success_produces_no_backup(scene: OpenShiftScene) -> None:
     """unit/node/test_openshift_backup.py covers the other kinds of false success."""
@@ -156,6 +160,7 @@ def test_script_that_falsely_reports_success_produces_no_backup(scene: OpenShift
     assert_no_backup(scene, services, outcome)
 
 
+@pytest.mark.exhaustive
 @newest_only
 def test_a_privileged_pod_makes_the_same_backup_as_ssh(scene: OpenShiftScene) -> None:
     with scene.services_by_pod() as services:

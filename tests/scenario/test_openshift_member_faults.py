@@ -32,7 +32,7 @@ ADVICE = re.compile(r"holdfast restore (resume|abort) (restore-\d+)")
 WRITTEN = "/kubernetes.io/configmaps/kept/"
 # Each fault takes a few seconds, and much longer on a busy machine.
 TIMEOUT_S = 1800
-pytestmark = pytest.mark.timeout(TIMEOUT_S)
+pytestmark = [pytest.mark.exhaustive, pytest.mark.timeout(TIMEOUT_S)]
 
 
 @pytest.fixture(scope="module")
@@ -111,7 +111,6 @@ def assert_replaced(scene: ReplaceScene, names: set[str]) -> None:
     assert {written_key_count(scene, name) for name in names} == {3}
 
 
-@pytest.mark.exhaustive
 def test_a_crashing_member_is_replaced_on_its_own_node(scene: ReplaceScene) -> None:
     node = scene.hosts.node("master-2")
     scene.break_etcd("master-2")

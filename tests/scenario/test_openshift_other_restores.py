@@ -13,14 +13,13 @@ from builders.waiting import wait_for
 from doubles.openshift.pods import DATA
 from holdfast.errors import HoldfastError
 
-pytestmark = pytest.mark.timeout(900)
+pytestmark = [pytest.mark.exhaustive, pytest.mark.timeout(900)]
 # "unreachable" comes last, because a step that ends while its host is unreachable is found complete on resume.
 FAULT_KINDS: tuple[FaultKind, ...] = ("fails", "hangs", "stopped", "unreachable")
 REVERSIBLE_STEPS = ("copy-data",)
 IRREVERSIBLE_STEPS = ("quorum-restore", "etcd-alone")
 
 
-@pytest.mark.exhaustive
 def test_single_host_is_restored_although_the_function_is_killed_at_every_step(tmp_path: Path) -> None:
     with openshift_scene(tmp_path, members=1) as scene:
         scene.change()

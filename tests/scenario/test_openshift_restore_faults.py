@@ -28,6 +28,7 @@ from holdfast.models.command import Command
 from holdfast.models.restore import RestoreStep
 from holdfast.models.run import Outcome
 
+pytestmark = pytest.mark.exhaustive
 TIMEOUT_S = 1200
 NO_FAULT = Fault("fails", "none")
 FAULT_KINDS: tuple[FaultKind, ...] = ("fails", "hangs", "unreachable", "stopped")

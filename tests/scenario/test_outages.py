@@ -27,7 +27,7 @@ from holdfast.local.machines.waiting import wait_for
 from holdfast.models.health import Diagnosis
 from holdfast.models.restore import ChangeRun
 
-pytestmark = pytest.mark.timeout(600)
+pytestmark = [pytest.mark.exhaustive, pytest.mark.timeout(600)]
 QUOTA = "--quota-backend-bytes=8000000"
 
 

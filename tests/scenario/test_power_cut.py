@@ -27,7 +27,11 @@ from holdfast.errors import HoldfastError
 from holdfast.models.restore import ChangeRequest, ChangeRun
 from holdfast.models.run import Outcome
 
-pytestmark = [pytest.mark.timeout(900), pytest.mark.skipif(why_no_nodes() != "", reason=why_no_nodes())]
+pytestmark = [
+    pytest.mark.exhaustive,
+    pytest.mark.timeout(900),
+    pytest.mark.skipif(why_no_nodes() != "", reason=why_no_nodes()),
+]
 LAST = "/registry/configmaps/last/"
 CUT = """pkill -STOP -x 'etcd|k3s-server' || :
 for file in $(find /var/lib/etcd /var/lib/rancher -path '*/member/snap/db' 2>/dev/null); do
@@ -45,14 +49,17 @@ def is_down(scene: RestoreScene) -> bool:
     return False
 
 
+def accepts_a_write(scene: RestoreScene) -> bool:
+    """A survivor responds without a quorum, so only a write shows that there is one."""
+    try:
+        scene.cluster.writer().put_many([(f"{LAST}meanwhile".encode(), b"x")])
+    except HoldfastError:
+        return False
+    return True
+
+
 @pytest.mark.parametrize(
-    "make_scene",
-    [
-        pytest.param(restore_scene, id="kubeadm"),
-        pytest.param(server_scene, id="k3s", marks=pytest.mark.exhaustive),
-        pytest.param(rke_scene, id="rke1", marks=pytest.mark.exhaustive),
-        pytest.param(openshift_scene, id="openshift", marks=pytest.mark.exhaustive),
-    ],
+    "make_scene", [restore_scene, server_scene, rke_scene, openshift_scene], ids=["kubeadm", "k3s", "rke1", "openshift"]
 )
 def test_no_acknowledged_write_is_lost_even_if_the_approval_comes_late(
     tmp_path: Path, make_scene: Callable[[Path], AbstractContextManager[Any]]
@@ -131,7 +138,6 @@ def test_second_power_cut_before_any_backup_of_the_restored_cluster_loses_nothin
         wait_for(lambda: not is_down(scene) and scene.counts(LAST) == {5}, "the last writes")
 
 
-@pytest.mark.exhaustive
 def test_plans_that_were_abandoned_while_only_a_lagging_node_was_reachable_cost_nothing(tmp_path: Path) -> None:
     with restore_scene(tmp_path) as scene:
         assert restore(scene, backup=scene.backup, allow=("cluster_healthy",)).status == "succeeded"
@@ -175,7 +181,7 @@ def test_plan_is_refused_if_the_other_members_ran_and_stopped_again_before_its_a
             others = [each for each in nodes if each.name != source.node]
             for node in others:
                 set_flag(node, "invalid", "10000")
-            wait_for(lambda: not is_down(scene), "a quorum")
+            wait_for(lambda: accepts_a_write(scene), "a quorum")
             for node in (*others, *nodes[:survivors]):
                 set_flag(node, "10000", "invalid")
             approve_plan(services, change)

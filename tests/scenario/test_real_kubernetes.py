@@ -170,6 +170,7 @@ def test_backup_matches_the_member_is_restorable_and_leaves_nothing_behind(
     assert [line for line in node.command_lines() if "holdfast-step" in line] == []
 
 
+@pytest.mark.exhaustive
 @pytest.mark.usefixtures("backup")
 def test_a_deleted_namespace_is_restored_over_ssh_and_its_pod_runs_with_its_data(scene: Scene) -> None:
     def kubectl(*words: str) -> str:
@@ -228,6 +229,7 @@ def test_a_deleted_namespace_is_restored_over_ssh_and_its_pod_runs_with_its_data
     kubectl("delete", "namespace", "shop", "--wait=false")
 
 
+@pytest.mark.exhaustive
 @pytest.mark.usefixtures("backup")
 def test_api_server_accepts_the_sample_kinds_and_a_quota_blocks_only_affected_objects(scene: Scene) -> None:
     kubectl, sample = scene.cluster.kubectl, sample_scene()
@@ -289,6 +291,7 @@ def test_restore_to_a_time_gives_what_etcd_had_then_and_backups_still_work(scene
     assert scene.backup() != backup
 
 
+@pytest.mark.exhaustive
 @pytest.mark.usefixtures("changed")
 def test_new_machine_becomes_the_same_control_plane_and_kubeadm_can_upgrade_it(
     scene: Scene, backup: str, files: list[str]

@@ -140,6 +140,7 @@ def test_fault_before_the_point_of_no_return_leaves_the_cluster_unchanged(
     assert_rolled_back(scene, before)
 
 
+@pytest.mark.exhaustive
 @pytest.mark.parametrize("step", ["stop-etcd", "rebuild"])
 def test_abort_rolls_back_a_stopped_run_even_if_its_cluster_was_removed(step: str, scene: RestoreScene) -> None:
     before, registered = Baseline.of(scene), scene.services.clusters.get(CLUSTER)
@@ -155,6 +156,7 @@ def test_abort_rolls_back_a_stopped_run_even_if_its_cluster_was_removed(step: st
     assert_rolled_back(scene, before)
 
 
+@pytest.mark.exhaustive
 @pytest.mark.timeout(TIMEOUT_S)
 def test_run_can_be_resumed_after_a_fault_at_any_step(scene: RestoreScene) -> None:
     """A stopped run can be resumed from any step. Other faults in the early steps roll back instead."""
@@ -179,6 +181,7 @@ def test_run_can_be_resumed_after_a_fault_at_any_step(scene: RestoreScene) -> No
     assert_restored(scene, before)
 
 
+@pytest.mark.exhaustive
 @pytest.mark.timeout(TIMEOUT_S)
 def test_function_killed_after_each_command_does_not_repeat_it(scene: RestoreScene) -> None:
     before = Baseline.of(scene)
@@ -211,6 +214,7 @@ def wipe(scene: RestoreScene) -> None:
         node.start_etcd()
 
 
+@pytest.mark.exhaustive
 @pytest.mark.timeout(TIMEOUT_S)
 def test_wiped_cluster_is_diagnosed_and_restored_from_latest_without_an_override(scene: RestoreScene) -> None:
     services = scene.services

@@ -23,7 +23,7 @@ from holdfast.local.machines.waiting import wait_for
 from holdfast.models.restore import RestorePlan
 from holdfast.models.run import Outcome
 
-pytestmark = pytest.mark.timeout(600)
+pytestmark = [pytest.mark.exhaustive, pytest.mark.timeout(600)]
 DATABASE = f"{DATA}/member/snap/db"
 
 
@@ -89,7 +89,6 @@ def test_a_survivor_is_restored_without_the_lost_machines(scene: RestoreScene) -
     assert mentions(str(outcome.warnings), "stay off", f"member replace {CLUSTER} n2", f"member replace {CLUSTER} n3")
 
 
-@pytest.mark.exhaustive
 @pytest.mark.parametrize("make_scene", [server_scene, rke_scene], ids=["k3s", "rke1"])
 def test_other_distributions_restore_their_survivor(tmp_path: Path, make_scene: Any) -> None:
     with make_scene(tmp_path) as scene:

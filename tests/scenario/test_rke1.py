@@ -67,6 +67,7 @@ def test_events_are_captured_with_the_certificate_of_the_member(rke: RkeScene) -
     assert not assert_captures_writes(rke.services, rke.cluster.writer()).by_script
 
 
+@pytest.mark.exhaustive
 def test_check_lists_the_members_and_reports_end_of_life(rke: RkeScene) -> None:
     services = rke.services
     found = check_cluster(services, services.clusters.get(CLUSTER), "a-check", wait=lambda _look: time.sleep(0.2))
@@ -75,6 +76,7 @@ def test_check_lists_the_members_and_reports_end_of_life(rke: RkeScene) -> None:
     assert "distribution_ended" in {each.code for each in found.findings}
 
 
+@pytest.mark.exhaustive
 def test_hosts_with_destroyed_data_are_restored(rke: RkeScene) -> None:
     before = rke.cluster.client().facts().cluster_id
     rke.change()
@@ -87,6 +89,7 @@ def test_hosts_with_destroyed_data_are_restored(rke: RkeScene) -> None:
     assert_containers_unchanged(rke)
 
 
+@pytest.mark.exhaustive
 def test_reboot_does_not_restart_containers_that_a_restore_stopped(rke: RkeScene) -> None:
     """After a reboot, Docker starts a container with the restart policy "always" even if it was stopped."""
     last = rke.cluster.nodes[-1]
@@ -104,6 +107,7 @@ def test_reboot_does_not_restart_containers_that_a_restore_stopped(rke: RkeScene
     assert_containers_unchanged(rke)
 
 
+@pytest.mark.exhaustive
 @pytest.mark.parametrize("rke", ["its double"], indirect=True)
 def test_rancher_cluster_that_lost_all_hosts_is_restored_on_new_ones(
     rke: RkeScene, tmp_path: Path, monkeypatch: pytest.MonkeyPatch

@@ -21,6 +21,7 @@ from holdfast.engine.registry.etcd_client import certificate_script
 from holdfast.models.restore import ChangeRequest
 from holdfast.planning.naming import RUNBOOK, backup_key
 
+pytestmark = pytest.mark.exhaustive
 KUBESPRAY_FILES = (
     *(f"{KUBESPRAY_PKI}/{name}" for name in ("ca-key.pem", "member-n2.pem", "node-n2-key.pem")),
     *(f"{UNITS}/{name}.service" for name in ("etcd", "etcd-events", "kubelet")),
@@ -100,7 +101,6 @@ def test_kubespray_is_restored_onto_new_machines_with_an_empty_etcd_for_events(k
     assert node.run("etcdctl", f"--endpoints={events}", *tls, "get", "/", "--prefix", "--keys-only") == ""
 
 
-@pytest.mark.exhaustive
 def test_etcd_for_events_is_left_alone_while_the_dead_members_are_restored(kubespray: RestoreScene) -> None:
     def events_processes() -> list[str]:
         return [node.run("cat", "/run/units/etcd-events") for node in kubespray.cluster.nodes]
@@ -114,7 +114,6 @@ def test_etcd_for_events_is_left_alone_while_the_dead_members_are_restored(kubes
     assert events_processes() == before
 
 
-@pytest.mark.exhaustive
 @pytest.mark.parametrize("mode", ["one-first", "full"])
 def test_running_members_are_restored(kubespray: RestoreScene, mode: str) -> None:
     kubespray.change()
@@ -122,7 +121,6 @@ def test_running_members_are_restored(kubespray: RestoreScene, mode: str) -> Non
     assert_restored(kubespray)
 
 
-@pytest.mark.exhaustive
 def test_member_that_lost_its_data_is_replaced_and_keeps_its_files(kubespray: RestoreScene) -> None:
     node = kubespray.cluster.nodes[2]
     newer = node.write("/etc/kubernetes/kubelet.env", "CHANGED=since-the-backup\n")
@@ -141,7 +139,6 @@ class NodeRunbookReader(RunbookReader):
         return node, json.loads(self.machines[node].run("sh", text=block, timeout_s=300).splitlines()[-1])
 
 
-@pytest.mark.exhaustive
 def test_stored_runbook_restores_dead_members(kubespray: RestoreScene, tmp_path: Path) -> None:
     cluster, reader = cluster_of(kubespray), kubespray.services.reader
     kubespray.change()
@@ -158,7 +155,6 @@ def test_stored_runbook_restores_dead_members(kubespray: RestoreScene, tmp_path:
     assert_restored(kubespray)
 
 
-@pytest.mark.exhaustive
 def test_new_etcd_hosts_start_etcd_again_after_a_reboot(dedicated: RestoreScene) -> None:
     cluster = cluster_of(dedicated)
     dedicated.change()
@@ -169,7 +165,6 @@ def test_new_etcd_hosts_start_etcd_again_after_a_reboot(dedicated: RestoreScene)
     assert_restored(dedicated)
 
 
-@pytest.mark.exhaustive
 def test_lost_etcd_host_is_replaced(dedicated: RestoreScene) -> None:
     cluster_of(dedicated).replace_machine(dedicated.cluster.nodes[2])
     assert_third_member_is_replaced(dedicated)

@@ -15,7 +15,7 @@ from simulation.world.world import World
 
 FOLDER = Path(__file__).parent
 # Each group has to reach the rarer restores.
-_SEEDS = ((-3, -1, 2, 4, 6, 11), (-2, 1, 3, 5, 7, 9))
+_SEEDS = ((-3, -1, 2, 4, 6, 11), pytest.param((-2, 1, 3, 5, 7, 9), marks=pytest.mark.exhaustive))
 _TWO_BACKUPS = ("setup prod-1 keep=2", "days-pass prod-1 days=2")
 
 
@@ -70,6 +70,7 @@ def test_every_event_and_fault_occurs() -> None:
     assert never_occurred(counts) == []
 
 
+@pytest.mark.exhaustive
 @pytest.mark.parametrize("path", sorted((FOLDER / "stories").glob("*.story")), ids=lambda path: path.stem)
 def test_a_story_that_once_broke_a_rule_no_longer_does(path: Path) -> None:
     _play(path.read_text())

@@ -56,6 +56,7 @@ def test_bytecode_is_valid_regardless_of_file_times(unpacked: Path) -> None:
     assert {path for path, head in heads.items() if head != MAGIC_NUMBER + b"\1\0\0\0"} == set()
 
 
+@pytest.mark.exhaustive
 def test_layer_build_is_reproducible(tmp_path: Path) -> None:
     """Otherwise every deployment would upload the layer again and update all functions."""
     source = artifacts.Source("HoldfastLayer", ROOT / "layers" / "holdfast", "build-HoldfastLayer")

@@ -3,6 +3,7 @@
 import ast
 import re
 from collections.abc import Iterator
+from functools import cache
 from pathlib import Path
 
 from holdfast import errors
@@ -26,6 +27,7 @@ def trees() -> Iterator[tuple[Path, ast.Module]]:
         yield path, ast.parse(path.read_text())
 
 
+@cache
 def raised() -> dict[str, str]:
     """Return the literal codes that errors are raised with, each with one file that raises it."""
     found: dict[str, str] = {}

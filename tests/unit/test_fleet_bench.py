@@ -13,6 +13,7 @@ from bench.fleet_limits import Quota
 from bench.fleet_night import Night, Product
 from bench.problem import BenchError
 
+pytestmark = pytest.mark.exhaustive
 ROOT = Path(__file__).parents[2]
 
 

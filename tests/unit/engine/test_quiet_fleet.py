@@ -23,7 +23,8 @@ def nightly(hour: int, **more: bool) -> dict[str, object]:
     return {"cron": f"0 {hour} * * *", "flexible_minutes": 0} | more
 
 
-def test_a_month_of_thirty_healthy_clusters_sends_no_message_and_raises_no_alarm() -> None:
+@pytest.mark.parametrize("size", [3, pytest.param(30, marks=pytest.mark.exhaustive)])
+def test_a_month_of_healthy_clusters_sends_no_message_and_raises_no_alarm(size: int) -> None:
     dice, subscribers = random.Random(58), Subscribers(empty_fleet())
     services, hours = subscribers.services, (2, 10, 18)
     schedules: dict[str, tuple[int, bool]] = {}
@@ -32,18 +33,18 @@ def test_a_month_of_thirty_healthy_clusters_sends_no_message_and_raises_no_alarm
         schedules[cluster] = hour, paused = dice.choice(hours), dice.random() < 0.3
         apply_at(services, now, cluster, schedule=nightly(hour, paused=paused), retention={"keep_last": 2})
 
-    for number in range(20):
+    for number in range(size * 2 // 3):
         apply(f"prod-{number}", START)
     for now in (START + day * DAY + hour * HOUR for day in range(30) for hour in hours):
         for cluster in (name for name, schedule in schedules.items() if schedule == (now.hour, False)):
             services.clock.now = now
             assert BackupMachine(services).execute(cluster, now).status == "succeeded"
-        is_new = len(schedules) < 30 and dice.random() < 0.2
+        is_new = len(schedules) < size and dice.random() < 0.2
         apply(f"prod-{len(schedules)}" if is_new else dice.choice(sorted(schedules)), now + 2 * HOUR)
         services.clock.now = now + 3 * HOUR
         assert subscribers.check() == [], now
-    assert (len(schedules), subscribers.alarms) == (30, set())
-    assert len(subscribers.topic) > 400  # programs still get every outcome
+    assert (len(schedules), subscribers.alarms) == (size, set())
+    assert len(subscribers.topic) > 13 * size  # programs still get every outcome
 
 
 @pytest.fixture
