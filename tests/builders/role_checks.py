@@ -12,7 +12,8 @@ from typing import Any, NamedTuple
 
 from holdfast.engine.services import Services
 from holdfast.local.plugin.iam_policy import decide
-from template.stack import denials, resources, statements, text_of
+from holdfast.signing.base import Signing
+from template.stack import denials, functions, resources, statements, text_of
 
 _PARTITION = "dynamodb:LeadingKeys"
 
@@ -122,11 +123,13 @@ class RoleServices:
 
     def __init__(self, services: Services, function: str) -> None:
         self._services = services
-        self.role: str = _role_of(function)
+        self.role, self._variables = _settings_of(function)
         self.denied: set[Request] = set()
 
     def __getattr__(self, name: str) -> Any:
         service = getattr(self._services, name)
+        if name == "signing" and "HOLDFAST_SIGNING_KEY_ARN" not in self._variables:
+            return Signing()
         if name == "signing" and service.key:
             return replace(service, key=_Checked(service.key, _signing_key, self._check))
         return _Checked(service, _TRANSLATORS[name], self._check) if name in _TRANSLATORS else service
@@ -157,8 +160,10 @@ class _Checked:
 
 
 @cache
-def _role_of(function: str) -> str:
-    return str(resources("AWS::Serverless::Function")[function]["Role"]["Fn::GetAtt"][0])
+def _settings_of(function: str) -> tuple[str, frozenset[str]]:
+    """Return a function's role, and the names of its environment variables."""
+    (found,) = (each for each in functions().values() if each.logical_id == function)
+    return found.role, frozenset(found.environment)
 
 
 @cache

@@ -28,12 +28,17 @@ def test_a_request_that_the_role_does_not_allow_is_recorded() -> None:
     services.remover.remove(key for key in ("prod-1/b/manifest.json", "prod-1/notes.txt"))
     services.leases.release("prod-1", "run")
     services.clusters.remove("prod-1")
-    services.signing.key.sign(bytes(32))
     assert services.denied == {
         Request("s3:DeleteObjectVersion", "${SnapshotsBucket.Arn}/prod-1/notes.txt"),
         Request("dynamodb:DeleteItem", "Table.Arn", "CLUSTERS"),
-        Request("kms:Sign", "SigningKey.Arn"),
     }
+
+
+@pytest.mark.parametrize(("function", "is_allowed"), [("RestorePhaseFunction", True), ("BackupVerifyFunction", False)])
+def test_only_some_roles_may_sign(function: str, is_allowed: bool) -> None:
+    services: Any = RoleServices(services_with(), function)
+    services.signing.key.sign(bytes(32))
+    assert services.denied == (set() if is_allowed else {Request("kms:Sign", "SigningKey.Arn")})
 
 
 def test_a_copy_with_an_unknown_field_is_rejected() -> None:
