@@ -16,7 +16,8 @@ _ERRORS = AwsErrors(
     unavailable="signing_unavailable",
     denied="signing_access_denied",
     refused="signing_refused",
-    denied_hint="Allow kms:GetPublicKey and kms:DescribeKey on the signing key; the Seal function also needs kms:Sign.",
+    denied_hint="Allow kms:GetPublicKey and kms:DescribeKey on the signing key, and kms:Sign for the roles that sign "
+    "(docs/reference/iam.md).",
 )
 _UNUSABLE = frozenset(
     {
