@@ -14,6 +14,8 @@ from holdfast.local.demo.workspace import CLUSTER_ID
 
 _END = "-- exit code "
 _QUESTION = "Type the cluster id to approve: "
+# A terminal shows this progress only until the result replaces it.
+_TRANSIENT = re.compile(r"^\w+: waiting for .*\n", re.MULTILINE)
 _STOP_TIMEOUT_S = 120
 
 
@@ -50,7 +52,7 @@ def demo_shell(project: Path, environment: Mapping[str, str]) -> Iterator[Shell]
             # A restore starts a backup, which the next command must not race.
             for run_id in re.findall(r"holdfast run watch (\S+)", output)[-1:]:
                 enter(f"holdfast run watch {run_id}")
-            return output
+            return _TRANSIENT.sub("", output)
 
         try:
             enter("true")

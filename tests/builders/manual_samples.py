@@ -1,7 +1,8 @@
 """Runs the commands of a page of the manual, and compares their output with the page's samples.
 
 Commands are the lines that start with `$ ` in `console` blocks. A comment such as `<!-- disaster quorum -->` runs that
-command first, unseen. In a sample, `...` stands for any lines, or for the rest of its line.
+command first, unseen. In a sample, `...` stands for any lines, or for the rest of its line. A block below
+`<!-- real nodes -->` is not compared with the output of simulated nodes.
 """
 
 import re
@@ -14,11 +15,15 @@ from pathlib import Path
 DOCS = Path(__file__).resolve().parents[2] / "docs"
 # The second page continues where the first ends.
 PAGES = (DOCS / "tutorial.md", DOCS / "emergency.md")
+# Shows the first output of some of their commands.
+README = DOCS.parent / "README.md"
 ELLIPSIS = "..."
 # Runs a command, and returns what its user sees.
 type Shell = Callable[[str], str]
 
-_PART = re.compile(r"^<!-- (disaster \w+) -->$|^```console\n(.*?)^```$", re.MULTILINE | re.DOTALL)
+_PART = re.compile(
+    r"^<!-- (disaster \w+) -->$|^(<!-- real nodes -->\n)?```console\n(.*?)^```$", re.MULTILINE | re.DOTALL
+)
 _COMMAND = re.compile(r"^\$ (.+)\n((?:(?!\$ ).*\n)*)", re.MULTILINE)
 _DURATION = r"\d+(?:\.\d+)? ?(?:ms|s|min|h|d)\b"
 # What differs between runs. Numbers below ten, such as the number of healthy members, are compared.
@@ -37,6 +42,7 @@ class Sample:
     command: str
     lines: tuple[str, ...] | None = None
     span: tuple[int, int] = (0, 0)
+    needs_real_nodes: bool = False
 
 
 def samples_of(text: str) -> Iterator[Sample]:
@@ -44,17 +50,32 @@ def samples_of(text: str) -> Iterator[Sample]:
         if part[1]:
             yield Sample(part[1])
         else:
-            for each in _COMMAND.finditer(text, *part.span(2)):
-                yield Sample(each[1], tuple(each[2].splitlines()), each.span(2))
+            for each in _COMMAND.finditer(text, *part.span(3)):
+                yield Sample(each[1], tuple(each[2].splitlines()), each.span(2), needs_real_nodes=bool(part[2]))
 
 
-def follow(page: Path, shell: Shell, *, update: bool = False) -> list[str]:
+def follow_manual(shell: Shell, *, update: bool = False, is_simulated: bool = False) -> list[str]:
+    """Follow PAGES, and then compare the README with what their commands printed."""
+    outputs: dict[str, str] = {}
+
+    def remembering(command: str) -> str:
+        output = shell(command)
+        outputs.setdefault(command, output)
+        return output
+
+    differences = [
+        each for page in PAGES for each in follow(page, remembering, update=update, is_simulated=is_simulated)
+    ]
+    return differences + follow(README, outputs.__getitem__, update=update)
+
+
+def follow(page: Path, shell: Shell, *, update: bool = False, is_simulated: bool = False) -> list[str]:
     """Run the page's commands, and describe each sample that differs. `update` first rewrites the samples."""
     text = page.read_text()
     outputs = [(sample, shell(sample.command)) for sample in samples_of(text)]
     differences = []
     for sample, output in reversed(outputs):
-        if sample.lines is None:
+        if sample.lines is None or (is_simulated and sample.needs_real_nodes):
             continue
         lines = refreshed(sample.lines, output) if update else sample.lines
         text = text[: sample.span[0]] + "".join(f"{line}\n" for line in lines) + text[sample.span[1] :]
@@ -76,8 +97,8 @@ def refreshed(sample: Sequence[str], output: str) -> list[str]:
     if not any(line.endswith(ELLIPSIS) for line in sample):
         return [line.rstrip() for line in output.splitlines()]
     rest, lines = _lines(output), []
-    for line in filter(None, sample):
-        if line == ELLIPSIS:
+    for line in sample:
+        if line in (ELLIPSIS, ""):
             lines.append(line)
             continue
         masked = [_masked(each) for each in rest]

@@ -1,6 +1,6 @@
 """A new user follows the tutorial and the emergency page on the demo's machines.
 
-With HOLDFAST_UPDATE_SAMPLES=1 (`make samples`), the pages' samples are rewritten from this run.
+With HOLDFAST_UPDATE_SAMPLES=1 (`make samples`), their samples and the README's are rewritten from this run.
 """
 
 import os
@@ -10,7 +10,7 @@ import pytest
 
 from builders.demo_shell import demo_shell
 from builders.embedded import PROJECT
-from builders.manual_samples import PAGES, follow
+from builders.manual_samples import follow_manual
 
 
 @pytest.mark.exhaustive
@@ -19,6 +19,6 @@ def test_the_tutorial_and_the_emergency_page_work_on_the_demos_machines(tmp_path
     homes = {"HOLDFAST_LOCAL_HOME": str(tmp_path), "HOLDFAST_LOCAL_ENVS": str(PROJECT / ".local" / "env")}
     update = os.environ.get("HOLDFAST_UPDATE_SAMPLES") == "1"
     with demo_shell(PROJECT, os.environ | homes) as run:
-        differences = [each for page in PAGES for each in follow(page, run, update=update)]
+        differences = follow_manual(run, update=update)
     assert not differences, "\n".join(differences)
     assert not (tmp_path / "demo" / "work").exists()

@@ -9,7 +9,7 @@ from pathlib import Path
 
 import pytest
 
-from builders.manual_samples import DOCS, PAGES, follow, matches, refreshed, samples_of
+from builders.manual_samples import DOCS, PAGES, README, follow_manual, matches, refreshed, samples_of
 from builders.services import START
 from builders.simulated_shell import simulated_shell
 from holdfast.local.demo import shell
@@ -26,17 +26,19 @@ quorum: 2 of 3 voters healthy
 
 def test_the_commands_of_the_tutorial_and_the_emergency_page_print_their_samples(tmp_path: Path) -> None:
     with simulated_shell(tmp_path) as run:
-        differences = [each for page in PAGES for each in follow(page, run)]
+        differences = follow_manual(run, is_simulated=True)
     assert not differences, "\n".join((*differences, "if the output is right, run: make samples"))
 
 
-def test_the_recording_of_the_demo_shows_the_steps_of_todays_plan(tmp_path: Path) -> None:
+def test_the_tutorial_and_the_recording_of_the_demo_show_the_steps_of_todays_plan(tmp_path: Path) -> None:
     with simulated_shell(tmp_path) as run:
         run("holdfast cluster apply -f cluster.yaml")
         run("holdfast backup run demo --wait")
         run("disaster etcd")
         plan = run("holdfast restore plan demo latest")
-    planned = re.findall(r"^ +([1-9]\d*) ([a-z-]+)  ", plan, re.MULTILINE)
+    step = re.compile(r"^ +([1-9]\d*) ([a-z-]+)  ", re.MULTILINE)
+    planned = step.findall(plan)
+    assert step.findall(PAGES[0].read_text()) == planned, "run: make samples"
     screen = unescape(re.sub(r"<[^>]*>", "", (DOCS / "demo.svg").read_text()))
     recorded = re.findall(r"^   (\d+) +[A-Z]\w+ +([a-z-]+)  ", screen, re.MULTILINE)
     assert planned
@@ -51,6 +53,12 @@ def test_the_pages_rehearse_every_disaster_and_show_output_for_every_command() -
     }
     shown = [each for each in samples if each.command.startswith("holdfast ")]
     assert [each.command for each in shown if set(each.lines or ()) <= {"..."}] == []
+
+
+def test_no_sample_shows_the_duration_of_a_simulated_run() -> None:
+    """In memory a restore takes seconds, which would make a real one look stuck. `make samples` uses real nodes."""
+    text = "".join(page.read_text() for page in (*PAGES, README))
+    assert re.findall(r"^status +succeeded in \d(?:\.\d+)? s\b.*", text, re.MULTILINE) == []
 
 
 def test_the_front_page_links_to_every_page() -> None:
