@@ -34,6 +34,12 @@ def test_the_stack_never_asks_the_metadata_service_for_credentials(probe: Probe)
     assert "AWS_EC2_METADATA_DISABLED=true" in variables
 
 
+def test_buckets_are_kept_in_the_folder_of_their_stack(probe: Probe) -> None:
+    """A folder that all stacks share would belong to the first user who ran one."""
+    probe.client("s3").create_bucket(Bucket="own", CreateBucketConfiguration={"LocationConstraint": probe.info.region})
+    assert (probe.home.run / "tmp" / "s3" / "own").is_dir()
+
+
 def test_second_up_reports_the_running_stack(probe: Probe) -> None:
     lines: list[str] = []
     again = stack.up(probe.home, lines.append)

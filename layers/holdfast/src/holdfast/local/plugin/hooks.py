@@ -10,6 +10,7 @@ from holdfast.local.plugin import (
     iam_gate,
     lambda_limits,
     s3_defaults,
+    s3_folder,
     scheduler,
     settings,
     stack_conditions,
@@ -35,6 +36,7 @@ def install() -> None:
     code_cache.remove_unused(config.code_cache)
     scheduler.start()
     s3_defaults.install()
+    s3_folder.install()
     lambda_limits.install()
     stack_conditions.install()
     stack_updates.install()
