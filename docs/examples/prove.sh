@@ -5,12 +5,12 @@
 # shellcheck disable=SC2317 # `step` and the traps call these functions
 set -uo pipefail
 export AWS_PAGER=""
-TEMPLATE=$(dirname "$0")/proof-cluster.yaml
+TEMPLATE=$(dirname "$(readlink -f "$0")")/proof-cluster.yaml
 KUBECTL="kubectl --kubeconfig /etc/kubernetes/admin.conf --namespace default"
 BOOT_LIMIT_S=900
 
 name=holdfast-proof-$(od -An -N4 -tx1 /dev/urandom | tr -d ' \n')
-subnet="" instance="" restore="" has_stack="" has_cluster="" report="" runs="" result=FAILED caveats=""
+subnet="" instance="" restore="" has_stack="" has_cluster="" running="" report="" runs="" result=FAILED caveats=""
 
 stop() { # EXIT_CODE MESSAGE
 	echo "error: $2" >&2
@@ -25,7 +25,9 @@ print(functools.reduce(operator.getitem, sys.argv[1:], json.load(sys.stdin)))' "
 step() { # TITLE FUNCTION: runs the function, and adds its result to the report
 	local started=$SECONDS status=ok
 	printf '\n==> %s\n' "$1"
+	running=$1
 	"$2" || status=FAILED
+	running=""
 	report+=$(printf '%-7s %4d s  %s' $status $((SECONDS - started)) "$1")$'\n'
 	[ $status = ok ]
 }
@@ -65,17 +67,23 @@ read_installation() {
 ask() {
 	local answer
 	cat <<END
-This proves the Holdfast stack $stack in $region. It creates the stack $name with one t3.medium instance and
-a one-node Kubernetes cluster, backs that up, restores it, and removes it. It changes no other cluster.
+This proves the Holdfast stack $stack in $region. It creates the stack $name, with one
+t3.medium instance and a Kubernetes cluster on it. It backs that cluster up, restores it and removes it, and changes no
+other.
 
-Expect about 20 minutes, and less than one US dollar. The instance costs about 0.06 dollars an hour, and terminates
-itself after two hours. The cluster's backups, a few megabytes, stay in Holdfast's buckets. The people whom Holdfast
-notifies will hear of the restore.
+Expect about 20 minutes, and less than one US dollar. The instance costs about 0.06 dollars an hour, and is set to
+terminate itself after two hours. The cluster's backups, a few megabytes, stay in Holdfast's buckets. The people whom
+Holdfast notifies will hear of the restore, and a run that fails or is aborted raises an alarm.
 END
 	[ "$four_eyes" != yes ] || echo "FourEyes is on, so a second person must approve the restore."
 	printf '\nType yes to continue: '
 	read -r answer
 	[ "${answer%$'\r'}" = yes ] || stop 3 "not confirmed; nothing was created"
+}
+
+removal_commands() {
+	echo "  holdfast cluster remove $name --stack $stack --region $region"
+	echo "  aws cloudformation delete-stack --stack-name $name --region $region"
 }
 
 check_installation() {
@@ -95,7 +103,7 @@ create_cluster() {
 		return 1
 	fi
 	echo "If this script is killed, remove what it created:"
-	echo "  holdfast cluster remove $name; aws cloudformation delete-stack --region $region --stack-name $name"
+	removal_commands
 	has_stack=1
 	aws cloudformation create-stack --stack-name "$name" --template-body "file://$TEMPLATE" --capabilities CAPABILITY_IAM \
 		--parameters "ParameterKey=HoldfastStack,ParameterValue=$stack" \
@@ -113,9 +121,10 @@ create_cluster() {
 
 wait_for_kubernetes() { # commands fail until the instance's agent has registered
 	local deadline=$((SECONDS + BOOT_LIMIT_S)) state
+	local query='cat /etc/holdfast-proof 2>/dev/null || { [ -e /etc/holdfast-proof.failed ] && echo failed; }; true'
 	echo "Waiting for Kubernetes on $instance."
 	while [ $SECONDS -lt $deadline ]; do
-		state=$(run_command 'cat /etc/holdfast-proof 2>/dev/null || { [ -e /etc/holdfast-proof.failed ] && echo failed; } || echo starting' 2>&1)
+		state=$(run_command "$query" 2>/dev/null)
 		case $state in
 		"$name") return ;;
 		failed)
@@ -130,7 +139,8 @@ wait_for_kubernetes() { # commands fail until the instance's agent has registere
 		esac
 		sleep 10
 	done
-	echo "error: Kubernetes is not ready after $BOOT_LIMIT_S s. Does the subnet reach the internet? Last response: $state" >&2
+	echo "error: Kubernetes is not ready after $BOOT_LIMIT_S s. The subnet must assign public addresses, or have a NAT gateway." >&2
+	run_command 'tail -n 25 /var/log/cloud-init-output.log' >&2
 	return 1
 }
 
@@ -178,19 +188,17 @@ remove_cluster() {
 	if ! holdfast cluster show "$name" >/dev/null 2>&1 && holdfast cluster list >/dev/null; then return 0; fi
 	# A run blocks the removal: the backup that follows a restore, or whatever was interrupted.
 	[ -z "$restore" ] || [ $result = passed ] || holdfast restore abort "$restore" >/dev/null 2>&1
-	holdfast run watch latest --cluster "$name" >/dev/null 2>&1
-	runs=$(describe_runs)
-	holdfast cluster remove "$name" --confirm "$name" ${restore:+--abandon "$restore"} && return 0
-	echo "Remove it later: holdfast cluster remove $name" >&2
+	for _ in 1 2 3; do
+		echo "Waiting for the cluster's last run to end."
+		holdfast run watch latest --cluster "$name" >/dev/null 2>&1
+		runs=$(describe_runs)
+		holdfast cluster remove "$name" --confirm "$name" ${restore:+--abandon "$restore"} && return 0
+	done
 	return 1
 }
 
 delete_stack() {
-	[[ $(aws cloudformation describe-stacks --stack-name "$name" 2>&1) != *"does not exist"* ]] || return 0
-	aws cloudformation delete-stack --stack-name "$name" &&
-		aws cloudformation wait stack-delete-complete --stack-name "$name" && return 0
-	echo "Delete it later: aws cloudformation delete-stack --region $region --stack-name $name" >&2
-	return 1
+	aws cloudformation delete-stack --stack-name "$name" && aws cloudformation wait stack-delete-complete --stack-name "$name"
 }
 
 describe_runs() { # codes only: messages can contain account ids and addresses
@@ -200,10 +208,23 @@ for run in reversed(json.load(sys.stdin)["runs"]):
     print("run:", run["job"], run["status"], *([error["code"], "in phase", run["progress"]["phase"]] if error else []))' 2>/dev/null
 }
 
+abandon_clean_up() {
+	printf '\nThe clean-up was interrupted. Remove what is left:\n' >&2
+	removal_commands >&2
+	exit 130
+}
+
 finish() {
-	trap - EXIT INT TERM HUP
+	trap - EXIT
+	trap '' HUP PIPE
+	trap abandon_clean_up INT TERM
+	# Ctrl-C also ends a program that reads the output, such as tee.
+	printf '\nCleaning up.\n' || exec >/dev/tty 2>&1 || exec >/dev/null 2>&1
+	[ -z "$running" ] || report+=$(printf '%-14s  %s' stopped "$running")$'\n'
+	[[ -z $has_stack || $(aws cloudformation describe-stacks --stack-name "$name" 2>&1) != *"does not exist"* ]] || has_stack=""
 	[ -z "$has_cluster" ] || step "remove the cluster from Holdfast" remove_cluster || caveats+=", but $name is still registered"
 	[ -z "$has_stack" ] || step "delete the instance" delete_stack || caveats+=", but the stack $name is not deleted"
+	[[ $caveats != *"$name"* ]] || { printf '\nRemove what is left:\n' && removal_commands; }
 	[ -z "$runs" ] || printf '\nAny backups stay in s3://%s/%s/ and in the secrets bucket.\n' "$bucket" "$name"
 	printf '\nThis report has no secrets, account ids or addresses, so you can share it.\n\n'
 	printf 'Holdfast %s in %s, FourEyes=%s\n%s' "$release" "$region" "$four_eyes" "$report"
@@ -214,8 +235,8 @@ finish() {
 
 case "$#:${1:-}" in
 0:) ;;
-2:--subnet) subnet=$2 ;;
-1:--subnet=*) subnet=${1#*=} ;;
+2:--subnet) if [ -n "$2" ]; then subnet=$2; else stop 2 "--subnet is empty"; fi ;;
+1:--subnet=?*) subnet=${1#*=} ;;
 1:-h | 1:--help) sed -n '2,4s/^# //p' "$0" && exit ;;
 *) stop 2 "usage: prove.sh [--subnet SUBNET_ID]. It takes no cluster, because it restores only one that it has created." ;;
 esac
@@ -225,7 +246,7 @@ read_installation
 ask
 
 trap finish EXIT
-trap 'result=interrupted; exit 130' INT TERM HUP
+trap 'result=interrupted; exit 130' INT TERM HUP PIPE
 step "check the installation" check_installation
 step "create the instance and its cluster" create_cluster &&
 	step "register the cluster" register &&

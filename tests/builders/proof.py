@@ -38,6 +38,11 @@ class Proof:
         return self.output.partition("so you can share it.")[2]
 
 
+def search_path(home: Path) -> str:
+    """Return a PATH with the stand-ins first, and then this environment's holdfast and python3."""
+    return f"{home}:{Path(sys.executable).parent}:{os.environ['PATH']}"
+
+
 def prove(
     home: Path, programs: Mapping[str, str], variables: Mapping[str, str], *arguments: str, answer: str = "yes\n"
 ) -> Proof:
@@ -47,8 +52,7 @@ def prove(
     for name, script in programs.items():
         (home / name).write_text(f'#!/bin/sh\necho "{name} $*" >>"$HOME/calls"\n{script}')
         (home / name).chmod(0o755)
-    path = f"{home}:{Path(sys.executable).parent}:{os.environ['PATH']}"
-    environment = {"HOME": str(home), "PATH": path, "AWS_EC2_METADATA_DISABLED": "true"}
+    environment = {"HOME": str(home), "PATH": search_path(home), "AWS_EC2_METADATA_DISABLED": "true"}
     result = subprocess.run(
         [SCRIPT, *arguments],
         input=answer,

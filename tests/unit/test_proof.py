@@ -7,7 +7,7 @@ from pathlib import Path
 
 import pytest
 
-from builders.proof import CLOUDFORMATION, SCRIPT, Proof, prove
+from builders.proof import CLOUDFORMATION, SCRIPT, Proof, prove, search_path
 from holdfast.local import template
 
 ACCOUNT = "111111111111"
@@ -26,13 +26,14 @@ case "$1 $2" in
 "outputs -o") echo "$OUTPUTS" ;;
 "cluster apply") cat >"$HOME/cluster" ;;
 "cluster show") [ -e "$HOME/cluster" ] ;;
-"cluster remove") rm "$HOME/cluster" ;;
+"cluster remove") if [ -e "$HOME/busy" ]; then rm "$HOME/busy" && exit 3; else rm "$HOME/cluster"; fi ;;
 "restore run") echo '{{"started": {{"run_id": "run-1"}}}}' ;;
 "run list") echo '{json.dumps(RUNS)}' ;;
 esac
 """
 # Run Command runs its script here, with $HOME in place of the node's /etc and /var/log.
-AWS = f"""{CLOUDFORMATION}
+AWS = f"""echo "PythonDeprecationWarning: some installations print this" >&2
+{CLOUDFORMATION}
 case "$1 $2" in
 "sts get-caller-identity") echo "${{CALLER:-{ACCOUNT}}}" ;;
 "ssm send-command") printf %s "$8" | sed "s|^{{.commands.: ..||; s|..}}$||" |
@@ -45,8 +46,12 @@ KUBECTL = """case "$*" in *" get "*) printf %s "${FOUND:-before=$(cat "$HOME/hol
 OWN_NODE = 'echo "$1" >"$HOME/holdfast-proof"'
 
 
+def outputs(four_eyes: str) -> str:
+    return json.dumps({"outputs": OUTPUTS | {"FourEyes": four_eyes}})
+
+
 def run(home: Path, *arguments: str, answer: str = "yes\n", four_eyes: str = "no", **variables: str) -> Proof:
-    defaults = {"ON_CREATE": OWN_NODE, "OUTPUTS": json.dumps({"outputs": OUTPUTS | {"FourEyes": four_eyes}})}
+    defaults = {"ON_CREATE": OWN_NODE, "OUTPUTS": outputs(four_eyes)}
     programs = {"aws": AWS, "holdfast": HOLDFAST, "kubectl": KUBECTL}
     return prove(home, programs, defaults | variables, *arguments, answer=answer)
 
@@ -93,7 +98,7 @@ def test_a_failed_installation_of_kubernetes_is_not_blamed_on_holdfast(tmp_path:
     proof = run(
         tmp_path, ON_CREATE='touch "$HOME/holdfast-proof.failed"; echo no mirror >"$HOME/cloud-init-output.log"'
     )
-    assert re.search("Holdfast was not tested.*\nno mirror", proof.output)
+    assert re.search("Holdfast was not tested.*\nno mirror", proof.output, re.DOTALL)
     assert (proof.exit_code, leftovers(tmp_path)) == (1, [])
 
 
@@ -121,6 +126,29 @@ def test_a_cluster_that_cannot_be_removed_is_named_and_its_instance_is_still_del
     proof = run(tmp_path, FAILING="cluster remove")
     assert (proof.exit_code, leftovers(tmp_path)) == (1, ["cluster"])
     assert re.search(r"result: passed, but holdfast-proof-\w+ is still registered", proof.report)
+
+
+def test_the_removal_waits_for_the_backup_that_follows_an_interrupted_restore(tmp_path: Path) -> None:
+    (tmp_path / "busy").touch()
+    proof = run(tmp_path, INTERRUPTED="restore approve")
+    assert leftovers(tmp_path) == []
+    assert re.search(r"^stopped +restore the backup$", proof.report, re.MULTILINE)
+
+
+def test_an_interrupted_clean_up_prints_the_commands_that_finish_it(tmp_path: Path) -> None:
+    proof = run(tmp_path, INTERRUPTED="run watch")
+    commands = proof.output.partition("The clean-up was interrupted")[2]
+    assert (proof.exit_code, leftovers(tmp_path)) == (130, ["stack", "cluster"])
+    assert re.search(r"cluster remove \S+ --stack holdfast .*\n +aws cloudformation delete-stack", commands)
+
+
+def test_it_cleans_up_after_the_reader_of_its_output_has_ended(tmp_path: Path) -> None:
+    run(tmp_path, answer="no\n")  # installs the stand-ins
+    variables = {"HOME": str(tmp_path), "PATH": search_path(tmp_path), "ON_CREATE": OWN_NODE, "OUTPUTS": outputs("no")}
+    pipeline = f"echo yes | {SCRIPT} 2>&1 | sed '/Waiting for Kubernetes/q'"
+    subprocess.run(["sh", "-c", pipeline], env=variables, capture_output=True, check=True, start_new_session=True)
+    assert "aws cloudformation delete-stack" in (tmp_path / "calls").read_text()
+    assert leftovers(tmp_path) == []
 
 
 def test_with_four_eyes_it_waits_for_a_second_person(tmp_path: Path) -> None:
