@@ -19,6 +19,8 @@ def test_the_tutorial_and_the_emergency_page_work_on_the_demos_machines(tmp_path
     homes = {"HOLDFAST_LOCAL_HOME": str(tmp_path), "HOLDFAST_LOCAL_ENVS": str(PROJECT / ".local" / "env")}
     update = os.environ.get("HOLDFAST_UPDATE_SAMPLES") == "1"
     with demo_shell(PROJECT, os.environ | homes) as run:
+        assert run("etcdctl put /greeting hello") == "OK\n"
         differences = follow_manual(run, update=update)
+        assert run("etcdutl version").startswith("etcdutl version")
     assert not differences, "\n".join(differences)
     assert not (tmp_path / "demo" / "work").exists()

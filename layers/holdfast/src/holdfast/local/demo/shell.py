@@ -10,6 +10,8 @@ from pathlib import Path
 
 from holdfast.local.demo.kubeadm import KubeadmScene
 from holdfast.local.demo.workspace import CLUSTER_ID, Folder
+from holdfast.local.etcd_binaries import etcd_binary
+from holdfast.local.machines.kubeadm_files import PKI
 from holdfast.local.stack import StackInfo
 
 # It has no schedule, which would start backups in the middle of the tutorial.
@@ -43,6 +45,7 @@ def run_shell(folder: Folder, stack: StackInfo, scene: KubeadmScene) -> None:
     instances = {instance: node.name for instance, node in scene.instances().items()}
     (directory / "cluster.yaml").write_text(cluster_file(instances))
     _install_disaster(folder.work / "bin", scene)
+    _install_etcd_tools(folder.work / "bin", scene)
     # The user's startup files could set AWS_PROFILE or PATH again.
     command = [bash, "--noprofile", "--norc"] if (bash := shutil.which("bash")) else ["/bin/sh"]
     environment = shell_environment(os.environ, stack, folder.work)
@@ -56,4 +59,20 @@ def _install_disaster(programs: Path, scene: KubeadmScene) -> None:
     programs.mkdir()
     program = programs / "disaster"
     program.write_text(f"#!/bin/sh\n{header}{Path(__file__).with_name('disaster.sh').read_text()}")
+    program.chmod(0o755)
+
+
+def _install_etcd_tools(programs: Path, scene: KubeadmScene) -> None:
+    """Offer the nodes' release of etcdutl, and an etcdctl that connects to them."""
+    (programs / "etcdutl").symlink_to(etcd_binary("etcdutl"))
+    pki = scene.nodes[0].path(f"{PKI}/etcd")
+    command = (
+        str(etcd_binary("etcdctl")),
+        f"--cacert={pki}/ca.crt",
+        f"--cert={pki}/healthcheck-client.crt",
+        f"--key={pki}/healthcheck-client.key",
+        f"--endpoints={','.join(scene.endpoints)}",
+    )
+    program = programs / "etcdctl"
+    program.write_text(f'#!/bin/sh\nexec {shlex.join(command)} "$@"\n')
     program.chmod(0o755)
