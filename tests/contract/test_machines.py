@@ -3,14 +3,17 @@
 import json
 import time
 from collections.abc import Iterator
+from pathlib import Path
 
 import pytest
 
 from builders.kubeadm_node import KubeadmCluster, KubeadmNode, kubeadm_cluster
+from builders.node import why_no_nodes
 from builders.waiting import wait_for
 from holdfast.errors import PermanentError
 from holdfast.local.etcd_binaries import etcd_version
 from holdfast.local.machines.kubeadm_files import MANIFESTS, PKI, images
+from holdfast.local.machines.machine import Machine
 
 NAMES = ["etcd", "kube-apiserver", "kube-controller-manager", "kube-scheduler"]
 LEASES = "/apis/coordination.k8s.io/v1/namespaces/kube-node-lease/leases"
@@ -167,3 +170,11 @@ def test_only_system_masters_have_full_access(node: KubeadmNode) -> None:
     assert node.run(*anonymous_curl, *kubelet, f"{node.api_url}{CONFIG_MAPS}") == "403"
     assert node.run(*anonymous_curl, *kubelet, f"{node.api_url}{LEASES}/n1") == "200"
     assert node.run(*anonymous_curl, f"{node.api_url}/readyz") == "200"
+
+
+def test_a_machine_boots_with_the_path_of_an_ordinary_user(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    if why := why_no_nodes():
+        pytest.skip(why)
+    monkeypatch.setenv("PATH", "/usr/bin:/bin")
+    with Machine(tmp_path, "n1") as machine:
+        assert machine.run("hostname") == "n1\n"

@@ -42,7 +42,7 @@ def test_the_bug_breaks_a_rule(name: str, tmp_path: Path) -> None:
 
 def _simulate(source: Path, *selection: str) -> str:
     """Run tests on the package in `source` until one fails, and return pytest's output."""
-    command = [sys.executable, "-m", "pytest", "-qx", "--tb=short", "-p", "no:cacheprovider", *selection]
+    command = [sys.executable, "-m", "pytest", "-qx", "--tb=short", "-p", "no:cacheprovider", "-m", "", *selection]
     environment = os.environ | {"PYTHONPATH": str(source), "COLUMNS": "500"}
     root = FOLDER.parents[1]
     return subprocess.run(command, cwd=root, env=environment, capture_output=True, text=True, check=False).stdout

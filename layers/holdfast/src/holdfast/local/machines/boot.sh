@@ -5,6 +5,8 @@
 # usage: boot.sh ROOT NAME FOLDER_OF_ETCD_BINARIES PREFIX_OF_PYTHON FOLDER_OF_HOLDFAST
 set -eu
 root=$1 name=$2 binaries=$3 python=$4 holdfast=$5
+# An ordinary user's PATH lacks the folder of pivot_root.
+PATH=$PATH:/usr/sbin:/sbin
 
 bind() { # FROM TO [OPTION]: bind-mount a file or folder
 	if [ -d "$1" ]; then folder=$2; else folder=${2%/*}; fi

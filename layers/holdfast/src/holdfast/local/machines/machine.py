@@ -178,7 +178,8 @@ class Machine:
         pid_file = self.folder / "pid"
         if pid_file.exists():
             # Killing PID 1 kills the whole namespace; its parent then exits.
-            os.kill(int(pid_file.read_text()), signal.SIGKILL)
+            with contextlib.suppress(ProcessLookupError):  # the boot has failed
+                os.kill(int(pid_file.read_text()), signal.SIGKILL)
             pid_file.unlink()
         else:
             self._process.kill()
