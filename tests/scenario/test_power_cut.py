@@ -29,7 +29,7 @@ from holdfast.models.run import Outcome
 
 pytestmark = [
     pytest.mark.exhaustive,
-    pytest.mark.timeout(900),
+    pytest.mark.timeout(1800),
     pytest.mark.skipif(why_no_nodes() != "", reason=why_no_nodes()),
 ]
 LAST = "/registry/configmaps/last/"

@@ -112,7 +112,8 @@ def test_all_files_are_uploaded_and_the_originals_are_unchanged(
     machine: Machine, client: Any, bucket: str, stored: Callable[[str], bytes], without: tuple[str, ...]
 ) -> None:
     key = machine.write("pki/sa.key", "PRIVATE")
-    key.chmod(0o000)
+    mode = 0o000 if os.geteuid() == 0 else 0o400  # only root can read the former
+    key.chmod(mode)
     odd = machine.write("pki/-rf $(touch evil) 'x'.txt", "odd")
     before = [file_state(key), file_state(odd), file_state(key.parent)]
     missing = f'{machine.etc}/no "such" file'
@@ -125,7 +126,7 @@ def test_all_files_are_uploaded_and_the_originals_are_unchanged(
     with open_bundle(bundle, report.compression) as tar:
         files = {member.name: member for member in tar if member.isfile()}
         assert set(files) == {str(path).lstrip("/") for path in (key, odd)}
-        assert files[str(key).lstrip("/")].mode == 0
+        assert files[str(key).lstrip("/")].mode == mode
     assert [file_state(key), file_state(odd), file_state(key.parent)] == before
 
 
