@@ -11,6 +11,7 @@ import pytest
 from builders.demo_shell import demo_shell
 from builders.embedded import PROJECT
 from builders.manual_samples import follow_manual
+from holdfast.local.etcd_binaries import ENV_VAR
 
 
 @pytest.mark.exhaustive
@@ -18,7 +19,9 @@ from builders.manual_samples import follow_manual
 def test_the_tutorial_and_the_emergency_page_work_on_the_demos_machines(tmp_path: Path) -> None:
     homes = {"HOLDFAST_LOCAL_HOME": str(tmp_path), "HOLDFAST_LOCAL_ENVS": str(PROJECT / ".local" / "env")}
     update = os.environ.get("HOLDFAST_UPDATE_SAMPLES") == "1"
-    with demo_shell(PROJECT, os.environ | homes) as run:
+    # The samples are of the etcd that the demo chooses, not of the tests' older one.
+    inherited = {name: value for name, value in os.environ.items() if name != ENV_VAR}
+    with demo_shell(PROJECT, inherited | homes) as run:
         assert run("etcdctl put /greeting hello") == "OK\n"
         differences = follow_manual(run, update=update)
         assert run("etcdutl version").startswith("etcdutl version")

@@ -117,7 +117,8 @@ def test_servers_are_restored_onto_other_names_and_addresses(
         assert f"kubectl delete node {' '.join(node.name for node in lost)}" in "\n".join(outcome.warnings)
         for node in cluster.nodes:
             settings = node.run("sh", "-c", f"cat /etc/default/{node.unit} {node.service_file} || true")
-            assert set(re.findall(r"127[\d.]+", settings)) <= {node.address, cluster.nodes[0].address}
+            addresses = set(re.findall(r"127[\d.]+", settings)) - {"127.0.0.0", "127.0.0.1"}  # those of NO_PROXY
+            assert addresses <= {node.address, cluster.nodes[0].address}
         cluster.nodes[1].reboot()
         scene.assert_restored()
 
