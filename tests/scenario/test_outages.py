@@ -36,6 +36,8 @@ def scene(tmp_path_factory: pytest.TempPathFactory) -> Iterator[RestoreScene]:
     if why := why_no_nodes():
         pytest.skip(why)
     with restore_scene(tmp_path_factory.mktemp("outages")) as made:
+        made.change()
+        wait_for(lambda: made.counts(ADDED_PREFIX) == {3}, "the writes", 30)
         yield made
 
 
@@ -71,8 +73,6 @@ def restore(scene: RestoreScene, **fields: Any) -> None:
 
 def test_a_dead_kubelet_is_named_without_its_secret_and_no_restore_begins(scene: RestoreScene) -> None:
     verdict(scene, "healthy")
-    scene.change()
-    wait_for(lambda: scene.counts(ADDED_PREFIX) == {3}, "the writes", 30)
     working = [node.path("/etc/boot.d/kubelet").read_text() for node in scene.cluster.nodes]
     failure = (
         'E1229 10:42:27.5 47 run.go:72] "command failed" err="running with swap on, token abcdef.0123456789abcdef"'
