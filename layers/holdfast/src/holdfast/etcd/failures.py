@@ -104,18 +104,23 @@ _TRANSPORT = {grpc.StatusCode.UNAVAILABLE, grpc.StatusCode.CANCELLED, grpc.Statu
 
 def failure_of(endpoint: str, error: grpc.RpcError, *, mid_stream: bool = False) -> HoldfastError:
     """Translate an error. After the first message (`mid_stream`), a transport error means a broken stream."""
-    status = error.code()
+    status = status_of(error)
     details = (error.details() or "").strip()
     translation = _translate(status, details, mid_stream=mid_stream)
     return translation.family(translation.code, f"{endpoint}: {details or status.name}", hint=translation.hint)
+
+
+def status_of(error: grpc.RpcError) -> grpc.StatusCode:
+    """Return the call's status. If etcd notices the deadline before the client does, it reports that as UNKNOWN."""
+    if error.code() is grpc.StatusCode.UNKNOWN and (error.details() or "").strip() == "context deadline exceeded":
+        return grpc.StatusCode.DEADLINE_EXCEEDED
+    return error.code()
 
 
 def _translate(status: grpc.StatusCode, details: str, *, mid_stream: bool) -> _Translation:
     for message, translation in _MESSAGES:
         if message in details:
             return translation
-    if status is grpc.StatusCode.UNKNOWN and details == "context deadline exceeded":
-        status = grpc.StatusCode.DEADLINE_EXCEEDED  # etcd noticed the deadline before the client did
     if mid_stream and status in _TRANSPORT:
         return _BROKEN_STREAM
     if mid_stream and status is grpc.StatusCode.DEADLINE_EXCEEDED:

@@ -8,6 +8,7 @@ from google.protobuf.message import Message
 
 from holdfast.errors import DamagedError, HoldfastError, TransientError
 from holdfast.etcd import rpc_pb2 as rpc
+from holdfast.etcd.failures import status_of
 from holdfast.etcd.methods import ALARM, HASH_KV, PUT, RANGE, WATCH_PATH, Unary, key_range
 from holdfast.models.etcd import HashKV
 from holdfast.testbed.certificate import CERTIFICATE, KEY
@@ -131,8 +132,7 @@ class EtcdClient:
             raise self._failure(error) from error
 
     def _failure(self, error: grpc.RpcError) -> HoldfastError:
-        # etcd may notice the deadline before the client does, and reports that with the code UNKNOWN.
-        if error.code() == grpc.StatusCode.DEADLINE_EXCEEDED or error.details() == "context deadline exceeded":
+        if status_of(error) == grpc.StatusCode.DEADLINE_EXCEEDED:
             return self._deadline.error()
         if self._process.wait(1) is not None:
             return DamagedError("drill_restore_failed", self._process.exit_reason())
