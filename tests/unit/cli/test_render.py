@@ -6,7 +6,7 @@ import pytest
 from rich.console import Console
 
 from holdfast.cli.output.render import echo, human_bytes, human_seconds, human_speed, table
-from holdfast.planning.text.figures import plural
+from holdfast.planning.text.figures import duration_and_speed, plural
 
 
 @pytest.mark.parametrize(
@@ -36,6 +36,11 @@ def test_speed_is_unknown_for_a_zero_duration() -> None:
     assert human_speed(10**8, 2) == "50 MB/s"
     assert human_speed(65_000, 1) == "65.0 kB/s"
     assert human_speed(10**8, 0) == "-"
+
+
+def test_a_snapshot_that_the_nodes_clock_could_not_time_has_no_speed() -> None:
+    assert duration_and_speed(10**8, 2) == "2 s, 50 MB/s"
+    assert duration_and_speed(10**8, 0) == "less than a second"
 
 
 def test_files_get_unwrapped_lines_without_trailing_spaces() -> None:

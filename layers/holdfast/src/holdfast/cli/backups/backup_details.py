@@ -4,13 +4,14 @@ from collections.abc import Iterator
 from typing import TYPE_CHECKING
 
 from holdfast.cli.backups.backup_holds import hold_line, lock_table
-from holdfast.cli.output.render import human_bytes, human_seconds, human_speed, key_value_table, moment, table
+from holdfast.cli.output.render import human_bytes, human_seconds, key_value_table, moment, table
 from holdfast.engine.catalogue.details import BackupDetails
 from holdfast.models.backup import Manifest, SecretsBundle, SnapshotSource
 from holdfast.models.copies import CopyKind
 from holdfast.models.listing import ApiListing
 from holdfast.models.signature import SignatureState
 from holdfast.planning.naming import backup_prefix, bundle_owner, parse_backup_id
+from holdfast.planning.text.figures import duration_and_speed
 from holdfast.planning.text.salvage import salvage_loss, salvage_source
 from holdfast.storage.base import LockState
 
@@ -130,7 +131,7 @@ def _lines(backup: BackupDetails) -> Iterator[tuple[str, str]]:
         yield "drill", f"failed: holdfast drill show {manifest.cluster_id} {backup.failed_drill}"
     yield "signature", SIGNATURE_LABELS[backup.signature]
     yield "copy", f"{_COPY_LABELS[backup.copy.kind]}: {backup.copy.reason}"
-    speed = f"in {human_seconds(seconds)}, {human_speed(snapshot.raw_size, seconds)}"
+    speed = f"in {duration_and_speed(snapshot.raw_size, seconds)}"
     if manifest.merge:
         yield "point", f"{moment(manifest.merge.point.at)}, revision {manifest.merge.point.revision}"
         yield "merged", f"{moment(snapshot.started_at)} {speed}"

@@ -9,11 +9,11 @@ from holdfast.cli.output.render import (
     format_elapsed,
     human_bytes,
     human_seconds,
-    human_speed,
     key_value_table,
     moment,
     table,
 )
+from holdfast.planning.text.figures import duration_and_speed
 
 if TYPE_CHECKING:
     from rich.console import RenderableType
@@ -97,9 +97,8 @@ def _lines(record: "RunRecord") -> Iterator[tuple[str, str]]:
         yield "to undo", outcome.forward_command
     if outcome.figures:
         figures = outcome.figures
-        speed = human_speed(figures.raw_size, figures.snapshot_seconds)
         yield "size", f"{human_bytes(figures.raw_size)}, compressed {human_bytes(figures.size)}"
-        yield "snapshot", f"{human_seconds(figures.snapshot_seconds)}, {speed}"
+        yield "snapshot", duration_and_speed(figures.raw_size, figures.snapshot_seconds)
         yield (
             "verified",
             f"in {human_seconds(figures.verify_seconds)}: revision {figures.revision}, {figures.live_keys} keys",

@@ -52,6 +52,11 @@ def human_speed(size: float, seconds: float) -> str:
     return f"{speed / 1e6:.0f} MB/s" if speed >= 1e6 else f"{human_bytes(speed)}/s"
 
 
+def duration_and_speed(size: float, seconds: float) -> str:
+    """Describe a transfer. Nodes measure whole seconds, so 0 stands for any shorter time."""
+    return f"{human_seconds(seconds)}, {human_speed(size, seconds)}" if seconds > 0 else "less than a second"
+
+
 def moment(value: datetime) -> str:
     return f"{value:%Y-%m-%d %H:%M:%SZ}"
 
