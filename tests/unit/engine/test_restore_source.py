@@ -37,6 +37,19 @@ def test_the_nodes_data_is_restored_even_after_a_late_approval(life: ClusterLife
     assert (outcome.status, outcome.warnings, life.has(work), life.has_alarm()) == ("succeeded", (), True, False)
 
 
+@pytest.mark.parametrize("down", [("n2", "n3"), ("n1", "n2", "n3")])
+def test_a_plan_for_the_nodes_data_does_not_show_the_age_of_a_stored_backup(
+    life: ClusterLife, down: tuple[str, ...]
+) -> None:
+    life.wait(hours=3)
+    crash(life, *down)
+    preview = life.text("restore", "plan", CLUSTER)
+    waiting = life.text("restore", "approve", life.request(), "--confirm", CLUSTER)
+    assert "to be taken from the nodes' own data" in preview
+    assert "taken from the nodes' own data at" in waiting
+    assert "before this plan" not in preview + waiting
+
+
 @pytest.mark.parametrize("fault", ["stale", "wiped and refilled"])
 def test_data_that_is_not_the_newest_of_this_cluster_is_never_the_source(life: ClusterLife, fault: str) -> None:
     old = deepcopy(life.cluster.etcd)

@@ -8,6 +8,7 @@ from holdfast.distributions import distribution_of
 from holdfast.engine.restore.step_states import PREPARATIONS
 from holdfast.models.continuous import RecoveryPoint
 from holdfast.models.restore import RestorePlan, RestoreStep
+from holdfast.models.restore_source import RestoreSource
 from holdfast.planning.continuous.targets import describe_point
 from holdfast.planning.lifecycle.data_loss import CLUSTER_LOST_DATA
 from holdfast.planning.naming import parse_backup_id
@@ -53,6 +54,8 @@ def estimate_impact(plan: RestorePlan, zone: tzinfo | None = UTC) -> Iterator[tu
     yield from (("keep off", each.text) for each in plan.findings if each.code == NODES_LEFT_OUT)
     if plan.point:
         yield "backup", f"merged from {plan.point.base} and the continuous log"
+    elif plan.source and plan.source.is_own_data:
+        yield "backup", _own_data_backup(plan.source)
     elif (
         plan.job in ("restore", "restore-objects")
         and plan.backup_id
@@ -67,6 +70,13 @@ def estimate_impact(plan: RestorePlan, zone: tzinfo | None = UTC) -> Iterator[tu
         yield "meanwhile", describe_preparation(plan.preparation)
     yield from _undoes(plan)
     yield from describe_comparison(plan.comparison) if plan.comparison else ()
+
+
+def _own_data_backup(source: RestoreSource) -> str:
+    if source.saved is None:
+        return "to be taken from the nodes' own data when the run starts"
+    taken_at, _ = parse_backup_id(source.saved)
+    return f"taken from the nodes' own data at {minute(taken_at)}"
 
 
 def _undoes(plan: RestorePlan) -> Iterator[tuple[str, str]]:
