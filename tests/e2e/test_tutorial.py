@@ -21,9 +21,20 @@ def test_the_tutorial_and_the_emergency_page_work_on_the_demos_machines(tmp_path
     update = os.environ.get("HOLDFAST_UPDATE_SAMPLES") == "1"
     # The samples are of the etcd that the demo chooses, not of the tests' older one.
     inherited = {name: value for name, value in os.environ.items() if name != ENV_VAR}
+    greetings: list[str] = []
     with demo_shell(PROJECT, inherited | homes) as run:
-        assert run("etcdctl put /greeting hello") == "OK\n"
-        differences = follow_manual(run, update=update)
+
+        def reader(command: str) -> str:
+            """Also write and read the tutorial's key, for which it shows no sample."""
+            if command == "disaster etcd" and not greetings:
+                assert run("etcdctl put /greeting hello") == "OK\n"
+            output = run(command)
+            if command.startswith("holdfast restore run") and not greetings:
+                greetings.append(run("etcdctl get /greeting"))
+            return output
+
+        differences = follow_manual(reader, update=update)
         assert run("etcdutl version").startswith("etcdutl version")
+    assert greetings == ["/greeting\nhello\n"]
     assert not differences, "\n".join(differences)
     assert not (tmp_path / "demo" / "work").exists()

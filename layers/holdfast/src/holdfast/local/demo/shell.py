@@ -57,9 +57,7 @@ def _install_disaster(programs: Path, scene: KubeadmScene) -> None:
     values = {"machines": str(first.folder.parent), "api": first.api_url, "cluster": CLUSTER_ID}
     header = "".join(f"{name}={shlex.quote(value)}\n" for name, value in values.items())
     programs.mkdir()
-    program = programs / "disaster"
-    program.write_text(f"#!/bin/sh\n{header}{Path(__file__).with_name('disaster.sh').read_text()}")
-    program.chmod(0o755)
+    _write_script(programs / "disaster", header + Path(__file__).with_name("disaster.sh").read_text())
 
 
 def _install_etcd_tools(programs: Path, scene: KubeadmScene) -> None:
@@ -73,6 +71,9 @@ def _install_etcd_tools(programs: Path, scene: KubeadmScene) -> None:
         f"--key={pki}/healthcheck-client.key",
         f"--endpoints={','.join(scene.endpoints)}",
     )
-    program = programs / "etcdctl"
-    program.write_text(f'#!/bin/sh\nexec {shlex.join(command)} "$@"\n')
-    program.chmod(0o755)
+    _write_script(programs / "etcdctl", f'exec {shlex.join(command)} "$@"\n')
+
+
+def _write_script(path: Path, body: str) -> None:
+    path.write_text(f"#!/bin/sh\n{body}")
+    path.chmod(0o755)
