@@ -24,6 +24,7 @@ from holdfast.engine.restore.impact import estimate_impact
 from holdfast.engine.restore.run_state import load_plan, run_of
 from holdfast.engine.services import Services
 from holdfast.errors import HoldfastError
+from holdfast.local.etcd_writer import EtcdWriter
 from holdfast.models.restore import ChangeRequest, ChangeRun
 from holdfast.models.run import Outcome
 
@@ -49,10 +50,10 @@ def is_down(scene: RestoreScene) -> bool:
     return False
 
 
-def accepts_a_write(scene: RestoreScene) -> bool:
+def accepts_a_write(scene: RestoreScene, endpoint: str) -> bool:
     """A survivor responds without a quorum, so only a write shows that there is one."""
     try:
-        scene.cluster.writer().put_many([(f"{LAST}meanwhile".encode(), b"x")])
+        EtcdWriter(endpoint, scene.cluster.tls).put_many([(f"{LAST}meanwhile".encode(), b"x")])
     except HoldfastError:
         return False
     return True
@@ -181,7 +182,7 @@ def test_plan_is_refused_if_the_other_members_ran_and_stopped_again_before_its_a
             others = [each for each in nodes if each.name != source.node]
             for node in others:
                 set_flag(node, "invalid", "10000")
-            wait_for(lambda: accepts_a_write(scene), "a quorum")
+            wait_for(lambda: accepts_a_write(scene, others[0].endpoint), "a quorum")
             for node in (*others, *nodes[:survivors]):
                 set_flag(node, "10000", "invalid")
             approve_plan(services, change)
