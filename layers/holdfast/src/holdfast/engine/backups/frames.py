@@ -9,6 +9,7 @@ from collections import deque
 from collections.abc import Callable, Iterable, Iterator
 from concurrent.futures import Future, ThreadPoolExecutor
 from dataclasses import dataclass
+from mmap import mmap
 from queue import SimpleQueue
 from typing import cast
 
@@ -43,9 +44,10 @@ class FramePacker:
     def __init__(self) -> None:
         self._pool = ThreadPoolExecutor(THREADS, thread_name_prefix="zstd")
         self._thread_local = threading.local()
-        self._free: SimpleQueue[bytearray] = SimpleQueue()
+        # Anonymous mappings take memory only where they are written, so a small database needs little.
+        self._free: SimpleQueue[mmap] = SimpleQueue()
         for _ in range(MAX_IN_FLIGHT + 1):
-            self._free.put(bytearray(FRAME_BYTES))
+            self._free.put(mmap(-1, FRAME_BYTES))
 
     def __enter__(self) -> "FramePacker":
         return self
@@ -89,5 +91,5 @@ class FramePacker:
             chunker = compressor.chunker(size=len(frame), chunk_size=_OUT_BYTES)
             data = b"".join([*chunker.compress(frame), *chunker.finish()])
         finally:
-            self._free.put(cast("bytearray", frame.obj))
+            self._free.put(cast("mmap", frame.obj))
         return PackedFrame(data, len(frame))

@@ -24,9 +24,10 @@ class PartSender:
         self._part_bytes = part_bytes
         self._hash = hashlib.sha256()
         self._free: SimpleQueue[bytearray] = SimpleQueue()
+        # Each buffer grows to `part_bytes` as it is first filled, so a small upload needs little memory.
         for _ in range(MAX_IN_FLIGHT):
-            self._free.put(bytearray(part_bytes))
-        self._part, self._filled = bytearray(part_bytes), 0
+            self._free.put(bytearray())
+        self._part, self._filled = bytearray(), 0
         self._sent = 0
         self._futures: list[Future[None]] = []
         self._pool = ThreadPoolExecutor(MAX_IN_FLIGHT, thread_name_prefix="part")
