@@ -2,7 +2,7 @@
 
 import re
 from dataclasses import dataclass
-from functools import lru_cache
+from functools import cached_property, lru_cache
 from pathlib import PurePosixPath
 from typing import Any
 
@@ -28,12 +28,16 @@ class StaticPod:
 
     def on_node(self, path: str) -> str | None:
         """Map a container path to the node through the longest matching mount; return None if it is not mounted."""
-        mounts = [(PurePosixPath(mount_path), PurePosixPath(host)) for mount_path, host in self.mounts]
-        matching = [(mount_path, host) for mount_path, host in mounts if PurePosixPath(path).is_relative_to(mount_path)]
+        parts = PurePosixPath(path).parts
+        matching = [(prefix, host) for prefix, host in self._mount_prefixes if parts[: len(prefix)] == prefix]
         if not matching:
             return None
-        mount_path, host = max(matching, key=lambda pair: len(pair[0].parts))
-        return str(host / PurePosixPath(path).relative_to(mount_path))
+        prefix, host = max(matching, key=lambda pair: len(pair[0]))
+        return str(PurePosixPath(host, *parts[len(prefix) :]))
+
+    @cached_property
+    def _mount_prefixes(self) -> list[tuple[tuple[str, ...], str]]:
+        return [(PurePosixPath(mount_path).parts, host) for mount_path, host in self.mounts]
 
     @property
     def version(self) -> str:

@@ -1,5 +1,7 @@
 """Parse untrusted YAML from nodes, without type inference or aliases."""
 
+from copy import deepcopy
+from functools import lru_cache
 from typing import Any
 
 import yaml
@@ -26,7 +28,7 @@ def read_yaml(source: str, text: str) -> dict[str, Any]:
     if len(text) > MAX_YAML_CHARS:
         raise unreadable(source, f"it has more than {MAX_YAML_CHARS} characters")
     try:
-        document = _load(text)
+        document = deepcopy(_load(text))
     except (yaml.YAMLError, ValueError, TypeError, RecursionError, AttributeError, KeyError):
         raise unreadable(source, "expected a single YAML document without aliases") from None
     if not isinstance(document, dict):
@@ -34,6 +36,7 @@ def read_yaml(source: str, text: str) -> dict[str, Any]:
     return document
 
 
+@lru_cache(maxsize=16)  # a node reports the same files in every survey
 def _load(text: str) -> Any:
     loader = _TextLoader(text)  # the constructor can also raise an error, on characters that YAML forbids
     try:
