@@ -93,13 +93,17 @@ disks() { # print "PATH DF-LINE" for the work directory and each possible data d
 	printf '%s\n' "$there" | while read -r kind path _; do [ "$kind" != d ] || disk "$path" "$root$path"; done
 }
 
+end_date() { # openssl would spend most of its time loading the system's CA bundle, which this does not need
+	SSL_CERT_FILE=/dev/null openssl x509 -noout -enddate
+}
+
 expiries() { # print "PATH notAfter=DATE" for the certificates and kubeconfigs among the paths, if with_expiries is set
 	[ -n "${with_expiries:-}" ] && command -v openssl >/dev/null || return 0
 	printf '%s\n' "$there" | while read -r kind path _; do
 		case $kind$path in
 		f*key.pem) continue ;;
-		f*.crt | f*.pem) date=$(openssl x509 -noout -enddate <"$root$path") ;;
-		f*.conf) date=$(sed -n 's/^ *client-certificate-data: *//p' "$root$path" | head -n 1 | base64 -d | openssl x509 -noout -enddate) ;;
+		f*.crt | f*.pem) date=$(end_date <"$root$path") ;;
+		f*.conf) date=$(sed -n 's/^ *client-certificate-data: *//p' "$root$path" | head -n 1 | base64 -d | end_date) ;;
 		*) continue ;;
 		esac 2>/dev/null
 		[ -z "$date" ] || echo "$path $date"
