@@ -1121,6 +1121,25 @@ def test_bucket_policy_denies_everyone_except_the_listed_principals(statement: S
     assert _exempt(statement) == EXEMPT[statement.sid] | ({"RollupRole"} if rolls_up else set())
 
 
+@pytest.mark.parametrize("bucket", THROUGH_S3.values())
+@pytest.mark.parametrize(
+    ("action", "resource"),
+    [
+        ("s3:DeleteObject", "${{{}.Arn}}/*"),
+        ("s3:BypassGovernanceRetention", "${{{}.Arn}}/*"),
+        ("s3:PutBucketPolicy", "{}.Arn"),
+        ("s3:DeleteBucketPolicy", "{}.Arn"),
+    ],
+)
+def test_no_administrator_can_hide_or_unlock_backups_or_change_the_policy(
+    bucket: str, action: str, resource: str
+) -> None:
+    (denial,) = (each for each in bucket_statements() if each.owner == bucket and action in each.actions)
+    assert resource.format(bucket) in map(text_of, denial.resources)
+    assert denial.condition.keys() <= {"ArnNotLike", "ForAllValues:StringNotEquals"}
+    assert _exempt(denial) <= {"BreakGlassRole", "DeploymentRole", "CloudFormation"}
+
+
 def _exempt(statement: Statement) -> set[str]:
     named = statement.condition.get("ArnNotLike", {}).get("aws:PrincipalArn", [])
     found = {_named(each) for each in (named if isinstance(named, list) else [named])}
