@@ -10,6 +10,8 @@ from botocore.exceptions import ClientError
 from builders.probe import Probe
 from builders.waiting import wait_for
 
+pytestmark = pytest.mark.exhaustive
+
 
 def test_state_machine_supports_the_context_object_and_intrinsic_functions(probe: Probe) -> None:
     result = probe.execute("a-b", do="greet")

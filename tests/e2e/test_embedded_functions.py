@@ -11,6 +11,8 @@ import pytest
 from builders.probe import Probe
 from builders.waiting import wait_for
 
+pytestmark = pytest.mark.exhaustive
+
 
 def test_a_function_imports_its_layers_and_the_next_call_reuses_the_sandbox(probe: Probe) -> None:
     error, first = probe.invoke(do="greet", name="Ada")

@@ -15,6 +15,7 @@ from holdfast.models.backup import SnapshotObject
 from holdfast.storage.base import SentPart
 from holdfast.storage.checksums import sha256_digest
 
+pytestmark = pytest.mark.exhaustive
 MIB = 1024 * 1024
 KEY = "prod-1/some backup/snapshot.db.zst"
 BODIES = (os.urandom(5 * MIB), b"the rest")
@@ -118,7 +119,6 @@ def test_object_is_written_and_read_through_presigned_urls(store: PresignedStore
     assert store.send(store.grants.read_url(KEY, expires_s=60), None) == (200, b"a bundle")
 
 
-@pytest.mark.exhaustive
 def test_parts_are_listed_across_pages(store: PresignedStore) -> None:
     upload_id = store.grants.begin_upload(KEY, content_type="application/zstd")
     for url in store.grants.part_urls(KEY, upload_id, 1002, expires_s=600):

@@ -18,6 +18,7 @@ from holdfast.models.command import Command, CommandResult
 from holdfast.transports.base import Running
 from holdfast.transports.ssm.transport import SsmNodes
 
+pytestmark = pytest.mark.exhaustive
 INSTANCE = "i-00000000000000e2e"
 SECRET = "5ecret51gnature"
 

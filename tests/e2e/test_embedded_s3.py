@@ -13,6 +13,8 @@ from holdfast.engine.backups.stored_head import check_stored
 from holdfast.errors import DamagedError, PermanentError, RefusedError, TransientError
 from holdfast.storage.s3 import S3Bucket
 
+pytestmark = pytest.mark.exhaustive
+
 
 @pytest.fixture
 def bucket(direct: Any) -> str:

@@ -10,6 +10,7 @@ from holdfast.signing.kms import KmsSigningKey
 from holdfast.signing.memory import MemorySigningKey
 from holdfast.signing.public_keys import is_valid_signature
 
+pytestmark = pytest.mark.exhaustive
 DIGEST = hashlib.sha256(b"a manifest").digest()
 
 

@@ -9,6 +9,8 @@ from botocore.exceptions import ClientError
 
 from builders.probe import Probe
 
+pytestmark = pytest.mark.exhaustive
+
 
 def test_conditional_put_of_an_existing_key_is_refused(probe: Probe) -> None:
     s3, bucket = probe.client("s3"), probe.info.outputs["Bucket"]

@@ -18,6 +18,8 @@ from holdfast.local import processes, stack
 from holdfast.local.home import Home
 from holdfast.local.localstack import DEFAULT_PORT
 
+pytestmark = pytest.mark.exhaustive
+
 
 def test_free_port_is_chosen_when_the_default_is_in_use(probe: Probe) -> None:
     assert probe.info.port != DEFAULT_PORT
@@ -63,7 +65,6 @@ def test_explicit_port_in_use_is_refused(tmp_path: Path) -> None:
     assert caught.value.code == "port_in_use"
 
 
-@pytest.mark.exhaustive
 def test_interrupted_up_leaves_nothing_running(tmp_path: Path) -> None:
     home, lines = embedded.home(tmp_path), []
 
@@ -94,7 +95,6 @@ stack.up(embedded.home(Path(sys.argv[1])), lambda line: print(line, flush=True))
 """
 
 
-@pytest.mark.exhaustive
 def test_down_stops_processes_left_by_a_killed_up(tmp_path: Path) -> None:
     home = embedded.home(tmp_path)
     environment = {**os.environ, "PYTHONPATH": str(embedded.PROJECT / "tests")}
@@ -110,7 +110,6 @@ def test_down_stops_processes_left_by_a_killed_up(tmp_path: Path) -> None:
     assert not _processes_of(home)
 
 
-@pytest.mark.exhaustive
 def test_functions_end_when_localstack_is_killed(probe: Probe) -> None:
     _, response = probe.invoke(do="greet", name="Ada")
     os.kill(probe.info.pid, signal.SIGKILL)

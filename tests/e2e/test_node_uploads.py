@@ -19,6 +19,8 @@ from builders.real_etcd import RealEtcd, running_etcd
 from builders.s3_server import client_of, new_bucket
 from builders.waiting import wait_for
 
+pytestmark = pytest.mark.exhaustive
+
 
 @pytest.fixture
 def etcd(tmp_path: Path) -> Iterator[RealEtcd]:

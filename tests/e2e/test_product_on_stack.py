@@ -35,6 +35,7 @@ from holdfast.planning.naming import SNAPSHOT, backup_key, bundle_key, scheduled
 from holdfast.storage.base import LockState
 from holdfast.storage.s3 import S3Bucket
 
+pytestmark = pytest.mark.exhaustive
 DAY = timedelta(days=1)
 ALARM = "AWS::CloudWatch::Alarm"
 
@@ -97,7 +98,6 @@ def test_backup_of_a_real_etcd_is_verified_and_announced_on_both_channels(produc
     assert "whole" in reported["message"]
 
 
-@pytest.mark.exhaustive
 def test_group_schedule_backs_up_a_cluster_without_its_own_schedule(product: Product) -> None:
     """The embedded scheduler fires a new `rate` schedule immediately."""
     product.apply("of-a-site", group="site")
@@ -111,7 +111,6 @@ def test_group_schedule_backs_up_a_cluster_without_its_own_schedule(product: Pro
     assert wait_for(finished, "both backups of the group", 2 * DEADLINE_S) == ("succeeded", "succeeded")
 
 
-@pytest.mark.exhaustive
 def test_backup_is_locked_as_configured_and_can_be_held(product: Product) -> None:
     product.apply("locked", lock={"mode": "governance", "days": 2})
     finished = product.run("locked")
@@ -138,7 +137,6 @@ def test_backup_is_locked_as_configured_and_can_be_held(product: Product) -> Non
     assert refused.value.code == "object_locked"
 
 
-@pytest.mark.exhaustive
 def test_retention_removes_expired_backups_from_both_buckets_unless_held_or_locked(product: Product) -> None:
     services, secrets = product.services, S3Bucket(product.client("s3"), product.info.outputs["SecretsBucket"])
     product.apply("pruned", retention={"keep_last": 1, "keep_at_least": 1})
@@ -189,7 +187,6 @@ def test_one_schedule_event_delivered_three_times_makes_one_backup(product: Prod
     assert len(list_backups(product.services.reader, "thrice")) == 1
 
 
-@pytest.mark.exhaustive
 def test_version_watch_event_ends_in_unchanged_and_records_no_run(product: Product) -> None:
     """This cluster reports no version, but the check needs the same permissions and ends like any other."""
     product.apply("watched")
@@ -211,7 +208,6 @@ def test_version_watch_event_ends_in_unchanged_and_records_no_run(product: Produ
     assert name not in [record.run_id for record in product.services.runs.list("watched", 10)]
 
 
-@pytest.mark.exhaustive
 @pytest.mark.parametrize(
     ("payload", "code"),
     [
@@ -238,7 +234,6 @@ def start_stalled_backup(product: Product, cluster_id: str, proxy: HoldingProxy)
     return execution
 
 
-@pytest.mark.exhaustive
 def test_function_killed_during_upload_leaves_no_parts_and_the_next_run_works(product: Product, events: str) -> None:
     with holding_proxy(product.etcd.endpoints[0]) as proxy:
         execution = start_stalled_backup(product, "killed", proxy)
@@ -271,7 +266,6 @@ def sandbox_of(product: Product, function: str) -> int:
     return found[0]
 
 
-@pytest.mark.exhaustive
 def test_stopped_execution_is_cleaned_up(product: Product, events: str) -> None:
     with holding_proxy(product.etcd.endpoints[0]) as proxy:
         execution = start_stalled_backup(product, "stopped", proxy)
@@ -286,7 +280,6 @@ def test_stopped_execution_is_cleaned_up(product: Product, events: str) -> None:
     assert product.unfinished_uploads("stopped") == []
 
 
-@pytest.mark.exhaustive
 def test_unreachable_cluster_fails_with_the_reason(product: Product, events: str) -> None:
     closed = {"kind": "etcd", "endpoints": ["https://127.0.0.1:1"], "credentials": "holdfast/closed/etcd"}
     product.apply("closed", transport=closed)
@@ -298,7 +291,6 @@ def test_unreachable_cluster_fails_with_the_reason(product: Product, events: str
     assert "https://127.0.0.1:1" in reported["event"]["detail"]["error"]["message"]
 
 
-@pytest.mark.exhaustive
 def test_freshness_check_reports_each_change_once_and_the_alarms_exist(product: Product) -> None:
     before = invoke_freshness_check(product)
     settings = product.apply("looked-at", schedule={"cron": "0 3 1 1 *"}).model_dump(mode="json", exclude_defaults=True)
@@ -338,7 +330,6 @@ def invoke_freshness_check(product: Product) -> dict[str, Any]:
     return reported
 
 
-@pytest.mark.exhaustive
 def test_no_function_call_was_denied_by_iam(product: Product) -> None:
     """Keep this test last in the module, so that every function has run."""
     calls = [json.loads(line) for line in product.iam_log.read_text().splitlines()]

@@ -39,6 +39,7 @@ from holdfast.engine.backups.importing import check_file, start_import
 from holdfast.planning.api_secrets import RESTORE_TOKEN_SUFFIX
 from template.stack import functions, stack, statements, text_of
 
+pytestmark = pytest.mark.exhaustive
 REFUSALS = ("AccessDenied", "AccessDeniedException", "AuthorizationError")
 DELETING = ("BackupRetainRole", "BackupFailedRole")
 RESTORE_TOKEN = f"holdfast/{CLUSTER}{RESTORE_TOKEN_SUFFIX}"
@@ -322,7 +323,6 @@ def api_of(ground: RoleScene, who: str) -> HttpClient:
 RESTORES = f"/clusters/{CLUSTER}/restores"
 
 
-@pytest.mark.exhaustive
 @pytest.mark.parametrize(
     ("who", "path"),
     [
@@ -339,13 +339,11 @@ def test_api_denies_approvals_to_operators_and_changes_to_approvers(who: str, pa
     assert (last["action"], last["decision"]) == ("execute-api:Invoke", "explicitDeny")
 
 
-@pytest.mark.exhaustive
 def test_api_lets_operators_start_restores_and_approvers_approve_them(ground: RoleScene) -> None:
     for who, path in (("operator", RESTORES), ("approver", f"{RESTORES}/{CLUSTER}-run/approval")):
         assert api_of(ground, who).post(path, {"no": "such field"}).value["code"] == "input_invalid"
 
 
-@pytest.mark.exhaustive
 def test_each_object_policy_adds_one_level_of_access(ground: RoleScene) -> None:
     product, secret = ground.product, ("secret/svc-2-tls", "-n", "team-03")
     policies = [physical_id(product, f"{name}Policy") for name in ("Auditor", "ObjectReader", "SecretReveal")]
@@ -365,7 +363,6 @@ def test_each_object_policy_adds_one_level_of_access(ground: RoleScene) -> None:
     assert outcome_of(physical_id(product, "BreakGlassRole"), "person", *get, "--reveal") == "ok"
 
 
-@pytest.mark.exhaustive
 def test_the_api_finds_and_shows_objects(ground: RoleScene) -> None:
     api, secret = api_of(ground, "operator"), "kind=secret&namespace=team-03&name=svc-2-tls"
     (found,) = api.get(f"/clusters/{CLUSTER}/objects?{secret}").value["objects"]
@@ -375,7 +372,6 @@ def test_the_api_finds_and_shows_objects(ground: RoleScene) -> None:
     assert api.get(f"{backup}/changes/{found['last_backup']}").value["changes"] == []
 
 
-@pytest.mark.exhaustive
 def test_a_pipeline_registers_changes_and_removes_clusters_without_reading_secrets(
     ground: RoleScene, tmp_path: Path
 ) -> None:
@@ -394,7 +390,6 @@ def test_a_pipeline_registers_changes_and_removes_clusters_without_reading_secre
     assert product.services.schedules.get("from-git") is None
 
 
-@pytest.mark.exhaustive
 def test_only_importers_turn_files_into_signed_backups(ground: RoleScene, tmp_path: Path) -> None:
     product, cluster, file = ground.product, "importing", tmp_path / "snapshot.db"
     product.apply(cluster)
@@ -428,7 +423,6 @@ def test_only_importers_turn_files_into_signed_backups(ground: RoleScene, tmp_pa
     assert shown["verification"]["database"]["live_keys"] == checked.database.live_keys
 
 
-@pytest.mark.exhaustive
 def test_presigned_url_has_only_the_permissions_of_the_signing_role(ground: RoleScene) -> None:
     url = ground.client("BackupVerifyRole", "s3", config=Config(signature_version="s3v4")).generate_presigned_url(
         "get_object", Params=bundle(ground), ExpiresIn=60

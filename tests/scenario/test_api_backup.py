@@ -31,7 +31,7 @@ from holdfast.objects.encryption import parse_encryption_config
 from holdfast.transports.cluster_api import ApiStream
 from holdfast.transports.kubernetes.client import KubernetesApi
 
-pytestmark = pytest.mark.timeout(900)
+pytestmark = [pytest.mark.exhaustive, pytest.mark.timeout(900)]
 RBAC, DEFINITIONS = "/apis/rbac.authorization.k8s.io/v1", "/apis/apiextensions.k8s.io/v1/customresourcedefinitions"
 API_SERVICES = "/apis/apiregistration.k8s.io/v1/apiservices"
 NO_SUCH_SERVICE = {"namespace": "default", "name": "gone"}

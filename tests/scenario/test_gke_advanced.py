@@ -163,6 +163,7 @@ def restore_calls(workstation: Machine) -> list[str]:
     return log.read_text().splitlines() if log.exists() else []
 
 
+@pytest.mark.exhaustive
 def test_gkectl_restores_a_lost_cluster_but_not_a_healthy_one(services: NodeServices, workstation: Machine) -> None:
     services.clusters.put(spec_of(workstation, user_cluster="prod-1"), replace=True)
     backup = run_backup(services).backup_id

@@ -23,6 +23,8 @@ from holdfast.engine.restore.run_state import load_plan, run_of
 from holdfast.local.demo.k3s import K3sScene
 from holdfast.planning.naming import RUNBOOK, backup_key
 
+pytestmark = pytest.mark.exhaustive
+
 
 @pytest.fixture(scope="module")
 def k3s(tmp_path_factory: pytest.TempPathFactory) -> Iterator[ServerScene]:
@@ -48,7 +50,6 @@ def test_failure_before_the_old_data_is_moved_leaves_the_cluster_unchanged(k3s: 
     assert k3s.cluster.client().facts().cluster_id == before.cluster_id
 
 
-@pytest.mark.exhaustive
 def test_restore_of_an_etcd_only_backup_resumes_after_a_failed_reset(
     k3s: ServerScene,
 ) -> None:
@@ -73,7 +74,6 @@ def test_restore_of_an_etcd_only_backup_resumes_after_a_failed_reset(
     k3s.backup = server_backup
 
 
-@pytest.mark.exhaustive
 def test_emergency_backup_undoes_a_restore(k3s: ServerScene) -> None:
     k3s.change()
     outcome = k3s.restore()
@@ -86,7 +86,6 @@ def test_emergency_backup_undoes_a_restore(k3s: ServerScene) -> None:
     assert k3s.counts(ADDED_PREFIX) == {3}
 
 
-@pytest.mark.exhaustive
 def test_cluster_is_restored_on_new_machines_from_the_bucket_alone(
     k3s: ServerScene, capsys: pytest.CaptureFixture[str]
 ) -> None:
@@ -119,7 +118,6 @@ def test_cluster_is_restored_on_new_machines_from_the_bucket_alone(
         sys.stdout.write("\n".join(summary))
 
 
-@pytest.mark.exhaustive
 def test_new_machines_with_an_older_release_are_refused_with_the_required_version(k3s: ServerScene) -> None:
     k3s.cluster.destroy()
     k3s.cluster.replace("v1.30.9+k3s1")
@@ -137,7 +135,6 @@ def rke2(tmp_path_factory: pytest.TempPathFactory) -> Iterator[ServerScene]:
         yield made
 
 
-@pytest.mark.exhaustive
 def test_manual_rke2_restore_stops_pods_that_outlive_the_service(rke2: ServerScene, tmp_path: Path) -> None:
     """The API server survives etcd's death, and would keep serving the old data from its cache."""
     rke2.change()
@@ -158,7 +155,6 @@ def test_manual_rke2_restore_stops_pods_that_outlive_the_service(rke2: ServerSce
     assert old_api_server not in server.processes("kube-apiserver")
 
 
-@pytest.mark.exhaustive
 def test_new_rke2_server_gets_its_settings_and_survives_a_reboot(rke2: ServerScene) -> None:
     """The installer enables no service, and an environment file and a config file set the data directory."""
     rke2.cluster.destroy()

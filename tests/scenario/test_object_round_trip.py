@@ -464,7 +464,8 @@ def webhooks(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Webhooks]:
         yield server
 
 
-@pytest.mark.parametrize("seeds", [SEEDS, pytest.param(MORE_SEEDS, marks=pytest.mark.exhaustive)])
+@pytest.mark.exhaustive
+@pytest.mark.parametrize("seeds", [SEEDS, MORE_SEEDS])
 def test_an_interrupted_restore_that_is_repeated_ends_like_an_undisturbed_one(
     shop: Shop, webhooks: Webhooks, seeds: range
 ) -> None:

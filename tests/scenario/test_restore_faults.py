@@ -121,7 +121,14 @@ def fault(scene: RestoreScene, way: FaultKind, step: str) -> Fault:
     return Fault(way, step, unreachable_node="n1" if step in ON_N1 else "n2", disconnect=scene.disconnect)
 
 
-@pytest.mark.parametrize(("step", "way"), round_robin(REVERSIBLE_STEPS, ("fails", "hangs", "unreachable")))
+@pytest.mark.parametrize(
+    ("step", "way"),
+    [
+        # The first step changes nothing, and the last has the most to roll back.
+        pytest.param(step, way, marks=() if step in ("fetch", "stop-etcd") else pytest.mark.exhaustive)
+        for step, way in round_robin(REVERSIBLE_STEPS, ("fails", "hangs", "unreachable"))
+    ],
+)
 def test_fault_before_the_point_of_no_return_leaves_the_cluster_unchanged(
     way: FaultKind, step: str, scene: RestoreScene
 ) -> None:
