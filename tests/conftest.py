@@ -14,6 +14,7 @@ from xdist.scheduler import LoadScopeScheduling
 from builders.disk_space import FixtureCleanup, StopWhenFull
 from builders.progress import Progress
 from builders.quick_run import QuickRun
+from builders.run_depth import IS_EXHAUSTIVE
 from builders.s3_server import client_of, new_bucket, s3_server
 from builders.skips import Skips
 from builders.strict_copies import reject_unknown_fields
@@ -29,8 +30,7 @@ os.environ["GOMAXPROCS"] = "1"
 os.environ[ENV_VAR] = str(etcd_binary("etcd").parent)
 # Disable Hypothesis deadlines, which fail on a busy machine. Each test already has a timeout.
 # `make test` generates a quarter of the examples that `make test-all` does.
-_IS_EXHAUSTIVE = os.environ.get("HOLDFAST_TEST_SHELLS") == "all"
-settings.register_profile("no-deadline", deadline=None, max_examples=100 if _IS_EXHAUSTIVE else 25)
+settings.register_profile("no-deadline", deadline=None, max_examples=100 if IS_EXHAUSTIVE else 25)
 settings.load_profile("no-deadline")
 reject_unknown_fields()
 
@@ -73,8 +73,17 @@ GROUPS = (
         "e2e/test_iam_on_stack",
     ),
 )
-# These folders come next: their tests often wait, so they would leave cores idle at the end of a run.
-_MOSTLY_IDLE = ("tests/scenario/", "tests/contract/", "tests/unit/node/", "tests/unit/transports/", "tests/unit/local/")
+# These come next: their tests often wait, so they would leave cores idle at the end of a run.
+_MOSTLY_IDLE = (
+    "tests/scenario/",
+    "tests/contract/",
+    "tests/unit/node/",
+    "tests/unit/transports/",
+    "tests/unit/local/",
+    "tests/unit/storage/",
+    "tests/unit/engine/test_outage_diagnosis",
+    "tests/unit/engine/test_standing",
+)
 _GROUP_OF = {f"tests/{prefix}": group[0] for group in GROUPS for prefix in group}
 _MEMORY_PER_PROCESS = 2 << 30
 # More processes would not help, because the longest group then determines the duration.
@@ -123,7 +132,7 @@ def pytest_collection_finish() -> None:
 def pytest_collection_modifyitems(config: pytest.Config, items: list[pytest.Item]) -> None:
     order = [*_GROUP_OF, ""]
     items.sort(key=lambda item: (order.index(_prefix_of(item.nodeid)), not item.nodeid.startswith(_MOSTLY_IDLE)))
-    if not _IS_EXHAUSTIVE:
+    if not IS_EXHAUSTIVE:
         _keep_one_shell_per_test(config, items)
 
 

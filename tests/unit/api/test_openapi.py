@@ -16,6 +16,7 @@ from schemathesis.specs.openapi.checks import (
 
 from builders import changes
 from builders.http_api import wsgi
+from builders.run_depth import IS_EXHAUSTIVE
 from builders.services import MemoryServices, services_with
 from holdfast.api.openapi import document
 
@@ -44,6 +45,8 @@ def with_a_restore() -> MemoryServices:
 
 schema = schemathesis.openapi.from_dict(document())
 schema.app = wsgi(with_a_restore)
+# Every process of a parallel run would generate these boundary cases while it collects the tests.
+schema.config.phases.coverage.enabled = IS_EXHAUSTIVE
 
 
 # Under pytest 9.2, Schemathesis includes the route in a test's id only if the test also has a pytest parameter.
