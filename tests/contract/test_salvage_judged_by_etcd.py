@@ -10,6 +10,7 @@ import subprocess
 import time
 from dataclasses import replace
 from pathlib import Path
+from typing import Any
 
 import pytest
 
@@ -28,7 +29,8 @@ pytestmark = pytest.mark.timeout(600)
 TOOLS = Path(__file__).parents[2] / ".tools"
 RELEASES = {"3.4": TOOLS / "etcd-3.4", "newest": TOOLS / "etcd", "default": etcd_binary("etcd").parent}
 MORE_SEEDS = int(os.environ.get("HOLDFAST_SALVAGE_SEEDS", "0"))
-CASES = [("3.4", 3, 1), ("3.4", 1, 2), ("newest", 3, 3), ("default", 1, 4)]
+CASES: list[Any] = [("3.4", 1, 2), ("newest", 3, 3)]
+CASES += [pytest.param(*case, marks=pytest.mark.exhaustive) for case in (("3.4", 3, 1), ("default", 1, 4))]
 CASES += [(release, 1 + 2 * (seed % 2), seed) for release in RELEASES for seed in range(100, 100 + MORE_SEEDS)]
 
 

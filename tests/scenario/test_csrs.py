@@ -85,6 +85,7 @@ def test_many_requests_are_approved_page_by_page(cluster: CsrCluster) -> None:
     assert 5000 < cluster.longest_report < 22_000
 
 
+@pytest.mark.exhaustive
 def test_oversized_request_is_reported_and_does_not_block_others(cluster: CsrCluster) -> None:
     import random
 
@@ -169,6 +170,7 @@ def test_request_is_refused_when_there_are_too_many_shared_addresses_to_list(clu
     assert verdict_codes(page_of(cluster))["csr-worker-2"] == "address_shared"
 
 
+@pytest.mark.exhaustive
 def test_machine_of_a_node_is_found_among_many_unassigned_machines(cluster: CsrCluster) -> None:
     liar = CsrNode(name="worker-2", ready="True", addresses=("worker-2", "192.0.2.99"))
     waiting = [machine_object(f"a-{number:02}", "", f"192.0.3.{number}") for number in range(70)]
@@ -249,6 +251,7 @@ def test_rejected_approval_reports_the_api_error(cluster: CsrCluster, tmp_path: 
     assert "Forbidden" in result.report["message"]
 
 
+@pytest.mark.exhaustive
 def test_a_new_machine_gets_its_certificate_before_it_has_a_node(cluster: CsrCluster) -> None:
     new = CsrNode(name="worker-3", addresses=("worker-3", "192.0.2.13"))
     cluster.put(machine_object("m3", "", *new.addresses))
@@ -264,6 +267,7 @@ def test_only_machines_named_by_the_operator_get_certificates(cluster: CsrCluste
     assert cluster.approved() == {"csr-a-worker-3", "csr-b-worker-3"}
 
 
+@pytest.mark.exhaustive
 def test_round_waits_for_a_new_request(cluster: CsrCluster, tmp_path: Path) -> None:
     """A request that was already pending does not end the wait. A new one appears at the third poll."""
     cluster.put(client("mallory", "csr-old", at=now()), serving(name="csr-new", at=now()))
@@ -289,6 +293,7 @@ esac
         return len(self._file.read_text().splitlines())
 
 
+@pytest.mark.exhaustive
 def test_ready_nodes_end_the_wait_only_with_until_ready(cluster: CsrCluster, tmp_path: Path) -> None:
     """Otherwise the rounds for serving certificates would repeat without a pause."""
     cluster.put(node_object(W1.model_copy(update={"ready": "True"})))
@@ -302,6 +307,7 @@ def test_ready_nodes_end_the_wait_only_with_until_ready(cluster: CsrCluster, tmp
     assert counts["1"] < counts["0"]
 
 
+@pytest.mark.exhaustive
 def test_pages_are_ordered_by_name(cluster: CsrCluster) -> None:
     cluster.put(*(client("mallory", f"csr-{number}", at=now()) for number in range(5)))
     first = page_of(cluster, page_size="2")
@@ -327,6 +333,7 @@ def test_serving_request_for_the_address_of_another_node_is_refused_and_reported
     assert "192.0.2.12" in verdict["why"]
 
 
+@pytest.mark.exhaustive
 @pytest.mark.parametrize("serves", [False, True])
 def test_requests_from_the_kubelet_double_pass_the_checks(cluster: CsrCluster, tmp_path: Path, serves: bool) -> None:
     """Here the API sets the requester, rather than the test."""

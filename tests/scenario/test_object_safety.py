@@ -307,6 +307,7 @@ def tie_claim(plane: ControlPlane, holder: Holder) -> None:
     assert plane.api.request("PATCH", path, {"metadata": {"ownerReferences": [reference]}}).ok
 
 
+@pytest.mark.exhaustive
 def test_no_restore_ends_a_pod_or_job_on_which_a_disk_depends(plane: ControlPlane, tmp_path: Path) -> None:
     """Each case has a twin with a retained volume, whose released claim shows that the write would cost the disk."""
     real, rng = real_scene(plane), random.Random(SEED)
