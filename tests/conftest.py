@@ -3,8 +3,7 @@
 import gc
 import os
 from collections.abc import Iterator
-from pathlib import Path
-from tempfile import gettempdir
+from tempfile import TemporaryDirectory
 from typing import Any
 
 import pytest
@@ -21,7 +20,8 @@ from builders.strict_copies import reject_unknown_fields
 from holdfast.local.etcd_binaries import ENV_VAR, etcd_binary
 
 # Keep the developer's own Holdfast contexts from affecting the tests.
-os.environ["XDG_CONFIG_HOME"] = str(Path(gettempdir()) / "holdfast-tests-without-contexts")
+_CONFIG_HOME = TemporaryDirectory(prefix="holdfast-tests-", ignore_cleanup_errors=True)
+os.environ["XDG_CONFIG_HOME"] = _CONFIG_HOME.name
 # A search for credentials must never reach the machine's metadata service.
 os.environ["AWS_EC2_METADATA_DISABLED"] = "true"
 # The test processes already use every core. With one thread, Go programs such as etcdctl start in half the CPU time.
