@@ -1,6 +1,7 @@
 """Runs survey.sh and etcd_facts.sh locally as a node would, and provides an etcd that runs outside a pod."""
 
 import contextlib
+import os
 import shutil
 import subprocess
 from collections.abc import Iterator
@@ -16,14 +17,21 @@ from holdfast.transports.steps import assignments
 
 
 class NodeShell:
-    """Runs commands in a shell with its own PATH. `without` names tools that the node lacks."""
+    """Runs commands in a shell with its own PATH. `without` names tools that the node lacks.
 
-    def __init__(self, folder: Path, shell: Shell, *, without: tuple[str, ...] = ()) -> None:
+    With `as_root`, `id` reports root whoever runs the tests.
+    """
+
+    def __init__(self, folder: Path, shell: Shell, *, without: tuple[str, ...] = (), as_root: bool = False) -> None:
         self._folder, self._shell = folder, shell
         folder.mkdir()
         bin_folder = folder / "bin"
         self._path = toolbox(bin_folder, shell, without=without)
-        (bin_folder / "id").symlink_to(str(shutil.which("busybox" if shell == "busybox" else "id")))
+        if as_root and os.getuid() != 0:
+            (bin_folder / "id").write_text("#!/bin/sh\necho 0\n")
+            (bin_folder / "id").chmod(0o755)
+        else:
+            (bin_folder / "id").symlink_to(str(shutil.which("busybox" if shell == "busybox" else "id")))
         if "etcdctl" not in without:
             (bin_folder / "etcdctl").symlink_to(etcd_binary("etcdctl"))
 

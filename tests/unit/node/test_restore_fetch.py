@@ -92,6 +92,7 @@ def test_a_download_is_hashed_once_unless_it_changes(dash: RestoreNode, store: O
     dash.stubs = {"sha256sum": f"echo >>{calls}; exec {shutil.which('sha256sum')}"}
     for _ in range(2):
         dash.run_ok("fetch", url, **snapshot_values(raw))
+    dash.write_data()
     dash.run_ok("rebuild", sha256=raw[-32:].hex())
     assert calls.read_text() == "\n"
     with (dash.keep / "snapshot.db").open("r+b") as file:
