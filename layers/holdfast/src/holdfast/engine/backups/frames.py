@@ -9,7 +9,7 @@ from collections import deque
 from collections.abc import Callable, Iterable, Iterator
 from concurrent.futures import Future, ThreadPoolExecutor
 from dataclasses import dataclass
-from mmap import mmap
+from mmap import ACCESS_COPY, mmap
 from queue import SimpleQueue
 from typing import cast
 
@@ -47,7 +47,7 @@ class FramePacker:
         # Anonymous mappings take memory only where they are written, so a small database needs little.
         self._free: SimpleQueue[mmap] = SimpleQueue()
         for _ in range(MAX_IN_FLIGHT + 1):
-            self._free.put(mmap(-1, FRAME_BYTES))
+            self._free.put(mmap(-1, FRAME_BYTES, access=ACCESS_COPY))
 
     def __enter__(self) -> "FramePacker":
         return self
