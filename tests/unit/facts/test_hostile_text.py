@@ -18,6 +18,7 @@ from holdfast.facts.process import etcd_settings, flags
 from holdfast.facts.sections import pairs, sections
 from holdfast.facts.static_pod import read_static_pod
 from holdfast.facts.tools import tool_versions, version_in
+from holdfast.facts.yaml_text import read_yaml
 from holdfast.models.command import CommandResult
 
 PODS = tuple(f"manifest /etc/kubernetes/manifests/{name}-pod.yaml" for name in ("etcd", "kube-apiserver"))
@@ -70,3 +71,8 @@ LINES = st.lists(
 @settings(deadline=None)
 def test_any_text_is_read_or_unreadable(parser: str, text: str) -> None:
     assert parse_outcome(PARSERS[parser], text) in {"read", "node_output_unreadable", "node_output_truncated"}
+
+
+def test_changing_a_parsed_document_does_not_affect_the_next_reader() -> None:
+    read_yaml("n1", "a: {b: c}")["a"].clear()
+    assert read_yaml("n2", "a: {b: c}") == {"a": {"b": "c"}}
