@@ -80,3 +80,21 @@ def test_new_rke2_server_gets_the_proxy_and_the_files_that_its_settings_name(tmp
         present = {path for path in (*files, AGENT_TOKEN_FILE, AUDIT_POLICY) if new.path(path).exists()}
         assert present == {"/srv/admission.yaml", "/srv/limits.yaml", AGENT_TOKEN_FILE, AUDIT_POLICY}
         assert any("node-external-ip on s1 keeps 203.0.113.7" in each for each in outcome.warnings)
+
+
+def test_server_argument_with_an_outdated_address_does_not_keep_a_server_from_joining(tmp_path: Path) -> None:
+    """K3s's guide puts --server into the unit, where it overrides every configuration file."""
+    with server_scene(tmp_path, form="unit") as scene:
+        first, second, _ = scene.cluster.nodes
+        unit = second.path(second.service_file).read_text().replace(f"{first.address}:", f"{first.address}7:")
+        second.write(second.service_file, unit)
+        second.run("systemctl", "daemon-reload")
+        outcome = scene.machine().execute(scene.next_run_name(), scene.request())
+        assert outcome.status == "succeeded", outcome.error
+
+        scene.change()
+        cluster_id = scene.cluster.client().facts().cluster_id
+        stop(second)
+        assert_rejoined(scene, replace(scene, "s2"), cluster_id)
+        assert second.path(second.service_file).read_text() == unit
+        assert not any(second.path("/etc/systemd").rglob("*holdfast*"))

@@ -36,6 +36,7 @@ load() { # UNIT: caches the unit's command; only daemon-reload rereads its files
 		BEGIN { print "#!/bin/sh" }
 		/^EnvironmentFile=-?/ { sub(/^EnvironmentFile=-?/, ""); print "set -a; [ ! -r " $0 " ] || . " $0 "; set +a" }
 		/^Environment=/ { sub(/^Environment=/, ""); print "export " $0 }
+		/^ExecStart=$/ { command = ""; next }
 		/^ExecStart=/ { sub(/^ExecStart=/, "exec "); inside = 1 }
 		inside { command = command $0 "\n"; inside = /\\$/ }
 		END { print command }
