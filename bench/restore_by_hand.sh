@@ -157,8 +157,9 @@ api() { # METHOD PATH [BODY]: print the response as one line
 	[ $# -eq 2 ] || set -- "$1" "$2" -H 'Content-Type: application/json' -d "$3"
 	method=$1 url=https://$(flag advertise-address $manifests/kube-apiserver.yaml):6443$2
 	shift 2
-	curl -sf -g -m 15 --cacert $pki/ca.crt --cert $pki/apiserver-kubelet-client.crt \
-		--key $pki/apiserver-kubelet-client.key -X "$method" "$@" "$url" | tr -d ' \n'
+	for part in certificate key; do sed -n "s/^ *client-$part-data: //p" /etc/kubernetes/admin.conf | base64 -d; done |
+		(umask 077 && cat >/run/admin.pem)
+	curl -sf -g -m 15 --cacert $pki/ca.crt --cert /run/admin.pem -X "$method" "$@" "$url" | tr -d ' \n'
 }
 
 is_api_ready() {

@@ -162,6 +162,22 @@ def test_control_plane_that_is_completely_down_is_restored(restoring: RestoreDri
     assert_restored(restoring, execution.name, kept, added)
 
 
+def test_access_that_was_revoked_since_the_backup_stays_revoked(restoring: RestoreDriver) -> None:
+    """The preventive writes need an administrator's permissions. Every etcd is down when the restore starts."""
+    name = f"holdfast-{uuid.uuid4().hex[:6]}"
+    restoring.kubectl(f"create clusterrolebinding {name} --clusterrole view --user {name}")
+    backup, kept, added = changed_since(restoring)
+    restoring.kubectl(f"delete clusterrolebinding {name}")
+    backed_up(restoring)
+    destroy(restoring)
+    execution = restoring.start(backup=backup, mode="etcd", prevent_dangers=True)
+    restoring.approve(execution.name)
+    result = restoring.wait(execution)
+    assert result["status"] == "SUCCEEDED", result.get("cause")
+    assert_restored(restoring, execution.name, kept, added)
+    assert restoring.kubectl(f"get clusterrolebinding {name} --ignore-not-found") == ""
+
+
 def test_runbook_of_a_backup_restores_a_lost_control_plane(restoring: RestoreDriver, tmp_path: Path) -> None:
     """This uses only Holdfast's public key, the runbook's unmodified commands, `aws` and a root shell on each node."""
     backup, kept, added = changed_since(restoring)

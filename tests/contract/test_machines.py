@@ -12,7 +12,7 @@ from builders.node import why_no_nodes
 from builders.waiting import wait_for
 from holdfast.errors import PermanentError
 from holdfast.local.etcd_binaries import etcd_version
-from holdfast.local.machines.kubeadm_files import MANIFESTS, PKI, images
+from holdfast.local.machines.kubeadm_files import MANIFESTS, OPERATOR_CLIENT, PKI, images
 from holdfast.local.machines.machine import Machine
 
 NAMES = ["etcd", "kube-apiserver", "kube-controller-manager", "kube-scheduler"]
@@ -34,13 +34,14 @@ def node(cluster: KubeadmCluster) -> KubeadmNode:
     return cluster.nodes[0]
 
 
-def curl(node: KubeadmNode, path: str, *options: str, client: str = "apiserver-kubelet-client") -> str:
-    """Request the path with curl on the node, as a script would, and return the output."""
-    tls = ("--cacert", f"{PKI}/ca.crt", "--cert", f"{PKI}/{client}.crt", "--key", f"{PKI}/{client}.key")
+def curl(node: KubeadmNode, path: str, *options: str, client: str = "") -> str:
+    """Request the path with curl on the node, by default as an administrator, and return the output."""
+    cert, key = (f"{PKI}/{client}.crt", f"{PKI}/{client}.key") if client else (OPERATOR_CLIENT, OPERATOR_CLIENT)
+    tls = ("--cacert", f"{PKI}/ca.crt", "--cert", cert, "--key", key)
     return node.run("curl", "-sS", "--max-time", "10", *tls, *options, f"{node.api_url}{path}")
 
 
-def status(node: KubeadmNode, path: str, *options: str, client: str = "apiserver-kubelet-client") -> int:
+def status(node: KubeadmNode, path: str, *options: str, client: str = "") -> int:
     return int(curl(node, path, "-o", "/dev/null", "-w", "%{http_code}", *options, client=client))
 
 
@@ -131,6 +132,11 @@ def test_api_server_is_ready_only_while_etcd_is_reachable(node: KubeadmNode, clu
     node.start_etcd()
     cluster.wait_until_healthy()
     wait_for(lambda: is_ready(node), "the API server")
+
+
+def test_the_certificate_for_kubelets_is_no_administrator(node: KubeadmNode) -> None:
+    leases = "/apis/coordination.k8s.io/v1/namespaces/kube-node-lease/leases"
+    assert (status(node, leases), status(node, leases, client="apiserver-kubelet-client")) == (200, 403)
 
 
 def test_a_node_is_ready_and_renews_its_lease(node: KubeadmNode) -> None:

@@ -119,9 +119,20 @@ def kubernetes_cluster(
         for node in nodes[1:]:
             _join(node, f"{switch.address}:{API_PORT}")
         cluster = KubernetesCluster(tuple(nodes), outside.port)
+        _narrow_kubelet_client(cluster)
         cluster.wait_until_ready()
         wait_for(cluster.has_etcd_pods, "the pods of etcd", _TIMEOUT_S)
         yield cluster
+
+
+def _narrow_kubelet_client(cluster: KubernetesCluster) -> None:
+    """Issue the API servers' certificate for kubelets as kubeadm does since 1.34.8: without a group."""
+    user, name = "kube-apiserver-kubelet-client", "apiserver-kubelet-client"
+    cluster.kubectl("create", "clusterrolebinding", name, "--clusterrole=system:kubelet-api-admin", f"--user={user}")
+    script = f"""cd /etc/kubernetes/pki && openssl req -new -x509 -config /dev/null -key {name}.key -subj /CN={user} \
+        -CA ca.crt -CAkey ca.key -days 365 -addext extendedKeyUsage=clientAuth -out new.crt && mv new.crt {name}.crt"""
+    for node in cluster.nodes:
+        node.run("sh", "-c", script)
 
 
 def _containerd_is_up(node: KubernetesNode) -> bool:

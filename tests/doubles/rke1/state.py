@@ -49,6 +49,8 @@ def rke_state(authority: CertificateAuthority, addresses: Sequence[str]) -> dict
         "rotateCertificates": None,
     }
     bundle = {"kube-ca": {"certificatePEM": authority.certificate, "keyPEM": _key(authority), "name": "kube-ca"}}
+    admin = authority.issue_client("kube-admin", group="system:masters")
+    bundle["kube-admin"] = {"certificatePEM": admin.certificate, "keyPEM": admin.key, "name": "kube-admin"}
     state = {"rkeConfig": settings, "certificatesBundle": bundle, "encryptionConfig": "kind: EncryptionConfiguration\n"}
     return {"desiredState": state, "currentState": state}
 

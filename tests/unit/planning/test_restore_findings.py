@@ -256,9 +256,10 @@ def test_bundle_certificates_are_checked_only_if_they_are_restored() -> None:
     assert codes(expired, mode="full") == []
 
 
-def test_expired_bundle_with_its_authority_is_renewed_if_the_node_has_openssl() -> None:
+@pytest.mark.parametrize("path", [f"{PKI}/apiserver.crt", "/etc/kubernetes/admin.conf"])
+def test_expired_bundle_with_its_authority_is_renewed_if_the_node_has_openssl(path: str) -> None:
     certificates = [
-        Certificate(path=f"{PKI}/apiserver.crt", subject="kube-apiserver", not_after=NOW),
+        Certificate(path=path, subject="kube-apiserver", not_after=NOW),
         Certificate(path=f"{PKI}/ca.crt", subject="kubernetes", not_after=NOW + 3000 * DAY, is_ca=True),
     ]
     expired = backup(SHAPE, **bundles(certificates=[each.model_dump() for each in certificates]))

@@ -81,9 +81,9 @@ class ApiServerLayout(Model):
 
     etcd_servers: tuple[str, ...]
     url: str = ""  # built from its advertised address
-    # The host paths of the credentials with which Holdfast calls the API server; None if the server's flags name none.
-    # This is usually the client certificate that the API server presents to kubelets, which is in system:masters. On
-    # RKE1, it is a node's certificate.
+    # Host paths; None if the server's flags name none. node/api.sh falls back on this client certificate if the node
+    # has no working admin.conf. It is the one that the API server presents to kubelets, which older releases of kubeadm
+    # made an administrator's. On RKE1, it is a node's certificate.
     ca: NodePath | None = None
     client_cert: NodePath | None = None
     client_key: NodePath | None = None
@@ -133,6 +133,10 @@ class NodeSurvey(Model):
     etcd_unit: EtcdUnit | None = None
     events_unit: EtcdUnit | None = None
     apiserver: ApiServerLayout | None = None
+    # What is wrong with admin.conf, if the API server is up and accepts none of the node's identities as an admin.
+    admin_problem: Literal["", "missing", "invalid", "forbidden"] = Field(
+        default="", exclude_if=lambda value: not value
+    )
     static_pod_path: NodePath | None = None
     kubernetes_version: str = ""
     # The installed kubelet's release, and the host's own IP addresses. Empty if unknown, as in older backups.

@@ -40,7 +40,12 @@ def function_files(distribution: str) -> tuple[str, ...]:
 
 
 # The extra function files that a program needs.
-_EXTRA_FUNCTIONS = {"snapshot": ("sending",), "bundle": ("certificates",), "survey": ("units",), "facts": ("health",)}
+_EXTRA_FUNCTIONS = {
+    "snapshot": ("sending",),
+    "bundle": ("certificates",),
+    "survey": ("units", "api"),
+    "facts": ("health",),
+}
 
 
 @cache
@@ -92,7 +97,7 @@ def step_script(name: str) -> str:
 
 def _functions(distribution: str) -> str:
     """Return the functions that step scripts share."""
-    return "".join(script(each) for each in ("containers", "restore", *function_files(distribution)))
+    return "".join(script(each) for each in ("containers", "api", "restore", *function_files(distribution)))
 
 
 def _for_terminals(text: str) -> str:

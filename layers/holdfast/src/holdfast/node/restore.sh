@@ -1,5 +1,5 @@
 # shellcheck shell=sh disable=SC2034,SC2154 # variables are shared with the calling script
-# Shared functions for restore/*.sh. Load after containers.sh, and after common.sh or by_hand.sh.
+# Shared functions for restore/*.sh. Load after containers.sh and api.sh, and after common.sh or by_hand.sh.
 
 uptime_s() { # a monotonic clock
 	read -r up _ </proc/uptime
@@ -367,15 +367,21 @@ number() { # NAME: print its value in the JSON on standard input, or 0
 	echo "${value:-0}"
 }
 
-ask_api() { # METHOD PATH [BODY]: print the response on one line; fails on an HTTP error
+ask_api() { # METHOD PATH [BODY]: print the response on one line; fails on an HTTP error, with 3 for a missing permission
 	method=$1 where=$api_url$2
 	shift 2
 	[ $# -eq 0 ] || set -- -H 'Content-Type: application/json' -d "$1"
-	answer=$(curl -q -sS -f -g -m 15 --noproxy '*' --cacert "$api_ca" --cert "$api_cert" --key "$api_key" \
-		-X "$method" "$@" "$where")
-	failed=$?
-	printf '%s' "$answer" | tr -d '\n'
-	return $failed
+	answer=$(api_curl -m 15 -X "$method" "$@" "$where")
+	case $answer in *2[0-9][0-9]) printf '%s' "${answer%???}" | tr -d '\n' && return ;; esac
+	api_error "$answer"
+	is_rejected "$answer" && lacks_permission -X "$method" "$@" "$where" && return 3
+	return 1
+}
+
+try_api() { # like ask_api, but sets $output, and ends the step if a permission is missing, because waiting cannot help
+	output=$(ask_api "$@" 2>&1) && return
+	[ $? -ne 3 ] || give_up api_forbidden "the API server rejected the node's administrator credentials: $output"
+	return 1
 }
 
 # Quorum. A voter is healthy if it serves a linearizable read.

@@ -1,4 +1,4 @@
-# shellcheck shell=sh disable=SC2154 # frames.sh, host.sh and units.sh come before this script
+# shellcheck shell=sh disable=SC2154 # frames.sh, host.sh, units.sh and api.sh come before this script
 # Survey a kubeadm node. Read-only; omits whatever is unreadable. A distribution may define more_facts, which prints
 # extra NAME=VALUE lines.
 #
@@ -91,12 +91,37 @@ config_file() { # /proc/PID: print the path of that etcd's configuration file
 	case $config in /* | '') echo "$config" ;; *) echo "$(readlink "$1/cwd")/$config" ;; esac
 }
 
+etcd_is_down() { # the API server then accepts connections but never responds, which would delay every restore
+	[ -e "$root$manifests/etcd.yaml" ] && [ -z "$(processes etcd)" ]
+}
+
 kubeadm_config() { # get the ConfigMap from the API server, if it is up; --raw writes no discovery cache to $HOME
 	config=$root/etc/kubernetes/admin.conf patience=5s
-	# An API server whose etcd is down accepts connections but never responds, which would delay every restore.
-	[ ! -e "$root$manifests/etcd.yaml" ] || [ -n "$(processes etcd)" ] || patience=1s
+	! etcd_is_down || patience=1s
 	[ -r "$config" ] && command -v kubectl >/dev/null && within 8 kubectl --kubeconfig "$config" --request-timeout=$patience \
 		get --raw /api/v1/namespaces/kube-system/configmaps/kubeadm-config 2>/dev/null
+}
+
+api_flag() { # NAME: print its value in $pod_text
+	printf '%s\n' "$pod_text" | sed -n "s/^[^#]*--$1=\([^]\"',[:space:]]*\).*/\1/p" | head -n 1
+}
+
+api_rejection() { # print why the node's API server does not accept an administrator, if it is up and does not
+	[ -n "$(processes kube-apiserver)" ] && ! etcd_is_down || return 0
+	pod_text=$(pod_files | while IFS= read -r file; do ! grep -q -e --etcd-servers "$file" || cat "$file"; done)
+	address=$(api_flag advertise-address) port=$(api_flag secure-port)
+	case $address in '') return ;; *:*) address="[$address]" ;; esac
+	# shellcheck disable=SC2034 # used by api.sh
+	api_url=https://$address:${port:-6443} api_ca=$root$(api_flag client-ca-file) \
+		api_cert=$root$(api_flag kubelet-client-certificate) api_key=$root$(api_flag kubelet-client-key)
+	set -- -H 'Content-Type: application/json' -d '{"spec":{"resourceAttributes":{"verb":"*","group":"*","resource":"*"}}}' \
+		"$api_url/apis/authorization.k8s.io/v1/selfsubjectaccessreviews"
+	lacks_permission "$@" || return 0
+	case $(curl_as admin.conf -m 3 "$@") in
+	'') echo missing ;;
+	*201 | *403) echo forbidden ;;
+	*) echo invalid ;;
+	esac
 }
 
 referenced_paths() { # print every path that appears in flags, environments and configuration files
@@ -161,6 +186,7 @@ manifests=${manifests%/}
 	printf '%s' "${members%.}"
 	cluster=$(kubeadm_config)
 	printf '%s\n' "$cluster" | section kubeadm-config
+	api_rejection 2>/dev/null | section api-rejection
 	! command -v more_facts >/dev/null || more_facts | section more
 	there=$(paths 2>/dev/null)
 	printf '%s\n' "$there" | section paths

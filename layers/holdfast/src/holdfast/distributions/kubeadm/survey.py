@@ -82,6 +82,7 @@ def read_survey(node: str, result: CommandResult, *, asked_at: datetime, read_at
         etcd_unit=member.unit,
         events_unit=member.events_unit,
         apiserver=layout,
+        admin_problem=output.get("api-rejection", "").strip(),
         static_pod_path=static_pod_folder if static_pod_folder in paths.folders else None,
         kubernetes_version=(apiserver.version if apiserver else "")
         or kubelet_version(about.get("kubelet_version", "")),
@@ -250,6 +251,7 @@ def node_findings(surveys: tuple[NodeSurvey, ...], facts: EtcdFacts) -> tuple[Fi
         *checks.check_tools(surveys),
         *checks.check_etcd_tools(surveys),
         *checks.check_queryable(surveys),
+        *checks.check_api_permissions(surveys),
         *checks.check_clocks(surveys),
         *checks.check_unsurveyed_members(surveys, facts),
         *_topologies(surveys),

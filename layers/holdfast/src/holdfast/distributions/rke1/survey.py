@@ -136,7 +136,8 @@ def _apiserver_layout(container: Container, etcd: EtcdLayout | None, ssl: str) -
     """Return the API server's layout.
 
     The server listens on all addresses, and its certificate covers etcd's advertised address and 127.0.0.1. The hosts
-    have no admin certificate, so Holdfast uses kubelet's certificate, which is allowed to read nodes.
+    have no admin certificate, so Holdfast uses kubelet's. For what that may not do, node/api.sh reads the
+    administrator's from the cluster.
     """
     path = flags(container.arguments).get("encryption-provider-config", "")
     host = urlsplit(etcd.client_urls[0]).netloc.rpartition(":")[0] if etcd else "127.0.0.1"

@@ -23,8 +23,7 @@ damage() { # "NODE..." COMMAND
 
 all="n1 n2 n3"
 corrupt='dd if=/dev/zero of=/var/lib/etcd/member/snap/db bs=4096 count=64 conv=notrunc status=none'
-client=/etc/kubernetes/pki/apiserver-kubelet-client
-curl="curl -fsS -o /dev/null -m 10 --cacert /etc/kubernetes/pki/ca.crt --cert $client.crt --key $client.key"
+curl="curl -fsS -o /dev/null -m 10 --cacert /etc/kubernetes/pki/ca.crt --cert /etc/operator.pem"
 
 case ${1:-} in
 kubelet)

@@ -7,10 +7,9 @@ from typing import Any
 
 from holdfast.errors import PermanentError
 from holdfast.local.machines.kubeadm import KubeadmMachine
-from holdfast.local.machines.kubeadm_files import API_PORT, PKI
+from holdfast.local.machines.kubeadm_files import API_PORT, OPERATOR_CLIENT, PKI
 
 TIMEOUT_S = 10.0
-_CLIENT = f"{PKI}/apiserver-kubelet-client"
 
 
 class ConfigMaps:
@@ -20,7 +19,7 @@ class ConfigMaps:
         self._node = node
         self._tls = ssl.create_default_context(cafile=node.path(f"{PKI}/ca.crt"))
         self._tls.verify_flags &= ~ssl.VERIFY_X509_STRICT  # the test CAs have no key identifier
-        self._tls.load_cert_chain(node.path(f"{_CLIENT}.crt"), node.path(f"{_CLIENT}.key"))
+        self._tls.load_cert_chain(node.path(OPERATOR_CLIENT))
 
     def read(self, namespace: str, name: str) -> dict[str, str] | None:
         """Return the ConfigMap's data, or None if it does not exist."""

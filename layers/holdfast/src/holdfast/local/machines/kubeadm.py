@@ -20,6 +20,7 @@ from holdfast.local.machines.kubeadm_files import (
     KUBELET_CLIENT_DATED,
     KUBELET_CONFIG,
     MANIFESTS,
+    OPERATOR_CLIENT,
     Authorities,
     Member,
     apiserver_manifest,
@@ -30,6 +31,7 @@ from holdfast.local.machines.kubeadm_files import (
     kubeconfigs,
     kubelet_client,
     kubelet_files,
+    operator_client,
     pki,
 )
 from holdfast.local.machines.machine import Machine
@@ -72,6 +74,7 @@ class KubeadmMachine(Machine):
         self.encryption_key = encryption_key
         files = pki(authorities, self.name, self.address) | kubelet_files()
         files |= kubeconfigs(authorities, self.name, self.address) | controller_manifests()
+        files[OPERATOR_CLIENT] = operator_client(authorities)
         files[KUBELET_CLIENT_DATED] = kubelet_client(authorities, self.name)
         files[f"{MANIFESTS}/kube-apiserver.yaml"] = apiserver_manifest(member, encryption=encryption_key is not None)
         if encryption_key is not None:

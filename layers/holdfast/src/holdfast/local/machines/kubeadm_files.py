@@ -17,6 +17,8 @@ ENCRYPTION = "/etc/kubernetes/enc/encryption.yaml"
 KUBELET_CONFIG = "/var/lib/kubelet/config.yaml"
 KUBELET_CLIENT = "/var/lib/kubelet/pki/kubelet-client-current.pem"
 KUBELET_CLIENT_DATED = "/var/lib/kubelet/pki/kubelet-client-2026-11-20-15-43-00.pem"
+# Not one of kubeadm's files: an administrator's certificate and key, for the demo's and the tests' own requests.
+OPERATOR_CLIENT = "/etc/operator.pem"
 API_PORT = 6443
 _COMPONENTS = ("kube-apiserver", "kube-controller-manager", "kube-scheduler")
 # Kubernetes' superuser group.
@@ -75,10 +77,8 @@ def pki(authorities: Authorities, node: str, address: str) -> dict[str, str]:
         files |= _key_pair_files(name, KeyPair(authority.certificate, _key_pem(authority.private_key)))
     for name, pair in (
         ("apiserver", authorities.kubernetes.issue_member("kube-apiserver", address=address)),
-        (
-            "apiserver-kubelet-client",
-            authorities.kubernetes.issue_client("kube-apiserver-kubelet-client", group=MASTERS),
-        ),
+        # Without a group, as kubeadm has issued it since 1.33.12, 1.34.8, 1.35.5 and 1.36.1.
+        ("apiserver-kubelet-client", authorities.kubernetes.issue_client("kube-apiserver-kubelet-client")),
         ("front-proxy-client", authorities.front_proxy.issue_client("front-proxy-client")),
         ("apiserver-etcd-client", authorities.etcd.issue_client("kube-apiserver-etcd-client")),
         ("etcd/server", authorities.etcd.issue_member(node, address=address)),
@@ -96,6 +96,11 @@ def _key_pair_files(name: str, pair: KeyPair) -> dict[str, str]:
 def kubelet_client(authorities: Authorities, node: str) -> str:
     """Return the kubelet's client certificate and key. The kubelet keeps both in one file, behind a symlink."""
     pair = authorities.kubernetes.issue_client(f"system:node:{node}", group="system:nodes")
+    return pair.certificate + pair.key
+
+
+def operator_client(authorities: Authorities) -> str:
+    pair = authorities.kubernetes.issue_client("operator", group=MASTERS)
     return pair.certificate + pair.key
 
 

@@ -6,8 +6,7 @@ send_write() { # METHOD PATH JSON: print the HTTP status, or 000
 	type=application/json
 	[ "$1" != PATCH ] || type=application/merge-patch+json
 	[ "$(uptime_s)" -lt $last_s ] || { echo 000 && return; }
-	curl -q -s -g -m 12 --noproxy '*' --cacert "$api_ca" --cert "$api_cert" --key "$api_key" -A holdfast \
-		-X "$1" -H "Content-Type: $type" -d "$3" -o /dev/null -w '%{http_code}' "$api_url$2" </dev/null
+	api_curl -m 12 -X "$1" -H "Content-Type: $type" -d "$3" "$api_url$2" | tail -n 1
 }
 failed=$(printf '%s\n' "$writes" | {
 	line=0 comma=""

@@ -2,16 +2,12 @@
 # Wait until the node renews its lease and is Ready.
 # Variables: api_url, api_ca, api_cert, api_key, node_name, limit_s.
 renewed=""
-renew_time() {
-	lease=$(ask_api GET "/apis/coordination.k8s.io/v1/namespaces/kube-node-lease/leases/$node_name" 2>&1) ||
-		{ printf '%s' "$lease" && return 1; }
-	printf '%s' "$lease" | sed -n 's/.*"renewTime": *"\([^"]*\)".*/\1/p'
-}
 node_is_ready() {
-	now=$(renew_time) || { output=$now && return 1; }
+	try_api GET "/apis/coordination.k8s.io/v1/namespaces/kube-node-lease/leases/$node_name" || return 1
+	now=$(printf '%s' "$output" | sed -n 's/.*"renewTime": *"\([^"]*\)".*/\1/p')
 	: "${renewed:=$now}"
 	[ "$now" != "$renewed" ] || { output="its lease has not been renewed since $now" && return 1; }
-	output=$(ask_api GET "/api/v1/nodes/$node_name" 2>&1) || return 1
+	try_api GET "/api/v1/nodes/$node_name" || return 1
 	printf '%s' "$output" | tr -d ' ' | grep -q '"type":"Ready","status":"True"\|"status":"True","type":"Ready"' ||
 		{ output="it is not Ready" && return 1; }
 }

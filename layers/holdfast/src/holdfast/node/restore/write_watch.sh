@@ -5,20 +5,17 @@ all=/api/v1/namespaces/kube-system/configmaps
 object="{\"kind\":\"ConfigMap\",\"apiVersion\":\"v1\",\"metadata\":{\"name\":\"holdfast-restore\"},\"data\":{\"run\":\"$run\"}}"
 write_configmap() {
 	output=$(ask_api DELETE "$all/holdfast-restore" 2>&1)
-	output=$(ask_api GET "$all?limit=1" 2>&1) || return 1
+	try_api GET "$all?limit=1" || return 1
 	before=$(printf '%s' "$output" | sed 's/"items".*//' | sed -n 's/.*"resourceVersion": *"\([0-9]*\)".*/\1/p')
-	output=$(ask_api POST "$all" "$object" 2>&1)
+	try_api POST "$all" "$object"
 }
 watch_sees_write() {
-	output=$(ask_api GET "$all?watch=1&fieldSelector=metadata.name%3Dholdfast-restore&resourceVersion=$before&timeoutSeconds=2" 2>&1)
+	try_api GET "$all?watch=1&fieldSelector=metadata.name%3Dholdfast-restore&resourceVersion=$before&timeoutSeconds=2"
 	case $output in *'"ADDED"'*"$run"*) ;; *) return 1 ;; esac
 }
 reaches_admission() { # a webhook's pods may be on a dead worker, which is no fault of the restore
 	write_configmap && return
-	# ask_api hides the body of an error.
-	webhook=$(curl -q -s -g -m 15 --noproxy '*' --cacert "$api_ca" --cert "$api_cert" --key "$api_key" \
-		-H 'Content-Type: application/json' -d "$object" "$api_url$all?dryRun=All" 2>/dev/null |
-		sed -En 's/.*(calling|admission) webhook \\*"([A-Za-z0-9._-]+).*/\2/p' | head -n 1)
+	webhook=$(printf '%s\n' "$output" | sed -En 's/.*(calling|admission) webhook \\*"([A-Za-z0-9._-]+).*/\2/p' | head -n 1)
 	[ -n "$webhook" ]
 }
 webhook=""
@@ -29,5 +26,5 @@ if [ -n "$webhook" ]; then
 	exit 0
 fi
 wait_for watch_sees_write || stopped_by api_watch_silent "watching ConfigMaps from revision $before" "$output"
-output=$(ask_api DELETE "$all/holdfast-restore" 2>&1) || stopped_by api_write_failed "removing the ConfigMap" "$output"
+try_api DELETE "$all/holdfast-restore" || stopped_by api_write_failed "removing the ConfigMap" "$output"
 result '{"wrote":true,"seen":true}'

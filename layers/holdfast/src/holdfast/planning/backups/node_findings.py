@@ -9,6 +9,18 @@ from holdfast.planning.backups.node_requirements import disk_space_problem, etcd
 
 # Presigned URLs fail at a skew of 15 minutes; certificates and leases are affected sooner.
 CLOCK_SKEW_WARN_S = 30
+_ADMIN_PROBLEMS = {
+    "missing": ("is missing or has no client certificate", "Copy the file from another control-plane node."),
+    "invalid": ("has a certificate that the API server rejects", "Run on the node: kubeadm certs renew admin.conf"),
+    "forbidden": (
+        "is not bound to cluster-admin",
+        (
+            "Unless a restore is about to bring the binding back, run on the first control-plane node: kubectl "
+            "--kubeconfig /etc/kubernetes/super-admin.conf create clusterrolebinding kubeadm:cluster-admins "
+            "--clusterrole cluster-admin --group kubeadm:cluster-admins"
+        ),
+    ),
+}
 
 
 def sort_findings(findings: Iterable[Finding]) -> tuple[Finding, ...]:
@@ -77,6 +89,18 @@ def check_queryable(surveys: tuple[NodeSurvey, ...]) -> Iterator[Finding]:
                 "member_not_asked",
                 f"{survey.node}: cannot query its etcd: {survey.etcd_problem}",
                 "Check etcd's manifest or flags on that node. The backup will use another member.",
+            )
+
+
+def check_api_permissions(surveys: tuple[NodeSurvey, ...]) -> Iterator[Finding]:
+    """Warn if the last steps of a restore would be forbidden. The restore itself may bring back what is missing."""
+    for problem, (text, hint) in _ADMIN_PROBLEMS.items():
+        if nodes := [survey.node for survey in surveys if survey.admin_problem == problem]:
+            yield warn(
+                "api_forbidden",
+                f"{', '.join(nodes)}: /etc/kubernetes/admin.conf {text}; without an administrator's permissions, a "
+                "restore or a replacement fails at its final checks",
+                hint,
             )
 
 

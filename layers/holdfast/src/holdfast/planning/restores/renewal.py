@@ -14,20 +14,21 @@ from holdfast.planning.timeouts import TIMEOUT_MARGIN_S
 
 # Certificates that expire within this time would take the restored control plane down again.
 MIN_CERTIFICATE_VALIDITY = timedelta(days=1)
+_ADMIN_KUBECONFIG = "/etc/kubernetes/admin.conf"  # the run's last steps call the API server with it
 _VALID_DAYS = 365  # as kubeadm issues them
 
 
 def renewal_for(
     driver: MemberRestorer, backup: ChosenBackup, bundle: SecretsBundle | None, now: datetime
 ) -> Renewal | None:
-    """Return what to renew, or None if the control plane can run on the bundle's certificates.
+    """Return what to renew, or None if the control plane and the restore can run on the bundle's certificates.
 
     Once one has to be renewed, so are those that would soon follow it, and those in the administrators' kubeconfigs.
     """
     survey = backup.survey_of(bundle.node) if bundle else None
     if bundle is None or survey is None:
         return None
-    used = set(driver.certificates(survey))
+    used = {*driver.certificates(survey), _ADMIN_KUBECONFIG}
     leaves = [each for each in bundle.certificates if not each.is_ca]
     if not any(each.path in used and each.not_after <= now + MIN_CERTIFICATE_VALIDITY for each in leaves):
         return None

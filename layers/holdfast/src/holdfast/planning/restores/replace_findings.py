@@ -9,6 +9,7 @@ from holdfast.models.etcd import Member
 from holdfast.models.node import NodeSurvey
 from holdfast.models.plan import Finding, info, refuse, warn
 from holdfast.models.restore import ChangeRequest
+from holdfast.planning.backups.node_findings import check_api_permissions
 from holdfast.planning.restores.observed_cluster import ChosenBackup, ObservedCluster, node_names, with_restored_layout
 from holdfast.planning.restores.quorum import Tally, healthy_voters, tally
 from holdfast.planning.restores.restore_backup_checks import check_bundled_certificates, check_expiries, check_signature
@@ -103,6 +104,7 @@ def replacement_findings(
         *unknown_node(spec, observed, node),
         *_unreachable_nodes(spec, observed, node),
         *check_root_access(observed),
+        *check_api_permissions(observed.surveys),
         *check_unfinished_restores(observed),
         *quorum_loss(node, forecast, _RESTORE_HINT.format(spec.id)),
         *check_member_health(observed, node, forecast),

@@ -25,6 +25,10 @@ _DAMAGED: dict[str, str] = {
     ),
 }
 _PERMANENT: dict[str, str] = {
+    "api_forbidden": (
+        "Make `kubectl --kubeconfig /etc/kubernetes/admin.conf auth can-i '*' '*'` succeed on the node. "
+        "`holdfast cluster check` names the repair."
+    ),
     "api_not_ready": "Check the API server's log in /var/log/pods on the node.",
     "api_watch_silent": "Check the API server and etcd logs in /var/log/pods on the node.",
     "api_write_failed": "Check admission webhooks first: one whose service is down rejects every write.",

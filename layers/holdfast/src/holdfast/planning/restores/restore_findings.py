@@ -8,7 +8,7 @@ from holdfast.models.cluster import ClusterSpec
 from holdfast.models.etcd import EndpointFailure
 from holdfast.models.plan import Finding, info, refuse
 from holdfast.models.restore import Allowance, ChangeRequest
-from holdfast.planning.backups.node_findings import sort_findings
+from holdfast.planning.backups.node_findings import check_api_permissions, sort_findings
 from holdfast.planning.restores import restore_backup_checks as backup_checks
 from holdfast.planning.restores import restore_node_checks as node_checks
 from holdfast.planning.restores import restore_version_checks as version_checks
@@ -44,6 +44,7 @@ def _run_checks(
     yield from node_checks.check_reachability(spec, observed, backup)
     yield from node_checks.check_data_ownership(observed)
     yield from node_checks.check_root_access(observed)
+    yield from check_api_permissions(observed.surveys)
     yield from node_checks.check_unfinished_restores(observed)
     yield from backup_checks.check_bundles(driver, spec, observed, backup, request)
     yield from node_checks.check_layouts(observed, backup, request)

@@ -19,6 +19,7 @@ from holdfast.local.machines.apiserver.store import CompactedError, StoreUnavail
 from holdfast.local.machines.apiserver.tables import table
 
 _PUBLIC_PATHS = ("/readyz", "/livez", "/healthz", "/version")
+_ACCESS_REVIEWS = "/apis/authorization.k8s.io/v1/selfsubjectaccessreviews"
 _MASTERS, _NODES = "system:masters", "system:nodes"
 _NODE_RESOURCES = ("nodes", "leases", "pods", "certificatesigningrequests")
 # The OpenShift user that requests a node's first certificate.
@@ -78,6 +79,9 @@ class Handler(BaseHTTPRequestHandler):
             document = discovery_document(url.path)
             if document is not None and user.groups:
                 return self._send(document)
+            if url.path == _ACCESS_REVIEWS:  # Holdfast only asks whether everything is allowed
+                review = {"kind": "SelfSubjectAccessReview", "status": {"allowed": _MASTERS in user.groups}}
+                return self._send(review, 201)
             route = _route(url.path)
             _authorize(user, self.command, route)
             self._serve(route, query, payload, user)
