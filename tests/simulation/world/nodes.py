@@ -79,6 +79,7 @@ class Nodes(MemoryTransport):
         self._upgrades = 0
         self.readable_files: set[str] = set()  # the hosts whose database file survives a crash
         self.readable_logs: set[str] = set()  # the same for the write-ahead log
+        self.damaged_files: set[str] = set()  # those of `readable_files` whose file is there, but damaged
         self._rebuilt: dict[str, Etcd] = {}
         self._surveys: dict[str, dict[str, str]] = {}
 
@@ -158,7 +159,8 @@ class Nodes(MemoryTransport):
         command = replace(command, values={"member_id": "0", **command.values})
         member = {"member_id": f"{host.data.member_id(host.name):x}"}
         is_log = command.values.get("database_file", "").endswith("/wal")
-        if "database_file" in command.values and not is_log and host.name in self.readable_logs - self.readable_files:
+        damaged = self.damaged_files | (self.readable_logs - self.readable_files)
+        if "database_file" in command.values and not is_log and host.name in damaged:
             raise ScriptError("node_snapshot_damaged")
         file = uploaded_log(host.data.write_ahead_log(host.name)) if is_log else host.data.snapshot()
         uploader = FakeNodes(self._services(), snapshot_file=file, edit=lambda report: report | member)
@@ -197,7 +199,7 @@ class Nodes(MemoryTransport):
         report: Report = {"service": "up" if host.has_kubelet else "down", "runtime": "up", "api": api}
         if host.data is None or host.runs(ETCD):
             return report
-        if host.name in self.readable_files:
+        if host.name in self.readable_files - self.damaged_files:
             return report | {"data": "sound", "revision": host.data.revision}
         return report | ({"data": "damaged"} if host.crashed else {})
 

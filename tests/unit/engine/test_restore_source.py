@@ -7,6 +7,8 @@ from pathlib import Path
 import pytest
 
 from builders.cluster_life import CLUSTER, ClusterLife, cluster_life
+from holdfast.engine.restore.run_state import find_record, load_plan, run_of
+from holdfast.models.restore_source import RestoreSource
 
 
 @pytest.fixture
@@ -25,6 +27,34 @@ def crash(life: ClusterLife, *names: str) -> None:
 def refusal(life: ClusterLife, *words: str) -> str:
     error = life.outcome(life.request(*words)).error
     return error.code if error else ""
+
+
+def planned_source(life: ClusterLife, run: str) -> RestoreSource:
+    record = find_record(life.world.services, CLUSTER, run)
+    assert record
+    source = load_plan(life.world.services, run_of(record)).source
+    assert source
+    return source
+
+
+@pytest.mark.parametrize(
+    ("state", "kind"),
+    [("survivor", "member"), ("stopped", "file"), ("damaged", "backup"), ("stale", "backup"), ("logged", "wal")],
+)
+def test_a_dry_run_predicts_the_source_of_the_run(life: ClusterLife, state: str, kind: str) -> None:
+    old, nodes = deepcopy(life.cluster.etcd), life.world.nodes
+    life.create("configmaps/work", 3)
+    if state == "stale":
+        life.back_up()
+        for host in life.cluster.hosts.values():
+            host.data = old
+    if state in ("damaged", "logged"):
+        nodes.damaged_files = set(life.cluster.hosts)
+    if state == "logged":
+        nodes.readable_logs = set(life.cluster.hosts)
+    crash(life, *(("n2", "n3") if state == "survivor" else ()))
+    predicted = life.run("restore", "plan", CLUSTER, "-o", "json").value["plan"]["source"]["kind"]
+    assert (predicted, planned_source(life, life.request()).kind) == (kind, kind)
 
 
 @pytest.mark.parametrize("down", [("n2", "n3"), ("n1", "n2", "n3")])

@@ -40,6 +40,7 @@ from holdfast.planning.restores.source_choice import (
     history_problem,
     logs_on_nodes,
     newest_copy,
+    predict_source,
     reads_nodes,
     standing_problem,
     stored_alternative,
@@ -144,31 +145,22 @@ def preview_source(
     search = _new_search(services, spec, observed)
     if not reads_nodes(planner_of(spec.driver), observed):
         return _vendor_or_stored(spec, request, observed, search)
-    found, has_logs = data_on_nodes(observed), bool(logs_on_nodes(observed)) and not observed.lost_data
-    revisions = {each.node: each.status.revision for each in found if each.status and each.status.revision}
-    problems = {
-        node: text for node, revision in revisions.items() if (text := history_problem(node, revision, search.history))
-    }
-    rejected = tuple(f"{node} {text}" for node, text in problems.items())
-    if len(problems) == len(found) and not has_logs:
-        return without_own_data(request, search.stored, rejected)
+    predicted = predict_source(planner_of(spec.driver), observed, search.history)
+    if predicted.source is None:
+        return without_own_data(request, search.stored, predicted.rejected)
     ranked = read_standings(services.reader, spec.id, services.clock(), drills=False)
     candidates = filter(None, (choose_latest(ranked).chosen, *(each for each in ranked if each.can_be_latest)))
     stand_in = load_first_usable(services, candidates, lambda _: True)
     if stand_in is None:
         hint = f"Start the run, which saves the nodes' data and shows its plan: holdfast restore run {spec.id} --wait"
         raise PermanentError("no_verified_backup", f"a dry run needs a backup, and {spec.id} has none", hint=hint)
-    revision, node = max(
-        ((revision, node) for node, revision in revisions.items() if node not in problems), default=(0, "")
-    )
-    return RestoreSource(
-        kind="member" if node else "wal" if has_logs else "file",
-        node=node,
-        backup=stand_in.manifest.backup_id,
-        revision=revision,
-        rejected=rejected,
-        alternatives=stored_alternative(spec.id, search.stored),
-        is_quorum_restore=request.quorum,
+    return predicted.source.model_copy(
+        update={
+            "backup": stand_in.manifest.backup_id,
+            "rejected": predicted.rejected,
+            "alternatives": stored_alternative(spec.id, search.stored),
+            "is_quorum_restore": request.quorum,
+        }
     )
 
 
@@ -183,14 +175,13 @@ def _new_search(services: Services, spec: ClusterSpec, observed: ObservedCluster
 def _vendor_or_stored(
     spec: ClusterSpec, request: ChangeRequest, observed: ObservedCluster, search: SourceSearch
 ) -> RestoreSource:
-    """The vendor's script takes the data unverified, so it is chosen only for a member that runs and has kept up."""
-    survivor = "" if observed.voters().has_quorum else planner_of(spec.driver).quorum_survivor(observed)
-    status = next((each.status for each in data_on_nodes(observed) if each.node == survivor), None)
-    problem = history_problem(survivor, status.revision, search.history) if status else ""
-    if status and not problem:
-        return RestoreSource(kind="vendor", node=survivor, alternatives=stored_alternative(spec.id, search.stored))
-    source = without_own_data(request, search.stored, [f"{survivor} {problem}"] if problem else [])
-    if not survivor or problem:
+    planner = planner_of(spec.driver)
+    predicted = predict_source(planner, observed, search.history)
+    if predicted.source:
+        return predicted.source.model_copy(update={"alternatives": stored_alternative(spec.id, search.stored)})
+    source = without_own_data(request, search.stored, predicted.rejected)
+    survivor = "" if observed.voters().has_quorum else planner.quorum_survivor(observed)
+    if not survivor or predicted.rejected:
         return source
     unchecked = f"the data on {survivor}, which may be newer but is unchecked: holdfast restore run {spec.id} --quorum"
     return source.model_copy(update={"alternatives": (unchecked, *source.alternatives)})

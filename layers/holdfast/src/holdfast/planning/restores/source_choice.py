@@ -8,6 +8,7 @@ from collections.abc import Iterator, Sequence
 from dataclasses import dataclass
 
 from holdfast.errors import PermanentError, RefusedError
+from holdfast.facts.etcd_log import shows_damaged_data
 from holdfast.models.etcd import MemberStatus
 from holdfast.models.plan import Finding, info, warn
 from holdfast.models.restore import ChangeRequest, RestorePlan
@@ -34,6 +35,14 @@ class NodeData:
     file: str | None
     status: MemberStatus | None = None
     is_log: bool = False  # `file` is the folder of the write-ahead log
+
+
+@dataclass(frozen=True)
+class Prediction:
+    """`source` is the nodes' own data, or None if a restore would use what is stored. `rejected` says why."""
+
+    source: RestoreSource | None
+    rejected: tuple[str, ...] = ()
 
 
 def needs_source(planner: Planner, request: ChangeRequest) -> bool:
@@ -86,6 +95,51 @@ def reads_nodes(planner: Planner, observed: ObservedCluster) -> bool:
     """Return whether a restore that names no backup uploads the nodes' data, rather than leave it to a vendor."""
     has_stopped = not observed.etcds and bool(logs_on_nodes(observed))
     return planner.restores_own_data or (planner.restores_stopped_data and has_stopped)
+
+
+def predict_source(planner: Planner, observed: ObservedCluster, history: OwnHistory) -> Prediction:
+    """Predict what a restore that names no backup will choose. Only that run reads and verifies the nodes' data."""
+    if not reads_nodes(planner, observed):
+        return _predict_vendor(planner, observed, history)
+    usable: list[tuple[int, bool, str]] = []
+    rejected: tuple[str, ...] = ()
+    for data in data_on_nodes(observed):
+        revision, problem = _probed(observed, data)
+        if revision:
+            problem = history_problem(data.node, revision, history)
+        if problem:
+            rejected += (f"{data.node} {problem}",)
+        else:
+            usable.append((revision, data.status is not None, data.node))
+    revision, is_running, node = max(usable, key=lambda each: each[:2], default=(0, False, ""))
+    if is_running and revision:
+        return Prediction(RestoreSource(kind="member", node=node, revision=revision), rejected)
+    if logs_on_nodes(observed) and not observed.lost_data:
+        return Prediction(RestoreSource(kind="wal"), rejected)
+    return Prediction(RestoreSource(kind="file") if usable else None, rejected)
+
+
+def _probed(observed: ObservedCluster, data: NodeData) -> tuple[int, str]:
+    """Return a database's revision, or 0 if it is unknown, and the damage that its node has noticed."""
+    if data.status:
+        return data.status.revision, ""
+    probe = observed.facts[data.node].health
+    if probe and probe.data == "sound":
+        return probe.revision, ""
+    if probe and (probe.data == "damaged" or shows_damaged_data(probe.etcd_log)):
+        return 0, "has a damaged database"
+    return 0, ""
+
+
+def _predict_vendor(planner: Planner, observed: ObservedCluster, history: OwnHistory) -> Prediction:
+    """The vendor's script takes the data unverified, so it is chosen only for a member that runs and has kept up."""
+    survivor = "" if observed.voters().has_quorum else planner.quorum_survivor(observed)
+    status = next((each.status for each in data_on_nodes(observed) if each.node == survivor), None)
+    if status is None:
+        return Prediction(None)
+    if problem := history_problem(survivor, status.revision, history):
+        return Prediction(None, (f"{survivor} {problem}",))
+    return Prediction(RestoreSource(kind="vendor", node=survivor))
 
 
 def newest_of_own_history(ranked: Sequence[Standing]) -> Standing | None:
