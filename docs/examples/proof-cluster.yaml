@@ -15,6 +15,10 @@ Parameters:
     Type: String
     Default: ""
     Description: A subnet that reaches the internet, through public addresses or a NAT gateway (default - a default subnet)
+  InstanceType:
+    Type: String
+    Default: c7i-flex.large
+    Description: An x86-64 type with at least 2 CPUs and 2 GB of memory
   Image:
     Type: AWS::SSM::Parameter::Value<AWS::EC2::Image::Id>
     Default: /aws/service/ami-amazon-linux-latest/al2023-ami-kernel-default-x86_64
@@ -52,7 +56,7 @@ Resources:
     Type: AWS::EC2::Instance
     Properties:
       ImageId: !Ref Image
-      InstanceType: t3.medium
+      InstanceType: !Ref InstanceType
       IamInstanceProfile: !Ref Profile
       SubnetId: !If [HasSubnet, !Ref SubnetId, !Ref AWS::NoValue]
       SecurityGroupIds: [!GetAtt SecurityGroup.GroupId]

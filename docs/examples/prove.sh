@@ -1,7 +1,7 @@
 #!/usr/bin/env bash
 # Prove a Holdfast installation: create a throw-away cluster, back it up, delete some of its data, restore it, check the
 # data, and remove the cluster. See docs/install.md.
-# usage: prove.sh [--subnet SUBNET_ID]
+# usage: prove.sh [--subnet SUBNET_ID] [--instance-type TYPE]
 # shellcheck disable=SC2317 # `step` and the traps call these functions
 set -uo pipefail
 export AWS_PAGER=""
@@ -10,6 +10,7 @@ KUBECTL="kubectl --kubeconfig /etc/kubernetes/admin.conf --namespace default"
 BOOT_LIMIT_S=900
 
 name=holdfast-proof-$(od -An -N4 -tx1 /dev/urandom | tr -d ' \n')
+instance_type=c7i-flex.large # accounts on AWS's Free plan may launch it
 subnet="" instance="" restore="" has_stack="" has_cluster="" running="" report="" runs="" result=FAILED caveats=""
 
 stop() { # EXIT_CODE MESSAGE
@@ -68,10 +69,10 @@ ask() {
 	local answer
 	cat <<END
 This proves the Holdfast stack $stack in $region. It creates the stack $name, with one
-t3.medium instance and a Kubernetes cluster on it. It backs that cluster up, restores it and removes it, and changes no
+$instance_type instance and a Kubernetes cluster on it. It backs that cluster up, restores it and removes it, and changes no
 other.
 
-Expect about 20 minutes, and less than one US dollar. The instance costs about 0.06 dollars an hour, and is set to
+Expect about 20 minutes, and less than one US dollar. The default type costs about 0.10 dollars an hour, and is set to
 terminate itself after two hours. The cluster's backups, a few megabytes, stay in Holdfast's buckets. The people whom
 Holdfast notifies will hear of the restore, and a run that fails or is aborted raises an alarm.
 END
@@ -106,12 +107,13 @@ create_cluster() {
 	removal_commands
 	has_stack=1
 	aws cloudformation create-stack --stack-name "$name" --template-body "file://$TEMPLATE" --capabilities CAPABILITY_IAM \
-		--parameters "ParameterKey=HoldfastStack,ParameterValue=$stack" \
+		--parameters "ParameterKey=HoldfastStack,ParameterValue=$stack" "ParameterKey=InstanceType,ParameterValue=$instance_type" \
 		${subnet:+"ParameterKey=SubnetId,ParameterValue=$subnet" "ParameterKey=VpcId,ParameterValue=$vpc"} >/dev/null || return
 	if ! aws cloudformation wait stack-create-complete --stack-name "$name"; then
 		aws cloudformation describe-stack-events --stack-name "$name" --output text \
 			--query "StackEvents[?ResourceStatus=='CREATE_FAILED'].[LogicalResourceId,ResourceStatusReason]" >&2
 		echo "If the account has no default VPC, pass --subnet SUBNET_ID." >&2
+		echo "If the region, zone or account does not offer $instance_type, pass --instance-type TYPE (x86-64, 2 CPUs, 2 GB)." >&2
 		return 1
 	fi
 	instance=$(aws cloudformation describe-stacks --stack-name "$name" --output text \
@@ -208,6 +210,17 @@ for run in reversed(json.load(sys.stdin)["runs"]):
     print("run:", run["job"], run["status"], *([error["code"], "in phase", run["progress"]["phase"]] if error else []))' 2>/dev/null
 }
 
+expected_mail() {
+	cat <<END
+
+This script cannot read your mail. If NotificationEmail is set, these messages must have arrived there:
+  Holdfast: backup of $name succeeded
+  Holdfast: approve or deny the restore of $name
+  Holdfast: restore of $name succeeded
+If one is missing, a failure would not reach you either. To see whether the subscription is confirmed: holdfast doctor
+END
+}
+
 abandon_clean_up() {
 	printf '\nThe clean-up was interrupted. Remove what is left:\n' >&2
 	removal_commands >&2
@@ -226,6 +239,7 @@ finish() {
 	[ -z "$has_stack" ] || step "delete the instance" delete_stack || caveats+=", but the stack $name is not deleted"
 	[[ $caveats != *"$name"* ]] || { printf '\nRemove what is left:\n' && removal_commands; }
 	[ -z "$runs" ] || printf '\nAny backups stay in s3://%s/%s/ and in the secrets bucket.\n' "$bucket" "$name"
+	[ $result != passed ] || expected_mail
 	printf '\nThis report has no secrets, account ids or addresses, so you can share it.\n\n'
 	printf 'Holdfast %s in %s, FourEyes=%s\n%s' "$release" "$region" "$four_eyes" "$report"
 	[ -z "$runs" ] || echo "$runs"
@@ -233,13 +247,17 @@ finish() {
 	[ "$result$caveats" = passed ] || exit 1
 }
 
-case "$#:${1:-}" in
-0:) ;;
-2:--subnet) if [ -n "$2" ]; then subnet=$2; else stop 2 "--subnet is empty"; fi ;;
-1:--subnet=?*) subnet=${1#*=} ;;
-1:-h | 1:--help) sed -n '2,4s/^# //p' "$0" && exit ;;
-*) stop 2 "usage: prove.sh [--subnet SUBNET_ID]. It takes no cluster, because it restores only one that it has created." ;;
-esac
+while [ $# -gt 0 ]; do
+	case $1 in
+	--subnet=* | --instance-type=*) set -- "${1%%=*}" "${1#*=}" "${@:2}" ;;
+	--subnet | --instance-type) ;;
+	-h | --help) sed -n '2,4s/^# //p' "$0" && exit ;;
+	*) stop 2 "$(sed -n '4s/^# //p' "$0"). It takes no cluster, because it restores only one that it has created." ;;
+	esac
+	[ -n "${2:-}" ] || stop 2 "$1 is empty"
+	if [ "$1" = --subnet ]; then subnet=$2; else instance_type=$2; fi
+	shift 2
+done
 for program in holdfast aws python3; do command -v $program >/dev/null || stop 2 "$program is not on PATH"; done
 [ -f "$TEMPLATE" ] || stop 2 "$TEMPLATE is missing; keep it next to this script"
 read_installation
