@@ -10,7 +10,7 @@ Parameters:
   NotificationEmail:
     Type: String
     Default: ""
-    Description: Email address for notifications and alarms. AWS asks it to confirm two subscriptions. Empty for none.
+    Description: Email address for notifications and alarms. AWS asks it to confirm the subscription. Empty for none.
   NotifyRoutine:
     Type: String
     Default: "no"
@@ -301,6 +301,7 @@ Conditions:
   HasAmazonQ: !Or [!Condition HasAmazonQInTeams, !Condition HasAmazonQInSlack]
   HasWebhook: !Not [!Equals [!Ref WebhookSecret, ""]]
   HasEmail: !Not [!Equals [!Ref NotificationEmail, ""]]
+  MailsEverything: !And [!Condition HasEmail, !Equals [!Ref NotifyRoutine, "yes"]]
   FiltersEmail: !And [!Condition HasEmail, !Equals [!Ref NotifyRoutine, "no"]]
   NamesSnapshotsBucket: !Not [!Equals [!Ref SnapshotsBucketName, ""]]
   NamesSecretsBucket: !Not [!Equals [!Ref SecretsBucketName, ""]]
@@ -1028,15 +1029,14 @@ Resources:
 
   EmailSubscription:
     Type: AWS::SNS::Subscription
-    Condition: HasEmail
+    Condition: MailsEverything
     Properties:
       TopicArn: !Ref Topic
       Protocol: email
       Endpoint: !Ref NotificationEmail
-      FilterPolicy: !If [FiltersEmail, {audience: [people]}, !Ref AWS::NoValue]
 
-  # Alarms have no message attributes, so SNS drops them for any subscription with a filter, even "exists": false.
-  # They reach the email address through this topic instead, except for those whose cause Holdfast announces itself.
+  # What people get by email: alarms, and Holdfast's messages for them. No subscription has a filter, because SNS would
+  # drop every alarm (they have no attributes) and every outcome (one of its attributes holds JSON).
   AlarmTopic:
     Type: AWS::SNS::Topic
     Condition: FiltersEmail
@@ -1136,6 +1136,12 @@ Resources:
           - Effect: Allow
             Action: sns:Publish
             Resource: !Ref Topic
+          - !If
+            - FiltersEmail
+            - Effect: Allow
+              Action: sns:Publish
+              Resource: !Ref AlarmTopic
+            - !Ref AWS::NoValue
           - Effect: Allow
             Action: [kms:GenerateDataKey, kms:Decrypt]
             Resource: !GetAtt TopicKey.Arn
@@ -1422,6 +1428,7 @@ Resources:
         Variables:
           HOLDFAST_STATE_MACHINE_ARN: !Ref StateMachine
           HOLDFAST_TOPIC_ARN: !Ref Topic
+          HOLDFAST_SENDS_MAIL: !If [FiltersEmail, "yes", "no"]
           HOLDFAST_EVENT_BUS: !Ref EventBusName
           HOLDFAST_SIGNING_KEY_ARN:
             !If [MakesSigningKey, !GetAtt SigningKey.Arn, !If [Signs, !Ref SigningKeyArn, ""]]
@@ -1479,6 +1486,12 @@ Resources:
               - Effect: Allow
                 Action: sns:Publish
                 Resource: !Ref Topic
+              - !If
+                - FiltersEmail
+                - Effect: Allow
+                  Action: sns:Publish
+                  Resource: !Ref AlarmTopic
+                - !Ref AWS::NoValue
               - Effect: Allow
                 Action: [kms:GenerateDataKey, kms:Decrypt]
                 Resource: !GetAtt TopicKey.Arn
@@ -2194,6 +2207,7 @@ Resources:
           HOLDFAST_STACK_NAME: !Ref AWS::StackName
           HOLDFAST_SECRETS_BUCKET: !Ref SecretsBucket
           HOLDFAST_TOPIC_ARN: !Ref Topic
+          HOLDFAST_SENDS_MAIL: !If [FiltersEmail, "yes", "no"]
           HOLDFAST_EVENT_BUS: !Ref EventBusName
 
   BackupFinishedRole:
@@ -2253,6 +2267,7 @@ Resources:
         Variables:
           HOLDFAST_SECRETS_BUCKET: !Ref SecretsBucket
           HOLDFAST_TOPIC_ARN: !Ref Topic
+          HOLDFAST_SENDS_MAIL: !If [FiltersEmail, "yes", "no"]
           HOLDFAST_EVENT_BUS: !Ref EventBusName
 
   # Shared by the two functions that clean up after a run.
@@ -2341,6 +2356,7 @@ Resources:
         Variables:
           HOLDFAST_SECRETS_BUCKET: !Ref SecretsBucket
           HOLDFAST_TOPIC_ARN: !Ref Topic
+          HOLDFAST_SENDS_MAIL: !If [FiltersEmail, "yes", "no"]
           HOLDFAST_EVENT_BUS: !Ref EventBusName
       Events:
         StatusChange:
@@ -2481,6 +2497,7 @@ Resources:
       Environment:
         Variables:
           HOLDFAST_TOPIC_ARN: !Ref Topic
+          HOLDFAST_SENDS_MAIL: !If [FiltersEmail, "yes", "no"]
           HOLDFAST_EVENT_BUS: !Ref EventBusName
 
   RestoreApprovalRole:
@@ -2651,6 +2668,7 @@ Resources:
         Variables:
           HOLDFAST_STATE_MACHINE_ARN: !Ref StateMachine
           HOLDFAST_TOPIC_ARN: !Ref Topic
+          HOLDFAST_SENDS_MAIL: !If [FiltersEmail, "yes", "no"]
           HOLDFAST_EVENT_BUS: !Ref EventBusName
 
   RestoreReportRole:
@@ -2759,6 +2777,7 @@ Resources:
       Environment:
         Variables:
           HOLDFAST_TOPIC_ARN: !Ref Topic
+          HOLDFAST_SENDS_MAIL: !If [FiltersEmail, "yes", "no"]
           HOLDFAST_EVENT_BUS: !Ref EventBusName
 
   RestoreEndedRole:
@@ -2814,6 +2833,7 @@ Resources:
       Environment:
         Variables:
           HOLDFAST_TOPIC_ARN: !Ref Topic
+          HOLDFAST_SENDS_MAIL: !If [FiltersEmail, "yes", "no"]
           HOLDFAST_EVENT_BUS: !Ref EventBusName
       Events:
         StatusChange:
@@ -2886,6 +2906,7 @@ Resources:
           HOLDFAST_COPY_REGION: !If [CopiesSnapshots, !Select [3, !Split [":", !Ref ReplicaSnapshotsKeyArn]], ""]
           HOLDFAST_SECRETS_BUCKET: !Ref SecretsBucket
           HOLDFAST_TOPIC_ARN: !Ref Topic
+          HOLDFAST_SENDS_MAIL: !If [FiltersEmail, "yes", "no"]
           HOLDFAST_EVENT_BUS: !Ref EventBusName
       Events:
         Regularly:
@@ -2961,6 +2982,10 @@ Resources:
                   - !Sub ${SnapshotsBucket.Arn}/*/manifest.json
                   - !Sub ${SnapshotsBucket.Arn}/*/damaged.json
                   - !Sub ${SnapshotsBucket.Arn}/*/round.json
+              # To see whether a failed restore has left the cluster half changed.
+              - Effect: Allow
+                Action: s3:GetObject
+                Resource: !Sub ${SnapshotsBucket.Arn}/*/runs/*/plan.json
               # To mark a backup that has lost objects, and to continue with the next backups at the next check.
               - Effect: Allow
                 Action: s3:PutObject
@@ -3088,6 +3113,7 @@ Resources:
           HOLDFAST_RESTORE_MACHINE_ARN: !Ref RestoreStateMachine
           HOLDFAST_DRILL_MACHINE_ARN: !Ref DrillStateMachine
           HOLDFAST_TOPIC_ARN: !Ref Topic
+          HOLDFAST_SENDS_MAIL: !If [FiltersEmail, "yes", "no"]
           HOLDFAST_EVENT_BUS: !Ref EventBusName
           HOLDFAST_RETAIN_FUNCTION: !Ref BackupRetainFunction
           HOLDFAST_FOUR_EYES: !Ref FourEyes
@@ -3538,12 +3564,12 @@ Resources:
           HOLDFAST_COPY_BUCKET: !If [CopiesSnapshots, !Select [5, !Split [":", !Ref ReplicaSnapshotsBucketArn]], ""]
           HOLDFAST_COPY_REGION: !If [CopiesSnapshots, !Select [3, !Split [":", !Ref ReplicaSnapshotsKeyArn]], ""]
           HOLDFAST_TOPIC_ARN: !Ref Topic
+          HOLDFAST_SENDS_MAIL: !If [FiltersEmail, "yes", "no"]
           HOLDFAST_EVENT_BUS: !Ref EventBusName
       Events:
         Told:
           Type: SNS
-          # Scheduled runs have no chat message, and hundreds may finish in the same minute.
-          Properties: {Topic: !Ref Topic, FilterPolicy: {kind: [manual]}}
+          Properties: {Topic: !Ref Topic}
 
   # Acts for everyone in the access file, so it has their combined permissions. engine/permission.py checks each
   # request.
@@ -4955,6 +4981,7 @@ Resources:
       AlarmActions: [!Ref Topic, !If [FiltersEmail, !Ref AlarmTopic, !Ref AWS::NoValue]]
 
   # ---------------------------------------------------------------- freshness alarms (docs/reference/metrics.md)
+  # This alarm is mailed although Holdfast announces its cause, in case the announcement gets lost.
   BackupStaleAlarm:
     Type: AWS::CloudWatch::Alarm
     Properties:
@@ -4970,8 +4997,8 @@ Resources:
       Threshold: 1
       ComparisonOperator: GreaterThanOrEqualToThreshold
       TreatMissingData: notBreaching
-      AlarmActions: [!Ref Topic]
-      OKActions: [!Ref Topic]
+      AlarmActions: [!Ref Topic, !If [FiltersEmail, !Ref AlarmTopic, !Ref AWS::NoValue]]
+      OKActions: [!Ref Topic, !If [FiltersEmail, !Ref AlarmTopic, !Ref AWS::NoValue]]
 
   BackupSuspiciousAlarm:
     Type: AWS::CloudWatch::Alarm

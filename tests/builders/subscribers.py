@@ -8,6 +8,7 @@ from typing import Any
 from builders.services import MemoryServices
 from holdfast.engine.overview.freshness import check_freshness, report_changes
 from holdfast.engine.overview.notices import relay_to_slack
+from holdfast.local.plugin.sns_filters import breaks_filters
 from holdfast.models.notice import SnsEvent
 from holdfast.notify.aws import AwsNotifier
 from holdfast.planning.text.metrics import freshness_metrics
@@ -33,18 +34,20 @@ class Subscribers:
             SimpleNamespace(put_events=lambda **_: {}),
             SimpleNamespace(publish=lambda **each: sent.append(each)),
         )
-        publisher = AwsNotifier(events, sns, bus="bus", topic_arn="topic")
+        publisher = AwsNotifier(events, sns, bus="bus", topic_arn="Topic", mail_topic_arn="AlarmTopic")
         while services.notifier.outcomes:
             publisher.publish(services.notifier.outcomes.pop(0))
         while services.notifier.freshness:
             publisher.publish_freshness(services.notifier.freshness.pop(0))
+        mailed = [each["Subject"] for each in sent if _is_mailed(each)]
+        sent = [each for each in sent if each["TopicArn"] == "Topic"]
         self.topic += sent
         services.credentials.put(_SECRET, json.dumps({"url": "https://hooks.example/a"}))
         for each in sent:
             relay_to_slack(services, _event(each), _SECRET, routine=routine)
         posts, services.webhook_sender.sent = services.webhook_sender.sent, []
         subjects = [json.loads(body)["text"] for _, body, _ in posts]
-        assert routine or subjects == [each["Subject"] for each in sent if _is_mailed(each)]
+        assert routine or subjects == mailed
         return subjects
 
 
@@ -54,9 +57,14 @@ def _alarm_metrics() -> set[str]:
 
 
 def _is_mailed(message: dict[str, Any]) -> bool:
-    policy = stack()["Resources"]["EmailSubscription"]["Properties"]["FilterPolicy"]["Fn::If"][1]
-    attributes = {name: each["StringValue"] for name, each in message["MessageAttributes"].items()}
-    return all(attributes.get(name) in values for name, values in policy.items())
+    """Return whether the default subscription of `NotificationEmail` gets the message."""
+    subscription = stack()["Resources"]["AlarmEmailSubscription"]["Properties"]
+    if subscription["TopicArn"] != {"Ref": message["TopicArn"]}:
+        return False
+    policy, attributes = subscription.get("FilterPolicy", {}), message["MessageAttributes"]
+    if policy and breaks_filters(attributes):
+        return False
+    return all(attributes.get(name, {}).get("StringValue") in values for name, values in policy.items())
 
 
 def _event(message: dict[str, Any]) -> SnsEvent:

@@ -108,15 +108,17 @@ def test_oversized_outcome_is_sent_without_the_outcome_attribute() -> None:
     assert set(message["MessageAttributes"]) == {"audience", "cluster", "kind", "status"}
 
 
-def test_subscriber_gets_only_messages_that_match_its_filter() -> None:
+def test_the_mail_topic_gets_what_people_need_even_if_the_main_topic_is_gone() -> None:
     with moto_aws() as client:
-        mailbox = Mailbox(client, {"status": ["failed", "refused"], "cluster": ["prod-1"]})
+        mailbox = Mailbox(client, {"cluster": ["prod-1"]})
+        topics = {"topic_arn": f"{mailbox.topic_arn}-gone", "mail_topic_arn": mailbox.topic_arn}
         for outcome in (succeeded(), failed(), failed(cluster_id="prod-2")):
-            mailbox.notifier().publish(outcome)
+            with pytest.raises(PermanentError):
+                AwsNotifier(mailbox.events, mailbox.sns, bus=BUS, **topics).publish(outcome)
 
-        assert [message["Subject"] for message in mailbox.received("messages")] == [
-            "Holdfast: backup of prod-1 failed (etcd_unreachable); fix the cause"
-        ]
+        (message,) = mailbox.received("messages")
+        assert message["Subject"] == "Holdfast: backup of prod-1 failed (etcd_unreachable); fix the cause"
+        assert "outcome" not in message["MessageAttributes"]  # moto would deliver it, but SNS would not
 
 
 def test_a_broken_bus_does_not_silence_the_topic() -> None:

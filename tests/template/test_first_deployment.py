@@ -15,6 +15,7 @@ RESOURCES: dict[str, dict[str, Any]] = stack()["Resources"]
 CANNOT_FAIL = ("AWS::CloudWatch::Alarm", "AWS::IAM::ManagedPolicy", "AWS::SNS::")
 # The maximum length of values, such as an ARN with the longest stack name. Other values count as 80 characters.
 MAX_LENGTHS = {
+    "HOLDFAST_SENDS_MAIL": 3,
     "HOLDFAST_TOPIC_ARN": 120,
     "HOLDFAST_STATE_MACHINE_ARN": 130,
     "HOLDFAST_EVENT_BUS": 256,

@@ -1022,6 +1022,7 @@ def test_freshness_check_reads_no_snapshot_and_writes_only_its_findings() -> Non
         "${SnapshotsBucket.Arn}/*/manifest.json",
         "${SnapshotsBucket.Arn}/*/damaged.json",
         "${SnapshotsBucket.Arn}/*/round.json",
+        "${SnapshotsBucket.Arn}/*/runs/*/plan.json",
     ]
     assert resources_of(role, "s3:PutObject") == [
         "${SnapshotsBucket.Arn}/_evidence/alerts/*.json",

@@ -8,6 +8,7 @@ from typing import Any
 import pytest
 
 from holdfast.planning.text.notices import ANNOUNCED_ALARMS
+from holdfast.settings import Settings
 from holdfast.state import items
 from template.stack import ROOT, declared_machines, resources, stack, statements
 
@@ -255,3 +256,16 @@ def test_the_sample_policy_of_a_destination_admits_every_role_that_lists_it() ->
         assert each.actions == ("s3:ListBucket",)
         role = f"arn:aws:iam::111111111111:role/holdfast-{each.owner}-1A2B3C"
         assert fnmatchcase(role, listing["Condition"]["ArnLike"]["aws:PrincipalArn"])
+
+
+def test_no_subscription_has_a_filter() -> None:
+    """With any attribute filter, SNS would drop every alarm and every outcome."""
+    assert "FilterPolicy" not in str(stack())
+
+
+def test_every_function_that_notifies_also_sends_mail() -> None:
+    main, mail = (stack()["Resources"][name]["Properties"]["TopicName"]["Fn::Sub"] for name in ("Topic", "AlarmTopic"))
+    assert Settings(topic_arn=main, sends_mail="yes").mail_topic_arn == mail
+    for name, each in stack()["Resources"].items():
+        variables = each.get("Properties", {}).get("Environment", {}).get("Variables", {})
+        assert (variables.get("HOLDFAST_TOPIC_ARN") == {"Ref": "Topic"}) == ("HOLDFAST_SENDS_MAIL" in variables), name

@@ -32,6 +32,7 @@ class Settings(Model):
     fleet_machine_arn: str = ""
     drill_machine_arn: str = ""
     topic_arn: str = ""
+    sends_mail: Literal["yes", "no"] = "no"
     event_bus: str = "default"
     schedule_group: str = ""
     schedule_role_arn: str = ""
@@ -58,6 +59,11 @@ class Settings(Model):
     eks_role_arn: str = ""  # the role as which a function connects to EKS clusters
     short_timeouts: str = ""  # "yes" shortens the SSH timeouts, for a function whose caller waits for the response
     work_dir: str = Field(default="/tmp")  # noqa: S108 - Lambda's only writable directory
+
+    @property
+    def mail_topic_arn(self) -> str:
+        """The topic for people, or "". It is derived, because Lambda limits a function's environment to 4 KiB."""
+        return f"{self.topic_arn.removesuffix('-outcomes')}-alarms" if self.sends_mail == "yes" else ""
 
     def require(self, field: str) -> str:
         """Return a setting. Raises InvalidInputError `setting_missing` if it is empty."""

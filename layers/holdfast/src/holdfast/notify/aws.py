@@ -27,13 +27,19 @@ _ERRORS = AwsErrors(
 
 
 class AwsNotifier:
-    """Notifies through EventBridge and SNS. Both are always tried, so SNS is notified even if EventBridge fails."""
+    """Notifies through EventBridge and SNS. Both are always tried, so SNS is notified even if EventBridge fails.
 
-    def __init__(self, events: Any, sns: Any, *, bus: str, topic_arn: str) -> None:
+    Messages for people also go to `mail_topic_arn`, if that is set. A filter on the main topic cannot select them: for
+    a subscription with any attribute filter, SNS silently drops a message that has JSON in a String attribute, as
+    outcomes do (DataDog/datadog-lambda-js#269, which quotes AWS Support).
+    """
+
+    def __init__(self, events: Any, sns: Any, *, bus: str, topic_arn: str, mail_topic_arn: str = "") -> None:
         self._events = events
         self._sns = sns
         self._bus = bus
         self._topic_arn = topic_arn
+        self._mail_topic_arn = mail_topic_arn
 
     def publish(self, outcome: Outcome) -> None:
         try:
@@ -92,10 +98,17 @@ class AwsNotifier:
                 raise _entry_error(description, next(each for each in response["Entries"] if each.get("ErrorCode")))
 
     def _send_message(self, description: str, subject: str, text: str, **attributes: str) -> None:
-        """Publish to the topic. The attributes are for subscription filters and programs."""
+        try:
+            self._publish(self._topic_arn, description, subject, text, attributes)
+        finally:
+            if self._mail_topic_arn and attributes["audience"] == "people":
+                plain = {name: value for name, value in attributes.items() if name != "outcome"}
+                self._publish(self._mail_topic_arn, description, subject, text, plain)
+
+    def _publish(self, topic_arn: str, description: str, subject: str, text: str, attributes: dict[str, str]) -> None:
         with _ERRORS.translate(f"send {description}"):
             self._sns.publish(
-                TopicArn=self._topic_arn,
+                TopicArn=topic_arn,
                 Subject=subject,
                 Message=text,
                 MessageAttributes={

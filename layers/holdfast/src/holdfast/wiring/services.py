@@ -406,6 +406,7 @@ class AwsServices:
             self._client("sns"),
             bus=self._settings.require("event_bus"),
             topic_arn=self._settings.require("topic_arn"),
+            mail_topic_arn=self._settings.mail_topic_arn,
         )
 
     @property

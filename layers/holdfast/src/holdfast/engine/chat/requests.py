@@ -61,7 +61,7 @@ def handle_event(services: Services, event: ChatEvent, *, sleep: Sleep) -> None:
         _handle_request(services, event.request, sleep)
     for record in event.Records:
         outcome = notice_of(record.Sns).outcome
-        if outcome is not None:
+        if outcome is not None and outcome.kind == "manual":  # scheduled runs have no chat message
             update_from_outcome(services, outcome)
 
 

@@ -13,6 +13,7 @@ from holdfast.local.plugin import (
     s3_folder,
     scheduler,
     settings,
+    sns_filters,
     stack_conditions,
     stack_updates,
     sts_presigned,
@@ -38,6 +39,7 @@ def install() -> None:
     s3_defaults.install()
     s3_folder.install()
     lambda_limits.install()
+    sns_filters.install()
     stack_conditions.install()
     stack_updates.install()
     sts_presigned.install()

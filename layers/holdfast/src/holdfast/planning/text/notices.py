@@ -21,7 +21,6 @@ SIGNATURE_HEADER = "X-Holdfast-Signature"
 # CloudFormation names an alarm STACK-LOGICAL_ID-SUFFIX.
 ANNOUNCED_ALARMS = (
     "BackupFailedAlarm",
-    "BackupStaleAlarm",
     "BackupSuspiciousAlarm",
     "BackupGoneAlarm",
     "ClusterDegradedAlarm",
