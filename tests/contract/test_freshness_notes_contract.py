@@ -1,7 +1,10 @@
 """Contract for remembering reported freshness findings: in memory, and in DynamoDB (on moto)."""
 
+from datetime import UTC, datetime
+
 from builders.specs import cluster_spec
 from builders.states import State
+from holdfast.models.freshness import Announcements, KnownFault
 
 
 def test_nothing_is_remembered_at_first(state: State) -> None:
@@ -33,3 +36,13 @@ def test_a_thousand_clusters_are_remembered(state: State) -> None:
     for cluster_id, codes in expected.items():
         state.notes.remember(cluster_id, codes)
     assert state.notes.told() == expected
+
+
+def test_announcements_outlast_the_codes(state: State) -> None:
+    now = datetime(2026, 10, 1, tzinfo=UTC)
+    known = Announcements(at=now, faults={"backup_stale": KnownFault(ended_at=now)})
+    state.notes.remember("prod-1", (), known)
+    state.notes.remember("prod-2", ("backup_stale",))
+    assert (state.notes.told(), state.notes.announcements()) == ({"prod-2": ("backup_stale",)}, {"prod-1": known})
+    state.notes.remember("prod-1", ())
+    assert state.notes.announcements() == {}

@@ -1,4 +1,4 @@
-"""A healthy fleet sends people nothing. A fault sends one message when it begins, and one when it ends."""
+"""A healthy fleet sends people nothing. A fault is announced when it begins, gets worse, lasts, and ends."""
 
 import random
 from contextlib import suppress
@@ -8,7 +8,7 @@ import pytest
 
 from builders.audit_fleet import apply_at, at, back_up, empty_fleet
 from builders.command_line import holdfast
-from builders.etcd_facts import etcd_facts, failure, status
+from builders.etcd_facts import etcd_facts, failure, member, status
 from builders.machine import BackupMachine
 from builders.subscribers import Subscribers
 from holdfast.engine.chat.answers import fleet_message
@@ -17,6 +17,9 @@ from holdfast.errors import PermanentError, TransientError
 
 DAY, HOUR = timedelta(days=1), timedelta(hours=1)
 START = at("10-01 00:00")
+FAILED = "Holdfast: backup of prod-1 failed (etcd_unreachable); fix the cause"
+RECOVERED = "Holdfast: backup of prod-1 succeeded again"
+ALL_CLEAR = "Holdfast: prod-1: all findings resolved; nothing to do"
 
 
 def nightly(hour: int, **more: bool) -> dict[str, object]:
@@ -68,12 +71,109 @@ def night(subscribers: Subscribers, day: int, *, fails_in: str = "", runs: bool 
 
 def test_failing_backups_are_announced_once_and_so_is_their_end(subscribers: Subscribers) -> None:
     nights = [night(subscribers, day, fails_in="Snapshot") for day in (1, 2, 3)]
-    assert nights == [["Holdfast: backup of prod-1 failed (etcd_unreachable); fix the cause"], [], []]
+    assert nights == [[FAILED, "Holdfast: check prod-1: backup_failed, backup_stale"], [], []]
     shown = holdfast("status", services=subscribers.services).stdout
     assert ("backup_failed" in shown, "backup_stale" in shown) == (True, False)
-    assert night(subscribers, 4) == ["Holdfast: backup of prod-1 succeeded again; nothing to do"]
+    assert night(subscribers, 4) == [RECOVERED, ALL_CLEAR]
     assert night(subscribers, 5) == []
     assert subscribers.alarms == {"ClustersStale"}
+
+
+def test_lasting_failures_are_never_silent_for_more_than_a_week(subscribers: Subscribers) -> None:
+    nights = {day: night(subscribers, day, fails_in="Snapshot") for day in range(1, 25)}
+    assert [day for day, subjects in nights.items() if subjects] == [1, 4, 11, 16, 23]
+    assert nights[11] == ["Holdfast: reminder: check prod-1: backup_failed, backup_stale"]
+
+
+def test_there_is_no_all_clear_while_status_fails(subscribers: Subscribers) -> None:
+    assert night(subscribers, 1, runs=False)
+    assert night(subscribers, 2, fails_in="Retain")[-1] == "Holdfast: check prod-1: backup_failed"
+    assert holdfast("status", services=subscribers.services).code == 1
+    subscribers.services.runs.fail("list", TransientError("state_unavailable", "503"))
+    assert subscribers.check() == []
+    assert night(subscribers, 3) == [RECOVERED, ALL_CLEAR]
+
+
+def members_up(subscribers: Subscribers, counts: list[int]) -> list[list[str]]:
+    """Return each night's messages, with that many of five members up."""
+    nights = []
+    for day, count in enumerate(counts, start=1):
+        down, members = tuple(map(failure, range(count + 1, 6))), tuple(map(member, range(1, 6)))
+        subscribers.services.member.facts_result = etcd_facts(
+            *map(status, range(1, count + 1)), failures=down, members=members
+        )
+        nights.append(night(subscribers, day))
+    return nights
+
+
+def test_each_further_member_that_fails_is_announced(subscribers: Subscribers) -> None:
+    assert list(map(len, members_up(subscribers, [4, 4, 3, 3, 4, 5]))) == [1, 0, 1, 0, 0, 1]
+
+
+def test_a_member_that_comes_and_goes_is_one_finding(subscribers: Subscribers) -> None:
+    nights = members_up(subscribers, [4, 5, 4, 5, 4, 5, 4, 5, 5, 5, 5, 5, 5])
+    down = "Holdfast: check prod-1: endpoint_failed"
+    assert [each for subjects in nights for each in subjects] == [down, ALL_CLEAR, down, ALL_CLEAR]
+    assert nights[-2] == [ALL_CLEAR]
+
+
+def test_a_database_that_keeps_growing_is_announced_again(subscribers: Subscribers) -> None:
+    counts = []
+    for day, percent in enumerate((82, 84, 91, 99), start=1):
+        sizes = {"db_size": percent * 1000, "db_size_quota": 100_000}
+        subscribers.services.member.facts_result = etcd_facts(status(1).model_copy(update=sizes))
+        counts.append(len(night(subscribers, day)))
+    assert counts == [1, 0, 1, 1]
+
+
+def test_isolated_failures_of_a_frequent_schedule_are_one_finding(subscribers: Subscribers) -> None:
+    services, subjects = subscribers.services, []
+    apply_at(services, START + 5 * HOUR, schedule={"cron": "0 * * * *"}, retention={"keep_last": 2})
+    for hour in range(6, 70):
+        back_up(services, START + hour * HOUR, fails_in="Snapshot" if hour % 3 == 1 and hour < 42 else "")
+        subjects += subscribers.check()
+    assert subjects == [FAILED, RECOVERED, FAILED, "Holdfast: check prod-1: backup_flapping", ALL_CLEAR]
+
+
+def test_a_warning_of_a_later_phase_is_a_finding_once_it_lasts(subscribers: Subscribers) -> None:
+    services, nights = subscribers.services, []
+    apply_at(
+        services,
+        START + 5 * HOUR,
+        schedule=nightly(2),
+        lock={"mode": "governance", "days": 1},
+    )
+    for day in (1, 2, 3):
+        services.locks.fail("lock", PermanentError("object_lock_unsupported", "no Object Lock"))
+        nights.append(night(subscribers, day))
+    assert nights == [[], ["Holdfast: check prod-1: backup_warning"], []]
+    assert "not locked" in holdfast("status", services=services).stdout
+
+
+def test_what_an_earlier_release_has_announced_is_not_repeated(subscribers: Subscribers) -> None:
+    subscribers.services.freshness_notes.remember("prod-1", ("backup_stale",))
+    assert night(subscribers, 5, runs=False) == []
+    assert night(subscribers, 6) == [ALL_CLEAR]
+
+
+def test_a_large_group_is_late_only_after_its_queue() -> None:
+    subscribers, due = Subscribers(empty_fleet()), START + 2 * HOUR
+    names = [f"shop-{number:02}" for number in range(30)]
+    for name in names:
+        apply_at(
+            subscribers.services,
+            START,
+            name,
+            group="shops",
+            schedule=nightly(2, group=True) if name == names[0] else None,
+        )
+    for number, name in enumerate(names[:-1]):
+        subscribers.services.clock.now = now = due + number * HOUR / 10
+        assert BackupMachine(subscribers.services).execute(name, now).status == "succeeded"
+        assert number % 7 or subscribers.check() == []
+    assert subscribers.alarms == set()
+    subscribers.services.clock.now = due + 6 * HOUR
+    assert subscribers.check() == ["Holdfast: check shop-29: never_backed_up"]
 
 
 def test_a_schedule_that_stops_firing_is_announced_once(subscribers: Subscribers) -> None:
@@ -96,7 +196,7 @@ def test_a_lost_quorum_is_one_finding_in_every_view(subscribers: Subscribers) ->
 
 
 def test_a_pause_is_no_all_clear_and_what_is_still_wrong_afterwards_is_announced(subscribers: Subscribers) -> None:
-    assert night(subscribers, 1, fails_in="Snapshot")
+    assert night(subscribers, 1, runs=False)
     apply_at(subscribers.services, START + DAY + 10 * HOUR, schedule=nightly(2, paused=True))
     assert subscribers.check() == ["Holdfast: prod-1: backups were late, and no schedule runs now"]
     apply_at(subscribers.services, START + 30 * DAY, schedule=nightly(2))
@@ -107,7 +207,7 @@ def test_a_failure_that_could_not_be_published_does_not_count_as_known(subscribe
     subscribers.services.notifier.fail("publish", PermanentError("notify_refused", "denied"))
     with suppress(Exception):  # the execution ends with the publisher's error
         back_up(subscribers.services, START + DAY + 2 * HOUR, fails_in="Snapshot")
-    assert night(subscribers, 1, runs=False) == ["Holdfast: check prod-1: backup_stale"]
+    assert night(subscribers, 1, runs=False)[0] == "Holdfast: check prod-1: backup_failed"
     assert "failed" in night(subscribers, 2, fails_in="Snapshot")[0]
 
 

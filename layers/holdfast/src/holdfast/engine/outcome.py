@@ -19,7 +19,7 @@ from holdfast.engine.restore.diagnosis import diagnose_cluster
 from holdfast.engine.run_spec import pin_run_storage, spec_of_run
 from holdfast.engine.services import Services
 from holdfast.errors import HoldfastError, PermanentError
-from holdfast.models.backup import Manifest, VerificationReport
+from holdfast.models.backup import NO_BUNDLE, Manifest, VerificationReport
 from holdfast.models.base import is_merged
 from holdfast.models.data_loss import LostData
 from holdfast.models.run import (
@@ -44,8 +44,8 @@ from holdfast.planning.naming import (
     run_key,
 )
 from holdfast.planning.text.failure import error_of, phase_of
-from holdfast.planning.text.last_runs import RUNS_TO_COMPARE, compared_with_earlier
-from holdfast.planning.text.listing import describe_gaps
+from holdfast.planning.text.last_runs import RUNS_OF_A_FAULT, RUNS_TO_COMPARE, compared_with_earlier, failing_backup
+from holdfast.planning.text.listing import describe_gaps, listing_warnings
 
 REPORT = "report.json"
 
@@ -78,9 +78,18 @@ def finish(services: Services, run: BackupRun, warnings: tuple[str, ...] = ()) -
             figures=None if is_reverification else _figures(manifest, report),
             lost_data=lost_data,
             warnings=(*diagnosis, *manifest.warnings, *warnings, *notes),
+            other_warnings=(*_without_findings(manifest), *warnings, *notes),
             unlisted=describe_gaps(manifest.listing.gaps) if manifest.listing else "",
         ),
     )
+
+
+def _without_findings(manifest: Manifest) -> list[str]:
+    """Return the manifest's warnings, except the preflight's and those about missing kinds and secrets bundles."""
+    reported = {each.text for each in manifest.cluster_warnings}
+    if manifest.listing and manifest.listing.gaps:
+        reported.add(listing_warnings(manifest.listing)[0])
+    return [each for each in manifest.warnings if each not in reported and not each.startswith(NO_BUNDLE)]
 
 
 def _diagnose(services: Services, run: BackupRun) -> tuple[LostData | None, tuple[str, ...]]:
@@ -220,7 +229,10 @@ def _clean_up(services: Services, run: BackupRun) -> tuple[str, ...]:
 def _conclude(services: Services, outcome: Outcome) -> Outcome:
     """Store the outcome and release the lease before notifying, so that a subscriber can start the next run at once."""
     with suppress(HoldfastError):  # without the earlier runs, a failure is announced as new
-        outcome = compared_with_earlier(outcome, services.runs.list(outcome.cluster_id, RUNS_TO_COMPARE))
+        records = services.runs.list(outcome.cluster_id, RUNS_TO_COMPARE)
+        if len(records) == RUNS_TO_COMPARE and (outcome.error or failing_backup(records)):
+            records = services.runs.list(outcome.cluster_id, RUNS_OF_A_FAULT)
+        outcome = compared_with_earlier(outcome, records)
     outcome = _store_report(services, outcome)
     try:
         services.runs.close(outcome)
@@ -246,5 +258,8 @@ def _store_report(services: Services, outcome: Outcome) -> Outcome:
     try:
         services.writer.put(key, outcome.model_dump_json(indent=2).encode())
     except HoldfastError as error:
-        return outcome.model_copy(update={"warnings": (*outcome.warnings, f"{key} was not stored: {error}")})
+        text = f"{key} was not stored: {error}"
+        return outcome.model_copy(
+            update={"warnings": (*outcome.warnings, text), "other_warnings": (*outcome.other_warnings, text)}
+        )
     return outcome

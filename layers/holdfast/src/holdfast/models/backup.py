@@ -99,6 +99,7 @@ class ClusterWarning(StoredModel):
     code: str
     text: str
     hint: str = ""
+    escalation: int = Field(default=0, exclude_if=lambda value: not value)  # see `Finding`
 
 
 class Manifest(StoredModel):

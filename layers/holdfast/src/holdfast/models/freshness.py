@@ -4,7 +4,7 @@ from typing import Literal
 
 from pydantic import Field
 
-from holdfast.models.base import BackupId, ClusterId, Model, Utc
+from holdfast.models.base import BackupId, ClusterId, Model, StoredModel, Utc
 from holdfast.models.data_loss import LostData
 from holdfast.models.drill import DrillEntry, DrillId, DrillLevel, DrillResult
 from holdfast.models.log_status import LogStatus
@@ -85,6 +85,11 @@ class Freshness(Model):
         return self.state in ("stale", "never") and not self.awaits_first_backup
 
     @property
+    def is_briefly_unknown(self) -> bool:
+        """Whether the check failed with an error that is likely to pass."""
+        return self.state == "unknown" and all(finding.level == "warn" for finding in self.findings)
+
+    @property
     def has_warnings(self) -> bool:
         return any(finding.level == "warn" for finding in self.findings)
 
@@ -113,8 +118,25 @@ class FreshnessChange(Model):
     cleared: tuple[ClusterId, ...] = ()
     # Those of `cleared` that are no longer late only because they no longer have a running schedule.
     stopped: tuple[ClusterId, ...] = Field(default=(), exclude_if=lambda value: not value)
-    # Backups became late or caught up, and the outcomes of their runs have already told people so.
+    # Those of `worse` that are only listed because their findings have lasted another week.
+    reminded: tuple[ClusterId, ...] = Field(default=(), exclude_if=lambda value: not value)
+    # The change has nothing new for people (planning/schedules/announcements.py).
     is_known: bool = Field(default=False, exclude_if=lambda value: not value)
+
+
+class KnownFault(StoredModel):
+    """A fault that a cluster has, or had within the last week."""
+
+    is_announced: bool = False  # a message has named it, and none has reported its end
+    is_flapping: bool = False  # it has ended and come back
+    ended_at: Utc | None = None
+
+
+class Announcements(StoredModel):
+    """What people know about a cluster's findings."""
+
+    at: Utc  # of the last message, or of the first fault if that needed none
+    faults: dict[str, KnownFault]
 
 
 class ClearedFreshness(Model):

@@ -1,6 +1,6 @@
 """Findings and backup plans. A plan is data: it records what was decided, why, and which step runs where."""
 
-from typing import Literal
+from typing import Literal, Self
 
 from pydantic import Field
 
@@ -18,6 +18,11 @@ class Finding(Model):
     text: str
     hint: str = ""
     passes: bool = False  # the cause is temporary, like a rollout, so a retry may succeed
+    # The steps by which a lasting fault has become worse, such as further members down. Each is announced.
+    escalation: int = Field(default=0, exclude_if=lambda value: not value)
+
+    def escalated(self, steps: int) -> Self:
+        return self.model_copy(update={"escalation": steps})
 
 
 def refuse(code: str, text: str, hint: str = "", *, transient: bool = False) -> Finding:

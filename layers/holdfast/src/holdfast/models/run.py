@@ -327,12 +327,16 @@ class Outcome(StoredModel):
     lost_data: LostData | None = Field(default=None, exclude_if=lambda value: value is None)
     # In a request for approval: what the approver must know about the plan, as lines of text.
     summary: tuple[str, ...] = Field(default=(), exclude_if=lambda value: not value)
-    # The backup failed in the same way as the previous scheduled one, whose failure was announced.
+    # Those of `warnings` that no finding reports. They become one if the next backup has them too.
+    other_warnings: tuple[str, ...] = Field(default=(), exclude_if=lambda value: not value)
+    # The backup shows the same failure or loss of data as an earlier scheduled one, which was announced.
     repeated: bool = Field(default=False, exclude_if=lambda value: not value)
     # The outcome could not be published, so people do not know of it.
     unpublished: bool = Field(default=False, exclude_if=lambda value: not value)
     # The backup succeeded, and the previous one had failed.
     recovered: bool = Field(default=False, exclude_if=lambda value: not value)
+    # Backups have recovered a short while ago too, so the fault is probably not over.
+    flapping: bool = Field(default=False, exclude_if=lambda value: not value)
 
     @property
     def is_merge(self) -> bool:

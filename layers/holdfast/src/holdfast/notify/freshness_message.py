@@ -17,13 +17,13 @@ def subject(change: FreshnessChange) -> str:
     if emptied := [each.cluster_id for each in change.worse if each.lost_data]:
         others = f"; {len(change.worse)} clusters need attention" if len(change.worse) > 1 else ""
         return subject_line(f"Holdfast: {emptied[0]} has lost its data; restore it{others}")
+    prefix = "Holdfast: reminder:" if len(change.reminded) == len(change.worse) else "Holdfast:"
     if len(change.worse) == 1:
         (only,) = change.worse
-        return subject_line(
-            f"Holdfast: check {only.cluster_id}: {', '.join(finding.code for finding in only.findings)}"
-        )
+        codes = dict.fromkeys(finding.code for finding in only.findings)
+        return subject_line(f"{prefix} check {only.cluster_id}: {', '.join(codes)}")
     if change.worse:
-        return subject_line(f"Holdfast: {len(change.worse)} clusters need attention")
+        return subject_line(f"{prefix} {len(change.worse)} clusters need attention")
     if change.stopped:
         return subject_line(f"Holdfast: {summarize(change.stopped)}: backups were late, and no schedule runs now")
     clusters = change.cleared[0] if len(change.cleared) == 1 else f"{len(change.cleared)} clusters"
@@ -31,11 +31,13 @@ def subject(change: FreshnessChange) -> str:
 
 
 def body(change: FreshnessChange) -> str:
-    lines = [f"Changes found by the freshness check at {change.checked_at:%Y-%m-%d %H:%M} UTC.", ""]
+    lines = [f"Findings of the freshness check at {change.checked_at:%Y-%m-%d %H:%M} UTC.", ""]
     for cluster in change.worse[:_MAX_CLUSTERS]:
         lines += _cluster_lines(cluster)
     if len(change.worse) > _MAX_CLUSTERS:
         lines += [f"And {len(change.worse) - _MAX_CLUSTERS} more. To list them: holdfast freshness", ""]
+    if change.reminded:
+        lines.append(f"Still unresolved a week after the last message: {summarize(change.reminded)}.")
     if change.stopped:
         lines.append(f"Still without a recent backup, but paused or unscheduled: {summarize(change.stopped)}.")
     if resolved := [each for each in change.cleared if each not in change.stopped]:

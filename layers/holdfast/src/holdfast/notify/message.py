@@ -18,8 +18,9 @@ def subject(outcome: Outcome) -> str:
     if outcome.status == "running":
         return subject_line(f"Holdfast: approve or deny the {_job(outcome)} of {outcome.cluster_id}")
     if outcome.recovered:
-        action = "read its warnings" if outcome.warnings else "nothing to do"
-        return subject_line(f"Holdfast: backup of {outcome.cluster_id} succeeded again; {action}")
+        # One run cannot tell that there is nothing to do: the cluster may have other findings.
+        action = "; read its warnings" if outcome.warnings else ""
+        return subject_line(f"Holdfast: backup of {outcome.cluster_id} succeeded again{action}")
     text = f"Holdfast: {_job(outcome)} of {outcome.cluster_id} {outcome.status}"
     if outcome.error is not None:
         text += f" ({outcome.error.display_code}); fix the cause"

@@ -13,6 +13,7 @@ from holdfast.models.approval import ApprovalRequest, RunDecision
 from holdfast.models.chat import ChatMessage
 from holdfast.models.cluster import ClusterSpec
 from holdfast.models.continuous import CaptureState
+from holdfast.models.freshness import Announcements
 from holdfast.models.run import Direction, Outcome, Progress, RunRecord
 
 
@@ -76,8 +77,11 @@ class FreshnessNotes(Protocol):
     def told(self) -> dict[str, tuple[str, ...]]:
         """Map each cluster id to its reported codes, sorted. Clusters without codes are omitted."""
 
-    def remember(self, cluster_id: str, codes: tuple[str, ...]) -> None:
-        """Replace the cluster's reported codes. If `codes` is empty, remove the cluster's entry."""
+    def announcements(self) -> dict[str, Announcements]:
+        """Map each cluster id to what people know of its findings. Earlier releases recorded only the codes."""
+
+    def remember(self, cluster_id: str, codes: tuple[str, ...], announcements: Announcements | None = None) -> None:
+        """Replace the cluster's entry. If there is nothing to record, remove it."""
 
 
 class Captures(Protocol):

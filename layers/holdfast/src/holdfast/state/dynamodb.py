@@ -14,6 +14,7 @@ from holdfast.aws import AwsErrors, error_code
 from holdfast.errors import PermanentError
 from holdfast.models.approval import ApprovalRequest, RunDecision
 from holdfast.models.cluster import ClusterSpec
+from holdfast.models.freshness import Announcements
 from holdfast.models.run import Direction, Outcome, Progress, RunRecord
 from holdfast.state import failures, items
 from holdfast.state.stored_spec import stored_text
@@ -186,19 +187,25 @@ class DynamoLeases(_Table):
 
 
 class DynamoFreshnessNotes(_Table):
-    """FreshnessNotes on DynamoDB: one item per cluster that has findings."""
+    """FreshnessNotes on DynamoDB: one item per cluster that has findings, or had some within a week."""
 
     def told(self) -> dict[str, tuple[str, ...]]:
+        return {name: codes for name, codes in map(items.reported_from, self._entries()) if codes}
+
+    def announcements(self) -> dict[str, Announcements]:
+        return {name: found for name, found in map(items.announcements_from, self._entries()) if found}
+
+    def _entries(self) -> list[items.Item]:
         with self._call("read the reported freshness findings"):
             entries = self._query(
                 KeyConditionExpression="pk = :reported", ExpressionAttributeValues={":reported": {"S": items.REPORTED}}
             )
-            return dict(items.reported_from(item) for item in entries)
+            return list(entries)
 
-    def remember(self, cluster_id: str, codes: tuple[str, ...]) -> None:
+    def remember(self, cluster_id: str, codes: tuple[str, ...], announcements: Announcements | None = None) -> None:
         with self._call(f"record the reported findings of {cluster_id}"):
-            if codes:
-                self._client.put_item(TableName=self._table, Item=items.reported_item(cluster_id, codes))
+            if codes or announcements:
+                self._client.put_item(TableName=self._table, Item=items.reported_item(cluster_id, codes, announcements))
             else:
                 self._client.delete_item(TableName=self._table, Key=items.key(items.REPORTED, cluster_id))
 

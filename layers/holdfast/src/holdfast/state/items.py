@@ -4,7 +4,7 @@
 |-----------|----------------|-----------------|-------------------------------------------------------------------|
 | spec      | `CLUSTERS`     | `<id>`          | spec (JSON)                                                       |
 | lease     | `CLUSTER#<id>` | `LEASE`         | owner, expires_at (epoch seconds)                                 |
-| findings  | `FRESHNESS`    | `<id>`          | codes (JSON list of findings already reported)                    |
+| findings  | `FRESHNESS`    | `<id>`          | codes (JSON list of findings reported), announcements (JSON)      |
 | capture   | `CAPTURES`     | `<id>`          | state (JSON), serial                                              |
 | run       | `CLUSTER#<id>` | `RUN#<run>`     | record, progress, question, outcome, spec (all JSON), execution,  |
 |           |                |                 | started_at, remove_after, direction, `bound:<name>`               |
@@ -35,6 +35,7 @@ from holdfast.errors import PermanentError
 from holdfast.models.approval import ApprovalRequest, RunDecision
 from holdfast.models.base import StoredModel
 from holdfast.models.cluster import ClusterSpec
+from holdfast.models.freshness import Announcements
 from holdfast.models.run import Direction, Outcome, Progress, RunRecord
 
 if TYPE_CHECKING:  # most commands need none of these models, so they are imported on first use
@@ -68,8 +69,16 @@ def partition(cluster_id: str) -> str:
     return f"CLUSTER#{cluster_id}"
 
 
-def reported_item(cluster_id: str, codes: tuple[str, ...]) -> Item:
-    return key(REPORTED, cluster_id) | {"codes": {"S": json.dumps(codes)}}
+def reported_item(cluster_id: str, codes: tuple[str, ...], announcements: Announcements | None = None) -> Item:
+    item = key(REPORTED, cluster_id) | {"codes": {"S": json.dumps(codes)}}
+    if announcements:
+        item["announcements"] = {"S": announcements.model_dump_json()}
+    return item
+
+
+def announcements_from(item: Item) -> tuple[str, Announcements | None]:
+    stored = item.get("announcements")
+    return item["sk"]["S"], Announcements.model_validate_json(stored["S"]) if stored else None
 
 
 def reported_from(item: Item) -> tuple[str, tuple[str, ...]]:

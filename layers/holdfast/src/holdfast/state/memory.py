@@ -10,6 +10,7 @@ from holdfast.models.approval import ApprovalRequest, RunDecision
 from holdfast.models.chat import ChatMessage
 from holdfast.models.cluster import ClusterSpec
 from holdfast.models.continuous import CaptureState
+from holdfast.models.freshness import Announcements
 from holdfast.models.run import Direction, Outcome, Progress, RunRecord
 from holdfast.state import failures, items
 
@@ -108,16 +109,24 @@ class MemoryFreshnessNotes(FaultInjector):
     def __init__(self) -> None:
         super().__init__()
         self._reported: dict[str, tuple[str, ...]] = {}
+        self._announcements: dict[str, Announcements] = {}
+
+    def announcements(self) -> dict[str, Announcements]:
+        self._raise_injected("announcements")
+        return dict(self._announcements)
 
     def told(self) -> dict[str, tuple[str, ...]]:
         self._raise_injected("told")
         return dict(self._reported)
 
-    def remember(self, cluster_id: str, codes: tuple[str, ...]) -> None:
+    def remember(self, cluster_id: str, codes: tuple[str, ...], announcements: Announcements | None = None) -> None:
         self._raise_injected("remember")
         self._reported.pop(cluster_id, None)
         if codes:
             self._reported[cluster_id] = codes
+        self._announcements.pop(cluster_id, None)
+        if announcements:
+            self._announcements[cluster_id] = announcements
 
 
 class MemoryCaptures(FaultInjector):

@@ -8,7 +8,6 @@ objects. The objects themselves are fetched only to explain a finding. The recor
 continuous log adds the requests that engine/continuous/status.py describes.
 """
 
-import logging
 from collections.abc import Callable, Collection, Mapping, Sequence
 from concurrent.futures import ThreadPoolExecutor
 from datetime import datetime, timedelta
@@ -20,7 +19,6 @@ from holdfast.engine.catalogue.standing import omitted_entries, standings_of
 from holdfast.engine.catalogue.standing_facts import describe_omitted, find_future_dated
 from holdfast.engine.catalogue.suspicion import find_suspicions
 from holdfast.engine.drills.history import drill_results, with_causes
-from holdfast.engine.evidence.recording import record_alert
 from holdfast.engine.overview.bundles import with_lost_bundles
 from holdfast.engine.recovery.losses import lost_clusters
 from holdfast.engine.services import Services
@@ -40,19 +38,14 @@ from holdfast.planning.lifecycle.standing import Standing, own_or_imported, veri
 from holdfast.planning.naming import GZIPPED_SNAPSHOT, MANIFEST, SNAPSHOT, backup_prefix
 from holdfast.planning.schedules.freshness import (
     CLOCK_SKEW,
-    LATE_CODES,
     ObservedBackup,
-    changes,
-    codes,
     freshness,
     unknown_freshness,
 )
-from holdfast.planning.schedules.groups import with_effective_schedules
+from holdfast.planning.schedules.groups import place_in_queue, with_effective_schedules
 from holdfast.planning.text.figures import minute, plural
-from holdfast.planning.text.last_runs import RUNS_TO_COMPARE, explains_lateness, has_recovered
 from holdfast.storage.base import ObjectInfo, ObjectReader
 
-_LOG = logging.getLogger(__name__)
 THREADS = 16
 # If this many backups in a row have lost their objects, the search assumes that the bucket was emptied, and stops.
 MAX_BACKUPS_CHECKED = 20
@@ -180,7 +173,9 @@ def _check_cluster(
     if result.late and services:
         from holdfast.engine.overview.past_schedules import past_schedules  # `holdfast status` must start quickly
 
-        result = freshness(spec, complete, findings, suspicions, now, past_schedules(services, spec, result.at))
+        past = past_schedules(services, spec, result.at)
+        place = place_in_queue(services.clusters.readable()[0], spec) if spec.schedule and spec.schedule.group else 0
+        result = freshness(spec, complete, findings, suspicions, now, past, queued_behind=place)
     if result.suspicious:
         from holdfast.engine.restore.diagnosis import diagnose_cluster  # `holdfast status` must start quickly
 
@@ -395,39 +390,10 @@ def _replica_defect(entry: BackupEntry, files: dict[str, ObjectInfo]) -> str:
 
 
 def report_changes(services: Services, report: FreshnessReport) -> bool:
-    """Publish the findings that have changed, and return whether there were any.
+    """Publish the findings that have changed or are due for a reminder, and return whether there were any."""
+    from holdfast.engine.overview.announcements import announce  # `holdfast status` must start quickly
 
-    The findings are saved only after they are published, so a crash repeats a message instead of losing it.
-    """
-    reported = services.freshness_notes.told()
-    change = changes(report, reported)
-    if change is None:
-        return False
-    current = {each.cluster_id: codes(each) for each in change.worse} | dict.fromkeys(change.cleared, ())
-    checked = {each.cluster_id: each for each in report.clusters}
-    is_known = all(name in checked and _is_known(services, checked[name], reported.get(name, ())) for name in current)
-    services.notifier.publish_freshness(change.model_copy(update={"is_known": is_known}))
-    for name, found in current.items():
-        _LOG.info("findings changed", extra={"cluster": name, "codes": found})
-    for cluster in change.worse:
-        record_alert(services, cluster.cluster_id, codes(cluster))
-        services.freshness_notes.remember(cluster.cluster_id, codes(cluster))
-    for cluster_id in change.cleared:
-        services.freshness_notes.remember(cluster_id, ())
-    return True
-
-
-def _is_known(services: Services, cluster: Freshness, before: Collection[str]) -> bool:
-    """Return whether the change only repeats the message about a failed backup, or about the next one that worked."""
-    if not set(before) ^ set(codes(cluster)) <= LATE_CODES:
-        return False
-    try:
-        records = services.runs.list(cluster.cluster_id, RUNS_TO_COMPARE)
-    except HoldfastError:
-        return False
-    if cluster.late:
-        return explains_lateness(records, cluster.expected_s, services.clock())
-    return cluster.state == "fresh" and has_recovered(records, services.clock())
+    return announce(services, report, THREADS)
 
 
 def summary(report: FreshnessReport, *, notified: bool) -> FreshnessSummary:

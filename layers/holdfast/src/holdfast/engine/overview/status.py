@@ -10,24 +10,26 @@ from datetime import datetime, timedelta
 
 from holdfast.engine.overview.bundles import with_lost_bundles
 from holdfast.engine.overview.freshness import THREADS, LogCheck, cluster_freshness, log_check, registered_specs
+from holdfast.engine.overview.run_findings import CHANGE_UNFINISHED as CHANGE_UNFINISHED
+from holdfast.engine.overview.run_findings import run_findings, runs_unknown
 from holdfast.engine.registry.unfinished import find_unfinished
 from holdfast.engine.runs import none_if_run_unknown
 from holdfast.engine.services import Services
 from holdfast.errors import HoldfastError, InvalidInputError
 from holdfast.models.cluster import ClusterSpec
 from holdfast.models.freshness import Freshness
-from holdfast.models.plan import Finding, refuse, warn
+from holdfast.models.plan import Finding
 from holdfast.models.run import RunRecord
 from holdfast.models.status import ClusterStatus, FleetStatus, RunAtWork
 from holdfast.planning.schedules.firings import Cron, parse_expression
 from holdfast.planning.schedules.freshness import unknown_freshness
 from holdfast.planning.schedules.schedule import schedule_request
-from holdfast.planning.text.last_runs import BACKUP_FAILED, CHANGE_FAILED, explains_lateness, last_failures, last_gaps
-from holdfast.planning.text.step_labels import JOB_NAMES
-
-# Four days of runs, at one backup per hour.
-_RECENT_RUNS = 100
-CHANGE_UNFINISHED = "change_unfinished"
+from holdfast.planning.text.last_runs import (
+    BACKUP_FAILED,
+    CHANGE_FAILED,
+    RUNS_OF_A_FAULT,
+    explains_lateness,
+)
 
 
 def fleet_status(services: Services, clusters: Sequence[str] | None = None, *, bundles: bool = False) -> FleetStatus:
@@ -89,19 +91,15 @@ def _next_backup(spec: ClusterSpec, now: datetime) -> tuple[datetime | None, tim
 def _runs(services: Services, cluster_id: str) -> tuple[tuple[RunAtWork, ...], tuple[Finding, ...], list[RunRecord]]:
     """Return the runs in progress, the findings about recent runs, and those runs."""
     try:
-        records = services.runs.list(cluster_id, _RECENT_RUNS)
+        records = services.runs.list(cluster_id, RUNS_OF_A_FAULT)
         backups = tuple(_active_backup(record) for record in records if _is_running_backup(services, record))
         change = find_unfinished(services, records)
     except HoldfastError as error:
-        return (), (warn("runs_unknown", f"{error.code}: {error.message}", error.hint),), []
-    failures = (*last_failures(records), *last_gaps(records))
-    if change is None:
-        return backups, failures, records
-    if change.is_running:
-        return (_active_run(change.record, change.status_text, change.hint), *backups), failures, records
-    text = f"the {JOB_NAMES[change.record.job]} {change.record.run_id} {change.status_text}"
-    backup_failures = (each for each in failures if each.code != CHANGE_FAILED)  # reported below
-    return backups, (refuse(CHANGE_UNFINISHED, text, change.hint), *backup_failures), records
+        return (), (runs_unknown(error),), []
+    findings = run_findings(records, change, services.clock())
+    if change and change.is_running:
+        return (_active_run(change.record, change.status_text, change.hint), *backups), findings, records
+    return backups, findings, records
 
 
 def _is_running_backup(services: Services, record: RunRecord) -> bool:

@@ -24,5 +24,7 @@ def warning_findings(warnings: Sequence[ClusterWarning], when: str) -> list[Find
     findings = []
     for code, same in by_code.items():
         finding = refuse if code in DEGRADED_CODES else warn
-        findings.append(finding(code, f"{'; '.join(each.text for each in same)} ({when})", same[0].hint or _HINT))
+        text = f"{'; '.join(each.text for each in same)} ({when})"
+        steps = len(same) - 1 + sum(each.escalation for each in same)
+        findings.append(finding(code, text, same[0].hint or _HINT).escalated(steps))
     return findings

@@ -63,7 +63,12 @@ def backup_findings(facts: EtcdFacts, *, through_nodes: bool = False) -> tuple[F
 def cluster_warnings(findings: Sequence[Finding], cluster_id: str) -> tuple[ClusterWarning, ...]:
     """Return the findings that a backup's manifest records for `holdfast status`."""
     return tuple(
-        ClusterWarning(code=each.code, text=each.text, hint=each.hint.replace("status ID", f"status {cluster_id}"))
+        ClusterWarning(
+            code=each.code,
+            text=each.text,
+            hint=each.hint.replace("status ID", f"status {cluster_id}"),
+            escalation=each.escalation,
+        )
         for each in findings
         if each.level == "warn"
     )
@@ -86,7 +91,7 @@ def _partitioned_members(facts: EtcdFacts) -> Iterator[Finding]:
             "member_cut_off",
             f"{_labels(facts, leaderless)} cannot see a leader, although other members can",
             "Check that member's peer connections (port 2380).",
-        )
+        ).escalated(len(leaderless) - 1)
 
 
 def _failures(facts: EtcdFacts) -> Iterator[Finding]:
@@ -123,7 +128,7 @@ def _corrupt(facts: EtcdFacts) -> Iterator[Finding]:
         "corrupt_alarm",
         f"a CORRUPT alarm is active on {names}; the snapshot comes from another member",
         "Rebuild that member from the others: remove it, delete its data, add it again.",
-    )
+    ).escalated(len(corrupt) - 1)
 
 
 def _client_certificate(facts: EtcdFacts) -> Iterator[Finding]:
@@ -133,7 +138,7 @@ def _client_certificate(facts: EtcdFacts) -> Iterator[Finding]:
             "client_certificate_expires",
             f"the etcd client certificate expires in {_duration(remaining)}, after which backups will fail",
             "Issue a new one from etcd's CA, and store it in the cluster's secret.",
-        )
+        ).escalated(_expiry_steps(remaining))
 
 
 def check_certificate_expiry(surveys: Sequence[NodeSurvey], hint: str, now: datetime) -> Iterator[Finding]:
@@ -145,7 +150,11 @@ def check_certificate_expiry(surveys: Sequence[NodeSurvey], hint: str, now: date
         nodes = ", ".join(sorted({node for _, node, _ in due}))
         when = f"expire on {first:%Y-%m-%d}" if first > now else f"expired on {first:%Y-%m-%d}"
         text = f"certificates on {nodes} {when}, which stops the control plane; the first is {due[0][2]}"
-        yield warn("certificate_expires", text, hint)
+        yield warn("certificate_expires", text, hint).escalated(_expiry_steps(first - now))
+
+
+def _expiry_steps(remaining: timedelta) -> int:
+    return sum(remaining < timedelta(days=days) for days in (7, 2, 0))
 
 
 def _known_bugs(facts: EtcdFacts) -> Iterator[Finding]:
@@ -193,7 +202,7 @@ def _quota(facts: EtcdFacts) -> Iterator[Finding]:
             f"the database file uses {percent} % of its {_quota_size(worst.db_size_quota)} quota "
             f"({_labels(facts, full)}); at 100 % the cluster rejects writes",
             "Compact, then defragment each member, the leader last; or raise --quota-backend-bytes.",
-        )
+        ).escalated(sum(percent >= step for step in (90, 95, 98)))
 
 
 def _large_database(facts: EtcdFacts) -> Iterator[Finding]:

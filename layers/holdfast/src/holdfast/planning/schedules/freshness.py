@@ -21,6 +21,8 @@ from holdfast.planning.schedules.schedule import schedule_request
 
 # The time allowed between a firing and the verification of its backup.
 GRACE = timedelta(hours=1)
+# The further time for each cluster that is ahead in a group's queue.
+_TURN = timedelta(minutes=10)
 # S3 rejects requests from a client whose clock is off by more than this.
 CLOCK_SKEW = timedelta(minutes=15)
 # Missed firings are counted up to this limit.
@@ -68,14 +70,16 @@ def freshness(
     suspicious: Sequence[Finding],
     now: datetime,
     past: Sequence[ScheduleSpan] = (),
+    *,
+    queued_behind: int = 0,
 ) -> Freshness:
     """Evaluate a cluster's freshness from the newest backup in `observed`.
 
     `suspicious` holds the findings about that backup's content, and `other_findings` holds all other findings so far.
-    `past` is as for `expectation`.
+    `past` and `queued_behind` are as for `expectation`.
     """
     newest = max(observed, key=lambda each: each.at, default=None)
-    expected = expectation(spec, newest.at if newest else None, now, past)
+    expected = expectation(spec, newest.at if newest else None, now, past, queued_behind=queued_behind)
     findings = [*other_findings, *_clock_findings(spec, observed, newest, now)]
     state = _state(spec, newest, expected, now)
     findings += _late_findings(spec, state, newest, expected)
@@ -102,14 +106,22 @@ def unknown_freshness(cluster_id: str, error: HoldfastError) -> Freshness:
 
 
 def expectation(
-    spec: ClusterSpec, last_backup_at: datetime | None, now: datetime, past: Sequence[ScheduleSpan] = ()
+    spec: ClusterSpec,
+    last_backup_at: datetime | None,
+    now: datetime,
+    past: Sequence[ScheduleSpan] = (),
+    *,
+    queued_behind: int = 0,
 ) -> Expectation:
-    """`past` has the schedules that were in force since the last backup, and is ignored unless it ends in today's."""
+    """`past` has the schedules that were in force since the last backup, and is ignored unless it ends in today's.
+
+    `queued_behind` is the number of clusters that a group's schedule backs up before this one.
+    """
     request = schedule_request(spec)
     if request is None or not request.enabled:
         return Expectation(longest=None, missed=0)
     firings = parse_expression(request.expression, request.timezone)
-    grace = GRACE + timedelta(minutes=request.flexible_minutes)
+    grace = GRACE + timedelta(minutes=request.flexible_minutes) + queued_behind * _TURN
     cutoff = now - grace
     # An adopted snapshot predates the firing by up to one interval, so allow one extra interval.
     extra_intervals = 1 if request.adopt else 0
@@ -186,12 +198,14 @@ def _late_findings(
         text = f"scheduled backups have stopped, because the group {spec.group} has no schedule"
         hint = "Add a schedule to this cluster's file, or one with `group: true` to a cluster of the group."
         return [_finding("warn", "group_unscheduled", text, hint)]
+    steps = sum(expected.missed >= count for count in (4, 16, 64, 256))
     if state == "never":
-        return [_finding("refuse", "never_backed_up", f"{spec.id} has a schedule but no verified backup", hint)]
+        text = f"{spec.id} has a schedule but no verified backup"
+        return [_finding("refuse", "never_backed_up", text, hint).escalated(steps)]
     if state != "stale" or newest is None:
         return []
     text = f"the last verified backup is from {newest.at:%Y-%m-%d %H:%M} UTC; {_describe_missed(expected.missed)} since"
-    return [_finding("refuse", "backup_stale", text, hint)]
+    return [_finding("refuse", "backup_stale", text, hint).escalated(steps)]
 
 
 def _describe_missed(missed: int) -> str:
@@ -214,7 +228,7 @@ def changes(report: FreshnessReport, reported: Mapping[str, Sequence[str]]) -> F
 
     `reported` maps each cluster to the finding codes that were last reported. Transient errors do not count as changes.
     """
-    checked = [each for each in report.clusters if not _is_transient(each)]
+    checked = [each for each in report.clusters if not each.is_briefly_unknown]
     worse = [each for each in checked if codes(each) and codes(each) != tuple(reported.get(each.cluster_id, ()))]
     with_findings = {each.cluster_id for each in report.clusters if codes(each)}
     cleared = sorted(name for name, before in reported.items() if before and name not in with_findings)
@@ -223,7 +237,3 @@ def changes(report: FreshnessReport, reported: Mapping[str, Sequence[str]]) -> F
     idle = {each.cluster_id for each in report.clusters if each.state in ("paused", "unscheduled")}
     stopped = tuple(name for name in cleared if name in idle and LATE_CODES.intersection(reported[name]))
     return FreshnessChange(checked_at=report.checked_at, worse=tuple(worse), cleared=tuple(cleared), stopped=stopped)
-
-
-def _is_transient(cluster: Freshness) -> bool:
-    return cluster.state == "unknown" and all(finding.level == "warn" for finding in cluster.findings)

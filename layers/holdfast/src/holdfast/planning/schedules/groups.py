@@ -53,6 +53,12 @@ def group_members(specs: Iterable[ClusterSpec], group: str) -> tuple[ClusterSpec
     return tuple(sorted(members, key=lambda spec: (not is_group_leader(spec), spec.id)))
 
 
+def place_in_queue(specs: Iterable[ClusterSpec], spec: ClusterSpec) -> int:
+    """Return how many clusters the schedule of its group backs up before this one."""
+    queue = [each.id for each in group_members(specs, spec.group or "") if not is_paused(each)]
+    return queue.index(spec.id) if spec.id in queue else 0
+
+
 def refuse_second_group_schedule(specs: Iterable[ClusterSpec], spec: ClusterSpec) -> None:
     """Raise RefusedError `group_scheduled` if the group has another leader, which would duplicate its backups."""
     other = next(

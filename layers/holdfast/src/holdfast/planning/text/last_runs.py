@@ -1,9 +1,9 @@
 """Derive findings from a cluster's last runs. A failure counts until a later run succeeds."""
 
-from collections.abc import Iterable, Iterator
+from collections.abc import Iterable, Iterator, Sequence
 from datetime import datetime, timedelta
 
-from holdfast.models.plan import Finding, refuse
+from holdfast.models.plan import Finding, refuse, warn
 from holdfast.models.run import Outcome, RunRecord
 from holdfast.models.text import sanitize
 from holdfast.planning.text.figures import moment
@@ -11,8 +11,11 @@ from holdfast.planning.text.listing import GAPS_HINT
 from holdfast.planning.text.step_labels import JOB_NAMES
 
 BACKUP_FAILED, CHANGE_FAILED = "backup_failed", "change_failed"
+BACKUP_INCOMPLETE, BACKUP_WARNING, RUNS_UNKNOWN = "backup_incomplete", "backup_warning", "runs_unknown"
 # How many of the newest runs show whether backups are failing.
 RUNS_TO_COMPARE = 20
+# How many show the history of a fault: four days of hourly backups.
+RUNS_OF_A_FAULT = 100
 # Longer than the longest interval between freshness checks.
 _RECENT = timedelta(hours=1)
 _MAX_MESSAGE_LENGTH = 200
@@ -37,16 +40,45 @@ def failing_backup(records: Iterable[RunRecord]) -> Outcome | None:
 
 
 def compared_with_earlier(outcome: Outcome, records: Iterable[RunRecord]) -> Outcome:
-    """Mark an outcome that repeats the last backup's failure, or ends it."""
-    earlier = failing_backup(each for each in records if each.run_id != outcome.run_id)
-    if earlier is None or earlier.error is None or outcome.read_again or outcome.is_merge or outcome.imported:
+    """Mark an outcome that repeats what people know from an earlier backup, or that ends a failure."""
+    if outcome.read_again or outcome.is_merge or outcome.imported:
         return outcome
+    others = [each for each in records if each.run_id != outcome.run_id]
+    backups, earlier = _backups(others), failing_backup(others)
+    recoveries = [each for each in _recent(backups, outcome.finished_at) if each.recovered]
     if outcome.error is None:
-        return outcome.model_copy(update={"recovered": True})
+        marks = {"recovered": bool(earlier), "flapping": bool(earlier and recoveries)}
+        return outcome.model_copy(update=marks | {"repeated": _repeats_loss(outcome, backups)})
+    if earlier is None and recoveries and is_routine_outcome(recoveries[0]):  # people have not heard of a recovery
+        earlier = next((each for each in backups if each.error), None)
+    if earlier is None or earlier.error is None:
+        return outcome
     is_same = (outcome.error.code, outcome.phase) == (earlier.error.code, earlier.phase)
     if outcome.error.code == "unclassified":
         is_same = outcome.error.message == earlier.error.message
     return outcome.model_copy(update={"repeated": is_same and _is_known_failure(earlier)})
+
+
+def _backups(records: Iterable[RunRecord]) -> list[Outcome]:
+    """Return the outcomes of the runs that tried to back up the cluster, newest first."""
+    outcomes = (each.outcome for each in records if each.outcome and each.job == "backup")
+    own = (each for each in outcomes if not (each.read_again or each.is_merge or each.imported))
+    tried = (each for each in own if each.figures or (each.error and each.error.code not in _HARMLESS_CODES))
+    return sorted(tried, key=lambda each: each.finished_at, reverse=True)
+
+
+def _recent(backups: Sequence[Outcome], now: datetime) -> Iterator[Outcome]:
+    """Yield those of the last day. For rarer schedules, yield the last four, unless they are over a week old."""
+    for index, each in enumerate(backups):
+        if now - each.finished_at < timedelta(days=7 if index < 4 else 1):
+            yield each
+
+
+def _repeats_loss(outcome: Outcome, backups: Sequence[Outcome]) -> bool:
+    last = next((each for each in backups if each.error is None), None)
+    if outcome.lost_data is None or last is None or last.lost_data is None or last.unpublished:
+        return False
+    return outcome.lost_data.last_good == last.lost_data.last_good
 
 
 def _is_known_failure(outcome: Outcome) -> bool:
@@ -71,8 +103,10 @@ def has_recovered(records: Iterable[RunRecord], now: datetime) -> bool:
 
 def is_routine_outcome(outcome: Outcome) -> bool:
     """Return whether a scheduled run has nothing new for people. Its warnings are announced as findings."""
-    if outcome.kind != "recurring" or outcome.lost_data or outcome.recovered:
+    if outcome.kind != "recurring" or (outcome.recovered and not outcome.flapping):
         return False
+    if outcome.lost_data:
+        return outcome.repeated
     return outcome.error is None or outcome.repeated or outcome.error.code in _HARMLESS_CODES
 
 
@@ -82,7 +116,32 @@ def last_gaps(records: Iterable[RunRecord]) -> tuple[Finding, ...]:
     last = max(backups, key=lambda each: each.finished_at, default=None)
     if last is None or not last.unlisted:
         return ()
-    return (refuse("backup_incomplete", f"the last backup could not list {last.unlisted}", GAPS_HINT),)
+    return (refuse(BACKUP_INCOMPLETE, f"the last backup could not list {last.unlisted}", GAPS_HINT),)
+
+
+def lasting_warnings(records: Iterable[RunRecord]) -> Iterator[Finding]:
+    """Yield a finding for each warning that the last two backups share, and that no other finding reports."""
+    succeeded = [each for each in _backups(records) if each.error is None]
+    if len(succeeded) < 2:
+        return
+    last, earlier = succeeded[0], set(map(without_numbers, succeeded[1].other_warnings))
+    for text in last.other_warnings:
+        if without_numbers(text) in earlier:
+            yield warn(BACKUP_WARNING, sanitize(text, 500), f"See the run: holdfast run show {last.run_id}")
+
+
+def without_numbers(text: str) -> str:
+    """Drop the words with digits, such as ids, times and sizes, in which two reports of one fault differ."""
+    return " ".join(word for word in text.split() if not any(map(str.isdigit, word)))
+
+
+def flapping_backups(records: Iterable[RunRecord], now: datetime) -> Iterator[Finding]:
+    """Yield a finding while backups keep failing and recovering."""
+    backups = _backups(records)
+    last = next((each for each in backups if each.error), None)
+    if last and last.error and any(each.flapping for each in _recent(backups, now)):
+        text = f"backups fail intermittently, most recently at {moment(last.finished_at)} [{last.error.display_code}]"
+        yield warn("backup_flapping", text, f"See the cause: holdfast run show {last.run_id}")
 
 
 def _failed_since_success(outcomes: Iterable[Outcome]) -> Iterator[Outcome]:

@@ -1,0 +1,38 @@
+"""The findings that a cluster's recent runs show, for `holdfast status` and for announcements."""
+
+from collections.abc import Sequence
+from datetime import datetime
+
+from holdfast.engine.registry.unfinished import UnfinishedRun
+from holdfast.errors import HoldfastError
+from holdfast.models.plan import Finding, refuse, warn
+from holdfast.models.run import RunRecord
+from holdfast.planning.text.last_runs import (
+    CHANGE_FAILED,
+    RUNS_UNKNOWN,
+    flapping_backups,
+    last_failures,
+    last_gaps,
+    lasting_warnings,
+)
+from holdfast.planning.text.step_labels import JOB_NAMES
+
+CHANGE_UNFINISHED = "change_unfinished"
+
+
+def run_findings(records: Sequence[RunRecord], change: UnfinishedRun | None, now: datetime) -> tuple[Finding, ...]:
+    """`change` is the unfinished run among the records, if there is one."""
+    findings = (
+        *last_failures(records),
+        *last_gaps(records),
+        *lasting_warnings(records),
+        *flapping_backups(records, now),
+    )
+    if change is None or change.is_running:
+        return findings
+    text = f"the {JOB_NAMES[change.record.job]} {change.record.run_id} {change.status_text}"
+    return (refuse(CHANGE_UNFINISHED, text, change.hint), *(each for each in findings if each.code != CHANGE_FAILED))
+
+
+def runs_unknown(error: HoldfastError) -> Finding:
+    return warn(RUNS_UNKNOWN, f"{error.code}: {error.message}", error.hint)
