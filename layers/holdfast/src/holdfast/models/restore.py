@@ -99,6 +99,8 @@ class ChangeRequest(ExecutionInput):
     target: RecoveryTarget | None = Field(default=None, exclude_if=lambda value: value is None)
     # Before the controllers start: keep Retain, repeat revocations, and suspend the Jobs that would run again.
     prevent_dangers: bool = Field(default=False, exclude_if=lambda value: not value)
+    # If the request names no source: restore this backup if the cluster turns out to have no outage.
+    backup_if_healthy: BackupId | None = Field(default=None, exclude_if=lambda value: value is None)
 
     @model_validator(mode="after")
     def _one_purpose(self) -> Self:

@@ -1,7 +1,7 @@
 """Execute each Slack command or button click once, in the user's name, and reply."""
 
 from collections.abc import Callable
-from datetime import UTC
+from datetime import UTC, datetime
 from typing import NamedTuple
 
 from holdfast.chat.blocks import Markup, Message, format_markup, message
@@ -30,7 +30,7 @@ from holdfast.engine.restore.authorized import start_for
 from holdfast.engine.restore.commands import change_request
 from holdfast.engine.services import Services
 from holdfast.engine.short_ids import LATEST, resolve_backup_id
-from holdfast.errors import HoldfastError, InvalidInputError, PermanentError
+from holdfast.errors import HoldfastError, InvalidInputError, PermanentError, none_on
 from holdfast.models.chat import ChatEvent, ChatRequest
 from holdfast.models.restore import ChangeRequest
 from holdfast.models.run import StartedRun
@@ -160,17 +160,25 @@ def _restore(services: Services, request: ChatRequest, command: ChatCommand) -> 
         change = change_request(cluster=cluster, target=target, **options)
         data_loss = format_markup("The point is {}: everything written after it will be lost.", target_options(target))
     elif not command.args[1:]:
-        change = change_request(cluster=cluster, **options)
+        latest = None
         data_loss = format_markup("Holdfast chooses the newest sound data. The plan says what is lost.")
+        if "cluster_healthy" in command.allow:  # a healthy cluster has its newest data, so this asks to go back
+            latest = none_on("no_verified_backup", lambda: resolve_backup_id(services, cluster, LATEST))
+        if latest:
+            text = "If the cluster is healthy, it goes back to `latest`. {} In an outage, {}"
+            data_loss = format_markup(text, _loss_since(latest, now), data_loss)
+        change = change_request(cluster=cluster, backup_if_healthy=latest, **options)
     else:
         backup = resolve_backup_id(services, cluster, command.args[1])
         change = change_request(cluster=cluster, backup=backup, **options)
-        taken_at, _ = parse_backup_id(backup)
-        backup_age = age((now - taken_at).total_seconds())
-        data_loss = format_markup(
-            "The backup is from {}, {} ago: everything written since then will be lost.", minute(taken_at), backup_age
-        )
+        data_loss = _loss_since(backup, now)
     return _request_restore(services, request, change, data_loss)
+
+
+def _loss_since(backup: str, now: datetime) -> Markup:
+    taken_at, _ = parse_backup_id(backup)
+    text = "The backup is from {}, {} ago: everything written since then will be lost."
+    return format_markup(text, minute(taken_at), age((now - taken_at).total_seconds()))
 
 
 def _object_restore(services: Services, request: ChatRequest, command: ChatCommand) -> RequestResult:

@@ -79,6 +79,8 @@ def poll_source(
         health = () if observed.lost_data else _health_findings(spec.id, observed)
         checks = (*check_unfinished_restores(observed), *check_repairs(observed, request), *health)
         raise_if_refused(override_and_sort(request.allow, checks))
+        if request.backup_if_healthy and observed.diagnosis and observed.diagnosis.cure in ("none", "restore_objects"):
+            return RestoreSource(kind="backup", backup=request.backup_if_healthy)
         search = _new_search(services, spec, observed)
         if not reads_nodes(planner_of(spec.driver), observed):
             return _vendor_or_stored(spec, request, observed, search)

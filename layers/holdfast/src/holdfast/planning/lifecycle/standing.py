@@ -12,6 +12,7 @@ from dataclasses import dataclass
 from datetime import datetime, timedelta
 
 from holdfast.models.backup import BackupEntry, Doubt, DoubtCode, State
+from holdfast.models.base import is_merged
 from holdfast.planning.backups.suspicion import KEYS_KEPT_RATIO, DataLoss, data_losses
 
 # An accidental mass deletion is noticed within a day. After that, the work since the fall is worth more.
@@ -21,6 +22,8 @@ _RESTORE_JUMP = 500_000_000
 # The doubts that make `latest` pass a backup over. With any other doubt, it is still the best state to return to.
 _UNUSABLE: tuple[DoubtCode, ...] = ("damaged", "not_verified")
 _MISLEADING: tuple[DoubtCode, ...] = ("future_dated", "data_loss", "undone", "stale")
+_STALE_MEMBER = "is of a member that was behind the previous backup"
+_STALE_IMPORT = "has a lower revision than the previous backup, so it is older than its date"
 # The doubts that a backup's state does not show by itself.
 _LABELS: dict[DoubtCode, str] = {
     "data_loss": "data loss",
@@ -119,36 +122,49 @@ def standings(
         is_settled = backup in settled and not entry.imported_at
         doubts = tuple(_doubts(entry, loss, backup in future_dated, backup in unknown, is_settled))
         if backup in stale:
-            doubts += (Doubt(code="stale", text="is of a member that was behind the previous backup"),)
+            doubts += (Doubt(code="stale", text=_STALE_IMPORT if entry.imported_at else _STALE_MEMBER),)
         return Standing(entry, doubts, loss)
 
     return tuple(map(standing, sorted(entries, key=lambda entry: entry.backup_id, reverse=True)))
 
 
 def _stale_copies(entries: Sequence[BackupEntry]) -> set[str]:
-    """Return the emergency backups that are behind their predecessor. They are taken from any member that is left."""
-    current = (each for each in verified_entries(entries) if each.revision and each.is_witness and not each.undone)
+    """Return the emergency backups and imports that are behind their predecessor in the same history.
+
+    An emergency backup is taken from any member that is left, and an import's date is only what the user said.
+    """
+    current = (each for each in verified_entries(entries) if each.revision and not each.undone)
     stale, reached = set(), dict[str, int]()
     for entry in sorted(current, key=lambda each: (each.taken_at, each.revision)):
-        if entry.emergency and not entry.accepted and entry.revision < reached.get(entry.identity, 0):
+        may_lag = (entry.emergency or not entry.is_witness) and not entry.accepted
+        if may_lag and entry.revision < reached.get(entry.identity, 0):
             stale.add(entry.backup_id)
-        else:
+        elif entry.is_witness:
             reached[entry.identity] = entry.revision
     return stale
 
 
 def _settled_falls(entries: Sequence[BackupEntry], losses: Mapping[str, DataLoss], now: datetime) -> set[str]:
-    """Return the backups whose fall no longer holds `latest` back: it is old, or a wipe or a restore followed it."""
+    """Return the backups whose fall no longer holds `latest` back: it is old, or a wipe or a restore followed it.
+
+    A restore of the cluster's own data does not count. It ends an outage, and says nothing about the deletion.
+    """
     wipes = (each.noticed_at for each in losses.values() if each.is_wipe and each.first and not each.first.imported_at)
     until = max([now - FALL_HOLD, *filter(None, wipes)])
-    revisions = {each.backup_id: each.revision for each in entries}
+    by_id = {each.backup_id: each for each in entries}
+
+    def is_own_data(source: str) -> bool:
+        return source in by_id and by_id[source].emergency
 
     def is_settled(loss: DataLoss) -> bool:
         if not (loss.is_fall and loss.first and loss.noticed_at):
             return False
+        before, source = by_id[loss.last_good], loss.first.next_restore
         # The revision shows a restore even if the catalogue has lost its marker, or the restore was manual.
-        is_restored = 0 < revisions[loss.last_good] <= loss.first.revision - _RESTORE_JUMP
-        return loss.noticed_at <= until or is_restored or loss.first.next_restore != ""
+        is_restored = 0 < before.revision <= loss.first.revision - _RESTORE_JUMP
+        if loss.noticed_at <= until or (is_restored and not is_own_data(before.next_restore)):
+            return True
+        return (source in by_id or is_merged(source)) and not is_own_data(source)
 
     return {backup for backup, loss in losses.items() if is_settled(loss)}
 
