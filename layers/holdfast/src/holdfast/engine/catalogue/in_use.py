@@ -1,8 +1,9 @@
-"""The backups that a restore may still read. A run holds no lease while it waits for approval, or after it failed."""
+"""The backups that a run may still read. A restore holds no lease while it waits for approval, or after it failed."""
 
 from datetime import datetime, timedelta
 
 from holdfast.engine.services import Services
+from holdfast.models.run import RunRecord
 from holdfast.planning.naming import copied_backup, reveal_key, reveals_prefix
 from holdfast.storage.base import ObjectReader
 
@@ -17,10 +18,15 @@ def backups_in_use(services: Services, cluster_id: str, now: datetime) -> dict[s
         run.backup_id: f"in use by the run {run.run_id}"
         for run in reversed(services.runs.list(cluster_id, _RUNS_TO_SEARCH))
         if run.backup_id
-        and run.job != "backup"
+        and (run.job != "backup" or _is_finishing(run))
         and run.status != "succeeded"
         and now - (run.outcome.finished_at if run.outcome else run.started_at) < _KEPT_FOR
     }
+
+
+def _is_finishing(run: RunRecord) -> bool:
+    """A backup gives up the lease in Compare, which records no progress, so the next one can overtake it."""
+    return run.outcome is None and run.progress.phase in ("Retain", "Finished")
 
 
 def backups_being_copied(reader: ObjectReader, cluster_id: str, now: datetime) -> dict[str, str]:

@@ -85,6 +85,7 @@ PREDICTIONS = frozenset(
         "volume_not_copied",
     )
 )
+_EARLIER_HINT = "If objects were deleted before it was taken, name an earlier backup: holdfast backup list {}"
 _RECREATED_HINT = (
     "To go back to a volume that still exists, save what you need from the new one, delete the claim and the workload "
     "that uses it, and restore both."
@@ -156,7 +157,7 @@ def findings(
 
 def item_findings(cluster_id: str, items: Sequence[PlannedObject], *, preview: bool) -> Iterator[Finding]:
     """Yield the findings that need only the plan's items."""
-    yield from _refusals(items, preview=preview)
+    yield from _refusals(cluster_id, items, preview=preview)
     if recreated := [each for each in items if each.code == "claim_recreated"]:
         yield warn("claim_recreated", f"keeps {format_reasons(recreated)}", _RECREATED_HINT)
     if blocked := [each for each in items if each.action == "blocked"]:
@@ -200,7 +201,7 @@ def content_warnings(
     yield from side_effects(decisions, other_claims)
 
 
-def _refusals(items: Sequence[PlannedObject], *, preview: bool) -> Iterator[Finding]:
+def _refusals(cluster_id: str, items: Sequence[PlannedObject], *, preview: bool) -> Iterator[Finding]:
     if terminating := next(
         (each for each in items if (each.kind, each.code) == ("Namespace", "object_terminating")), None
     ):
@@ -232,6 +233,8 @@ def _refusals(items: Sequence[PlannedObject], *, preview: bool) -> Iterator[Find
                 f"{text}; changed since the backup: {format_names(changed)}",
                 "Add --overwrite to revert changes.",
             )
+        else:
+            text, hint = f"{text}, compared with this backup", _EARLIER_HINT.format(cluster_id)
         yield refuse("nothing_to_restore", text, hint)
 
 
