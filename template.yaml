@@ -2420,6 +2420,11 @@ Resources:
               - Effect: Allow
                 Action: [dynamodb:DeleteItem, dynamodb:GetItem, dynamodb:PutItem, dynamodb:UpdateItem]
                 Resource: !GetAtt Table.Arn
+              # To name other cluster ids that lead to the same nodes.
+              - Effect: Allow
+                Action: dynamodb:Query
+                Resource: !GetAtt Table.Arn
+                Condition: {"ForAllValues:StringEquals": {dynamodb:LeadingKeys: [CLUSTERS]}}
               - Effect: Allow
                 Action: s3:GetObject
                 Resource:

@@ -154,6 +154,7 @@ def test_every_setting_that_the_cli_needs_is_a_stack_output() -> None:
         "notify_secret",
         "retain_function",
         "scheduled_drills",
+        "sends_mail",
         "short_timeouts",
         "work_dir",
     }

@@ -136,16 +136,15 @@ def test_isolated_failures_of_a_frequent_schedule_are_one_finding(subscribers: S
 
 
 def test_a_warning_of_a_later_phase_is_a_finding_once_it_lasts(subscribers: Subscribers) -> None:
-    services, nights = subscribers.services, []
+    services = subscribers.services
     apply_at(
         services,
         START + 5 * HOUR,
         schedule=nightly(2),
         lock={"mode": "governance", "days": 1},
     )
-    for day in (1, 2, 3):
-        services.locks.fail("lock", PermanentError("object_lock_unsupported", "no Object Lock"))
-        nights.append(night(subscribers, day))
+    services.bucket.object_lock = False
+    nights = [night(subscribers, day) for day in (1, 2, 3)]
     assert nights == [[], ["Holdfast: check prod-1: backup_warning"], []]
     assert "not locked" in holdfast("status", services=services).stdout
 

@@ -6,9 +6,13 @@ from pathlib import Path
 
 import pytest
 
+from builders.chat_site import ANNA, chat_site
 from builders.cluster_life import CLUSTER, ClusterLife, cluster_life
+from builders.command_line import holdfast
 from builders.messages import mentions
 from holdfast.engine.catalogue.suspicion import mark_restored
+from holdfast.models.access import AccessSpec
+from holdfast.planning.text.last_runs import is_routine_outcome
 
 HEALTHY = ("--allow", "cluster_healthy")
 SHORT = {"keep_last": 1, "keep_at_least": 1}
@@ -224,3 +228,106 @@ def test_the_gate_honours_the_approved_overrides(life: ClusterLife, was_down: bo
     host.crashed = not was_down
     outcome = life.approve(run)
     assert (outcome.status, "later emergency backup" in str(outcome.warnings)) == ("succeeded", True)
+
+
+def restore_from_chat(life: ClusterLife) -> None:
+    with chat_site(life.world.services) as chat:
+        chat.type_command(ANNA, f"restore {CLUSTER} allow cluster_healthy")
+    life.wait(seconds=5)
+    (run,) = life.world.services.restore_executions.payloads
+    assert life.approve(run).status == "succeeded"
+
+
+@pytest.mark.parametrize("is_backed_up", [False, True])
+def test_chat_undoes_a_mass_deletion_in_a_healthy_cluster(life: ClusterLife, is_backed_up: bool) -> None:
+    orders = life.create("configmaps/orders", 200)
+    life.wait(days=2)
+    life.delete(orders)
+    if is_backed_up:
+        life.back_up()
+    restore_from_chat(life)
+    assert life.has(orders)
+
+
+def test_the_same_chat_command_keeps_the_newest_writes_in_an_outage(tmp_path: Path) -> None:
+    with cluster_life(tmp_path, hosts=3) as life:
+        life.back_up()
+        recent = life.create("configmaps/recent", 3)
+        for name in ("n2", "n3"):
+            life.cluster.hosts[name].data = None
+        restore_from_chat(life)
+        assert life.has(recent)
+
+
+@pytest.mark.parametrize(("is_backed_up", "source"), [(False, "latest"), (True, "latest"), (True, "--at=latest")])
+def test_restoring_the_own_data_keeps_latest_before_a_fall(tmp_path: Path, is_backed_up: bool, source: str) -> None:
+    with cluster_life(tmp_path, log=source != "latest") as life:
+        orders = life.create("configmaps/orders", 200)
+        life.wait(days=2)
+        life.delete(orders)
+        if is_backed_up:
+            life.back_up()
+        life.restore("--allow", "cluster_healthy")
+        life.wait(minutes=10)
+        life.back_up()
+        life.restore(source, "--allow", "cluster_healthy")
+        assert life.has(orders)
+
+
+def test_an_old_snapshot_with_a_recent_date_is_not_latest(life: ClusterLife, tmp_path: Path) -> None:
+    assert life.cluster.etcd
+    (tmp_path / "found.db").write_bytes(life.cluster.etcd.snapshot())
+    life.create("configmaps/orders", 3)
+    backup = life.back_up()
+    life.wait(hours=1)
+    assert (
+        life.run("backup", "import", CLUSTER, str(tmp_path / "found.db"), "--taken-at", f"{life.world.now:%FT%TZ}").code
+        == 0
+    )
+    assert life.backups()[0]["backup_id"] != backup == life.latest()
+
+
+def test_retention_keeps_a_backup_whose_run_still_waits_for_the_log(tmp_path: Path) -> None:
+    with cluster_life(tmp_path, log=True, retention={"keep_last": 1, "keep_at_least": 1}) as life:
+        life.wait(days=1)
+        life.world.check()
+        for name in ("first", "second"):
+            life.create(f"configmaps/{name}", 2)
+            holdfast("backup", "run", CLUSTER, services=life.world.services)
+            life.world.scheduler.pass_time(timedelta(seconds=12))
+        life.wait(minutes=10)
+        assert {each.status for each in life.world.services.notifier.outcomes} == {"succeeded"}
+
+
+def test_only_the_first_backup_of_a_wiped_cluster_is_posted(life: ClusterLife) -> None:
+    life.wait(days=1)
+    life.wipe()
+    life.wait(days=3)
+    wiped = [each for each in life.world.services.notifier.outcomes if each.lost_data]
+    assert list(map(is_routine_outcome, wiped)) == [False, True, True]
+
+
+def test_a_second_id_on_the_same_nodes_is_named_and_needs_its_own_permission(life: ClusterLife, tmp_path: Path) -> None:
+    services, warning = life.world.services, "prod-1 has the same nodes as copy-1"
+    life.back_up()
+    copy = tmp_path / "copy.yaml"
+    copy.write_text(
+        services.clusters.get(CLUSTER)
+        .model_copy(update={"id": "copy-1", "schedule": None})
+        .model_dump_json(exclude_none=True)
+    )
+    assert warning in life.text("cluster", "apply", "-f", str(copy), str(tmp_path / "cluster.yaml"), "--validate")
+    assert "copy-1 has the same nodes as prod-1" in life.text("cluster", "apply", "-f", str(copy))
+    assert warning in life.text("restore", "plan", CLUSTER, "latest")
+    with chat_site(services) as chat:
+        for clusters in ([CLUSTER], [CLUSTER, "copy-1"]):
+            person = {
+                "name": "anna",
+                "slack": ["T0HOME/U0ANNA"],
+                "limited_roles": [{"roles": ["restorer"], "clusters": clusters}],
+            }
+            services.access.put(AccessSpec.model_validate({"people": [person]}))
+            chat.type_command(ANNA, f"restore {CLUSTER} latest allow cluster_healthy")
+            assert len(services.restore_executions.payloads) == len(clusters) - 1
+    life.wait(seconds=5)
+    assert warning in " ".join(services.notifier.outcomes[-1].summary)

@@ -32,7 +32,7 @@ class Settings(Model):
     fleet_machine_arn: str = ""
     drill_machine_arn: str = ""
     topic_arn: str = ""
-    sends_mail: Literal["yes", "no"] = "no"
+    sends_mail: str = ""  # "yes" if the stack has a separate topic for people
     event_bus: str = "default"
     schedule_group: str = ""
     schedule_role_arn: str = ""

@@ -7,6 +7,7 @@ from holdfast.engine.services import Services
 from holdfast.errors import PermanentError, RefusedError, none_on
 from holdfast.models.access import AccessSpec, Action, Caller, Decision
 from holdfast.planning.access import decide, limited_roles
+from holdfast.planning.installation.shared_nodes import SharedNodes
 from holdfast.planning.naming import is_named_after
 
 
@@ -25,6 +26,22 @@ def authorize(services: Services, caller: Caller, *actions: Action, cluster: str
     if allowed is None:
         raise _denied(decisions[0])
     return allowed
+
+
+def authorize_change(services: Services, caller: Caller, action: Action, cluster: str, run: str = "") -> Decision:
+    """Like `authorize`, but a limited role must also cover every other id that leads to the same nodes."""
+    decision = authorize(services, caller, action, cluster=cluster, run=run)
+    access = _access(services, caller)
+    if decide(access, caller, action).allowed:
+        return decision
+    specs = {each.id: each for each in services.clusters.readable()[0]}
+    for other in SharedNodes(specs.values()).others(specs[cluster]) if cluster in specs else ():
+        denial = decide(access, caller, action, other, specs[other].group or "")
+        if not denial.allowed:
+            raise _denied(
+                denial.model_copy(update={"reason": f"{denial.reason}, which has the same nodes as {cluster}"})
+            )
+    return decision
 
 
 def cluster_filter(services: Services, caller: Caller) -> Callable[[str], bool] | None:

@@ -2,6 +2,8 @@
 
 from typing import Any, ClassVar
 
+from pydantic import Field
+
 from holdfast.models.backup import State
 from holdfast.models.base import BackupId, Sha256Hex, StoredModel, Utc
 from holdfast.models.cluster import LockMode
@@ -28,6 +30,8 @@ class Configuration(AuditRecord):
     # was removed.
     settings: dict[str, Any] | None
     created: bool = False  # the cluster was not registered before
+    # `holdfast recover` registered it, with its schedules paused.
+    recovered: bool = Field(default=False, exclude_if=lambda value: not value)
     observed: bool = False  # the hourly check detected the change at `at`; the change itself was earlier
 
 

@@ -62,6 +62,7 @@ def apply(
     """
     from holdfast.cli.files.spec_files import load_clusters
     from holdfast.engine.registry.clusters import check_together
+    from holdfast.planning.installation.shared_nodes import SharedNodes
     from holdfast.planning.schedules.schedule_warnings import schedule_warnings
 
     session, paths = session_of(context), [*file, *(more_files or ())]
@@ -73,6 +74,8 @@ def apply(
         _warn(schedule_warnings(spec), spec.id if is_batch else "")
     check_together(specs)
     if validate:
+        shared = SharedNodes(specs)
+        _warn(text for spec in specs for text in shared.warnings(spec))
         ids = [spec.id for spec in specs]
         print_result({"valid": ids}, lambda: [f"cluster {each} is valid" for each in ids], as_json=session.as_json)
     elif not is_batch:

@@ -37,11 +37,18 @@ def caller(services: Services) -> str:
         return ""
 
 
-def record_configuration(services: Services, subject: str, spec: BaseModel | None, *, created: bool = False) -> None:
+def record_configuration(
+    services: Services, subject: str, spec: BaseModel | None, *, created: bool = False, recovered: bool = False
+) -> None:
     """Record that the caller stored `spec` for `subject`. If `spec` is None, record that `subject` was removed."""
     settings = _settings(spec)
     change = Configuration(
-        subject=subject, at=services.clock(), by=caller(services), settings=settings, created=created
+        subject=subject,
+        at=services.clock(),
+        by=caller(services),
+        settings=settings,
+        created=created,
+        recovered=recovered,
     )
     record(services, change, _digest(settings))
 

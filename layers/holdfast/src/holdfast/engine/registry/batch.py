@@ -2,12 +2,19 @@
 
 from collections.abc import Sequence
 
+from holdfast.engine.evidence.trail import entries
 from holdfast.engine.registry.clusters import ApplyResult, apply_cluster, preview_apply
 from holdfast.engine.services import Services
 from holdfast.errors import FAMILIES, HoldfastError
+from holdfast.models.audit import Configuration
 from holdfast.models.cluster import ClusterSpec
-from holdfast.planning.schedules.groups import is_group_leader
+from holdfast.planning.schedules.groups import is_group_leader, is_paused
 from holdfast.planning.text.name_lists import summarize
+
+_STILL_PAUSED = (
+    "the file was not applied, because `holdfast recover` has paused the cluster's backups. Once the cluster is "
+    "healthy, apply its file alone: holdfast cluster apply -f FILE"
+)
 
 
 def apply_all(
@@ -18,6 +25,8 @@ def apply_all(
     Raises the same errors as `apply_cluster`. The message names the cluster, and those that were already applied.
     """
     results: dict[str, tuple[ApplyResult, tuple[str, ...]]] = {}
+    held = _paused_by_recovery(services, specs)
+    specs = [held.get(spec.id, spec) for spec in specs]
     for spec in specs:
         try:
             results[spec.id] = preview_apply(services, spec, replace=replace, together=specs)
@@ -31,9 +40,36 @@ def apply_all(
         except HoldfastError as error:
             state = f"Applied so far: {summarize(done)}; running the command again is safe"
             raise _naming(error, spec.id, state if done else "No cluster was changed") from error
-        results[spec.id] = applied, results[spec.id][1]
+        previewed, fields = results[spec.id]  # only the preview saw the whole fleet as it was
+        results[spec.id] = applied.model_copy(update={"weakened": previewed.weakened}), fields
         done.append(spec.id)
+    for name in held:
+        result, fields = results[name]
+        results[name] = result.model_copy(update={"warnings": (*result.warnings, _STILL_PAUSED)}), fields
     return list(results.values())
+
+
+def _paused_by_recovery(services: Services, specs: Sequence[ClusterSpec]) -> dict[str, ClusterSpec]:
+    """Return the stored specs that `holdfast recover` paused, and that these files would resume.
+
+    A nightly pipeline cannot know whether such a cluster has been restored yet.
+    """
+    if not hasattr(services, "audit_trail"):  # see optional_services.py
+        return {}
+    running = {spec.id for spec in specs if not _has_pause(spec)}
+    held = {}
+    for stored in services.clusters.readable()[0]:
+        if stored.id in running and _has_pause(stored):
+            recorded = list(entries(services.audit_trail, Configuration, stored.id))
+            if recorded and Configuration.model_validate_json(services.audit_trail.read(recorded[-1].key)).recovered:
+                held[stored.id] = stored
+    return held
+
+
+def _has_pause(spec: ClusterSpec) -> bool:
+    if spec.schedule is None and spec.continuous:
+        return spec.continuous.paused
+    return is_paused(spec)
 
 
 def _naming(error: HoldfastError, cluster_id: str, state: str) -> HoldfastError:

@@ -1,5 +1,6 @@
 """Registering and removing clusters. A cluster's spec and schedules change together or not at all."""
 
+from collections import Counter
 from collections.abc import Callable, Collection, Iterator, Sequence
 from contextlib import nullcontext, suppress
 from typing import Literal
@@ -20,7 +21,8 @@ from holdfast.objects.difference import changed_fields
 from holdfast.planning.installation.cluster_target import same_target
 from holdfast.planning.installation.protections import Weakening, weakened_protections
 from holdfast.planning.installation.quote import quote
-from holdfast.planning.installation.storage_locations import overlapping_cluster, storage_locations
+from holdfast.planning.installation.shared_nodes import SharedNodes
+from holdfast.planning.installation.storage_locations import overlap_candidates, overlapping_cluster, storage_locations
 from holdfast.planning.schedules.groups import is_group_leader, refuse_second_group_schedule, skipped_member_warnings
 from holdfast.planning.schedules.schedule import continuous_requests, schedule_request, watch_request
 from holdfast.planning.schedules.schedule_warnings import schedule_warnings
@@ -85,7 +87,7 @@ def apply_cluster(
                 _apply_continuous(services, spec, before)
             raise
     if before != spec:
-        record_configuration(services, spec.id, spec, created=before is None)
+        record_configuration(services, spec.id, spec, created=before is None, recovered=recovering)
     else:
         record_if_unrecorded(services, spec.id, spec)
     return result
@@ -135,8 +137,13 @@ def _check_spec(
     fleet = list({each.id: each for each in (*others, *together)}.values())
     _refuse_conflicts(fleet, spec)
     change = _change(before, spec)
-    warnings = (*schedule_warnings(spec), *skipped_member_warnings(fleet, spec), *unchecked)
-    weakened = weakened_protections(before, spec, fleet, now=services.clock()) if before else ()
+    warnings = (
+        *schedule_warnings(spec),
+        *skipped_member_warnings(fleet, spec),
+        *SharedNodes(fleet).warnings(spec),
+        *unchecked,
+    )
+    weakened = weakened_protections(before, spec, fleet, now=services.clock(), former=others) if before else ()
     if before is None and not recovering:
         weakened, notes = _compare_with_trail(services, spec, others, unreadable, replace=replace)
         warnings += notes
@@ -157,8 +164,11 @@ def _check_spec(
 
 def check_together(specs: Sequence[ClusterSpec]) -> None:
     """Check files against each other, without AWS. Raises RefusedError `storage_shared` or `group_scheduled`."""
+    overlapping = overlap_candidates(specs)
+    leaders = Counter(spec.group for spec in specs if is_group_leader(spec))
     for spec in specs:
-        _refuse_conflicts(specs, spec)
+        if spec.id in overlapping or (is_group_leader(spec) and leaders[spec.group] > 1):
+            _refuse_conflicts(specs, spec)
 
 
 def _refuse_conflicts(fleet: Sequence[ClusterSpec], spec: ClusterSpec) -> None:

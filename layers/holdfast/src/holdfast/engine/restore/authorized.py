@@ -9,7 +9,7 @@ from typing import Literal
 
 from holdfast.engine.idempotency import scoped_key
 from holdfast.engine.objects.reveal import permit_reveal
-from holdfast.engine.permission import authorize
+from holdfast.engine.permission import authorize, authorize_change
 from holdfast.engine.restore.approval import approve, decline
 from holdfast.engine.restore.commands import abort_change, resume_change, start_change
 from holdfast.engine.restore.run_state import find_record, plan_if_intact, run_of
@@ -24,7 +24,7 @@ from holdfast.planning.access import format_caller, interface_of
 
 def start_for(services: Services, caller: Caller, request: ChangeRequest, seed: str, *, key: str = "") -> StartedRun:
     """Start a run. Raises RefusedError `access_denied`, and the same errors as `start_change`."""
-    person = authorize(services, caller, "restore", cluster=request.cluster).person
+    person = authorize_change(services, caller, "restore", request.cluster).person
     if request.objects and request.objects.is_copy:
         for cluster in dict.fromkeys((request.cluster, request.objects.from_cluster or request.cluster)):
             permit_reveal(services, caller, cluster)
@@ -45,7 +45,7 @@ def approve_for(
     self_approval_reason: str = "",
 ) -> Approval:
     """Approve a run. Raises RefusedError `access_denied`, and the same errors as `approve`."""
-    person = authorize(services, caller, "approve", cluster=cluster_id, run=run_id).person
+    person = authorize_change(services, caller, "approve", cluster_id, run_id).person
 
     def record_approval() -> None:
         _record_decision(services, caller, person, cluster_id, run_id, "approve", digest, self_approval_reason)
@@ -87,7 +87,7 @@ def resume_for(
     services: Services, caller: Caller, cluster_id: str, run_id: str, *, sleep: Callable[[float], None]
 ) -> StartedRun:
     """Resume a run. Raises the same errors as `resume_change`."""
-    person = authorize(services, caller, "restore", cluster=cluster_id, run=run_id).person
+    person = authorize_change(services, caller, "restore", cluster_id, run_id).person
     started = resume_change(services, cluster_id, run_id, sleep=sleep)
     _record_decision(services, caller, person, cluster_id, run_id, "resume", _digest(services, cluster_id, run_id))
     return started

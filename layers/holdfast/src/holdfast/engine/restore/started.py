@@ -44,11 +44,12 @@ from holdfast.models.change_tasks import AbortRun, ApproveCsrs, ReplaceMember, R
 from holdfast.models.cluster import ClusterSpec
 from holdfast.models.differences import ClusterComparison
 from holdfast.models.etcd import EndpointFailure
-from holdfast.models.plan import BackupPlan, Finding
+from holdfast.models.plan import BackupPlan, Finding, warn
 from holdfast.models.restore import ChangeRequest, ChangeRun, ChangeState, RestorePlan, StartedPoll
 from holdfast.models.restore_source import NodeCopy, RestoreSource
 from holdfast.models.run import BackupState, Progress
 from holdfast.planning.backups.backup_plan import raise_if_refused
+from holdfast.planning.installation.shared_nodes import SharedNodes
 from holdfast.planning.naming import run_key
 from holdfast.planning.outages.plan_findings import check_repairs, with_outage_cause
 from holdfast.planning.restores.differences import check_comparison
@@ -368,6 +369,28 @@ def preview(
     possible, this raises the same errors as `start`. Without `reads_snapshots`, the plan cannot say what it undoes.
     """
     require_spec_allows(spec, request)
+    plan = _preview(
+        services, spec, request, run_id, wait=wait, allow_parts=allow_parts, reads_snapshots=reads_snapshots
+    )
+    return _with_other_ids(services, spec, plan)
+
+
+def _with_other_ids(services: Services, spec: ClusterSpec, plan: RestorePlan) -> RestorePlan:
+    hint = f"Check that its file names the right nodes: holdfast cluster show {spec.id}"
+    shared = (warn("nodes_shared", text, hint) for text in SharedNodes(services.clusters.readable()[0]).warnings(spec))
+    return plan.model_copy(update={"findings": (*plan.findings, *shared)})
+
+
+def _preview(
+    services: Services,
+    spec: ClusterSpec,
+    request: ChangeRequest,
+    run_id: str,
+    *,
+    wait: Callable[[StartedPoll], None],
+    allow_parts: bool,
+    reads_snapshots: bool,
+) -> RestorePlan:
     now = services.clock()
     if request.rancher:
         poll_plan = partial(poll_rancher_plan, services, spec, request, request.rancher, _new_run(request, run_id, now))
@@ -524,6 +547,7 @@ def _without_emergency(plan: RestorePlan, error: HoldfastError) -> RestorePlan:
 
 def _ready_for_approval(services: Services, run: ChangeRun, plan: RestorePlan) -> ChangeState:
     """Store the plan and release the lease, so that backups can run while the plan awaits approval."""
+    plan = _with_other_ids(services, spec_of_run(services, run), plan)
     _store_plan(services, run, plan)
     services.leases.release(run.cluster_id, run.run_id)
     return ChangeState(run=run, look=start_preparation(services, run, plan))

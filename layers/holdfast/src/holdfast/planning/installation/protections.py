@@ -29,11 +29,20 @@ type _Changes = Iterator[tuple[str, str]]
 
 
 def weakened_protections(
-    before: ClusterSpec, after: ClusterSpec, others: Sequence[ClusterSpec] = (), *, now: datetime
+    before: ClusterSpec,
+    after: ClusterSpec,
+    others: Sequence[ClusterSpec] = (),
+    *,
+    now: datetime,
+    former: Sequence[ClusterSpec] | None = None,
 ) -> tuple[Weakening, ...]:
-    """Return what `after` weakens. `others` are the registered clusters, one of which may schedule the group."""
+    """Return what `after` weakens. `others` are the registered clusters, one of which may schedule the group.
+
+    If the others change at the same time, `others` are their new versions, and `former` the old ones.
+    """
     others = [each for each in others if each.id != after.id]
-    old, new = (with_effective_schedules([spec, *others])[0] for spec in (before, after))
+    old = with_effective_schedules([before, *(others if former is None else former)])[0]
+    new = with_effective_schedules([after, *others])[0]
     changes = [*_schedule(old, new, now), *_group(before, after, others)]
     changes += (change for compare in _COMPARISONS for change in compare(before, after))
     return tuple(Weakening(field=field, text=text) for field, text in changes)

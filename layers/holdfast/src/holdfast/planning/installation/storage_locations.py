@@ -2,12 +2,13 @@
 
 from collections.abc import Iterable
 from dataclasses import dataclass
+from itertools import pairwise
 
 from holdfast.models.cluster import ClusterSpec
 from holdfast.models.storage import Side, StorageSpec
 
 
-@dataclass(frozen=True)
+@dataclass(frozen=True, order=True)
 class StorageLocation:
     """The store, bucket and key prefix of a cluster's snapshots or secrets."""
 
@@ -42,3 +43,12 @@ def overlapping_cluster(spec: ClusterSpec, others: Iterable[ClusterSpec]) -> Clu
         ):
             return other
     return None
+
+
+def overlap_candidates(specs: Iterable[ClusterSpec]) -> set[str]:
+    """Return some of the clusters whose storage overlaps another's; none only if there is no overlap."""
+    # In sorted order, a prefix comes right before the locations that it contains.
+    ordered = sorted({(location, spec.id) for spec in specs for location in storage_locations(spec)})
+    return {
+        name for (one, first), (other, second) in pairwise(ordered) if one.overlaps(other) for name in (first, second)
+    }

@@ -1,0 +1,35 @@
+"""Find cluster ids that lead to the same nodes, as when a cluster file was copied and only its id was changed."""
+
+from collections import defaultdict
+from collections.abc import Hashable, Iterable
+
+from holdfast.models.cluster import ClusterSpec, SshTransport
+from holdfast.planning.text.name_lists import summarize
+
+
+class SharedNodes:
+    """An index of a fleet's addresses. It cannot tell that two names, or two transports, lead to one machine."""
+
+    def __init__(self, fleet: Iterable[ClusterSpec]) -> None:
+        self._ids: dict[Hashable, set[str]] = defaultdict(set)
+        for spec in fleet:
+            for place in _places(spec):
+                self._ids[place].add(spec.id)
+
+    def others(self, spec: ClusterSpec) -> list[str]:
+        """Return the other ids that have one of this cluster's nodes."""
+        return sorted({name for place in _places(spec) for name in self._ids.get(place, ())} - {spec.id})
+
+    def warnings(self, spec: ClusterSpec) -> tuple[str, ...]:
+        others = summarize(self.others(spec))
+        return (
+            (f"{spec.id} has the same nodes as {others}, so a restore of one changes the other too",) if others else ()
+        )
+
+
+def _places(spec: ClusterSpec) -> list[Hashable]:
+    """Sites behind different jump hosts may reuse addresses, and one admin workstation manages many clusters."""
+    jump = spec.transport.jump if isinstance(spec.transport, SshTransport) else None
+    route = (jump.host.lower(), jump.port) if jump else None
+    managed = (spec.gkectl.kubeconfig, spec.gkectl.user_cluster) if spec.gkectl else None
+    return [(route, managed, address.lower().rstrip("/")) for address in spec.transport.addresses]
