@@ -3276,6 +3276,11 @@ Resources:
               - Effect: Allow
                 Action: dynamodb:GetItem
                 Resource: !GetAtt Table.Arn
+              # To name other cluster ids that lead to the same nodes.
+              - Effect: Allow
+                Action: dynamodb:Query
+                Resource: !GetAtt Table.Arn
+                Condition: {"ForAllValues:StringEquals": {dynamodb:LeadingKeys: [CLUSTERS]}}
               # To see whether a restore still uses an expired backup.
               - Effect: Allow
                 Action: dynamodb:Query

@@ -59,3 +59,12 @@ def test_kubeadm_up_to_1_33_needs_no_instance_config(node: RestoreNode, config: 
     flags = f"--container-runtime-endpoint={SOCKET}"
     assert start_kubelet(node, flags, config=config)["warnings"] == []
     assert start_kubelet(node, flags, config=f"containerRuntimeEndpoint: {SOCKET}\n")["warnings"] == []
+
+
+@pytest.mark.parametrize(("release", "is_kept"), [("v1.34.8", True), ("v1.35.0", False)])
+def test_a_newer_kubelet_is_not_given_a_flag_that_it_rejects(node: RestoreNode, release: str, is_kept: bool) -> None:
+    node.stubs["kubelet"] = f"echo Kubernetes {release}"
+    flag = "--pod-infra-container-image=registry.example/pause:3.10"
+    start_kubelet(node, f"--node-ip=192.0.2.1 {flag}")
+    expected = f'KUBELET_KUBEADM_ARGS="--node-ip=192.0.2.1 {flag if is_kept else ""}"\n'
+    assert (node.folder / "kubelet/kubeadm-flags.env").read_text() == expected

@@ -23,6 +23,12 @@ case $flags in *--container-runtime-endpoint*) socket="" ;; esac # kubeadm up to
 [ -z "$socket" ] || [ -e "$instance" ] ||
 	warn_missing "$instance" \
 		"kubeadm cannot upgrade the node without it; to create it: echo 'containerRuntimeEndpoint: $socket' >$instance"
+# kubeadm up to 1.34 writes this flag, which has no effect. kubelet 1.35 does not start with it.
+minor=$(kubelet --version 2>/dev/null | sed -n 's/.* v1\.\([0-9]*\).*/\1/p')
+if [ "${minor:-0}" -ge 35 ] && grep -qs -e --pod-infra-container-image= "$kubelet_dir/kubeadm-flags.env"; then
+	output=$(sed -i 's/--pod-infra-container-image=[^ "]*//' "$kubelet_dir/kubeadm-flags.env" 2>&1) ||
+		stopped_by restore_tool_failed "editing $kubelet_dir/kubeadm-flags.env" "$output"
+fi
 for unit in kubelet $boot_units; do
 	[ "$(systemctl is-enabled "$unit" 2>/dev/null)" != disabled ] || output=$(systemctl enable "$unit" 2>&1) ||
 		stopped_by kubelet_not_active "systemctl enable $unit" "$output"
