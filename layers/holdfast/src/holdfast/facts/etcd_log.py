@@ -10,12 +10,22 @@ _DAMAGE = re.compile(
     r"|tocommit\(\d+\) is out of range|is out of range \[|failed to unmarshal",
     re.IGNORECASE,
 )
+# Sources: Go's flag, net, os and crypto/tls packages; etcd's `etcdmain` and `embed`.
+_SETTINGS = re.compile(
+    r"flag provided but not defined|invalid (boolean )?value|failed to verify flags|--[a-z]+-[a-z]|tls: |x509: "
+    r"|listen tcp|permission denied|\.(crt|key|pem)\b|couldn't find local name"
+)
 _ADDRESS = "cannot assign requested address"
 _DISK = "no space left on device"
 
 
 def shows_damaged_data(line: str) -> bool:
     return _DAMAGE.search(line) is not None and not shows_full_disk(line)
+
+
+def shows_wrong_settings(line: str) -> bool:
+    """Return whether a fatal error is about flags, certificates, ports or permissions, which no other data cures."""
+    return _SETTINGS.search(line) is not None and not shows_damaged_data(line)
 
 
 def shows_lost_address(line: str) -> bool:

@@ -1,6 +1,6 @@
 """The survey fields common to all distributions, as printed by node/host.sh."""
 
-from collections.abc import Mapping
+from collections.abc import Mapping, Sequence
 from datetime import UTC, datetime
 from email.utils import parsedate_to_datetime
 from ipaddress import ip_address
@@ -9,9 +9,11 @@ from typing import Any, Literal
 from holdfast.facts.clock import clock_offset_s
 from holdfast.facts.disk import FileSystem
 from holdfast.facts.host_files import Disks
+from holdfast.facts.inventory import read_inventory
 from holdfast.facts.kubelet import kubelet_version
 from holdfast.facts.own_snapshots import read_own_snapshots
 from holdfast.facts.sections import pairs
+from holdfast.facts.static_pod import StaticPod
 from holdfast.facts.tools import tool_versions
 
 # Surveys are part of a run's state, whose size Step Functions limits.
@@ -19,7 +21,13 @@ _MAX_ADDRESSES = 16
 
 
 def host_fields(
-    node: str, sections: Mapping[str, str], disks: Disks, data: FileSystem, asked_at: datetime, read_at: datetime
+    node: str,
+    sections: Mapping[str, str],
+    disks: Disks,
+    data: FileSystem,
+    asked_at: datetime,
+    read_at: datetime,
+    pods: Sequence[StaticPod] = (),
 ) -> dict[str, Any]:
     """Return the common NodeSurvey fields.
 
@@ -39,6 +47,7 @@ def host_fields(
         "work_free": disks.work.free,
         "data_free": data.free,
         "data_on_work_disk": (data.device, data.mount) == (disks.work.device, disks.work.mount),
+        "inventory": read_inventory(sections["inventory"], data.mount, pods) if "inventory" in sections else None,
         "root": about.get("uid") == "0",
         "own_snapshots": read_own_snapshots(node, sections.get("own-snapshots", "")),
         "key_services": tuple(sorted({line for line in sections.get("key-service", "").splitlines() if line})),

@@ -28,6 +28,18 @@ Cause = Literal[
     "webhook_down",
     "objects_deleted",
     "unknown",
+    "data_misplaced",
+    "data_behind",
+    "disk_read_only",
+    "process_frozen",
+    "manifest_broken",
+    "image_missing",
+    "port_blocked",
+    "etcd_down",
+    "endpoint_down",
+    "controller_down",
+    "node_not_ready",
+    "writes_fail",
 ]
 # From the gentlest to the one that loses most.
 Cure = Literal[
@@ -37,8 +49,26 @@ Cure = Literal[
 DataState = Literal["intact", "unchecked", "lost", "unknown"]
 
 
+class Program(StoredModel):
+    """A program of the control plane on one node. It is "frozen" if a signal has suspended it."""
+
+    state: Literal["running", "frozen", "stopped", "unknown"] = "unknown"
+    pid: int = 0
+    age_s: int = 0
+    log: SafeText = ""  # its last error since the boot, and since it was last up
+    is_fatal: bool = False  # that error ended it
+    kubelet_log: SafeText = ""  # why kubelet does not start it
+
+
+class Proof(StoredModel):
+    """The result of one test of health. "absent" means that the object to be tested does not exist."""
+
+    state: Literal["passed", "failed", "absent", "unknown"] = "unknown"
+    detail: SafeText = ""
+
+
 class HealthProbe(StoredModel):
-    """The report of node/health.sh. A log line is reported only for what is down, with its secrets hidden."""
+    """The report of node/health.sh, which hides the secrets in what it quotes."""
 
     service: Literal["up", "down", "unknown"] = "unknown"
     service_log: SafeText = ""
@@ -51,6 +81,22 @@ class HealthProbe(StoredModel):
     etcd_log: SafeText = ""
     data: Literal["sound", "damaged", "unknown"] = "unknown"  # the database file of a member that does not respond
     revision: int = 0  # of that file, if it is sound
+    etcd_service: Literal["up", "down", "unknown"] = "unknown"  # etcd's unit, on a host that also has kubelet
+    client: Literal["crictl", "ctr", "docker", ""] = ""  # it reaches the container runtime
+    unmounted: SafeText = ""  # a mount point of etcd's data that is in /etc/fstab, but not mounted
+    read_only: bool = False  # the file system of etcd's data
+    absent: tuple[SafeText, ...] | None = None  # the files that a backup recorded and the node lacks; None if unchecked
+    missing_images: tuple[SafeText, ...] = ()
+    missing_programs: tuple[SafeText, ...] = ()  # of those that repairs use
+    programs: dict[str, Program] = Field(default_factory=dict)  # by container name, plus "service" and "runtime"
+    ports: dict[SafeText, Literal["open", "refused", "blocked", "unknown"]] = Field(default_factory=dict)
+    proofs: dict[str, Proof] = Field(default_factory=dict)
+
+    def program(self, name: str) -> Program:
+        return self.programs.get(name) or Program()
+
+    def proof(self, name: str) -> Proof:
+        return self.proofs.get(name) or Proof()
 
 
 class Check(Model):
@@ -66,9 +112,12 @@ class Fault(Model):
     cause: Cause
     text: str
     detail: str = ""  # the evidence, such as a log line
-    # When it keeps a restore from finishing: "without_files" unless the restore brings back the node's lost files, and
-    # "as_cause" only if no fault of etcd explains it.
-    blocks_restore: Literal["never", "as_cause", "without_files", "always"] = Field(default="never", exclude=True)
+    component: str = Field(default="", exclude=True)  # a key of HealthProbe.programs, if the fault is one program's
+    # When it keeps a restore from finishing: "without_files" unless the restore brings back the node's lost files,
+    # "with_own_files" unless it replaces the node's files, and "as_cause" only if no fault of etcd explains it.
+    blocks_restore: Literal["never", "as_cause", "with_own_files", "without_files", "always"] = Field(
+        default="never", exclude=True
+    )
 
 
 class NodeHealth(Model):
@@ -85,6 +134,7 @@ class NodeHealth(Model):
     api_server: Check
     data: Check
     faults: tuple[Fault, ...] = ()
+    changes: tuple[str, ...] | None = None  # since the last healthy backup; None if no backup can tell
 
     def has(self, cause: Cause) -> bool:
         return any(fault.cause == cause for fault in self.faults)
@@ -108,3 +158,4 @@ class Diagnosis(Model):
     advice: str = ""  # introduces `commands`
     commands: tuple[CureCommand, ...] = ()
     nodes: tuple[NodeHealth, ...] = ()
+    notes: tuple[str, ...] = ()  # what has changed or was not checked, which need not be a fault

@@ -112,6 +112,17 @@ class OwnSnapshot(Model):
     taken_at: Utc
 
 
+class Inventory(StoredModel):
+    """How a node is set up, so that a diagnosis can name what has changed since a backup. It holds no secret."""
+
+    files: dict[SafeText, str] = Field(default_factory=dict)  # "SIZE:MTIME" by path
+    # For each static pod: its flags as "NAME=CHECKSUM", separated by spaces, its image and its manifest.
+    flags: dict[str, str] = Field(default_factory=dict)
+    images: dict[str, SafeText] = Field(default_factory=dict)
+    manifests: dict[str, SafeText] = Field(default_factory=dict)
+    data_mount: SafeText = ""  # the mount point of etcd's data
+
+
 class NodeSurvey(Model):
     """The facts collected from a node at the start of a run."""
 
@@ -156,6 +167,7 @@ class NodeSurvey(Model):
     own: dict[str, str] = Field(default_factory=dict)  # distribution-specific facts
     # Kernel parameters and users, for distributions whose settings demand them. Empty in older backups.
     host_settings: dict[str, str] = Field(default_factory=dict, exclude_if=lambda value: not value)
+    inventory: Inventory | None = Field(default=None, exclude_if=lambda value: value is None)  # None in older backups
 
     @property
     def uses_sqlite(self) -> bool:

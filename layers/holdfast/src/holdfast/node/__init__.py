@@ -44,7 +44,7 @@ _EXTRA_FUNCTIONS = {
     "snapshot": ("sending",),
     "bundle": ("certificates",),
     "survey": ("units", "api"),
-    "facts": ("health",),
+    "facts": ("health_logs", "health_api", "health"),
 }
 
 

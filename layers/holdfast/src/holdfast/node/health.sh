@@ -1,205 +1,208 @@
 # shellcheck shell=sh disable=SC2154 # restore/facts.sh and its caller set the variables
-# Probe a node's control plane for `health_report`. Read-only: the one write to the API server is a dry run.
+# Probe a node's control plane, without changing it. Needs health_logs.sh and health_api.sh. The probes run at once,
+# because each may time out, and each writes its part of the report to a file in $probes.
 #
 # Variables: service (the unit that keeps the control plane running, or empty), uses_runtime (1 or empty), etcd_responds
 # (1 or empty), etcd_log and api_log ("pod NAME", "docker NAME", "unit NAME", or empty). The API server is reached with
 # kubectl (a command line) or else with api_url, api_ca, api_cert and api_key.
+# Optional: runtime_unit, etcd_service (a unit besides `service`), clients_config (a kubeconfig), node_name,
+# scheduler_namespace, and lines of ports (HOST:PORT), images and recorded_files.
 PROBE_S=4
-DRY_RUN='/api/v1/namespaces/default/configmaps?dryRun=All&timeout=3s'
-DRY_OBJECT='{"apiVersion":"v1","kind":"ConfigMap","metadata":{"generateName":"holdfast-probe-"}}'
+# A process that is younger may be about to crash again.
+SETTLED_S=30
 
 briefly() { # COMMAND...
 	if command -v timeout >/dev/null; then timeout $PROBE_S "$@"; else "$@"; fi
 }
 
-read_log() { # pod|docker|unit NAME
-	case ${1:-} in
-	pod) # the newest file may belong to a container that has only just been restarted
-		# shellcheck disable=SC2012 # kubelet's file names have no blanks
-		ls -t /var/log/pods/kube-system_"$2"-*/"$2"/*.log /var/log/pods/openshift-"$2"_"$2"-*/"$2"/*.log | head -n 2 |
-			sed '1!G;h;$!d' | while IFS= read -r file; do tail -c 200000 "$file"; done
-		;;
-	docker) briefly docker logs --tail 1000 "$2" 2>&1 ;;
-	unit) briefly journalctl -u "$2" -n 1000 --no-pager -o cat ;;
-	esac 2>/dev/null
+describe_process() { # /proc/PID: print "AGE_S PID STATE", unless it has exited
+	{ read -r stat <"$1/stat" && read -r up _ </proc/uptime; } 2>/dev/null || return 0
+	# shellcheck disable=SC2086 # split into words on purpose
+	set -- ${stat##*) }
+	[ "$1" = Z ] || echo "$((${up%.*} - ${20} / 100)) ${stat%% *} $1"
 }
 
-telling_line() { # print the last fatal error since the program was last up, or else the last error
-	awk '
-		function field(name) {
-			if (!match($0, "\"" name "\":\"([^\"\\\\]|\\\\.)*\"")) return ""
-			return substr($0, RSTART + length(name) + 4, RLENGTH - length(name) - 5)
-		}
-		function message(text) {
-			if ((text = field("msg")) != "") return text (field("error") == "" ? "" : ": " field("error"))
-			sub(/^[EFW][0-9][0-9][0-9][0-9] [^]]*\] /, "")
-			sub(/^time="[^"]*" level=[a-z]* msg=/, "")
-			return $0
-		}
-		{ sub(/^[0-9T:.Z+-]* std(out|err) [FP] /, "") }
-		/ready to serve client requests|Started kubelet|Serving securely|is up and running/ { fatal = error = ""; next }
-		/^panic: |^fatal error: |^Error: |^F[0-9][0-9][0-9][0-9] |"level":"(fatal|panic)"|level=fatal|"command failed"/ {
-			fatal = message()
-			next
-		}
-		/^E[0-9][0-9][0-9][0-9] |"level":"(error|warn)"|level=error/ { error = message() }
-		END { print fatal != "" ? fatal : error }
-	'
+find_process() { # NAME: set $age_s, $pid and $state for the oldest process, since its forks have its name
+	# shellcheck disable=SC2046 # split into words on purpose
+	set -- $(grep -slxF "$(printf %.15s "$1")" /proc/[0-9]*/comm | while read -r comm; do describe_process "${comm%/comm}"; done | sort -rn)
+	age_s=${1:-0} pid=${2:-0}
+	case ${3:-} in '') state=stopped ;; T) state=frozen ;; *) state=running ;; esac
+	[ $state != stopped ]
 }
 
-without_secrets() { # hide passwords in URLs, the values of secret settings, and whatever looks like a key or a token
-	sed -E -e 's|://[^[:space:]"]*@|://***@|g' -e 's/[^[:space:]"]+:[^[:space:]"]+@(tcp|unix)\(/***@\1(/g' \
-		-e '/\*\*\*@/s/(invalid (port|URL escape)) [^[:space:]]+/\1 ***/g' \
-		-e 's/(([Tt]oken|[Pp]ass(word|wd)|[Ss]ecret)(: Invalid value)?[=:]? *)\\"([^\\]|\\[^"])*\\"/\1***/g' \
-		-e 's/(([Tt]oken|[Pp]ass(word|wd))[=:] *)"[^"]*"/\1***/g' \
-		-e 's/K10[0-9a-f]*::[^[:space:]"]*/***/g' \
-		-e 's/(^|[^a-z0-9.])[a-z0-9]{6}\.[a-z0-9]{16}([^a-z0-9.]|$)/\1***\2/g' \
-		-e 's/([Bb]earer|--[a-z0-9-]*(token|password|secret|secret-key)) +[^[:space:]]+/\1 ***/g' \
-		-e 's/(([Tt]oken|TOKEN|[Pp]ass(word|wd)|PASS(WORD|WD)|[Ss]ecret|SECRET)([-_]?([Kk]ey|KEY))?\\?"?[=:] *)\\?"?[^[:space:]"]+/\1***/g' |
-		awk '{
-			for (rest = $0; match(rest, /[A-Za-z0-9+\/=_-]+/); rest = substr(rest, RSTART + RLENGTH)) {
-				word = substr(rest, RSTART, RLENGTH)
-				is_mixed = word ~ /[a-z]/ && word ~ /[A-Z]/ && word !~ /^\/(etc|var|opt|usr|run|srv)\//
-				is_random = word ~ /[0-9]/ && word ~ /^[0-9a-f]*$/ || is_mixed && word ~ /[0-9]|=$/
-				printf "%s%s", substr(rest, 1, RSTART - 1), (length(word) >= 20 && is_random ? "***" : word)
-			}
-			print rest
-		}'
+record_program() { # NAME LINE [COMPLAINT]: LINE comes from telling_line; uses the variables of find_process
+	case $2 in fatal*) is_fatal=true ;; *) is_fatal=false ;; esac
+	said=$(quoted "${2#* }")
+	printf '"%s":{"state":"%s","pid":%s,"age_s":%s,"log":"%s","is_fatal":%s,"kubelet_log":"%s"}\n' \
+		"$1" "$state" "$pid" "$age_s" "$said" $is_fatal "$(quoted "${3:-}")" >"$probes/program.$1"
 }
 
-log_line() { # pod|docker|unit NAME
-	as_json "$(read_log "$@" | telling_line | without_secrets)"
+has_container() { # NAME: a program may have another name than its container, as hyperkube has
+	[ -n "$runtime_client" ] || return 1
+	for pod_namespace in kube-system "openshift-$1"; do
+		running_in "$runtime_client" "$1" 2>/dev/null | grep -q . && return
+	done
 }
 
-kubelet_age_s() { # print the age of the oldest kubelet process, since its forks have its name; fails if there is none
-	grep -slx kubelet /proc/[0-9]*/comm | while read -r process; do
-		{ read -r stat <"${process%comm}stat"; } 2>/dev/null || continue
-		# shellcheck disable=SC2086 # split into words on purpose
-		set -- ${stat##*) }
-		[ "$1" = Z ] || echo $(($(uptime_s) - ${20} / 100))
-	done | sort -n | tail -n 1 | grep .
+probe_program() { # NAME pod|docker|unit SOURCE: leaves its log line in $said
+	find_process "$1" || ! has_container "$1" || state=running age_s=$SETTLED_S
+	[ $state != stopped ] || [ "$2" != unit ] || state=unknown # it may be part of the unit's own process
+	files=2 complaint=""
+	[ "$age_s" -lt $SETTLED_S ] || files=1
+	[ "$state $2" != "stopped pod" ] || complaint=$(pod_complaint "$1")
+	record_program "$1" "$(read_log "$2" "$3" $files | telling_line)" "$complaint"
 }
 
 is_kubelet_active() { # OpenShift before 4.6 runs kubelet as hyperkube
 	[ "$(briefly systemctl is-active kubelet 2>/dev/null)" = active ]
 }
 
-service_state() {
-	case $service in
-	'') echo unknown ;;
-	kubelet) # a misconfigured kubelet runs for a moment after each restart
-		if age_s=$(kubelet_age_s); then
-			[ "$age_s" -ge 3 ] || { sleep 2 && kubelet_age_s >/dev/null; }
+unit_state() { # UNIT
+	if [ "$1" = kubelet ]; then # a misconfigured kubelet runs for a moment after each restart
+		if find_process kubelet; then
+			[ "$age_s" -ge 3 ] || { sleep 2 && find_process kubelet; }
 		else
 			is_kubelet_active && sleep 2 && is_kubelet_active
 		fi && echo up || echo down
-		;;
-	*)
-		case $(briefly systemctl is-active "$service" 2>/dev/null) in
-		active | reloading) echo up ;;
-		activating) if briefly systemctl show -p SubState "$service" 2>/dev/null | grep -q auto-restart; then echo down; else echo up; fi ;;
-		inactive | failed | deactivating) echo down ;;
-		*) echo unknown ;;
-		esac
-		;;
+		return
+	fi
+	case $(briefly systemctl is-active "$1" 2>/dev/null) in
+	active | reloading) echo up ;;
+	activating) if briefly systemctl show -p SubState "$1" 2>/dev/null | grep -q auto-restart; then echo down; else echo up; fi ;;
+	inactive | failed | deactivating) echo down ;;
+	*) echo unknown ;;
 	esac
 }
 
-runtime_state() {
-	state=unknown
+probe_service() {
+	verdict=$(unit_state "$service")
+	find_process "${service%.service}" || state=unknown
+	record_program service "$(read_log unit "$service" | telling_line)"
+	[ "$verdict" = down ] || said=""
+	printf '"service":"%s","service_log":"%s"\n' "$verdict" "$said" >"$probes/field.service"
+}
+
+probe_runtime() { # set $runtime_state, and $runtime_client to the client that reaches the runtime
+	runtime_state=unknown runtime_client="" has_timed_out=""
 	for client in ${uses_runtime:+crictl ctr docker}; do
 		can_use_client "$client" || continue
 		case $client in
 		ctr) briefly ctr -n k8s.io tasks list -q ;;
 		*) briefly "$client" ps -q ;;
 		esac >/dev/null 2>&1
-		case $? in 0) echo up && return ;; 124) ;; *) state=down ;; esac # a timeout may only mean a busy node
+		case $? in
+		0) runtime_state=up runtime_client=$client && return ;;
+		124) has_timed_out=1 ;;
+		*) runtime_state=down ;;
+		esac
 	done
-	echo $state
+	[ -n "$has_timed_out" ] || [ $runtime_state = down ] || return 0
+	find_process crio || find_process containerd || find_process dockerd
+	[ $state = running ] || runtime_state=down # otherwise a timeout may only mean a busy node
+	record_program runtime "$(read_log unit "${runtime_unit:-containerd}" | telling_line)"
 }
 
-call_api() { # PATH [BODY]: print the response or the error. Returns 0 if it succeeded, 1 for an HTTP error, 2 without a response
-	if [ -n "$kubectl" ]; then
-		[ $# -eq 1 ] && verb="get" || verb="create -f -"
-		# shellcheck disable=SC2086 # split into words on purpose
-		answer=$(unset http_proxy https_proxy HTTP_PROXY HTTPS_PROXY && printf '%s' "${2:-}" | briefly $kubectl $verb --raw "$1" 2>&1) && code=0 || code=2
-		case $code$answer in 2*'Error from server'* | 2*Unauthorized*) code=1 ;; esac
-	else
-		[ $# -eq 1 ] || set -- "$1" -H 'Content-Type: application/json' -d "$2"
-		where=$api_url$1
-		shift
-		answer=$(curl -q -sS -g -m $PROBE_S --noproxy '*' -A holdfast --cacert "$api_ca" --cert "$api_cert" --key "$api_key" \
-			"$@" -w '\n%{http_code}' "$where" 2>&1 </dev/null)
-		case ${answer##*"$LINE"} in 2??) code=0 ;; 000) code=2 ;; *) code=1 ;; esac
-		answer=${answer%"$LINE"*}
-	fi
-	printf '%s\n' "$answer"
-	return "$code"
+missing_images() { # print the pods' images and the sandbox image, if the runtime lacks them. Digests are not checked
+	case $runtime_client in
+	crictl) briefly crictl images | awk 'NR > 1 { print $1 ":" $2 }' ;;
+	ctr) briefly ctr -n k8s.io images list -q ;;
+	esac >"$probes/images" 2>/dev/null
+	[ -s "$probes/images" ] || return 0
+	{
+		printf '%s\n' "$images"
+		sed -En "s/^[[:space:]]*(sandbox|sandbox_image|pause_image) *= *[\"']([^\"']+).*/\2/p" /etc/containerd/config.toml /etc/crio/crio.conf
+	} 2>/dev/null | awk '
+		NR == FNR { listed = listed "/" $0 " "; next }
+		/:/ && !/@/ && !index(listed, "/" $0 " ")
+	' "$probes/images" -
 }
 
-webhook_configuration() { # WEBHOOK: print KIND/NAME of the object that has it
-	for kind in validatingwebhookconfiguration mutatingwebhookconfiguration; do
-		call_api "/apis/admissionregistration.k8s.io/v1/${kind}s" | tr -d ' \n' | awk -v kind=$kind -v hook="\"name\":\"$1\"" '{
-			count = split($0, items, /"metadata":[{]"name":"/)
-			for (each = 2; each <= count; each++)
-				if (index(substr(items[each], index(items[each], "\"webhooks\":[")), hook))
-					print kind "/" substr(items[each], 1, index(items[each], "\"") - 1)
-		}'
-	done | head -n 1
-}
-
-api_fields() {
-	[ -n "$kubectl${api_url:-}" ] || { echo '"api":"unknown"' && return; }
-	response=$(call_api /readyz)
+port_state() { # HOST:PORT: only the connection counts, so that certificates play no part
+	response=$(curl -q -sv -g -m 3 --noproxy '*' -o /dev/null --url "http://$1/" 2>&1 </dev/null)
 	case $?:$response in
-	0:*) state=up ;;
-	1:*Unauthorized* | 1:*Forbidden*) state=unknown ;;
-	1:* | 2:*'timed out'* | 2:) state=unready ;;
-	2:*refused* | 2:*"onnect to"* | 2:*"onnection reset"*) state=down ;;
-	*) state=unknown ;; # Holdfast's own tool or credentials failed
+	*'> GET '* | 5[256]:*) echo open ;;
+	7:*refused*) echo refused ;;
+	6:* | 7:* | 28:*) echo blocked ;;
+	*) echo unknown ;;
 	esac
-	printf '"api":"%s"' $state
-	if [ $state != up ]; then
-		failed_checks=$(printf '%s\n' "$response" | grep -o '\[-\][A-Za-z0-9/_-]*' | sed 's/^...//' | tr '\n' ' ')
-		# shellcheck disable=SC2086 # split into words on purpose
-		line=$(log_line $api_log)
-		[ $state = down ] && [ -n "$line" ] ||
-			line=$(as_json "$(printf '%s' "${failed_checks:+/readyz fails: }${failed_checks:-$response}" | head -n 1 | without_secrets)")${line:+"; $line"}
-		printf ',"api_log":"%s"' "$line"
-		return
-	fi
-	response=$(call_api "$DRY_RUN" "$DRY_OBJECT")
-	webhook=$(printf '%s\n' "$response" | sed -n 's/.*failed calling webhook \\*"\([A-Za-z0-9._-]*\).*/\1/p' | head -n 1)
-	[ -z "$webhook" ] || printf ',"webhook":"%s","webhook_configuration":"%s","api_log":"%s"' "$webhook" \
-		"$(as_json "$(webhook_configuration "$webhook")")" \
-		"$(as_json "$(printf '%s\n' "$response" | sed -n 's/.*\(failed calling webhook\)/\1/p' | head -n 1 | sed -e 's/","code":.*//' -e 's/"}\].*//' -e 's/\\"/"/g' | without_secrets)")"
 }
 
-data_fields() { # check a stopped member's database with etcd's own tool, which only reads it
-	[ -z "$etcd_responds" ] || { echo '"data":"unknown"' && return; }
-	# shellcheck disable=SC2086 # split into words on purpose
-	printf '"etcd_log":"%s",' "$(log_line $etcd_log)"
-	response=""
-	[ -z "$tool" ] || [ "$db_size" = 0 ] ||
-		response=$(ETCDCTL_API=3 briefly env "$tool" snapshot status "$data_dir/member/snap/db" -w json 2>&1 </dev/null)
+unmounted() { # print the mount point on the way to etcd's data that /etc/fstab lists, but that is not mounted
+	awk -v data="$(readlink -f "$data_dir" || data_dir_target)/" '
+		NR == FNR { mounted[$2]; next }
+		{ sub(/\/$/, "", $2) }
+		!/^[ \t]*#/ && $2 ~ /^\// && $4 !~ /noauto/ && index(data, $2 "/") == 1 && !($2 in mounted) { print $2; exit }
+	' /proc/mounts /etc/fstab 2>/dev/null
+}
+
+probe_host() {
+	read_only=false
+	[ ! -d "$data_dir" ] || [ -w "$data_dir" ] || read_only=true
+	printf '"device":"%s","unmounted":"%s","read_only":%s,"missing_programs":[%s]\n' \
+		"$(ip -o route show default 2>/dev/null | sed -n 's/.* dev \([A-Za-z0-9_.-]*\).*/\1/p' | head -n 1)" \
+		"$(as_json "$(unmounted)")" $read_only \
+		"$(for each in kubeadm kubectl journalctl iptables nft ss; do command -v $each >/dev/null || echo $each; done | as_json_strings)"
+	[ -z "${recorded_files:-}" ] || printf '"absent":[%s]\n' \
+		"$(printf '%s\n' "$recorded_files" | while IFS= read -r each; do [ -e "$each" ] || echo "$each"; done | as_json_strings)"
+	[ -z "${images:-}" ] || printf '"missing_images":[%s]\n' "$(missing_images | as_json_strings)"
+	[ -z "${etcd_service:-}" ] || printf '"etcd_service":"%s"\n' "$(unit_state "$etcd_service")"
+}
+
+probe_etcd() {
+	probe_program etcd "${etcd_log% *}" "${etcd_log#* }"
+	[ -n "$etcd_responds" ] || printf '"etcd_log":"%s"\n' "$said" >"$probes/field.etcd"
+}
+
+probe_kubernetes() {
+	probe_program kube-apiserver "${api_log% *}" "${api_log#* }"
+	[ "${api_log% *}" != unit ] || return 0
+	for name in kube-controller-manager kube-scheduler; do probe_program $name "${api_log% *}" $name; done
+}
+
+probe_data() { # check a stopped member's database with etcd's own tool, which only reads it
+	if [ -n "$etcd_responds" ] || [ -z "$tool" ] || [ "$db_size" = 0 ]; then return; fi
+	response=$(ETCDCTL_API=3 briefly env "$tool" snapshot status "$data_dir/member/snap/db" -w json 2>&1 </dev/null)
 	case $response in
-	*'"totalKey"'*) printf '"data":"sound","revision":%s' "$(printf '%s' "$response" | number revision)" ;;
+	*'"totalKey"'*) printf '"data":"sound","revision":%s\n' "$(printf '%s' "$response" | number revision)" ;;
 	*'panic: '* | *'unexpected fault'* | *'invalid database'* | *'integrity check failed'* | *'checksum error'* | *'file size too small'*)
 		echo '"data":"damaged"'
 		;;
-	*) echo '"data":"unknown"' ;;
 	esac
 }
 
-health_report() { # print the probes' results as JSON. They run at once, because each may time out
-	api_fields >api.probe &
-	data_fields >data.probe &
-	runtime_state >runtime.probe &
-	state=$(service_state) line=""
+start_probes() {
+	probes=$PWD/probes
+	rm -rf "$probes" && mkdir "$probes"
+	init=$(describe_process /proc/1)
+	init=${init%% *}
+	# shellcheck disable=SC2034 # used by health_logs.sh
+	booted_at=$(($(date +%s) - ${init:-$(uptime_s)} - 1))
+	probe_api &
+	[ -z "$service" ] || probe_service &
+	count=0
+	set -f # an IPv6 address looks like a pattern
+	for port in ${ports:-}; do
+		count=$((count + 1))
+		printf '"%s":"%s"\n' "$port" "$(port_state "$port")" >"$probes/port.$count" &
+	done
+	set +f
+	probe_runtime
+	# shellcheck disable=SC2034 # keeps find_tool from waiting for the runtime again
+	[ $runtime_state != down ] || clients=none
+	probe_host >"$probes/field.host" &
+	[ -z "$etcd_log" ] || probe_etcd &
+	[ -z "$api_log" ] || probe_kubernetes &
+}
+
+joined() { # KIND: print the results of that kind, separated by commas
+	cat "$probes/$1".* 2>/dev/null | awk '{ printf "%s%s", (NR > 1 ? "," : ""), $0 }'
+}
+
+finish_probes() { # set $health to the report. Call find_tool first
+	probe_data >"$probes/field.data"
+	printf '"runtime":"%s","client":"%s"\n' $runtime_state "$runtime_client" >"$probes/field.runtime"
 	wait
-	[ "$state" != down ] || line=$(log_line unit "$service")
-	device=$(ip -o route show default 2>/dev/null | sed -n 's/.* dev \([A-Za-z0-9_.-]*\).*/\1/p' | head -n 1)
-	printf '{"service":"%s","service_log":"%s","runtime":"%s","device":"%s",%s,%s}' "$state" "$line" "$(cat runtime.probe)" \
-		"$device" "$(cat api.probe)" "$(cat data.probe)"
-	rm -f api.probe data.probe runtime.probe
+	# shellcheck disable=SC2034 # used by restore/facts.sh
+	health="{$(joined field),\"programs\":{$(joined program)},\"ports\":{$(joined port)},\"proofs\":{$(joined proof)}}"
+	rm -rf "$probes"
 }

@@ -124,3 +124,19 @@ key_service() { # print only the KMS plugin sockets in the encryption configurat
 		sed -n "s|.*endpoint[\"']\{0,1\}:[[:space:]]*[\"']\{0,1\}\(unix:[^\"'[:space:],}]*\).*|\1|p" "$file"
 	done
 }
+
+inventory() { # print "SIZE:MTIME PATH" for the configuration files. A hash would let a reader guess a password in one
+	{
+		printf '%s\n' "$there"
+		printf 'f %s\n' /etc/containerd/config.toml /etc/crio/crio.conf /etc/docker/daemon.json /etc/fstab /etc/hosts
+	} | {
+		set -- "$root${manifests:-/nowhere}"/*
+		while read -r kind path _; do
+			case $kind$path in
+			f/var/log/* | f*.log | f*/server/db/* | f*/kubelet-client-[0-9]*) ;; # these change on their own
+			f*) set -- "$@" "$root$path" ;;
+			esac
+		done
+		stat -Lc '%s:%Y %n' "$@" 2>/dev/null
+	} | sed "s| $root/| /|"
+}

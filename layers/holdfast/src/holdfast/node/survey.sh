@@ -191,6 +191,7 @@ manifests=${manifests%/}
 	there=$(paths 2>/dev/null)
 	printf '%s\n' "$there" | section paths
 	disks | section disks
+	inventory | section inventory
 	expiries | section expiries
 	key_service 2>/dev/null | section key-service
 } | pack holdfast-survey-1

@@ -45,6 +45,7 @@ def member_view(report: "MemberReport") -> "Iterator[RenderableType]":
     yield quorum_line(report)
     yield from (f"note: {note}" for note in report.notes if not nodes)
     yield from verdict.evidence if verdict else ()
+    yield from (f"note: {note}" for note in (verdict.notes if verdict else ()))
     if report.lost_data:
         from holdfast.planning.lifecycle.data_loss import intended_loss_hint
 

@@ -122,7 +122,7 @@ class K3s(Distribution):
             etcd_log=f"unit {self.unit}" if is_embedded else "pod etcd",
             api_log=f"unit {self.unit}" if is_embedded else "pod kube-apiserver",
             kubectl="k3s kubectl" if is_embedded else f"{data}/bin/kubectl --kubeconfig {self.admin_kubeconfig}",
-            etcdctl=etcdctl_line("etcdctl" if is_embedded else ETCDCTL_OF_CONTAINER, survey.etcd),
+            etcdctl="" if is_embedded else etcdctl_line(ETCDCTL_OF_CONTAINER, survey.etcd),
             stop_etcd=f"systemctl stop {self.unit}" if is_embedded else f"{self.name}-killall.sh",
             restart=restart,
             renewal=(restart,),

@@ -28,10 +28,7 @@ class Kubeadm(Distribution):
     # (`python -m bench.restore`, see bench/README.md).
     api_downtime = "about a minute"
     renewal_hint = "Renew them: kubeadm certs renew all, then restart the control plane's pods."
-    renewal_commands: tuple[str, ...] = (
-        "kubeadm certs renew all",
-        "pkill -x 'etcd|kube-apiserver|kube-controller|kube-scheduler'; systemctl restart kubelet",
-    )
+    renewal_commands: tuple[str, ...] = ("kubeadm certs renew all",)
     kubelet_certificate_hint = "for example with kubeadm kubeconfig user --org system:nodes"
 
     @property

@@ -68,13 +68,13 @@ def read_survey(node: str, result: CommandResult, *, asked_at: datetime, read_at
         *(services["kubelet.service"].files if "kubelet.service" in services else ()),
         *(path for name in CONTROLLERS for pod in _pods(output, name) for path in _files_in_flags(pod, paths)),
     )
-    pods = (pod for name in (CONTAINER, API, *CONTROLLERS) for pod in _pods(output, name))
+    pods = [pod for name in (CONTAINER, API, *CONTROLLERS) for pod in _pods(output, name)]
     needed = (*_api_files(layout), *kubelet_files, *(path for pod in pods for path in _key_files(pod)))
     return build_model(
         f"{node}: survey",
         NodeSurvey,
         node=node,
-        **host_fields(node, output, disks, data_disk, asked_at, read_at),
+        **host_fields(node, output, disks, data_disk, asked_at, read_at, pods),
         node_name=reported_node_name(output),
         topology=topology(has_member=bool(member.layout or member.problem), has_apiserver=apiserver is not None),
         etcd=member.layout,

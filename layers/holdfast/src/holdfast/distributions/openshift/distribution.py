@@ -106,6 +106,9 @@ class OpenShift(Distribution):
         return NodeControls(
             service="kubelet",
             runtime="crio",
+            scheduler_namespace="openshift-kube-scheduler",
+            pod_namespace="openshift-{}",
+            manifest_copies="/etc/kubernetes/static-pod-resources/*-pod-[0-9]*",
             etcd_log="pod etcd",
             api_log="pod kube-apiserver",
             kubectl=f"oc --kubeconfig {self.admin_kubeconfig}",

@@ -27,7 +27,7 @@ from holdfast.planning.lifecycle.falls import candidate_findings
 from holdfast.planning.lifecycle.standing import Standing
 from holdfast.planning.node_facts import main_etcd, stray_failures
 from holdfast.planning.outages.controls import probe_variables
-from holdfast.planning.outages.node_health import has_full_disk
+from holdfast.planning.outages.node_state import has_responded
 from holdfast.planning.restores.lost_data import live_sample
 from holdfast.planning.restores.observed_cluster import ChosenBackup, ObservedCluster
 from holdfast.planning.restores.restore_transport import require_restore_transport
@@ -67,7 +67,7 @@ def observe_for_restore(
     that the backup recorded for the node of the same name. The result includes that layout too, unless
     `omit_backup_layout` is set.
 
-    If the caller `only_diagnoses`, neither several etcd clusters nor a full disk on every node is an error.
+    If the caller `only_diagnoses`, neither several etcd clusters nor nodes that respond without a survey are an error.
     `unreachable` has the failures of the nodes that the same command has already given up on.
     """
     driver = distribution_of(spec.driver).for_cluster(spec)
@@ -80,7 +80,7 @@ def observe_for_restore(
             reports = inspect_nodes(transport, driver, run_id, pending, services.clock, contents=True, is_urgent=True)
             if isinstance(reports, Pending):
                 return StartedPoll(wait_s=reports.wait_s, since=poll.since if poll else now, nodes=reports)
-            if not reports.surveys and not (only_diagnoses and any(map(has_full_disk, reports.failures))):
+            if not reports.surveys and not (only_diagnoses and any(map(has_responded, reports.failures))):
                 raise reports.no_response_error()
             surveyed = Pending(
                 stage="told",
@@ -95,7 +95,7 @@ def observe_for_restore(
         surveys = {survey.node: survey for survey in _surveys_with_layout(surveyed, backup)}
 
         def command(node_name: str) -> Command:
-            return _facts_command(driver, surveys[node_name], surveyed)
+            return _facts_command(driver, surveys[node_name], surveyed, backup)
 
         polled = poll_steps(transport, poll.steps, command, now, wait_for_node=False, clock=services.clock)
     facts, failures = dict(poll.facts), list(poll.failures)
@@ -120,13 +120,14 @@ def observe_for_restore(
     return _observed_cluster(surveyed, facts, tuple(failures), None if omit_backup_layout else backup, only_diagnoses)
 
 
-def _facts_command(driver: Distribution, survey: NodeSurvey, surveyed: Pending) -> Command:
+def _facts_command(driver: Distribution, survey: NodeSurvey, surveyed: Pending, backup: ChosenBackup | None) -> Command:
     """Have the node report its health along with its facts."""
     command = driver.restore_facts(survey)
     if not driver.planner.nodes_are_hosts:
         return command
     responds = any(each.node == survey.node for each in surveyed.etcds)
-    more = probe_variables(driver.controls(survey), survey, responds) | {"sums_wal": "1"}
+    before = backup.survey_of(survey.node) if backup else None
+    more = probe_variables(driver.controls(survey), survey, responds, surveyed.surveys, before) | {"sums_wal": "1"}
     return replace(command, values={**command.values, **more})
 
 

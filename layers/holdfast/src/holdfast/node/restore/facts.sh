@@ -114,6 +114,7 @@ wal_dir() { # print the WAL directory if it is outside the data directory
 	} | path_of 'wal-dir|ETCD_WAL_DIR' | grep -vxF -- "$data_dir/member/wal"
 }
 comma=""
+[ -z "${probes_health:-}" ] || start_probes
 found_unit=""
 [ "$how" != host ] || ! systemctl cat "${etcd_unit:=etcd.service}" >/dev/null 2>&1 || found_unit=$etcd_unit
 data_exists=false
@@ -132,7 +133,7 @@ if find_tool && bumps; then tool_bumps=true; fi
 kubelet=false
 ! grep -qslx kubelet /proc/[0-9]*/comm || kubelet=true
 health=null
-[ -z "${probes_health:-}" ] || health=$(health_report)
+[ -z "${probes_health:-}" ] || finish_probes
 keys=""
 [ -z "$encryption_config" ] || [ ! -f "$encryption_config" ] || keys=$(encryption_keys "$encryption_config")
 result "$(printf '{"pods":[%s],"unit":"%s","data_exists":%s,"db_size":%s,"data_free":%s,' \

@@ -1,12 +1,15 @@
 """How a distribution runs the control plane on a node: what to probe, and what a repair has to type."""
 
+import re
 import shlex
+from collections.abc import Sequence
 from dataclasses import dataclass
 
 from holdfast.models.node import EtcdLayout, NodeSurvey
 
 # etcd's images have their own etcdctl. This path reaches it whatever the container runtime and its client.
 ETCDCTL_OF_CONTAINER = "/proc/$(pgrep -xo etcd)/root/usr/local/bin/etcdctl"
+_URL = re.compile(r"https?://([\w.:\[\]-]+:[0-9]+)/?", re.ASCII)
 
 
 @dataclass(frozen=True)
@@ -21,11 +24,17 @@ class NodeControls:
         etcd_log: Where etcd logs: "pod NAME", "docker NAME" or "unit NAME".
         api_log: The same for the API server.
         kubectl: The command line of an administrator's kubectl on the node, or "" if the node has none.
-        etcdctl: The command line of an etcdctl that reaches the node's member.
+        etcdctl: The command line of an etcdctl that reaches the node's member, or "" if the node has none.
         stop_etcd: The command that stops etcd, unless it is a static pod.
         restart: The command that starts what is down, without waiting for a back-off.
         renewal: The commands that renew the node's certificates, if there are any.
         renewal_hint: How to renew them otherwise.
+        etcd_service: etcd's own unit, if `service` is another.
+        clients_config: A kubeconfig with the address that the cluster's clients use, if the node has one.
+        scheduler_namespace: The namespace of the scheduler's Lease.
+        pod_namespace: The namespace of a static pod, in which `{}` stands for its name.
+        manifest_copies: A pattern of the folders in which the node keeps copies of its manifests. If it is set, the
+            secrets bundle is the vendor's archive, from which no single file can be put back.
     """
 
     service: str = ""
@@ -40,6 +49,11 @@ class NodeControls:
     restart: str = ""
     renewal: tuple[str, ...] = ()
     renewal_hint: str = "Renew them with the distribution's own tool."
+    etcd_service: str = ""
+    clients_config: str = ""
+    scheduler_namespace: str = "kube-system"
+    pod_namespace: str = "kube-system"
+    manifest_copies: str = ""
 
 
 def etcdctl_line(program: str, layout: EtcdLayout | None) -> str:
@@ -50,8 +64,17 @@ def etcdctl_line(program: str, layout: EtcdLayout | None) -> str:
     return " ".join((program, *(f"--{name}={shlex.quote(value)}" for name, value in options.items())))
 
 
-def probe_variables(controls: NodeControls, survey: NodeSurvey, etcd_responds: bool) -> dict[str, str]:
-    """Return the variables of node/health.sh. It prefers curl, because a node may have no kubectl."""
+def probe_variables(
+    controls: NodeControls,
+    survey: NodeSurvey,
+    etcd_responds: bool,
+    others: Sequence[NodeSurvey] = (),
+    before: NodeSurvey | None = None,
+) -> dict[str, str]:
+    """Return the variables of node/health.sh. It prefers curl, because a node may have no kubectl.
+
+    `others` are the surveys that the cluster's nodes have reported, and `before` is the node's survey in a backup.
+    """
     server = survey.apiserver
     paths = (server.url, server.ca, server.client_cert, server.client_key) if server else ()
     access = [each or "" for each in paths] if paths and all(paths) else [""] * 4
@@ -63,7 +86,33 @@ def probe_variables(controls: NodeControls, survey: NodeSurvey, etcd_responds: b
         "etcd_log": controls.etcd_log,
         "api_log": controls.api_log,
         "kubectl": controls.kubectl if has_api_server(survey) and not any(access) else "",
+        "runtime_unit": controls.runtime,
+        "etcd_service": controls.etcd_service,
+        "clients_config": controls.clients_config,
+        "scheduler_namespace": controls.scheduler_namespace,
+        "node_name": survey.node_name or survey.hostname.lower(),
+        "ports": "\n".join(needed_ports(survey, others)),
+        "images": "\n".join(survey.inventory.images.values() if survey.inventory else ()),
+        "recorded_files": "\n".join(recorded_files(before) if before else ()),
     }
+
+
+def needed_ports(survey: NodeSurvey, surveys: Sequence[NodeSurvey]) -> dict[str, str]:
+    """Map each HOST:PORT to which the node has to connect to the node that listens there."""
+    ports = {}
+    for each in surveys:
+        urls: tuple[str, ...] = ()
+        if each.node == survey.node:
+            urls = (*(each.etcd.client_urls if each.etcd else ()), each.apiserver.url if each.apiserver else "")
+        elif survey.etcd and each.etcd:
+            urls = each.etcd.peer_urls
+        ports |= {match[1]: each.node for match in map(_URL.fullmatch, urls) if match}
+    return ports
+
+
+def recorded_files(survey: NodeSurvey) -> list[str]:
+    """Return the files and folders that a node had at a survey."""
+    return sorted({*survey.bundle_paths, *(survey.inventory.files if survey.inventory else ())})
 
 
 def has_api_server(survey: NodeSurvey) -> bool:

@@ -1,35 +1,34 @@
 """Name the cause of an outage, and the cure that loses least.
 
-`member status`, the HTTP API and every plan show this one verdict. The cures, in order: repair the node; restore
-objects; replace a member; restore the nodes' own data; restore from the log; restore a backup.
+`member status`, the HTTP API and every plan show this one verdict. chain.py finds each node's first fault, and
+`_PRECEDENCE` chooses among them. A cure touches etcd's data only on evidence that the data or the membership is bad.
 """
 
-from collections.abc import Iterator, Sequence
+from collections.abc import Callable, Iterator
 from dataclasses import dataclass, field, replace
 from functools import cached_property
-from typing import get_args
 
 from holdfast.models.cluster import ClusterSpec
-from holdfast.models.health import Cause, Cure, CureCommand, DataState, Diagnosis, Fault
+from holdfast.models.health import Cause, Cure, CureCommand, DataState, Diagnosis
 from holdfast.models.restore_source import RestoreSource
 from holdfast.planning.lifecycle.data_loss import describe_loss
 from holdfast.planning.naming import parse_backup_id
 from holdfast.planning.node_facts import main_etcd
 from holdfast.planning.outages import repairs
+from holdfast.planning.outages.evidence import describe, details, names, notes
 from holdfast.planning.outages.node_health import InspectedNode
+from holdfast.planning.outages.proof import combined_proof, unproved
 from holdfast.planning.outages.repairs import Nodes, Repair, needs_repair, on_nodes
-from holdfast.planning.restores.members import count_voters
 from holdfast.planning.restores.observed_cluster import ObservedCluster
-from holdfast.planning.restores.quorum import Tally
+from holdfast.planning.restores.quorum import Tally, quorum_of
 from holdfast.planning.restores.restore_node_checks import check_unfinished_restores
 from holdfast.planning.restores.restore_scope import are_unreachable_members_running, gone_nodes
 from holdfast.planning.runbooks.runbook import Buckets
 from holdfast.planning.text.figures import human_bytes, minute
 from holdfast.planning.text.name_lists import join_all
 
-# Faults that take a member out of the cluster, and that no repair of its node cures.
-_LOST_MEMBER: tuple[Cause, ...] = ("files_missing", "data_damaged", "member_missing", "node_unreachable", "unknown")
-_MAX_EVIDENCE, _MAX_EVIDENCE_CHARS = 4, 240
+_MAX_EVIDENCE = 4
+_NO_RESTORE = "A restore will not help."
 
 
 @dataclass(frozen=True)
@@ -38,7 +37,8 @@ class OutageFacts:
 
     `nodes` is empty if Holdfast does not reach the hosts. `stored` is the best backup or point. `before_fall` is the
     backup that has the objects which the cluster has lost since, if it has shrunk. `restores_own_data` means that the
-    distribution can restore the data that is on the nodes now.
+    restore would take its data from the nodes (`predict_source`). `stored_revision`
+    is one that the cluster is known to have reached.
     """
 
     spec: ClusterSpec
@@ -48,13 +48,14 @@ class OutageFacts:
     before_fall: str = ""
     restores_own_data: bool = False
     buckets: Buckets = field(default_factory=Buckets)
+    stored_revision: int = 0
 
     @cached_property
     def voters(self) -> Tally:
-        return count_voters(self.spec, self.observed)
+        return self.observed.voters()
 
     def with_first_fault(self, *causes: Cause) -> list[InspectedNode]:
-        return [node for node in self.nodes if node.health.faults and node.health.faults[0].cause in causes]
+        return [node for node in self.nodes if node.health.faults and node.fault.cause in causes]
 
 
 @dataclass(frozen=True)
@@ -72,21 +73,22 @@ class _Verdict:
 
 
 def diagnose_outage(facts: OutageFacts) -> Diagnosis:
-    """Return the verdict. The first rule that applies decides; other faults become evidence."""
-    rules = (_unfinished, _split, _broken_nodes, _lost_data, _no_quorum, _over_quota, _webhook, _lost_member, _api_down)
-    verdict = next(filter(None, (rule(facts) for rule in rules)), None) or _no_outage(facts)
+    """Return the verdict. The first entry of `_PRECEDENCE` that applies decides; other faults become evidence."""
+    verdicts = (_repair_nodes(facts, each) if isinstance(each, str) else each(facts) for each in _PRECEDENCE)
+    verdict = next(filter(None, verdicts), None) or _prove_health(facts)
     data, data_text = _data(facts)
     summary = verdict.problem if verdict.is_whole_sentence else f"{verdict.problem}; {_impact(facts)}, and {data_text}"
-    evidence = (*verdict.evidence, *_evidence(facts, verdict.nodes))
+    evidence = (*verdict.evidence, *details(verdict.nodes))[:_MAX_EVIDENCE]
     return Diagnosis(
         cause=verdict.cause,
         summary=summary,
         data=data,
-        evidence=tuple(line[:_MAX_EVIDENCE_CHARS] for line in evidence[:_MAX_EVIDENCE]),
+        evidence=(*evidence, *_other_faults(facts, verdict.nodes)),
         cure=verdict.cure,
         advice=verdict.advice,
         commands=verdict.commands,
         nodes=tuple(node.health for node in facts.nodes),
+        notes=tuple(notes(facts.nodes, is_healthy=verdict.cause == "healthy")),
     )
 
 
@@ -114,7 +116,7 @@ def _split(facts: OutageFacts) -> _Verdict | None:
     revisions = ", ".join(f"{each.node} {each.status.revision}" for each in etcds)
     verdict = _Verdict(
         "etcd_split",
-        f"etcd is split: the data on {_names(strays)} is separate from the data on {join_all(sorted(main))}",
+        f"etcd is split: the data on {names(strays)} is separate from the data on {join_all(sorted(main))}",
         evidence=(f"revisions: {revisions}",),
         is_whole_sentence=True,
     )
@@ -135,17 +137,16 @@ def _split(facts: OutageFacts) -> _Verdict | None:
     return replace(verdict, cure="restore_own_data", advice=advice, commands=(command,))
 
 
-def _broken_nodes(facts: OutageFacts) -> _Verdict | None:
-    """A repair comes first even if the data is lost too, because a restore would wait for the broken node."""
-    broken = [node for node in facts.nodes if needs_repair(node)]
-    if not broken:
+def _repair_nodes(facts: OutageFacts, cause: Cause) -> _Verdict | None:
+    nodes = [node for node in facts.with_first_fault(cause) if needs_repair(node)]
+    if not nodes:
         return None
-    cause = min((node.health.faults[0].cause for node in broken), key=get_args(Cause).index)
-    nodes = [node for node in broken if node.health.faults[0].cause == cause]
     repair = repairs.repair_of(cause, nodes, facts.spec, facts.buckets)
-    if cause == "service_down" and nodes[0].controls.service_is_etcd and not facts.voters.has_quorum:
-        repair = replace(repair, advice=f"{repair.advice} If that fails: {_restore_command(facts).line}")
-    return _repair(facts, cause, _describe(nodes), repair, nodes)
+    if cause == "unknown":
+        repair = replace(repair, advice=f"Nothing shows that the data is bad, so do not restore yet. {repair.advice}")
+    elif cause not in ("files_missing", "data_misplaced", "address_changed") and _data(facts)[0] != "lost":
+        repair = replace(repair, advice=f"{_NO_RESTORE} {repair.advice}")
+    return _repair(facts, cause, describe(nodes), repair, nodes)
 
 
 def _lost_data(facts: OutageFacts) -> _Verdict | None:
@@ -157,7 +158,7 @@ def _lost_data(facts: OutageFacts) -> _Verdict | None:
     return replace(verdict, is_whole_sentence=True)
 
 
-def _no_quorum(facts: OutageFacts) -> _Verdict | None:
+def _hidden_quorum(facts: OutageFacts) -> _Verdict | None:
     if facts.voters.has_quorum:
         return None
     observed = facts.observed
@@ -167,21 +168,37 @@ def _no_quorum(facts: OutageFacts) -> _Verdict | None:
     if hidden := [*may_run, *unqueried]:
         hint = next((node.failure.hint for node in hidden if node.failure and node.failure.hint), "")
         repair = Repair(f"Do not restore while these members may be running. {hint}".strip())
-        verdict = _repair(facts, hidden[0].health.faults[0].cause, _describe(hidden), repair, hidden)
+        verdict = _repair(facts, hidden[0].fault.cause, describe(hidden), repair, hidden)
         return replace(verdict, problem=f"{verdict.problem}, so the state of etcd is unknown", is_whole_sentence=True)
     if not (facts.nodes or observed.etcd or any(each.etcd for each in observed.surveys)):
         return _Verdict("unchecked", "Holdfast cannot query this cluster's etcd", is_whole_sentence=True)
-    lost = facts.with_first_fault(*_LOST_MEMBER)
+    return None
+
+
+def _lost_quorum(facts: OutageFacts) -> _Verdict | None:
+    """Restore only if the members against which there is no evidence are too few for a quorum."""
+    if facts.voters.has_quorum:
+        return None
+    lost = _lost_members(facts)
+    if not lost and _data(facts)[0] == "lost":
+        return _restore(facts, "data_lost", "the nodes' data is older than the stored history", facts.nodes)
+    members = sum(node.should_run_etcd for node in facts.nodes)
+    can_recover = members - len(lost) >= quorum_of(max(members, facts.voters.voters)) and _data(facts)[0] != "lost"
+    if not facts.nodes or can_recover:
+        return None
     if not lost:
-        advice = "Check that the members run and reach each other (port 2380), which loses nothing."
-        return _restore(facts, "unknown", "etcd has no leader, for an unknown reason", (), advice)
-    cause = min((node.health.faults[0].cause for node in lost), key=_LOST_MEMBER.index)
+        advice = "First try to bring them back. They must stay off after a restore."
+        return _restore(facts, "member_missing", "most of etcd's members are not in the cluster file", (), advice)
     advice = ""
-    if unreachable:
-        advice = f"First try to bring back {_names(unreachable)}. Unreachable members must stay off after a restore."
-    elif facts.with_first_fault("unknown") and 2 * len(facts.with_first_fault("data_damaged")) < len(facts.nodes):
-        advice = "First try to start the stopped members, which loses nothing."
-    return _restore(facts, cause, _describe(lost), lost, advice)
+    if unreachable := facts.with_first_fault("node_unreachable"):
+        advice = f"First try to bring back {names(unreachable)}. Unreachable members must stay off after a restore."
+    return _restore(facts, lost[0].fault.cause, describe(lost), lost, advice)
+
+
+def _lost_members(facts: OutageFacts) -> Nodes:
+    """Return the members that no repair of their node brings back, the unreachable ones last."""
+    members = [node for node in facts.nodes if node.should_run_etcd and node.health.faults]
+    return [node for node in members if node.has_bad_data] + [node for node in members if not node.is_reachable]
 
 
 def _over_quota(facts: OutageFacts) -> _Verdict | None:
@@ -204,70 +221,134 @@ def _webhook(facts: OutageFacts) -> _Verdict | None:
     nodes = facts.with_first_fault("webhook_down")
     if not nodes:
         return None
-    problem = f"{nodes[0].health.faults[0].text}; etcd and its data are intact"
+    problem = f"{nodes[0].fault.text}; etcd and its data are intact"
     verdict = _repair(facts, "webhook_down", problem, repairs.bypass_webhook(nodes[0]), nodes)
     return replace(verdict, is_whole_sentence=True)
 
 
 def _lost_member(facts: OutageFacts) -> _Verdict | None:
-    lost = [node for node in facts.with_first_fault(*_LOST_MEMBER) if node.should_run_etcd]
+    if not facts.voters.has_quorum:
+        return None
+    lost = _lost_members(facts)
     gone = {each.endpoint for each in gone_nodes(facts.observed)}
     unreachable = facts.with_first_fault("node_unreachable")
     if refusing := [node for node in unreachable if node.name not in gone or not node.should_run_etcd]:
         hint = next((node.failure.hint for node in refusing if node.failure), "")
-        return _repair(facts, "node_unreachable", _describe(refusing), Repair(hint or "Make it reachable."), refusing)
+        return _repair(facts, "node_unreachable", describe(refusing), Repair(hint or "Make it reachable."), refusing)
     if not lost:
-        return _unhealthy_voters(facts)
-    first, cause = lost[0], lost[0].health.faults[0].cause
-    advice = {
-        "node_unreachable": f"Try to bring {first.name} back. If it is gone for good, replace its member.",
-        "unknown": "First try to start it. Otherwise replace its member: the others have all the data.",
-    }.get(cause, "Replace its member. The others have all the data, so do not restore a backup.")
+        return None
+    first, cause = lost[0], lost[0].fault.cause
+    advice = "Replace its member. The others have all the data, so do not restore a backup."
+    if cause == "node_unreachable":
+        advice = f"Try to bring {first.name} back. If it is gone for good, replace its member."
     is_member_list_short = len(facts.observed.member_list()) < sum(each.should_run_etcd for each in facts.nodes)
     if cause == "node_unreachable" and first.member is None and is_member_list_short:
         advice = (
             f"{first.name} is no longer a member. Do not start etcd on it with its old data: together with others, it "
             "could form a second cluster. Give it a new machine or an empty disk, and replace its member."
         )
-    return _Verdict(cause, _describe(lost), "replace_member", advice, (_replace_command(facts, first),), lost)
+    return _Verdict(cause, describe(lost), "replace_member", advice, (_replace_command(facts, first),), lost)
 
 
 def _unhealthy_voters(facts: OutageFacts) -> _Verdict | None:
     """Cover the members that have no faulty node: those without a leader, and those that no node was matched to."""
     voters = facts.voters
-    if voters.healthy == voters.voters or facts.with_first_fault("unchecked"):
+    if (voters.has_quorum and voters.healthy == voters.voters) or facts.with_first_fault("unchecked"):
         return None
     problem = f"only {voters.healthy} of etcd's {voters.voters} voters are known to be healthy"
     advice = "Check that each member runs, reaches the others (port 2380), and is in the cluster file."
+    if not voters.has_quorum:
+        problem = "etcd has no leader, for an unknown reason"
+        advice += f" Only if most members have lost their data: holdfast restore plan {facts.spec.id}"
     return _repair(facts, "unknown", problem, Repair(advice), ())
 
 
-def _api_down(facts: OutageFacts) -> _Verdict | None:
-    nodes = facts.with_first_fault("api_down")
-    if not nodes:
+def _endpoint(facts: OutageFacts) -> _Verdict | None:
+    proof = combined_proof(facts.observed, "endpoint")
+    if proof.state != "failed":
         return None
-    advice = "Fix what the API server's log or manifest shows, and restart it. Its data in etcd needs no restore."
-    repair = Repair(advice, on_nodes(nodes, lambda node: [node.controls.restart]))
-    return _repair(facts, "api_down", _describe(nodes), repair, nodes)
+    nodes = [node for node in facts.nodes if node.probe.proof("endpoint").state == "failed"]
+    problem = f"the address that clients use is unreachable from {names(nodes)}, although the API server is ready there"
+    advice = f"{_NO_RESTORE} Repair the load balancer or virtual IP address, its DNS name, or the route to it."
+    verdict = _repair(facts, "endpoint_down", problem, Repair(advice, on_nodes(nodes[:1], repairs.show_network)), ())
+    return replace(verdict, evidence=(proof.detail,), is_whole_sentence=True)
 
 
-def _no_outage(facts: OutageFacts) -> _Verdict:
+def _behind_history(facts: OutageFacts) -> _Verdict | None:
+    if not _is_behind(facts):
+        return None
     cluster = facts.spec.id
-    if facts.before_fall:
-        return _Verdict(
-            "objects_deleted",
-            "the control plane works, but most of the cluster's objects have been deleted",
-            "restore_objects",
-            "Unless that was intended, restore them. This leaves the other objects as they are.",
-            (CureCommand(line=f"holdfast object restore {cluster} {facts.before_fall} -A --wait"),),
-            is_whole_sentence=True,
-        )
-    if unqueried := facts.with_first_fault("unchecked"):
-        return _Verdict("unchecked", _describe(unqueried), nodes=unqueried)
-    if not _api_answers(facts):
-        problem = "etcd has a quorum and no alarm, but Holdfast could not check the API server"
-        return _Verdict("unchecked", problem, is_whole_sentence=True)
-    problem = "the cluster is healthy: etcd has a quorum and no alarm, and the API server answers"
+    problem = f"etcd has gone back to revision {_revision(facts)}, although a backup has {facts.stored_revision}"
+    advice = (
+        f"If you restored it manually, confirm that with a backup: holdfast backup run {cluster}. Otherwise an old disk "
+        "or machine image is in use: put the current one back, or see what a restore would bring."
+    )
+    repair = Repair(advice, (CureCommand(line=f"holdfast restore plan {cluster} latest --allow cluster_healthy"),))
+    return replace(_repair(facts, "data_behind", problem, repair, ()), is_whole_sentence=True)
+
+
+def _deleted_objects(facts: OutageFacts) -> _Verdict | None:
+    if not facts.before_fall:
+        return None
+    return _Verdict(
+        "objects_deleted",
+        "the control plane works, but most of the cluster's objects have been deleted",
+        "restore_objects",
+        "Unless that was intended, restore them. This leaves the other objects as they are.",
+        (CureCommand(line=f"holdfast object restore {facts.spec.id} {facts.before_fall} -A --wait"),),
+        is_whole_sentence=True,
+    )
+
+
+# A cause stands for the repair of the nodes whose first fault it is. A function judges the cluster as a whole.
+_PRECEDENCE: tuple[Cause | Callable[[OutageFacts], _Verdict | None], ...] = (
+    _unfinished,
+    "data_misplaced",  # looks like a split or a loss, but the data may be safe
+    _split,
+    # Repairs come before the data, because a restore would wait for the same fault.
+    "disk_read_only",
+    "disk_full",
+    "files_missing",
+    "address_changed",
+    "certificates_expired",
+    "process_frozen",
+    "service_down",
+    "manifest_broken",
+    "image_missing",
+    "data_owner",
+    "etcd_down",
+    "port_blocked",
+    # etcd's data and membership.
+    _lost_data,
+    _hidden_quorum,
+    _lost_quorum,
+    _over_quota,
+    _webhook,
+    _lost_member,
+    "unknown",
+    _unhealthy_voters,
+    # What depends on a working etcd.
+    "api_down",
+    _endpoint,
+    "controller_down",
+    "node_not_ready",
+    "writes_fail",
+    _behind_history,
+    _deleted_objects,
+)
+
+
+def _prove_health(facts: OutageFacts) -> _Verdict:
+    if faulty := [node for node in facts.nodes if node.health.faults]:
+        return _Verdict("unchecked", describe(faulty), nodes=faulty)
+    gaps = dict(unproved(facts.observed, facts.nodes))
+    if not facts.nodes and _api_answers(facts):
+        gaps = {"the controllers and the nodes": ""}
+    if gaps:
+        problem = f"etcd has a quorum and no alarm, but Holdfast could not check {join_all(list(gaps))}"
+        reasons = tuple(dict.fromkeys(filter(None, gaps.values())))
+        return _Verdict("unchecked", problem, evidence=reasons, is_whole_sentence=True)
+    problem = "the cluster is healthy: etcd, the API, admission, the controllers and the control-plane nodes work"
     return _Verdict("healthy", problem, is_whole_sentence=True)
 
 
@@ -276,15 +357,14 @@ def _repair(facts: OutageFacts, cause: Cause, problem: str, repair: Repair, node
 
 
 def _restore(facts: OutageFacts, cause: Cause, problem: str, nodes: Nodes, first: str = "") -> _Verdict:
-    """Predict the source that `restore run` will choose. Only that run reads and verifies the nodes' data."""
     stored, command = facts.stored, _restore_command(facts)
     cure: Cure = "restore_backup"
     if _with_only_a_log(facts):
         cure, advice = "restore_own_data", "A restore would try to replay the logs; its plan says how far that gets."
-    elif facts.restores_own_data and _data(facts)[0] in ("intact", "unchecked"):
+    elif facts.restores_own_data:
         cure, advice = "restore_own_data", "A restore would use the nodes' own data."
         if cause == "node_unreachable" and (survivors := [node for node in facts.nodes if node.status]):
-            advice += f" It survives on {_names(survivors)}."
+            advice += f" It survives on {names(survivors)}."
     elif stored and stored.target:
         cure, advice = "restore_log", "A restore would use the continuous log, up to its last point."
     elif stored and stored.backup:
@@ -319,6 +399,8 @@ def _impact(facts: OutageFacts) -> str:
     reached = [node.health for node in facts.nodes if node.health.reachable.state == "ok"]
     if not facts.voters.has_quorum and not any(each.etcd.state == "unknown" for each in reached):
         return "etcd has no quorum"
+    if combined_proof(facts.observed, "endpoint").state == "failed":
+        return "clients cannot reach the API"
     if _api_answers(facts):
         return "the API still works"
     if "failed" in states and "unknown" not in states:
@@ -326,15 +408,27 @@ def _impact(facts: OutageFacts) -> str:
     return "the API could not be checked"
 
 
+def _revision(facts: OutageFacts) -> int:
+    return max((each.revision for each in facts.observed.etcd.statuses), default=0) if facts.observed.etcd else 0
+
+
+def _is_behind(facts: OutageFacts) -> bool:
+    return facts.voters.has_quorum and not facts.observed.lost_data and _revision(facts) < facts.stored_revision
+
+
 def _data(facts: OutageFacts) -> tuple[DataState, str]:
+    if facts.with_first_fault("data_misplaced") and not any(node.data == "intact" for node in facts.nodes):
+        return "unknown", "the data may be safe where it was"
+    if _is_behind(facts):
+        return "unknown", "the data is older than the newest backup"
     if facts.voters.has_quorum and not facts.observed.lost_data:
         return "intact", "the data is intact"
     if intact := [node for node in facts.nodes if node.data == "intact"]:
-        return "intact", f"the data is intact on {_names(intact)}"
+        return "intact", f"the data is intact on {names(intact)}"
     if unchecked := [node for node in facts.nodes if node.data == "unchecked"]:
-        return "unchecked", f"there is still a database file on {_names(unchecked)}"
+        return "unchecked", f"there is still a database file on {names(unchecked)}"
     if logged := _with_only_a_log(facts):
-        return "unchecked", f"no database is sound, but the write-ahead log is still on {_names(logged)}"
+        return "unchecked", f"no database is sound, but the write-ahead log is still on {names(logged)}"
     reached = [node for node in facts.nodes if node.health.reachable.state == "ok"]
     if facts.observed.lost_data or (reached and not any(node.data == "unknown" for node in reached)):
         return "lost", "no reachable node has a sound database"
@@ -352,31 +446,9 @@ def _with_only_a_log(facts: OutageFacts) -> Nodes:
     return [node for node in facts.nodes if node.facts and node.facts.wal_size and node.data != "empty"]
 
 
-def _describe(nodes: Nodes) -> str:
-    """Describe the nodes' first faults, each once."""
-    groups: dict[str, list[InspectedNode]] = {}
-    for node in nodes:
-        groups.setdefault(node.health.faults[0].text, []).append(node)
-    return "; ".join(text.replace("{nodes}", _names(group)) for text, group in groups.items())
-
-
-def _evidence(facts: OutageFacts, explained: Nodes) -> Iterator[str]:
-    """Yield the details of the faults that the summary names, then the faults that it leaves out."""
-    details: dict[str, list[InspectedNode]] = {}
-    for node in explained:
-        if fault := _first_with_detail(node.health.faults):
-            details.setdefault(fault.detail, []).append(node)
-    yield from (f"{', '.join(node.name for node in nodes)}: {detail}" for detail, nodes in details.items())
-    named = {node.name for node in explained}
-    # Without a quorum, no API server is ready.
-    causes = [each for each in get_args(Cause) if each != "api_down" or facts.voters.has_quorum]
-    if others := [node for node in facts.with_first_fault(*causes) if node.name not in named]:
-        yield f"also: {_describe(others)}"
-
-
-def _first_with_detail(faults: Sequence[Fault]) -> Fault | None:
-    return next((fault for fault in faults if fault.detail), None)
-
-
-def _names(nodes: Nodes) -> str:
-    return join_all([node.name for node in nodes])
+def _other_faults(facts: OutageFacts, explained: Nodes) -> Iterator[str]:
+    others = [node for node in facts.nodes if node.health.faults and node not in explained]
+    if not facts.voters.has_quorum:  # which explains whatever is wrong on a node whose own member responds
+        others = [node for node in others if node.fault.cause not in ("api_down", "unknown") or node.is_etcd_silent]
+    if others:
+        yield f"also: {describe(others)}"

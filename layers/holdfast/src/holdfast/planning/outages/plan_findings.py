@@ -53,6 +53,7 @@ def check_repairs(observed: ObservedCluster, request: ChangeRequest) -> Iterator
     diagnosis = observed.diagnosis
     if diagnosis is None:
         return
+    yield from _check_images(observed, request)
     problems: dict[str, list[str]] = {}
     for node in (each for each in diagnosis.nodes if request.replace in (None, each.node)):
         if fault := _obstacle(node, diagnosis, request):
@@ -67,6 +68,14 @@ def check_repairs(observed: ObservedCluster, request: ChangeRequest) -> Iterator
         )
 
 
+def _check_images(observed: ObservedCluster, request: ChangeRequest) -> Iterator[Finding]:
+    """A running pod may have lost its image. Whether the registry still has it, only a pull would tell."""
+    for node, facts in sorted(observed.facts.items()):
+        if request.replace in (None, node) and facts.health and facts.health.missing_images:
+            text = f"{node} lacks {join_all(facts.health.missing_images)}, without which its pods cannot start again"
+            yield warn("node_needs_repair", text, "Pull or import it before you approve the run.")
+
+
 def _obstacle(node: NodeHealth, diagnosis: Diagnosis, request: ChangeRequest) -> Fault | None:
     """Return the fault that the run would not cure. Other checks cover disk space and certificates."""
     # Unless the request names a source, the mode is chosen later, to suit the nodes.
@@ -74,6 +83,8 @@ def _obstacle(node: NodeHealth, diagnosis: Diagnosis, request: ChangeRequest) ->
     gets_files = restores_files and node.has("files_missing")
     for fault in node.faults:
         if fault.blocks_restore == "always" or (fault.blocks_restore == "without_files" and not gets_files):
+            return fault
+        if fault.blocks_restore == "with_own_files" and not (gets_files or request.mode in FILE_RESTORING_MODES):
             return fault
         if fault.blocks_restore == "as_cause" and fault.cause == diagnosis.cause and not restores_files:
             return fault

@@ -4,15 +4,23 @@ import json
 import shlex
 from collections.abc import Callable, Iterable, Iterator, Sequence
 from dataclasses import dataclass
+from pathlib import PurePosixPath
 
 from holdfast.models.cluster import ClusterSpec
 from holdfast.models.health import Cause, CureCommand
+from holdfast.models.node import EtcdLayout
 from holdfast.planning.naming import parse_backup_id
+from holdfast.planning.outages.changes import is_within
 from holdfast.planning.outages.node_health import InspectedNode
+from holdfast.planning.outages.node_state import COMPONENTS
+from holdfast.planning.outages.restarts import restart, show_log, start_stopped
+from holdfast.planning.restores.observed_cluster import ChosenBackup, ObservedCluster
 from holdfast.planning.runbooks.runbook import Buckets
 from holdfast.planning.text.figures import minute
 
 type Nodes = Sequence[InspectedNode]
+
+_BREAK_GLASS = "Only the stack's BreakGlassRole may read the backup's files."
 
 
 @dataclass(frozen=True)
@@ -24,17 +32,33 @@ class Repair:
 def needs_repair(node: InspectedNode) -> bool:
     """Return whether the node's first fault is one that neither a restore nor a replacement cures.
 
-    Both bring back lost files, but only the files of a member that is down are worth that much.
+    Both bring back lost files, but only a member whose data is bad too is worth that much.
     """
-    cause = node.health.faults[0].cause if node.health.faults else None
-    if cause == "files_missing":
-        return node.status is not None or not node.should_run_etcd
-    return cause in _REPAIRS
+    if not node.health.faults:
+        return False
+    if node.fault.cause == "files_missing":
+        return not node.has_bad_data
+    return node.fault.cause in _REPAIRS
 
 
 def repair_of(cause: Cause, nodes: Nodes, spec: ClusterSpec, buckets: Buckets) -> Repair:
     """Return the repair of the nodes whose first fault has this cause."""
-    return _fetch_files(nodes, spec, buckets) if cause == "files_missing" else _REPAIRS[cause](nodes)
+    if cause == "files_missing":
+        return _fetch_files(nodes, spec, buckets)
+    repair = _REPAIRS[cause](nodes)
+    if _REPAIRS[cause] in (_fix_program, _fix_manifest, _start_service):
+        return _with_former_files(repair, nodes[0], spec, buckets)
+    return repair
+
+
+def _in_turn(advice: str, nodes: Nodes, lines_of: Callable[[InspectedNode], Iterable[str]]) -> Repair:
+    """Return a repair that restarts etcd or the API server. While they still serve, it covers only one node."""
+    serving = [node for node in nodes if node.api == "up" or (node.status and node.status.leader_id != "0")]
+    if len(nodes) == 1 or not serving or nodes[0].observed.lost_data:
+        return Repair(advice, on_nodes(nodes, lines_of))
+    first = [node for node in nodes if node not in serving] or serving[:1]
+    advice += " Take one node at a time: once it is ready again, rerun this diagnosis for the next."
+    return Repair(advice, on_nodes(first, lines_of))
 
 
 def on_nodes(nodes: Nodes, lines_of: Callable[[InspectedNode], Iterable[str]]) -> tuple[CureCommand, ...]:
@@ -49,7 +73,7 @@ def _free_disk(nodes: Nodes) -> Repair:
     def lines(node: InspectedNode) -> Iterator[str]:
         folder = node.layout.host_data_dir if node.layout and node.survey else "/var/lib"
         yield f'du -xh -d 3 "$(stat -c %m {shlex.quote(folder)})" | sort -h | tail'
-        yield node.controls.restart
+        yield start_stopped(node)
 
     advice = (
         "Find what fills the disk and delete it, but nothing in etcd's member folder. Then restart what has failed."
@@ -71,33 +95,157 @@ def _return_address(nodes: Nodes) -> Repair:
         "The certificates and etcd's member list name the old address. Check that no other machine has it now, give it "
         "back, and make that permanent in DHCP or the host's network settings."
     )
+    if nodes[0].controls.restore_readdresses:
+        advice += " To keep the new address instead, run the server once with --cluster-reset, and rejoin any others."
     return Repair(advice, on_nodes(nodes, lambda node: [" && ".join(filter(None, steps(node)))]))
 
 
 def _renew_certificates(nodes: Nodes) -> Repair:
+    """kubelet's certificate comes first, because only kubelet can start the pods that the others' renewal stops."""
+    expired = {path for node in nodes for path, _ in node.expired}
+    layouts = [each for node in nodes if node.survey for each in (node.survey.etcd, node.survey.apiserver) if each]
     controls = nodes[0].controls
     if not controls.renewal:
         return Repair(controls.renewal_hint)
-    expired = {path for node in nodes for path, _ in node.expired}
-    layouts = [each for node in nodes if node.survey for each in (node.survey.etcd, node.survey.apiserver) if each]
     if expired & {each.ca for each in layouts}:
         return Repair("A certificate authority has expired. Rotate it, and issue all of its certificates again.")
-    advice = "Renew them, and restart the control plane."
-    if any(node.survey and expired & set(node.survey.kubelet_files) for node in nodes):
-        advice += " That leaves out kubelet's own certificate, which you have to issue again separately."
-    return Repair(advice, on_nodes(nodes, lambda node: node.controls.renewal))
+    if kubelets := [node for node in nodes if node.survey and expired & set(node.survey.kubelet_files)]:
+        advice = "Issue kubelet's client certificate again, which needs the cluster CA's key, and restart only kubelet."
+        return Repair(advice, on_nodes(kubelets, _issue_kubelet_certificate))
+    program = controls.renewal[0].split()[0]
+    if not all(node.has_program(program) for node in nodes):
+        return Repair(f"Install {program} on the nodes. {controls.renewal_hint}")
+
+    def lines(node: InspectedNode) -> Iterator[str]:
+        yield from node.controls.renewal
+        if not node.controls.service_is_etcd:
+            yield from restart(node, *COMPONENTS)
+
+    return _in_turn("Renew them, and restart the control plane.", nodes, lines)
+
+
+def _issue_kubelet_certificate(node: InspectedNode) -> Iterator[str]:
+    """kubelet keeps its certificate and key in one file behind a link, and rotates them again once it runs."""
+    survey = node.survey
+    if not (survey and survey.inventory and survey.node_name and survey.apiserver and survey.apiserver.ca):
+        return
+    link, ca = PurePosixPath(survey.kubelet_files[0]), PurePosixPath(survey.apiserver.ca)
+    if link.name != "kubelet-client-current.pem" or str(ca.with_suffix(".key")) not in survey.inventory.files:
+        return
+    subject = shlex.quote(f"/O=system:nodes/CN=system:node:{survey.node_name}")
+    signer = shlex.join(("-CA", str(ca), "-CAkey", str(ca.with_suffix(".key"))))
+    steps = (
+        f"cd {shlex.quote(str(link.parent))} && umask 077 && new=$PWD/kubelet-client-$(date +%F-%H-%M-%S).pem",
+        f'openssl req -new -key {link.name} -subj {subject} | openssl x509 -req {signer} -set_serial "$(date +%s)" '
+        '-days 365 >"$new"',
+        f'openssl pkey -in {link.name} >>"$new" && ln -sf "$new" {link.name}',
+    )
+    yield f"({' && '.join(steps)}) && {node.controls.restart}"
 
 
 def _start_service(nodes: Nodes) -> Repair:
     def lines(node: InspectedNode) -> Iterator[str]:
+        yield show_log(node, node.fault.component)
         if node.is_runtime_down:
             units = (each for each in (node.before.boot_units if node.before else ()) if each != "kubelet")
             yield f"systemctl restart {' '.join(units) or node.controls.runtime}"
-        else:
-            yield f"journalctl -u {node.controls.service} -n 50 --no-pager"
         yield node.controls.restart
 
     return Repair("Fix what keeps it from running, and start it.", on_nodes(nodes, lines))
+
+
+def _find_data(nodes: Nodes) -> Repair:
+    def mount(node: InspectedNode) -> list[str]:
+        steps = (f"mount {shlex.quote(node.probe.unmounted)}", *restart(node, *COMPONENTS))
+        return [" && ".join(filter(None, steps))]
+
+    if unmounted := [node for node in nodes if node.probe.unmounted and node.data != "intact"]:
+        advice = (
+            "The data may be safe on that disk. Mount it, and restart the control plane, which still sees the folder "
+            "beneath. If the disk is gone for good, remove it from /etc/fstab, and check again."
+        )
+        return Repair(advice, on_nodes(unmounted, mount))
+    if all(node.probe.unmounted for node in nodes):
+        return Repair(
+            "The current data is beneath the mount point, so mounting the disk would hide it. Remove the disk from "
+            "/etc/fstab, or stop one member at a time and move its data there."
+        )
+    advice = (
+        "The data may be safe where it was. Put the mount or the setting back, and restart the control plane. Only if "
+        "the old place is gone for good, restore or replace the member with --allow node_needs_repair."
+    )
+    return Repair(advice, on_nodes(nodes, _show_mounts))
+
+
+def _show_mounts(node: InspectedNode) -> Iterator[str]:
+    if node.layout:
+        yield f"df -h {shlex.quote(node.layout.host_data_dir)}; cat /etc/fstab"
+
+
+def _make_writable(nodes: Nodes) -> Repair:
+    advice = "The kernel does this after I/O errors. Check the disk, mount it read-write, and restart etcd."
+    return Repair(advice, on_nodes(nodes, lambda node: ["dmesg | tail -n 30", *_show_mounts(node)]))
+
+
+def _resume(nodes: Nodes) -> Repair:
+    def lines(node: InspectedNode) -> Iterator[str]:
+        if pid := node.probe.program(node.fault.component).pid:
+            yield f"kill -CONT {pid}"
+
+    return Repair("Let it continue.", on_nodes(nodes, lines))
+
+
+def _fix_manifest(nodes: Nodes) -> Repair:
+    def lines(node: InspectedNode) -> Iterator[str]:
+        if copies := node.manifest_copies(node.fault.component):
+            yield f"mv {shlex.join(copies)} /root/"
+        yield start_stopped(node)
+
+    advice = "Leave one valid manifest for each pod. kubelet reads every file in that folder, whatever its extension."
+    return Repair(advice, on_nodes(nodes, lines))
+
+
+def _pull_images(nodes: Nodes) -> Repair:
+    def lines(node: InspectedNode) -> Iterator[str]:
+        pull = "crictl pull" if node.probe.client == "crictl" else "ctr -n k8s.io images pull"
+        yield from (f"{pull} {shlex.quote(image)}" for image in node.probe.missing_images)
+        yield start_stopped(node)
+
+    advice = "Correct the image's name if it is wrong. Otherwise pull it, or import it from a node that has it."
+    return Repair(advice, on_nodes(nodes, lines))
+
+
+def show_network(node: InspectedNode) -> list[str]:
+    commands = ("ip rule", "ip route", "iptables -S", "nft list ruleset", "ss -ltnp")
+    return ["; ".join(each for each in commands if node.has_program(each.split()[0]))]
+
+
+def _open_port(nodes: Nodes) -> Repair:
+    advice = "Open the port: check the routes and firewalls at both ends and in between, and the address it listens on."
+    return Repair(advice, on_nodes(nodes, show_network))
+
+
+def _fix_program(nodes: Nodes) -> Repair:
+    def lines(node: InspectedNode) -> Iterator[str]:
+        yield show_log(node, node.fault.component)
+        yield from restart(node, *(each.component for each in node.health.faults if each.cause == node.fault.cause))
+
+    advice = "Fix what its log shows, and restart it, so that it reads its files again."
+    if nodes[0].controls.service_is_etcd:
+        return _in_turn(advice, nodes, lines)
+    return Repair(advice, on_nodes(nodes, lines))
+
+
+def _investigate(nodes: Nodes) -> Repair:
+    """Without a cause, nothing shows that a program would start again, so whatever runs is left running."""
+
+    def lines(node: InspectedNode) -> Iterator[str]:
+        component = node.fault.component
+        yield show_log(node, component)
+        if not (node.responds(component) or node.is_running(component)):
+            yield start_stopped(node)
+
+    return Repair("Read its log, and fix what that shows.", on_nodes(nodes, lines))
 
 
 def _fix_owner(nodes: Nodes) -> Repair:
@@ -115,47 +263,98 @@ _REPAIRS: dict[Cause, Callable[[Nodes], Repair]] = {
     "certificates_expired": _renew_certificates,
     "service_down": _start_service,
     "data_owner": _fix_owner,
+    "data_misplaced": _find_data,
+    "disk_read_only": _make_writable,
+    "process_frozen": _resume,
+    "manifest_broken": _fix_manifest,
+    "image_missing": _pull_images,
+    "port_blocked": _open_port,
+    "etcd_down": _fix_program,
+    "api_down": _fix_program,
+    "controller_down": _fix_program,
+    "node_not_ready": _fix_program,
+    "writes_fail": _investigate,
+    "unknown": _investigate,
 }
 
 
 def _fetch_files(nodes: Nodes, spec: ClusterSpec, buckets: Buckets) -> Repair:
+    if nodes[0].controls.manifest_copies:
+        advice = "Copy a lost manifest from its newest revision on the node, and any other file from another node."
+        return Repair(advice, on_nodes(nodes, _copy_manifests))
     files = nodes[0].files
     if files is None or not all(files.bundle_of(node.name) for node in nodes):
         return Repair("No backup has these files. Copy them from another node, or create them again.")
-    taken_at = minute(parse_backup_id(files.manifest.backup_id)[0])
+    if not any(map(_recoverable_files, nodes)):
+        return Repair("The backup did not need these files. Correct the setting that names them, or create them.")
     commands = [CureCommand(line=line) for line in buckets.store]
     for node in nodes:
-        commands += _bundle_commands(node, spec.transport.login_command(node.name), buckets.secrets or "SECRETS")
+        commands += _extract(node.name, files, _recoverable_files(node), "/", spec, buckets)
     advice = (
-        f"Take them from the backup of {taken_at}. If a file has changed since, as after a key rotation, copy it from "
-        "a node that still has it instead."
+        f"Take them from the backup of {minute(parse_backup_id(files.manifest.backup_id)[0])}. If a file has changed "
+        f"since, as after a key rotation, copy it from a node that still has it instead. {_BREAK_GLASS}"
     )
-    return Repair(advice, (*commands, *on_nodes(nodes, lambda node: [node.controls.restart])))
+    return Repair(advice, (*commands, *on_nodes(nodes, _start_with_files)))
 
 
-def _bundle_commands(node: InspectedNode, login: tuple[str, ...], bucket: str) -> Iterator[CureCommand]:
-    bundle = node.files.bundle_of(node.name) if node.files else None
-    if bundle is None:
+def _start_with_files(node: InspectedNode) -> Iterator[str]:
+    """The test keeps a failed download from stopping a service that still works without its files."""
+    if node.controls.restart:
+        yield f"ls -d {shlex.join(node.missing_files)} && {{ {node.controls.restart}; }}"
+
+
+def _recoverable_files(node: InspectedNode) -> list[str]:
+    if node.probe.absent is None or not (node.before and node.before.inventory):
+        return list(node.missing_files)
+    return [path for path in node.missing_files if path in node.probe.absent]
+
+
+def _copy_manifests(node: InspectedNode) -> Iterator[str]:
+    for path in map(PurePosixPath, node.missing_files):
+        if path.name.endswith("-pod.yaml"):
+            copies = f"{node.controls.manifest_copies}/{shlex.quote(path.name)}"
+            yield f'cp -n "$(ls -v {copies} | tail -n 1)" {shlex.quote(str(path))}'
+
+
+def _with_former_files(repair: Repair, node: InspectedNode, spec: ClusterSpec, buckets: Buckets) -> Repair:
+    """Offer the backup's version of the changed files. It overwrites nothing, since a change may be wanted."""
+    backup, bundled = node.good or node.files, node.good_survey.bundle_paths if node.good_survey else ()
+    paths = sorted({each.path for each in node.changes or () if not each.is_new and is_within(each.path, bundled)})
+    if backup is None or not paths or node.controls.manifest_copies:
+        return repair
+    commands = [CureCommand(line=line) for line in buckets.store]
+    commands += _extract(node.name, backup, paths, "/root", spec, buckets)
+    advice = f"For comparison, the download puts {node.name}'s former files below its /root. {_BREAK_GLASS}"
+    return Repair(f"{repair.advice} {advice}", (*commands, *repair.commands))
+
+
+def _extract(
+    node: str, backup: ChosenBackup, files: Sequence[str], folder: str, spec: ClusterSpec, buckets: Buckets
+) -> Iterator[CureCommand]:
+    bundle = backup.bundle_of(node)
+    if bundle is None or not files:
         return
-    paths = shlex.join(path.lstrip("/") for path in node.missing_files)
-    extract = f"tar -xp --{bundle.compression} --skip-old-files -C / -f"
-    download = f"aws s3 cp {shlex.quote(f's3://{bucket}/{bundle.key}')}"
-    if login:
+    paths = shlex.join(path.lstrip("/") for path in files)
+    extract = f"tar -xp --{bundle.compression} --skip-old-files -C {folder} -f"
+    download = shlex.join(("aws", "s3", "cp", f"s3://{buckets.secrets or 'SECRETS'}/{bundle.key}"))
+    if login := spec.transport.login_command(node):
         yield CureCommand(line=f"{download} - | {shlex.join((*login, f'{extract} - {paths}'))}")
     else:
-        yield CureCommand(line=f"{download} {node.name}.tar  # then copy it to {node.name}")
-        yield CureCommand(line=f"{extract} {node.name}.tar {paths} && rm {node.name}.tar", nodes=(node.name,))
+        yield CureCommand(line=f"{download} {node}.tar  # then copy it to {node}")
+        yield CureCommand(line=f"{extract} {node}.tar {paths} && rm {node}.tar", nodes=(node,))
 
 
 def reclaim_space(node: InspectedNode | None, revision: int) -> Repair:
     """Return etcd's documented cure for a NOSPACE alarm. Without `node`, the user's own etcdctl has to connect."""
     etcdctl, where = (node.controls.etcdctl, (node.name,)) if node else ("etcdctl", ())
-    lines = (
+    lines: Iterable[str] = (
         f'ectl() {{ {etcdctl} --command-timeout=10m "$@"; }}',
         f"ectl compact --physical {revision}",
         "ectl defrag --cluster",
         "ectl alarm disarm",
     )
+    if node and node.layout and not etcdctl:
+        lines = _reclaim_over_http(node.observed, node.layout, revision)
     advice = (
         "Drop etcd's old revisions, shrink its files and clear the alarm. If the alarm returns, delete large objects "
         "and repeat this, or raise --quota-backend-bytes."
@@ -163,14 +362,29 @@ def reclaim_space(node: InspectedNode | None, revision: int) -> Repair:
     return Repair(advice, tuple(CureCommand(line=line, nodes=where) for line in lines))
 
 
+def _reclaim_over_http(observed: ObservedCluster, layout: EtcdLayout, revision: int) -> Iterator[str]:
+    tls = shlex.join(("--cacert", layout.ca, "--cert", layout.cert, "--key", layout.key))
+    own = layout.client_urls[0]
+    yield f"""post() {{ curl -sS --noproxy '*' {tls} "$1" -d "$2" && echo; }}"""
+    yield shlex.join(("post", f"{own}/v3/kv/compaction", json.dumps({"revision": revision, "physical": True})))
+    for url in [each.client_urls[0] for each in observed.member_list() if each.client_urls] or [own]:
+        yield shlex.join(("post", f"{url}/v3/maintenance/defragment", "{}"))
+    for alarm in observed.etcd.alarms if observed.etcd else ():
+        if alarm.kind == "NOSPACE":
+            request = {"action": "DEACTIVATE", "alarm": "NOSPACE", "memberID": str(int(alarm.member_id, 16))}
+            yield shlex.join(("post", f"{own}/v3/maintenance/alarm", json.dumps(request)))
+
+
 def bypass_webhook(node: InspectedNode) -> Repair:
     probe, kubectl = node.probe, node.controls.kubectl
+    if not node.has_program(kubectl.partition(" ")[0]):
+        kubectl = ""
     patch = json.dumps({"webhooks": [{"name": probe.webhook, "failurePolicy": "Ignore"}]}, separators=(",", ":"))
     owner = shlex.quote(probe.webhook_configuration or "KIND/NAME")
     command = CureCommand(
         line=f"{kubectl or 'kubectl'} patch {owner} -p {shlex.quote(patch)}", nodes=(node.name,) if kubectl else ()
     )
-    advice = "Let requests bypass the webhook until its service runs again. Afterwards, set failurePolicy back to Fail."
+    advice = "As a cluster administrator, let requests bypass the webhook until its service runs again. Afterwards, set failurePolicy back to Fail."
     return Repair(advice, (command,))
 
 

@@ -10,7 +10,7 @@ from holdfast.models.members import Health, MemberReport, MemberRow, Replacement
 from holdfast.models.restore import ChangeRequest
 from holdfast.planning.restores.observed_cluster import ChosenBackup, ObservedCluster, node_names
 from holdfast.planning.restores.planner import Planner
-from holdfast.planning.restores.quorum import Tally, healthy_voters, tally
+from holdfast.planning.restores.quorum import Tally, healthy_voters
 from holdfast.planning.restores.replace_findings import QuorumForecast, forecast_quorum
 
 _NO_MEMBER_LIST_NOTE = "the member list is unavailable: each node or endpoint that should run etcd counts as a voter"
@@ -37,7 +37,7 @@ def member_report(
     """
     has_node_transport = spec.transport.can_restore
     member_nodes = _member_nodes(planner, spec, observed)
-    counts = count_voters(spec, observed)
+    counts = observed.voters()
     voters, healthy = counts.voters, counts.healthy
     needed = counts.needed if voters else 0
     replacements: tuple[Replacement, ...] = ()
@@ -92,14 +92,9 @@ def _left_out_notes(spec: ClusterSpec, observed: ObservedCluster, member_nodes: 
 
 
 def count_voters(spec: ClusterSpec, observed: ObservedCluster) -> Tally:
-    """Count the voters. Without a member list, an unreachable node or endpoint counts as a voter that is down."""
-    etcd = observed.etcd
-    if etcd is None or not etcd.statuses:
-        return Tally(voters=0, healthy=0)
-    surveys = [observed.survey_of(node) for node in node_names(spec, observed)]
-    nodes = sum(survey is None or survey.etcd is not None for survey in surveys)
-    endpoints = len(etcd.statuses) + len({failure.endpoint for failure in observed.failures})
-    return tally(etcd.model_copy(update={"members": observed.member_list()}), member_nodes=nodes or endpoints)
+    """Return `observed.voters()`."""
+    del spec
+    return observed.voters()
 
 
 def _member_nodes(planner: Planner | None, spec: ClusterSpec, observed: ObservedCluster) -> dict[str, str]:

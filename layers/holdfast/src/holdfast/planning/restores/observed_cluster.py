@@ -94,10 +94,13 @@ class ObservedCluster:
         return next((survey for survey in self.surveys if survey.node == node), None)
 
     def voters(self) -> Tally:
-        """Count etcd's voters. Without a member list, each node that is set up to run etcd counts as a voter."""
-        if self.etcd is None:
+        """Count etcd's voters. Without a member list, count each node or endpoint that runs etcd or is unreachable."""
+        etcd = self.etcd
+        if etcd is None or not etcd.statuses:
             return Tally(voters=0, healthy=0)
-        return tally(self.etcd, member_nodes=sum(survey.etcd is not None for survey in self.surveys))
+        reached = sum(survey.etcd is not None for survey in self.surveys) or len(etcd.statuses)
+        unreached = {each.endpoint for each in self.failures if self.survey_of(each.endpoint) is None}
+        return tally(etcd.model_copy(update={"members": self.member_list()}), member_nodes=reached + len(unreached))
 
     def member_list(self) -> tuple[Member, ...]:
         return self.members or (self.etcd.members if self.etcd else ())

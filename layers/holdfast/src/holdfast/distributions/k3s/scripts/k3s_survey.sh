@@ -144,6 +144,7 @@ client_files=$(kubelet_client 2>/dev/null)
 	there=$(paths 2>/dev/null)
 	printf '%s\n' "$there" | section paths
 	disks | section disks
+	inventory | section inventory
 	expiries | section expiries
 	key_service 2>/dev/null | section key-service
 	own_snapshots "$folder" | section own-snapshots

@@ -129,6 +129,7 @@ client_files=$(kubelet_client 2>/dev/null)
 	there=$(paths)
 	printf '%s\n' "$there" | section paths
 	disks | section disks
+	inventory | section inventory
 	key_service 2>/dev/null | section key-service
 	cluster 2>/dev/null
 } | pack holdfast-openshift-survey-1

@@ -1,0 +1,142 @@
+# shellcheck shell=sh disable=SC2154 # see health.sh for the variables
+# Test that the cluster works, through the node's API server. The only writes are dry runs.
+
+# An admission webhook may take 30 seconds to fail, and only then does the API server name it.
+ADMISSION_S=32
+# A leader renews its Lease every few seconds. This is the grace after it has expired, for an election.
+ELECTION_S=15
+DRY_CONFIGMAP='{"apiVersion":"v1","kind":"ConfigMap","metadata":{"generateName":"holdfast-probe-"}}'
+# It meets the restricted Pod Security Standard, whose denial would keep it from the validating webhooks.
+DRY_POD='{"apiVersion":"v1","kind":"Pod","metadata":{"generateName":"holdfast-probe-"},"spec":{"containers":[{
+"name":"probe","image":"registry.k8s.io/pause:3.10","securityContext":{"runAsNonRoot":true,
+"allowPrivilegeEscalation":false,"capabilities":{"drop":["ALL"]},"seccompProfile":{"type":"RuntimeDefault"}}}]}}'
+
+call_api() { # PATH [BODY]: print the response or the error. Returns 0 if it succeeded, 1 for an HTTP error, 2 without a response
+	if [ -n "$kubectl" ]; then
+		[ $# -eq 1 ] && verb="get" || verb="create -f -"
+		# shellcheck disable=SC2086 # split into words on purpose
+		answer=$(unset http_proxy https_proxy HTTP_PROXY HTTPS_PROXY && printf '%s' "${2:-}" | briefly $kubectl $verb --raw "$1" 2>&1) && code=0 || code=2
+		case $code$answer in 2*'Error from server'* | 2*Unauthorized*) code=1 ;; esac
+	else
+		[ $# -eq 1 ] || set -- "$1" -H 'Content-Type: application/json' -d "$2"
+		where=$api_url$1
+		shift
+		answer=$(api_curl -m "$PROBE_S" "$@" "$where")
+		case ${answer##*"$LINE"} in 2??) code=0 ;; 000) code=2 ;; *) code=1 ;; esac
+		answer=${answer%"$LINE"*}
+	fi
+	printf '%s\n' "$answer"
+	return "$code"
+}
+
+webhook_configuration() { # WEBHOOK: print KIND/NAME of the object that has it
+	for kind in validatingwebhookconfiguration mutatingwebhookconfiguration; do
+		call_api "/apis/admissionregistration.k8s.io/v1/${kind}s" | tr -d ' \n' | awk -v kind=$kind -v hook="\"name\":\"$1\"" '{
+			count = split($0, items, /"metadata":[{]"name":"/)
+			for (each = 2; each <= count; each++)
+				if (index(substr(items[each], index(items[each], "\"webhooks\":[")), hook))
+					print kind "/" substr(items[each], 1, index(items[each], "\"") - 1)
+		}'
+	done | head -n 1
+}
+
+proof() { # NAME passed|failed|absent|unknown [DETAIL]
+	printf '"%s":{"state":"%s","detail":"%s"}\n' "$1" "$2" "$(quoted "${3:-}")" >"$probes/proof.$1"
+}
+
+status_message() { # RESPONSE: print the message of a Status, or any other response as it is
+	printf '%s\n' "${1:-timed out}" | tr -d '\n' | sed -E -e 's/.*"Failure", *"message": *"(([^"\\]|\\.)*)".*/\1/' -e 's/\\"/"/g'
+}
+
+prove_endpoint() { # the server in the administrator's kubeconfig, which is usually a load balancer
+	server=$(kubeconfig_field "$clients_config" server 2>/dev/null)
+	kubeconfig_field "$clients_config" certificate-authority-data 2>/dev/null | from_base64 >"$probes/ca" 2>/dev/null
+	if [ -z "$server" ] || [ ! -s "$probes/ca" ]; then
+		proof endpoint unknown "$clients_config has no server with a certificate authority"
+		return
+	fi
+	response=$(curl -q -sS -g -m "$PROBE_S" --noproxy '*' -A holdfast --cacert "$probes/ca" -o /dev/null -w '%{http_code}' \
+		--url "${server%/}/version" 2>&1 </dev/null)
+	case $response in
+	2?? | 401 | 403) proof endpoint passed ;;
+	*) proof endpoint failed "$server: $response" ;;
+	esac
+}
+
+prove_admission() { # RESOURCE OBJECT: a denial passes, because it shows that the policy works
+	PROBE_S=$((ADMISSION_S + 1))
+	response=$(call_api "/api/v1/namespaces/default/$1?dryRun=All&timeout=${ADMISSION_S}s" "$2") && proof "$1" passed && return
+	response=$(status_message "$response")
+	case $response in
+	*'failed calling webhook "'*)
+		webhook=${response#*failed calling webhook \"} PROBE_S=4
+		webhook=$(printf '%s' "${webhook%%\"*}" | tr -cd 'A-Za-z0-9._-')
+		printf '"webhook":"%s","webhook_configuration":"%s"\n' "$webhook" "$(as_json "$(webhook_configuration "$webhook")")" \
+			>"$probes/webhook.$1"
+		mv "$probes/webhook.$1" "$probes/field.webhook"
+		proof "$1" failed "$response"
+		;;
+	*'cannot create resource'* | *Unauthorized* | *'service account'* | *'not found'*) proof "$1" unknown "$response" ;;
+	*'denied the request'* | *'denied request'* | *'is forbidden: '*) proof "$1" passed ;;
+	*) proof "$1" failed "$response" ;;
+	esac
+}
+
+read_object() { # PROOF PATH: set $response, or record why the proof cannot be made
+	response=$(call_api "$2") && return
+	case $response in *NotFound*) state=absent ;; *) state=unknown ;; esac
+	proof "$1" $state "$(status_message "$response")"
+	return 1
+}
+
+prove_lease() { # PROOF NAMESPACE NAME
+	asked_at=$(date +%s)
+	read_object "$1" "/apis/coordination.k8s.io/v1/namespaces/$2/leases/$3" || return 0
+	renewed=$(printf '%s\n' "$response" | sed -n 's/.*"renewTime": *"\([0-9-]*\)T\([0-9:]*\).*/\1 \2/p')
+	if ! renewed_at=$(date -u -d "${renewed:-never}" +%s 2>/dev/null); then
+		proof "$1" unknown "its Lease has no time of renewal"
+	elif [ $((asked_at - renewed_at)) -le $(($(printf '%s' "$response" | number leaseDurationSeconds) + ELECTION_S)) ]; then
+		proof "$1" passed
+	else
+		proof "$1" failed "its Lease was last renewed at ${renewed}Z"
+	fi
+}
+
+prove_node() {
+	read_object node "/api/v1/nodes/$node_name" || return 0
+	condition=$(printf '%s' "$response" | tr -d '\n' | tr '{' '\n' | grep '"type": *"Ready"')
+	case $condition in
+	*'"True"'*) proof node passed ;;
+	*) proof node failed "$(printf '%s\n' "$condition" | sed -En 's/.*"message": *"(([^"\\]|\\.)*)".*/\1/p')" ;;
+	esac
+}
+
+readiness() { # set $state and $response
+	response=$(call_api /readyz)
+	case $?:$response in
+	0:*) state=up ;;
+	1:*Unauthorized* | 1:*Forbidden*) state=unknown ;;
+	1:* | 2:*'timed out'* | 2:*timeout* | 2:) state=unready ;;
+	2:*refused* | 2:*"onnect to"* | 2:*"onnection reset"*) state=down ;;
+	*) state=unknown ;; # Holdfast's own tool or credentials failed
+	esac
+}
+
+probe_api() {
+	[ -n "$kubectl${api_url:-}" ] || return 0
+	[ -z "$etcd_responds" ] || PROBE_S=10 # it may only be busy
+	readiness
+	echo "\"api\":\"$state\"" >"$probes/field.api"
+	if [ $state != up ]; then
+		failed_checks=$(printf '%s\n' "$response" | grep -o '\[-\][A-Za-z0-9/_-]*' | sed 's/^...//' | tr '\n' ' ')
+		proof readiness failed "${failed_checks:+/readyz fails: }${failed_checks:-$(status_message "$response")}"
+		return
+	fi
+	[ -z "${clients_config:-}" ] || prove_endpoint &
+	prove_admission pods "$DRY_POD" &
+	prove_admission configmaps "$DRY_CONFIGMAP" &
+	prove_lease kube-scheduler "${scheduler_namespace:-kube-system}" kube-scheduler &
+	prove_lease kube-controller-manager kube-system kube-controller-manager &
+	[ -z "${node_name:-}" ] || prove_node &
+	wait
+}

@@ -1,0 +1,80 @@
+# shellcheck shell=sh disable=SC2154 # health.sh sets booted_at
+# Find the log line that explains a failure, and make it fit to leave the node.
+
+read_log() { # pod|docker|unit NAME [FILES]: print what it has logged since the boot
+	case ${1:-} in
+	pod) # two files by default, because the newest may belong to a container that has only just been restarted
+		stat -Lc '%Y %n' /var/log/pods/kube-system_"$2"-*/"$2"/*.log /var/log/pods/openshift-"$2"_*"$2"-*/"$2"/*.log |
+			sort -n | tail -n "${3:-2}" | while read -r written file; do
+			[ "$written" -lt "$booted_at" ] || tail -c 200000 "$file"
+		done
+		;;
+	docker) briefly docker logs --tail 1000 "$2" 2>&1 ;;
+	unit) briefly journalctl -b -u "$2" -n 1000 --no-pager -o cat ;;
+	esac 2>/dev/null
+}
+
+# Print "fatal LINE" for the last fatal error since the program was last up, or else "error LINE" for the last error.
+telling_line() {
+	awk '
+		function field(name) {
+			if (!match($0, "\"" name "\":\"([^\"\\\\]|\\\\.)*\"")) return ""
+			return substr($0, RSTART + length(name) + 4, RLENGTH - length(name) - 5)
+		}
+		function message(text) {
+			if ((text = field("msg")) != "") return text (field("error") == "" ? "" : ": " field("error"))
+			sub(/^[EFW][0-9][0-9][0-9][0-9] [^]]*\] /, "")
+			sub(/^time="[^"]*" level=[a-z]* msg=/, "")
+			return $0
+		}
+		{ sub(/^[0-9T:.Z+-]* std(out|err) [FP] /, "") }
+		/ready to serve client requests|Started kubelet|Serving securely|is up and running|containerd successfully booted/ {
+			fatal = error = ""
+			next
+		}
+		# A busy etcd logs the first two, and port_state causes the third.
+		/request took too long|"msg":"slow fdatasync|does not look like a TLS handshake/ { next }
+		/^panic: |^fatal error: |^[Ee]rror: |^F[0-9][0-9][0-9][0-9] |"level":"(fatal|panic)"|level=fatal|"command failed"/ ||
+		/^flag provided but not defined|^invalid (boolean )?value .* for |failed to verify flags|^containerd: / {
+			fatal = message()
+			next
+		}
+		/^E[0-9][0-9][0-9][0-9] |"level":"(error|warn)"|level=error|createTransport failed.*(x509|tls:|dial tcp [0-9])/ { error = message() }
+		END { if (fatal error != "") print fatal != "" ? "fatal " fatal : "error " error }
+	'
+}
+
+pod_complaint() { # NAME: print why kubelet last failed to read the pod's manifest or to create its container
+	read_log unit kubelet | awk -v name="$1" '
+		/Started kubelet/ { line = "" }
+		/Error syncing pod/ && $0 ~ "pod=\"[a-z-]*/(openshift-)?" name "-" { line = /CrashLoopBackOff/ ? "" : $0 }
+		/process manifest file/ && index($0, "/" name) { line = $0 }
+		END { sub(/^[^]]*\] /, "", line); sub(/ pod=".*/, "", line); gsub(/\\+"/, "\"", line); print line }
+	'
+}
+
+without_secrets() { # hide passwords in URLs, the values of secret settings, and whatever looks like a key or a token
+	sed -E -e 's/(\*(core|v1)\.Secret):/\1,/g' \
+		-e 's|://[^[:space:]"]*@|://***@|g' -e 's/[^[:space:]"]+:[^[:space:]"]+@(tcp|unix)\(/***@\1(/g' \
+		-e '/\*\*\*@/s/(invalid (port|URL escape)) [^[:space:]]+/\1 ***/g' \
+		-e 's/(([Tt]oken|[Pp]ass(word|wd)|[Ss]ecret)(: Invalid value)?[=:]? *)\\"([^\\]|\\[^"])*\\"/\1***/g' \
+		-e 's/(([Tt]oken|[Pp]ass(word|wd))[=:] *)"[^"]*"/\1***/g' \
+		-e 's/K10[0-9a-f]*::[^[:space:]"]*/***/g' \
+		-e 's/(^|[^a-z0-9.])[a-z0-9]{6}\.[a-z0-9]{16}([^a-z0-9.]|$)/\1***\2/g' \
+		-e 's/([Bb]earer|--[a-z0-9-]*(token|password|secret|secret-key)) +[^[:space:]]+/\1 ***/g' \
+		-e 's/(([Tt]oken|TOKEN|[Pp]ass(word|wd)|PASS(WORD|WD)|[Ss]ecret|SECRET)([-_]?([Kk]ey|KEY))?\\?"?[=:] *)\\?"?[^[:space:]"]+/\1***/g' |
+		awk '{
+			for (rest = $0; match(rest, /[A-Za-z0-9+\/=_-]+/); rest = substr(rest, RSTART + RLENGTH)) {
+				word = substr(rest, RSTART, RLENGTH)
+				is_mixed = word ~ /[a-z]/ && word ~ /[A-Z]/ && word !~ /^\/(etc|var|opt|usr|run|srv)\//
+				is_random = word ~ /[0-9]/ && word ~ /^[0-9a-f]*$/ || is_mixed && word ~ /[0-9]|=$/
+				printf "%s%s", substr(rest, 1, RSTART - 1), (length(word) >= 20 && is_random ? "***" : word)
+			}
+			print rest
+		}'
+}
+
+quoted() { # TEXT: print its first line for a JSON string. A long one loses its middle, since Go puts the cause last
+	[ -z "$1" ] || as_json "$(printf '%s\n' "$1" | without_secrets |
+		awk 'NR == 1 { print (length($0) > 380 ? substr($0, 1, 125) " ... " substr($0, length($0) - 249) : $0) }')"
+}

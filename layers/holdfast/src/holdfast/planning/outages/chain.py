@@ -1,0 +1,289 @@
+"""Walk the chain on which a node's components depend, from the host to their readiness.
+
+Each link quotes the program that owns it. The first broken link is the one to repair, because it may explain the rest.
+"""
+
+from collections.abc import Iterator
+from datetime import UTC, datetime
+
+from holdfast.facts.etcd_log import shows_wrong_settings
+from holdfast.models.health import Fault
+from holdfast.planning.outages.changes import is_within
+from holdfast.planning.outages.controls import needed_ports
+from holdfast.planning.outages.node_state import API, COMPONENTS, CONTROLLERS, ETCD, NodeState, address_in
+from holdfast.planning.outages.proof import combined_proof
+from holdfast.planning.text.figures import minute
+from holdfast.planning.text.name_lists import join_first
+
+
+def faults_of(node: NodeState) -> tuple[Fault, ...]:
+    if node.is_worker:
+        return ()
+    if not node.is_reachable:
+        return (Fault(cause="node_unreachable", text="Holdfast cannot reach {nodes}", detail=node.reported),)
+    host = (_data_location, _disk, _files, _address, _certificates)
+    startup = (_runtime, _service, _manifests, _containers, _processes, _peers, _data)
+    readiness = (_etcd_ready, _api_ready, _controllers_ready, _node_ready)
+    return tuple(fault for link in (*host, *startup, *readiness) for fault in link(node))
+
+
+def _data_location(node: NodeState) -> Iterator[Fault]:
+    """Data that is not where etcd looks for it may be safe elsewhere."""
+    if node.probe.unmounted:
+        text = f"etcd's disk is not mounted at {node.probe.unmounted} on {{nodes}}"
+        yield Fault(cause="data_misplaced", text=text, detail="/etc/fstab lists it", blocks_restore="always")
+    elif not (node.status and node.data == "intact") and (move := _data_move(node)):
+        text = "etcd looks for its data in another place on {nodes}"
+        yield Fault(cause="data_misplaced", text=text, detail=move, blocks_restore="with_own_files")
+
+
+def _data_move(node: NodeState) -> str:
+    now, before = node.survey, node.good_survey
+    if now is None or before is None or before.etcd is None or node.missing_files:
+        return ""
+    folder = before.etcd.host_data_dir
+    has_other_flag = any((each.component, each.flag) == (ETCD, "data-dir") for each in node.changes or ())
+    if has_other_flag or (now.etcd and now.etcd.host_data_dir != folder):
+        return f"at the backup, --data-dir was on the host's {folder}"
+    if now.etcd and now.inventory and before.inventory and now.inventory.data_mount != before.inventory.data_mount:
+        return f"{folder} is on the mount {now.inventory.data_mount}, but was on {before.inventory.data_mount}"
+    return ""
+
+
+def _disk(node: NodeState) -> Iterator[Fault]:
+    if node.probe.read_only and node.layout:
+        text = f"{node.layout.host_data_dir} is mounted read-only on {{nodes}}"
+        yield Fault(cause="disk_read_only", text=text, detail=_etcd_said(node), blocks_restore="always")
+    elif node.is_disk_full and node.survey:
+        yield Fault(cause="disk_full", text="the disk is full on {nodes}", detail=_quoted(ETCD, node.probe.etcd_log))
+    elif node.is_disk_full:
+        yield Fault(cause="disk_full", text="the disk is full or read-only on {nodes}", detail=node.reported)
+
+
+def _files(node: NodeState) -> Iterator[Fault]:
+    if node.survey is None or not node.missing_files:
+        return
+    # The planners themselves refuse a node whose manifests are gone, or know how to restore it.
+    is_named_by_flag = any(is_within(path, node.missing_files) for path in node.survey.missing)
+    yield Fault(
+        cause="files_missing",
+        text="control-plane files are missing on {nodes}",
+        detail=f"missing, or incomplete: {join_first(node.missing_files, 3)}",
+        blocks_restore="without_files" if is_named_by_flag and node.survey.topology != "none" else "never",
+    )
+
+
+def _address(node: NodeState) -> Iterator[Fault]:
+    if node.survey and node.lost_address:
+        yield Fault(
+            cause="address_changed",
+            text="the IP address of {nodes} has changed",
+            detail=f"etcd needs {node.lost_address}, but the host has {', '.join(node.survey.addresses)}",
+            blocks_restore="never" if node.controls.restore_readdresses else "always",
+        )
+
+
+def _certificates(node: NodeState) -> Iterator[Fault]:
+    if node.expired:
+        paths, since = [path for path, _ in node.expired], minute(datetime.fromtimestamp(node.expired[0][1], UTC))
+        detail = f"expired {since}: {join_first(paths, 2)}"
+        yield Fault(cause="certificates_expired", text="certificates have expired on {nodes}", detail=detail)
+
+
+def _runtime(node: NodeState) -> Iterator[Fault]:
+    unit = node.controls.runtime
+    yield from _frozen(node, "runtime", unit)
+    if node.is_runtime_down:
+        yield Fault(
+            cause="service_down",
+            text="the container runtime does not respond on {nodes}",
+            detail=_quoted(unit, node.probe.program("runtime").log),
+            component="runtime",
+            blocks_restore="always",
+        )
+
+
+def _service(node: NodeState) -> Iterator[Fault]:
+    """A unit in which etcd runs also fails if the data is bad, and a restore starts it."""
+    probe, controls = node.probe, node.controls
+    yield from _frozen(node, "service", controls.service)
+    has_no_data = node.is_damaged or node.data in ("none", "empty")
+    if probe.service == "down" and not (controls.service_is_etcd and has_no_data):
+        yield Fault(
+            cause="service_down",
+            text=f"{controls.service} is not running on {{nodes}}",
+            detail=_quoted(controls.service, probe.service_log),
+            component="service",
+            blocks_restore="never" if controls.service_is_etcd else "without_files",
+        )
+    if probe.etcd_service == "down" and node.status is None and not node.has_bad_data:
+        text = f"{controls.etcd_service} is not running on {{nodes}}"
+        yield Fault(cause="service_down", text=text, detail=_quoted(ETCD, probe.etcd_log), component=ETCD)
+
+
+def _manifests(node: NodeState) -> Iterator[Fault]:
+    for name in COMPONENTS:
+        if path := node.unreadable_manifest(name):
+            text = f"{path} is not a valid manifest of {name} on {{nodes}}"
+        elif node.has_stopped(name) and (copies := node.manifest_copies(name)):
+            text = f"{name} is down and has a second manifest, {copies[0]}, on {{nodes}}"
+        else:
+            continue
+        yield Fault(
+            cause="manifest_broken",
+            text=text,
+            detail=_said(node, name),
+            component=name,
+            blocks_restore="with_own_files",
+        )
+
+
+def _containers(node: NodeState) -> Iterator[Fault]:
+    """kubelet pulls images, so a missing one is a fault only if its pod is down. Every pod needs the sandbox image."""
+    images = node.survey.inventory.images if node.survey and node.survey.inventory else {}
+    missing = node.probe.missing_images
+    for name in filter(node.has_stopped, COMPONENTS):
+        if needed := [each for each in missing if each == images.get(name) or each not in images.values()]:
+            yield Fault(
+                cause="image_missing",
+                text=f"{name} cannot start without the image {needed[0]} on {{nodes}}",
+                detail=_quoted("kubelet", node.probe.program(name).kubelet_log),
+                component=name,
+                blocks_restore="with_own_files" if _is_reconfigured(node, name) else "always",
+            )
+
+
+def _processes(node: NodeState) -> Iterator[Fault]:
+    """The other components also exit if etcd is down, so their exits count only as a lack of readiness."""
+    for name in COMPONENTS:
+        yield from _frozen(node, name, name)
+    if node.failure and node.failure.code == "etcd_data_owner":
+        yield Fault(cause="data_owner", text="etcd's data has the wrong owner on {nodes}", detail=node.reported)
+        return
+    etcd = node.probe.program(ETCD)
+    is_misconfigured = etcd.is_fatal and (shows_wrong_settings(etcd.log) or _is_reconfigured(node, ETCD))
+    if node.has_stopped(ETCD) and not node.has_bad_data and (is_misconfigured or etcd.kubelet_log):
+        yield Fault(
+            cause="etcd_down",
+            text="etcd cannot start with its settings on {nodes}",
+            detail=_said(node, ETCD),
+            component=ETCD,
+            blocks_restore="with_own_files",
+        )
+
+
+def _peers(node: NodeState) -> Iterator[Fault]:
+    """A refusal is normal while nothing listens, and a host that has lost the address has its own fault."""
+    surveys = {each.node: each for each in node.observed.reported_surveys}
+    listening = {each.node for each in node.observed.etcds} - {node.name}
+    blocked = []
+    for port, owner in needed_ports(node.survey, tuple(surveys.values())).items() if node.survey else ():
+        state, address, addresses = node.probe.ports.get(port), address_in(f"//{port}"), surveys[owner].addresses
+        if address and addresses and address not in addresses:
+            continue
+        if state == "blocked" or (state == "refused" and owner in listening):
+            blocked.append(port)
+    if blocked:
+        yield Fault(
+            cause="port_blocked",
+            text=f"connections from {{nodes}} to port {blocked[0].rpartition(':')[2]} fail",
+            detail=f"cannot connect to {join_first(blocked, 3)}",
+            blocks_restore="always",
+        )
+
+
+def _data(node: NodeState) -> Iterator[Fault]:
+    if not node.has_bad_data:
+        return
+    detail = "etcd has raised a CORRUPT alarm" if "CORRUPT" in node.alarms else _etcd_said(node)
+    if node.is_damaged and node.data == "intact":
+        text = "etcd cannot start from its files on {nodes}, although the database is sound"
+        yield Fault(cause="data_damaged", text=text, detail=detail)
+    elif node.is_damaged:
+        yield Fault(cause="data_damaged", text="etcd's data is damaged on {nodes}", detail=detail)
+    elif node.is_unlisted:
+        yield Fault(cause="member_missing", text="etcd has no member on {nodes}")
+    else:
+        yield Fault(cause="data_damaged", text="etcd has lost its data on {nodes}", detail=detail)
+
+
+def _etcd_ready(node: NodeState) -> Iterator[Fault]:
+    if node.is_etcd_hidden:
+        detail = node.reported or (node.survey.etcd_problem if node.survey else "")
+        yield Fault(cause="unchecked", text="Holdfast cannot query etcd on {nodes}", detail=detail)
+    elif node.has_bad_data:
+        return
+    elif node.is_etcd_silent and node.probe.api == "up" and node.is_running(ETCD):
+        yield Fault(cause="unchecked", text="Holdfast cannot query etcd on {nodes}", detail=node.reported)
+    elif node.is_etcd_silent:
+        state = "runs but does not respond" if node.is_running(ETCD) else "is down"
+        text = f"etcd {state} on {{nodes}}, for an unknown reason"
+        yield Fault(cause="unknown", text=text, detail=_etcd_said(node), component=ETCD)
+    elif node.status and node.status.leader_id == "0":
+        yield Fault(cause="unknown", text="etcd has no leader on {nodes}", detail=_said(node, ETCD), component=ETCD)
+
+
+def _api_ready(node: NodeState) -> Iterator[Fault]:
+    probe = node.probe
+    if probe.webhook:
+        text = f"the admission webhook {probe.webhook} cannot be called, so the API server rejects writes"
+        detail = probe.proof("pods").detail or probe.proof("configmaps").detail
+        yield Fault(cause="webhook_down", text=text, detail=_quoted("API server", detail))
+    elif node.api in ("down", "unready"):
+        said, response = _said(node, API) or _quoted(API, probe.api_log), probe.proof("readiness").detail.strip()
+        is_down = node.api == "down"
+        yield Fault(
+            cause="api_down",
+            text=f"the API server is {'down' if is_down else 'not ready'} on {{nodes}}",
+            detail=said if is_down and said else "; ".join(filter(None, (response, said))),
+            component=API,
+            blocks_restore="as_cause" if is_down else "never",
+        )
+
+
+def _controllers_ready(node: NodeState) -> Iterator[Fault]:
+    for name in CONTROLLERS:
+        lease = combined_proof(node.observed, name)
+        if node.has_stopped(name):
+            text = f"{name} is down on {{nodes}}"
+        elif lease.state == "failed" and node.api != "absent":
+            text = f"{name} does not renew its Lease on {{nodes}}"
+        else:
+            continue
+        yield Fault(cause="controller_down", text=text, detail=_said(node, name) or lease.detail, component=name)
+
+
+def _node_ready(node: NodeState) -> Iterator[Fault]:
+    probe = node.probe
+    if probe.proof("node").state == "failed":
+        said = _quoted(node.controls.service, probe.program("service").log)
+        detail = " ".join(filter(None, (probe.proof("node").detail, said)))
+        yield Fault(cause="node_not_ready", text="kubelet is not Ready on {nodes}", detail=detail, component="service")
+    for resource in ("pods", "configmaps"):
+        if probe.proof(resource).state == "failed" and not probe.webhook:
+            text = f"the API server fails to create {resource} on {{nodes}}"
+            yield Fault(cause="writes_fail", text=text, detail=probe.proof(resource).detail, component=API)
+
+
+def _frozen(node: NodeState, component: str, name: str) -> Iterator[Fault]:
+    if node.probe.program(component).state == "frozen" and not node.responds(component):
+        text = f"a signal has suspended {name} on {{nodes}}"
+        yield Fault(cause="process_frozen", text=text, component=component, blocks_restore="always")
+
+
+def _is_reconfigured(node: NodeState, component: str) -> bool:
+    return any(each.component == component for each in node.changes or ())
+
+
+def _said(node: NodeState, component: str) -> str:
+    """Quote kubelet if it cannot create the container, and otherwise the component."""
+    program = node.probe.program(component)
+    return _quoted("kubelet", program.kubelet_log) or _quoted(component, program.log)
+
+
+def _etcd_said(node: NodeState) -> str:
+    return _quoted(ETCD, node.probe.etcd_log) or node.reported
+
+
+def _quoted(program: str, line: str) -> str:
+    return f"{program}: {line}" if line else ""

@@ -1,0 +1,76 @@
+"""Name what has changed on a node since a backup. A change is no fault, but it may explain one."""
+
+from collections.abc import Collection, Iterable, Iterator
+from dataclasses import dataclass
+
+from holdfast.models.node import Inventory, NodeSurvey
+
+
+@dataclass(frozen=True)
+class Change:
+    """`path` is the file that has changed or holds the change, and `component` the static pod, if there is one."""
+
+    text: str
+    path: str = ""
+    component: str = ""
+    flag: str = ""
+    is_new: bool = False  # the file
+
+
+def changes_since(before: NodeSurvey, now: NodeSurvey, absent: Collection[str]) -> tuple[Change, ...] | None:
+    """Return the changes, or None if a survey has no inventory. `absent` has the paths that are known to be gone."""
+    old, new = before.inventory, now.inventory
+    if old is None or new is None:
+        return None
+    pods = tuple(_pods(old, new))
+    explained = {each.path for each in pods}
+    files = (each for each in _files(old, new, absent) if each.path not in explained)
+    mount = _value("the mount point of etcd's data", old.data_mount, new.data_mount if now.etcd else "")
+    return (*mount, *_host(before, now), *pods, *files)
+
+
+def is_within(path: str, folders: Iterable[str]) -> bool:
+    return any(f"{path}/".startswith(f"{folder.rstrip('/')}/") for folder in folders)
+
+
+def _host(before: NodeSurvey, now: NodeSurvey) -> Iterator[Change]:
+    yield from _value("the host name", before.hostname, now.hostname)
+    yield from _value("the node's name", before.node_name, now.node_name)
+    yield from _value("the address", ", ".join(sorted(before.addresses)), ", ".join(sorted(now.addresses)))
+    yield from _value("kubelet's version", before.kubelet_version, now.kubelet_version)
+
+
+def _value(subject: str, old: str, new: str) -> Iterator[Change]:
+    if old and new and old != new:
+        yield Change(f"{subject} is {new} (was {old})")
+
+
+def _pods(old: Inventory, new: Inventory) -> Iterator[Change]:
+    for name in sorted(old.manifests.keys() & new.manifests.keys()):
+        path = new.manifests[name]
+        if old.images[name] != new.images[name]:
+            yield Change(f"{name}'s image is {new.images[name]} (was {old.images[name]})", path, name)
+        before, now = _flags(old.flags[name]), _flags(new.flags[name])
+        for flag in sorted(before | now):
+            if flag not in now:
+                yield Change(f"{name} --{flag} removed", path, name, flag)
+            elif flag not in before:
+                yield Change(f"{name} --{flag} added", path, name, flag)
+            elif before[flag] != now[flag]:
+                yield Change(f"{name} --{flag} changed", path, name, flag)
+
+
+def _flags(marks: str) -> dict[str, str]:
+    return {mark.partition("=")[0]: mark for mark in marks.split()}
+
+
+def _files(old: Inventory, new: Inventory, absent: Collection[str]) -> Iterator[Change]:
+    """A file also drops out of the inventory if nothing names it any more, so only `absent` proves a removal."""
+    owners = {path: name for name, path in old.manifests.items()}
+    for path in sorted(old.files | new.files):
+        if path not in old.files:
+            yield Change(f"{path} added", path, is_new=True)
+        elif path in absent:
+            yield Change(f"{path} removed", path, owners.get(path, ""))
+        elif path in new.files and old.files[path] != new.files[path]:
+            yield Change(f"{path} modified", path, owners.get(path, ""))

@@ -1,0 +1,74 @@
+"""The sentences of a diagnosis that describe its nodes. What several nodes share is said once."""
+
+from collections.abc import Iterable, Iterator
+
+from holdfast.planning.naming import parse_backup_id
+from holdfast.planning.outages.node_health import InspectedNode
+from holdfast.planning.outages.node_state import COMPONENTS
+from holdfast.planning.outages.proof import combined_proof
+from holdfast.planning.outages.repairs import Nodes
+from holdfast.planning.text.figures import minute
+from holdfast.planning.text.name_lists import join_all, join_first
+
+_MAX_CHANGES = 6
+
+
+def names(nodes: Nodes) -> str:
+    return join_all([node.name for node in nodes])
+
+
+def describe(nodes: Nodes) -> str:
+    """Describe the nodes' first faults."""
+    groups = _grouped((node, node.fault.text) for node in nodes)
+    return "; ".join(text.replace("{nodes}", names(group)) for text, group in groups.items())
+
+
+def details(nodes: Nodes) -> Iterator[str]:
+    """Yield the evidence for the nodes' first faults."""
+    for detail, group in _grouped((node, node.fault.detail) for node in nodes if node.health.faults).items():
+        yield f"{', '.join(node.name for node in group)}: {detail}"
+
+
+def notes(nodes: Nodes, *, is_healthy: bool) -> Iterator[str]:
+    """Yield what has changed, what may fail at the next restart, and what could not be checked."""
+    nodes = [node for node in nodes if node.survey and not node.is_worker]
+    yield from _changes(nodes, is_healthy)
+    for risk, group in _grouped((node, risk) for node in nodes for risk in _risks(node)).items():
+        yield f"on {names(group)}, {risk}"
+    if is_healthy and not any(node.controls.clients_config for node in nodes):
+        yield "no load balancer was checked, because this distribution's nodes do not know the address that clients use"
+
+
+def _changes(nodes: Nodes, is_healthy: bool) -> Iterator[str]:
+    backup = next((node.good or node.files for node in nodes), None)
+    if backup is None:
+        if nodes:
+            yield "without a backup of the nodes' files, Holdfast cannot tell what has changed"
+        return
+    since = f"the backup of {minute(parse_backup_id(backup.manifest.backup_id)[0])}"
+    changes = _grouped((node, join_first(node.health.changes or (), _MAX_CHANGES)) for node in nodes)
+    for text, group in changes.items():
+        yield f"changed on {names(group)} since {since}: {text}"
+    if unknown := [node for node in nodes if node.changes is None]:
+        yield f"{since} has no inventory of {names(unknown)}, so it cannot tell what has changed"
+    elif not changes and not is_healthy:
+        yield f"nothing that {since} recorded has changed"
+
+
+def _risks(node: InspectedNode) -> Iterator[str]:
+    if not node.health.has("manifest_broken"):
+        for name in COMPONENTS:
+            yield from (f"kubelet may run {path}, a second manifest of {name}" for path in node.manifest_copies(name))
+    if not node.health.has("image_missing"):
+        yield from (f"a pod's next start has to pull {image}" for image in node.probe.missing_images)
+    endpoint = node.probe.proof("endpoint")
+    if endpoint.detail and combined_proof(node.observed, "endpoint").state == "passed":
+        yield f"the address that clients use was not reached: {endpoint.detail}"
+
+
+def _grouped(texts: Iterable[tuple[InspectedNode, str]]) -> dict[str, list[InspectedNode]]:
+    groups: dict[str, list[InspectedNode]] = {}
+    for node, text in texts:
+        if text:
+            groups.setdefault(text, []).append(node)
+    return groups

@@ -1,0 +1,47 @@
+"""The tests that a cluster has to pass to be called healthy. One that timed out or was forbidden has not passed."""
+
+from collections.abc import Iterator, Sequence
+
+from holdfast.facts.inventory import flag_mark
+from holdfast.models.health import Proof
+from holdfast.models.node import NodeSurvey
+from holdfast.planning.outages.node_state import CONTROLLERS, NodeState
+from holdfast.planning.restores.observed_cluster import ObservedCluster
+
+_BEST_FIRST = ("passed", "failed", "absent", "unknown")
+
+
+def combined_proof(observed: ObservedCluster, name: str) -> Proof:
+    """Return the best result that any node has for a test of the whole cluster.
+
+    One node may be mistaken: its clock may be off, and some load balancers cannot be reached from their own targets.
+    """
+    if name in CONTROLLERS and any(_holds_no_election(each, name) for each in observed.reported_surveys):
+        return Proof(state="passed")  # there is no Lease, so the chain's check of the process has to do
+    proofs = [each.health.proof(name) for each in observed.facts.values() if each.health]
+    return min(proofs, key=lambda proof: _BEST_FIRST.index(proof.state), default=Proof())
+
+
+def unproved(observed: ObservedCluster, nodes: Sequence[NodeState]) -> Iterator[tuple[str, str]]:
+    """Yield the subject of each test that has not passed, with the reason if there is one."""
+    servers = [node for node in nodes if node.api != "absent"]
+    if not any(node.api == "up" for node in servers):
+        yield "the API server", next((node.probe.proof("readiness").detail for node in servers), "")
+        return
+    tests = {"pods": "the admission of a Pod"} | {name: f"the Lease of {name}" for name in CONTROLLERS}
+    if any(node.controls.clients_config for node in servers):
+        tests["endpoint"] = "the address that clients use"
+    for name, subject in tests.items():
+        if (proof := combined_proof(observed, name)).state != "passed":
+            yield subject, proof.detail
+    for node in servers:
+        if node.api != "up":
+            yield f"the API server on {node.name}", node.probe.proof("readiness").detail
+        elif node.probe.proof("node").state != "passed":
+            yield f"that {node.name} is Ready", node.probe.proof("node").detail
+
+
+def _holds_no_election(survey: NodeSurvey, component: str) -> bool:
+    """K3s turns elections off on SQLite."""
+    flags = survey.inventory.flags.get(component, "") if survey.inventory else ""
+    return survey.uses_sqlite or flag_mark("leader-elect", "false") in flags.split()

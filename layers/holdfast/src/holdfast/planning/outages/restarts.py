@@ -1,0 +1,74 @@
+"""Command lines that inspect and restart a node's programs. None stops what the node could not start again."""
+
+import shlex
+from collections.abc import Iterator
+
+from holdfast.models.health import Cause
+from holdfast.planning.outages.node_health import InspectedNode
+from holdfast.planning.outages.node_state import COMPONENTS, ETCD
+
+# With any of these, a container that is stopped may stay stopped.
+_OBSTACLES: tuple[Cause, ...] = ("service_down", "process_frozen", "files_missing", "manifest_broken", "disk_read_only")
+
+
+def show_log(node: InspectedNode, component: str) -> str:
+    """Return a command that prints the end of a program's log. `component` is a key of HealthProbe.programs."""
+    kind, name = _source(node, component)
+    if node.probe.program(component).kubelet_log:
+        kind, name = "unit", "kubelet"
+    if kind == "pod":
+        return f"ls -t /var/log/pods/*_*{name}-*/{name}/*.log | head -n 2 | xargs -r tail -n 30"
+    if kind == "docker":
+        return f"docker logs --tail 50 {name}"
+    return f"journalctl -u {shlex.quote(name)} -n 50 --no-pager" if name and node.has_program("journalctl") else ""
+
+
+def start_stopped(node: InspectedNode) -> str:
+    """Return the command that starts what is down without a back-off, or "" if it would put a working kubelet at risk."""
+    is_changed = any("kubelet" in each.path for each in node.changes or ())
+    is_expired = any("kubelet-client-" in path for path, _ in node.expired)
+    if node.probe.service == "up" and node.fault.component != "service" and (is_changed or is_expired):
+        return ""
+    return node.controls.restart
+
+
+def restart(node: InspectedNode, *components: str) -> Iterator[str]:
+    """Yield the commands that restart the components. Restarting kubelet alone would leave them running."""
+    can_start = not node.probe.missing_images and not any(map(node.health.has, _OBSTACLES))
+    running = [name for name in components if name in COMPONENTS and can_start and node.is_running(name)]
+    if pods := [name for name in running if _source(node, name)[0] == "pod"]:
+        yield _stop_containers(node, pods)
+    for kind, name in (_source(node, each) for each in running):
+        if kind == "docker":
+            yield f"docker restart {name}"
+        elif kind == "unit":
+            yield f"systemctl restart --no-block {shlex.quote(name)}"
+    yield start_stopped(node)
+
+
+def _stop_containers(node: InspectedNode, names: list[str]) -> str:
+    """The ids are looked up when the command runs, because a container that crashes gets a new one."""
+    namespace = node.controls.pod_namespace.format("$name")
+    if node.probe.client == "crictl":
+        ids = f'crictl ps -q --name "^$name\\$" --label io.kubernetes.pod.namespace={namespace}'
+        stop = "crictl stop --timeout 0 $id"
+    elif node.probe.client == "ctr":
+        labels = (
+            f'labels.\\"io.kubernetes.container.name\\"==$name,labels.\\"io.kubernetes.pod.namespace\\"=={namespace}'
+        )
+        ids, stop = f"ctr -n k8s.io containers list -q {labels}", "ctr -n k8s.io tasks kill --signal SIGKILL $id || :"
+    elif node.probe.client == "docker":
+        labels = f"-f label=io.kubernetes.container.name=$name -f label=io.kubernetes.pod.namespace={namespace}"
+        ids, stop = f"docker ps -q {labels}", "docker stop $id"
+    else:
+        return ""
+    return f"for name in {' '.join(names)}; do for id in $({ids}); do {stop}; done; done"
+
+
+def _source(node: InspectedNode, component: str) -> tuple[str, str]:
+    """Return how the program runs ("pod", "docker" or "unit"), and under which name."""
+    controls = node.controls
+    if component not in COMPONENTS:
+        return "unit", controls.runtime if component == "runtime" else controls.service
+    kind, _, name = (controls.etcd_log if component == ETCD else controls.api_log).partition(" ")
+    return kind, component if kind in ("pod", "docker") else name
