@@ -4,6 +4,7 @@ import time
 from collections.abc import Callable
 from dataclasses import dataclass
 from datetime import UTC, datetime, timedelta
+from pathlib import Path
 from typing import Any
 
 from cryptography import x509
@@ -80,20 +81,20 @@ def _expire_certificates(lab: OutageLab) -> None:
     for node in lab.nodes:
         for authority, names in _CERTIFICATES.items():
             for name in names:
-                _expire(node, authority, name)
+                path = node.path(f"{PKI}/{name}.crt")
+                path.write_bytes(expired_copy(node, authority, path.read_bytes()))
     lab.on_all(_KILL)
 
 
-def _expire(node: KubernetesNode, authority: str, name: str) -> None:
-    path, now = node.path(f"{PKI}/{name}.crt"), datetime.now(UTC)
-    old = x509.load_pem_x509_certificate(path.read_bytes())
+def expired_copy(node: KubernetesNode, authority: str, certificate: bytes) -> bytes:
+    old, now = x509.load_pem_x509_certificate(certificate), datetime.now(UTC)
     key = serialization.load_pem_private_key(node.path(f"{PKI}/{authority}.key").read_bytes(), None)
     assert isinstance(key, RSAPrivateKey)  # noqa: S101 - kubeadm's default
     validity = (now - timedelta(days=365), now - timedelta(minutes=1))
     builder = x509.CertificateBuilder(
         old.issuer, old.subject, old.public_key(), old.serial_number, *validity, list(old.extensions)
     )
-    path.write_bytes(builder.sign(key, hashes.SHA256()).public_bytes(serialization.Encoding.PEM))
+    return builder.sign(key, hashes.SHA256()).public_bytes(serialization.Encoding.PEM)
 
 
 def _delete_files(lab: OutageLab) -> None:
@@ -130,16 +131,28 @@ def _churn(lab: OutageLab) -> None:
         failures = 0 if is_written else failures + 1
 
 
-def _add_dead_webhook(lab: OutageLab) -> None:
+def dead_webhook(resource: str) -> dict[str, Any]:
     webhook = {
         "name": "validation.policy.example",
         "clientConfig": {"service": {"namespace": "default", "name": "policy"}},
-        "rules": [{"operations": ["CREATE", "UPDATE"], "apiGroups": ["*"], "apiVersions": ["*"], "resources": ["*"]}],
+        "rules": [
+            {"operations": ["CREATE", "UPDATE"], "apiGroups": ["*"], "apiVersions": ["*"], "resources": [resource]}
+        ],
         "sideEffects": "None",
         "admissionReviewVersions": ["v1"],
     }
+    return {"metadata": {"name": "policy"}, "webhooks": [webhook]}
+
+
+def _add_dead_webhook(lab: OutageLab) -> None:
     path = "/apis/admissionregistration.k8s.io/v1/validatingwebhookconfigurations"
-    lab.api.call("POST", path, {"metadata": {"name": "policy"}, "webhooks": [webhook]})
+    lab.api.call("POST", path, dead_webhook("*"))
+
+
+def zero_pages(database: Path) -> None:
+    """Overwrite all but the meta pages."""
+    data = database.read_bytes()
+    database.write_bytes(data[: 2 * 4096].ljust(len(data), b"\0"))
 
 
 def _corrupt(nodes: tuple[KubernetesNode, ...]) -> None:
@@ -147,10 +160,7 @@ def _corrupt(nodes: tuple[KubernetesNode, ...]) -> None:
     for node in nodes:
         node.stop()
     for node in nodes:
-        with node.path("/var/lib/etcd/member/snap/db").open("r+b") as file:
-            size = file.seek(0, 2)
-            file.seek(2 * 4096)
-            file.write(bytes(size - 2 * 4096))
+        zero_pages(node.path("/var/lib/etcd/member/snap/db"))
         node.start()
     time.sleep(15)
     for node in nodes:  # systemd would restart a kubelet that came up before containerd, but its stand-in does not

@@ -73,7 +73,7 @@ class Writer:
         self._thread.start()
 
     def _write(self) -> None:
-        number = 0
+        number = time.time_ns()
         while not self._stop.wait(1):
             number += 1
             if created := self._api.call("POST", WRITES, {"metadata": {"name": f"write-{number}"}}):
@@ -88,9 +88,10 @@ class Writer:
         self._thread.join()
 
     def lost(self) -> list[str]:
+        expected = list(self.acknowledged)
         listed = wait_for(lambda: self._api.call("GET", WRITES, accept=_ACCEPT_METADATA), "the ConfigMaps", TIMEOUT_S)
         present = {each["metadata"]["name"] for each in listed["items"]}
-        return [name for name in self.acknowledged if name not in present]
+        return [name for name in expected if name not in present]
 
 
 @dataclass
@@ -190,17 +191,19 @@ def _process_id(node: KubernetesNode, name: str) -> str:
     return node.run("sh", "-c", f"pgrep -xo {name} || :").strip()
 
 
+def add_encryption(pod: dict[str, Any]) -> None:
+    """Change the spec of an API server's pod."""
+    folder = str(Path(ENCRYPTION).parent)
+    pod["containers"][0]["command"].append(f"--encryption-provider-config={ENCRYPTION}")
+    pod["containers"][0]["volumeMounts"].append({"name": "enc", "mountPath": folder, "readOnly": True})
+    pod["volumes"].append({"name": "enc", "hostPath": {"path": folder, "type": "DirectoryOrCreate"}})
+
+
 def _encrypt_secrets(lab: OutageLab) -> None:
-    folder, config = str(Path(ENCRYPTION).parent), encryption_config(os.urandom(32))
-
-    def edit(pod: dict[str, Any]) -> None:
-        pod["containers"][0]["command"].append(f"--encryption-provider-config={ENCRYPTION}")
-        pod["containers"][0]["volumeMounts"].append({"name": "enc", "mountPath": folder, "readOnly": True})
-        pod["volumes"].append({"name": "enc", "hostPath": {"path": folder, "type": "DirectoryOrCreate"}})
-
+    config = encryption_config(os.urandom(32))
     for node in lab.nodes:
         node.write(ENCRYPTION, config, mode=0o600)
-    lab.edit_manifest("kube-apiserver", edit)
+    lab.edit_manifest("kube-apiserver", add_encryption)
     lab.cluster.kubectl("create", "secret", "generic", "kept", "-n", "default", "--from-literal=password=swordfish")
 
 

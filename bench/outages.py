@@ -1,8 +1,10 @@
 """Cause common outages on a real three-node kubeadm cluster, and follow the advice of `holdfast member status`.
 
 python -m bench.outages [NAME ...]     as root, after `make before-tests`; each outage takes about five minutes
+python -m bench.outages --seed 1 --count 30    generated outages, on one cluster; about a minute each
+python -m bench.outages --reported             four harmless states and twelve reported outages, on one cluster
 
-Each outage gets a new cluster, with encrypted Secrets and a writer that records what the API server acknowledged. The
+Each named outage gets a new cluster, with encrypted Secrets and a writer that records what the API server acknowledged. The
 outage starts half a minute after a backup. The advice is followed literally: Holdfast's plans are approved, and other
 commands run as printed. The result counts only if the cluster is then healthy, accepts writes and decrypts its Secret.
 
@@ -12,11 +14,13 @@ backup or captured log, which no manual cure could bring back either.
 
 import argparse
 import json
+import logging
 import sys
 import tempfile
 import time
 from collections.abc import Callable, Sequence
 from dataclasses import asdict, dataclass
+from functools import partial
 from itertools import groupby
 from pathlib import Path
 
@@ -31,7 +35,11 @@ from holdfast.errors import HoldfastError
 sys.path.insert(0, str(Path(__file__).parents[1] / "tests"))
 
 from bench.outage_cases import OUTAGES, Outage
+from bench.outage_generator import generate, possible_faults
 from bench.outage_lab import TIMEOUT_S, OutageLab, outage_lab
+from bench.outage_reported import HARMLESS, REPORTED
+from bench.outage_site import outage_site
+from bench.outage_trials import Score, run_trial
 from builders import embedded
 from builders.product import TEMPLATE
 from holdfast.local import stack
@@ -145,22 +153,49 @@ def run(names: Sequence[str], log: Callable[[str], None]) -> list[Result]:
     return results
 
 
+def run_trials(seeds: range | None, log: Callable[[str], None], recordings: Path | None) -> list[Score]:
+    """Run the outages of these seeds, or else the reported ones."""
+    if why := why_no_kubernetes():
+        raise BenchError(why)
+    logging.getLogger("werkzeug").disabled = True  # the S3 server would log every request
+    scores = []
+    with tempfile.TemporaryDirectory(prefix="outages-") as folder, outage_site(Path(folder)) as site:
+        faults = possible_faults(site)
+        for trial in (*HARMLESS, *REPORTED) if seeds is None else [generate(faults, seed) for seed in seeds]:
+            scores.append(run_trial(site, trial, log, recordings))
+            log(str(scores[-1]))
+    return scores
+
+
 def main() -> int:
     parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
     parser.add_argument("names", nargs="*", metavar="NAME", help=f"outage (default: all of {', '.join(OUTAGES)})")
+    parser.add_argument("--seed", type=int, help="generate outages, starting with this seed")
+    parser.add_argument("--count", type=int, default=30, help="number of seeds (default: 30)")
+    parser.add_argument("--reported", action="store_true", help="run the harmless states and the reported outages")
+    parser.add_argument("--record", type=Path, metavar="FILE", help="with either, append the nodes' reports to FILE")
     parser.add_argument("-o", "--output", choices=("table", "json"), default="table")
     arguments, console = parser.parse_args(), Console(stderr=True, soft_wrap=True)
     if unknown := set(arguments.names) - set(OUTAGES):
         parser.error(f"unknown outage {min(unknown)}")
+    if arguments.count < 1:
+        parser.error("--count must be at least 1")
+    log = partial(console.print, markup=False, highlight=False)
+    results: Sequence[Result | Score]
     try:
-        results = run(arguments.names or list(OUTAGES), lambda text: console.print(text, markup=False, highlight=False))
+        if arguments.seed is not None:
+            results = run_trials(range(arguments.seed, arguments.seed + arguments.count), log, arguments.record)
+        elif arguments.reported:
+            results = run_trials(None, log, arguments.record)
+        else:
+            results = run(arguments.names or list(OUTAGES), log)
     except (BenchError, HoldfastError) as error:
         console.print(f"error: {error}", style="red", markup=False)
         return 1
     if arguments.output == "json":
         print(json.dumps([asdict(each) for each in results], indent=2))
     else:
-        table = Table(*Result.__annotations__, title=describe_machine())
+        table = Table(*asdict(results[0]), title=describe_machine())
         for result in results:
             table.add_row(*map(str, asdict(result).values()))
         Console().print(table)

@@ -11,6 +11,7 @@ from holdfast.models.node import Inventory
 # Surveys are part of a run's state, whose size Step Functions limits.
 _MAX_FILES, _MAX_FLAGS = 64, 100
 _FILE = re.compile(r"^([0-9]{1,15}:[0-9]{1,12}) (/.{1,200})$", re.MULTILINE)
+_KUBERNETES = {"kubelet", "kube-apiserver", "kube-controller-manager", "kube-scheduler"}
 _FLAG = re.compile(r"[a-z][a-z0-9-]{0,70}")
 _SECRET_NAME = re.compile(r"token|passw|secret|credential|key$")
 
@@ -18,12 +19,15 @@ _SECRET_NAME = re.compile(r"token|passw|secret|credential|key$")
 def read_inventory(files: str, data_mount: str, pods: Sequence[StaticPod] = ()) -> Inventory:
     """`files` is the output of `inventory` in node/host.sh. Of several manifests for one pod, the first counts."""
     first = {pod.container: pod for pod in reversed(pods)}
+    expected = {*first, *(_KUBERNETES if first.keys() & _KUBERNETES else ())}
+    lines = files.splitlines()
     return Inventory(
         files={path: stamp for stamp, path in _FILE.findall(files)[:_MAX_FILES]},
         flags={name: _flag_marks(pod) for name, pod in first.items()},
         images={name: pod.image for name, pod in first.items()},
         manifests={name: pod.manifest for name, pod in first.items()},
         data_mount=data_mount,
+        has_stopped_pods=any(name[:15] not in lines for name in expected),  # Linux shortens the names of processes
     )
 
 

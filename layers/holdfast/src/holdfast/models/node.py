@@ -121,6 +121,7 @@ class Inventory(StoredModel):
     images: dict[str, SafeText] = Field(default_factory=dict)
     manifests: dict[str, SafeText] = Field(default_factory=dict)
     data_mount: SafeText = ""  # the mount point of etcd's data
+    has_stopped_pods: bool = False  # kubelet or a static pod of the control plane was not running
 
 
 class NodeSurvey(Model):

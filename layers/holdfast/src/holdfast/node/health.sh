@@ -127,6 +127,13 @@ port_state() { # HOST:PORT: only the connection counts, so that certificates pla
 	esac
 }
 
+listening_ports() { # print HOST:PORT for the sockets of the control plane, through which kubelet also checks its health
+	briefly ss -Hltnp 2>/dev/null | awk '/"(etcd|kubelet|kube-(apiserver|controller|scheduler))"/ {
+		sub(/^(\*|0\.0\.0\.0|\[::\]):/, "127.0.0.1:", $4)
+		print $4
+	}' | head -n 16
+}
+
 unmounted() { # print the mount point on the way to etcd's data that /etc/fstab lists, but that is not mounted
 	awk -v data="$(readlink -f "$data_dir" || data_dir_target)/" '
 		NR == FNR { mounted[$2]; next }
@@ -181,7 +188,7 @@ start_probes() {
 	[ -z "$service" ] || probe_service &
 	count=0
 	set -f # an IPv6 address looks like a pattern
-	for port in ${ports:-}; do
+	for port in $([ -z "${ports:-}" ] || { echo "$ports" && listening_ports; } | sort -u); do
 		count=$((count + 1))
 		printf '"%s":"%s"\n' "$port" "$(port_state "$port")" >"$probes/port.$count" &
 	done

@@ -125,7 +125,10 @@ key_service() { # print only the KMS plugin sockets in the encryption configurat
 	done
 }
 
-inventory() { # print "SIZE:MTIME PATH" for the configuration files. A hash would let a reader guess a password in one
+# Print the names of the control plane's processes, and "SIZE:MTIME PATH" for its configuration files. A hash would let a
+# reader guess a password in such a file.
+inventory() {
+	grep -shxE 'etcd|kubelet|kube-(apiserver|controller|scheduler)' "$root"/proc/[0-9]*/comm
 	{
 		printf '%s\n' "$there"
 		printf 'f %s\n' /etc/containerd/config.toml /etc/crio/crio.conf /etc/docker/daemon.json /etc/fstab /etc/hosts

@@ -5,7 +5,12 @@ from dataclasses import replace
 
 from holdfast.distributions import distribution_of
 from holdfast.engine.catalogue.standing import read_standings
-from holdfast.engine.restore.observe import newest_backup_for_node, observe_for_restore, with_diagnosis
+from holdfast.engine.restore.observe import (
+    load_first_usable,
+    newest_backup_for_node,
+    observe_for_restore,
+    with_diagnosis,
+)
 from holdfast.engine.restore.stored_state import best_stored, newest_with_files, own_history
 from holdfast.engine.services import Services
 from holdfast.errors import HoldfastError
@@ -15,20 +20,26 @@ from holdfast.models.restore_source import OwnHistory
 from holdfast.models.run import Pending
 from holdfast.planning.lifecycle.falls import backup_before_fall
 from holdfast.planning.lifecycle.standing import Standing
+from holdfast.planning.outages.changes import was_healthy
 from holdfast.planning.outages.controls import NodeControls
 from holdfast.planning.outages.diagnosis import OutageFacts, diagnose_outage
 from holdfast.planning.outages.node_health import InspectedNode
 from holdfast.planning.restores.lost_data import live_sample
 from holdfast.planning.restores.members import nodes_without_files
 from holdfast.planning.restores.observed_cluster import ChosenBackup, ObservedCluster, node_names
-from holdfast.planning.restores.source_choice import reads_nodes
+from holdfast.planning.restores.source_choice import newest_of_own_history, predict_source
+
+# How many backups are searched for a healthy one.
+_MAX_OLDER = 24
 
 
 def inspect_hosts(
     services: Services, spec: ClusterSpec, query_id: str, wait: Callable[[Pending], None]
 ) -> tuple[ObservedCluster, dict[str, ChosenBackup]]:
     """Poll the nodes to the end, and diagnose the cluster. Also return a backup for each node that lost its files."""
-    files = _files(services, spec, None)
+    # Read them first: a backup that finishes during the survey would seem to be ahead of the cluster.
+    ranked = read_standings(services.reader, spec.id, services.clock(), drills=False)
+    files = _files(services, spec, ranked)
 
     def poll(state: StartedPoll | None) -> StartedPoll | ObservedCluster:
         return observe_for_restore(services, spec, query_id, state, files, omit_backup_layout=True, only_diagnoses=True)
@@ -38,15 +49,31 @@ def inspect_hosts(
         wait(observed.pending)
         observed = poll(observed)
     newest = {node: newest_backup_for_node(services, spec.id, node) for node in nodes_without_files(spec, observed)}
-    return with_outage(services, spec, observed, files), {node: backup for node, backup in newest.items() if backup}
+    observed = _diagnose(services, spec, observed, ranked, files)
+    return observed, {node: backup for node, backup in newest.items() if backup}
 
 
 def with_outage(
     services: Services, spec: ClusterSpec, observed: ObservedCluster, files: ChosenBackup | None = None
 ) -> ObservedCluster:
     """Add the diagnosis. `files` is the result of `newest_with_files`, if the caller has it."""
+    ranked = read_standings(services.reader, spec.id, services.clock(), drills=False)
+    files = _files(services, spec, ranked, files) if _reaches_hosts(spec) else None
+    return _diagnose(services, spec, observed, ranked, files)
+
+
+def _reaches_hosts(spec: ClusterSpec) -> bool:
+    return spec.transport.can_restore and distribution_of(spec.driver).planner.nodes_are_hosts
+
+
+def _diagnose(
+    services: Services,
+    spec: ClusterSpec,
+    observed: ObservedCluster,
+    ranked: Sequence[Standing],
+    files: ChosenBackup | None,
+) -> ObservedCluster:
     now = services.clock()
-    ranked = read_standings(services.reader, spec.id, now, drills=False)
     observed = with_diagnosis(services, spec, observed, ranked)
     is_serving = observed.voters().has_quorum and observed.lost_data is None
     live = live_sample(observed, now)
@@ -56,8 +83,8 @@ def with_outage(
         stored=None if is_serving else best_stored(services, spec, ranked, observed),
         before_fall=backup_before_fall(ranked, live.keys if live else None),
     )
-    if spec.transport.can_restore and distribution_of(spec.driver).planner.nodes_are_hosts:
-        facts = _with_hosts(services, facts, ranked, files or _files(services, spec, ranked))
+    if _reaches_hosts(spec):
+        facts = _with_hosts(services, facts, ranked, files)
     return replace(observed, diagnosis=diagnose_outage(facts))
 
 
@@ -77,17 +104,35 @@ def _with_hosts(
         return driver.controls(survey) if survey else NodeControls()
 
     nodes = tuple(InspectedNode(name, observed, files, controls(name), history, now) for name in names)
-    planner = driver.planner
-    facts = replace(
-        facts, nodes=nodes, restores_own_data=reads_nodes(planner, observed) or bool(planner.quorum_survivor(observed))
+    newest = newest_of_own_history(ranked)
+    return replace(
+        facts,
+        nodes=nodes,
+        restores_own_data=predict_source(driver.planner, observed, history).source is not None,
+        buckets=services.buckets(spec.id) if any(node.health.faults for node in nodes) else facts.buckets,
+        # An older etcd cannot raise the revision in a restore.
+        stored_revision=newest.entry.revision if newest and not newest.entry.next_restore else 0,
     )
-    return replace(facts, buckets=services.buckets(spec.id)) if any(node.missing_files for node in nodes) else facts
 
 
-def _files(services: Services, spec: ClusterSpec, ranked: Sequence[Standing] | None) -> ChosenBackup | None:
-    """A caller who may not check signatures still gets a diagnosis, in which lost files can go unnoticed."""
+def _files(
+    services: Services, spec: ClusterSpec, ranked: Sequence[Standing], newest: ChosenBackup | None = None
+) -> ChosenBackup | None:
+    """Return the last healthy backup that has the nodes' files, or else the `newest` that has them.
+
+    A caller who may not check signatures still gets a diagnosis, in which lost files can go unnoticed.
+    """
     try:
-        return newest_with_files(services, spec, ranked)
+        newest = newest or newest_with_files(services, spec, ranked)
+        if newest is None or was_healthy(newest):
+            return newest
+        older = [each for each in ranked if each.is_usable and each.backup_id < newest.manifest.backup_id]
+        healthy = load_first_usable(
+            services,
+            older[:_MAX_OLDER],
+            lambda each: bool(each.manifest.bundles and each.surveys) and was_healthy(each),
+        )
+        return healthy or newest
     except HoldfastError as error:
         if not error.code.startswith("signing_"):
             raise

@@ -38,7 +38,7 @@ def _data_location(node: NodeState) -> Iterator[Fault]:
 
 
 def _data_move(node: NodeState) -> str:
-    now, before = node.survey, node.good_survey
+    now, before = node.survey, node.before
     if now is None or before is None or before.etcd is None or node.missing_files:
         return ""
     folder = before.etcd.host_data_dir

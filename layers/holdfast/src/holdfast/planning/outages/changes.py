@@ -4,6 +4,8 @@ from collections.abc import Collection, Iterable, Iterator
 from dataclasses import dataclass
 
 from holdfast.models.node import Inventory, NodeSurvey
+from holdfast.planning.backups.cluster_findings import DEGRADED_CODES
+from holdfast.planning.restores.observed_cluster import ChosenBackup
 
 
 @dataclass(frozen=True)
@@ -27,6 +29,13 @@ def changes_since(before: NodeSurvey, now: NodeSurvey, absent: Collection[str]) 
     files = (each for each in _files(old, new, absent) if each.path not in explained)
     mount = _value("the mount point of etcd's data", old.data_mount, new.data_mount if now.etcd else "")
     return (*mount, *_host(before, now), *pods, *files)
+
+
+def was_healthy(backup: ChosenBackup) -> bool:
+    """Return whether a backup shows no sign of an outage. Backups continue for as long as etcd responds."""
+    if any(each.code in DEGRADED_CODES for each in backup.manifest.cluster_warnings):
+        return False
+    return not any(each.missing or (each.inventory and each.inventory.has_stopped_pods) for each in backup.surveys)
 
 
 def is_within(path: str, folders: Iterable[str]) -> bool:

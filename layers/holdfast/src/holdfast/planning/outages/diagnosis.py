@@ -37,8 +37,7 @@ class OutageFacts:
 
     `nodes` is empty if Holdfast does not reach the hosts. `stored` is the best backup or point. `before_fall` is the
     backup that has the objects which the cluster has lost since, if it has shrunk. `restores_own_data` means that the
-    restore would take its data from the nodes (`predict_source`). `stored_revision`
-    is one that the cluster is known to have reached.
+    restore would take its data from the nodes (`predict_source`). The cluster has once reached `stored_revision`.
     """
 
     spec: ClusterSpec

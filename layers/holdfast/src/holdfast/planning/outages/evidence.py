@@ -3,6 +3,7 @@
 from collections.abc import Iterable, Iterator
 
 from holdfast.planning.naming import parse_backup_id
+from holdfast.planning.outages.controls import needed_ports
 from holdfast.planning.outages.node_health import InspectedNode
 from holdfast.planning.outages.node_state import COMPONENTS
 from holdfast.planning.outages.proof import combined_proof
@@ -40,7 +41,7 @@ def notes(nodes: Nodes, *, is_healthy: bool) -> Iterator[str]:
 
 
 def _changes(nodes: Nodes, is_healthy: bool) -> Iterator[str]:
-    backup = next((node.good or node.files for node in nodes), None)
+    backup = next((node.files for node in nodes), None)
     if backup is None:
         if nodes:
             yield "without a backup of the nodes' files, Holdfast cannot tell what has changed"
@@ -61,6 +62,10 @@ def _risks(node: InspectedNode) -> Iterator[str]:
             yield from (f"kubelet may run {path}, a second manifest of {name}" for path in node.manifest_copies(name))
     if not node.health.has("image_missing"):
         yield from (f"a pod's next start has to pull {image}" for image in node.probe.missing_images)
+    if node.survey and not node.health.has("port_blocked"):
+        needed = needed_ports(node.survey, node.observed.reported_surveys)
+        blocked = (port for port, state in node.probe.ports.items() if state == "blocked" and port not in needed)
+        yield from (f"the control plane listens on {port}, but connections to it fail" for port in blocked)
     endpoint = node.probe.proof("endpoint")
     if endpoint.detail and combined_proof(node.observed, "endpoint").state == "passed":
         yield f"the address that clients use was not reached: {endpoint.detail}"

@@ -41,7 +41,7 @@ def has_responded(failure: EndpointFailure) -> bool:
 
 @dataclass(frozen=True, eq=False)
 class NodeState:
-    """`files` is the newest backup that has the nodes' files. `good` is the last healthy one, if that is another."""
+    """`files` is the last healthy backup that has the nodes' files."""
 
     name: str
     observed: ObservedCluster
@@ -49,7 +49,6 @@ class NodeState:
     controls: NodeControls
     history: OwnHistory
     now: datetime
-    good: ChosenBackup | None = None
 
     @cached_property
     def survey(self) -> NodeSurvey | None:
@@ -100,14 +99,10 @@ class NodeState:
         # NOSPACE makes every member reject writes, whichever raised it.
         return tuple(sorted({each.kind for each in alarms if each.member_id == member_id or each.kind == "NOSPACE"}))
 
-    @property
-    def good_survey(self) -> NodeSurvey | None:
-        return self.good.survey_of(self.name) if self.good else self.before
-
     @cached_property
     def changes(self) -> tuple[Change, ...] | None:
         """What differs from the last healthy backup, or None if no backup can tell."""
-        good = self.good_survey
+        good = self.before
         return changes_since(good, self.survey, self.probe.absent or ()) if good and self.survey else None
 
     @cached_property

@@ -318,7 +318,7 @@ def _copy_manifests(node: InspectedNode) -> Iterator[str]:
 
 def _with_former_files(repair: Repair, node: InspectedNode, spec: ClusterSpec, buckets: Buckets) -> Repair:
     """Offer the backup's version of the changed files. It overwrites nothing, since a change may be wanted."""
-    backup, bundled = node.good or node.files, node.good_survey.bundle_paths if node.good_survey else ()
+    backup, bundled = node.files, node.before.bundle_paths if node.before else ()
     paths = sorted({each.path for each in node.changes or () if not each.is_new and is_within(each.path, bundled)})
     if backup is None or not paths or node.controls.manifest_copies:
         return repair
