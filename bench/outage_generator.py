@@ -79,6 +79,7 @@ def _ports(site: Site) -> Iterator[Trial]:
 def _processes(site: Site) -> Iterator[Trial]:
     """A reboot would cure these. Each node has its own process namespace."""
     for name in _on_every_node(site, "ss -Hltnp | grep -v sshd | cut -s -d '\"' -f 2"):
-        yield Trial(f"freeze {name}", f"(?m)^[^;]*{name}", f"pkill -STOP -x {name}")
+        pid = f"""ss -Hltnp | sed -n 's/.*"{name}",pid=\\([0-9]*\\).*/\\1/p' >/run/frozen"""
+        yield Trial(f"freeze {name}", f"(?m)^[^;]*{name}", f"{pid}; kill -STOP $(cat /run/frozen)")
     for name in _on_every_node(site, "ls /etc/boot.d | grep -v sshd"):
         yield Trial(f"stop {name}", name.replace("containerd", "container(d| runtime)"), f"systemctl stop {name}")

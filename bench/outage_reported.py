@@ -10,7 +10,7 @@ from dataclasses import replace
 from bench.outage_cases import dead_webhook, expired_copy, zero_pages
 from bench.outage_generator import edit_file
 from bench.outage_lab import WRITES
-from bench.outage_site import DATA, DISK, WEBHOOKS, Site, eventually
+from bench.outage_site import DATA, DISK, WEBHOOKS, Site, eventually, signal_containers
 from bench.outage_trials import Trial
 from holdfast.local.machines.kubeadm_files import ENCRYPTION, KUBELET_CLIENT, MANIFESTS, encryption_config
 from lab.network import SUBNET
@@ -28,7 +28,8 @@ def _expire_controllers(site: Site) -> None:
             (valid,) = re.findall(rb"client-certificate-data: (\S+)", path.read_bytes())
             expired = base64.b64encode(expired_copy(node, "ca", base64.b64decode(valid)))
             path.write_bytes(path.read_bytes().replace(valid, expired))
-    site.run(site.nodes, "pkill -KILL -x 'kube-scheduler|kube-controller'; systemctl restart kubelet; sleep 5")
+    site.run(site.nodes, signal_containers("KILL", "kube-scheduler", "kube-controller-manager"))
+    site.run(site.nodes, "systemctl restart kubelet; sleep 5")
     eventually(site.is_whole, 15)
     site.run(site.nodes, "kubeadm certs renew scheduler.conf; kubeadm certs renew controller-manager.conf")
 
@@ -45,14 +46,15 @@ def _replace_key(site: Site) -> None:
     config = encryption_config(os.urandom(32))
     for node in site.nodes:
         node.write(ENCRYPTION, config, mode=0o600)
-    site.run(site.nodes, "pkill -KILL -x kube-apiserver; systemctl restart kubelet")
+    site.run(site.nodes, f"{signal_containers('KILL', 'kube-apiserver')}; systemctl restart kubelet")
 
 
 def _roll_back(site: Site) -> None:
     last = site.nodes[2:]
-    site.run(last, f"pkill -STOP -x etcd; cp -a {DATA}/member /srv/earlier; pkill -CONT -x etcd")
+    pause, resume, kill = (signal_containers(each, "etcd") for each in ("STOP", "CONT", "KILL"))
+    site.run(last, f"{pause}; cp -a {DATA}/member /srv/earlier; {resume}")
     site.writer.wait_for_writes(5)
-    site.run(last, f"systemctl stop kubelet; pkill -KILL -x etcd; rm -r {DATA}/member; mv /srv/earlier {DATA}/member")
+    site.run(last, f"systemctl stop kubelet; {kill}; rm -r {DATA}/member; mv /srv/earlier {DATA}/member")
     site.run(last, "systemctl start kubelet")
 
 

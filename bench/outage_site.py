@@ -55,7 +55,7 @@ _SAVE = f"""mkdir -p /srv/good && cp -a --parents {SETTINGS} /etc/fstab /srv/goo
 ip rule add pref 100 lookup local && ip rule del pref 0
 for image in $(ctr -n k8s.io images list -q | grep ^{REGISTRY}); do ctr -n k8s.io images tag $image kept.$image; done
 """
-_RESET = f"""pkill -CONT -x 'etcd|kube.*|containerd'
+_RESET = f"""[ ! -f /run/frozen ] || {{ kill -CONT $(cat /run/frozen); rm /run/frozen; }}
 while ip rule del pref 10; do :; done
 rm -f /etc/skip-mounts
 for file in {MANIFESTS}/*; do [ -e /srv/good$file ] || rm $file; done
@@ -69,6 +69,12 @@ for image in $(echo "$images" | sed -n 's/^kept\\.//p'); do
 	echo "$images" | grep -qxF $image || ctr -n k8s.io images tag kept.$image $image
 done
 """
+
+
+def signal_containers(signal: str, *names: str) -> str:
+    """Return a command that sends a signal to a node's containers."""
+    filters = shlex.join(f'labels."io.kubernetes.container.name"=={name}' for name in names)
+    return f"for id in $(ctr -n k8s.io containers list -q {filters}); do ctr -n k8s.io tasks kill -s {signal} $id; done"
 
 
 def eventually(condition: Callable[[], object], seconds: float) -> bool:

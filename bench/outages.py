@@ -4,7 +4,7 @@ python -m bench.outages [NAME ...]     as root, after `make before-tests`; each 
 python -m bench.outages --seed 1 --count 30    generated outages, on one cluster; about a minute each
 python -m bench.outages --reported             four harmless states and twelve reported outages, on one cluster
 
-Each named outage gets a new cluster, with encrypted Secrets and a writer that records what the API server acknowledged. The
+A named outage gets a new cluster, with encrypted Secrets and a writer that records what the API acknowledged. The
 outage starts half a minute after a backup. The advice is followed literally: Holdfast's plans are approved, and other
 commands run as printed. The result counts only if the cluster is then healthy, accepts writes and decrypts its Secret.
 

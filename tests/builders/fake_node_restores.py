@@ -6,6 +6,7 @@ from typing import Any
 
 from builders.fake_node_backups import CLUSTER, attach_transport, run
 from builders.fake_nodes import FakeNodes, nodes_spec
+from builders.health_reports import PASSED_PROOFS
 from builders.services import START, MemoryServices, services_with
 from holdfast.engine.restore.run_state import load_plan
 from holdfast.engine.restore.started import start
@@ -41,7 +42,7 @@ class RestorableNodes(FakeNodes):
 
     def _health(self, node: str) -> dict[str, Any]:
         api = "unready" if node in self.etcd_down else "up"
-        return {"service": "up", "runtime": "up", "api": api} | self.health.get(node, {})
+        return {"service": "up", "runtime": "up", "api": api, "proofs": PASSED_PROOFS} | self.health.get(node, {})
 
     def _facts(self) -> dict[str, Any]:
         return {

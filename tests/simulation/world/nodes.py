@@ -12,6 +12,7 @@ from typing import Any
 from builders.fake_nodes import ETCD as ETCD_FRAME
 from builders.fake_nodes import SURVEY, FakeNodes, failure
 from builders.frames import framed_output
+from builders.health_reports import PASSED_PROOFS
 from builders.services import MemoryServices
 from builders.wal_writer import uploaded_log
 from holdfast import node as scripts
@@ -197,6 +198,8 @@ class Nodes(MemoryTransport):
         is_ready = host.data is self.cluster.etcd and host.runs(ETCD)
         api = "down" if not host.runs(API) else "up" if is_ready else "unready"
         report: Report = {"service": "up" if host.has_kubelet else "down", "runtime": "up", "api": api}
+        if api == "up":
+            report["proofs"] = PASSED_PROOFS
         if host.data is None or host.runs(ETCD):
             return report
         if host.name in self.readable_files - self.damaged_files:

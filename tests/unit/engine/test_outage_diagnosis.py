@@ -87,9 +87,10 @@ UNREACHABLE = TransientError("node_unreachable", "timed out")
             ("data_damaged", "restore_backup", "lost"),
         ),
         (ALL, {"etcd_log": "walpb: crc mismatch", **SOUND}, ("data_damaged", "restore_own_data", "intact")),
-        (ALL, SOUND, ("unknown", "restore_own_data", "intact")),
-        (ALL, {"data": "sound", "revision": 2}, ("unknown", "restore_backup", "lost")),
-        (ALL, {}, ("unknown", "restore_own_data", "unchecked")),
+        (ALL, SOUND, ("unknown", "repair", "intact")),
+        (ALL, {"data": "sound", "revision": 2}, ("data_lost", "restore_backup", "lost")),
+        (ALL, {}, ("unknown", "repair", "unchecked")),
+        ({"n3"}, SOUND, ("unknown", "repair", "intact")),
         ({"n3"}, {"data": "damaged"}, ("data_damaged", "replace_member", "intact")),
         ({"n3"}, {"service": "down"}, ("service_down", "repair", "intact")),
     ],
@@ -113,7 +114,10 @@ def test_expired_certificates_explain_what_is_down(site: Site) -> None:
     site.break_nodes(ALL, **SOUND)
     site.nodes.facts = {"db_size": 1, "certificates": [["/etc/kubernetes/pki/etcd/peer.crt", 1_000_000_000]]}
     verdict = site.verdict
-    assert (verdict.cause, verdict.commands[0].line) == ("certificates_expired", "kubeadm certs renew all")
+    assert (verdict.cause, verdict.commands[0].line.split(" && ")[0]) == (
+        "certificates_expired",
+        "kubeadm certs renew all",
+    )
     assert "peer.crt" in verdict.evidence[0]
 
 

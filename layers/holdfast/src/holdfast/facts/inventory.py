@@ -33,7 +33,8 @@ def read_inventory(files: str, data_mount: str, pods: Sequence[StaticPod] = ()) 
 
 def flag_mark(name: str, value: str) -> str:
     """Return "NAME=CHECKSUM", without the checksum if the value may be or contain a secret."""
-    if (_SECRET_NAME.search(name) and not value.startswith("/")) or "@" in value or "?" in value:
+    is_plain = value.startswith("/") or value in ("true", "false")
+    if (_SECRET_NAME.search(name) and not is_plain) or "@" in value or "?" in value:
         return f"{name}="
     return f"{name}={crc32(value.encode(errors='replace')) & 0xFFF:03x}"
 

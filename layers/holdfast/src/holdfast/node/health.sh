@@ -39,6 +39,7 @@ record_program() { # NAME LINE [COMPLAINT]: LINE comes from telling_line; uses t
 
 has_container() { # NAME: a program may have another name than its container, as hyperkube has
 	[ -n "$runtime_client" ] || return 1
+	# shellcheck disable=SC2034 # used by running_in
 	for pod_namespace in kube-system "openshift-$1"; do
 		running_in "$runtime_client" "$1" 2>/dev/null | grep -q . && return
 	done
@@ -207,7 +208,7 @@ joined() { # KIND: print the results of that kind, separated by commas
 
 finish_probes() { # set $health to the report. Call find_tool first
 	probe_data >"$probes/field.data"
-	printf '"runtime":"%s","client":"%s"\n' $runtime_state "$runtime_client" >"$probes/field.runtime"
+	printf '"runtime":"%s","client":"%s"\n' "$runtime_state" "$runtime_client" >"$probes/field.runtime"
 	wait
 	# shellcheck disable=SC2034 # used by restore/facts.sh
 	health="{$(joined field),\"programs\":{$(joined program)},\"ports\":{$(joined port)},\"proofs\":{$(joined proof)}}"

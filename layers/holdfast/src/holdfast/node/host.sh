@@ -131,7 +131,8 @@ inventory() {
 	grep -shxE 'etcd|kubelet|kube-(apiserver|controller|scheduler)' "$root"/proc/[0-9]*/comm
 	{
 		printf '%s\n' "$there"
-		printf 'f %s\n' /etc/containerd/config.toml /etc/crio/crio.conf /etc/docker/daemon.json /etc/fstab /etc/hosts
+		printf 'f %s\n' /etc/containerd/config.toml /etc/crio/crio.conf /etc/docker/daemon.json /etc/fstab /etc/hosts \
+			/var/lib/kubelet/pki/kubelet.crt /var/lib/kubelet/pki/kubelet.key
 	} | {
 		set -- "$root${manifests:-/nowhere}"/*
 		while read -r kind path _; do

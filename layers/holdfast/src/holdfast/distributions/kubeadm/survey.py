@@ -101,7 +101,14 @@ def _static_pod_folder(node: str, about: Mapping[str, str], output: Mapping[str,
     """
     reported = about.get("static_pod_path", "")
     kubelet_flags = flags(output.get("kubelet", "").splitlines())
-    configured = static_pod_path(kubelet_flags, f"{node}: kubelet's configuration", output.get("kubelet-config", ""))
+    try:
+        configured = static_pod_path(
+            kubelet_flags, f"{node}: kubelet's configuration", output.get("kubelet-config", "")
+        )
+    except PermanentError:
+        if _pods(output, API) or _pods(output, CONTAINER):  # a damaged file must not hide the node from a diagnosis
+            return reported
+        raise
     if configured and configured.rstrip("/") != reported and "config-dir" not in kubelet_flags:
         raise unreadable(f"{node}: survey", "kubelet is configured with a different static pod folder than detected")
     return reported

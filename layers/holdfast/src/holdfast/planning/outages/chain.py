@@ -139,11 +139,9 @@ def _manifests(node: NodeState) -> Iterator[Fault]:
 
 
 def _containers(node: NodeState) -> Iterator[Fault]:
-    """kubelet pulls images, so a missing one is a fault only if its pod is down. Every pod needs the sandbox image."""
-    images = node.survey.inventory.images if node.survey and node.survey.inventory else {}
-    missing = node.probe.missing_images
+    """kubelet pulls images, so a missing one is a fault only if its pod is down."""
     for name in filter(node.has_stopped, COMPONENTS):
-        if needed := [each for each in missing if each == images.get(name) or each not in images.values()]:
+        if needed := node.missing_images(name):
             yield Fault(
                 cause="image_missing",
                 text=f"{name} cannot start without the image {needed[0]} on {{nodes}}",
@@ -160,12 +158,14 @@ def _processes(node: NodeState) -> Iterator[Fault]:
     if node.failure and node.failure.code == "etcd_data_owner":
         yield Fault(cause="data_owner", text="etcd's data has the wrong owner on {nodes}", detail=node.reported)
         return
+    if node.has_bad_data or node.controls.service_is_etcd:
+        return
     etcd = node.probe.program(ETCD)
     is_misconfigured = etcd.is_fatal and (shows_wrong_settings(etcd.log) or _is_reconfigured(node, ETCD))
-    if node.has_stopped(ETCD) and not node.has_bad_data and (is_misconfigured or etcd.kubelet_log):
+    if node.has_stopped(ETCD) and (is_misconfigured or etcd.kubelet_log):
         yield Fault(
             cause="etcd_down",
-            text="etcd cannot start with its settings on {nodes}",
+            text="etcd cannot start on {nodes}",
             detail=_said(node, ETCD),
             component=ETCD,
             blocks_restore="with_own_files",

@@ -142,7 +142,9 @@ def _repair_nodes(facts: OutageFacts, cause: Cause) -> _Verdict | None:
         return None
     repair = repairs.repair_of(cause, nodes, facts.spec, facts.buckets)
     if cause == "unknown":
-        repair = replace(repair, advice=f"Nothing shows that the data is bad, so do not restore yet. {repair.advice}")
+        cure = "replace the member" if facts.voters.has_quorum else "restore"
+        advice = f"Nothing shows that the data is bad. {repair.advice} Only if it shows damage, {cure}."
+        repair = replace(repair, advice=advice)
     elif cause not in ("files_missing", "data_misplaced", "address_changed") and _data(facts)[0] != "lost":
         repair = replace(repair, advice=f"{_NO_RESTORE} {repair.advice}")
     return _repair(facts, cause, describe(nodes), repair, nodes)
@@ -279,7 +281,7 @@ def _behind_history(facts: OutageFacts) -> _Verdict | None:
     cluster = facts.spec.id
     problem = f"etcd has gone back to revision {_revision(facts)}, although a backup has {facts.stored_revision}"
     advice = (
-        f"If you restored it manually, confirm that with a backup: holdfast backup run {cluster}. Otherwise an old disk "
+        f"After a manual restore, confirm it with a backup: holdfast backup run {cluster}. Otherwise an old disk "
         "or machine image is in use: put the current one back, or see what a restore would bring."
     )
     repair = Repair(advice, (CureCommand(line=f"holdfast restore plan {cluster} latest --allow cluster_healthy"),))

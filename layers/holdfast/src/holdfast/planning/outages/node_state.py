@@ -39,6 +39,10 @@ def has_responded(failure: EndpointFailure) -> bool:
     return failure.code in (*DISK_CODES, "node_output_unreadable")
 
 
+def is_read_by_kubelet(path: str) -> bool:
+    return "/kubelet" in path or path.endswith("/pki/ca.crt")
+
+
 @dataclass(frozen=True, eq=False)
 class NodeState:
     """`files` is the last healthy backup that has the nodes' files."""
@@ -117,8 +121,10 @@ class NodeState:
         if absent is None or before.inventory is None:
             return self._missing_by_surveys(now, before, named)
         gone = {path for path in absent if is_within(path, before.bundle_paths)}
-        if has_lost_files(now, before) or self.probe.service == "down":
+        if has_lost_files(now, before):
             named |= gone
+        elif self.probe.service == "down" and self.controls.service == "kubelet":
+            named |= set(filter(is_read_by_kubelet, gone))
         named |= {path for name, path in self._former_manifests.items() if path in absent and not self.manifests(name)}
         return tuple(sorted(path for path in named if not is_within(path, named - {path})))
 
@@ -163,6 +169,12 @@ class NodeState:
             return ""
         path = before.manifests.get(component, "")
         return path if path in now.files else ""
+
+    def missing_images(self, component: str = "") -> list[str]:
+        """Return what the runtime lacks of the sandbox image, which every pod needs, and of the component's own."""
+        images = self.survey.inventory.images if self.survey and self.survey.inventory else {}
+        others = set(images.values()) - {images.get(component)}
+        return [image for image in self.probe.missing_images if image not in others]
 
     def has_stopped(self, component: str) -> bool:
         """Return whether a component that should run here does not, or has only just restarted after a crash."""
@@ -228,7 +240,7 @@ class NodeState:
 
     @property
     def has_bad_data(self) -> bool:
-        """Whether there is evidence against the member's data or its membership. Nothing else justifies replacing it."""
+        """Whether there is evidence against the member's data or membership. Nothing else justifies replacing it."""
         return self.is_damaged or (self.is_etcd_silent and (self.data in ("none", "empty") or self.is_unlisted))
 
     @property

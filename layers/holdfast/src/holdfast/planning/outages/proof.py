@@ -39,6 +39,8 @@ def unproved(observed: ObservedCluster, nodes: Sequence[NodeState]) -> Iterator[
             yield f"the API server on {node.name}", node.probe.proof("readiness").detail
         elif node.probe.proof("node").state != "passed":
             yield f"that {node.name} is Ready", node.probe.proof("node").detail
+        for image in node.missing_images():
+            yield "that pods can start", f"the sandbox image {image} is missing, and has to be pulled first"
 
 
 def _holds_no_election(survey: NodeSurvey, component: str) -> bool:

@@ -117,9 +117,8 @@ def _renew_certificates(nodes: Nodes) -> Repair:
         return Repair(f"Install {program} on the nodes. {controls.renewal_hint}")
 
     def lines(node: InspectedNode) -> Iterator[str]:
-        yield from node.controls.renewal
-        if not node.controls.service_is_etcd:
-            yield from restart(node, *COMPONENTS)
+        restarts = () if node.controls.service_is_etcd else restart(node, *COMPONENTS)
+        yield " && ".join(filter(None, (*node.controls.renewal, *restarts)))
 
     return _in_turn("Renew them, and restart the control plane.", nodes, lines)
 
@@ -133,11 +132,11 @@ def _issue_kubelet_certificate(node: InspectedNode) -> Iterator[str]:
     if link.name != "kubelet-client-current.pem" or str(ca.with_suffix(".key")) not in survey.inventory.files:
         return
     subject = shlex.quote(f"/O=system:nodes/CN=system:node:{survey.node_name}")
-    signer = shlex.join(("-CA", str(ca), "-CAkey", str(ca.with_suffix(".key"))))
+    signer = shlex.join(("-CA", str(ca), "-CAkey", str(ca.with_suffix(".key")), "-days", "365"))
+    signer += ' -set_serial "$(date +%s)"'
     steps = (
         f"cd {shlex.quote(str(link.parent))} && umask 077 && new=$PWD/kubelet-client-$(date +%F-%H-%M-%S).pem",
-        f'openssl req -new -key {link.name} -subj {subject} | openssl x509 -req {signer} -set_serial "$(date +%s)" '
-        '-days 365 >"$new"',
+        f'openssl req -new -key {link.name} -subj {subject} | openssl x509 -req {signer} >"$new"',
         f'openssl pkey -in {link.name} >>"$new" && ln -sf "$new" {link.name}',
     )
     yield f"({' && '.join(steps)}) && {node.controls.restart}"
@@ -149,7 +148,8 @@ def _start_service(nodes: Nodes) -> Repair:
         if node.is_runtime_down:
             units = (each for each in (node.before.boot_units if node.before else ()) if each != "kubelet")
             yield f"systemctl restart {' '.join(units) or node.controls.runtime}"
-        yield node.controls.restart
+        if not (node.is_runtime_down and node.probe.service == "up"):  # kubelet reconnects on its own
+            yield node.controls.restart
 
     return Repair("Fix what keeps it from running, and start it.", on_nodes(nodes, lines))
 
@@ -384,7 +384,10 @@ def bypass_webhook(node: InspectedNode) -> Repair:
     command = CureCommand(
         line=f"{kubectl or 'kubectl'} patch {owner} -p {shlex.quote(patch)}", nodes=(node.name,) if kubectl else ()
     )
-    advice = "As a cluster administrator, let requests bypass the webhook until its service runs again. Afterwards, set failurePolicy back to Fail."
+    advice = (
+        "As a cluster administrator, let requests bypass the webhook until its service runs again. Afterwards, set "
+        "failurePolicy back to Fail."
+    )
     return Repair(advice, (command,))
 
 

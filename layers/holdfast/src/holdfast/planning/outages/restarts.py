@@ -5,7 +5,7 @@ from collections.abc import Iterator
 
 from holdfast.models.health import Cause
 from holdfast.planning.outages.node_health import InspectedNode
-from holdfast.planning.outages.node_state import COMPONENTS, ETCD
+from holdfast.planning.outages.node_state import COMPONENTS, ETCD, is_read_by_kubelet
 
 # With any of these, a container that is stopped may stay stopped.
 _OBSTACLES: tuple[Cause, ...] = ("service_down", "process_frozen", "files_missing", "manifest_broken", "disk_read_only")
@@ -24,10 +24,9 @@ def show_log(node: InspectedNode, component: str) -> str:
 
 
 def start_stopped(node: InspectedNode) -> str:
-    """Return the command that starts what is down without a back-off, or "" if it would put a working kubelet at risk."""
-    is_changed = any("kubelet" in each.path for each in node.changes or ())
-    is_expired = any("kubelet-client-" in path for path, _ in node.expired)
-    if node.probe.service == "up" and node.fault.component != "service" and (is_changed or is_expired):
+    """Return the command that starts what is down without a back-off, or "" if it endangers a working kubelet."""
+    doubtful = (*(each.path for each in node.changes or ()), *(path for path, _ in node.expired))
+    if node.probe.service == "up" and any(map(is_read_by_kubelet, doubtful)):
         return ""
     return node.controls.restart
 

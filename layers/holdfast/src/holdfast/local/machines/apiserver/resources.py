@@ -20,6 +20,17 @@ type Object = dict[str, Any]
 
 _ATTEMPTS = 20
 _LEASES = kind_at("coordination.k8s.io", "v1", "leases")
+_LEADERS = ("kube-scheduler", "kube-controller-manager")
+
+
+def _leader_lease(namespace: str, name: str) -> Object:
+    """The controllers of test nodes only sleep, so their Leases are made up, and always fresh."""
+    return {
+        "kind": "Lease",
+        "apiVersion": "coordination.k8s.io/v1",
+        "metadata": {"name": name, "namespace": namespace},
+        "spec": {"leaseDurationSeconds": 15, "renewTime": objects.now()},
+    }
 
 
 class Resources:
@@ -33,6 +44,8 @@ class Resources:
         self._store.range(f"{self._prefix}/health")
 
     def get(self, kind: Kind, namespace: str, name: str) -> Object:
+        if kind is _LEASES and name in _LEADERS:
+            return _leader_lease(namespace, name)
         return self._read(kind, self._stored(kind, namespace, name))
 
     def list(self, kind: Kind, namespace: str, selection: Selection) -> tuple[list[Object], int]:

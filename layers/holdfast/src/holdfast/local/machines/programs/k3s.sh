@@ -117,6 +117,8 @@ run_kubectl() { # ARGUMENTS
 	serves_sqlite || local_etcdctl endpoint health >/dev/null 2>&1 || fatal "connection refused"
 	case $* in
 	*' lease '*) cat /proc/sys/kernel/random/uuid ;;
+	*--raw*/leases/*) date -u '+{"spec":{"leaseDurationSeconds":15,"renewTime":"%FT%T.000000Z"}}' ;;
+	*--raw*/nodes/*) echo '{"status":{"conditions":[{"type":"Ready","status":"True"}]}}' ;;
 	*) printf ok ;;
 	esac
 }
