@@ -71,6 +71,9 @@ class Api:
     def delete(self, kind: Kind, namespace: str, name: str) -> Object:
         return self._request_json("DELETE", kind.path(namespace, name), {"propagationPolicy": "Background"})
 
+    def create_raw(self, path: str, value: Object) -> Object:
+        return self._request_json("POST", path, value)
+
     def raw(self, path: str) -> str:
         return self._request_bytes("GET", path, b"", {}).decode()
 

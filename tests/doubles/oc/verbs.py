@@ -191,6 +191,9 @@ def _merge_patch(last: Any, wanted: Any) -> Any:
 
 
 def create(api: Api, options: argparse.Namespace) -> None:
+    if options.raw:
+        _print(json.dumps(api.create_raw(options.raw, _read_objects(options)[0])))
+        return
     for value in _read_objects(options):
         kind, namespace = _kind_and_namespace(value, options)
         created = api.create(kind, namespace, value)

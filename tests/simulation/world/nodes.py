@@ -202,6 +202,8 @@ class Nodes(MemoryTransport):
             report["proofs"] = PASSED_PROOFS
         if host.data is None or host.runs(ETCD):
             return report
+        if host.crashed:
+            report["etcd_log"] = "failed to recover v3 backend from snapshot"
         if host.name in self.readable_files - self.damaged_files:
             return report | {"data": "sound", "revision": host.data.revision}
         return report | ({"data": "damaged"} if host.crashed else {})

@@ -32,6 +32,7 @@ def test_healthy_members_are_shown_with_their_nodes_and_nothing_to_replace() -> 
 def test_lost_member_on_a_reachable_node_is_shown_with_its_replace_command() -> None:
     services, nodes, _ = restorable_cluster()
     nodes.etcd_down = frozenset({"n3"})
+    nodes.health = {name: {"data": "damaged"} for name in nodes.etcd_down}
     result = holdfast("member", "status", "prod-1", services=services)
     assert "one more failure would lose the quorum" in result.stdout
     assert result.stdout.endswith("holdfast member replace prod-1 n3 --wait\n")
@@ -42,6 +43,7 @@ def test_lost_member_on_a_reachable_node_is_shown_with_its_replace_command() -> 
 def test_without_quorum_no_member_can_be_replaced() -> None:
     services, nodes, _ = restorable_cluster()
     nodes.etcd_down = frozenset({"n2", "n3"})
+    nodes.health = {name: {"data": "damaged"} for name in nodes.etcd_down}
     result = holdfast("member", "status", "prod-1", services=services)
     assert mentions(result.stdout, "quorum: lost", "1 of 3", "2", "needed")
     assert "member replace" not in result.stdout

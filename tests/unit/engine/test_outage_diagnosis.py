@@ -8,6 +8,7 @@ import pytest
 
 from builders.command_line import holdfast
 from builders.fake_node_restores import RestorableNodes, restorable_cluster, run_started_state
+from builders.health_reports import PASSED_PROOFS
 from builders.http_api import HttpApi
 from builders.messages import mentions
 from builders.services import MemoryServices
@@ -205,3 +206,42 @@ def test_a_replacement_is_blocked_only_by_its_own_node(site: Site) -> None:
     assert site.run("member", "replace", "prod-1", "n3", "--dry-run").code == 0
     site.break_nodes({"n3"}, service="down")
     assert "node_needs_repair" in site.run("member", "replace", "prod-1", "n3", "--dry-run").stdout
+
+
+@pytest.mark.parametrize(
+    ("test", "cause"),
+    [
+        ("endpoint", "endpoint_down"),
+        ("pods", "writes_fail"),
+        ("kube-scheduler", "controller_down"),
+        ("kube-controller-manager", "controller_down"),
+        ("node", "node_not_ready"),
+    ],
+)
+def test_a_cluster_is_healthy_only_if_every_test_has_passed(site: Site, test: str, cause: str) -> None:
+    for state, expected in (("failed", cause), ("unknown", "unchecked")):
+        site.nodes.health = {name: {"proofs": PASSED_PROOFS | {test: {"state": state}}} for name in ALL}
+        assert site.verdict.cause == expected
+
+
+def test_one_damaged_member_does_not_justify_restoring_two_sound_ones(site: Site) -> None:
+    site.break_nodes(ALL, **SOUND)
+    site.break_nodes({"n3"}, data="damaged")
+    assert site.verdict.cure == "repair"
+    assert site.run("restore", "plan", "prod-1").code == 0
+
+
+def test_certificates_of_a_working_cluster_are_renewed_on_one_node_at_a_time(site: Site) -> None:
+    site.nodes.facts = {"certificates": [["/etc/kubernetes/pki/etcd/peer.crt", 1_000_000_000]]}
+    running = {"client": "crictl", "programs": {"etcd": {"state": "running"}}}
+    site.nodes.health = dict.fromkeys(ALL, running)
+    (command,) = site.verdict.commands
+    assert (command.nodes, "crictl stop" in command.line) == (("n1",), True)
+    obstacles: list[dict[str, Any]] = [
+        {"service": "down"},
+        {"missing_images": ["pause:1"]},
+        {"missing_programs": ["kubeadm"]},
+    ]
+    for obstacle in obstacles:
+        site.nodes.health = dict.fromkeys(ALL, running | obstacle)
+        assert not any("crictl stop" in each.line for each in site.verdict.commands)

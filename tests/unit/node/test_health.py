@@ -83,3 +83,27 @@ def test_etcds_tool_judges_the_database_and_leaves_it_unchanged(node: RestoreNod
     for damaged in (bytes(len(database)), database[:8192] + bytes(len(database) - 8192)):
         file.write_bytes(damaged)
         assert probe(node).data == "damaged"
+
+
+def test_a_long_error_keeps_its_cause(node: RestoreNode) -> None:
+    line = probe(node, f"Error: failed to list *core.Secret: unable {'to go on: ' * 90}invalid padding").service_log
+    assert (" unable " in line, line.endswith("invalid padding")) == (True, True)
+
+
+@pytest.mark.parametrize(
+    ("answer", "state"),
+    [
+        ('pods "a" is forbidden: violates PodSecurity "restricted:latest"', "passed"),
+        ('admission webhook "policy.example" denied the request: no owner', "passed"),
+        ('pods is forbidden: User "a" cannot create resource "pods"', "unknown"),
+        ("Timeout: request did not complete within requested timeout", "failed"),
+        ('Internal error occurred: failed calling webhook "policy.example": context deadline exceeded', "failed"),
+    ],
+)
+def test_only_a_working_policy_may_reject_the_dry_run(node: RestoreNode, answer: str, state: str) -> None:
+    lease = '{"spec":{"leaseDurationSeconds":15,"renewTime":"2020-01-01T00:00:00.000000Z"}}'
+    node.stubs |= {"kubectl": f"[ $1 = get ] || {{ echo 'Error from server: {answer}'; exit 1; }}; echo '{lease}'"}
+    report = node.run_ok("facts", probes_health="1", service="", etcd_log="", **VALUES | {"kubectl": "kubectl"})
+    health = HealthProbe.model_validate(report["health"])
+    assert (health.proof("pods").state, health.proof("kube-scheduler").state) == (state, "failed")
+    assert bool(health.webhook) == ("failed calling" in answer)
