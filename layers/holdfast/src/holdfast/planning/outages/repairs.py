@@ -221,8 +221,13 @@ def show_network(node: InspectedNode) -> list[str]:
 
 
 def _open_port(nodes: Nodes) -> Repair:
+    def lines(node: InspectedNode) -> Iterator[str]:
+        yield from show_network(node)
+        if node.api != "up" and not node.controls.service_is_etcd:
+            yield start_stopped(node)
+
     advice = "Open the port: check the routes and firewalls at both ends and in between, and the address it listens on."
-    return Repair(advice, on_nodes(nodes, show_network))
+    return Repair(advice, on_nodes(nodes, lines))
 
 
 def _fix_program(nodes: Nodes) -> Repair:

@@ -34,10 +34,10 @@ def start_stopped(node: InspectedNode) -> str:
 def restart(node: InspectedNode, *components: str) -> Iterator[str]:
     """Yield the commands that restart the components. Restarting kubelet alone would leave them running."""
     can_start = not node.probe.missing_images and not any(map(node.health.has, _OBSTACLES))
-    running = [name for name in components if name in COMPONENTS and can_start and node.is_running(name)]
-    if pods := [name for name in running if _source(node, name)[0] == "pod"]:
+    sources = {name: _source(node, name) for name in components if name in COMPONENTS and can_start}
+    if pods := [name for kind, name in sources.values() if kind == "pod"]:
         yield _stop_containers(node, pods)
-    for kind, name in (_source(node, each) for each in running):
+    for kind, name in (source for each, source in sources.items() if node.is_running(each)):
         if kind == "docker":
             yield f"docker restart {name}"
         elif kind == "unit":
