@@ -99,7 +99,7 @@ def probe_variables(
 
 def needed_ports(survey: NodeSurvey, surveys: Sequence[NodeSurvey]) -> dict[str, str]:
     """Map each HOST:PORT to which the node has to connect to the node that listens there."""
-    ports = {}
+    ports: dict[str, str] = {}
     for each in surveys:
         urls: tuple[str, ...] = ()
         if each.node == survey.node:
