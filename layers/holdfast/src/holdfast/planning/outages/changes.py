@@ -82,4 +82,6 @@ def _files(old: Inventory, new: Inventory, absent: Collection[str]) -> Iterator[
         elif path in absent:
             yield Change(f"{path} removed", path, owners.get(path, ""))
         elif path in new.files and old.files[path] != new.files[path]:
-            yield Change(f"{path} modified", path, owners.get(path, ""))
+            # kubelet puts an empty file in the place of a lost kubeconfig.
+            verb = "emptied" if new.files[path].startswith("0:") else "modified"
+            yield Change(f"{path} {verb}", path, owners.get(path, ""))

@@ -50,9 +50,11 @@ def _changes(nodes: Nodes, is_healthy: bool) -> Iterator[str]:
     changes = _grouped((node, join_first(node.health.changes or (), _MAX_CHANGES)) for node in nodes)
     for text, group in changes.items():
         yield f"changed on {names(group)} since {since}: {text}"
+    if is_healthy:
+        return
     if unknown := [node for node in nodes if node.changes is None]:
         yield f"{since} has no inventory of {names(unknown)}, so it cannot tell what has changed"
-    elif not changes and not is_healthy:
+    elif not changes:
         yield f"nothing that {since} recorded has changed"
 
 
