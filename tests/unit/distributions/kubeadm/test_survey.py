@@ -215,9 +215,7 @@ def test_etcd_user_is_passed_to_scripts_that_check_its_data(context: str, user: 
     assert layout is not None
     assert layout.runs_as == user
     values = DRIVER.etcd_facts(layout).values
-    assert {name: values[name] for name in ("runs_as", "data_dir") if name in values} == (
-        {"runs_as": user, "data_dir": "/var/lib/etcd"} if user else {}
-    )
+    assert (values.get("runs_as", ""), values["data_dir"]) == (user, "/var/lib/etcd")
 
 
 def test_existing_snapshot_file_is_uploaded() -> None:

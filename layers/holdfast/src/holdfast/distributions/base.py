@@ -138,9 +138,7 @@ class Distribution(ABC):
     def etcd_facts(self, layout: EtcdLayout) -> Command:
         """Return the command that reports the member's status, the member list and the alarms."""
         owner = etcdctl.owner_variables(layout)
-        return etcdctl.facts_command(
-            self.access(layout) | owner | ({"data_dir": layout.host_data_dir} if owner else {})
-        )
+        return etcdctl.facts_command(self.access(layout) | owner | {"data_dir": layout.host_data_dir})
 
     def read_etcd_facts(self, node: str, result: CommandResult, layout: EtcdLayout) -> NodeEtcd:
         return etcdctl.read_facts(node, result, layout)

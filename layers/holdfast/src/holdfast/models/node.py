@@ -194,6 +194,7 @@ class NodeEtcd(Model):
     etcdctl_version: str = Field(default="", deprecated="etcdctl_version is no longer collected; use status.version")
     notes: tuple[str, ...] = ()  # the tool's messages for failed queries
     contents: MemberContents | None = Field(default=None, exclude_if=lambda value: value is None)  # only on request
+    wal_reach_s: int = Field(default=0, exclude_if=lambda value: not value)  # planning/backups/wal_reach.py
 
 
 class Certificate(StoredModel):

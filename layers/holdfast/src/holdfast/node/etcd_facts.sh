@@ -1,7 +1,7 @@
 # shellcheck shell=sh disable=SC2154 # the caller sets the variables
 # Report this node's etcd member and cluster. Read-only; queries fail independently.
 #
-# Variables: how (container, openshift, host), etcd_name, endpoint, ca, cert, key_file; runs_as and data_dir if etcd
+# Variables: how (container, openshift, host), etcd_name, endpoint, ca, cert, key_file, data_dir; runs_as if etcd
 # does not run as root.
 # With contents, also count the keys and Secrets, and read the namespace kube-system. This needs no quorum.
 # With hash_revision and query_timeout_s, report only the HashKV at that revision.
@@ -53,6 +53,7 @@ find_etcdctl
 	if [ "$code" -eq 0 ]; then # otherwise these queries are useless and may be slow
 		ask members member list -w json
 		ask alarms alarm list -w json
+		(cd "${data_dir:-}/member/wal" && stat -c '%Y %n' -- *.wal) 2>/dev/null | tail -n 12 | section wal
 		if [ -n "${contents:-}" ]; then
 			prefix=/registry query_timeout_s=5
 			[ "$how" != openshift ] || prefix=/kubernetes.io

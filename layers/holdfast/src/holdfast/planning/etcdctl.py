@@ -10,6 +10,7 @@ from holdfast.facts.sections import sections
 from holdfast.models.command import Command, CommandResult
 from holdfast.models.node import EtcdLayout, MemberContents, NodeEtcd
 from holdfast.objects.cluster_uid import cluster_uid
+from holdfast.planning.backups.wal_reach import wal_reach_s
 from holdfast.planning.timeouts import ETCD_FACTS_S
 
 FORMAT = "holdfast-etcd-1"
@@ -131,7 +132,8 @@ def read_facts(node_name: str, result: CommandResult, layout: EtcdLayout) -> Nod
         )
         for name in _QUERIES
     }
-    return read_query_results(node_name, results, layout).model_copy(update={"contents": _contents(node_name, output)})
+    extras = {"contents": _contents(node_name, output), "wal_reach_s": wal_reach_s(output.get("wal", ""))}
+    return read_query_results(node_name, results, layout).model_copy(update=extras)
 
 
 def _contents(node_name: str, output: Mapping[str, str]) -> MemberContents | None:

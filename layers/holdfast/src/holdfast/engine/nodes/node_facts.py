@@ -64,6 +64,7 @@ class NodeFacts:
     surveys: tuple[NodeSurvey, ...]
     etcd: EtcdFacts
     nodes: dict[str, str]
+    wal_reaches_s: tuple[int, ...] = ()  # those that are known
 
 
 def query_nodes(
@@ -95,7 +96,8 @@ def query_nodes(
         )
     if not reports.etcds:
         raise reports.no_response_error(cluster_id)
-    return NodeFacts(surveys=reports.surveys, etcd=reports.etcd, nodes=reports.nodes)
+    reaches = tuple(each.wal_reach_s for each in reports.etcds if each.wal_reach_s)
+    return NodeFacts(surveys=reports.surveys, etcd=reports.etcd, nodes=reports.nodes, wal_reaches_s=reaches)
 
 
 def inspect_nodes(

@@ -18,6 +18,7 @@ from holdfast.models.plan import Finding, MemberChoice, info
 from holdfast.models.run import Pending
 from holdfast.planning.backups.member_choice import choose_member
 from holdfast.planning.backups.preflight import backup_findings, check_certificate_expiry
+from holdfast.planning.backups.wal_reach import check_wal_reach
 from holdfast.planning.node_facts import unusable_nodes
 
 
@@ -79,7 +80,8 @@ def observe_cluster(
     node_findings = driver.findings(node_facts.surveys, node_facts.etcd, services.clock())
     renewal_hint = driver.controls(next(each for each in node_facts.surveys if each.etcd)).renewal_hint
     expiry = check_certificate_expiry(node_facts.surveys, renewal_hint, services.clock())
-    findings = (*backup_findings(node_facts.etcd, through_nodes=True), *expiry, *node_findings)
+    reach = check_wal_reach(spec, node_facts.wal_reaches_s, services.clock())
+    findings = (*backup_findings(node_facts.etcd, through_nodes=True), *expiry, *reach, *node_findings)
     largest_db_size = max((status.db_size for status in node_facts.etcd.statuses), default=0)
     unusable = unusable_nodes(node_facts.surveys, largest_db_size, driver.why_unusable)
     return ClusterObservation(

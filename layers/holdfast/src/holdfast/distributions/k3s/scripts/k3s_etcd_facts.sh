@@ -24,6 +24,7 @@ ask() { # NAME PATH [BODY]
 	if [ $code -eq 0 ]; then
 		ask members cluster/member/list
 		ask alarms maintenance/alarm
+		(cd "$data/server/db/etcd/member/wal" && stat -c '%Y %n' -- *.wal) 2>/dev/null | tail -n 12 | section wal
 		if [ -n "${contents:-}" ]; then # in base64: all keys, /registry/secrets/, /registry/namespaces/kube-system
 			query_timeout_s=5
 			ask keys kv/range '{"key":"AA==","range_end":"AA==","count_only":true,"serializable":true}'

@@ -1,0 +1,27 @@
+"""A backup warns if the write-ahead log does not reach back to the previous backup."""
+
+from datetime import UTC, datetime
+
+import pytest
+
+from builders.specs import cluster_spec
+from holdfast.planning.backups.wal_reach import check_wal_reach, wal_reach_s
+
+
+def listing(first: int, *hours: float) -> str:
+    return "".join(f"{hour * 3600:.0f} {number:016x}-{0:016x}.wal\n" for number, hour in enumerate(hours, first))
+
+
+@pytest.mark.parametrize(
+    ("text", "hours"),
+    [(listing(7, 1, 2, 3, 4, 4.1), 4), (listing(0, 1, 2, 3, 4, 5), 0), (listing(7, 1, 2), 0), ("stat: no file\n", 0)],
+)
+def test_the_reach_is_known_once_etcd_has_removed_a_file(text: str, hours: int) -> None:
+    assert wal_reach_s(text) == hours * 3600
+
+
+@pytest.mark.parametrize(("hours", "continuous", "warns"), [(4, False, True), (7, False, False), (4, True, False)])
+def test_a_short_log_matters_only_without_continuous_backup(hours: int, continuous: bool, warns: bool) -> None:
+    spec = cluster_spec(schedule={"cron": "0 */6 * * *"}, continuous=continuous)
+    findings = check_wal_reach(spec, [hours * 3600], datetime(2026, 10, 1, tzinfo=UTC))
+    assert [each.code for each in findings] == ["wal_too_short"] * warns
