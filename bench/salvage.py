@@ -2,7 +2,8 @@
 
 python -m bench.salvage [--mb 1000] [--log-mb 64]     needs about three times the base's size on disk
 
-Each salvage runs in a new process. The second base has the same size, but ten times as many keys.
+Each salvage runs in a new process. The second base has the same size, but ten times as many keys. In the
+scans, the base is a member's database that has lost both meta pages.
 """
 
 import argparse
@@ -37,8 +38,10 @@ def measure(megabytes: int, log_bytes: int) -> dict[str, Figures]:
         folder = Path(name)
         database.write_snapshot(folder / "base.db", megabytes * 10**6)
         figures = {"base_alone": _run(folder, 0), "five_files": _run(folder, log_bytes)}
+        figures["scan"] = _run(folder, log_bytes, is_damaged=True)
         _write_small_keys(folder / "base.db", 10 * int(figures["five_files"]["keys"]), megabytes * 10**6)
-        return figures | {"ten_times_the_keys": _run(folder, log_bytes)}
+        figures["ten_times_the_keys"] = _run(folder, log_bytes)
+        return figures | {"scan_ten_times_the_keys": _run(folder, log_bytes, is_damaged=True)}
 
 
 def _write_small_keys(path: Path, count: int, size: int) -> None:
@@ -51,7 +54,7 @@ def _write_small_keys(path: Path, count: int, size: int) -> None:
         write_snapshot(file, (each.record for each in events), revision=count + 1)
 
 
-def _run(folder: Path, log_bytes: int) -> Figures:
+def _run(folder: Path, log_bytes: int, *, is_damaged: bool = False) -> Figures:
     with open_file(folder / "base.db") as snapshot:
         head, leaves = read_head(snapshot.source), BoltFile(snapshot.source).leaves(b"key")
         records = (data[start:end] for data, elements in leaves for _, start, end in reversed(elements))
@@ -62,8 +65,11 @@ def _run(folder: Path, log_bytes: int) -> Figures:
     with tempfile.TemporaryDirectory(dir=folder) as wal:
         for name, content in log.files().items():
             Path(wal, name).write_bytes(content)
+        if is_damaged:
+            with (folder / "base.db").rename(Path(wal, "db")).open("r+b") as file:
+                file.write(bytes(2 * head.page_size))
         with ProcessPoolExecutor(1, multiprocessing.get_context("spawn")) as pool:
-            figures = pool.submit(_salvage, Path(wal), folder / "base.db", revision).result()
+            figures = pool.submit(_salvage, Path(wal), None if is_damaged else folder / "base.db", revision).result()
     return {"keys": head.revision - 1, "entries": revision - head.revision} | figures
 
 
@@ -85,9 +91,9 @@ def _fill(log: WalWriter, after: int, file_bytes: int) -> int:
             log.cut()
 
 
-def _salvage(wal: Path, base: Path, revision: int) -> Figures:
+def _salvage(wal: Path, base: Path | None, revision: int) -> Figures:
     started = time.process_time()
-    with salvage_folders([wal], base) as salvaged:
+    with salvage_folders([wal], base, best_effort=base is None) as salvaged:
         write_database(wal / "out.db", salvaged.pages)
     if salvaged.report.revision != revision:
         raise BenchError(f"the salvage did not reach revision {revision}: {salvaged.report}")

@@ -48,6 +48,10 @@ class Member:
             command = kill_with_parent_argv(str(self.programs / "etcd"), *flags, "--snapshot-count=200")
             self.process = subprocess.Popen(command, stdout=log, stderr=log)
 
+    @property
+    def has_exited(self) -> bool:
+        return self.process is not None and self.process.poll() is not None
+
     def kill(self) -> None:
         if self.process:
             self.process.kill()
@@ -126,6 +130,7 @@ class Clients:
     def __init__(self, members: list[Member], seed: int, *, compacts: bool = True) -> None:
         self.members, self.acknowledged, self.answers = members, 0, 0
         self._random, self._compacts = random.Random(seed), compacts
+        self.changes_only_keys = False
         self._lock, self._done = threading.Lock(), threading.Event()
 
     @contextmanager
@@ -171,6 +176,8 @@ class Clients:
             (0.5, "maintenance/alarm", {"action": "ACTIVATE", **alarm}),
             (10, "maintenance/alarm", {"action": "DEACTIVATE", **alarm}),
         ]
+        if self.changes_only_keys:
+            choices = [each for each in choices if each[1].startswith("kv/") or each[2].get("action") == "DEACTIVATE"]
         return pick.choices(choices, [each[0] for each in choices])[0][1:]
 
     def _lease(self) -> int:

@@ -5,9 +5,12 @@ To try more seeds, set HOLDFAST_SALVAGE_SEEDS to their number. HOLDFAST_LOCAL_ET
 
 import os
 import random
+import re
 import shutil
 import subprocess
 import time
+from collections.abc import Iterator
+from contextlib import ExitStack, contextmanager
 from dataclasses import replace
 from pathlib import Path
 from typing import Any
@@ -15,6 +18,7 @@ from typing import Any
 import pytest
 
 from builders.killed_etcd import LEASES, Clients, Member, encoded, restored_state, running
+from builders.waiting import wait_for
 from holdfast.engine.backups.data_folders import salvage_folders
 from holdfast.engine.backups.download import write_database
 from holdfast.engine.backups.inspect import open_file
@@ -46,6 +50,28 @@ def salvaged(out: Path, folders: list[Path], base: Path | None = None) -> Salvag
     return result.report
 
 
+@contextmanager
+def unambiguous(members: list[Member], clients: Clients) -> Iterator[None]:
+    """Have etcd 3.4 save its index after the last change of an alarm or a lease; see etcd/wal/playback.py.
+
+    Otherwise its recovery depends on the moment of its last commit, and members can disagree, so it is no judge.
+    """
+    if members[0].programs == RELEASES["3.4"]:
+        clients.changes_only_keys = True
+        clients.wait_for_answers(20)
+        wait_for(lambda: not members[0].call("maintenance/alarm").get("alarms"), "no alarm")
+        index = int(members[0].call("maintenance/status")["raftIndex"])
+        wait_for(lambda: min(map(saved_index, members)) > index, "Raft snapshots", 120)
+        clients.wait_for_answers(20)
+    yield
+    clients.changes_only_keys = False
+
+
+def saved_index(member: Member) -> int:
+    found = re.findall(r"saved snapshot at index (\d+)", member.data.with_suffix(".log").read_text())
+    return int(found[-1]) if found else 0
+
+
 def change_leader(members: list[Member], clients: Clients, pick: random.Random) -> None:
     """Kill the leader in the middle of its work, so that it may come back with entries that nobody else has."""
     statuses = ((each, each.call("maintenance/status")) for each in members)
@@ -62,13 +88,16 @@ def test_every_base_gives_the_state_that_etcd_recovers(tmp_path: Path, release: 
     programs, pick = programs_of(release), random.Random(seed)
     members = [Member(programs, tmp_path / f"n{number}") for number in range(count)]
     clients = Clients(members, seed)
-    with clients.in_background(), running(members):
+    with ExitStack() as until_killed, clients.in_background(), running(members):
         clients.wait_for_answers(pick.randint(50, 200))
-        backup = members[0].save(tmp_path / "backup.db")
+        with unambiguous(members, clients):
+            backup = members[0].save(tmp_path / "backup.db")
         for _ in range(2):
             clients.wait_for_answers(pick.randint(50, 200))
-            change_leader(members, clients, pick)
+            with unambiguous(members, clients):
+                change_leader(members, clients, pick)
         clients.wait_for_answers(pick.randint(50, 200))
+        until_killed.enter_context(unambiguous(members, clients))
         time.sleep(pick.random() / 10)
     folders, logs = [each.data for each in members], [each.data / "member/wal" for each in members]
 
@@ -87,6 +116,32 @@ def test_every_base_gives_the_state_that_etcd_recovers(tmp_path: Path, release: 
     assert recovered["revision"] >= clients.acknowledged
     for name in reports:
         assert restored_state(programs, tmp_path / f"{name}.db") == recovered, name
+
+
+@pytest.mark.parametrize("then", ["goes on", "restarts", "restarts and is read"])
+def test_a_put_that_etcd_rejected_under_an_alarm_and_may_have_applied_later(tmp_path: Path, then: str) -> None:
+    """etcd 3.4 applies it when it restarts. Only a client that has seen the result shows that in the log."""
+    programs = programs_of("3.4")
+    member, alarm = Member(programs, tmp_path / "n1"), {"memberID": 1, "alarm": "NOSPACE"}
+    puts = [{"key": encoded(name), "value": encoded(name)} for name in ("kept", "deleted", "rejected", "later")]
+    with running([member]):
+        wait_for(lambda: "cluster version to 3.4" in member.data.with_suffix(".log").read_text(), "the version")
+        assert all(member.call("kv/put", each) for each in puts[:2])
+        member.call("maintenance/alarm", {"action": "ACTIVATE", **alarm})
+        assert member.call("kv/deleterange", {"key": encoded("deleted")})
+        assert not member.call("kv/put", puts[2])
+        member.call("maintenance/alarm", {"action": "DEACTIVATE", **alarm})
+        backup = member.save(tmp_path / "backup.db")
+        if then != "goes on":
+            change_leader([member], Clients([member], 0), random.Random(0))
+        seen = [{"key": encoded("rejected"), "target": "MOD", "mod_revision": 5}] if then.endswith("read") else []
+        assert member.call("kv/txn", {"compare": seen, "success": [{"request_put": puts[3]}]})["succeeded"]
+        truth = member.state()
+
+    report = salvaged(tmp_path / "out.db", [member.data / "member/wal"], backup)
+
+    assert (len(truth["keys"]), "after a restart" in report.gap) == ((2, False) if then == "goes on" else (3, True))
+    assert (restored_state(programs, tmp_path / "out.db") == truth) == (then != "restarts")
 
 
 @pytest.mark.exhaustive

@@ -133,3 +133,10 @@ def test_what_is_not_read_is_named(tmp_path: Path) -> None:
     assert mentions(shown, "entries 1 to 5", ".holdfast-run-1: a restore left it behind", "n2.tar.gz: archives")
     archive.write_bytes(archive.read_bytes()[:200])
     assert "n2.tar.gz" in salvage(folder, archive, "--out", tmp_path / "other.db").stderr
+
+
+def test_a_member_that_started_empty_does_not_hide_its_old_folder(tmp_path: Path) -> None:
+    data_folder(tmp_path / "in/etcd.bak", 60, first=50)
+    data_folder(tmp_path / "in/etcd", 3)
+    shown = " ".join(salvage(tmp_path / "in", "--out", tmp_path / "out.db").stderr.split())
+    assert mentions(shown, "up to entry 3", "up to entry 60", "Choose one history")

@@ -278,3 +278,23 @@ def test_any_bytes_are_a_request_or_are_called_unknown() -> None:
         except UnknownRequestError:
             outcomes.add("unknown")
     assert outcomes >= {"unknown", "Transaction", "Grant"}
+
+
+def test_asking_for_the_status_of_authentication_does_not_end_the_replay() -> None:
+    log = written("a")
+    log.append(message(f1013=b""), *puts("b"))
+    assert replay(log.files()).names == ["a", "b"]
+
+
+def test_a_file_without_unused_space_is_whole_only_if_etcd_has_repaired_it() -> None:
+    log = written("a")
+    files = {name: BytesSource(data[: log.size]) for name, data in log.files().items()}
+    assert (read_log(files).is_whole, read_log(files, repaired=files).is_whole) == (False, True)
+
+
+def test_a_sound_database_that_is_ahead_of_its_own_log_beats_a_replay(history: History) -> None:
+    log = read_log({name: BytesSource(data) for name, data in history.log.items()})
+    log.runs[0].cut_after(40)
+    own = Base.of("own", BytesSource(history.backup[:-32]), is_own=True)
+    with salvage({"n1": log}, [own], None, may_be_mixed=True) as result:
+        assert (result.report.base, "no log continues it" in result.report.gap) == ("own", True)

@@ -1,6 +1,21 @@
 """What was rebuilt from the write-ahead logs of stopped members."""
 
+from operator import not_
+from typing import Literal
+
+from pydantic import Field
+
 from holdfast.models.base import StoredModel
+
+KeyDoubtKind = Literal["missing", "outdated", "revived", "damaged", "rebuilt"]
+
+
+class KeyDoubt(StoredModel):
+    """The keys that may differ from the cluster's last state in one way. `objects` may name only some of them."""
+
+    kind: KeyDoubtKind
+    count: int
+    objects: tuple[str, ...]
 
 
 class RestoredCluster(StoredModel):
@@ -25,3 +40,13 @@ class SalvageReport(StoredModel):
     last_index: int = 0
     gap: str = ""
     unused: tuple[str, ...] = ()  # what is wrong with the other databases and logs
+    # The remaining fields are left out when they are empty, so that earlier plans keep their digests.
+    damaged: tuple[str, ...] = Field(default=(), exclude_if=not_)  # the names of members' databases
+    diverged: tuple[str, ...] = Field(default=(), exclude_if=not_)  # the members whose logs have another history
+    committed_revision: int = Field(default=0, exclude_if=not_)  # if the cluster could still discard the later ones
+    certain_revision: int = Field(default=0, exclude_if=not_)  # if `gap` concerns writes before `revision` too
+    seen_revision: int = Field(default=0, exclude_if=not_)  # if a file shows a later one than `revision`
+    unchecked_keys: int = Field(default=0, exclude_if=not_)  # no checksum, log or other member confirms their values
+    is_inexact: bool = Field(default=False, exclude_if=not_)  # the cluster may never have had this state
+    lost_revisions: tuple[tuple[int, int], ...] = Field(default=(), exclude_if=not_)  # from first to last
+    doubts: tuple[KeyDoubt, ...] = Field(default=(), exclude_if=not_)

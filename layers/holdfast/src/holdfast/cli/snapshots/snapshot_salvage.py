@@ -1,14 +1,14 @@
 """`holdfast snapshot salvage`: rebuild a snapshot from the data folders of members that no longer start."""
 
 import shlex
-from collections.abc import Iterator
+from collections.abc import Callable, Iterator
 from pathlib import Path
 from typing import TYPE_CHECKING, Annotated
 
 import typer
 
 from holdfast.cli.context import session_of
-from holdfast.cli.output.render import key_value_table, print_result
+from holdfast.cli.output.render import console, echo, key_value_table, print_result
 from holdfast.errors import RefusedError
 
 if TYPE_CHECKING:
@@ -28,26 +28,55 @@ def salvage(
         Path | None,
         typer.Option(metavar="SNAPSHOT", help="Newest snapshot of the cluster, in case no member's database is sound."),
     ] = None,
+    best_effort: Annotated[
+        bool,
+        typer.Option(
+            "--best-effort",
+            help="Rescue what is left of damaged databases, even if objects may be missing, outdated or revived.",
+        ),
+    ] = False,
 ) -> None:
     """Rebuild etcd's last state from its write-ahead log, and write it as a snapshot.
 
-    Needs no AWS account, and never changes the folders. If no exact state can be built, nothing is written.
+    Needs no AWS account, and never changes the folders. Without --best-effort, only an exact state is written.
     """
     from holdfast.engine.backups.data_folders import salvage_folders
     from holdfast.engine.backups.download import write_database
 
     if out.exists() or out.is_symlink():
         raise RefusedError("file_exists", f"{out} already exists", hint="Name a new file with --out.")
-    with salvage_folders(folders, base) as salvaged:
+    with salvage_folders(folders, base, best_effort=best_effort, on_progress=_progress_printer()) as salvaged:
         write_database(out, salvaged.pages)
     result = {"file": str(out), "salvage": salvaged.report}
     print_result(result, lambda: _report(out, salvaged.report), as_json=session_of(context).as_json)
 
 
+def _progress_printer() -> Callable[[str, float], None]:
+    shown: dict[str, int] = {}
+
+    def show(step: str, done: float) -> None:
+        percent = int(done * 10) * 10
+        if percent > shown.get(step, 0):
+            shown[step] = percent
+            echo(console(stderr=True), f"{step}: {percent} %")
+
+    return show
+
+
 def _report(out: Path, report: "SalvageReport") -> "Iterator[RenderableType]":
-    from holdfast.planning.text.salvage import salvage_loss, salvage_source
+    from holdfast.planning.restores.restore_plan import MIN_REVISION_BUMP
+    from holdfast.planning.text.salvage import salvage_doubts, salvage_loss, salvage_source
 
     yield f"wrote {out}, at revision {report.revision}"
-    lines = [("source", salvage_source(report)), ("lost", salvage_loss(report))]
+    lines = [("source", salvage_source(report)), ("lost", salvage_loss(report)), *salvage_doubts(report)]
     yield key_value_table([*lines, *(("not used", each) for each in report.unused)])
-    yield f"Restore it on every member like any snapshot: etcdutl snapshot restore {shlex.quote(str(out))} ..."
+    if report.gap and report.damaged and not report.is_inexact:
+        yield "The damaged databases may have newer writes. To rescue them too, use --best-effort."
+    bump = MIN_REVISION_BUMP + max(report.seen_revision - report.revision, 0)
+    yield "To restore it:"
+    yield "1. Stop every kube-apiserver and etcd, and move each member's data folder aside."
+    yield "2. On every member, with the values from its etcd's flags:"
+    yield f"   etcdutl snapshot restore {shlex.quote(str(out))} \\"
+    yield f"     --bump-revision {bump} --mark-compacted --data-dir DIR --name NAME \\"
+    yield "     --initial-cluster NAME=URL,... --initial-advertise-peer-urls URL"
+    yield "3. Start etcd, then the API servers. Restart the controller managers, schedulers and kubelets."

@@ -8,7 +8,6 @@ from collections import defaultdict
 from collections.abc import Iterable, Iterator, Sequence
 from contextlib import ExitStack, contextmanager
 from io import BufferedReader
-from itertools import combinations
 from pathlib import Path
 from tempfile import TemporaryFile
 from typing import Any, BinaryIO
@@ -17,15 +16,20 @@ from holdfast.engine.backups.contents import MAX_ENTRIES, DatabaseScanner
 from holdfast.engine.backups.inspect import open_file
 from holdfast.engine.backups.unpacking import buffered, chunks_of, free_bytes, too_large
 from holdfast.errors import DamagedError, InvalidInputError, PermanentError, RefusedError
+from holdfast.etcd.format.leaf_scan import OnProgress
 from holdfast.etcd.format.source import FileSource, PageSource
-from holdfast.etcd.wal.alignment import may_have_diverged
+from holdfast.etcd.wal.alignment import split_histories
 from holdfast.etcd.wal.log import FILE_NAME, MemberLog, read_log
-from holdfast.etcd.wal.salvage import NOTHING_EXACT, ONE_HISTORY_HINT, Base, Salvaged, salvage
+from holdfast.etcd.wal.salvage import NOTHING_EXACT, ONE_HISTORY_HINT, Base, NothingExactError, Salvaged, salvage
 from holdfast.models.text import sanitize
+from holdfast.planning.restores.source_rank import Position
 
 _LOG_FILE = re.compile(rf"(?:^|/|: )({FILE_NAME.pattern})$")
 # A database that the leader has sent keeps its own name until etcd applies it.
 _MEMBER_FILE = re.compile(rf"{_LOG_FILE.pattern}|(?:^|/|: )(?:db|[0-9a-f]{{16}}\.snap\.db)$")
+# Only the names of these matter: a Raft snapshot's has its index, and etcd keeps a copy of a log file that it repairs.
+_RAFT_SNAPSHOT = re.compile(r"(?:^|/|: )[0-9a-f]{16}-([0-9a-f]{16})\.snap$")
+_EVIDENCE = re.compile(rf"{_MEMBER_FILE.pattern}|{_RAFT_SNAPSHOT.pattern}|\.wal\.broken$")
 _BOOKKEEPING = re.compile(r"(?:^|/)(?:member|snap|wal)/")
 _KEPT_BY_A_RESTORE = re.compile(r"\.holdfast-[^/]+")
 _ARCHIVE, _MAX_NAMED = re.compile(r"\.(zip|tar|tgz|tar\.[a-z0-9]+)$"), 10
@@ -36,27 +40,47 @@ type _Files = dict[str, PageSource]
 
 @contextmanager
 def salvage_folders(
-    paths: Sequence[Path], base: Path | None = None, work_dir: Path | None = None
+    paths: Sequence[Path],
+    base: Path | None = None,
+    work_dir: Path | None = None,
+    *,
+    best_effort: bool = False,
+    on_progress: OnProgress = lambda _step, _done: None,
 ) -> Iterator[Salvaged]:
     """Yield the newest exact state in the folders, archives and `base`, which is a snapshot.
 
-    Raises PermanentError `salvage_impossible`, RefusedError `file_in_use`, or as `open_file`.
+    With `best_effort`, a newer but inexact state is preferred. Raises PermanentError `salvage_impossible`,
+    RefusedError `file_in_use`, or as `open_file`.
     """
     with ExitStack() as stack:
         files, skipped = _all_member_files(paths, stack, work_dir)
         logs = _read_logs(files)
         _require_one_cluster(logs)
-        bases, unused = _own_bases(files)
+        bases = _own_bases(files)
+        sightings = {
+            name: Position(index=int(found[1], 16)) for name in files if (found := _RAFT_SNAPSHOT.search(name))
+        }
         if base:
             source = stack.enter_context(open_file(base, work_dir=work_dir)).source
             bases.insert(0, Base.of(str(base), source))  # it has a hash, so it wins if it gets as far
         try:
-            yield stack.enter_context(salvage(logs, bases, work_dir, unused=(*skipped, *unused), may_be_mixed=True))
-        except PermanentError as error:
-            if error.code != NOTHING_EXACT or error.hint:
-                raise
+            yield stack.enter_context(
+                salvage(
+                    logs,
+                    bases,
+                    work_dir,
+                    unused=skipped,
+                    may_be_mixed=True,
+                    sightings=sightings,
+                    best_effort=best_effort,
+                    on_progress=on_progress,
+                )
+            )
+        except NothingExactError as error:
             advice = "Try a newer snapshot, or restore this one as it is" if base else "Name the newest snapshot"
             hint = f"Nothing was written. {advice}: holdfast snapshot salvage FOLDER --base SNAPSHOT --out FILE"
+            if error.can_rescue:
+                hint += ". To rescue what is left instead: holdfast snapshot salvage FOLDER --best-effort --out FILE"
             raise PermanentError(error.code, error.message, hint=hint) from error
         except OSError as error:
             if error.errno != errno.ENOSPC:
@@ -138,12 +162,12 @@ def _all_member_files(paths: Sequence[Path], stack: ExitStack, work_dir: Path | 
 def _member_files(path: Path, stack: ExitStack, work_dir: Path | None) -> _Files:
     with reading(path):
         if path.is_dir() or _MEMBER_FILE.search(path.name):
-            found = (each for each in files_below(path) if _MEMBER_FILE.search(each.name))
+            found = (each for each in files_below(path) if _EVIDENCE.search(each.name))
             files: _Files = {sanitize(str(each), 400): _open_stopped(each, stack) for each in found}
         else:
             with path.open("rb", buffering=0) as file:
                 files = _unpack(buffered(chunks_of(file)), sanitize(str(path), 200), stack, work_dir)
-    if not files:
+    if not any(map(_MEMBER_FILE.search, files)):
         text = f"{path} has no member/wal/*.wal and no member/snap/db"
         hint = f"Pass etcd's data folder, such as /var/lib/etcd, or a tar or zip archive of it. {_HOW_TO}"
         raise InvalidInputError("snapshot_not_in_archive", text, hint=hint)
@@ -189,10 +213,10 @@ def _open_stopped(path: Path, stack: ExitStack) -> FileSource:
 
 
 def _unpack(archive: "BufferedReader[Any]", name: str, stack: ExitStack, work_dir: Path | None) -> _Files:
-    scanner = DatabaseScanner(work_dir, also=_MEMBER_FILE)
+    scanner = DatabaseScanner(work_dir, also=_EVIDENCE)
     files: _Files = {}
     for content in scanner.databases(archive, name):
-        if _MEMBER_FILE.search(found := scanner.database_names[-1]):
+        if _EVIDENCE.search(found := scanner.database_names[-1]):
             copy = stack.enter_context(TemporaryFile(dir=work_dir))  # noqa: SIM115 - `stack` closes it
             files[found] = FileSource(copy.fileno(), _copy(chunks_of(content), copy, free_bytes(work_dir)))
     return files
@@ -210,10 +234,14 @@ def _copy(chunks: Iterable[bytes], file: BinaryIO, limit: int) -> int:
 def _read_logs(files: _Files) -> dict[str, MemberLog]:
     """Return the logs by their folders."""
     folders: defaultdict[str, _Files] = defaultdict(dict)
+    repaired: defaultdict[str, set[str]] = defaultdict(set)
     for name, source in files.items():
         if found := _LOG_FILE.search(name):
-            folders[name[: found.start()] or "."][found[1]] = source
-    return {folder: read_log(each) for folder, each in folders.items()}
+            folder = name[: found.start()] or "."
+            folders[folder][found[1]] = source
+            if f"{name}.broken" in files:
+                repaired[folder].add(found[1])
+    return {folder: read_log(each, repaired[folder]) for folder, each in folders.items()}
 
 
 def _require_one_cluster(logs: dict[str, MemberLog]) -> None:
@@ -222,20 +250,22 @@ def _require_one_cluster(logs: dict[str, MemberLog]) -> None:
     if len(clusters) > 1:
         details = ", ".join(f"{name} is from cluster {cluster:x}" for cluster, name in clusters.items())
         raise PermanentError(NOTHING_EXACT, f"the logs are from different clusters: {details}", hint=hint)
-    for (name, log), (other_name, other) in combinations(logs.items(), 2):
-        if may_have_diverged(log, other):  # a manual restore with the old flags keeps all ids
-            text = f"the logs in {name} and {other_name} do not share a history, so a restore may lie between them"
-            raise PermanentError(NOTHING_EXACT, text, hint=hint)
+    histories = split_histories(logs)
+    if len(histories) > 1:  # a manual restore with the old flags keeps all ids
+        details = " and ".join(", ".join(_describe_log(name, logs[name]) for name in each) for each in histories)
+        text = f"the logs in {details} do not share a history, so a restore or a new start may lie between them"
+        raise PermanentError(NOTHING_EXACT, text, hint=f"Choose one history. {hint}")
 
 
-def _own_bases(files: _Files) -> tuple[list[Base], list[str]]:
-    """Return the members' databases, newest first, and what is wrong with the others."""
-    bases, unused = [], []
-    for name, source in files.items():
-        if _LOG_FILE.search(name):
-            continue
-        try:
-            bases.append(Base.of(name, source, is_own=True))
-        except DamagedError as error:
-            unused.append(f"{name}: it is damaged: {error.message}")
-    return sorted(bases, key=lambda base: -base.revision), unused
+def _describe_log(name: str, log: MemberLog) -> str:
+    if not log.runs:
+        return name
+    run = log.runs[-1]
+    return f"{name} (up to entry {run.last} in term {run.term(run.last)})"
+
+
+def _own_bases(files: _Files) -> list[Base]:
+    """Return the members' databases, newest first."""
+    names = (name for name in files if _MEMBER_FILE.search(name) and not _LOG_FILE.search(name))
+    bases = (Base.of_member(name, files[name]) for name in names)
+    return sorted(bases, key=lambda base: -base.revision)

@@ -45,7 +45,7 @@ from holdfast.planning.backups.parts import part_size
 from holdfast.planning.backups.snapshot_time import TOLERANCE, time_of_import
 from holdfast.planning.naming import backup_id, run_id, upload_key
 from holdfast.planning.text.name_lists import join_first
-from holdfast.planning.text.salvage import salvage_loss, salvage_source
+from holdfast.planning.text.salvage import salvage_doubts, salvage_loss, salvage_source
 
 _FORCE = "To import it anyway, add --force."
 _MAX_NAMES = 10
@@ -222,6 +222,7 @@ def _salvaged(path: Path) -> Iterator[_SalvagedFile]:
         with salvage_folders([path]) as salvaged:
             write_database(Path(folder, "snapshot.db"), salvaged.pages)
         text = f"it was rebuilt from {salvage_source(salvaged.report)}; lost: {salvage_loss(salvaged.report)}"
+        text += "".join(f"; {label}: {value}" for label, value in salvage_doubts(salvaged.report))
         yield _SalvagedFile(Path(folder, "snapshot.db"), (warn("salvaged", sanitize(text, 1000)),))
 
 

@@ -78,8 +78,17 @@ def inspect_file(path: Path | str, *, work_dir: Path | str | None = None) -> Dat
 
     Raises the same errors as `open_file`, and DamagedError (MissingHashError if only the hash is missing).
     """
-    with open_file(Path(path), work_dir=None if work_dir is None else Path(work_dir)) as snapshot:
-        return _summary(snapshot)
+    try:
+        with open_file(Path(path), work_dir=None if work_dir is None else Path(work_dir)) as snapshot:
+            return _summary(snapshot)
+    except (DamagedError, InvalidInputError) as error:
+        file = Path(path).absolute()
+        if file.name == "db" and error.code != "file_unreadable" and not isinstance(error, MissingHashError):
+            folder = shlex.quote(str(file.parents[1])) if file.parent.name == "snap" else "FOLDER"
+            error.hint = (
+                f"Rebuild this member's data with its write-ahead log: holdfast snapshot salvage {folder} --out FILE"
+            )
+        raise
 
 
 def inspect_stream(file: BinaryIO, *, work_dir: Path | None = None) -> DatabaseSummary:

@@ -6,6 +6,7 @@ visited twice, a page id is beyond the high-water mark, or the tree is too deep.
 
 import struct
 from collections.abc import Iterator
+from contextlib import suppress
 from dataclasses import dataclass
 from functools import cached_property
 
@@ -32,6 +33,17 @@ class Bucket:
     name: bytes
     root: int
     inline: bytes
+
+
+@dataclass(frozen=True, slots=True)
+class IntactLeaf:
+    """A leaf with all keys from `low` to before `high`. These are b"" for the first leaf, and None for the last."""
+
+    page_id: int
+    size: int
+    low: bytes
+    high: bytes | None
+    elements: list[LeafElement]
 
 
 class BoltFile:
@@ -61,6 +73,31 @@ class BoltFile:
         if bucket.root:
             return self._descend(bucket.root, kind=0)
         return iter([_inline_leaf(bucket)])
+
+    def intact_leaves(self, name: bytes) -> Iterator[IntactLeaf]:
+        """Yield a bucket's leaves in ascending order. Damaged pages are skipped, and show as gaps between the ranges.
+
+        bbolt files each page under its first key, so one that starts with another key is left from an earlier commit.
+        """
+        bucket = self._bucket(name)
+        if not bucket.root:
+            yield IntactLeaf(0, len(bucket.inline), b"", None, _inline_leaf(bucket)[1])
+            return
+        stack: list[pages.Child] = [(bucket.root, b"", None)]
+        first = b""
+        while stack:
+            page_id, low, high = stack.pop()
+            with suppress(DamagedError):
+                data, flags, count = self._page(page_id)
+                if flags == pages.BRANCH:
+                    children = pages.branch_children(data, page_id, count, low, high)
+                    first = first or children[0][1]
+                    if low in (b"", children[0][1]):
+                        stack += reversed(children)
+                elif flags == pages.LEAF:
+                    elements = pages.leaf_elements(data, page_id, count, low, high, 0)
+                    if not low or (elements and elements[0][0] == low):
+                        yield IntactLeaf(page_id, len(data), b"" if low == first else low, high, elements)
 
     def position_of(self, page: bytes) -> int | None:
         """Return where a leaf starts in the database, or None if it is that of an inline bucket."""

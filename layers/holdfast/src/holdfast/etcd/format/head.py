@@ -40,10 +40,7 @@ def read_head(source: PageSource) -> DatabaseHead:
 def read_head_and_compaction(source: PageSource) -> tuple[DatabaseHead, Compaction]:
     bolt = BoltFile(source)
     metadata = dict(bolt.items(_META))
-    compaction = Compaction(
-        scheduled=_compaction_revision(metadata.get(b"scheduledCompactRev")),
-        finished=_compaction_revision(metadata.get(b"finishedCompactRev")),
-    )
+    compaction = read_compaction(metadata)
     index = metadata.get(b"consistent_index", bytes(8))
     if len(index) != 8:
         raise invalid_record(f"consistent_index has {len(index)} bytes, not 8")
@@ -59,6 +56,14 @@ def read_head_and_compaction(source: PageSource) -> tuple[DatabaseHead, Compacti
         cluster_version=_cluster_version(bolt),
     )
     return head, compaction
+
+
+def read_compaction(metadata: dict[bytes, bytes]) -> Compaction:
+    """Parse the items of the bucket `meta`. Raises DamagedError."""
+    return Compaction(
+        scheduled=_compaction_revision(metadata.get(b"scheduledCompactRev")),
+        finished=_compaction_revision(metadata.get(b"finishedCompactRev")),
+    )
 
 
 def _compaction_revision(mark: bytes | None) -> int:

@@ -6,6 +6,7 @@ u64, freelist page id u64, high-water page id u64, transaction id u64, and FNV-1
 """
 
 import struct
+from contextlib import suppress
 from dataclasses import dataclass
 
 from holdfast.errors import DamagedError
@@ -18,6 +19,7 @@ _FIELDS = struct.Struct("<IIIIQQQQQ")
 _CHECKSUM = struct.Struct("<Q")
 _PAGE_BYTES = HEADER_BYTES + _FIELDS.size + _CHECKSUM.size
 _PAGE_SIZES = tuple(1 << power for power in range(9, 17))  # 512 to 65536
+_MAX_DATABASE_BYTES = 1 << 37
 
 
 @dataclass(frozen=True, slots=True)
@@ -60,13 +62,43 @@ def read_meta(source: PageSource) -> Meta:
     return meta
 
 
+def valid_metas(source: PageSource) -> list[Meta]:
+    """Return the valid meta pages of a file that may be damaged in any way, newest first."""
+    metas = []
+    for page_id, size in ((0, 0), *((1, size) for size in _PAGE_SIZES)):
+        with suppress(DamagedError):  # its header is damaged
+            meta = _meta_at(source, page_id, page_size=size)
+            if meta and meta.high_water * meta.page_size <= _MAX_DATABASE_BYTES:
+                metas.append(meta)
+    return sorted(metas, key=lambda meta: -meta.txid)
+
+
+def commits(source: PageSource) -> list[PageSource]:
+    """Return the database as each valid meta page describes it, newest first. A truncated end reads as zeros."""
+    return [_Commit(source, meta) for meta in valid_metas(source)]
+
+
+class _Commit:
+    def __init__(self, source: PageSource, meta: Meta) -> None:
+        self._source, self._start = source, _meta_page(0, meta) + _meta_page(1, meta)
+        self.size = max(source.size, meta.high_water * meta.page_size)
+
+    def read(self, offset: int, length: int) -> bytes:
+        data = self._start[offset : offset + length]
+        start, end = offset + len(data), min(offset + length, self._source.size)
+        if start < end:
+            data += self._source.read(start, end - start)
+        return data.ljust(length, b"\0")
+
+
 def meta_pages(page_size: int, root: int, high_water: int) -> bytes:
     """Return the two meta pages of a new database that stores no freelist."""
-    images = []
-    for page_id in (0, 1):
-        body = _FIELDS.pack(_MAGIC, _VERSION, page_size, 0, root, 0, NO_FREELIST, high_water, page_id)
-        images.append(HEADER.pack(page_id, META, 0, 0) + body + _CHECKSUM.pack(fnv1a_64(body)))
-    return b"".join(image.ljust(page_size, b"\0") for image in images)
+    return b"".join(_meta_page(each, Meta(page_size, root, NO_FREELIST, high_water, each)) for each in (0, 1))
+
+
+def _meta_page(page_id: int, meta: Meta) -> bytes:
+    body = _FIELDS.pack(_MAGIC, _VERSION, meta.page_size, 0, meta.root, 0, meta.freelist, meta.high_water, meta.txid)
+    return (HEADER.pack(page_id, META, 0, 0) + body + _CHECKSUM.pack(fnv1a_64(body))).ljust(meta.page_size, b"\0")
 
 
 def _invalid_meta(reason: str) -> DamagedError:

@@ -5,8 +5,8 @@ indexes again, and a merged backup has the index of its own base. So the entries
 base's newest records.
 """
 
-from collections.abc import Iterator
-from itertools import groupby
+from collections.abc import Iterator, Mapping
+from itertools import groupby, islice
 from typing import NamedTuple
 
 from holdfast.etcd.format.bolt import BoltFile
@@ -28,7 +28,7 @@ from holdfast.etcd.wal.store import Store
 from holdfast.models.database import DatabaseHead
 
 # The number of revisions with a put that must be explained, unless the base or the run has fewer.
-_PUTS_AS_PROOF = 4
+PUTS_AS_PROOF = 4
 _MAX_LEASE_RECORD_BYTES = 256
 # How many of the newest common entries two logs must agree on. Empty entries are equal in any history.
 _ENTRIES_AS_PROOF = 32
@@ -52,7 +52,7 @@ class Meeting(NamedTuple):
 
 
 def may_have_diverged(one: MemberLog, other: MemberLog) -> bool:
-    """Return whether two logs differ in a committed entry, or have none in common and the shorter follows a restore."""
+    """Return whether two logs differ in a committed entry, or have none in common and the shorter began again."""
     common = [
         (run, other_run, range(max(run.first, other_run.first), _last_committed(run, other_run) + 1))
         for run in one.runs
@@ -63,7 +63,25 @@ def may_have_diverged(one: MemberLog, other: MemberLog) -> bool:
     if not common or any(indexes for _, _, indexes in common):
         return False
     earlier, later = sorted((one, other), key=lambda log: log.runs[-1].last)
-    return earlier.is_restored and earlier.runs[-1].last < later.runs[0].first
+    end, start = earlier.runs[-1], later.runs[0]
+    has_later_term = end.term(min(end.committed, end.last)) > start.term(start.first)
+    began_again = earlier.is_restored or has_later_term or (one.member_id == other.member_id and end.first == 1)
+    return began_again and end.last < start.first
+
+
+def split_histories(logs: Mapping[str, MemberLog]) -> list[list[str]]:
+    """Group the logs' names so that none in a group have diverged although they have the same cluster id."""
+    groups: list[list[str]] = []
+    for name, log in logs.items():
+        for group in groups:
+            if not any(
+                logs[each].cluster_id == log.cluster_id and may_have_diverged(logs[each], log) for each in group
+            ):
+                group.append(name)
+                break
+        else:
+            groups.append([name])
+    return groups
 
 
 def _last_committed(*runs: Run) -> int:
@@ -82,6 +100,19 @@ def is_merged(head: DatabaseHead) -> bool:
 
 def find_meeting(base: PageSource, head: DatabaseHead, run: Run) -> Meeting:
     """Raises UnprovenError."""
+    index = claimed_index(base, head, run)
+    return Meeting(index, _explain(base, run, index))
+
+
+def includes_last_put(base: PageSource, run: Run) -> bool:
+    """Return whether the base has the record of one of the run's last puts."""
+    puts = (put for index in range(run.last, run.first - 1, -1) for put in _possible_puts(_request(run, index)))
+    last = {(each.key, each.value) for each in islice(puts, PUTS_AS_PROOF)}
+    return any((each.key, each.value) in last for changes in _newest_revisions(base) for each in changes)
+
+
+def claimed_index(base: PageSource, head: DatabaseHead, run: Run) -> int:
+    """Return the last entry of the run that the base claims to include. Raises UnprovenError."""
     index = _merged_index(base, run) if is_merged(head) else head.consistent_index
     if index < run.first:
         raise UnprovenError(f"starts at entry {run.first}, and this base ends earlier, at entry {index}")
@@ -90,7 +121,7 @@ def find_meeting(base: PageSource, head: DatabaseHead, run: Run) -> Meeting:
     term = dict(BoltFile(base).items(b"meta")).get(b"term")
     if term and not is_merged(head) and int.from_bytes(term) not in (0, run.term(index)):
         raise UnprovenError(f"is from another history: they disagree about the term of entry {index}")
-    return Meeting(index, _explain(base, run, index))
+    return index
 
 
 def _merged_index(base: PageSource, run: Run) -> int:
@@ -118,7 +149,7 @@ def _explain(base: PageSource, run: Run, index: int) -> int:
             raise UnprovenError("does not explain this base's newest records, so they may be from different histories")
         newest, position = newest or found, found
         puts += any(each.value is not None for each in changes)
-        if puts == _PUTS_AS_PROOF:
+        if puts == PUTS_AS_PROOF:
             break
     if not puts:
         raise UnprovenError("cannot be matched with this base, which has no keys")
@@ -185,11 +216,17 @@ def _is_missing(store: Store, request: Transaction) -> bool:
     return store.head.compact_revision < store.revision and bool(store.changes(request))
 
 
+def small_requests(run: Run, last: int) -> Iterator[Request]:
+    """Yield the requests up to entry `last` that can be about a lease or an alarm, without parsing the others."""
+    for index in range(run.first, last + 1):
+        if len(run.record(index)) <= _MAX_LEASE_RECORD_BYTES:
+            yield _request(run, index)
+
+
 def _recall_leases(store: Store, run: Run, last: int) -> None:
     granted: dict[int, Grant] = {}
     store.ended = set()
-    for index in (each for each in range(run.first, last + 1) if len(run.record(each)) <= _MAX_LEASE_RECORD_BYTES):
-        request = _request(run, index)
+    for request in small_requests(run, last):
         if isinstance(request, Grant):
             granted.setdefault(request.lease, request)
             store.ended.discard(request.lease)

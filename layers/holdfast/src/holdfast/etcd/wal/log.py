@@ -7,7 +7,7 @@ CRC-32C that is chained across records and files (2), and data (3). Unused space
 
 import re
 from array import array
-from collections.abc import Iterator, Mapping
+from collections.abc import Collection, Iterator, Mapping
 from dataclasses import dataclass, field
 from itertools import pairwise
 
@@ -20,6 +20,7 @@ from holdfast.etcd.wal.requests import Message, Request, UnknownRequestError, pa
 FILE_NAME = re.compile(r"([0-9a-f]{16})-[0-9a-f]{16}\.wal")
 # etcd limits a request to 1.5 MiB by default, and advises against more than 10 MiB.
 MAX_RECORD_BYTES = 64 << 20
+FILE_BYTES = 64_000_000  # etcd starts the next file at this size
 _MAX_TERM = 1 << 40
 _METADATA, _ENTRY, _STATE, _CRC, _SNAPSHOT = 1, 2, 3, 4, 5
 _FIELDS = {_METADATA: {1, 2}, _ENTRY: {1, 2, 3, 4}, _STATE: {1, 2, 3}, _SNAPSHOT: {1, 2, 3}}
@@ -44,6 +45,8 @@ class Run:
     _terms: array[int] = field(default_factory=lambda: array("Q"))
     _offsets: array[int] = field(default_factory=lambda: array("Q"))
     _files: list[PageSource] = field(default_factory=list)
+    # For each term, the newest Raft snapshot after which the member took further entries in that term.
+    saved: dict[int, int] = field(default_factory=dict)
 
     @property
     def last(self) -> int:
@@ -52,6 +55,10 @@ class Run:
     def term(self, index: int) -> int:
         """Return an entry's term, or 0 if the run does not have the entry."""
         return self._terms[index - self.first] if self.first <= index <= self.last else 0
+
+    def may_have_restarted_after(self, index: int) -> bool:
+        """Return whether an election followed an entry before a Raft snapshot had saved its outcome."""
+        return self.term(index) < self.term(self.last) and self.saved.get(self.term(index), 0) < index
 
     def record(self, index: int) -> bytes:
         file, offset = self._files[index - self.first], self._offsets[index - self.first]
@@ -88,14 +95,18 @@ class MemberLog:
         return bool(self.runs) and not self.runs[-1].ending
 
 
-def read_log(files: Mapping[str, PageSource]) -> MemberLog:
-    """Check every record of the files, whose names match FILE_NAME. Damage ends a run, and is named in `problems`."""
+def read_log(files: Mapping[str, PageSource], repaired: Collection[str] = ()) -> MemberLog:
+    """Check every record of the files, whose names match FILE_NAME. Damage ends a run, and is named in `problems`.
+
+    `repaired` names the files from which etcd has cut a torn write, together with their unused space.
+    """
     reader, names = _Reader(), sorted(files)
     for previous, name in zip([None, *names], names, strict=False):
         if previous and int(name[:16], 16) != int(previous[:16], 16) + 1:
             reader.interrupt(f"the file between {previous} and {name} is missing")
         try:
-            reader.read_file(files[name], is_last=name == names[-1])
+            is_cut = name in repaired and files[name].size < FILE_BYTES
+            reader.read_file(files[name], is_last=name == names[-1] and not is_cut)
         except (_UnreadableError, UnknownRequestError, DamagedError) as error:
             reader.interrupt(f"{name} is unreadable from byte {reader.offset} on: {getattr(error, 'message', error)}")
     reader.log.runs = [run for run in reader.log.runs if run.last >= run.first]
@@ -108,6 +119,7 @@ class _Reader:
         self._run: Run | None = None
         self._crc: int | None = None  # None until a file has given the checksum of what came before it
         self._committed_before = 0
+        self._snapshot = 0, 0  # the term and index of the last one
 
     def interrupt(self, problem: str) -> None:
         self._end_run(problem)
@@ -190,6 +202,8 @@ class _Reader:
             self._run.cut_after(index - 1)
             self._run.first = min(self._run.first, index)
         self._run.append(term, file, self.offset)
+        if self._snapshot[0] == term:
+            self._run.saved[term] = self._snapshot[1]
 
     def _add_state(self, term: int, committed: int) -> None:
         if term == 0:
@@ -200,7 +214,7 @@ class _Reader:
     def _add_snapshot(self, index: int, term: int) -> None:
         """A snapshot that does not match the run came from the leader, and voids the member's own entries."""
         self.log.is_restored |= index > 0 and term == 1  # no election has happened yet
-        run = self._run
+        run, self._snapshot = self._run, (term, index)
         if run and index >= run.first and run.term(index) != term:
             if run.committed >= index:  # before 3.4.8, the snapshot's state was written first
                 run.committed = self._committed_before

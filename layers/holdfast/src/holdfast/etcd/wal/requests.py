@@ -12,10 +12,11 @@ from holdfast.objects.wire import fields
 
 NOSPACE = 1
 VERSION, CREATED, MODIFIED, VALUE, LEASE = range(5)  # what a comparison looks at
+LESS = 2  # one of a comparison's relations
 _MAX_DEPTH = 64
 _HEADER_FIELDS = (1, 100)
-# A range, a lease's checkpoint, a member's name, and the state of a downgrade.
-_WITHOUT_EFFECT = (3, 11, 1301, 1302)
+# A range, a lease's checkpoint, `auth status`, a member's name, and the state of a downgrade.
+_WITHOUT_EFFECT = (3, 11, 1013, 1301, 1302)
 _AUTHENTICATION = range(1000, 1300)
 _REMOVE_NODE, _UPDATE_NODE = 1, 2
 

@@ -1,13 +1,14 @@
 """Choose the log and the base that give the newest exact state, and replay the one onto the other.
 
-Logs are ranked as Raft ranks candidates: by their last entry's term, then by its index. Among the logs of a majority,
-the first has every acknowledged write. All of its entries count, because the stored commit index lags behind.
+The bases are tried as they are, then the previous commit of each damaged database, then a patchwork of their intact
+leaves. An inexact rescue comes last, and only on request.
 """
 
 import io
 from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
-from contextlib import AbstractContextManager, ExitStack, contextmanager, nullcontext
-from dataclasses import dataclass
+from contextlib import AbstractContextManager, ExitStack, contextmanager, nullcontext, suppress
+from dataclasses import dataclass, replace
+from functools import partial
 from pathlib import Path
 from tempfile import TemporaryFile
 from typing import NamedTuple, Self
@@ -15,14 +16,39 @@ from typing import NamedTuple, Self
 from holdfast.errors import DamagedError, PermanentError
 from holdfast.etcd.format.head import read_head
 from holdfast.etcd.format.inventory import read_summary
-from holdfast.etcd.format.source import BytesSource, PageSource
+from holdfast.etcd.format.leaf_scan import OnProgress, Scan
+from holdfast.etcd.format.meta import commits
+from holdfast.etcd.format.source import BytesSource, FileSource, PageSource
 from holdfast.etcd.format.trailer import TRAILER_BYTES
 from holdfast.etcd.format.writer import DatabasePages, write_snapshot
-from holdfast.etcd.wal.alignment import Meeting, UnprovenError, find_meeting, prepare
+from holdfast.etcd.wal.alignment import (
+    Meeting,
+    UnprovenError,
+    claimed_index,
+    find_meeting,
+    includes_last_put,
+    is_merged,
+    prepare,
+)
+from holdfast.etcd.wal.audit import (
+    Unconfirmed,
+    check_against_log,
+    check_beyond_log,
+    check_continuity,
+    check_end,
+    have_same_keys,
+)
+from holdfast.etcd.wal.candidates import Candidate, Candidates
 from holdfast.etcd.wal.log import MemberLog, Run
-from holdfast.etcd.wal.requests import MODIFIED, Request, Transaction, UnknownRequestError
+from holdfast.etcd.wal.patchwork import Tree, write_patchwork
+from holdfast.etcd.wal.playback import Playback, play, recall_alarms
+from holdfast.etcd.wal.requests import UnknownRequestError
+from holdfast.etcd.wal.rescue import Rescue
 from holdfast.etcd.wal.store import Store
-from holdfast.models.salvage import RestoredCluster, SalvageReport
+from holdfast.etcd.wal.writes import Writes
+from holdfast.models.salvage import KeyDoubt, RestoredCluster, SalvageReport
+from holdfast.planning.restores.source_rank import Position, newest
+from holdfast.planning.text.salvage import object_name
 
 NOTHING_EXACT = "salvage_impossible"
 ONE_HISTORY_HINT = (
@@ -30,6 +56,15 @@ ONE_HISTORY_HINT = (
     "that had long been down."
 )
 _EMPTY = "an empty database"
+_MAX_RESTARTS_TRIED, _MAX_NAMED = 4, 10
+
+
+class NothingExactError(PermanentError):
+    """`damaged` names the members' databases that must not be used. `can_rescue` if they still have records."""
+
+    def __init__(self, reasons: str, damaged: tuple[str, ...], *, can_rescue: bool) -> None:
+        super().__init__(NOTHING_EXACT, f"no exact state can be built: {reasons}")
+        self.damaged, self.can_rescue = damaged, can_rescue
 
 
 @dataclass(frozen=True)
@@ -51,6 +86,14 @@ class Base:
         """Raises DamagedError."""
         return cls(name, read_head(source).revision, lambda: nullcontext(source), is_own)
 
+    @classmethod
+    def of_member(cls, name: str, source: PageSource) -> Self:
+        """Accept a damaged file too: the salvage names the damage, and may still use parts of it."""
+        try:
+            return cls.of(name, source, is_own=True)
+        except DamagedError:
+            return cls(name, 0, lambda: nullcontext(source), is_own=True)
+
 
 @dataclass(frozen=True)
 class Salvaged:
@@ -58,17 +101,19 @@ class Salvaged:
     pages: DatabasePages
 
 
-class _Candidate(NamedTuple):
-    member: str
-    log: MemberLog
-    run: Run
-    is_first: bool  # among the logs of its cluster
-
-
 class _Result(NamedTuple):
+    """`is_disputed` if other evidence contradicts it, without showing which side is right."""
+
     report: SalvageReport
     store: Store
-    is_of_first_log: bool
+    position: Position
+    candidate: Candidate | None = None
+    is_disputed: bool = False
+
+    @property
+    def rank(self) -> Position:
+        report = self.report
+        return replace(self.position, preference=(not self.is_disputed, not report.gap, not report.doubts))
 
 
 @contextmanager
@@ -79,55 +124,97 @@ def salvage(
     *,
     unused: Iterable[str] = (),
     may_be_mixed: bool = False,
+    sightings: Mapping[str, Position] | None = None,
+    best_effort: bool = False,
+    on_progress: OnProgress = lambda _step, _done: None,
 ) -> Iterator[Salvaged]:
     """Yield the newest state, whose pages can be read within the block. `logs` are by their members' names.
 
-    `unused` names what the caller could not read. If the files `may_be_mixed` with those from before a restore, a
-    database without a log must not contradict a replay. Raises PermanentError `salvage_impossible`.
+    `unused` names what the caller could not read, and `sightings` has the states that other files show. If the files
+    `may_be_mixed` with those from before a restore, a database without a log must not contradict a replay. With
+    `best_effort`, an inexact state is preferred to an older one. Raises PermanentError `salvage_impossible`.
     """
-    search = _Search(logs, work_dir, unused)
-    best: _Result | None = None
-    replays: list[SalvageReport] = []
-    with ExitStack() as kept:
-        for base in (*bases, *_empty_base(logs)):
-            if best and best.is_of_first_log and base.revision <= best.report.revision:
-                continue
-            with ExitStack() as stack:
-                result = search.attempt(base, stack)
-                replays += [result.report] if result and result.report.member else []
-                if result and (best is None or _merit(result) > _merit(best)):
-                    kept.close()
-                    kept.push(stack.pop_all())
-                    best = result
-        if best is None:
-            reasons = "; ".join(search.problems) or "there is no database that a log could continue"
-            raise PermanentError(NOTHING_EXACT, f"no exact state can be built: {reasons}")
-        if may_be_mixed and not best.report.member:
-            _require_same_history(best.report, replays, logs)
-        # A restored backup is tried both as itself and as the start of the restored cluster.
-        problems = (each for each in search.problems if not each.startswith(f"{best.report.base}: "))
-        report = best.report.model_copy(update={"unused": tuple(problems)})
-        if ahead := next((base for base in bases if base.revision > report.revision and not base.is_own), None):
-            gap = f"{ahead.name} is further, at revision {ahead.revision}, but no log continues it"
-            report = report.model_copy(update={"gap": gap})
+    problems = [*unused, *(f"the log of {name}: {each}" for name, log in logs.items() for each in log.problems)]
+    candidates = Candidates(logs, sightings or {})
+    with ExitStack() as stack:
+        search = _Search(candidates, [*bases, *_empty_base(logs)], work_dir, stack.enter_context(ExitStack()))
+        search.try_bases()
+        scan, damaged = Scan(), {}
+        for base in (each for each in bases if each.name in search.damaged):
+            with ExitStack() as opened, suppress(DamagedError):  # `problems` already names a copy that cannot be opened
+                source = opened.enter_context(base.open())
+                scan.add(source, partial(on_progress, f"scanning {base.name}"))
+                candidates.sightings.append((base.name, Position(scan.revision)))
+                if best_effort or not search.is_finished:
+                    damaged[base.name] = source
+                    stack.push(opened.pop_all())
+        search.try_remains(damaged)
+        problems += (f"{name}: {problem}" for name, problem in search.problems.items())
+        best = search.best
+        if best and may_be_mixed and best.candidate is None:
+            _require_same_history(best, search.replays, logs)
+        report = _final_report(best, candidates, problems, search.damaged | search.disputed) if best else None
+        if best_effort and scan.leaves and (report is None or report.gap):
+            rescued = _rescue(scan, damaged, candidates, problems, on_progress)
+            if report is None or rescued.report.revision > report.revision:
+                yield rescued
+                return
+        if best is None or report is None:
+            reasons = "; ".join(problems) or "there is no database that a log could continue"
+            raise NothingExactError(reasons, tuple(sorted(search.damaged)), can_rescue=bool(scan.leaves))
         yield Salvaged(report, best.store.pages())
 
 
-def _require_same_history(
-    unlinked: SalvageReport, replays: Iterable[SalvageReport], logs: Mapping[str, MemberLog]
-) -> None:
-    """No member can be ahead of a complete replay. And what is ahead of a restored cluster may precede the restore."""
+def _final_report(best: _Result, candidates: Candidates, problems: list[str], damaged: set[str]) -> SalvageReport:
+    report, seen = best.report, max((each.revision for _, each in candidates.sightings), default=0)
+    changes = {
+        "unused": tuple(each for each in problems if not each.startswith(f"{report.base}: ")),
+        "damaged": tuple(sorted(damaged - {report.base})),
+        "gap": "; ".join(filter(None, (report.gap, candidates.later_state(best.position)))),
+        "seen_revision": seen if seen > report.revision else 0,
+    }
+    return report.model_copy(update=changes)
+
+
+def _rescue(
+    scan: Scan, databases: dict[str, PageSource], candidates: Candidates, problems: list[str], on_progress: OnProgress
+) -> Salvaged:
+    first = next(iter(candidates.ranked), None)
+    writes = first.writes if first else Writes(Run(1))
+    rescue = Rescue(scan, writes, on_progress)
+    gaps = ["the state was pieced together from damaged files, and cannot be proved exact", writes.run.ending]
+    if rescue.log_revision < scan.revision:
+        gaps.append(f"no log is known to reach revision {scan.revision}, so later writes may be missing")
+    report = SalvageReport(
+        base=f"the surviving pages of {', '.join(databases)}",
+        base_revision=scan.revision,
+        revision=rescue.revision,
+        member=first.member if first else "",
+        first_index=writes.run.first,
+        last_index=writes.run.last,
+        gap="; ".join(filter(None, (*gaps, candidates.later_state(Position(rescue.revision, index=writes.run.last))))),
+        unused=tuple(problems),
+        damaged=tuple(databases),
+        is_inexact=True,
+        lost_revisions=tuple((each[0], each[-1]) for each in rescue.holes),
+        doubts=rescue.doubts,
+    )
+    return Salvaged(report, rescue.pages([*databases.values()]))
+
+
+def _require_same_history(best: _Result, replays: Iterable[SalvageReport], logs: Mapping[str, MemberLog]) -> None:
+    """A database that is ahead of a complete replay, or of a restored cluster, may precede a restore.
+
+    That is ruled out if it has the replay's last write: then the log has merely lost its end.
+    """
     for replay in replays:
-        if not replay.gap or logs[replay.member].is_restored:
+        log = logs[replay.member]
+        if (not replay.gap or log.is_restored) and not includes_last_put(best.store.base, log.runs[-1]):
             text = (
-                f"{unlinked.base} is at revision {unlinked.revision}, but the log of {replay.member} ends at "
+                f"{best.report.base} is at revision {best.report.revision}, but the log of {replay.member} ends at "
                 f"{replay.revision} and does not lead to it, so a restore may lie between them"
             )
             raise PermanentError(NOTHING_EXACT, text, hint=ONE_HISTORY_HINT)
-
-
-def _merit(result: _Result) -> tuple[int, bool]:
-    return result.report.revision, not result.report.gap
 
 
 def _empty_base(logs: Mapping[str, MemberLog]) -> Iterator[Base]:
@@ -143,123 +230,241 @@ def _is_from_scratch(log: MemberLog, run: Run) -> bool:
     return run.first == 1 and not log.is_restored and run.term(run.last) > 1
 
 
-def _require_first_entries(candidate: _Candidate, restored: RestoredCluster) -> None:
+def _require_first_entries(candidate: Candidate, restored: RestoredCluster) -> None:
     if f"{candidate.log.cluster_id:x}" != restored.cluster_id:
         raise UnprovenError("is not from the cluster that this restore created")
     if candidate.run.first != 1 or not candidate.log.is_restored:
         raise UnprovenError("does not reach back to this restore")
 
 
-def _ends_alike(one: Run, other: Run) -> bool:
-    """In Raft, logs whose last entries have the same index and term are equal."""
-    return (one.last, one.term(one.last), one.ending) == (other.last, other.term(other.last), other.ending)
-
-
 class _Search:
-    def __init__(self, logs: Mapping[str, MemberLog], work_dir: Path | None, unused: Iterable[str]) -> None:
-        self._logs, self._work_dir = logs, work_dir
-        self.problems = [
-            *unused,
-            *(f"the log of {name}: {each}" for name, log in logs.items() for each in log.problems),
-        ]
-        runs = [(name, log, run) for name, log in logs.items() for run in log.runs]
-        runs.sort(key=lambda each: (each[2].term(each[2].last), each[2].last, not each[2].ending), reverse=True)
-        firsts = {log.cluster_id: run for _, log, run in reversed(runs)}
-        self._candidates = [
-            _Candidate(name, log, run, _ends_alike(run, firsts[log.cluster_id])) for name, log, run in runs
-        ]
+    """Keeps the best exact result, whose files stay open in `kept`."""
 
-    def attempt(self, base: Base, stack: ExitStack) -> _Result | None:
+    def __init__(self, candidates: Candidates, bases: Sequence[Base], work_dir: Path | None, kept: ExitStack) -> None:
+        self._candidates, self._bases, self._work_dir, self._kept = candidates, bases, work_dir, kept
+        self.best: _Result | None = None
+        self.replays: list[SalvageReport] = []
+        self.problems: dict[str, str] = {}
+        self.damaged: set[str] = set()
+        self.disputed: set[str] = set()
+        self._is_outdated = False
+
+    @property
+    def is_finished(self) -> bool:
+        """Whether the first log has been replayed, so that no older base can get further."""
+        best = self.best
+        return bool(
+            best and best.candidate and not (best.candidate.outranked or best.is_disputed or best.report.doubts)
+        )
+
+    def try_bases(self) -> None:
+        for base in self._bases:
+            self._candidates.sightings.append((base.name, Position(base.revision)))
+            report = self.best.report if self.best and self.is_finished else None
+            # Without the logs of a majority, only a database can show that a later term replaced the last entries.
+            if report and 0 < base.revision <= ((report.gap and report.committed_revision) or report.revision):
+                continue
+            self._try(base)
+            if self._is_outdated:
+                self.best, self._is_outdated = None, False
+                self.try_bases()
+                return
+
+    def try_remains(self, databases: Mapping[str, PageSource]) -> None:
+        """Try what is left of damaged databases. It counts only if a log continues it."""
+        trees = []
+        for name, source in databases.items():
+            for number, commit in enumerate(commits(source)):
+                with suppress(DamagedError):  # `problems` already has the database
+                    if number and not self.is_finished:
+                        seen = self._candidates.position_of(commit)
+                        later = replace(seen, index=seen.index + 1)
+                        self._candidates.sightings.append((f"the last commit of {name}", later))
+                        self._try_remnant(f"the previous commit of {name}", commit)
+                    if not self.is_finished:
+                        trees.append((name, Tree(commit)))
+        for name, tree in trees:
+            if self.is_finished or not self._candidates.ranked:
+                return
+            with ExitStack() as stack, suppress(DamagedError):
+                file, before = stack.enter_context(TemporaryFile(dir=self._work_dir)), self.best
+                if write_patchwork(file, tree, [each for _, each in trees], self._candidates.ranked[0].writes):
+                    names = ", ".join(dict.fromkeys((name, *databases)))
+                    self._try_remnant(
+                        f"the intact pages of {names}", FileSource(file.fileno(), file.tell() - TRAILER_BYTES)
+                    )
+                if self.best is not before:
+                    self._kept.push(stack.pop_all())
+
+    def _try_remnant(self, name: str, source: PageSource) -> None:
+        with ExitStack() as stack, suppress(DamagedError, UnknownRequestError, UnprovenError):
+            base = Base.of(name, source, is_own=True)
+            unconfirmed = self._audit(source)
+            self._offer(_with_unconfirmed(self._replay_best(base, source, stack), unconfirmed), stack)
+
+    def _try(self, base: Base) -> None:
+        with ExitStack() as stack:
+            try:
+                source = stack.enter_context(base.open())
+                self._is_outdated = self._candidates.depose(base.name, source)
+                attempt = self._replay_own if base.is_own else self._replay_best
+                self._offer(attempt(base, source, stack), stack)
+            except UnprovenError as error:
+                self.problems[base.name] = str(error)
+            except (DamagedError, UnknownRequestError) as error:
+                self.problems[base.name] = f"it is damaged: {getattr(error, 'message', error)}"
+                if base.is_own:
+                    self.damaged.add(base.name)
+            except PermanentError as error:
+                self.problems[base.name] = f"it cannot be read: {error.message}"
+
+    def _offer(self, result: _Result, stack: ExitStack) -> None:
+        if result.candidate:
+            self.replays.append(result.report)
+        if self.best is None or newest((self.best, result), lambda each: each.rank) is result:
+            self._kept.close()
+            self._kept.push(stack.pop_all())
+            self.best = result
+
+    def _replay_own(self, base: Base, source: PageSource, stack: ExitStack) -> _Result:
+        position = self._candidates.position_of(source)
+        self._candidates.sightings.append((base.name, position))
+        unconfirmed = self._audit(source)
+        agreement = self._compare_with_others(base, source)
         try:
-            source = stack.enter_context(base.open())
-            if base.is_own:
-                read_summary(source, "0" * 64, source.size)
-            result, reason = self._replay_best(base, source, stack)
-            if result is None and base.is_own:
-                store = stack.enter_context(self._open_store(source))
-                store.finish()
-                gap = f"no log continues it, and etcd saves its last writes only in the log ({reason})"
-                report = SalvageReport(base=base.name, base_revision=store.revision, revision=store.revision, gap=gap)
-                return _Result(report, store, is_of_first_log=False)
-        except (DamagedError, UnknownRequestError) as error:
-            result, reason = None, f"it is damaged: {getattr(error, 'message', error)}"
-        except PermanentError as error:
-            result, reason = None, f"it cannot be read: {error.message}"
-        if result is None:
-            self.problems.append(f"{base.name}: {reason}")
-        return result
+            result = self._replay_best(base, source, stack)
+        except UnprovenError as error:
+            if position.revision <= 1:  # etcd replaces a lost file with an empty one
+                raise UnprovenError("it is empty") from error
+            store = stack.enter_context(self._open_store(source))
+            store.finish()
+            gap = f"no log continues it, and etcd saves its last writes only in the log ({error})"
+            report = SalvageReport(base=base.name, base_revision=store.revision, revision=store.revision, gap=gap)
+            result = _Result(report, store, position)
+        if any(agreement.values()):
+            return result
+        if agreement:
+            problem = self.problems[base.name] = f"it differs from {' and '.join(agreement)} at the same revision"
+            self.disputed.add(base.name)
+            changes = {"gap": f"{base.name} may be damaged: {problem}", "certain_revision": 1}
+            result = result._replace(report=result.report.model_copy(update=changes), is_disputed=True)
+        return _with_unconfirmed(result, unconfirmed)
+
+    def _audit(self, source: PageSource) -> Unconfirmed:
+        """Raises DamagedError."""
+        summary = read_summary(source, "0" * 64, source.size)
+        check_continuity(source)
+        history = self._candidates.position_of(source).history
+        for each in self._candidates.ranked:
+            if history in (0, each.log.cluster_id):
+                with suppress(UnprovenError):  # this log cannot judge it
+                    index = claimed_index(source, summary.head, each.run)
+                    return check_against_log(source, each.writes, index, is_restored=each.log.is_restored)
+        check_end(source)
+        for each in self._candidates.ranked:
+            if history == each.log.cluster_id and summary.head.consistent_index > each.run.last:
+                check_beyond_log(source, each.writes, summary.head.consistent_index)
+                break
+        return Unconfirmed(summary.live_keys)
+
+    def _compare_with_others(self, base: Base, source: PageSource) -> dict[str, bool]:
+        """Return whether each other member's sound database agrees, up to the first that does."""
+        agreement, history = {}, self._candidates.position_of(source).history
+        for other in (each for each in self._bases if each.is_own and each is not base):
+            with suppress(PermanentError), other.open() as theirs:  # an unreadable or damaged file has no vote
+                if self._candidates.position_of(theirs).history != history:
+                    continue
+                is_same = have_same_keys(source, theirs)
+                if is_same:
+                    return {other.name: True}
+                if is_same is not None:
+                    self._audit(theirs)
+                    agreement[other.name] = False
+        return agreement
 
     @contextmanager
     def _open_store(self, source: PageSource) -> Iterator[Store]:
         with TemporaryFile(dir=self._work_dir) as spool:
             yield Store(source, spool)
 
-    def _replay_best(self, base: Base, source: PageSource, stack: ExitStack) -> tuple[_Result | None, str]:
-        """Return the replay of the first log that continues the base, or else why the first log does not."""
-        head, reasons = read_head(source), []
-        for candidate in self._candidates:
+    def _replay_best(self, base: Base, source: PageSource, stack: ExitStack) -> _Result:
+        """Replay the first log that continues the base. Raises UnprovenError, which says why the best does not."""
+        reasons = []
+        for candidate in self._candidates.ranked:
             if base.name == _EMPTY and not _is_from_scratch(candidate.log, candidate.run):
                 continue
             try:
-                if base.restored:
-                    _require_first_entries(candidate, base.restored)
-                is_start = base.name == _EMPTY or base.restored
-                meeting = Meeting(0, 0) if is_start else find_meeting(source, head, candidate.run)
-                store = stack.enter_context(self._open_store(source))
-                if base.restored:
-                    store.restore(base.restored.revision)
-                if meeting.last:
-                    prepare(store, candidate.run, meeting)
-                return self._replay(base, store, candidate, meeting.last), ""
+                return self._replay(base, source, candidate, stack)
             except UnprovenError as error:
                 reasons.append(f"the log of {candidate.member} {error}")
-        return None, reasons[0] if reasons else "no log has a readable entry"
+        raise UnprovenError(reasons[0] if reasons else "no log has a readable entry")
 
-    def _replay(self, base: Base, store: Store, candidate: _Candidate, after: int) -> _Result:
+    def _replay(self, base: Base, source: PageSource, candidate: Candidate, stack: ExitStack) -> _Result:
         run = candidate.run
+        if base.restored:
+            _require_first_entries(candidate, base.restored)
+        is_start = base.name == _EMPTY or base.restored
+        meeting = Meeting(0, 0) if is_start else find_meeting(source, read_head(source), run)
         # A newer leader may have replaced the other logs' uncommitted entries.
-        last, gap = run.last if candidate.is_first else max(min(run.last, run.committed), after), run.ending
-        for index in range(after + 1, last + 1):
-            try:
-                request = run.request(index)
-                if base.name == _EMPTY and _expects_older_data(store, request):
-                    raise UnprovenError(f"expects older data in entry {index}")
-                store.apply(request)
-            except UnknownRequestError as error:
-                last, gap = index - 1, f"entry {index} is {error}, which Holdfast cannot replay"
-                break
+        last = min(run.last, run.committed) if candidate.outranked else run.last
+
+        def attempt(twice: range) -> tuple[Store, Playback]:
+            store = stack.enter_context(self._open_store(source))
+            if base.restored:
+                store.restore(base.restored.revision)
+            if meeting.last:
+                prepare(store, run, meeting)
+            if store.saves_index_late and not base.is_own:
+                recall_alarms(store, run, meeting.last)
+            played = play(store, run, range(meeting.last + 1, last + 1), twice=twice)
+            store.finish()
+            return store, played
+
+        store, played = _likeliest(attempt)
+        if base.name == _EMPTY and played.unreached:  # as after a hidden restore
+            raise UnprovenError(f"expects older data in entry {played.unreached[0]}")
         if base.restored and store.revision == base.restored.revision:  # no record would carry a bumped revision
             raise UnprovenError("has no write since this restore")
-        store.finish()
+        if candidate.outranked and is_merged(store.head) and meeting.last > last:
+            raise UnprovenError("has entries in this base that the cluster may have discarded")
+        certain, doubt = played.doubt()
+        gap = (
+            played.stop
+            or run.ending
+            or candidate.outranked
+            or self._candidates.lack_of_majority(candidate, store.members)
+        )
         report = SalvageReport(
             base=base.name,
             base_revision=base.restored.revision if base.restored else store.head.revision,
             revision=store.revision,
             member=candidate.member,
-            first_index=after + 1,
-            last_index=last,
-            gap=gap or self._doubt(candidate, store.members),
+            first_index=meeting.last + 1,
+            last_index=played.last,
+            gap="; ".join(filter(None, (doubt, gap))),
+            certain_revision=certain,
+            committed_revision=played.committed_revision if played.committed_revision < store.revision else 0,
         )
-        return _Result(report, store, candidate.is_first)
-
-    def _doubt(self, candidate: _Candidate, members: set[bytes]) -> str:
-        cluster = candidate.log.cluster_id
-        if not candidate.is_first:
-            first = next(each for each in self._candidates if each.log.cluster_id == cluster)
-            return f"the log of {first.member} goes on to entry {first.run.last}, but no base is known to precede it"
-        whole = {b"%x" % log.member_id for log in self._logs.values() if log.cluster_id == cluster and log.is_whole}
-        # A removed member's log proves nothing. But a restore gives all members ids that its base does not have.
-        is_listed = bool(members) and not (candidate.log.is_restored and whole.isdisjoint(members))
-        count = len(whole & members if is_listed else whole)
-        if 2 * count <= len(members):
-            return f"only {count} of {len(members)} members' logs could be read to their end, which is not a majority"
-        return ""
+        if is_merged(store.head) and not base.is_own and meeting.last > run.committed:  # an earlier replay's result
+            report = report.model_copy(update={"committed_revision": base.revision})
+        position = Position(store.revision, candidate.log.cluster_id, run.term(played.last), played.last)
+        return _Result(report, store, position, candidate, is_disputed=bool(doubt))
 
 
-def _expects_older_data(store: Store, request: Request) -> bool:
-    """Return whether a client knew a revision that the log has not reached, as it would after a hidden restore."""
-    comparisons = request.comparisons if isinstance(request, Transaction) else ()
-    return any(
-        each.target == MODIFIED and isinstance(each.operand, int) and each.operand > store.revision
-        for each in comparisons
+def _likeliest(attempt: Callable[[range], tuple[Store, Playback]]) -> tuple[Store, Playback]:
+    """If clients contradict the plain replay, look for a restart of etcd that explains what they saw."""
+    store, played = attempt(range(0))
+    suspects = [each for each in played.ambiguous if played.unreached and each.start < played.unreached[0]]
+    for twice in reversed(suspects[-_MAX_RESTARTS_TRIED:]):
+        other, repeated = attempt(twice)
+        if repeated.unreached is None:
+            return other, replace(repeated, ambiguous=played.ambiguous)
+    return store, played
+
+
+def _with_unconfirmed(result: _Result, unconfirmed: Unconfirmed) -> _Result:
+    names = tuple(map(object_name, unconfirmed.blank[:_MAX_NAMED]))
+    doubts = (KeyDoubt(kind="damaged", count=len(unconfirmed.blank), objects=names),) if names else ()
+    return result._replace(
+        report=result.report.model_copy(update={"unchecked_keys": unconfirmed.keys, "doubts": doubts})
     )

@@ -64,7 +64,7 @@ class Store:
     """
 
     def __init__(self, base: PageSource, spool: BinaryIO) -> None:
-        self._base, self._spool, self._spooled = base, spool.fileno(), 0
+        self.base, self._spool, self._spooled = base, spool.fileno(), 0
         self.head, compaction = read_head_and_compaction(base)
         self.revision, self._compacted = self.head.revision, compaction.latest
         bolt = BoltFile(base)
@@ -92,6 +92,16 @@ class Store:
                     self._locations[key] = self._write(record) if page is None else _location(page + start, record)
                     if lease := lease_of(record):
                         self._attached[lease].add(key)
+
+    @property
+    def has_alarm(self) -> bool:
+        return bool(self._alarms)
+
+    @property
+    def saves_index_late(self) -> bool:
+        """Whether the cluster is older than etcd 3.5; see playback.py."""
+        version = self._cluster.get(b"clusterVersion") or self.head.cluster_version.encode()
+        return version.startswith((b"3.1.", b"3.2.", b"3.3.", b"3.4."))  # any new cluster starts as 3.0
 
     def restore(self, revision: int) -> None:
         """Do what `etcdutl snapshot restore` does: forget the members, and bump the revision if that is higher."""
@@ -237,7 +247,7 @@ class Store:
 
     def _read(self, location: int) -> bytes:
         offset, length = divmod(abs(location), 1 << _LENGTH_BITS)
-        return os.pread(self._spool, length, offset) if location < 0 else self._base.read(offset, length)
+        return os.pread(self._spool, length, offset) if location < 0 else self.base.read(offset, length)
 
     def _newest_first(self) -> Iterator[Event]:
         end = self._spooled
@@ -255,9 +265,9 @@ class Store:
     def pages(self) -> DatabasePages:
         """Return the database, compacted up to its revision and without alarms."""
         leases = {lease.to_bytes(8): record for lease, record in self.leases.items()}
-        records = merged_records(self._base, self._newest_first(), self.revision, bumped_to=self._bumped_to)
+        records = merged_records(self.base, self._newest_first(), self.revision, bumped_to=self._bumped_to)
         added = {b"lease": leases, b"cluster": self._cluster}
-        return DatabasePages(records, revision=self.revision, base=self._base, added=added)
+        return DatabasePages(records, revision=self.revision, base=self.base, added=added)
 
 
 def _location(offset: int, record: bytes) -> int:
