@@ -265,6 +265,21 @@ def test_bundle_is_installed_and_replaced_files_are_kept(
     assert sorted(path.name for path in node.keep.iterdir()) == ["brought", "old-files"]
 
 
+def test_with_the_nodes_own_data_only_missing_files_are_installed(node: RestoreNode, store: ObjectStore) -> None:
+    bundle = Bundle(node)
+    url, values = bundle.make(store)
+    bundle.prepare_node()
+    before = bundle.file_contents()
+    node.run_ok("fetch_bundle", url, **values)
+    for _ in range(2):
+        node.run_ok("swap_files", only_missing="1")
+    changed = {name for name, content in bundle.file_contents().items() if before.get(name) != content}
+    dangling = "kubernetes/kubelet.conf"
+    assert changed == {"kubernetes/pki/etcd/ca.crt", "kubernetes/my file.conf", "manifests/kube-vip.yaml", dangling}
+    node.run_ok("put_files_back")
+    assert bundle.file_contents() == before
+
+
 def test_rollback_restores_the_original_files(node: RestoreNode, store: ObjectStore) -> None:
     bundle = Bundle(node)
     url, values = bundle.make(store)

@@ -30,6 +30,7 @@ class RestoreSource(Model):
     left_out: tuple[str, ...] = ()  # the unreachable nodes, without which the cluster is restored
     # What the members' logs showed, if they lead to this revision.
     salvage: SalvageReport | None = Field(default=None, exclude_if=lambda value: value is None)
+    keeps_files: bool = Field(default=False, exclude_if=lambda value: not value)  # only missing files are restored
 
     @property
     def is_own_data(self) -> bool:
@@ -47,6 +48,8 @@ class NodeCopy(Model):
     is_unread: bool = False  # the upload failed, so the database may well be sound
     is_damaged: bool = False  # as its verification found
     is_log: bool = False  # it is the node's write-ahead log instead, which has no revision but 0
+    reported_revision: int = 0  # as the node reported it before the upload; 0 if it is unknown
+    history: int = 0  # numbers the histories, if the members' logs have diverged
 
     @property
     def backup_id(self) -> str:
@@ -76,6 +79,8 @@ class SourceSearch(Model):
     replaying_since: Utc | None = None
     salvage: SalvageReport | None = None
     notes: tuple[str, ...] = ()  # what kept logs from being replayed
+    replays: int = 0  # those that have ended; each history needs its own
+    has_unread_logs: bool = False  # a log that may be sound could not be uploaded or replayed
     is_split: bool = False  # the members have diverged, so every copy is kept
     verifying_since: Utc | None = None
     attempt: int = 1  # counts the verifications, each of which needs its own run id

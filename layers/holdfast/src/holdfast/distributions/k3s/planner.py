@@ -196,6 +196,7 @@ class K3sPlanner(RestoreOnlyPlanner):
                 compression=manifest.snapshot.compression,
                 revision=manifest.database.revision,
                 bump=0,
+                keeps_files=backup.keeps_files,
             ),
             product=self.product,
             data=product_data_dir(first.etcd),

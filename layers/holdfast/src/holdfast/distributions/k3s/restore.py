@@ -225,12 +225,13 @@ def _put_aside(task: ServerTask) -> RestoreStep:
 
 
 def put_files(task: ServerTask) -> RestoreStep:
+    values = {"only_missing": "1"} if task.restore.keeps_files else {}
     return RestoreStep(
         name="put-files",
         phase="Restore",
         title="Install the server token, configuration, service files and manifests on the new servers",
         script="k3s/put_files",
-        commands=tuple(task.command(node) for node in task.servers),
+        commands=tuple(task.command(node, **values) for node in task.servers),
         timeout_s=2 * TIMEOUT_MARGIN_S,
         done_when="the bundle's files are in place",
     )

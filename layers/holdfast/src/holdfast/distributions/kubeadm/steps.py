@@ -87,10 +87,12 @@ def stop_etcd(run_id: str, nodes: Nodes) -> list[RestoreStep | None]:
     return [unless_empty(step), unless_empty(unit)]
 
 
-def swap_files(run_id: str, nodes: Nodes) -> RestoreStep | None:
+def swap_files(run_id: str, nodes: Nodes, *, only_missing: bool = False) -> RestoreStep | None:
     def command(node: TaskNode) -> NodeCommand:
         pod_values = values.pods(run_id, node, {file.container for file in node.desired_pods}, starting=True)
         manifest_values = {"manifests": node.static_pod_dir, "aside": pod_values["aside"], "pods": pod_values["pods"]}
+        if only_missing:
+            manifest_values["only_missing"] = "1"
         return node_command(node, data_paths(run_id, node), manifest_values)
 
     return unless_empty(

@@ -231,9 +231,9 @@ def _with_scope(
     files = (backup.manifest.emergency and newest_with_files(services, spec)) or backup
     needs_bundle = distribution_of(spec.driver).snapshot_includes_bundle and bool(source and source.is_own_data)
     if source:
-        request = request.model_copy(
-            update={"mode": choose_mode(planner_of(spec.driver), observed, backup, files, request)}
-        )
+        mode = choose_mode(planner_of(spec.driver), observed, backup, files, request)
+        source = source.model_copy(update={"keeps_files": source.is_own_data and mode != request.mode})
+        request = request.model_copy(update={"mode": mode})
         files_from = files.manifest.backup_id if request.mode in FILE_RESTORING_MODES else None
         source = source.model_copy(update={"files_from": files_from, "left_out": nodes_to_leave_out(observed, files)})
         spec = without_nodes(spec, source.left_out)

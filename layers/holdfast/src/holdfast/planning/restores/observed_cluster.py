@@ -44,6 +44,11 @@ class ChosenBackup:
         """Whether this run has just saved it from the nodes."""
         return self.source is not None and self.source.is_own_data
 
+    @property
+    def keeps_files(self) -> bool:
+        """Whether the bundles supply only the files that are missing. The others may be newer, like the data."""
+        return self.source is not None and self.source.keeps_files
+
     def bundle_of(self, node: str) -> SecretsBundle | None:
         return next((bundle for bundle in self.manifest.bundles if bundle.node == node), None)
 
@@ -119,6 +124,9 @@ def survey_after_restore(mode: RestoreMode, survey: NodeSurvey, backup: ChosenBa
     before = backup.survey_of(survey.node)
     if mode not in ("full", "new-hosts") or before is None:
         return _with_peer_urls(survey, survey)
+    if backup.keeps_files:
+        kept = {"etcd": survey.etcd or before.etcd, "apiserver": survey.apiserver or before.apiserver}
+        before = before.model_copy(update=kept)
     return with_restored_layout(survey, before)
 
 

@@ -146,6 +146,8 @@ def check_encryption_keys(observed: ObservedCluster, backup: ChosenBackup, reque
             continue
         bundle = backup.bundle_of(survey.node) if request.mode in FILE_RESTORING_MODES else None
         facts = observed.facts.get(survey.node)
+        if backup.keeps_files and facts and facts.encryption_keys:
+            bundle = None
         available = bundle.encryption_keys if bundle else facts.encryption_keys if facts else ()
         missing = missing_keys(needed, available)
         if bundle and not bundle.lists_all_keys:
@@ -195,7 +197,7 @@ def check_certificates(
         bundle = backup.bundle_of(survey.node) if request.mode in FILE_RESTORING_MODES else None
         if bundle:
             bundles.append(bundle)
-        elif facts := observed.facts.get(survey.node):
+        if (backup.keeps_files or not bundle) and (facts := observed.facts.get(survey.node)):
             expiries |= {f"{survey.node}: {path}": float(expiry) for path, expiry in facts.certificates}
     yield from check_expiries(expiries, now, driver.renewal_hint)
     yield from check_bundled_certificates(driver, observed, backup, bundles, now)

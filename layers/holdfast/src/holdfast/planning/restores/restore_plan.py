@@ -61,6 +61,7 @@ def plan_restore(
         bump=bump,
         needs_space=needs_space(backup, quota),
         quota=quota,
+        keeps_files=backup.keeps_files,
     )
     return plan_from_backup(
         spec,

@@ -84,6 +84,7 @@ class RestoreTask:
     bump: int
     needs_space: bool = False
     quota: int = 0
+    keeps_files: bool = False  # the bundles supply only the files that are missing
 
 
 @dataclass(frozen=True)

@@ -1,7 +1,8 @@
 # shellcheck shell=sh disable=SC2034,SC2154 # the caller sets the variables
 # Install the bundle's token, node password, configuration, service and manifests on a new server. Replaced files are
 # kept in $keep/old-files. Skips keys and certificates, which come from the database, and files that belong to packages.
-# Variables: product, data, unit, keep, data_dir.
+# Variables: product, data, unit, keep, data_dir. With only_missing, a server that had etcd data keeps its own files,
+# except for the token: check_server.sh has matched the bundle's with the snapshot.
 keep_dir
 tree=$keep/files/tree
 [ -d "$tree" ] || give_up restore_bundle_missing "$keep/files does not exist"
@@ -12,6 +13,9 @@ mkdir -p "$keep/old-files"
 	!/^\.(\/usr)?\/lib\// { print substr($0, 2) }
 ' >"$keep/to-put" || give_up restore_disk_full "cannot write to $keep"
 while IFS= read -r path; do
+	if [ -n "${only_missing:-}" ] && [ -d "$keep/old/member" ] && [ -s "$path" ] && [ "$path" != "$data/server/token" ]; then
+		continue
+	fi
 	mkdir -p "${path%/*}"
 	put_file "$tree$path" "$path" "$keep/old-files$path"
 done <"$keep/to-put"
