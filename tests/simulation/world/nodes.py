@@ -81,6 +81,7 @@ class Nodes(MemoryTransport):
         self.readable_files: set[str] = set()  # the hosts whose database file survives a crash
         self.readable_logs: set[str] = set()  # the same for the write-ahead log
         self.damaged_files: set[str] = set()  # those of `readable_files` whose file is there, but damaged
+        self.full_disks: set[str] = set()  # the hosts that have no room for a copy of their data
         self._rebuilt: dict[str, Etcd] = {}
         self._surveys: dict[str, dict[str, str]] = {}
 
@@ -157,6 +158,8 @@ class Nodes(MemoryTransport):
     def _snapshot(self, host: Host, command: Command) -> CommandResult:
         if host.data is None or not (host.runs(ETCD) or "database_file" in command.values):
             raise ScriptError("etcd_unreachable")
+        if host.name in self.full_disks:
+            raise ScriptError("node_disk_short")
         command = replace(command, values={"member_id": "0", **command.values})
         member = {"member_id": f"{host.data.member_id(host.name):x}"}
         is_log = command.values.get("database_file", "").endswith("/wal")
@@ -284,6 +287,8 @@ class Nodes(MemoryTransport):
         if folder.bundle_keys is None:
             raise ScriptError("restore_bundle_missing")
         self._report("swap_files", values)
+        if values.get("only_missing") and host.encryption_keys:
+            return {"files": 7, "kept": 0}
         folder.old_keys, host.encryption_keys = folder.old_keys or host.encryption_keys, folder.bundle_keys
         return {"files": 7, "kept": 7}
 

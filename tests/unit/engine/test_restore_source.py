@@ -185,3 +185,32 @@ def test_writes_that_were_stored_since_the_plan_call_for_a_new_one(tmp_path: Pat
         assert "has run since" in str(life.approve(run).error)
         life.restore()
         assert life.has(work)
+
+
+@pytest.mark.parametrize("lags", [True, False])
+def test_a_file_that_cannot_be_uploaded_needs_the_override_only_if_it_may_be_newer(
+    life: ClusterLife, lags: bool
+) -> None:
+    old = deepcopy(life.cluster.etcd)
+    life.create("configmaps/work", 3)
+    if lags:
+        life.cluster.hosts["n3"].data = old
+    life.world.nodes.full_disks = {"n1", "n2"}
+    crash(life)
+    if lags:
+        assert refusal(life) == "no_emergency_snapshot"
+    assert planned_source(life, life.request(*["--allow", "no_emergency_snapshot"] * lags)).node == "n3"
+
+
+@pytest.mark.parametrize("full", [{"n1"}, {"n1", "n2"}, {"n1", "n2", "n3"}])
+def test_logs_that_cannot_be_uploaded_need_the_override_unless_a_majority_is_left(
+    life: ClusterLife, full: set[str]
+) -> None:
+    work, nodes = life.create("configmaps/work", 3), life.world.nodes
+    nodes.readable_files, nodes.readable_logs, nodes.full_disks = set(), set(life.cluster.hosts), full
+    crash(life)
+    if len(full) > 1:
+        assert refusal(life) == "no_emergency_snapshot"
+    else:
+        life.restore()
+        assert life.has(work)

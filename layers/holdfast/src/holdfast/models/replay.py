@@ -15,6 +15,7 @@ class ReplayBase(Model):
     is_own: bool = False  # a copy of a member's file
     point: RecoveryPoint | None = None
     restored: RestoredCluster | None = None  # that cluster's log continues the database from its first entry
+    node: str = ""  # whose file it is
 
 
 class ReplayRequest(Model):

@@ -198,6 +198,8 @@ class BackupState(Model):
     wrapped_key: str = Field(default="", exclude_if=lambda value: not value)
     # A replay ends after Snapshot, with `salvage` or `refusal`. It has no `snapshot` if a member's file is as new.
     replay: ReplayRequest | None = Field(default=None, exclude_if=lambda value: value is None)
+    # The nodes whose logs have another history, and need a replay of their own.
+    diverged: tuple[str, ...] = Field(default=(), exclude_if=lambda value: not value)
     salvage: SalvageReport | None = Field(default=None, exclude_if=lambda value: value is None)
 
 

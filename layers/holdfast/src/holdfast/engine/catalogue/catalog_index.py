@@ -201,6 +201,9 @@ def _verified_entry(manifest: Manifest, report: VerificationReport) -> BackupEnt
         # A listing through the API is not the database of any revision.
         "revision": 0 if manifest.listing else database.head.revision,
     }
+    # A replay is made for a plan that may be declined. The cluster can then still discard its uncommitted entries.
+    if manifest.salvage and manifest.salvage.committed_revision:
+        figures["revision"] = manifest.salvage.committed_revision
     return _sealed_entry(manifest).model_copy(update={"state": "verified", **figures})
 
 

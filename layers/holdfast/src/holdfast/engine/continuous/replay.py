@@ -22,11 +22,13 @@ from holdfast.engine.optional_services import pin_storage
 from holdfast.engine.services import Services
 from holdfast.errors import PermanentError
 from holdfast.etcd.format.source import PageSource
+from holdfast.etcd.wal.alignment import split_histories
 from holdfast.etcd.wal.log import MemberLog
-from holdfast.etcd.wal.salvage import Base, salvage
+from holdfast.etcd.wal.salvage import Base, NothingExactError, salvage
 from holdfast.models.backup import SnapshotObject
 from holdfast.models.replay import ReplayBase, ReplayRequest
 from holdfast.models.run import BackupState, ErrorInfo
+from holdfast.models.salvage import SalvageReport
 from holdfast.planning.backups.parts import part_size
 from holdfast.planning.naming import SNAPSHOT, backup_key, backup_prefix
 
@@ -56,12 +58,19 @@ def _replay(services: Services, state: BackupState, request: ReplayRequest, work
                 logs[node] = _read_log(services, archive, stack, work_dir)
             except PermanentError as error:
                 unused.append(f"the log of {node}: {error.message}")
+        diverged = tuple(node for history in split_histories(logs)[1:] for node in history)
+        logs = {node: log for node, log in logs.items() if node not in diverged}
         bases = [
             Base(each.name, each.revision, partial(_open_base, services, each, work_dir), each.is_own, each.restored)
             for each in request.bases
+            if each.node not in diverged
         ]
-        salvaged = stack.enter_context(salvage(logs, bases, work_dir, unused=unused))
-        report = salvaged.report
+        try:
+            salvaged = stack.enter_context(salvage(logs, bases, work_dir, unused=unused))
+        except NothingExactError as error:
+            report = SalvageReport(base="", base_revision=0, revision=0, damaged=error.damaged)
+            return state.model_copy(update={"salvage": report, "diverged": diverged, "refusal": ErrorInfo.of(error)})
+        state, report = state.model_copy(update={"diverged": diverged}), salvaged.report
         if any(each.is_own and (each.name, each.revision) == (report.base, report.revision) for each in bases):
             return state.model_copy(update={"salvage": report})
         packed = PackedDatabase(salvaged.pages, stack.enter_context(TemporaryFile(dir=work_dir)))

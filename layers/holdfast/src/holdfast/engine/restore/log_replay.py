@@ -1,6 +1,6 @@
 """Have the write-ahead logs that a source search has uploaded replayed, by a run of the backup state machine.
 
-The result joins the copies of the nodes' databases. Whatever goes wrong here only becomes a note in the plan.
+The result joins the copies of the nodes' databases. If the logs have diverged, each history gets its own run.
 """
 
 from collections.abc import Iterator, Sequence
@@ -23,7 +23,7 @@ from holdfast.models.base import is_merged
 from holdfast.models.continuous import RecoveryTarget
 from holdfast.models.replay import ReplayBase, ReplayRequest
 from holdfast.models.restore import ChangeRun
-from holdfast.models.restore_source import SourceSearch
+from holdfast.models.restore_source import NodeCopy, SourceSearch
 from holdfast.models.run import BackupRequest, BackupState
 from holdfast.models.salvage import RestoredCluster
 from holdfast.planning.lifecycle.standing import Standing
@@ -42,7 +42,8 @@ def is_running(view: ExecutionView | None, waited: timedelta) -> bool:
 
 def poll_replay(services: Services, run: ChangeRun, search: SourceSearch) -> SourceSearch:
     """Poll once. The returned search has no `logs` once the replay has ended."""
-    name, now = run_id(run.cluster_id, backup_id(run.started_at, "manual", f"{run.run_id} replay")), services.clock()
+    seed = f"{run.run_id} replay {search.replays or ''}".rstrip()
+    name, now = run_id(run.cluster_id, backup_id(run.started_at, "manual", seed)), services.clock()
     logs = {each.node: each.state.snapshot for each in search.logs if each.state.snapshot}
     if not logs:
         return _ended(search)
@@ -55,11 +56,36 @@ def poll_replay(services: Services, run: ChangeRun, search: SourceSearch) -> Sou
     if is_running(view, now - (search.replaying_since or now)):
         return search.model_copy(update={"replaying_since": search.replaying_since or now})
     if view is None or view.status != "SUCCEEDED":
+        search = search.model_copy(update={"has_unread_logs": True})
         return _ended(search, f"the logs were not replayed: {name} failed ({view.error if view else 'run_unknown'})")
     state = BackupState.model_validate_json(view.output)
+    copies = tuple(_after_replay(each, state) for each in search.copies)
+    diverged = tuple(_after_replay(each, state) for each in search.logs if each.node in state.diverged)
+    search = _with_result(services, run, search.model_copy(update={"copies": copies}), state)
+    return search.model_copy(update={"logs": diverged, "replays": search.replays + 1, "replaying_since": None})
+
+
+def _after_replay(copy: NodeCopy, state: BackupState) -> NodeCopy:
+    if copy.node in state.diverged:
+        return copy.model_copy(update={"history": copy.history + 1})
+    if state.salvage and _base_name(copy) in state.salvage.damaged:
+        return copy.model_copy(update={"problem": "has a damaged database", "is_damaged": True})
+    return copy
+
+
+def _base_name(copy: NodeCopy) -> str:
+    return f"the database of {copy.node}"
+
+
+def _with_result(services: Services, run: ChangeRun, search: SourceSearch, state: BackupState) -> SourceSearch:
     report = state.salvage
-    if report is None:
-        return _ended(search, f"the logs were not replayed: {state.refusal.message if state.refusal else name}")
+    if report is None or state.refusal:
+        # Only a database that could be read can show that its member is behind what is stored.
+        if report is None or any(each.is_damaged or each.revision is None for each in search.copies):
+            search = search.model_copy(update={"has_unread_logs": True})
+        return _ended(
+            search, f"the logs were not replayed: {state.refusal.message if state.refusal else state.skipped}"
+        )
     search = search.model_copy(update={"salvage": report})
     log = next((each for each in search.logs if each.node == report.member), None)
     if state.snapshot is None or log is None:
@@ -72,23 +98,26 @@ def poll_replay(services: Services, run: ChangeRun, search: SourceSearch) -> Sou
 
 def _ended(search: SourceSearch, *notes: str) -> SourceSearch:
     unread = (f"{each.node} {each.problem}" for each in search.logs if each.problem)
-    return search.model_copy(update={"logs": (), "notes": (*unread, *notes)})
+    has_unread = search.has_unread_logs or any(each.is_unread for each in search.logs)
+    return search.model_copy(
+        update={"logs": (), "notes": (*search.notes, *unread, *notes), "has_unread_logs": has_unread}
+    )
 
 
 def _bases(services: Services, run: ChangeRun, search: SourceSearch) -> tuple[ReplayBase, ...]:
     own = (
         ReplayBase(
-            name=f"the database of {each.node}", revision=each.revision, snapshot=each.state.snapshot, is_own=True
+            name=_base_name(each), revision=each.revision, snapshot=each.state.snapshot, is_own=True, node=each.node
         )
         for each in search.copies
-        if each.revision and each.state.snapshot and not each.problem
+        if each.revision and each.state.snapshot and not each.problem and each.history == search.replays
     )
     ranked = read_standings(services.reader, run.cluster_id, services.clock(), drills=False)
     usable = [
         each for each in ranked if each.is_usable and not (each.has("undone") or (each.loss and each.loss.is_wipe))
     ]
     backups = (
-        ReplayBase(name=f"backup {each.backup_id}", revision=each.database.revision, snapshot=each.snapshot)
+        ReplayBase(name=f"backup {each.backup_id}", revision=_committed_revision(each), snapshot=each.snapshot)
         for each in _newest_of_each_kind(_trusted(services, usable))
     )
     newest_first = sorted(own, key=lambda base: -base.revision)
@@ -96,6 +125,10 @@ def _bases(services: Services, run: ChangeRun, search: SourceSearch) -> tuple[Re
     # A member's file has no checksum. Where one is visibly damaged, another may be so inside a value.
     is_suspect = any(each.problem and each.revision is None and not each.is_unread for each in search.copies)
     return (*stored, *newest_first) if is_suspect else (*newest_first, *stored)
+
+
+def _committed_revision(backup: Manifest) -> int:
+    return (backup.salvage and backup.salvage.committed_revision) or backup.database.revision
 
 
 def _newest_of_each_kind(backups: Iterator[Manifest]) -> Iterator[Manifest]:

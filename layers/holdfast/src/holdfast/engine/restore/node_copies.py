@@ -27,7 +27,7 @@ from holdfast.planning.backups.backup_plan import plan_backup
 from holdfast.planning.backups.parts import node_part_size
 from holdfast.planning.naming import backup_id, run_id
 from holdfast.planning.restores.observed_cluster import ObservedCluster
-from holdfast.planning.restores.source_choice import NodeData
+from holdfast.planning.restores.source_choice import NodeData, reported_state
 from holdfast.transports.base import Transport
 
 
@@ -52,7 +52,15 @@ def begin_copies(
         backup = _plan_copy(services, spec, run, observed, data)
         body = _CopyPlans(backup=backup, plan=plan).model_dump_json(indent=2).encode()
         state = emergency.begin_separate(services, run, backup, body, emergency.COPY)
-        copies.append(NodeCopy(node=data.node, is_running=data.status is not None, state=state, is_log=data.is_log))
+        copies.append(
+            NodeCopy(
+                node=data.node,
+                is_running=data.status is not None,
+                state=state,
+                is_log=data.is_log,
+                reported_revision=reported_state(observed, data)[0],
+            )
+        )
     return tuple(copies)
 
 
@@ -119,7 +127,8 @@ def _poll(services: Services, transport: Transport, run: ChangeRun, copy: NodeCo
             raise
         emergency.abandon_later(services, copy.state)
         if copy.is_log:
-            return copy.model_copy(update={"problem": f"has a log that could not be read: {error.message}"})
+            problem = f"has a log that could not be read: {error.message}"
+            return copy.model_copy(update={"problem": problem, "is_unread": not emergency.is_damage(error)})
         if emergency.is_damage(error):
             return copy.model_copy(
                 update={"problem": f"has a damaged database ({plan.member.endpoint}): {error.message}"}
@@ -156,7 +165,13 @@ def replayed_copy(services: Services, run: ChangeRun, log: NodeCopy, state: Back
     emergency.begin_separate(
         services, run, plan, _CopyPlans(backup=plan).model_dump_json(indent=2).encode(), emergency.COPY
     )
-    return NodeCopy(node=log.node, is_running=False, state=state.model_copy(update={"replay": None}), revision=revision)
+    return NodeCopy(
+        node=log.node,
+        is_running=False,
+        state=state.model_copy(update={"replay": None}),
+        revision=revision,
+        history=log.history,
+    )
 
 
 def waiting_plan(services: Services, run: ChangeRun, copy: NodeCopy) -> RestorePlan:

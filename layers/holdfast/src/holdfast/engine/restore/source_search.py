@@ -39,9 +39,12 @@ from holdfast.planning.restores.source_choice import (
     data_on_nodes,
     history_problem,
     logs_on_nodes,
+    may_pass_over_newer_data,
     newest_copy,
+    other_histories,
     predict_source,
     reads_nodes,
+    salvage_of,
     standing_problem,
     stored_alternative,
     without_own_data,
@@ -100,6 +103,8 @@ def poll_source(
         waited = services.clock() - (search.replaying_since or services.clock())
         return _wait(services, run, search, REPLAYING, wait_in_restore(waited.total_seconds()) if search.logs else 1)
     best = newest_copy([each for each in search.copies if not each.problem])
+    if may_pass_over_newer_data(search, best) and "no_emergency_snapshot" not in request.allow:
+        raise _newer_data_error(search, best)
     if best is None:
         return _fall_back(services, request, run, search)
     return _poll_verification(services, request, run, search, best)
@@ -199,14 +204,17 @@ def _rejected(search: SourceSearch) -> tuple[str, ...]:
     return (*(f"{each.node} {each.problem}" for each in search.copies if each.problem), *search.notes)
 
 
+def _newer_data_error(search: SourceSearch, best: NodeCopy | None) -> RefusedError:
+    chosen = f"the copy from {best.node}" if best else "any backup"
+    return RefusedError(
+        "no_emergency_snapshot",
+        f"the nodes may have newer data than {chosen}: {'; '.join(_rejected(search))}",
+        hint="Fix the cause and start the restore again, or copy the members' data folders and run holdfast snapshot "
+        "salvage on them. To give that data up: --allow no_emergency_snapshot.",
+    )
+
+
 def _fall_back(services: Services, request: ChangeRequest, run: ChangeRun, search: SourceSearch) -> RestoreSource:
-    """Choose what is stored, unless that could discard sound data which merely failed to upload."""
-    if any(each.is_unread for each in search.copies) and "no_emergency_snapshot" not in request.allow:
-        raise RefusedError(
-            "no_emergency_snapshot",
-            f"the nodes may have newer data than any backup: {'; '.join(_rejected(search))}",
-            hint="Fix the cause, and start the restore again. To give that data up: --allow no_emergency_snapshot.",
-        )
     source = without_own_data(request, search.stored, _rejected(search))
     # A running member is saved by the ordinary emergency backup.
     newest = newest_copy([each for each in search.copies if not each.is_running and not each.is_damaged])
@@ -217,7 +225,7 @@ def _poll_verification(
     services: Services, request: ChangeRequest, run: ChangeRun, search: SourceSearch, copy: NodeCopy
 ) -> RestoreSource | StartedPoll:
     cluster_id, now = run.cluster_id, services.clock()
-    diverged = [each for each in search.copies if search.is_split and each != copy and not each.problem]
+    diverged = other_histories(search, copy)
     name = run_id(cluster_id, backup_id(run.started_at, "manual", f"verify {copy.backup_id} {search.attempt}"))
     if search.verifying_since is None:
         for each in (copy, *diverged):
@@ -253,7 +261,7 @@ def _poll_verification(
         rejected=_rejected(search),
         alternatives=(*others, *stored_alternative(cluster_id, search.stored)),
         saved=copy.backup_id,
-        salvage=search.salvage if search.salvage and search.salvage.revision == copy.revision else None,
+        salvage=salvage_of(search, copy),
         is_quorum_restore=request.quorum,
     )
 

@@ -12,16 +12,19 @@ from holdfast.facts.etcd_log import shows_damaged_data
 from holdfast.models.etcd import MemberStatus
 from holdfast.models.plan import Finding, info, warn
 from holdfast.models.restore import ChangeRequest, RestorePlan
-from holdfast.models.restore_source import NodeCopy, OwnHistory, RestoreSource
+from holdfast.models.restore_source import NodeCopy, OwnHistory, RestoreSource, SourceSearch
+from holdfast.models.salvage import SalvageReport
 from holdfast.planning.backups.node_findings import sort_findings
 from holdfast.planning.continuous.merges import target_options
 from holdfast.planning.lifecycle.standing import Standing
 from holdfast.planning.naming import parse_backup_id
+from holdfast.planning.restores import source_rank
 from holdfast.planning.restores.backup_doubts import PASSED_OVER
 from holdfast.planning.restores.observed_cluster import ChosenBackup, ObservedCluster
 from holdfast.planning.restores.planner import Planner
+from holdfast.planning.restores.source_rank import Position
 from holdfast.planning.text.figures import minute
-from holdfast.planning.text.salvage import salvage_source
+from holdfast.planning.text.salvage import salvage_doubts, salvage_source
 
 NEWER_ON_NODES = "newer_on_nodes"
 
@@ -104,7 +107,7 @@ def predict_source(planner: Planner, observed: ObservedCluster, history: OwnHist
     usable: list[tuple[int, bool, str]] = []
     rejected: tuple[str, ...] = ()
     for data in data_on_nodes(observed):
-        revision, problem = _probed(observed, data)
+        revision, problem = reported_state(observed, data)
         if revision:
             problem = history_problem(data.node, revision, history)
         if problem:
@@ -119,7 +122,7 @@ def predict_source(planner: Planner, observed: ObservedCluster, history: OwnHist
     return Prediction(RestoreSource(kind="file") if usable else None, rejected)
 
 
-def _probed(observed: ObservedCluster, data: NodeData) -> tuple[int, str]:
+def reported_state(observed: ObservedCluster, data: NodeData) -> tuple[int, str]:
     """Return a database's revision, or 0 if it is unknown, and the damage that its node has noticed."""
     if data.status:
         return data.status.revision, ""
@@ -172,7 +175,42 @@ def standing_problem(standing: Standing) -> str:
 def newest_copy(copies: Sequence[NodeCopy]) -> NodeCopy | None:
     """Return the readable copy with the highest revision, preferring a replayed log, then a running member's."""
     readable = (each for each in copies if each.revision is not None)
-    return max(readable, key=lambda each: (each.revision, bool(each.state.salvage), each.is_running), default=None)
+    return source_rank.newest(readable, _position_of)
+
+
+def _position_of(copy: NodeCopy) -> Position:
+    """The replay has already compared the terms within each history, and a file has only committed entries."""
+    return Position(copy.revision or 0, copy.history, preference=(bool(copy.state.salvage), copy.is_running))
+
+
+def may_pass_over_newer_data(search: SourceSearch, chosen: NodeCopy | None) -> bool:
+    """Return whether the nodes may have more than `chosen`, or than what is stored, in files that were not read."""
+    report = salvage_of(search, chosen) if chosen else None
+    if report and not report.gap:  # the logs of a majority have everything
+        return False
+    reached = (chosen and chosen.revision) or 0
+    unread = (each for each in search.copies if each.is_unread)
+    return search.has_unread_logs or any(not 0 < each.reported_revision <= reached for each in unread)
+
+
+def other_histories(search: SourceSearch, chosen: NodeCopy) -> list[NodeCopy]:
+    """Return the newest sound copy of each history that has diverged from the chosen one."""
+    sound = [each for each in search.copies if each != chosen and not each.problem]
+    if search.is_split:
+        return sound
+    histories = sorted({each.history for each in sound} - {chosen.history})
+    return [*filter(None, (newest_copy([each for each in sound if each.history == number]) for number in histories))]
+
+
+def salvage_of(search: SourceSearch, chosen: NodeCopy) -> SalvageReport | None:
+    """Return what the logs show about a copy. A majority proves nothing about the writes of another history."""
+    report = chosen.state.salvage or search.salvage
+    if report is None or report.revision != chosen.revision:
+        return None
+    if others := dict.fromkeys(each.node for each in other_histories(search, chosen)):
+        gap = f"the history on {', '.join(others)} has diverged, and its writes do not come back; see the alternatives"
+        return report.model_copy(update={"gap": "; ".join(filter(None, (gap, report.gap))), "diverged": tuple(others)})
+    return report
 
 
 def stored_alternative(cluster_id: str, stored: RestoreSource | None) -> tuple[str, ...]:
@@ -274,7 +312,11 @@ def describe_source(source: RestoreSource) -> Iterator[tuple[str, str]]:
     yield "source", _source_text(source)
     if source.rejected:
         yield "not used", "\n".join(source.rejected)
-    if source.files_from:
+    if source.salvage:
+        yield from salvage_doubts(source.salvage)
+    if source.keeps_files:
+        yield "files", f"the missing ones come from {source.files_from}; the nodes keep all others"
+    elif source.files_from:
         yield (
             "files",
             f"some are missing, so all nodes get their certificates, keys and settings from {source.files_from}",
