@@ -257,6 +257,7 @@ class ClusterModel:
         self.bundles: Mapping[str, Any] = {}
         self._states: dict[Fingerprint, State] = {}
         self._current: dict[Etcd, State] = {}
+        self._forks: dict[Etcd, State] = {}
         self._listed: tuple[State, frozenset[str]] | None = None
         self._losses = 0
         self._restored: list[tuple[datetime, State, str]] = []  # when Holdfast restored which state and backup
@@ -275,7 +276,14 @@ class ClusterModel:
         return [*self._current]
 
     def state_of(self, etcd: Etcd) -> State:
-        return self._current[etcd]
+        return self._forks.get(etcd) or self._current[etcd]
+
+    def forked(self, etcd: Etcd, fork: Etcd, now: datetime) -> None:
+        """Note the data of a member that lags from now on, or has writes of its own."""
+        state = self._current[etcd]
+        if fork.revision > etcd.revision:
+            state = State(frozenset(fork.keys.items()), (*state.writes, Write(now)), state.loss)
+        self._forks[fork] = self._states[state.keys] = state
 
     def installed(self, etcd: Etcd, now: datetime) -> None:
         if self._current:

@@ -14,7 +14,7 @@ from simulation.calm import calm_down
 from simulation.events.commands import apply_file
 from simulation.model import File
 from simulation.story import Setup, Step, Story
-from simulation.tables import EVENTS, EXPECTED, HARMLESS, ORDINARY, Violation
+from simulation.tables import EVENTS, EXPECTED, FINALES, HARMLESS, ORDINARY, Violation
 from simulation.world.determinism import deterministic
 from simulation.world.world import World
 
@@ -72,7 +72,7 @@ def run_seed(seed: int) -> Result:
             cluster = world.clusters[rng.choice(setup.clusters)]
             possible = [each for each in events if each.when(world, cluster)]
             if is_ordinary:
-                allowed = HARMLESS if number < _HARMLESS_STEPS else ORDINARY | {"approve-late"}
+                allowed = HARMLESS if number < _HARMLESS_STEPS else ORDINARY | FINALES
                 possible = [each for each in possible if each.name in allowed]
             possible = [EVENTS["days-pass"]] if rng.random() < _DAYS_SHARE / (1 + 2 * setup.log) else possible
             (event,) = rng.choices(possible, [weights[each.name] for each in possible])

@@ -69,6 +69,14 @@ ORDINARY = HARMLESS | {
     "mass-deletion",
     "repair",
 }
+# These may end an ordinary life, after which it no longer counts as one.
+FINALES = {
+    "approve-late",
+    "lagging-member-survives",
+    "members-diverge",
+    "plan-of-a-deposed-leader-is-declined",
+    "quorum-is-lost-after-a-clean-up",
+}
 
 
 def event[F: Action](

@@ -177,6 +177,25 @@ def the_advice_works(world: World, cluster: Cluster, is_restored: bool, on_nodes
         yield "advice-restores-nothing", f"{model.id} was lost, and no recommended command brought it back"
 
 
+@rule(9, "members restored")
+def the_newest_member_counts(world: World, cluster: Cluster, wanted: Etcd) -> Violations:
+    model = cluster.model
+    if cluster.etcd is None:
+        yield "members-not-restored", f"{model.id} still had data, but no restore brought it back"
+    elif not model.state_of(cluster.etcd).includes(model.state_of(wanted)):
+        yield "acknowledged-writes-lost", f"{model.id} is back, but lacks writes that a member or the log still had"
+
+
+@rule(9, "histories restored")
+def diverged_histories_are_offered(world: World, cluster: Cluster, run: str, histories: tuple[Etcd, ...]) -> Violations:
+    model, plan = cluster.model, cluster.model.restore(run).told
+    offered = [each.state for each in model.backups.values() if each.id in str(plan.get("source"))]
+    if any(model.state_of(each) not in offered for each in histories):
+        yield "history-not-offered", f"{run} offers only one of the members' histories"
+    if "no acknowledged write" in str(plan):
+        yield "loss-denied", f"{run} discards a history, but claims to lose nothing"
+
+
 @rule(9, "acceptance")
 def only_a_wipe_needs_confirmation(
     world: World, model: ClusterModel, backup: Backup, words: Words, reply: Reply

@@ -4,6 +4,7 @@ import hashlib
 import json
 import struct
 from collections.abc import Iterator, Mapping
+from copy import deepcopy
 from dataclasses import dataclass, field
 from datetime import datetime
 from typing import Self
@@ -62,6 +63,8 @@ class Etcd:
     history: list[Change] = field(default_factory=list)
     compacted_to: int = 0
     replaced: list[str] = field(default_factory=list)  # a member gets a new id each time
+    elections: list[int] = field(default_factory=list)  # the revisions after which a new term began
+    uncommitted: int = 0  # so many of the last changes are only in the log
 
     def __post_init__(self) -> None:
         self._first_keys = dict(self.keys)
@@ -72,6 +75,10 @@ class Etcd:
         """Do what `etcdutl snapshot restore` does."""
         keys, revision = read_snapshot(snapshot)
         return cls(members, token, keys, revision + bump, revision + bump, revision + bump if bump else 0)
+
+    def fork(self) -> Self:
+        """Return the data of a member that goes its own way from here."""
+        return deepcopy(self)
 
     @property
     def is_restored(self) -> bool:
@@ -113,11 +120,15 @@ class Etcd:
         log.append(*[b""] * _FIRST_ENTRIES)
         if self.is_restored:
             log.snapshot(_FIRST_ENTRIES, 1)
-        log.term = 2
         for change in self.history:
+            log.term = 2 + sum(each < change.revision for each in self.elections)
             key, lease = change.key.encode(), lease_of(change.key)
             request = delete_request(key) if change.data is None else put_request(key, change.data, lease=lease)
-            log.append(grant_request(lease) if lease else b"", request)
+            log.append(
+                grant_request(lease) if lease else b"",
+                request,
+                commits=change.revision <= self.revision - self.uncommitted,
+            )
         return log.files()
 
     def hash_kv(self) -> int:
