@@ -33,6 +33,7 @@ EXCEPTIONS = {
     "cli/clusters/discover.py": "the option that names an admin cluster",
     "cli/files/cluster_hints.py": "advice on every field of a cluster file, including `driver` and `gkectl`",
     "planning/installation/protections.py": "compares every section of a cluster file, including `gkectl`",
+    "planning/installation/shared_nodes.py": "a cluster file's `gkectl` says which cluster a workstation stands for",
     "engine/drills/versions.py": "OpenShift's own API groups, which no Kubernetes release lists",
     "etcd/format/keyspace.py": "the keys of OpenShift's own resources in etcd",
     "planning/object_restore": "kinds, namespaces and annotations, which are recognized in any cluster's objects",

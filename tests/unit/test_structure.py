@@ -17,6 +17,7 @@ MAY_CHECK_THE_TRANSPORT_TYPE = {
     "distributions/gke/distribution.py",
     "distributions/openshift/hosts.py",
     "distributions/rke1/new_hosts.py",
+    "planning/installation/shared_nodes.py",
 }
 
 
