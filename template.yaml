@@ -174,8 +174,8 @@ Parameters:
     Default: ""
     Description: >-
       Subnets that can reach the clusters. They also need a route (NAT or VPC endpoints) to S3, DynamoDB, KMS, Secrets
-      Manager, Systems Manager, STS, EventBridge, SNS and, for continuous backup, Step Functions. Empty to run outside a
-      VPC.
+      Manager, Systems Manager, STS, EventBridge, SNS, Lambda and, for continuous backup, Step Functions. Empty to run
+      outside a VPC.
   SecurityGroupIds:
     Type: CommaDelimitedList
     Default: ""
@@ -549,6 +549,7 @@ Resources:
       - BackupStoppedFunction
       - CaptureFunction
       - CheckFreshnessFunction
+      - DiagnoseFunction
       - Dashboard
       - EvidenceFunction
       - DrillStateMachine
@@ -2265,6 +2266,7 @@ Resources:
         !If [InVpc, {SubnetIds: !Ref SubnetIds, SecurityGroupIds: !Ref SecurityGroupIds}, !Ref AWS::NoValue]
       Environment:
         Variables:
+          HOLDFAST_STACK_NAME: !Ref AWS::StackName
           HOLDFAST_SECRETS_BUCKET: !Ref SecretsBucket
           HOLDFAST_TOPIC_ARN: !Ref Topic
           HOLDFAST_SENDS_MAIL: !If [FiltersEmail, "yes", "no"]
@@ -2295,6 +2297,10 @@ Resources:
           PolicyDocument:
             Version: "2012-10-17"
             Statement:
+              # To add the cause of an outage to the message.
+              - Effect: Allow
+                Action: lambda:InvokeFunction
+                Resource: !GetAtt DiagnoseFunction.Arn
               # To tell a new failure from one that was already announced.
               - Effect: Allow
                 Action: dynamodb:Query
@@ -2354,6 +2360,7 @@ Resources:
         !If [InVpc, {SubnetIds: !Ref SubnetIds, SecurityGroupIds: !Ref SecurityGroupIds}, !Ref AWS::NoValue]
       Environment:
         Variables:
+          HOLDFAST_STACK_NAME: !Ref AWS::StackName
           HOLDFAST_SECRETS_BUCKET: !Ref SecretsBucket
           HOLDFAST_TOPIC_ARN: !Ref Topic
           HOLDFAST_SENDS_MAIL: !If [FiltersEmail, "yes", "no"]
@@ -2999,6 +3006,61 @@ Resources:
                   - !Sub ${SnapshotsBucket.Arn}/*/catalog/*.d.*
                   - !Sub ${SnapshotsBucket.Arn}/*/round.json
 
+  # ---------------------------------------------------------------- diagnosis
+  DiagnoseFunction:
+    Type: AWS::Serverless::Function
+    Properties:
+      FunctionName: !Sub ${AWS::StackName}-diagnose
+      Description: Names the cause of an outage and its cure, and changes nothing
+      CodeUri: functions/diagnose
+      Role: !GetAtt DiagnoseRole.Arn
+      Timeout: 240
+      MemorySize: 1769
+      VpcConfig:
+        !If [InVpc, {SubnetIds: !Ref SubnetIds, SecurityGroupIds: !Ref SecurityGroupIds}, !Ref AWS::NoValue]
+      Environment:
+        Variables:
+          HOLDFAST_SECRETS_BUCKET: !Ref SecretsBucket
+          HOLDFAST_SIGNING_KEY_ARN: !If [MakesSigningKey, !GetAtt SigningKey.Arn, !If [Signs, !Ref SigningKeyArn, ""]]
+          HOLDFAST_TRUSTED_KEYS: !Ref TrustedKeys
+
+  DiagnoseRole:
+    Type: AWS::IAM::Role
+    Properties:
+      PermissionsBoundary: !If [HasBoundary, !Ref PermissionsBoundary, !Ref AWS::NoValue]
+      AssumeRolePolicyDocument:
+        Version: "2012-10-17"
+        Statement: [{Effect: Allow, Principal: {Service: lambda.amazonaws.com}, Action: sts:AssumeRole}]
+      ManagedPolicyArns:
+        - !Ref TelemetryPolicy
+        - !Ref SnapshotsKeyUsePolicy
+        - !Ref ClusterAccessPolicy
+        - !Ref NoRestoreTokenPolicy
+        - !If [Signs, !Ref CheckSignaturesPolicy, !Ref AWS::NoValue]
+        - !If [InVpc, !Ref VpcPolicy, !Ref AWS::NoValue]
+        - !If [HasStoreCredentials, !Ref StoreCredentialsPolicy, !Ref AWS::NoValue]
+        - !If [HasStoreRoles, !Ref StoreRolesPolicy, !Ref AWS::NoValue]
+      Policies:
+        - PolicyName: work
+          PolicyDocument:
+            Version: "2012-10-17"
+            Statement:
+              - Effect: Allow
+                Action: [dynamodb:GetItem, dynamodb:Query]
+                Resource: !GetAtt Table.Arn
+                Condition: {"ForAllValues:StringEquals": {dynamodb:LeadingKeys: [CAPTURES, CLUSTERS]}}
+              - Effect: Allow
+                Action: dynamodb:Query
+                Resource: !Sub ${Table.Arn}/index/by_start
+              - Effect: Allow
+                Action: s3:ListBucket
+                Resource: !GetAtt SnapshotsBucket.Arn
+              - Effect: Allow
+                Action: s3:GetObject
+                Resource:
+                  - !Sub ${SnapshotsBucket.Arn}/*/*.json
+                  - !Sub ${SnapshotsBucket.Arn}/*/manifest.sig
+
   # ---------------------------------------------------------------- evidence
   EvidenceFunction:
     Type: AWS::Serverless::Function
@@ -3565,6 +3627,7 @@ Resources:
         !If [HasStoreInVpc, {SubnetIds: !Ref SubnetIds, SecurityGroupIds: !Ref SecurityGroupIds}, !Ref AWS::NoValue]
       Environment:
         Variables:
+          HOLDFAST_STACK_NAME: !Ref AWS::StackName
           HOLDFAST_CHAT_SECRET: !Ref ChatSecret
           HOLDFAST_CHAT_CHANNEL: !Ref ChatChannel
           HOLDFAST_STATE_MACHINE_ARN: !Ref StateMachine
@@ -3604,6 +3667,10 @@ Resources:
           PolicyDocument:
             Version: "2012-10-17"
             Statement:
+              # For member status.
+              - Effect: Allow
+                Action: lambda:InvokeFunction
+                Resource: !GetAtt DiagnoseFunction.Arn
               # The earlier schedules of a cluster that seems late.
               - Effect: Allow
                 Action: s3:GetObject
@@ -4544,6 +4611,13 @@ Resources:
       PolicyDocument:
         Version: "2012-10-17"
         Statement:
+          # For holdfast member status, which needs no other policy.
+          - Effect: Allow
+            Action: lambda:InvokeFunction
+            Resource: !GetAtt DiagnoseFunction.Arn
+          - Effect: Allow
+            Action: cloudformation:DescribeStacks
+            Resource: !Sub arn:${AWS::Partition}:cloudformation:${AWS::Region}:${AWS::AccountId}:stack/${AWS::StackName}/*
           - Effect: Allow
             Action: states:StartExecution
             Resource: [!Ref StateMachine, !Ref FleetStateMachine, !Ref RestoreStateMachine, !Ref DrillStateMachine]
@@ -5373,7 +5447,7 @@ Resources:
 Outputs:
   Release:
     Description: Version of the package that this template belongs to
-    Value: "0.4.0"
+    Value: "0.5.0"
   SnapshotsBucket:
     Value: !Ref SnapshotsBucket
   SecretsBucket:

@@ -124,6 +124,7 @@ class BenchServices:
         self.fleets, self.restore_executions = MemoryExecutions(), MemoryExecutions()
         self.drills, self.drill_tools, self.testbed = MemoryExecutions(), self.bucket, LocalTestbed
         self.notifier, self.identity = MemoryNotifier(), MemoryIdentity()
+        self.diagnosis_function = lambda timeout_s: MemoryFunction(lambda _: "null")  # noqa: ARG005
         self.webhook_sender, self.retention_function = MemoryWebhookSender(), MemoryFunction(lambda _: "null")
         self.audit_trail, self.evidence_function = MemoryBucket(), MemoryFunction(lambda _: "null")
         self.signing_key = MemorySigningKey()

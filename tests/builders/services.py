@@ -17,6 +17,7 @@ from holdfast.credentials.memory import MemoryCredentials, MemoryDataKeys
 from holdfast.engine.backups.inspect import inspect_stream
 from holdfast.engine.catalogue.retention import apply_on_request
 from holdfast.engine.evidence.issue import handle_event
+from holdfast.errors import PermanentError
 from holdfast.etcd.base import EtcdCluster
 from holdfast.etcd.memory import FakeEtcdCluster
 from holdfast.executions.memory import MemoryExecutions, MemoryFunction
@@ -123,6 +124,7 @@ class MemoryServices:
     captures: MemoryCaptures = field(default_factory=MemoryCaptures)
     data_keys: MemoryDataKeys = field(default_factory=MemoryDataKeys)
     chat_client: Chat | None = None
+    diagnoses: MemoryFunction | None = None
     member: FakeEtcdCluster = field(
         default_factory=lambda: HealthyEtcd(facts_result=etcd_facts(), snapshot_file=small_snapshot())
     )
@@ -185,6 +187,11 @@ class MemoryServices:
             return apply_on_request(self, request).model_dump_json()
 
         return MemoryFunction(work)
+
+    def diagnosis_function(self, _timeout_s: int) -> MemoryFunction:
+        if self.diagnoses is None:
+            raise PermanentError("functions_refused", "these services have no function diagnose")
+        return self.diagnoses
 
     @cached_property
     def evidence_function(self) -> MemoryFunction:

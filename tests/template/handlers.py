@@ -12,6 +12,7 @@ from holdfast.engine.services import Services
 from template.stack import ROOT
 
 CLEAN_UP = {
+    "diagnosis_function",
     "clusters",
     "leases",
     "runs",
@@ -94,6 +95,7 @@ USES = {
     "backup_finished": {"buckets", "clusters", "leases", "runs", "reader", "writer", "notifier"},
     "backup_failed": CLEAN_UP,
     "backup_stopped": CLEAN_UP,
+    "diagnose": {"captures", "clusters", "credentials", "reader", "signing"},
     "chat_endpoint": set(),
     "chat_worker": {
         "audit_trail",

@@ -78,6 +78,7 @@ REACHING = {"BackupCompareRole", "BackupStartedRole", "BackupSnapshotRole", "Bac
     "RestoreFailedRole",
     "RestoreStoppedRole",
     "ApiReachRole",
+    "DiagnoseRole",
     "CaptureRole",
 }
 NOTIFY_ACTIONS = {"events:PutEvents", "sns:Publish"}
@@ -158,6 +159,7 @@ GRANTED: dict[str, set[str]] = {
         *NOTIFY_ACTIONS,
     },
     "BackupFailedRole": {
+        "lambda:InvokeFunction",
         "dynamodb:Query",
         "dynamodb:DeleteItem",
         "dynamodb:GetItem",
@@ -287,6 +289,7 @@ GRANTED["ApiRole"] = {
     *NOTIFY_ACTIONS,
 }
 GRANTED["ApiObjectsRole"] = {"dynamodb:GetItem", "s3:GetObject", "s3:ListBucket", "s3:PutObject"}
+GRANTED["DiagnoseRole"] = {"dynamodb:GetItem", "dynamodb:Query", "s3:GetObject", "s3:ListBucket"}
 GRANTED["ApiReachRole"] = {
     "dynamodb:GetItem",
     "dynamodb:Query",
@@ -326,6 +329,8 @@ PEOPLE: dict[str, set[str]] = {
         "states:GetExecutionHistory",
     },
     "OperatorPolicy": {
+        "cloudformation:DescribeStacks",
+        "lambda:InvokeFunction",
         "dynamodb:UpdateItem",
         "s3:GetObject",
         "s3:PutObject",
@@ -383,6 +388,7 @@ GRANTED |= {role: {"secretsmanager:GetSecretValue"} for role in NOTIFY}
 ONE_SECRET = NOTIFY | {"ChatEndpointRole": "ChatSecret", "ChatWorkerRole": "ChatSecret"}
 GRANTED["ChatEndpointRole"] = {"lambda:InvokeFunction", "secretsmanager:GetSecretValue"}
 GRANTED["ChatWorkerRole"] = {
+    "lambda:InvokeFunction",
     "dynamodb:DeleteItem",
     "dynamodb:GetItem",
     "dynamodb:PutItem",
@@ -809,6 +815,7 @@ def test_verifiers_can_only_read_the_public_key() -> None:
         "CaptureRole",
         "ApiObjectsRole",
         "ApiReachRole",
+        "DiagnoseRole",
         "BackupCompareRole",
         "BackupSnapshotRole",
         "BackupStartedRole",

@@ -34,7 +34,7 @@ def test_every_bucket_denial_has_a_description() -> None:
     assert {each.sid for each in bucket_statements()} == set(SIDS)
 
 
-def test_the_recommended_denial_covers_every_function_except_the_one_that_auditors_invoke() -> None:
+def test_the_recommended_denial_covers_every_function_except_those_that_people_invoke() -> None:
     (statement,) = re.findall(r"```json\n(.*?)```", PAGE.read_text(), re.DOTALL)
     arns = {
         name: "arn:aws:lambda:eu-west-1:111111111111:function:"
@@ -42,4 +42,7 @@ def test_the_recommended_denial_covers_every_function_except_the_one_that_audito
         for name, each in functions().items()
     }
     denied = json.loads(statement)["Resource"]
-    assert [name for name, arn in arns.items() if not any(fnmatchcase(arn, each) for each in denied)] == ["evidence"]
+    assert [name for name, arn in arns.items() if not any(fnmatchcase(arn, each) for each in denied)] == [
+        "diagnose",
+        "evidence",
+    ]

@@ -48,7 +48,7 @@ GROUPS: dict[str, tuple[Entry, ...]] = {
         Entry("timeline", "overview.timeline:timeline", "Show which points in time can be recovered."),
         Entry("drill", "drills.drill:app", "Test and time restores, without touching the cluster."),
         Entry("object", "objects.app:app", "Find, compare and restore objects in backups."),
-        Entry("member", "restores.member:app", "Show and replace etcd members."),
+        Entry("member", "restores.member:app", "Diagnose an outage, and replace etcd members."),
         Entry("runbook", "restores.runbook:runbook", "Print the steps to restore a backup without Holdfast."),
         Entry("csr", "restores.csr:app", "Approve kubelet certificate requests (OpenShift)."),
         Entry("rancher", "clusters.rancher:app", "Save and restore snapshots with Rancher."),

@@ -71,6 +71,9 @@ def holdfast(
 ) -> None:
     """Back up and restore etcd in Kubernetes control planes, from outside the clusters.
 
+    If a cluster is down, start with `holdfast member status ID`.
+    Without a stack or backups: `holdfast member status --ssh HOST...`
+
     Exit codes: 0 success, 1 failure, 2 invalid usage or input, 3 refused by a check.
     """
     OUTPUT.set(output)

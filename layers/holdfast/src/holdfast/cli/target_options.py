@@ -33,7 +33,9 @@ BeforeDeletionOption = Annotated[
 ]
 AllowUnsignedOption = Annotated[
     list[_LogOverride] | None,
-    typer.Option("--allow", metavar="CODE", help="With log_unsigned: read parts of the log that nothing vouches for."),
+    typer.Option(
+        "--allow", metavar="CODE", help="With log_unsigned: read parts of the continuous log that nothing vouches for."
+    ),
 ]
 AllowUnsignedMergeOption = Annotated[
     list[_MergeOverride] | None,

@@ -118,6 +118,15 @@ MARKER_PATHS = (
     ("kubeadm", "/etc/etcd.env"),  # Kubespray
     ("kubeadm", "/etc/etcd/etcd.env"),  # etcdadm
 )
+# What a damaged control-plane host may still have.
+REMNANT_PATHS = (
+    ("openshift", "/etc/kubernetes/static-pod-resources/etcd-*"),
+    ("rke2", "/var/lib/rancher/rke2/server"),
+    ("k3s", "/var/lib/rancher/k3s/server"),
+    ("rke1", "/opt/rke"),
+    ("kubeadm", "/etc/kubernetes/pki/apiserver.crt"),
+    ("kubeadm", "/var/lib/etcd/member"),
+)
 
 
 def distribution_of(driver: str) -> "Distribution":

@@ -36,6 +36,7 @@ from holdfast.planning.backups import node_requirements
 from holdfast.planning.backups.version_watch import Release
 from holdfast.planning.node_failures import FailureInfo
 from holdfast.planning.outages.controls import NodeControls, etcdctl_line
+from holdfast.planning.outages.manual_steps import ManualSteps
 from holdfast.planning.restores.planner import BackupOnlyPlanner, Planner
 from holdfast.planning.restores.rounds import Round
 from holdfast.planning.runbooks.runbook import RunbookText
@@ -149,6 +150,11 @@ class Distribution(ABC):
 
     def read_etcd_exec(self, node: str, results: dict[str, CommandResult], layout: EtcdLayout) -> NodeEtcd:
         return etcdctl.read_query_results(node, results, layout)
+
+    @property
+    def manual_steps(self) -> ManualSteps:
+        """The cures for someone who has no stack."""
+        return ManualSteps()
 
     def controls(self, survey: NodeSurvey) -> NodeControls:
         """Describe the node's programs for a diagnosis. By default, only etcd's own report is judged."""

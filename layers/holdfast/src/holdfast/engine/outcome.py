@@ -15,6 +15,7 @@ from holdfast.engine.catalogue.catalog import find_backup, list_backups, load_ma
 from holdfast.engine.catalogue.standing import standings_of
 from holdfast.engine.catalogue.uploads import remove_uploads
 from holdfast.engine.nodes.stop_node_steps import stop_node_steps
+from holdfast.engine.remote_diagnosis import with_verdict
 from holdfast.engine.restore.diagnosis import diagnose_cluster
 from holdfast.engine.run_spec import pin_run_storage, spec_of_run
 from holdfast.engine.services import Services
@@ -244,7 +245,7 @@ def _conclude(services: Services, outcome: Outcome) -> Outcome:
             services.notifier.publish(outcome)
         raise
     try:
-        services.notifier.publish(outcome)
+        services.notifier.publish(with_verdict(services, outcome))
     except HoldfastError:
         with suppress(HoldfastError):  # report the first error
             services.runs.close(outcome.model_copy(update={"unpublished": True}))

@@ -104,6 +104,9 @@ class Services(Protocol):
     def testbed(self) -> Callable[[Path, float], Testbed]:
         """Create a testbed, given its parent directory and a timeout in seconds. The caller closes it."""
 
+    def diagnosis_function(self, timeout_s: int) -> Function:
+        """Return the function that diagnoses a cluster. A call fails after `timeout_s`."""
+
     @property
     def retention_function(self) -> Function:
         """The function that removes backups."""

@@ -145,6 +145,7 @@ class CureCommand(Model):
 
     line: str
     nodes: tuple[str, ...] = ()
+    replaces: str = Field(default="", exclude=True)  # the node whose member the command replaces
 
 
 class Diagnosis(Model):

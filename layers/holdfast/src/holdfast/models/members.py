@@ -4,7 +4,7 @@ from typing import Literal
 
 from pydantic import Field
 
-from holdfast.models.base import ClusterId, Model
+from holdfast.models.base import ClusterId, ExecutionInput, Model
 from holdfast.models.data_loss import LostData
 from holdfast.models.health import Diagnosis
 from holdfast.models.plan import Finding
@@ -55,3 +55,9 @@ class MemberReport(Model):
     # Set if the cluster has lost its data. It then needs a restore, so there are no replacements.
     lost_data: LostData | None = Field(default=None, exclude_if=lambda value: value is None)
     verdict: Diagnosis | None = None
+
+
+class DiagnoseEvent(ExecutionInput):
+    """The input of the function diagnose."""
+
+    cluster: str = Field(min_length=1, max_length=100)  # an id, or its beginning

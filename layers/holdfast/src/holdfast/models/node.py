@@ -181,6 +181,7 @@ class MemberContents(Model):
     keys: int
     secrets: int | None = None
     cluster_uid: str = ""
+    created_at: Utc | None = Field(default=None, exclude_if=lambda value: value is None)  # of that namespace
 
 
 class NodeEtcd(Model):

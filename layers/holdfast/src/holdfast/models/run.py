@@ -327,7 +327,7 @@ class Outcome(StoredModel):
     unlisted: str = Field(default="", exclude_if=lambda value: not value)
     # Set if this backup shows that the cluster has lost its data. The first warning then describes it.
     lost_data: LostData | None = Field(default=None, exclude_if=lambda value: value is None)
-    # In a request for approval: what the approver must know about the plan, as lines of text.
+    # Lines of text: what an approver must know about the plan, or the diagnosis in the message about a failed backup.
     summary: tuple[str, ...] = Field(default=(), exclude_if=lambda value: not value)
     # Those of `warnings` that no finding reports. They become one if the next backup has them too.
     other_warnings: tuple[str, ...] = Field(default=(), exclude_if=lambda value: not value)

@@ -4,6 +4,7 @@
 # Variables: marks (a line for each distribution: its name, and a path that only its control-plane hosts have).
 PATH=$PATH:/usr/local/sbin:/usr/sbin:/sbin
 echo "hostname=$(uname -n)"
+[ -z "${SUDO_USER:-}" ] || echo sudo=yes
 printf '%s\n' "$marks" | while read -r name pattern; do
 	for path in $pattern; do
 		[ ! -e "$path" ] || { echo "driver=$name" && break; }

@@ -9,7 +9,7 @@ from holdfast.facts.etcdctl import last_error_line, read_alarms, read_members, r
 from holdfast.facts.sections import sections
 from holdfast.models.command import Command, CommandResult
 from holdfast.models.node import EtcdLayout, MemberContents, NodeEtcd
-from holdfast.objects.cluster_uid import cluster_uid
+from holdfast.objects.cluster_uid import cluster_uid, created_at
 from holdfast.planning.backups.wal_reach import wal_reach_s
 from holdfast.planning.timeouts import ETCD_FACTS_S
 
@@ -150,7 +150,12 @@ def _contents(node_name: str, output: Mapping[str, str]) -> MemberContents | Non
         return None
     uid = cluster_uid(namespace[1]) if namespace else ""
     # Without the namespace, the API server may use another prefix, so finding no Secret means nothing.
-    return MemberContents(keys=keys[0], secrets=secrets[0] if secrets and uid else None, cluster_uid=uid)
+    return MemberContents(
+        keys=keys[0],
+        secrets=secrets[0] if secrets and uid else None,
+        cluster_uid=uid,
+        created_at=created_at(namespace[1]) if namespace else None,
+    )
 
 
 def read_query_results(node_name: str, answers: dict[str, CommandResult], layout: EtcdLayout) -> NodeEtcd:

@@ -363,6 +363,14 @@ class AwsServices:
         config = client_config(attempts=1, read_timeout=24)
         return LambdaFunction(self._session.client("lambda", endpoint_url=self._endpoint_url, config=config), name)
 
+    def diagnosis_function(self, timeout_s: int) -> Function:
+        from holdfast.aws import client_config
+        from holdfast.executions.function import LambdaFunction
+
+        config = client_config(attempts=1, read_timeout=timeout_s)
+        client = self._session.client("lambda", endpoint_url=self._endpoint_url, config=config)
+        return LambdaFunction(client, f"{self._settings.stack_name}-diagnose")
+
     @cached_property
     def audit_trail(self) -> Bucket:
         return self._stores.installation_bucket()

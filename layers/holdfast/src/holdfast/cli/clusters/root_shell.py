@@ -55,7 +55,7 @@ def destination(name: str, config: Path | None = None) -> Destination:
 
 def _ssh(*arguments: str, config: Path | None, program: str = "") -> "subprocess.CompletedProcess[bytes]":
     """Run ssh. Raises PermanentError `ssh_missing`, or InvalidInputError `file_unreadable`."""
-    options = ("-F", _readable(config)) if config else ()
+    options = config_options(config)
     try:
         return subprocess.run(  # noqa: S603 - the host is a single argument, after --
             ["ssh", *options, *arguments],  # noqa: S607 - the user's own ssh, from PATH
@@ -69,6 +69,11 @@ def _ssh(*arguments: str, config: Path | None, program: str = "") -> "subprocess
             "ssh is not installed on this machine",
             hint="to print a script that you can run on the node yourself: holdfast credentials script",
         ) from None
+
+
+def config_options(config: Path | None) -> tuple[str, ...]:
+    """Return ssh's options for a configuration file. Raises InvalidInputError `file_unreadable`."""
+    return ("-F", _readable(config)) if config else ()
 
 
 def _readable(config: Path) -> str:

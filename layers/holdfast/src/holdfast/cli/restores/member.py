@@ -1,34 +1,75 @@
 """`holdfast member`: show etcd members and replace a lost one."""
 
-import secrets
-from typing import Annotated
+from pathlib import Path
+from typing import TYPE_CHECKING, Annotated, cast
 
 import typer
 
 from holdfast.cli.clusters.cluster import ClusterArgument
-from holdfast.cli.context import session_of
+from holdfast.cli.clusters.root_shell import SshConfigOption, config_options
+from holdfast.cli.context import Session, session_of
 from holdfast.cli.dry_run_option import DryRunOption
-from holdfast.cli.ids import resolve_cluster
 from holdfast.cli.options import GLOBAL_OPTIONS_HELP
 from holdfast.cli.output.render import print_result
 from holdfast.cli.restores.restore import AllowOption, WaitOption, override_codes, start_run
 
-app = typer.Typer(help="Show and replace etcd members.", no_args_is_help=True)
+if TYPE_CHECKING:
+    from holdfast.engine.services import Services
+    from holdfast.models.members import MemberReport
+
+_MAX_HOSTS = 30  # as in a cluster file
+
+app = typer.Typer(help="Diagnose an outage, and replace etcd members.", no_args_is_help=True)
 
 
 @app.command(epilog=GLOBAL_OPTIONS_HELP)
-def status(context: typer.Context, cluster: ClusterArgument) -> None:
-    """Check the nodes and etcd members, name the cause of an outage, and show the cure that loses least."""
+def status(
+    context: typer.Context,
+    cluster: Annotated[str | None, typer.Argument(metavar="ID", help="Cluster id. Omit it with --ssh.")] = None,
+    more: Annotated[
+        list[str] | None, typer.Argument(metavar="HOST", help="More hosts, after the one given with --ssh.")
+    ] = None,
+    ssh: Annotated[
+        list[str] | None,
+        typer.Option(
+            "--ssh", metavar="[USER@]HOST", help="All control-plane hosts, reached with your own ssh. Needs no AWS."
+        ),
+    ] = None,
+    ssh_config: SshConfigOption = None,
+) -> None:
+    """Check the nodes and etcd members, name the cause of an outage, and show the cure that loses least.
+
+    Changes nothing. If you cannot reach a registered cluster's nodes, the stack checks them for you.
+    """
     from holdfast.cli.clusters.check_view import wait_indicator
     from holdfast.cli.restores.member_view import member_view
-    from holdfast.engine.nodes.members import inspect_members
+    from holdfast.engine.nodes.members import inspect_here_or_in_stack
 
     session = session_of(context)
-    cluster = resolve_cluster(session, cluster)
-    spec = session.services.clusters.get(cluster)
-    with wait_indicator() as wait:
-        report = inspect_members(session.services, spec, f"members-{secrets.token_hex(6)}", wait=wait)
+    if ssh:
+        words = " ".join((*ssh, cluster or "", *(more or ()))).replace(",", " ").split()
+        if not 0 < len(hosts := list(dict.fromkeys(words))) <= _MAX_HOSTS:
+            context.fail(f"--ssh takes 1 to {_MAX_HOSTS} hosts")
+        report = _inspect_over_ssh(session, hosts, ssh_config)
+    elif cluster is None or more or ssh_config:
+        context.fail("pass one cluster id, or the control-plane hosts with --ssh [USER@]HOST...")
+    else:
+        with wait_indicator() as wait:
+            report = inspect_here_or_in_stack(session.services, cluster, wait=wait)
     print_result({"members": report}, lambda: member_view(report), as_json=session.as_json)
+
+
+def _inspect_over_ssh(session: Session, hosts: list[str], config: Path | None) -> "MemberReport":
+    from holdfast.cli.clusters.check_view import wait_indicator
+    from holdfast.engine.registry.unregistered import detect_cluster, detection_command, inspect_unregistered
+    from holdfast.wiring.without_stack import stackless_services
+
+    options = config_options(config)
+    with stackless_services(hosts, options) as services:
+        cluster = detect_cluster(services.ssh.log_in(hosts, detection_command(), may_prompt=session.is_interactive()))
+        services.ssh.targets = {name: login.target for name, login in cluster.logins.items()}
+        with wait_indicator() as wait:
+            return inspect_unregistered(cast("Services", services), cluster, options, wait=wait)
 
 
 @app.command(epilog=GLOBAL_OPTIONS_HELP)

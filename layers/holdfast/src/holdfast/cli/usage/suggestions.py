@@ -15,6 +15,11 @@ _SUGGESTIONS: dict[str, tuple[tuple[tuple[str, ...], str], ...]] = {
             ("ps", "health", "overview"),
             "holdfast status, holdfast run list ID, or holdfast restore status RUN",
         ),
+        (
+            ("diagnose", "diagnosis", "troubleshoot", "debug", "outage", "down"),
+            "holdfast member status ID, or without a stack, holdfast member status --ssh [USER@]HOST...",
+        ),
+        (("salvage", "rescue", "repair"), "holdfast snapshot salvage --help"),
         (("ls", "list", "backups"), "holdfast backup recent, or holdfast cluster list"),
         (("clusters", "get"), "holdfast cluster list"),
         (("runs", "logs", "log", "history"), "holdfast run list ID"),

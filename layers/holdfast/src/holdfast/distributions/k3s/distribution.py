@@ -38,6 +38,7 @@ from holdfast.models.restore_reports import (
 )
 from holdfast.planning.backups.node_requirements import why_unusable
 from holdfast.planning.outages.controls import ETCDCTL_OF_CONTAINER, NodeControls, etcdctl_line
+from holdfast.planning.outages.manual_steps import ManualSteps
 from holdfast.planning.timeouts import ETCD_FACTS_S, SURVEY_S, snapshot_timeout_s
 
 _FUNCTIONS = "k3s/functions/k3s"
@@ -110,6 +111,20 @@ class K3s(Distribution):
         """Let the script find etcd's HTTP API, which newer releases serve on a port of its own."""
         values = {**super().capture(layout).values, **self.access(layout), "http_url": ""}
         return Command(node.program("capture", _FUNCTIONS), values)
+
+    @property
+    def manual_steps(self) -> ManualSteps:
+        return ManualSteps(
+            restoring=(
+                f"Then stop {self.name} on every server. On {{first}}, run `{self.name} server --cluster-reset "
+                "--cluster-reset-restore-path={file} --etcd-s3=false` with its usual options but no `server`, and "
+                "start it. On each other server, move server/db aside, and start it with `server` set to {first}."
+            ),
+            replacing=(
+                f"Stop {self.name} on {{node}}, and delete its Node with kubectl, which removes the member. Move its "
+                "server/db aside, and start it with the token, and with `server` set to a healthy server."
+            ),
+        )
 
     def controls(self, survey: NodeSurvey) -> NodeControls:
         """A server renews its certificates whenever it starts, and RKE2's static pods have their own logs."""

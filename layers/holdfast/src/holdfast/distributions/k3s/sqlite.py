@@ -11,7 +11,7 @@ from holdfast.models.command import Command, CommandResult
 from holdfast.models.etcd import SQLITE_SCHEME, EtcdFacts, Member, MemberStatus
 from holdfast.models.node import EtcdLayout, MemberContents, NodeEtcd, NodeSurvey
 from holdfast.models.plan import Finding, warn
-from holdfast.objects.cluster_uid import cluster_uid
+from holdfast.objects.cluster_uid import cluster_uid, created_at
 from holdfast.planning.backups.node_findings import check_member_nodes
 from holdfast.planning.timeouts import ETCD_FACTS_S, snapshot_timeout_s
 
@@ -79,7 +79,10 @@ def _contents(row: str) -> MemberContents | None:
     match = _CONTENTS.fullmatch(row)
     if match is None:
         return None
-    return MemberContents(keys=int(match[1]), secrets=int(match[2]), cluster_uid=cluster_uid(bytes.fromhex(match[3])))
+    namespace = bytes.fromhex(match[3])
+    return MemberContents(
+        keys=int(match[1]), secrets=int(match[2]), cluster_uid=cluster_uid(namespace), created_at=created_at(namespace)
+    )
 
 
 def _number(text: str) -> int:

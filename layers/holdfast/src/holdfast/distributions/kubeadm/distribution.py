@@ -5,6 +5,7 @@ from datetime import datetime
 from holdfast import node
 from holdfast.distributions.base import Distribution, new_kubeconfig_hint
 from holdfast.distributions.kubeadm.controls import node_controls
+from holdfast.distributions.kubeadm.manual_steps import MANUAL_STEPS
 from holdfast.distributions.kubeadm.restore import replace_steps, restore_steps
 from holdfast.distributions.kubeadm.survey import node_findings, read_survey
 from holdfast.distributions.kubeadm.values import assumed_facts, certificates, facts_command
@@ -14,6 +15,7 @@ from holdfast.models.node import TOOLS, NodeSurvey
 from holdfast.models.plan import Finding
 from holdfast.models.restore import RestoreFacts, RestorePlan, RestoreStep
 from holdfast.planning.outages.controls import NodeControls
+from holdfast.planning.outages.manual_steps import ManualSteps
 from holdfast.planning.restores.member_planner import MemberPlanner
 from holdfast.planning.restores.restore_nodes import FILE_RESTORING_MODES
 from holdfast.planning.restores.restore_task import ReplaceTask, RestoreTask
@@ -44,6 +46,10 @@ class Kubeadm(Distribution):
     def findings(self, surveys: tuple[NodeSurvey, ...], facts: EtcdFacts, now: datetime) -> tuple[Finding, ...]:
         del now  # nothing here depends on a cluster's age
         return node_findings(surveys, facts)
+
+    @property
+    def manual_steps(self) -> ManualSteps:
+        return MANUAL_STEPS
 
     def controls(self, survey: NodeSurvey) -> NodeControls:
         return node_controls(survey, self.admin_kubeconfig, self.renewal_commands, self.renewal_hint)

@@ -42,6 +42,7 @@ from holdfast.planning import etcdctl
 from holdfast.planning.backups.node_requirements import why_unusable
 from holdfast.planning.backups.version_watch import Release
 from holdfast.planning.outages.controls import NodeControls
+from holdfast.planning.outages.manual_steps import ManualSteps
 from holdfast.planning.restores.rounds import Round
 from holdfast.planning.timeouts import BUNDLE_S, RESTORE_FACTS_S, snapshot_timeout_s
 
@@ -100,6 +101,16 @@ class OpenShift(Distribution):
 
     def etcdctl(self, layout: EtcdLayout, *arguments: str) -> tuple[str, ...]:
         return argv(layout, *arguments)
+
+    @property
+    def manual_steps(self) -> ManualSteps:
+        return ManualSteps(
+            restoring=(
+                'Then follow "Restoring to a previous cluster state" in the manual of your release, on {first}. Its '
+                "cluster-restore.sh needs {file} as snapshot_DATE.db, next to a static_kuberesources_DATE.tar.gz."
+            ),
+            replacing='Follow "Replacing an unhealthy etcd member" in the manual of your release, for {node}.',
+        )
 
     def controls(self, survey: NodeSurvey) -> NodeControls:
         del survey

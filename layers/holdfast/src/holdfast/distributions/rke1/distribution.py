@@ -25,6 +25,7 @@ from holdfast.models.restore_reports import ActiveReport, PutBackReport, ReadyRe
 from holdfast.planning.etcd_versions import can_bump_revision
 from holdfast.planning.etcdctl import CONTAINER
 from holdfast.planning.outages.controls import ETCDCTL_OF_CONTAINER, NodeControls, etcdctl_line
+from holdfast.planning.outages.manual_steps import ManualSteps
 from holdfast.planning.restores.restore_nodes import DATA_DIR
 from holdfast.planning.restores.restore_task import RestoreTask
 from holdfast.planning.timeouts import RESTORE_FACTS_S, SURVEY_S
@@ -69,6 +70,16 @@ class Rke1(Distribution):
     def findings(self, surveys: tuple[NodeSurvey, ...], facts: EtcdFacts, now: datetime) -> tuple[Finding, ...]:
         del now  # nothing here depends on a cluster's age
         return node_findings(surveys, facts)
+
+    @property
+    def manual_steps(self) -> ManualSteps:
+        return ManualSteps(
+            restoring=(
+                "Then copy {file} from {first} to /opt/rke/etcd-snapshots/salvaged on every etcd host, and run `rke "
+                "etcd snapshot-restore --name salvaged --use-local-state` next to cluster.yml and cluster.rkestate."
+            ),
+            replacing="Remove {node} from cluster.yml and run `rke up`. Then add a clean host, and run it again.",
+        )
 
     def controls(self, survey: NodeSurvey) -> NodeControls:
         containers = [name for name, part in ((CONTAINER, survey.etcd), (API, survey.apiserver)) if part]

@@ -21,6 +21,7 @@ from holdfast.planning.text.status_text import last_restored
 _MAX_BACKUPS = _MAX_PERIODS = 10
 _HELP = (
     Markup("*/holdfast* shows problems and running restores; *status* shows all clusters, *status CLUSTER* one"),
+    Markup("*/holdfast member status CLUSTER* names the cause of an outage, and the cure that loses least"),
     Markup("*/holdfast backups CLUSTER* lists the newest backups; *timeline CLUSTER* shows the recoverable periods"),
     Markup("*/holdfast backup CLUSTER* takes a backup now; *--name NAME* names it"),
     Markup("*/holdfast drill CLUSTER [BACKUP | at TIME]* runs a test restore; *drills CLUSTER* lists the results"),

@@ -46,6 +46,9 @@ def _dispatch(services: Services, text: str) -> Message:
         return _backup(services, command)
     if command.name == "drill":
         return _drill(services, command)
+    if command.name == "member status":  # it can take longer than Amazon Q waits
+        text = format_markup("Run this on the command line: `{}`", command.command_line)
+        return message(text, [text])
     return message(format_markup(_HELP), [format_markup(_HELP)])
 
 

@@ -17,6 +17,7 @@ from holdfast.engine.chat.approvals import (
     pending_plan,
     section_lines,
 )
+from holdfast.engine.chat.diagnosis import diagnosis_message
 from holdfast.engine.chat.drills import await_result, started_message
 from holdfast.engine.chat.hints import hint_line
 from holdfast.engine.chat.live_message import follow, post_first_message, update_from_outcome
@@ -26,6 +27,7 @@ from holdfast.engine.drills.on_request import request_drill
 from holdfast.engine.object_restore.request import object_request
 from holdfast.engine.permission import authorize
 from holdfast.engine.registry.lookup import explain_error
+from holdfast.engine.remote_diagnosis import diagnose_in_stack
 from holdfast.engine.restore.authorized import start_for
 from holdfast.engine.restore.commands import change_request
 from holdfast.engine.services import Services
@@ -148,6 +150,12 @@ def _drill_result(services: Services, cluster: str, drill_id: str, sleep: Sleep)
         return await_result(services, cluster, drill_id, sleep)
     except HoldfastError as error:
         return error_message(error, f"holdfast drill run {cluster}")
+
+
+def _member_status(services: Services, request: ChatRequest, command: ChatCommand) -> RequestResult:
+    authorize(services, request.caller, "view", cluster=command.args[0])
+    cluster = require_exact_cluster_id(services, command.args[0], request.caller)
+    return RequestResult(diagnosis_message(diagnose_in_stack(services, cluster)))
 
 
 def _restore(services: Services, request: ChatRequest, command: ChatCommand) -> RequestResult:
@@ -296,6 +304,7 @@ _HANDLERS: dict[str, Callable[[Services, ChatRequest], RequestResult]] = {
 _COMMANDS: dict[str, Callable[[Services, ChatRequest, ChatCommand], RequestResult]] = {
     "backup": _backup,
     "drill": _drill,
+    "member status": _member_status,
     "restore": _restore,
     "object restore": _object_restore,
     "rancher restore": _rancher_restore,

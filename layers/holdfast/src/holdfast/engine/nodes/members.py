@@ -1,17 +1,52 @@
 """`holdfast member status`: a cluster's etcd members, queried through its nodes or directly."""
 
+import secrets
 from collections.abc import Callable
+from contextlib import suppress
 
 from holdfast.distributions import planner_of
 from holdfast.engine.nodes.observe import observe_cluster
+from holdfast.engine.remote_diagnosis import diagnose_in_stack
 from holdfast.engine.restore.outage import inspect_hosts, with_outage
 from holdfast.engine.services import Services
+from holdfast.engine.short_ids import resolve_cluster_id
+from holdfast.errors import HoldfastError
 from holdfast.models.cluster import ClusterSpec
 from holdfast.models.members import MemberReport
 from holdfast.models.run import Pending
 from holdfast.planning.restores.members import member_report
 from holdfast.planning.restores.observed_cluster import ObservedCluster
 from holdfast.planning.text.listing import objects_only_error
+
+_SAME_IN_STACK = ("cluster_unknown", "id_ambiguous", "objects_only")
+
+
+def inspect_here_or_in_stack(services: Services, cluster: str, *, wait: Callable[[Pending], None]) -> MemberReport:
+    """Inspect with the caller's own access. If that reaches no node, have the stack do it."""
+    try:
+        report = inspect_registered(services, cluster, wait=wait)
+    except HoldfastError as error:
+        if error.code in _SAME_IN_STACK:
+            raise
+        try:
+            return diagnose_in_stack(services, cluster)
+        except HoldfastError as in_stack:
+            if not in_stack.code.startswith("functions_"):
+                raise
+            advice = f"With OperatorPolicy, the stack checks the cluster instead, but: {in_stack.message}"
+            error.hint = f"{error.hint.rstrip('.')}. {advice}".removeprefix(". ")
+            raise error from in_stack
+    nodes = report.verdict.nodes if report.verdict else ()
+    if nodes and not any(each.reachable.state == "ok" for each in nodes):
+        with suppress(HoldfastError):  # the report says why each node is unreachable from here
+            return diagnose_in_stack(services, report.cluster_id)
+    return report
+
+
+def inspect_registered(services: Services, cluster: str, *, wait: Callable[[Pending], None]) -> MemberReport:
+    """Like `inspect_members`, for a cluster's id or its beginning."""
+    spec = services.clusters.get(resolve_cluster_id(services, cluster))
+    return inspect_members(services, spec, f"members-{secrets.token_hex(6)}", wait=wait)
 
 
 def inspect_members(

@@ -361,7 +361,8 @@ def _restore(facts: OutageFacts, cause: Cause, problem: str, nodes: Nodes, first
     stored, command = facts.stored, _restore_command(facts)
     cure: Cure = "restore_backup"
     if _with_only_a_log(facts):
-        cure, advice = "restore_own_data", "A restore would try to replay the logs; its plan says how far that gets."
+        cure = "restore_own_data"
+        advice = "A restore would try to replay the write-ahead logs; its plan says how far that gets."
     elif facts.restores_own_data:
         cure, advice = "restore_own_data", "A restore would use the nodes' own data."
         if cause == "node_unreachable" and (survivors := [node for node in facts.nodes if node.status]):
@@ -383,7 +384,7 @@ def _restore_command(facts: OutageFacts) -> CureCommand:
 
 
 def _replace_command(facts: OutageFacts, node: InspectedNode) -> CureCommand:
-    return CureCommand(line=f"holdfast member replace {facts.spec.id} {node.name} --wait")
+    return CureCommand(line=f"holdfast member replace {facts.spec.id} {node.name} --wait", replaces=node.name)
 
 
 def _recheck(facts: OutageFacts) -> CureCommand:

@@ -90,7 +90,22 @@ class NodeState:
     @property
     def is_worker(self) -> bool:
         known = [each.topology for each in (self.survey, self.before) if each]
-        return set(known) == {"none"} and self.member is None
+        return set(known) == {"none"} and self.member is None and not self._unrecorded_manifests
+
+    @property
+    def _unrecorded_manifests(self) -> tuple[str, ...]:
+        """Without a backup, only etcd's data shows that a node with a kubelet has lost its manifests."""
+        survey = self.survey
+        if self.before or not (survey and self.facts and self.facts.data_exists) or survey.etcd_problem:
+            return ()
+        if self.controls.service != "kubelet" or self.controls.manifest_copies or survey.etcd_unit or self.facts.unread:
+            return ()
+        is_control_plane = any(path.endswith("/scheduler.conf") for path in survey.bundle_paths)
+        folder = survey.static_pod_path or "/etc/kubernetes/manifests"
+        needed = COMPONENTS if is_control_plane else (ETCD,)
+        if survey.etcd:
+            needed = needed[1:]
+        return tuple(f"{folder}/{name}.yaml" for name in needed if not self.manifests(name))
 
     @property
     def should_run_etcd(self) -> bool:
@@ -116,7 +131,7 @@ class NodeState:
         if now is None or self.is_worker:
             return ()
         if before is None:
-            return now.missing
+            return (*now.missing, *self._unrecorded_manifests)
         named = set(now.missing) - set(before.missing)
         if absent is None or before.inventory is None:
             return self._missing_by_surveys(now, before, named)

@@ -36,7 +36,7 @@ def restart(node: InspectedNode, *components: str) -> Iterator[str]:
     can_start = not node.probe.missing_images and not any(map(node.health.has, _OBSTACLES))
     sources = {name: _source(node, name) for name in components if name in COMPONENTS and can_start}
     if pods := [name for kind, name in sources.values() if kind == "pod"]:
-        yield _stop_containers(node, pods)
+        yield stop_containers(node, pods)
     for kind, name in (source for each, source in sources.items() if node.is_running(each)):
         if kind == "docker":
             yield f"docker restart {name}"
@@ -45,7 +45,7 @@ def restart(node: InspectedNode, *components: str) -> Iterator[str]:
     yield start_stopped(node)
 
 
-def _stop_containers(node: InspectedNode, names: list[str]) -> str:
+def stop_containers(node: InspectedNode, names: list[str]) -> str:
     """The ids are looked up when the command runs, because a container that crashes gets a new one."""
     namespace = node.controls.pod_namespace.format("$name")
     if node.probe.client == "crictl":

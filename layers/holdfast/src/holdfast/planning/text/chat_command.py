@@ -23,6 +23,7 @@ COMMANDS = {
     "restore": (1, 2),
     "object restore": (1, 2),
     "rancher restore": (1, 2),
+    "member status": (1, 1),
     "run": (1, 2),
     "help": (0, 0),
 }
@@ -36,6 +37,7 @@ _ALIASES = {
     ("restore", "plan"): "restore",
     ("rancher", "restore"): "rancher restore",
     ("object", "restore"): "object restore",
+    ("member", "status"): "member status",
     ("restore", "status"): "run",
     ("run", "list"): "run",
     ("run", "show"): "run",
@@ -136,6 +138,7 @@ class ChatCommand:
             "help": "holdfast --help",
             "backups": f"holdfast backup list {args}",
             "backup": f"holdfast backup run {args} --wait",
+            "member status": f"holdfast member status {args}",
             "timeline": f"holdfast timeline {args}",
             "drills": f"holdfast drill list {args}",
             "drill": f"holdfast drill run {args}{point} --wait",

@@ -1,0 +1,137 @@
+"""kubeadm has no command that restores etcd, so spell out etcd's documented procedures with the nodes' own values."""
+
+import shlex
+from collections.abc import Iterator
+
+from holdfast.models.health import CureCommand
+from holdfast.planning.outages.manual_steps import ManualSteps
+from holdfast.planning.outages.node_health import InspectedNode
+from holdfast.planning.outages.node_state import COMPONENTS, ETCD
+from holdfast.planning.outages.repairs import Nodes, Repair, on_nodes
+from holdfast.planning.outages.restarts import stop_containers
+from holdfast.planning.restores.restore_plan import MIN_REVISION_BUMP
+
+_IMAGE = "/var/lib/etcd-image"
+
+
+class _KubeadmSteps(ManualSteps):
+    def stop(self, nodes: Nodes) -> tuple[CureCommand, ...]:
+        return on_nodes(nodes, lambda node: _stop(node, *COMPONENTS))
+
+    def needing_snapshot(self, members: Nodes) -> Nodes:
+        return members
+
+    def restore(self, nodes: Nodes, file: str) -> Repair:
+        members = [node for node in nodes if node.layout]
+        layouts = [node.layout for node in members if node.layout]
+        cluster = ",".join(f"{each.name}={url}" for each in layouts for url in each.peer_urls)
+        shared = [file, "--initial-cluster", cluster, "--initial-cluster-token", _stamp(nodes[0])]
+        advice = "Then restore it on each member; the old data stays next to the new."
+        if all(node.facts and node.facts.tool_bumps for node in members):
+            shared += ["--bump-revision", str(MIN_REVISION_BUMP), "--mark-compacted"]
+        else:
+            advice += " This etcd cannot raise the revision, so restart every kubelet and operator afterwards."
+        commands = (
+            *on_nodes(members, _open_image),
+            *on_nodes(members, lambda node: _restore(node, shared)),
+            *on_nodes(members, lambda node: (*_swap(node), *_close_image(node), f"rm {file}")),
+            *on_nodes(nodes, lambda node: [node.controls.restart]),
+        )
+        return Repair(advice, commands)
+
+    def replace(self, lost: InspectedNode, nodes: Nodes) -> Repair:
+        helper = next((each for each in nodes if each is not lost and each.status and not each.has_bad_data), None)
+        layout, manifests = lost.layout, lost.manifests(ETCD)
+        if helper is None:
+            return super().replace(lost, nodes)
+        etcdctl = helper.controls.etcdctl
+        remove = [f"{etcdctl} member remove {lost.member.member_id}"] if lost.member else []
+        if layout is None or len(manifests) != 1:
+            return Repair(
+                super().replace(lost, nodes).advice, on_nodes([helper], lambda _: remove or [f"{etcdctl} member list"])
+            )
+        staying = [each for each in lost.observed.member_list() if each != lost.member]
+        peers = [*((each.name, each.peer_urls) for each in staying), (layout.name, layout.peer_urls)]
+        cluster = ",".join(f"{name}={url}" for name, urls in peers for url in urls)
+        edit = rf"s|^\( *- \)--initial-cluster=.*|\1--initial-cluster={cluster}\n\1--initial-cluster-state=existing|"
+        prepare = (
+            *_stop(lost, ETCD),
+            _put_aside(lost),
+            shlex.join(("sed", "-i", "-e", "/--initial-cluster-state=/d", "-e", edit, manifests[0])),
+        )
+        add = f"{etcdctl} member add {shlex.quote(layout.name)} --peer-urls {shlex.quote(','.join(layout.peer_urls))}"
+        commands = (
+            *on_nodes([lost], lambda _: prepare),
+            *on_nodes([helper], lambda _: (*remove, add)),
+            *on_nodes([lost], lambda node: [node.controls.restart]),
+        )
+        return Repair(f"Have {lost.name} join them again with an empty member. Stop if a command fails.", commands)
+
+
+def _stamp(node: InspectedNode) -> str:
+    return f"{node.now:%Y%m%dT%H%M%SZ}"
+
+
+def _data_dir(node: InspectedNode) -> str:
+    return shlex.quote(node.layout.host_data_dir if node.layout else "")
+
+
+def _stop(node: InspectedNode, *components: str) -> Iterator[str]:
+    """Without kubelet, nothing restarts the containers."""
+    if node.controls.runtime:
+        yield "systemctl stop kubelet"
+        yield stop_containers(node, list(components))
+    yield node.controls.stop_etcd
+
+
+def _image_client(node: InspectedNode) -> str:
+    """Return the program that gets at etcd's tools in its image, or "" if they have to be on the host."""
+    clients = ("ctr", "podman") if node.probe.client != "docker" else ("docker",)
+    tools = node.facts.tools if node.facts and node.layout and node.layout.container else ()
+    return next((each for each in clients if each in tools), "")
+
+
+def _open_image(node: InspectedNode) -> Iterator[str]:
+    client, image = _image_client(node), shlex.quote(node.layout.image if node.layout else "")
+    if client == "ctr":
+        yield f"mkdir -p {_IMAGE} && ctr -n k8s.io images mount {image} {_IMAGE}"
+    elif client:
+        copy = f"{client} cp $id:/usr/local/bin {_IMAGE}/usr/local"
+        yield f"mkdir -p {_IMAGE}/usr/local && id=$({client} create {image} etcd) && {copy} && {client} rm $id"
+
+
+def _close_image(node: InspectedNode) -> Iterator[str]:
+    if _image_client(node) == "ctr":
+        yield f"ctr -n k8s.io images unmount --rm {_IMAGE} && rmdir {_IMAGE}"
+    elif _image_client(node):
+        yield f"rm -r {_IMAGE}"
+
+
+def _restore(node: InspectedNode, shared: list[str]) -> Iterator[str]:
+    """Older images have only etcdctl. The new data is built inside the data folder, which may be a mount."""
+    if node.layout:
+        own = ("--name", node.layout.name, "--initial-advertise-peer-urls", ",".join(node.layout.peer_urls))
+        tool = f"$(PATH={_IMAGE}/usr/local/bin:$PATH; command -v etcdutl || command -v etcdctl)"
+        yield f"{tool} snapshot restore {shlex.join((*shared, *own))} --data-dir {_data_dir(node)}/new-{_stamp(node)}"
+
+
+def _swap(node: InspectedNode) -> Iterator[str]:
+    """The first command fails if there is no new data, which leaves the old data in place."""
+    data = _data_dir(node)
+    new = f"{data}/new-{_stamp(node)}"
+    own = f"chown -R $(stat -Lc %u:%g {data}) {new}/member"
+    yield f"{own} && {_put_aside(node)} && mv {new}/member {data} && rmdir {new}"
+
+
+def _put_aside(node: InspectedNode) -> str:
+    member = f"{_data_dir(node)}/member"
+    return f"{{ [ ! -e {member} ] || mv {member} {_data_dir(node)}/old-{_stamp(node)}; }}"
+
+
+MANUAL_STEPS: ManualSteps = _KubeadmSteps(
+    replacing="Remove the member of {node}. Then join a clean machine, as with `kubeadm join --control-plane`.",
+    recreating_files=(
+        "Look for moved files first. `kubeadm init phase` recreates certs, kubeconfig, control-plane and etcd, given "
+        "the cluster's --config. Never let it create a new CA."
+    ),
+)

@@ -1,0 +1,89 @@
+"""Diagnose a cluster that no stack knows, from nothing but its hosts."""
+
+import re
+from collections.abc import Callable, Mapping, Sequence
+from dataclasses import dataclass
+
+from holdfast import node
+from holdfast.distributions import MARKER_PATHS, REMNANT_PATHS, distribution_of
+from holdfast.engine.restore.outage import inspect_hosts
+from holdfast.engine.services import Services
+from holdfast.errors import HoldfastError, InvalidInputError
+from holdfast.models.cluster import ClusterSpec
+from holdfast.models.command import Command
+from holdfast.models.members import MemberReport
+from holdfast.models.restore_source import OwnHistory
+from holdfast.models.run import Pending
+from holdfast.planning.outages.controls import NodeControls
+from holdfast.planning.outages.node_health import InspectedNode
+from holdfast.planning.outages.without_stack import Login, Workstation, without_stack
+from holdfast.planning.restores.members import member_report
+
+_MARKERS = (*MARKER_PATHS, *REMNANT_PATHS)
+
+
+@dataclass(frozen=True)
+class DetectedCluster:
+    driver: str
+    logins: Mapping[str, Login]  # by node name
+
+
+def detection_command() -> Command:
+    """Each marker is reported by its rank, so that a remnant of an earlier installation loses against a live one."""
+    marks = "\n".join(f"{rank} {path}" for rank, (_, path) in enumerate(_MARKERS))
+    return Command(node.script("ssh_host"), {"marks": marks}, timeout_s=20)
+
+
+def detect_cluster(outputs: Mapping[str, str | HoldfastError]) -> DetectedCluster:
+    """Read each host's output of `detection_command`. One reachable host with a trace of a distribution is enough.
+
+    Raises the first host's error if none is reachable, and InvalidInputError `distribution_unknown`.
+    """
+    errors = [each for each in outputs.values() if isinstance(each, HoldfastError)]
+    if len(errors) == len(outputs):
+        text = "; ".join(dict.fromkeys(each.message for each in errors))
+        raise type(errors[0])(errors[0].code, text, hint=errors[0].hint)
+    logins: dict[str, Login] = {}
+    ranks: list[int] = []
+    for target, output in outputs.items():
+        text = output if isinstance(output, str) else ""
+        ranks += map(int, re.findall(r"^driver=(\d+)$", text, re.MULTILINE))
+        logins[_node_name(target, logins)] = Login(target, needs_sudo="\nsudo=yes\n" in text)
+    if not ranks:
+        raise InvalidInputError(
+            "distribution_unknown",
+            "no reachable host has the files of a control plane that Holdfast knows",
+            hint="Name the cluster's control-plane and etcd hosts, not its workers.",
+        )
+    return DetectedCluster(_MARKERS[min(ranks)][0], logins)
+
+
+def _node_name(target: str, taken: Mapping[str, Login]) -> str:
+    """Name a node as the user did, as far as a node's name allows."""
+    host = target.removeprefix("ssh://").rpartition("@")[2].lower()
+    name = re.sub(r"[^a-z0-9.-]+", "-", host)[:58].strip(".-") or "host"
+    return f"{name}-{len(taken) + 1}" if name in taken else name
+
+
+def inspect_unregistered(
+    services: Services, cluster: DetectedCluster, ssh_options: Sequence[str], *, wait: Callable[[Pending], None]
+) -> MemberReport:
+    """Run the diagnosis of a registered cluster that has no backup, and give it cures that need no stack."""
+    # `services` reach the nodes by their names, so the addresses and the secret are never used.
+    hosts = [{"name": name, "host": f"node-{number}.invalid"} for number, name in enumerate(cluster.logins)]
+    transport = {"kind": "ssh", "user": "root", "credentials": "holdfast/unused", "nodes": hosts}
+    spec = ClusterSpec.model_validate({"id": cluster.driver, "driver": cluster.driver, "transport": transport})
+    observed, _ = inspect_hosts(services, spec, "members", wait)
+    driver, now = distribution_of(spec.driver), services.clock()
+
+    def inspected(name: str) -> InspectedNode:
+        survey = observed.survey_of(name)
+        return InspectedNode(
+            name, observed, None, driver.controls(survey) if survey else NodeControls(), OwnHistory(), now
+        )
+
+    report = member_report(None, spec, observed, now)
+    if report.verdict is None:
+        return report
+    nodes, workstation = tuple(map(inspected, cluster.logins)), Workstation(cluster.logins, tuple(ssh_options))
+    return report.model_copy(update={"verdict": without_stack(report.verdict, nodes, driver.manual_steps, workstation)})

@@ -1,0 +1,35 @@
+"""What an operator does instead of `restore run` and `member replace` if there is no stack."""
+
+from dataclasses import dataclass
+
+from holdfast.models.health import CureCommand
+from holdfast.planning.outages.node_health import InspectedNode
+from holdfast.planning.outages.repairs import Nodes, Repair
+
+
+@dataclass(frozen=True)
+class ManualSteps:
+    """A distribution's own procedures, in words. A subclass may spell them out as commands.
+
+    `restoring` may contain {file} and {first}, and `replacing` may contain {node}.
+    """
+
+    restoring: str = "Then restore {file} as the distribution's manual describes."
+    replacing: str = "Remove the member of {node}, and join it again as the distribution's manual describes."
+    recreating_files: str = ""
+
+    def stop(self, nodes: Nodes) -> tuple[CureCommand, ...]:
+        """Return the commands that keep the members' files from changing while they are copied."""
+        del nodes
+        return ()
+
+    def needing_snapshot(self, members: Nodes) -> Nodes:
+        return members[:1]
+
+    def restore(self, nodes: Nodes, file: str) -> Repair:
+        """`nodes` are all the reachable ones. The snapshot is at the path `file` on those that need it."""
+        return Repair(self.restoring.format(file=file, first=next(node.name for node in nodes if node.layout)))
+
+    def replace(self, lost: InspectedNode, nodes: Nodes) -> Repair:
+        del nodes
+        return Repair(self.replacing.format(node=lost.name))
