@@ -167,6 +167,7 @@ cp)
 	mkdir "$3" && ln -s /opt/etcd/etcd /opt/etcd/etcdctl /opt/etcd/etcdutl "$3"
 	;;
 rm) echo "$2" ;;
+logs) tail -n "$3" "/var/log/$4.log" ;; # --tail LINES NAME
 exec)
 	shift
 	exec_env=

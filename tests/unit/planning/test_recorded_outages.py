@@ -1,0 +1,101 @@
+"""The pure diagnosis, on what real nodes reported during the outages of bench.outages."""
+
+import lzma
+import re
+from dataclasses import replace
+from functools import cache
+from pathlib import Path
+
+import pytest
+
+from builders.recorded_outages import Recording, read_recordings
+from holdfast.models.etcd import EndpointFailure
+from holdfast.models.restore import ChangeRequest
+from holdfast.planning.outages.plan_findings import check_repairs
+
+REPORTS = Path(__file__).parents[2] / "data/outage-reports.jsonl.xz"
+HARMLESS = ("load", "Pod Security enforced", "a cordoned node", "a harmless flag")
+BAD_DATA = {"one member's data rolled back": "replace_member", "one member lags, two are damaged": "restore_own_data"}
+
+
+@cache
+def recordings() -> dict[str, Recording]:
+    return {each.title: each for each in read_recordings(lzma.decompress(REPORTS.read_bytes()))}
+
+
+@pytest.mark.parametrize("has_backup", [True, False])
+def test_no_broken_cluster_is_healthy_and_only_bad_data_is_replaced(has_backup: bool) -> None:
+    for title, recording in recordings().items():
+        verdict = recording.diagnose(has_backup=has_backup)
+        assert recording.works or verdict.cause != "healthy", title
+        assert verdict.cure in ([BAD_DATA[title]] if title in BAD_DATA else ["none", "repair"]), title
+
+
+def test_the_broken_part_is_named() -> None:
+    for title, recording in recordings().items():
+        verdict = recording.diagnose()
+        text = "\n".join((verdict.summary, *verdict.evidence, *verdict.notes))
+        assert title in HARMLESS or re.search(recording.part, text), title
+
+
+@pytest.mark.parametrize("title", HARMLESS)
+def test_a_harmless_state_is_no_outage(title: str) -> None:
+    assert recordings()[title].diagnose().cause == "healthy"
+
+
+@pytest.mark.parametrize(
+    ("title", "cause", "is_refused"),
+    [
+        ("endpoint blocked", "endpoint_down", False),
+        ("dead webhook for pods", "webhook_down", False),
+        ("controllers' certificates renewed without a restart", "controller_down", False),
+        ("kubelet's certificate expired", "certificates_expired", True),
+        ("peer port blocked", "port_blocked", True),
+        ("pause image removed", "image_missing", True),
+        ("disk not mounted", "data_misplaced", True),
+        ("a manifest's backup copy", "manifest_broken", True),
+        ("CRI plugin disabled", "service_down", True),
+        ("one member lags, two are damaged", "data_damaged", False),
+    ],
+)
+def test_a_restore_that_could_not_finish_is_refused(title: str, cause: str, is_refused: bool) -> None:
+    recording = recordings()[title]
+    verdict = recording.diagnose()
+    findings = check_repairs(replace(recording.observed, diagnosis=verdict), ChangeRequest(cluster=recording.spec.id))
+    assert (verdict.cause, any(each.level == "refuse" for each in findings)) == (cause, is_refused)
+
+
+def test_no_container_is_stopped_on_a_node_whose_kubelet_is_down() -> None:
+    for title, recording in recordings().items():
+        verdict = recording.diagnose()
+        without_kubelet = {each.node for each in verdict.nodes if each.service.state == "failed"}
+        assert not any("tasks kill" in each.line and without_kubelet & set(each.nodes) for each in verdict.commands), (
+            title
+        )
+
+
+def test_a_working_cluster_below_the_revision_of_its_backup_is_not_healthy() -> None:
+    recording = recordings()["load"]
+    manifest = recording.backup.manifest
+    ahead = manifest.model_copy(update={"database": manifest.database.model_copy(update={"revision": 10**9})})
+    verdict = replace(recording, backup=replace(recording.backup, manifest=ahead)).diagnose()
+    assert (verdict.cause, verdict.data) == ("data_behind", "unknown")
+
+
+def test_a_survivor_that_still_names_a_leader_is_no_quorum() -> None:
+    observed = recordings()["load"].observed
+    assert observed.etcd
+    alone = replace(
+        observed,
+        surveys=observed.surveys[:1],
+        members=(),
+        etcd=observed.etcd.model_copy(update={"members": (), "statuses": observed.etcd.statuses[:1]}),
+        failures=tuple(
+            EndpointFailure(endpoint=each.node, code="node_unreachable", message="") for each in observed.surveys[1:]
+        ),
+    )
+    assert str(alone.voters()) == "1 of 3 voters healthy, 2 needed"
+
+
+def test_the_reports_have_no_key_or_token() -> None:
+    assert not re.search(rb"PRIVATE KEY|LS0tLS1CRUdJTi|swordfish|abcdef\.0123", lzma.decompress(REPORTS.read_bytes()))
