@@ -1,6 +1,7 @@
 """Polling steps on several nodes: which are still waiting, which are done, and which have failed."""
 
 from datetime import timedelta
+from threading import Barrier
 
 import pytest
 
@@ -10,6 +11,7 @@ from holdfast.errors import HoldfastError, PermanentError, TransientError
 from holdfast.models.command import Command, CommandResult
 from holdfast.models.node import BundleReport, NodeStep
 from holdfast.planning.restores.lost_nodes import UNREACHABLE_TIMEOUT
+from holdfast.transports.base import Running
 from holdfast.transports.memory import MemoryTransport
 
 COMMAND = Command("true", timeout_s=60)
@@ -166,3 +168,18 @@ def test_the_last_line_of_stderr_is_the_hint() -> None:
     with pytest.raises(HoldfastError) as caught:
         parse_step_report("n1", CommandResult(2, "", "one\n\ntar: no space left on device\n"), BundleReport)
     assert "no space left" in caught.value.hint
+
+
+def test_nodes_are_polled_at_once_if_the_transport_allows_it_and_fail_separately() -> None:
+    everyone = Barrier(3, timeout=30)
+
+    class ParallelTransport(MemoryTransport):
+        is_parallel = True
+
+        def run(self, node: str, key: str, command: Command, handle: str = "") -> Running | CommandResult:
+            everyone.wait()
+            return super().run(node, key, command, handle)
+
+    nodes = ParallelTransport(("n1", "n2"), lambda node, _: CommandResult(0, node), unreachable=frozenset({"n1"}))
+    polled = poll_steps(nodes, steps("n1", "unknown", "n2"), lambda _: COMMAND, START)
+    assert (list(polled.missed), list(polled.failed), polled.done["n2"].stdout) == (["n1"], ["unknown"], "n2")

@@ -100,3 +100,8 @@ def connect_in_parallel(transport: Transport, nodes: Sequence[str]) -> None:
     """
     if len(nodes) > 1 and (connect := getattr(transport, "connect", None)):
         connect(nodes)
+
+
+def runs_in_parallel(transport: Transport) -> bool:
+    """Return whether `run` and `cancel` may be called for different nodes at once, from different threads."""
+    return getattr(transport, "is_parallel", False) is True

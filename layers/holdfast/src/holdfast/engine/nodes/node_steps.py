@@ -1,8 +1,10 @@
 """Starting and polling steps on nodes. The state machine loops and sleeps between polls."""
 
-from collections.abc import Callable
+from collections.abc import Callable, Iterator
+from concurrent.futures import ThreadPoolExecutor
 from dataclasses import dataclass, field, replace
 from datetime import datetime, timedelta
+from functools import partial
 
 from pydantic import BaseModel, ValidationError
 
@@ -13,7 +15,7 @@ from holdfast.models.node import NodeStep, StepFailure
 from holdfast.models.text import sanitize
 from holdfast.planning.naming import step_key
 from holdfast.planning.restores.lost_nodes import UNREACHABLE_TIMEOUT
-from holdfast.transports.base import Running, Transport, connect_in_parallel
+from holdfast.transports.base import Running, Transport, connect_in_parallel, runs_in_parallel
 
 # Queries give up after this many failed polls, so that a backup can continue without a node that is down.
 MAX_MISSES = 3
@@ -30,6 +32,9 @@ POLL_TIME_LIMIT = timedelta(seconds=45)
 REPOLLS = 2
 REPOLL_WAIT_S = 5
 _SIGNAL_EXIT_BASE = 128
+
+# Each step's command, and a function that returns its result or raises its error.
+type _Calls = Iterator[tuple[Command, Callable[[], Running | CommandResult]]]
 
 
 @dataclass
@@ -59,19 +64,20 @@ def poll_steps(
     """Start or poll each step. A permanent error fails only its node.
 
     An unreachable node fails after UNREACHABLE_TIMEOUT if `wait_for_node` is set, otherwise after MAX_MISSES polls. If
-    `clock` is given, polling stops after POLL_TIME_LIMIT, and the next poll starts with the remaining steps.
+    nodes are polled in turn and `clock` is given, polling stops after POLL_TIME_LIMIT, and the next poll starts with
+    the remaining steps.
     """
     polled = PollResult()
     connect_in_parallel(transport, [step.node for step in steps])
+    is_parallel = len(steps) > 1 and runs_in_parallel(transport)
+    calls = (_calls_at_once if is_parallel else _calls_in_turn)(transport, steps, command_of)
     for number, step in enumerate(steps):
-        if clock and clock() - now > POLL_TIME_LIMIT:
+        if clock and not is_parallel and clock() - now > POLL_TIME_LIMIT:
             polled.waiting[:0] = steps[number:]
             break
-        command = command_of(step.node)
+        command, get_result = next(calls)
         try:
-            if step.replaces and not step.handle:
-                transport.cancel(step.node, step.replaces)
-            result = transport.run(step.node, step.key, command, step.handle)
+            result = get_result()
         except TransientError as error:
             _record_miss(polled, step, error, now, wait_for_node=wait_for_node)
         except HoldfastError as error:
@@ -88,6 +94,25 @@ def poll_steps(
                     step.model_copy(update={"handle": result.handle, "misses": 0, "away_since": result.silent_since})
                 )
     return polled
+
+
+def _calls_in_turn(transport: Transport, steps: tuple[NodeStep, ...], command_of: Callable[[str], Command]) -> _Calls:
+    for step in steps:
+        command = command_of(step.node)
+        yield command, partial(_run_step, transport, step, command)
+
+
+def _calls_at_once(transport: Transport, steps: tuple[NodeStep, ...], command_of: Callable[[str], Command]) -> _Calls:
+    """Only the transport is called from other threads, and all those calls have ended when this returns."""
+    calls = list(_calls_in_turn(transport, steps, command_of))
+    with ThreadPoolExecutor(len(calls), "node-step") as pool:
+        return iter([(command, pool.submit(call).result) for command, call in calls])
+
+
+def _run_step(transport: Transport, step: NodeStep, command: Command) -> Running | CommandResult:
+    if step.replaces and not step.handle:
+        transport.cancel(step.node, step.replaces)
+    return transport.run(step.node, step.key, command, step.handle)
 
 
 def poll_short_steps(

@@ -11,7 +11,7 @@ from holdfast.engine.catalogue.signing import load_signed
 from holdfast.engine.catalogue.standing import read_standings, standing_findings
 from holdfast.engine.drills.history import failed_drill_of
 from holdfast.engine.nodes.node_facts import NodeReports, begin_survey, inspect_nodes
-from holdfast.engine.nodes.node_steps import MAX_ATTEMPTS, new_step, parse_step_report, poll_steps
+from holdfast.engine.nodes.node_steps import MAX_ATTEMPTS, new_step, parse_step_report, poll_short_steps
 from holdfast.engine.restore.diagnosis import diagnose_cluster, log_end
 from holdfast.engine.services import Services
 from holdfast.errors import HoldfastError, PermanentError, TransientError
@@ -97,7 +97,7 @@ def observe_for_restore(
         def command(node_name: str) -> Command:
             return _facts_command(driver, surveys[node_name], surveyed, backup)
 
-        polled = poll_steps(transport, poll.steps, command, now, wait_for_node=False, clock=services.clock)
+        polled = poll_short_steps(transport, poll.steps, command, services.clock, wait_for_node=False)
     facts, failures = dict(poll.facts), list(poll.failures)
     attempts = {step.node: step.attempt for step in poll.steps}
     for node_name, result in polled.done.items():

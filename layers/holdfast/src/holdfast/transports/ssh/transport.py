@@ -1,6 +1,7 @@
 """Reach nodes over SSH. Steps run in a root shell that reads its script from stdin."""
 
 import socket
+import threading
 from collections.abc import Iterator, Sequence
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import contextmanager
@@ -30,6 +31,7 @@ class SshNodes:
     """
 
     capabilities: frozenset[Capability] = frozenset({"run", "upload_file", "fetch_file", "stream", "port_forward"})
+    is_parallel = True  # see `runs_in_parallel` (transports/base.py)
 
     def __init__(
         self,
@@ -49,6 +51,7 @@ class SshNodes:
         self._connections: dict[str, paramiko.Transport] = {}
         self._connect_errors: dict[str, HoldfastError] = {}
         self._jump: paramiko.Transport | None = None
+        self._jump_lock = threading.Lock()
 
     @property
     def nodes(self) -> tuple[str, ...]:
@@ -160,7 +163,8 @@ class SshNodes:
     def _dial(self, host: SshHost, node: str) -> socket.socket | paramiko.Channel:
         if self._spec.jump is None:
             return open_socket(host, self._deadlines.connect_s)
-        jump = self._jump_host()
+        with self._jump_lock:
+            jump = self._jump_host()
         try:
             return jump.open_channel(
                 "direct-tcpip", (host.host, host.port), ("127.0.0.1", 0), timeout=self._deadlines.connect_s
