@@ -11,11 +11,12 @@ from builders.backup_store import backup_store
 from builders.changes import NODES, TOKEN, begin, end, record_step, restore_plan
 from builders.command_line import holdfast
 from builders.messages import mentions
+from builders.phases import STEPS
 from builders.runs import NOON, run_record
 from builders.specs import cluster_spec
 from holdfast.cli.restores.change_live import progress_lines, show_change
 from holdfast.engine.restore.follow import ObservedChange
-from holdfast.engine.restore.journal import Mark
+from holdfast.engine.restore.journal import Mark, Status
 from holdfast.executions.base import ExecutionView
 from holdfast.models.approval import ApprovalRequest
 from holdfast.models.run import ErrorInfo, Outcome, Progress, UnreachableNode
@@ -140,3 +141,11 @@ def test_waiting_is_shown_before_the_first_observation() -> None:
     screen = Console(file=written, force_terminal=True, width=80, color_system=None, markup=False)
     show_change(screen, [ObservedChange(None, None, None, frozenset())], indent=3)
     assert "waiting" in written.getvalue()
+
+
+@pytest.mark.parametrize(("status", "is_back"), [("started", False), ("failed", False), ("done", True)])
+def test_the_first_ready_api_server_is_announced(status: Status, is_back: bool) -> None:
+    marks = {Mark("start-api", "n1", 1, undo=False, status=each) for each in ("started", status)}
+    observation = replace(seen("RestartCluster", marks), plan=restore_plan(steps=STEPS))
+    for lines in (progress_lines(observation), screen_after(observation)):
+        assert any("API is ready again" in line for line in lines) == is_back

@@ -327,13 +327,12 @@ class StepRecord(StoredModel):
 
 
 class StartedPoll(Model):
-    """The polling state of the Started phase.
+    """The polling state of the Started phase. Its stages are named in engine/restore/started_stage.py.
 
-    Started waits for three things in turn: the surveys of nodes and members (`nodes`), each node's facts, and the
-    emergency backup.
+    A wait of 0 only has the state machine save this state, so that a retry does not repeat the work before it.
     """
 
-    wait_s: int = Field(ge=1, le=300)
+    wait_s: int = Field(ge=0, le=300)
     since: Utc
     nodes: Pending | None = None
     told: Pending | None = None  # the results of the `nodes` stage
@@ -343,9 +342,9 @@ class StartedPoll(Model):
     emergency: BackupState | None = None
     # For a large object restore: the number of stored files with the parts that are planned so far.
     planned: int = Field(default=0, exclude_if=lambda value: not value)
-    merging: bool = Field(default=False, exclude_if=lambda value: not value)  # before all that, a target is merged
+    merging: bool = Field(default=False, exclude_if=lambda value: not value)
     requested_by: SafeText = Field(default="", exclude_if=lambda value: not value)  # the signer of the request's proof
-    # Set after all that, while the plan's preparation is being sent to the nodes in `steps`.
+    # Set while the plan's preparation is being sent to the nodes in `steps`.
     preparing: ChangeRun | None = Field(default=None, exclude_if=lambda value: value is None)
     # If the request names no source, the search for one comes first, and later polls carry its result.
     search: SourceSearch | None = Field(default=None, exclude_if=lambda value: value is None)
@@ -357,7 +356,7 @@ class StartedPoll(Model):
     def pending(self) -> Pending:
         """The node steps that are still running, as a `Pending`, whichever stage the phase is in."""
         stage = "capture" if self.merging else "facts"
-        return self.nodes or Pending(stage=stage, wait_s=self.wait_s, since=self.since, steps=self.steps)
+        return self.nodes or Pending(stage=stage, wait_s=self.wait_s or 1, since=self.since, steps=self.steps)
 
 
 class ChangeState(Model):
@@ -381,7 +380,7 @@ class ChangePending(Model):
     """The step that a phase is waiting for."""
 
     step: StepName  # running on the nodes in `steps`
-    wait_s: int = Field(ge=1, le=300)
+    wait_s: int = Field(ge=0, le=300)
     since: Utc
     steps: tuple[NodeStep, ...]
     said: dict[str, SafeText] = Field(default_factory=dict)  # each node's latest progress line

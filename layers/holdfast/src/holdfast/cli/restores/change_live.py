@@ -24,6 +24,7 @@ from holdfast.engine.restore.gate import BACKING_UP, INSPECTING
 from holdfast.engine.restore.phase import WAITING_FOR_BACKUP
 from holdfast.engine.restore.point import MERGING
 from holdfast.engine.restore.source_search import REPLAYING, SAVING, VERIFYING
+from holdfast.engine.restore.started_stage import BACKING_UP_FIRST, PLANNING
 from holdfast.engine.restore.step_states import State, StepState, step_states
 from holdfast.models.restore import CHANGE_PHASES, CONTROL_PLANE_PHASES
 from holdfast.planning.restores.lost_nodes import describe_unreachable
@@ -43,6 +44,9 @@ MARKS: dict[State, tuple[str, str]] = {
     "taken back": ("↩", "yellow"),
     "not taken back": ("✗", "bold red"),
 }
+# The steps that end on a node only once its API server reports that it is ready.
+_API_STEPS = ("start-api", "api-ready", "api-back")
+_API_IS_BACK = "the Kubernetes API is ready again; the remaining steps start and check the rest"
 
 
 type RecordReader = Callable[[ObservedChange], Sequence[StepRecord]]
@@ -110,6 +114,8 @@ def _timed_lines(observation: ObservedChange, records: "Sequence[StepRecord]") -
         if any(node_state != "open" for node_state in state.nodes.values()):
             began = min((record.started_at for record in step_records), default=None)
             yield began, f"{name}: {state.step.title} ({', '.join(state.nodes)})"
+        if _has_brought_back_api(state, observation):
+            yield min((record.at for record in step_records if record.status == "done"), default=None), _API_IS_BACK
         if state.state not in ("open", "at work", "going back"):
             failed = state.nodes_in("failed", "not taken back")
             ended = max((record.at for record in step_records), default=None)
@@ -125,6 +131,11 @@ def _timed_lines(observation: ObservedChange, records: "Sequence[StepRecord]") -
                 yield None, f"{name}: {line}"
 
 
+def _has_brought_back_api(state: StepState, observation: ObservedChange) -> bool:
+    is_restore = observation.plan is not None and observation.plan.job != "replace-member"
+    return is_restore and state.step.name in _API_STEPS and bool(state.nodes_in("done"))
+
+
 def _phases_of(observation: ObservedChange) -> tuple[str, ...]:
     """Return the phases to show. Until the run has a record, its job is unknown, and so are its later phases."""
     keeps_running = observation.record is None or observation.record.job == "restore-objects"
@@ -135,6 +146,8 @@ def _phases_of(observation: ObservedChange) -> tuple[str, ...]:
 def wait_reason(progress: "Progress") -> str:
     """Return why a run has no plan yet, or what an approved run does besides its steps, or ""."""
     reasons = {
+        PLANNING: "inspecting the cluster and making the plan",
+        BACKING_UP_FIRST: "taking the emergency backup",
         SAVING: "saving the data on the nodes",
         REPLAYING: "replaying the members' write-ahead logs",
         VERIFYING: "verifying the data from the nodes",
@@ -210,6 +223,8 @@ class _ChangeTable:
                         rows.add_row("", "", Text(f"{node}: {message}", style="dim"))
                     for line in unreachable_lines(state, progress) if progress else ():
                         rows.add_row("", "", Text(line, style="bold red"))
+        if not observation.ended and any(_has_brought_back_api(each, observation) for each in states_of(observation)):
+            rows.add_row("", "", Text(_API_IS_BACK, style="green"))
         return rows
 
     def _has_rollback(self, observation: ObservedChange) -> bool:

@@ -96,12 +96,12 @@ def poll_source(
         polled = poll_copies(services, spec, run, (*search.copies, *search.logs))
         copies = tuple(_judged(each, search.history) for each in polled if not each.is_log)
         search = search.model_copy(update={"copies": copies, "logs": tuple(each for each in polled if each.is_log)})
-        return _wait(services, run, search, SAVING, copies_wait_s(polled) or 1)
+        return _wait(services, run, search, SAVING, copies_wait_s(polled))
     if search.logs:
         take_lease(services, spec.id, run.run_id, LEASE_DURATION)
         search = poll_replay(services, run, search)
         waited = services.clock() - (search.replaying_since or services.clock())
-        return _wait(services, run, search, REPLAYING, wait_in_restore(waited.total_seconds()) if search.logs else 1)
+        return _wait(services, run, search, REPLAYING, wait_in_restore(waited.total_seconds()) if search.logs else 0)
     best = newest_copy([each for each in search.copies if not each.problem])
     if may_pass_over_newer_data(search, best) and "no_emergency_snapshot" not in request.allow:
         raise _newer_data_error(search, best)
@@ -249,7 +249,7 @@ def _poll_verification(
     if problem := standing_problem(standing):
         unsound = copy.model_copy(update={"problem": problem, "is_damaged": standing.has("damaged")})
         copies = tuple(unsound if each == copy else each for each in search.copies)
-        return _wait(services, run, search.model_copy(update={"copies": copies}), VERIFYING, 1)
+        return _wait(services, run, search.model_copy(update={"copies": copies}), VERIFYING, 0)
     others = (
         f"the separate etcd on {each.node}: holdfast restore run {cluster_id} {each.backup_id}" for each in diverged
     )

@@ -35,6 +35,7 @@ from holdfast.engine.restore.run_state import (
     resume_or_abort,
 )
 from holdfast.engine.restore.source_search import newest_with_files, observe_for_source, poll_source, preview_source
+from holdfast.engine.restore.started_stage import BACKING_UP_FIRST, PLANNING, Stage, stage_of
 from holdfast.engine.restore.stored_bundles import check_stored_bundles
 from holdfast.engine.restore.undoes import add_undoes
 from holdfast.engine.run_spec import spec_of_run
@@ -42,6 +43,7 @@ from holdfast.engine.services import Services
 from holdfast.errors import HoldfastError, RefusedError
 from holdfast.models.change_tasks import AbortRun, ApproveCsrs, ReplaceMember, RestoreBackup, RestoreObjects, ResumeRun
 from holdfast.models.cluster import ClusterSpec
+from holdfast.models.continuous import MergedPoint
 from holdfast.models.differences import ClusterComparison
 from holdfast.models.etcd import EndpointFailure
 from holdfast.models.plan import BackupPlan, Finding, warn
@@ -92,39 +94,114 @@ def start(
     """
     if isinstance(request.task, ResumeRun | AbortRun):
         return resume_or_abort(services, request, execution, rebuilt_record(services, request, execution))
-    if poll and poll.preparing:
-        return ChangeState(run=poll.preparing, look=poll_preparation(services, poll.preparing, poll))
-    request = resolved_request(services, request, execution, poll)
-    state = _find_source_and_start(services, request, execution, started_at, poll)
-    if state.look is None or not request.proof:
+    stage = stage_of(request, poll)
+    if stage is not Stage.PREPARING:
+        request = resolved_request(services, request, execution, poll)
+    started = _Started(services, request, execution, started_at, poll.source if poll else None)
+    state = started.advance(stage, poll)
+    if state.look is None or stage is Stage.PREPARING:
         return state
     # The proof may expire before the last poll.
-    return state.model_copy(update={"look": state.look.model_copy(update={"requested_by": request.requested_by})})
+    carried = {"source": started.source, "requested_by": request.requested_by if request.proof else ""}
+    return state.model_copy(update={"look": state.look.model_copy(update=carried)})
 
 
-def _find_source_and_start(
-    services: Services, request: ChangeRequest, execution: str, started_at: datetime, poll: StartedPoll | None
-) -> ChangeState:
-    source = poll.source if poll else None
-    if source is None and (request.names_no_source or request.quorum):
-        run = _new_run(request, execution, started_at)
+class _Started:
+    """One call of Started. A stage that ends goes on to the next, which begins without a poll."""
+
+    def __init__(
+        self,
+        services: Services,
+        request: ChangeRequest,
+        execution: str,
+        started_at: datetime,
+        source: RestoreSource | None,
+    ) -> None:
+        self._services, self._execution, self._started_at = services, execution, started_at
+        self._request = request_for(request, source) if source else request
+        self._merged: MergedPoint | None = None
+        self.source = source
+
+    @property
+    def _run(self) -> ChangeRun:
+        return _new_run(self._request, self._execution, self._started_at)
+
+    def advance(self, stage: Stage, poll: StartedPoll | None) -> ChangeState:
+        match stage, poll:
+            case Stage.CHOOSING_SOURCE, _:
+                return self._choose_source(poll)
+            case Stage.MERGING, _:
+                return self._await_merge(poll) or self._plan(None)
+            case Stage.PLANNING, _:
+                return self._await_merge(poll) or self._plan(poll)
+            case Stage.COPYING_FILES, StartedPoll() as waiting:
+                return self._await_merge(poll) or self._copy_files(waiting)
+            case Stage.BACKING_UP, StartedPoll(emergency=BackupState() as backup) as waiting:
+                return self._await_merge(poll) or self._back_up(waiting, backup)
+            case Stage.PREPARING, StartedPoll(preparing=ChangeRun() as run) as waiting:
+                return ChangeState(run=run, look=poll_preparation(self._services, run, waiting))
+        raise ValueError(f"{stage} has no polling state")
+
+    def _choose_source(self, poll: StartedPoll | None) -> ChangeState:
+        services, request, run = self._services, self._request, self._run
         spec = _open_run(services, request, run, poll)
-        if needs_source(planner_of(spec.driver), request):
-            found = poll_source(services, spec, request, run, poll)
-            if isinstance(found, StartedPoll):
-                return ChangeState(run=run, look=found)
-            if found.target:
-                services.leases.release(run.cluster_id, run.run_id)  # the merge needs it
-            source, poll = found, None
-    state = _start_new(
-        services, request_for(request, source) if source else request, execution, started_at, poll, source
-    )
-    if state.look is None:
-        return state
-    return state.model_copy(update={"look": state.look.model_copy(update={"source": source})})
+        if not needs_source(planner_of(spec.driver), request):
+            return self._plan(poll)
+        found = poll_source(services, spec, request, run, poll)
+        if isinstance(found, StartedPoll):
+            return ChangeState(run=run, look=found)
+        if found.target:
+            services.leases.release(run.cluster_id, run.run_id)  # the merge needs it
+        self.source, self._request = found, request_for(request, found)
+        return self.advance(Stage.MERGING, None)
+
+    def _await_merge(self, poll: StartedPoll | None) -> ChangeState | None:
+        """Return the state while a point is being merged. Later stages call this to learn the resulting backup."""
+        if self._request.target is None:
+            return None
+        merged = poll_merge(self._services, self._request, self._request.target, self._run, poll)
+        if isinstance(merged, StartedPoll):
+            return ChangeState(run=self._run, look=merged)
+        self._merged, self._request = merged, self._request.model_copy(update={"backup": merged.backup_id})
+        return None
+
+    def _plan(self, poll: StartedPoll | None) -> ChangeState:
+        services, request, run = self._services, self._request, self._run
+        now = services.clock()
+        spec = _open_run(services, request, run, poll)
+        if request.rancher:
+            by_rancher = poll_rancher_plan(services, spec, request, request.rancher, run, poll)
+            if isinstance(by_rancher, StartedPoll):
+                return ChangeState(run=run, look=by_rancher)
+            raise_if_refused(by_rancher.plan.findings)
+            return _back_up_first(services, spec, request, run, by_rancher.plan, by_rancher.emergency)
+        backup = _choose_backup(services, spec, request)
+        if backup and self._merged:
+            # The notes and next changes belong to this target, not to the first one with this revision.
+            backup = replace(backup, point=self._merged.point)
+        if isinstance(request.task, RestoreObjects):
+            planned = poll_object_plan(services, spec, request, request.task.objects, backup, run, poll)
+            if isinstance(planned, StartedPoll):
+                return ChangeState(run=run, look=planned)
+            raise_if_refused(planned.findings)
+            return _ready_for_approval(services, run, _with_point(planned, backup, request))
+        observed = _observe(services, spec, request, run.run_id, poll, backup)
+        if isinstance(observed, StartedPoll):
+            return ChangeState(run=run, look=observed)
+        return _plan_on_nodes(services, spec, request, run, observed, backup, self.source, now)
+
+    def _copy_files(self, poll: StartedPoll) -> ChangeState:
+        spec = _open_run(self._services, self._request, self._run, poll, BACKING_UP_FIRST)
+        return _poll_database_files(self._services, spec, self._request, self._run, poll.copies)
+
+    def _back_up(self, poll: StartedPoll, backup: BackupState) -> ChangeState:
+        spec = _open_run(self._services, self._request, self._run, poll, BACKING_UP_FIRST)
+        return _poll_emergency_backup(self._services, spec, self._request, self._run, poll, backup)
 
 
-def _open_run(services: Services, request: ChangeRequest, run: ChangeRun, poll: StartedPoll | None) -> ClusterSpec:
+def _open_run(
+    services: Services, request: ChangeRequest, run: ChangeRun, poll: StartedPoll | None, step: str = PLANNING
+) -> ClusterSpec:
     """Take the lease, make sure that the run has a record, and return its spec."""
     if poll is None:
         initial_spec = lease_cluster(services, run.cluster_id, run.run_id, LEASE_DURATION)
@@ -140,54 +217,10 @@ def _open_run(services: Services, request: ChangeRequest, run: ChangeRun, poll: 
         record = first_record.model_copy(update={"bound": record.bound, "direction": record.direction})
         services.runs.reopen(record, was=record)
     spec = spec_of_run(services, run, record)
-    services.runs.progress(spec.id, run.run_id, Progress(phase="Started"))
+    if poll is None or poll.search is None:  # the search reports its own steps
+        services.runs.progress(spec.id, run.run_id, Progress(phase="Started", step=step))
     require_spec_allows(spec, request)
     return spec
-
-
-def _start_new(
-    services: Services,
-    request: ChangeRequest,
-    execution: str,
-    started_at: datetime,
-    poll: StartedPoll | None,
-    source: RestoreSource | None,
-) -> ChangeState:
-    task = request.task
-    run = _new_run(request, execution, started_at)
-    merged = poll_merge(services, request, request.target, run, poll) if request.target else None
-    if isinstance(merged, StartedPoll):
-        return ChangeState(run=run, look=merged)
-    if merged:
-        request = request.model_copy(update={"backup": merged.backup_id})
-        run = _new_run(request, execution, started_at)
-        if poll and poll.merging:
-            poll = None
-    now = services.clock()
-    spec = _open_run(services, request, run, poll)
-    if poll is not None and poll.copies:
-        return _poll_database_files(services, spec, request, run, poll.copies)
-    if poll is not None and poll.emergency is not None:
-        return _poll_emergency_backup(services, spec, request, run, poll, poll.emergency)
-    if request.rancher:
-        by_rancher = poll_rancher_plan(services, spec, request, request.rancher, run, poll)
-        if isinstance(by_rancher, StartedPoll):
-            return ChangeState(run=run, look=by_rancher)
-        raise_if_refused(by_rancher.plan.findings)
-        return _back_up_first(services, spec, request, run, by_rancher.plan, by_rancher.emergency)
-    backup = _choose_backup(services, spec, request)
-    if backup and merged:  # the notes and next changes belong to this target, not to the first one with this revision
-        backup = replace(backup, point=merged.point)
-    if isinstance(task, RestoreObjects):
-        planned = poll_object_plan(services, spec, request, task.objects, backup, run, poll)
-        if isinstance(planned, StartedPoll):
-            return ChangeState(run=run, look=planned)
-        raise_if_refused(planned.findings)
-        return _ready_for_approval(services, run, _with_point(planned, backup, request))
-    observed = _observe(services, spec, request, run.run_id, poll, backup)
-    if isinstance(observed, StartedPoll):
-        return ChangeState(run=run, look=observed)
-    return _plan_on_nodes(services, spec, request, run, observed, backup, source, now)
 
 
 def _plan_on_nodes(
