@@ -249,6 +249,16 @@ def test_chat_undoes_a_mass_deletion_in_a_healthy_cluster(life: ClusterLife, is_
     assert life.has(orders)
 
 
+def test_chat_undoes_a_mass_deletion_although_one_member_is_down(tmp_path: Path) -> None:
+    with cluster_life(tmp_path, hosts=3) as life:
+        orders = life.create("configmaps/orders", 100)
+        life.back_up()
+        life.delete(orders)
+        life.cluster.hosts["n3"].crashed = True
+        restore_from_chat(life)
+        assert life.has(orders)
+
+
 def test_the_same_chat_command_keeps_the_newest_writes_in_an_outage(tmp_path: Path) -> None:
     with cluster_life(tmp_path, hosts=3) as life:
         life.back_up()

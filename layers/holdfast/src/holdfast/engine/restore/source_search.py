@@ -82,7 +82,7 @@ def poll_source(
         health = () if observed.lost_data else _health_findings(spec.id, observed)
         checks = (*check_unfinished_restores(observed), *check_repairs(observed, request), *health)
         raise_if_refused(override_and_sort(request.allow, checks))
-        if request.backup_if_healthy and observed.diagnosis and observed.diagnosis.cure in ("none", "restore_objects"):
+        if request.backup_if_healthy and _is_serving(observed):
             return RestoreSource(kind="backup", backup=request.backup_if_healthy)
         search = _new_search(services, spec, observed)
         if not reads_nodes(planner_of(spec.driver), observed):
@@ -108,6 +108,19 @@ def poll_source(
     if best is None:
         return _fall_back(services, request, run, search)
     return _poll_verification(services, request, run, search, best)
+
+
+def _is_serving(observed: ObservedCluster) -> bool:
+    """Return whether the cluster works. A fault of some nodes is no outage while the others serve the data."""
+    diagnosis = observed.diagnosis
+    if diagnosis is None:
+        return False
+    if diagnosis.cure in ("none", "restore_objects"):
+        return True
+    if not observed.voters().has_quorum or observed.lost_data or diagnosis.cause in ("etcd_split", "quota_exceeded"):
+        return False
+    sound = [node for node in diagnosis.nodes if not node.faults]
+    return len(sound) < len(diagnosis.nodes) and any(node.api_server.state == "ok" for node in sound)
 
 
 def _health_findings(cluster_id: str, observed: ObservedCluster) -> Iterator[Finding]:
