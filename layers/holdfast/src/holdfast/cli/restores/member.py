@@ -1,5 +1,6 @@
 """`holdfast member`: show etcd members and replace a lost one."""
 
+import re
 from pathlib import Path
 from typing import TYPE_CHECKING, Annotated, cast
 
@@ -48,7 +49,7 @@ def status(
     session = session_of(context)
     if ssh:
         words = " ".join((*ssh, cluster or "", *(more or ()))).replace(",", " ").split()
-        if not 0 < len(hosts := list(dict.fromkeys(words))) <= _MAX_HOSTS:
+        if not 0 < len(hosts := list(dict.fromkeys(map(_ssh_target, words)))) <= _MAX_HOSTS:
             context.fail(f"--ssh takes 1 to {_MAX_HOSTS} hosts")
         report = _inspect_over_ssh(session, hosts, ssh_config)
     elif cluster is None or more or ssh_config:
@@ -57,6 +58,11 @@ def status(
         with wait_indicator() as wait:
             report = inspect_here_or_in_stack(session.services, cluster, wait=wait)
     print_result({"members": report}, lambda: member_view(report), as_json=session.as_json)
+
+
+def _ssh_target(host: str) -> str:
+    """ssh accepts HOST:PORT only in a URI."""
+    return f"ssh://{host}" if re.fullmatch(r"[^:]+:[0-9]+", host) else host
 
 
 def _inspect_over_ssh(session: Session, hosts: list[str], config: Path | None) -> "MemberReport":

@@ -18,6 +18,9 @@ from holdfast.planning.outages.controls import NodeControls
 from holdfast.planning.outages.node_health import InspectedNode
 from holdfast.planning.outages.without_stack import Login, Workstation, without_stack
 from holdfast.planning.restores.members import member_report
+from holdfast.planning.restores.observed_cluster import ObservedCluster
+from holdfast.planning.restores.restore_scope import are_unreachable_members_running
+from holdfast.planning.text.name_lists import join_all
 
 _MARKERS = (*MARKER_PATHS, *REMNANT_PATHS)
 
@@ -65,6 +68,17 @@ def _node_name(target: str, taken: Mapping[str, Login]) -> str:
     return f"{name}-{len(taken) + 1}" if name in taken else name
 
 
+def _require_enough_hosts(cluster: DetectedCluster, observed: ObservedCluster) -> None:
+    """Members that the user has left out would count as down, and a working quorum as lost."""
+    names = sorted(each.name or each.member_id for each in observed.member_list())
+    if len(cluster.logins) < len(names) and are_unreachable_members_running(observed):
+        raise InvalidInputError(
+            "usage",
+            f"etcd has a leader, but a diagnosis needs the hosts of all its members: {join_all(names)}",
+            hint="Name them all after --ssh, even those that are down.",
+        )
+
+
 def inspect_unregistered(
     services: Services, cluster: DetectedCluster, ssh_options: Sequence[str], *, wait: Callable[[Pending], None]
 ) -> MemberReport:
@@ -74,6 +88,7 @@ def inspect_unregistered(
     transport = {"kind": "ssh", "user": "root", "credentials": "holdfast/unused", "nodes": hosts}
     spec = ClusterSpec.model_validate({"id": cluster.driver, "driver": cluster.driver, "transport": transport})
     observed, _ = inspect_hosts(services, spec, "members", wait)
+    _require_enough_hosts(cluster, observed)
     driver, now = distribution_of(spec.driver), services.clock()
 
     def inspected(name: str) -> InspectedNode:
