@@ -2,6 +2,7 @@
 
 import io
 import random
+import shutil
 from dataclasses import dataclass
 from pathlib import Path
 
@@ -180,6 +181,23 @@ def test_two_members_outvote_a_value_that_is_older_than_the_log(life: Life, tmp_
     assert "differs from" in salvaged(life.folder(tmp_path, flipped, sound))[0].gap
     report, keys = salvaged(life.folder(tmp_path, flipped, sound, sound))
     assert (keys, report.gap, report.unchecked_keys) == (life.truth, "", 0)
+
+
+@pytest.mark.parametrize("is_archive", [False, True])
+def test_a_copy_of_a_members_folder_does_not_confirm_it(life: Life, tmp_path: Path, is_archive: bool) -> None:
+    folder = life.folder(tmp_path / "in", life.images[-1].replace(b"<old-5>", b"<old-?>"), life.images[-1])
+    copy = shutil.copytree(folder / "n1", tmp_path / "n1.bak")
+    if is_archive:
+        copy = Path(shutil.make_archive(str(copy), "tar", copy))
+    with salvage_folders([folder, copy]) as result:
+        assert "differs from" in result.report.gap
+
+
+def test_a_rescue_does_not_become_exact_by_serving_as_a_base(life: Life, tmp_path: Path) -> None:
+    words = ("snapshot", "salvage", str(life.folder(tmp_path / "in", life.without("old-20"))))
+    holdfast(*words, "--best-effort", "--out", str(tmp_path / "rescued.db"))
+    shown = holdfast(*words, "--base", str(tmp_path / "rescued.db"), "--out", str(tmp_path / "out.db")).stdout
+    assert mentions(" ".join(shown.split()), "what the base already lacks", "its report still applies")
 
 
 def test_a_damaged_database_shows_that_the_log_has_lost_its_end(life: Life, tmp_path: Path) -> None:

@@ -48,5 +48,6 @@ class SalvageReport(StoredModel):
     seen_revision: int = Field(default=0, exclude_if=not_)  # if a file shows a later one than `revision`
     unchecked_keys: int = Field(default=0, exclude_if=not_)  # no checksum, log or other member confirms their values
     is_inexact: bool = Field(default=False, exclude_if=not_)  # the cluster may never have had this state
+    is_base_rebuilt: bool = Field(default=False, exclude_if=not_)  # it may be the result of an inexact salvage
     lost_revisions: tuple[tuple[int, int], ...] = Field(default=(), exclude_if=not_)  # from first to last
     doubts: tuple[KeyDoubt, ...] = Field(default=(), exclude_if=not_)

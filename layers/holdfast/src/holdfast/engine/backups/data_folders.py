@@ -7,6 +7,7 @@ import re
 from collections import defaultdict
 from collections.abc import Iterable, Iterator, Sequence
 from contextlib import ExitStack, contextmanager
+from dataclasses import replace
 from io import BufferedReader
 from pathlib import Path
 from tempfile import TemporaryFile
@@ -16,9 +17,10 @@ from holdfast.engine.backups.contents import MAX_ENTRIES, DatabaseScanner
 from holdfast.engine.backups.inspect import open_file
 from holdfast.engine.backups.unpacking import buffered, chunks_of, free_bytes, too_large
 from holdfast.errors import DamagedError, InvalidInputError, PermanentError, RefusedError
+from holdfast.etcd.format.head import read_head
 from holdfast.etcd.format.leaf_scan import OnProgress
 from holdfast.etcd.format.source import FileSource, PageSource
-from holdfast.etcd.wal.alignment import split_histories
+from holdfast.etcd.wal.alignment import is_merged, split_histories
 from holdfast.etcd.wal.log import FILE_NAME, MemberLog, read_log
 from holdfast.etcd.wal.salvage import NOTHING_EXACT, ONE_HISTORY_HINT, Base, NothingExactError, Salvaged, salvage
 from holdfast.models.text import sanitize
@@ -56,7 +58,7 @@ def salvage_folders(
         files, skipped = _all_member_files(paths, stack, work_dir)
         logs = _read_logs(files)
         _require_one_cluster(logs)
-        bases = _own_bases(files)
+        bases = _own_bases(files, logs)
         sightings = {
             name: Position(index=int(found[1], 16)) for name in files if (found := _RAFT_SNAPSHOT.search(name))
         }
@@ -64,7 +66,7 @@ def salvage_folders(
             source = stack.enter_context(open_file(base, work_dir=work_dir)).source
             bases.insert(0, Base.of(str(base), source))  # it has a hash, so it wins if it gets as far
         try:
-            yield stack.enter_context(
+            result = stack.enter_context(
                 salvage(
                     logs,
                     bases,
@@ -76,6 +78,9 @@ def salvage_folders(
                     on_progress=on_progress,
                 )
             )
+            if base and result.report.base == str(base) and is_merged(read_head(source)):
+                result = replace(result, report=result.report.model_copy(update={"is_base_rebuilt": True}))
+            yield result
         except NothingExactError as error:
             advice = "Try a newer snapshot, or restore this one as it is" if base else "Name the newest snapshot"
             hint = f"Nothing was written. {advice}: holdfast snapshot salvage FOLDER --base SNAPSHOT --out FILE"
@@ -264,8 +269,9 @@ def _describe_log(name: str, log: MemberLog) -> str:
     return f"{name} (up to entry {run.last} in term {run.term(run.last)})"
 
 
-def _own_bases(files: _Files) -> list[Base]:
+def _own_bases(files: _Files, logs: dict[str, MemberLog]) -> list[Base]:
     """Return the members' databases, newest first."""
     names = (name for name in files if _MEMBER_FILE.search(name) and not _LOG_FILE.search(name))
-    bases = (Base.of_member(name, files[name]) for name in names)
+    owners = {f"{folder.removesuffix('wal')}snap/db": log.member_id for folder, log in logs.items()}
+    bases = (replace(Base.of_member(name, files[name]), member_id=owners.get(name, 0)) for name in names)
     return sorted(bases, key=lambda base: -base.revision)

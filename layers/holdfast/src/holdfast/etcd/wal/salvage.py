@@ -80,6 +80,7 @@ class Base:
     open: Callable[[], AbstractContextManager[PageSource]]
     is_own: bool = False
     restored: RestoredCluster | None = None
+    member_id: int = 0  # if the log next to it shows whose file it is
 
     @classmethod
     def of(cls, name: str, source: PageSource, *, is_own: bool = False) -> Self:
@@ -375,6 +376,8 @@ class _Search:
                 if self._candidates.position_of(theirs).history != history:
                     continue
                 is_same = have_same_keys(source, theirs)
+                if is_same and base.member_id and other.member_id == base.member_id:
+                    continue  # a copy of the same member's file has the same damage
                 if is_same:
                     return {other.name: True}
                 if is_same is not None:

@@ -37,6 +37,8 @@ def salvage_loss(report: SalvageReport) -> str:
         return f"any writes after revision {report.certain_revision or report.revision}: {report.gap}"
     if report.doubts:
         return "possibly parts of some values, which have a blank page; the replay reached the end of the log"
+    if report.is_base_rebuilt:
+        return "only what the base already lacks: the log was replayed to its end"
     return "no acknowledged write that reached the disk: the log was replayed to its end"
 
 
@@ -49,6 +51,8 @@ def salvage_doubts(report: SalvageReport) -> Iterator[tuple[str, str]]:
         label, reason = _DOUBTS[doubt.kind]
         more = f" and {doubt.count - _MAX_SHOWN} more" if doubt.count > _MAX_SHOWN else ""
         yield label, f"{', '.join(doubt.objects[:_MAX_SHOWN])}{more} ({reason})"
+    if report.is_base_rebuilt:
+        yield "unchecked", "the base, which Holdfast rebuilt: if that needed --best-effort, its report still applies"
     if report.unchecked_keys:
         yield "unchecked", f"the keys that are older than the log ({report.unchecked_keys}): their file has no checksum"
 
