@@ -10,6 +10,9 @@ from builders.fake_node_restores import restorable_cluster
 from builders.messages import mentions
 from builders.runs import run_record
 from builders.services import services_with
+from holdfast.cli.restores.member_view import member_view
+from holdfast.models.health import CureCommand, Diagnosis
+from holdfast.models.members import MemberReport
 from holdfast.models.restore import ChangeRequest
 
 
@@ -108,3 +111,12 @@ def test_invalid_node_name_is_a_usage_error() -> None:
     services, _, _ = restorable_cluster()
     result = holdfast("member", "replace", "prod-1", "N 3;", "-o", "json", services=services)
     assert (result.code, result.error["code"], services.restore_executions.payloads) == (2, "input_invalid", {})
+
+
+def test_a_command_for_the_workstation_is_not_listed_under_a_node() -> None:
+    commands = (CureCommand(line="there", nodes=("n1",)), CureCommand(line="here"))
+    verdict = Diagnosis(cause="unknown", summary="down", data="unknown", advice="Do this.", commands=commands)
+    report = MemberReport(
+        cluster_id="demo", members=(), voters=0, healthy=0, needed=1, may_fail=-1, replacements=(), verdict=verdict
+    )
+    assert list(member_view(report))[-4:] == ["On n1, as root:", "  there", "On this machine:", "  here"]

@@ -53,7 +53,10 @@ def member_view(report: "MemberReport") -> "Iterator[RenderableType]":
     if verdict and verdict.advice:
         yield from ("", verdict.advice)
         for where, commands in groupby(verdict.commands, key=lambda command: command.nodes):
-            yield from [f"On {join_all(where)}, as root:"] if where else []
+            if where:
+                yield f"On {join_all(where)}, as root:"
+            elif any(command.nodes for command in verdict.commands):
+                yield "On this machine:"
             yield from (f"  {command.line}" for command in commands)
 
 
