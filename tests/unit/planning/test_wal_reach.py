@@ -25,3 +25,8 @@ def test_a_short_log_matters_only_without_continuous_backup(hours: int, continuo
     spec = cluster_spec(schedule={"cron": "0 */6 * * *"}, continuous=continuous)
     findings = check_wal_reach(spec, [hours * 3600], datetime(2026, 10, 1, tzinfo=UTC))
     assert [each.code for each in findings] == ["wal_too_short"] * warns
+
+
+def test_a_paused_schedule_has_no_interval_to_compare() -> None:
+    spec = cluster_spec(schedule={"cron": "0 */6 * * *", "paused": True})
+    assert not list(check_wal_reach(spec, [3600], datetime(2026, 10, 1, tzinfo=UTC)))

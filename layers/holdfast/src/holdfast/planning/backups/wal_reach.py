@@ -25,7 +25,7 @@ def wal_reach_s(listing: str) -> int:
 def check_wal_reach(spec: ClusterSpec, reaches_s: Sequence[int], now: datetime) -> Iterator[Finding]:
     """`reaches_s` has the known results of `wal_reach_s`."""
     request = schedule_request(spec)
-    if not reaches_s or request is None or (spec.continuous and not spec.continuous.paused):
+    if not reaches_s or request is None or not request.enabled or (spec.continuous and not spec.continuous.paused):
         return
     firings = parse_expression(request.expression, request.timezone)
     interval = firings.interval if isinstance(firings, Rate) else firings.longest_gap(now)
