@@ -237,3 +237,25 @@ def test_the_commands_lead_from_a_damaged_file_to_a_rescue_and_its_restore(life:
     shown = " ".join(holdfast(*words, "--best-effort").stdout.split())
     assert mentions(shown, "cannot be proved exact", "not found", "--bump-revision", "--mark-compacted", "Restart")
     assert database.read_bytes() == life.without("old-20")
+
+
+@pytest.mark.parametrize("name", ["db", "n1/member/snap.bak/db"])
+def test_a_bare_copy_of_a_database_does_not_confirm_it(life: Life, tmp_path: Path, name: str) -> None:
+    damaged = life.images[-1].replace(b"<old-5>", b"<old-?>")
+    copy = life.folder(tmp_path, damaged, life.images[-1]) / name
+    copy.parent.mkdir(exist_ok=True)
+    copy.write_bytes(damaged)
+    assert "differs from" in salvaged(tmp_path)[0].gap
+
+
+def test_a_rescue_does_not_become_exact_in_place_of_the_members_file(life: Life, tmp_path: Path) -> None:
+    folder, rescued = life.folder(tmp_path / "in", life.without("old-20")), tmp_path / "rescued.db"
+    holdfast("snapshot", "salvage", str(folder), "--best-effort", "--out", str(rescued))
+    assert salvaged(life.folder(folder, rescued.read_bytes()))[0].is_base_rebuilt
+
+
+def test_a_database_with_another_name_is_refused_with_advice_that_works(life: Life, tmp_path: Path) -> None:
+    file, words = tmp_path / "snap.db", ("snapshot", "salvage", "--best-effort", "--out", str(tmp_path / "out.db"))
+    file.write_bytes(life.without("old-20"))
+    assert "a file named db" in " ".join(holdfast(*words, str(file)).stderr.split())
+    assert holdfast(*words, str(file.rename(tmp_path / "db"))).code == 0

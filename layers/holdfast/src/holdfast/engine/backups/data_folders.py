@@ -64,6 +64,7 @@ def salvage_folders(
         }
         if base:
             source = stack.enter_context(open_file(base, work_dir=work_dir)).source
+            files[str(base)] = source
             bases.insert(0, Base.of(str(base), source))  # it has a hash, so it wins if it gets as far
         try:
             result = stack.enter_context(
@@ -78,7 +79,7 @@ def salvage_folders(
                     on_progress=on_progress,
                 )
             )
-            if base and result.report.base == str(base) and is_merged(read_head(source)):
+            if result.report.base in files and is_merged(read_head(files[result.report.base])):
                 result = replace(result, report=result.report.model_copy(update={"is_base_rebuilt": True}))
             yield result
         except NothingExactError as error:
@@ -174,7 +175,10 @@ def _member_files(path: Path, stack: ExitStack, work_dir: Path | None) -> _Files
                 files = _unpack(buffered(chunks_of(file)), sanitize(str(path), 200), stack, work_dir)
     if not any(map(_MEMBER_FILE.search, files)):
         text = f"{path} has no member/wal/*.wal and no member/snap/db"
-        hint = f"Pass etcd's data folder, such as /var/lib/etcd, or a tar or zip archive of it. {_HOW_TO}"
+        hint = (
+            "Pass etcd's data folder, such as /var/lib/etcd, or a tar or zip archive of it. To salvage a single "
+            f"damaged database, copy it to a file named db. A sound snapshot belongs after --base. {_HOW_TO}"
+        )
         raise InvalidInputError("snapshot_not_in_archive", text, hint=hint)
     return files
 
@@ -273,5 +277,8 @@ def _own_bases(files: _Files, logs: dict[str, MemberLog]) -> list[Base]:
     """Return the members' databases, newest first."""
     names = (name for name in files if _MEMBER_FILE.search(name) and not _LOG_FILE.search(name))
     owners = {f"{folder.removesuffix('wal')}snap/db": log.member_id for folder, log in logs.items()}
-    bases = (replace(Base.of_member(name, files[name]), member_id=owners.get(name, 0)) for name in names)
+    bases = []
+    for name in names:
+        is_stray = name not in owners and not name.endswith("member/snap/db")
+        bases.append(replace(Base.of_member(name, files[name]), member_id=owners.get(name, 0), is_stray=is_stray))
     return sorted(bases, key=lambda base: -base.revision)

@@ -81,6 +81,7 @@ class Base:
     is_own: bool = False
     restored: RestoredCluster | None = None
     member_id: int = 0  # if the log next to it shows whose file it is
+    is_stray: bool = False  # it is outside a data folder, so it may be a copy of any member's file
 
     @classmethod
     def of(cls, name: str, source: PageSource, *, is_own: bool = False) -> Self:
@@ -376,7 +377,7 @@ class _Search:
                 if self._candidates.position_of(theirs).history != history:
                     continue
                 is_same = have_same_keys(source, theirs)
-                if is_same and base.member_id and other.member_id == base.member_id:
+                if is_same and _may_be_copies(base, other):
                     continue  # a copy of the same member's file has the same damage
                 if is_same:
                     return {other.name: True}
@@ -452,6 +453,10 @@ class _Search:
             report = report.model_copy(update={"committed_revision": base.revision})
         position = Position(store.revision, candidate.log.cluster_id, run.term(played.last), played.last)
         return _Result(report, store, position, candidate, is_disputed=bool(doubt))
+
+
+def _may_be_copies(one: Base, other: Base) -> bool:
+    return one.is_stray or other.is_stray or 0 != one.member_id == other.member_id
 
 
 def _likeliest(attempt: Callable[[range], tuple[Store, Playback]]) -> tuple[Store, Playback]:
