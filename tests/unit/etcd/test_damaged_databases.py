@@ -8,6 +8,7 @@ from pathlib import Path
 
 import pytest
 
+from builders.cluster_life import CLUSTER, cluster_life
 from builders.command_line import holdfast
 from builders.disk_faults import DATABASE_FAULTS, PAGE, damage_database
 from builders.killed_etcd import Member, encoded, running
@@ -259,3 +260,13 @@ def test_a_database_with_another_name_is_refused_with_advice_that_works(life: Li
     file.write_bytes(life.without("old-20"))
     assert "a file named db" in " ".join(holdfast(*words, str(file)).stderr.split())
     assert holdfast(*words, str(file.rename(tmp_path / "db"))).code == 0
+
+
+def test_the_import_of_a_rescue_recalls_its_report(life: Life, tmp_path: Path) -> None:
+    folder, rescued = life.folder(tmp_path / "in", life.without("old-20")), str(tmp_path / "rescued.db")
+    holdfast("snapshot", "salvage", str(folder), "--best-effort", "--out", rescued)
+    with cluster_life(tmp_path) as cluster:
+        shown = cluster.text("backup", "import", CLUSTER, rescued, "--taken-at", f"{cluster.world.now:%FT%TZ}")
+        assert "its report still applies" in shown
+        cluster.cluster.hosts["n1"].crashed = True
+        assert "its report still applies" in cluster.text("restore", "plan", CLUSTER)

@@ -33,6 +33,7 @@ from holdfast.errors import DamagedError, InvalidInputError, PermanentError, Ref
 from holdfast.etcd.format.inventory import read_summary
 from holdfast.etcd.format.source import PageSource
 from holdfast.etcd.format.trailer import TRAILER_BYTES
+from holdfast.etcd.wal.alignment import is_merged
 from holdfast.models.backup_name import backup_name
 from holdfast.models.database import DatabaseSummary
 from holdfast.models.imports import Upload
@@ -118,7 +119,7 @@ def check_file(
                 snapshot,
                 has_companion=bool(companion or found),
             ),
-            *(salvaged.findings if salvaged else ()),
+            *(salvaged.findings if salvaged else _rebuilt_findings(database)),
             *_left_out_findings(left_out, problem),
         )
         if not force and (refusal := next((each for each in findings if each.level == "refuse"), None)):
@@ -192,6 +193,11 @@ def _with_given(
         (*kept, *(sanitize(name, 200) for name in given.names)),
         (*others, *(sanitize(name, 200) for name in given.left_out)),
     )
+
+
+def _rebuilt_findings(database: DatabaseSummary) -> Iterator[Finding]:
+    if is_merged(database.head):
+        yield warn("salvaged", "Holdfast rebuilt this file: if that needed --best-effort, its report still applies")
 
 
 def _left_out_findings(left_out: tuple[str, ...], problem: str) -> Iterator[Finding]:

@@ -40,6 +40,8 @@ def check_backup_state(backup: ChosenBackup) -> Iterator[Finding]:
             f"Verify it: holdfast backup verify {backup.manifest.cluster_id} {name}. "
             "To restore it anyway: --allow backup_not_verified.",
         )
+    if backup.manifest.imported:
+        yield from (warn("imported", f"when {name} was imported: {each}") for each in backup.manifest.warnings)
     if listing := backup.manifest.listing:
         yield from gap_warnings(backup.manifest.cluster_id, listing.reasons)
     if backup.failed_drill:
