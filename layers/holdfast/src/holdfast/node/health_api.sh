@@ -63,6 +63,12 @@ prove_endpoint() { # the server in the administrator's kubeconfig, which is usua
 	esac
 }
 
+check_administrator() { # the other tests fall back on super-admin.conf, and so would hide that admin.conf is rejected
+	[ -n "${api_url:-}" ] || return 0
+	response=$(curl_as admin.conf -m "$PROBE_S" "$api_url/api/v1/namespaces/kube-system")
+	! is_rejected "$response" || proof administrator failed "$(api_error "$response")"
+}
+
 prove_admission() { # RESOURCE OBJECT: a denial passes, because it shows that the policy works
 	PROBE_S=$((ADMISSION_S + 1))
 	response=$(call_api "/api/v1/namespaces/default/$1?dryRun=All&timeout=${ADMISSION_S}s" "$2") && proof "$1" passed && return
@@ -133,6 +139,7 @@ probe_api() {
 		return
 	fi
 	[ -z "${clients_config:-}" ] || prove_endpoint &
+	[ -z "${clients_config:-}" ] || check_administrator &
 	prove_admission pods "$DRY_POD" &
 	prove_admission configmaps "$DRY_CONFIGMAP" &
 	prove_lease kube-scheduler "${scheduler_namespace:-kube-system}" kube-scheduler &

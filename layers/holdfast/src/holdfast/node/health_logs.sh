@@ -28,6 +28,11 @@ telling_line() {
 			return $0
 		}
 		{ sub(/^[0-9T:.Z+-]* std(out|err) [FP] /, "") }
+		# The controller manager exits with these after it has taken the Lease, so serving again proves nothing yet.
+		/^E.*"(Error starting controllers|Error building controller context|Unable to get any supported resources)/ {
+			as_leader = message()
+		}
+		/Caches are synced.*garbage collector/ { as_leader = "" }
 		/ready to serve client requests|Started kubelet|Serving securely|is up and running|containerd successfully booted/ {
 			fatal = error = ""
 			next
@@ -35,12 +40,16 @@ telling_line() {
 		# A busy etcd logs the first two, and port_state causes the third.
 		/request took too long|"msg":"slow fdatasync|does not look like a TLS handshake/ { next }
 		/^panic: |^fatal error: |^[Ee]rror: |^F[0-9][0-9][0-9][0-9] |"level":"(fatal|panic)"|level=fatal|"command failed"/ ||
+		/^E.*"Failed to (start ContainerManager|start cAdvisor|initialize internal modules|listen and serve)"/ ||
 		/^flag provided but not defined|^invalid (boolean )?value .* for |failed to verify flags|^containerd: / {
 			fatal = message()
 			next
 		}
 		/^E[0-9][0-9][0-9][0-9] |"level":"(error|warn)"|level=error|createTransport failed.*(x509|tls:|dial tcp [0-9])/ { error = message() }
-		END { if (fatal error != "") print fatal != "" ? "fatal " fatal : "error " error }
+		END {
+			if (fatal == "") fatal = as_leader
+			if (fatal error != "") print fatal != "" ? "fatal " fatal : "error " error
+		}
 	'
 }
 

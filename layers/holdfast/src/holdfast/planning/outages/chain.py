@@ -3,10 +3,12 @@
 Each link quotes the program that owns it. The first broken link is the one to repair, because it may explain the rest.
 """
 
+import re
 from collections.abc import Iterator
 from datetime import UTC, datetime
 
 from holdfast.facts.etcd_log import shows_wrong_settings
+from holdfast.facts.inventory import flag_mark
 from holdfast.models.health import Fault
 from holdfast.planning.outages.changes import is_within
 from holdfast.planning.outages.controls import needed_ports
@@ -14,6 +16,9 @@ from holdfast.planning.outages.node_state import API, COMPONENTS, CONTROLLERS, E
 from holdfast.planning.outages.proof import combined_proof
 from holdfast.planning.text.figures import minute
 from holdfast.planning.text.name_lists import join_first
+
+_ACCOUNTS_FLAG = "use-service-account-credentials"
+_DENIED_WORK = re.compile(r'User "system:kube-controller-manager" cannot (?!list|watch)\w+ resource "(?!leases)')
 
 
 def faults_of(node: NodeState) -> tuple[Fault, ...]:
@@ -112,13 +117,21 @@ def _service(node: NodeState) -> Iterator[Fault]:
         yield Fault(
             cause="service_down",
             text=f"{controls.service} is not running on {{nodes}}",
-            detail=_quoted(controls.service, probe.service_log),
+            detail=_why_service_stopped(node),
             component="service",
             blocks_restore="never" if controls.service_is_etcd else "without_files",
         )
     if probe.etcd_service == "down" and node.status is None and not node.has_bad_data:
         text = f"{controls.etcd_service} is not running on {{nodes}}"
         yield Fault(cause="service_down", text=text, detail=_quoted(ETCD, probe.etcd_log), component=ETCD)
+
+
+def _why_service_stopped(node: NodeState) -> str:
+    """A working kubelet logs errors too, so only a fatal one explains its exit."""
+    service, line = node.controls.service, node.probe.service_log
+    if service == "kubelet" and line and not node.probe.program("service").is_fatal:
+        return "Holdfast found no fatal error in kubelet's log, so it may have been stopped or killed"
+    return _quoted(service, line)
 
 
 def _manifests(node: NodeState) -> Iterator[Fault]:
@@ -248,9 +261,22 @@ def _controllers_ready(node: NodeState) -> Iterator[Fault]:
             text = f"{name} is down on {{nodes}}"
         elif lease.state == "failed" and node.api != "absent":
             text = f"{name} does not renew its Lease on {{nodes}}"
+        elif _lacks_service_accounts(node, name):
+            text = f"{name} lacks permissions without --{_ACCOUNTS_FLAG}=true on {{nodes}}"
         else:
             continue
         yield Fault(cause="controller_down", text=text, detail=_said(node, name) or lease.detail, component=name)
+
+
+def _lacks_service_accounts(node: NodeState, name: str) -> bool:
+    """The controller manager's own user may hold the Lease, but may not do the controllers' work.
+
+    A starting API server briefly denies even the Lease and watches, so those denials do not count.
+    """
+    marks = node.flag_marks(name)
+    if not marks or flag_mark(_ACCOUNTS_FLAG, "true") in marks:
+        return False
+    return _DENIED_WORK.search(node.probe.program(name).log.replace("\\", "")) is not None
 
 
 def _node_ready(node: NodeState) -> Iterator[Fault]:

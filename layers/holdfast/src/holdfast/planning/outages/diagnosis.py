@@ -15,7 +15,7 @@ from holdfast.planning.lifecycle.data_loss import describe_loss
 from holdfast.planning.naming import parse_backup_id
 from holdfast.planning.node_facts import main_etcd
 from holdfast.planning.outages import repairs
-from holdfast.planning.outages.evidence import describe, details, names, notes
+from holdfast.planning.outages.evidence import describe, details, names, notes, related_changes
 from holdfast.planning.outages.node_health import InspectedNode
 from holdfast.planning.outages.proof import combined_proof, unproved
 from holdfast.planning.outages.repairs import Nodes, Repair, needs_repair, on_nodes
@@ -77,7 +77,7 @@ def diagnose_outage(facts: OutageFacts) -> Diagnosis:
     verdict = next(filter(None, verdicts), None) or _prove_health(facts)
     data, data_text = _data(facts)
     summary = verdict.problem if verdict.is_whole_sentence else f"{verdict.problem}; {_impact(facts)}, and {data_text}"
-    evidence = (*verdict.evidence, *details(verdict.nodes))[:_MAX_EVIDENCE]
+    evidence = (*verdict.evidence, *details(verdict.nodes), *related_changes(verdict.nodes))[:_MAX_EVIDENCE]
     return Diagnosis(
         cause=verdict.cause,
         summary=summary,
@@ -301,6 +301,16 @@ def _deleted_objects(facts: OutageFacts) -> _Verdict | None:
     )
 
 
+def _locked_out(facts: OutageFacts) -> _Verdict | None:
+    """This is no proof of an outage: admin.conf may have been revoked on purpose."""
+    nodes = [node for node in facts.nodes if node.probe.proof("administrator").state == "failed"]
+    if not nodes:
+        return None
+    problem = f"the API server rejects {nodes[0].controls.clients_config} on {names(nodes)}"
+    verdict = _repair(facts, "unchecked", problem, repairs.admit_administrator(nodes), ())
+    return replace(verdict, evidence=(nodes[0].probe.proof("administrator").detail,))
+
+
 # A cause stands for the repair of the nodes whose first fault it is. A function judges the cluster as a whole.
 _PRECEDENCE: tuple[Cause | Callable[[OutageFacts], _Verdict | None], ...] = (
     _unfinished,
@@ -336,6 +346,7 @@ _PRECEDENCE: tuple[Cause | Callable[[OutageFacts], _Verdict | None], ...] = (
     "writes_fail",
     _behind_history,
     _deleted_objects,
+    _locked_out,
 )
 
 
@@ -347,7 +358,7 @@ def _prove_health(facts: OutageFacts) -> _Verdict:
         gaps = {"the controllers and the nodes": ""}
     if gaps:
         problem = f"etcd has a quorum and no alarm, but Holdfast could not check {join_all(list(gaps))}"
-        reasons = tuple(dict.fromkeys(filter(None, gaps.values())))
+        reasons = (*dict.fromkeys(filter(None, gaps.values())), *related_changes(facts.nodes))
         return _Verdict("unchecked", problem, evidence=reasons, is_whole_sentence=True)
     problem = "the cluster is healthy: etcd, the API, admission, the controllers and the control-plane nodes work"
     return _Verdict("healthy", problem, is_whole_sentence=True)

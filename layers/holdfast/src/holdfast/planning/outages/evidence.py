@@ -3,9 +3,10 @@
 from collections.abc import Iterable, Iterator
 
 from holdfast.planning.naming import parse_backup_id
+from holdfast.planning.outages.changes import Change
 from holdfast.planning.outages.controls import needed_ports
 from holdfast.planning.outages.node_health import InspectedNode
-from holdfast.planning.outages.node_state import COMPONENTS
+from holdfast.planning.outages.node_state import API, COMPONENTS
 from holdfast.planning.outages.proof import combined_proof
 from holdfast.planning.outages.repairs import Nodes
 from holdfast.planning.text.figures import minute
@@ -28,6 +29,25 @@ def details(nodes: Nodes) -> Iterator[str]:
     """Yield the evidence for the nodes' first faults."""
     for detail, group in _grouped((node, node.fault.detail) for node in nodes if node.health.faults).items():
         yield f"{', '.join(node.name for node in group)}: {detail}"
+
+
+def related_changes(nodes: Nodes) -> Iterator[str]:
+    """Yield what has changed about the part that fails on each node."""
+    texts = ((node, join_first([each.text for each in _suspects(node)], _MAX_CHANGES)) for node in nodes)
+    for text, group in _grouped(texts).items():
+        yield f"{', '.join(node.name for node in group)}: since the backup: {text}"
+
+
+def _suspects(node: InspectedNode) -> list[Change]:
+    if not node.health.faults:
+        return node.changes_of(API) if node.api == "unknown" else []
+    if node.fault.cause != "files_missing":
+        return node.changes_of(node.fault.component)
+    return [
+        each
+        for each in node.changes or ()
+        if any(each.flag in node.flags_naming(each.component, path) for path in node.missing_files)
+    ]
 
 
 def notes(nodes: Nodes, *, is_healthy: bool) -> Iterator[str]:

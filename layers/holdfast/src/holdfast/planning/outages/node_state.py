@@ -8,6 +8,7 @@ from typing import Literal
 from urllib.parse import urlsplit
 
 from holdfast.facts.etcd_log import shows_damaged_data, shows_full_disk, shows_lost_address
+from holdfast.facts.inventory import flag_mark
 from holdfast.models.etcd import EndpointFailure, Member, MemberStatus
 from holdfast.models.health import HealthProbe
 from holdfast.models.node import EtcdLayout, NodeSurvey
@@ -123,6 +124,25 @@ class NodeState:
         """What differs from the last healthy backup, or None if no backup can tell."""
         good = self.before
         return changes_since(good, self.survey, self.probe.absent or ()) if good and self.survey else None
+
+    def changes_of(self, component: str) -> list[Change]:
+        """Return the changes to a program's manifest and files. `component` is a key of HealthProbe.programs."""
+        changes = self.changes or ()
+        if component == "service":
+            return [each for each in changes if is_read_by_kubelet(each.path)]
+        if component not in COMPONENTS:
+            return []
+        return [each for each in changes if each.component == component or self.flags_naming(component, each.path)]
+
+    def flag_marks(self, component: str) -> list[str]:
+        inventory = self.survey.inventory if self.survey else None
+        return inventory.flags.get(component, "").split() if inventory else []
+
+    def flags_naming(self, component: str, path: str) -> set[str]:
+        """Return the component's flags whose value has the checksum of this path."""
+        marks = self.flag_marks(component)
+        names = (mark.partition("=")[0] for mark in marks)
+        return {name for name in names if path and flag_mark(name, path) in marks}
 
     @cached_property
     def missing_files(self) -> tuple[str, ...]:

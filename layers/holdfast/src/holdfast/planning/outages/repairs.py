@@ -236,6 +236,11 @@ def _fix_program(nodes: Nodes) -> Repair:
         yield from restart(node, *(each.component for each in node.health.faults if each.cause == node.fault.cause))
 
     advice = "Fix what its log shows, and restart it, so that it reads its files again."
+    if nodes[0].fault.component == "kube-controller-manager" and "provide credentials" in nodes[0].fault.detail:
+        advice += (
+            " Check that the service accounts' keys (kubeadm's sa.key and sa.pub) are a pair, and the same on every "
+            "node. If you correct them, restart the API server too."
+        )
     if nodes[0].controls.service_is_etcd:
         return _in_turn(advice, nodes, lines)
     return Repair(advice, on_nodes(nodes, lines))
@@ -394,6 +399,20 @@ def bypass_webhook(node: InspectedNode) -> Repair:
         "failurePolicy back to Fail."
     )
     return Repair(advice, (command,))
+
+
+def admit_administrator(nodes: Nodes) -> Repair:
+    if not nodes[0].probe.proof("administrator").detail.startswith("HTTP 403"):
+        return Repair("Issue its certificate again.", on_nodes(nodes, lambda _: ["kubeadm certs renew admin.conf"]))
+    config, group = "/etc/kubernetes/super-admin.conf", "kubeadm:cluster-admins"
+    bind = f"kubectl --kubeconfig {config} create clusterrolebinding {group} --clusterrole cluster-admin --group {group}"
+    # The other tests pass only on a node that has super-admin.conf.
+    node = next((each for each in nodes if each.probe.proof("node").state == "passed"), nodes[0])
+    advice = (
+        "Unless it was revoked on purpose, bind it to cluster-admin again. That needs super-admin.conf, which kubeadm "
+        "writes on the first control-plane node."
+    )
+    return Repair(advice, (CureCommand(line=bind, nodes=(node.name,)),))
 
 
 def stop_members(nodes: Nodes) -> tuple[CureCommand, ...]:
