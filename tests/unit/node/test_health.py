@@ -107,3 +107,18 @@ def test_only_a_working_policy_may_reject_the_dry_run(node: RestoreNode, answer:
     health = HealthProbe.model_validate(report["health"])
     assert (health.proof("pods").state, health.proof("kube-scheduler").state) == (state, "failed")
     assert bool(health.webhook) == ("failed calling" in answer)
+
+
+def test_an_exit_that_is_logged_as_a_plain_error_is_fatal(node: RestoreNode) -> None:
+    line = 'E1230 05:35:51.0 35 kubelet.go:1704] "Failed to start ContainerManager" err="start cpu manager error"'
+    assert probe(node, line).program("service").is_fatal
+
+
+def test_a_leaders_exit_counts_until_the_controllers_work_again(node: RestoreNode) -> None:
+    restarted = (
+        'E1230 05:37:20.5 1 namespaced_resources_deleter.go:168] "Unable to get any supported resources from server"',
+        "I1230 05:37:22.6 1 secure_serving.go:211] Serving securely on 127.0.0.1:10257",
+    )
+    working = 'I1230 05:37:40.1 1 shared_informer.go:356] "Caches are synced" controller="garbage collector"'
+    assert probe(node, *restarted).program("service").is_fatal
+    assert not probe(node, *restarted, working).program("service").is_fatal

@@ -8,8 +8,10 @@ from pathlib import Path
 
 import pytest
 
+from builders.health_reports import PASSED_PROOFS
 from builders.recorded_outages import Recording, read_recordings
 from holdfast.models.etcd import EndpointFailure
+from holdfast.models.health import Proof
 from holdfast.models.restore import ChangeRequest
 from holdfast.planning.outages.plan_findings import check_repairs
 
@@ -99,3 +101,54 @@ def test_a_survivor_that_still_names_a_leader_is_no_quorum() -> None:
 
 def test_the_reports_have_no_key_or_token() -> None:
     assert not re.search(rb"PRIVATE KEY|LS0tLS1CRUdJTi|swordfish|abcdef\.0123", lzma.decompress(REPORTS.read_bytes()))
+
+
+def seed(number: int) -> Recording:
+    return next(each for title, each in recordings().items() if title.startswith(f"{number}: "))
+
+
+def with_probe(recording: Recording, **fields: object) -> Recording:
+    facts = {
+        node: each.model_copy(update={"health": each.health.model_copy(update=fields)})
+        for node, each in recording.observed.facts.items()
+        if each.health
+    }
+    return replace(recording, observed=replace(recording.observed, facts=facts))
+
+
+@pytest.mark.parametrize("number", [4, 6, 20, 21, 26])
+def test_a_change_to_the_failing_program_is_evidence(number: int) -> None:
+    assert re.search(seed(number).part, "\n".join(seed(number).diagnose().evidence))
+
+
+def test_a_stopped_kubelets_old_errors_are_no_evidence() -> None:
+    (evidence,) = seed(11).diagnose().evidence
+    assert "no fatal error" in evidence
+
+
+def test_a_controller_manager_that_holds_its_lease_may_still_be_denied_its_work() -> None:
+    verdict = recordings()["controllers without their service accounts"].diagnose(has_backup=False)
+    assert (verdict.cause, "--use-service-account-credentials" in verdict.summary) == ("controller_down", True)
+
+
+def test_a_deleted_node_is_registered_again() -> None:
+    assert [each.line for each in recordings()["the Node deleted"].diagnose().commands] == ["systemctl restart kubelet"]
+
+
+@pytest.mark.parametrize(("status", "command"), [(403, "create clusterrolebinding"), (401, "certs renew admin.conf")])
+def test_a_rejected_administrator_is_not_healthy(status: int, command: str) -> None:
+    proofs = {name: Proof(state="passed") for name in PASSED_PROOFS}
+    proofs["administrator"] = Proof(state="failed", detail=f"HTTP {status}: rejected")
+    verdict = with_probe(recordings()["load"], proofs=proofs).diagnose()
+    assert (verdict.cause, command in verdict.commands[0].line) == ("unchecked", True)
+
+
+def test_an_etcd_whose_log_is_behind_its_database_is_rebuilt_only_if_writes_fail() -> None:
+    stalled, working = recordings()["controllers' certificates renewed without a restart"], recordings()["load"]
+    assert with_probe(stalled, start_index=10**9).diagnose().cure == "restore_own_data"
+    assert with_probe(stalled, start_index=1).diagnose().cure == "repair"
+    assert with_probe(working, start_index=10**9).diagnose().cure == "none"
+
+
+def test_a_renamed_host_is_noticed_without_a_backup() -> None:
+    assert "kubelet's certificate is for n1" in recordings()["host renamed"].diagnose(has_backup=False).advice

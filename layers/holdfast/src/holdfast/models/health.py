@@ -81,6 +81,7 @@ class HealthProbe(StoredModel):
     etcd_log: SafeText = ""
     data: Literal["sound", "damaged", "unknown"] = "unknown"  # the database file of a member that does not respond
     revision: int = 0  # of that file, if it is sound
+    start_index: int = 0  # the last Raft entry in the database when the running etcd started; 0 if unknown
     etcd_service: Literal["up", "down", "unknown"] = "unknown"  # etcd's unit, on a host that also has kubelet
     client: Literal["crictl", "ctr", "docker", ""] = ""  # it reaches the container runtime
     unmounted: SafeText = ""  # a mount point of etcd's data that is in /etc/fstab, but not mounted

@@ -159,6 +159,7 @@ probe_host() {
 probe_etcd() {
 	probe_program etcd "${etcd_log% *}" "${etcd_log#* }"
 	[ -n "$etcd_responds" ] || printf '"etcd_log":"%s"\n' "$said" >"$probes/field.etcd"
+	[ "$state $etcd_log" != "running pod etcd" ] || start_index >"$probes/field.index"
 }
 
 probe_kubernetes() {

@@ -53,6 +53,12 @@ telling_line() {
 	'
 }
 
+start_index() { # print the report's field, if the newest log of etcd's pod still has its start
+	stat -Lc '%Y %n' /var/log/pods/kube-system_etcd-*/etcd/*.log 2>/dev/null | sort -n | tail -n 1 | while read -r _ file; do
+		sed -n -e '/.*"restore consistentIndex","index":\([0-9][0-9]*\).*/{s//"start_index":\1/p;q;}' -e 500q "$file"
+	done
+}
+
 pod_complaint() { # NAME: print why kubelet last failed to read the pod's manifest or to create its container
 	read_log unit kubelet | awk -v name="$1" '
 		/Started kubelet/ { line = "" }

@@ -19,6 +19,7 @@ from holdfast.planning.outages.evidence import describe, details, names, notes, 
 from holdfast.planning.outages.node_health import InspectedNode
 from holdfast.planning.outages.proof import combined_proof, unproved
 from holdfast.planning.outages.repairs import Nodes, Repair, needs_repair, on_nodes
+from holdfast.planning.outages.restarts import start_stopped
 from holdfast.planning.restores.observed_cluster import ObservedCluster
 from holdfast.planning.restores.quorum import Tally, quorum_of
 from holdfast.planning.restores.restore_node_checks import check_unfinished_restores
@@ -202,6 +203,27 @@ def _lost_members(facts: OutageFacts) -> Nodes:
     return [node for node in members if node.has_bad_data] + [node for node in members if not node.is_reachable]
 
 
+def _lost_wal(facts: OutageFacts) -> _Verdict | None:
+    """Without its write-ahead log, etcd counts from 1 again, and skips each entry that its database seems to have."""
+    indexes = {node: node.status.raft_index for node in facts.nodes if node.status}
+    is_behind = bool(indexes) and all(0 < index < node.probe.start_index for node, index in indexes.items())
+    has_stale_lease = combined_proof(facts.observed, "kube-scheduler").state == "failed"
+    if not (is_behind and has_stale_lease and facts.voters.has_quorum):
+        return None
+    return _Verdict(
+        "data_damaged",
+        f"etcd has lost its write-ahead log on {names(list(indexes))}, so it serves reads but drops every write",
+        "restore_own_data",
+        "Rebuild etcd from its own database.",
+        (CureCommand(line=f"holdfast restore run {facts.spec.id} --allow cluster_healthy --wait"),),
+        evidence=tuple(
+            f"{node.name}: the write-ahead log ends at entry {index}, but the database is at {node.probe.start_index}"
+            for node, index in indexes.items()
+        ),
+        is_whole_sentence=True,
+    )
+
+
 def _over_quota(facts: OutageFacts) -> _Verdict | None:
     etcd = facts.observed.etcd
     if etcd is None or not any(alarm.kind == "NOSPACE" for alarm in etcd.alarms):
@@ -311,6 +333,20 @@ def _locked_out(facts: OutageFacts) -> _Verdict | None:
     return replace(verdict, evidence=(nodes[0].probe.proof("administrator").detail,))
 
 
+def _unregistered(facts: OutageFacts) -> _Verdict | None:
+    """This is no proof of an outage either: a kubelet may be set not to register."""
+    absent = (node for node in facts.nodes if node.probe.proof("node").state == "absent")
+    nodes = [node for node in absent if node.controls.service == "kubelet" and node.survey and node.survey.node_name]
+    if not nodes:
+        return None
+    advice = (
+        "If it was deleted, restart kubelet, which registers only when it starts. Then put back the Node's labels and "
+        "taints, without which any pod may be scheduled there."
+    )
+    repair = Repair(advice, on_nodes(nodes, lambda node: [start_stopped(node)]))
+    return _repair(facts, "unchecked", f"the cluster has no Node for {names(nodes)}", repair, ())
+
+
 # A cause stands for the repair of the nodes whose first fault it is. A function judges the cluster as a whole.
 _PRECEDENCE: tuple[Cause | Callable[[OutageFacts], _Verdict | None], ...] = (
     _unfinished,
@@ -333,6 +369,7 @@ _PRECEDENCE: tuple[Cause | Callable[[OutageFacts], _Verdict | None], ...] = (
     _lost_data,
     _hidden_quorum,
     _lost_quorum,
+    _lost_wal,
     _over_quota,
     _webhook,
     _lost_member,
@@ -347,6 +384,7 @@ _PRECEDENCE: tuple[Cause | Callable[[OutageFacts], _Verdict | None], ...] = (
     _behind_history,
     _deleted_objects,
     _locked_out,
+    _unregistered,
 )
 
 

@@ -46,7 +46,7 @@ def repair_of(cause: Cause, nodes: Nodes, spec: ClusterSpec, buckets: Buckets) -
     if cause == "files_missing":
         return _fetch_files(nodes, spec, buckets)
     repair = _REPAIRS[cause](nodes)
-    if _REPAIRS[cause] in (_fix_program, _fix_manifest, _start_service):
+    if _REPAIRS[cause] in (_fix_program, _fix_kubelet, _fix_manifest, _start_service):
         return _with_former_files(repair, nodes[0], spec, buckets)
     return repair
 
@@ -246,6 +246,17 @@ def _fix_program(nodes: Nodes) -> Repair:
     return Repair(advice, on_nodes(nodes, lines))
 
 
+def _fix_kubelet(nodes: Nodes) -> Repair:
+    repair, survey = _fix_program(nodes), nodes[0].survey
+    if survey is None or survey.node_name in ("", survey.hostname.lower()):
+        return repair
+    advice = (
+        f"The host is named {survey.hostname}, but kubelet's certificate is for {survey.node_name}. If the host was "
+        "renamed, first give it its old name back."
+    )
+    return Repair(f"{repair.advice} {advice}", repair.commands)
+
+
 def _investigate(nodes: Nodes) -> Repair:
     """Without a cause, nothing shows that a program would start again, so whatever runs is left running."""
 
@@ -282,7 +293,7 @@ _REPAIRS: dict[Cause, Callable[[Nodes], Repair]] = {
     "etcd_down": _fix_program,
     "api_down": _fix_program,
     "controller_down": _fix_program,
-    "node_not_ready": _fix_program,
+    "node_not_ready": _fix_kubelet,
     "writes_fail": _investigate,
     "unknown": _investigate,
 }
@@ -404,8 +415,10 @@ def bypass_webhook(node: InspectedNode) -> Repair:
 def admit_administrator(nodes: Nodes) -> Repair:
     if not nodes[0].probe.proof("administrator").detail.startswith("HTTP 403"):
         return Repair("Issue its certificate again.", on_nodes(nodes, lambda _: ["kubeadm certs renew admin.conf"]))
-    config, group = "/etc/kubernetes/super-admin.conf", "kubeadm:cluster-admins"
-    bind = f"kubectl --kubeconfig {config} create clusterrolebinding {group} --clusterrole cluster-admin --group {group}"
+    bind = (
+        "kubectl --kubeconfig /etc/kubernetes/super-admin.conf create clusterrolebinding kubeadm:cluster-admins "
+        "--clusterrole cluster-admin --group kubeadm:cluster-admins"
+    )
     # The other tests pass only on a node that has super-admin.conf.
     node = next((each for each in nodes if each.probe.proof("node").state == "passed"), nodes[0])
     advice = (
