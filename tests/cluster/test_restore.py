@@ -246,7 +246,9 @@ def test_permanently_lost_member_is_replaced(restoring: RestoreDriver) -> None:
     if len(restoring.cluster.nodes) < 3:
         pytest.skip("replacing a member needs a cluster of three")
     lost = restoring.cluster.nodes[-1]
-    restoring.cluster.ssh(lost, "rm -rf /var/lib/etcd/member; pkill -9 -x etcd || true\n")
+    # A member without any data can rejoin by itself, if a new leader does not know how far it had got.
+    damage = "dd if=/dev/zero of=/var/lib/etcd/member/snap/db bs=4096 count=64 conv=notrunc status=none"
+    restoring.cluster.ssh(lost, f"pkill -STOP -x etcd; {damage}; pkill -KILL -x etcd\n")
     execution = restoring.start(replace=lost)
     restoring.approve(execution.name)
     result = restoring.wait(execution)
