@@ -74,6 +74,12 @@ without_secrets() { # hide passwords in URLs, the values of secret settings, and
 		-e '/\*\*\*@/s/(invalid (port|URL escape)) [^[:space:]]+/\1 ***/g' \
 		-e 's/(([Tt]oken|[Pp]ass(word|wd)|[Ss]ecret)(: Invalid value)?[=:]? *)\\"([^\\]|\\[^"])*\\"/\1***/g' \
 		-e 's/(([Tt]oken|[Pp]ass(word|wd))[=:] *)"[^"]*"/\1***/g' \
+		-e 's/(EnvVar\{Name:[^,]*,Value:).*(,ValueFrom:)/\1***\2/' -e '/,ValueFrom:/!s/(EnvVar\{Name:[^,]*,Value:).*/\1***/' \
+		-e 's/(invalid (argument|value)) .*( for (flag )?[\\"]*-[a-z0-9-]*(token|password|secret|key)[\\":])/\1 ***\3/' \
+		-e 's/(([Tt]oken|[Pp]assword|[Ss]ecret): Invalid value: *)"[^"]*"/\1***/g' \
+		-e "s/(([Tt]oken|[Pp]ass(word|wd)|[Ss]ecret)[=:] *)'[^']*'/\\1***/g" \
+		-e 's/([?&][A-Za-z_-]*([Kk]ey|[Ss]ig|[Ss]ignature|[Aa]uth|[Cc]redential)=)[^[:space:]"&]+/\1***/g' \
+		-e 's/(Basic) +[^[:space:]]+/\1 ***/g' -e 's/(got \[)[\\"][^]]*/\1***/g' -e 's/(unmarshal !![a-z]+) [^ ].* into /\1 *** into /' \
 		-e 's/K10[0-9a-f]*::[^[:space:]"]*/***/g' \
 		-e 's/(^|[^a-z0-9.])[a-z0-9]{6}\.[a-z0-9]{16}([^a-z0-9.]|$)/\1***\2/g' \
 		-e 's/([Bb]earer|--[a-z0-9-]*(token|password|secret|secret-key)) +[^[:space:]]+/\1 ***/g' \
