@@ -10,6 +10,7 @@ from importlib import resources
 
 _PACKAGE = resources.files("holdfast")
 _INCLUDE = re.compile(r"^\t*true # include: (\w+)\n", re.MULTILINE)
+_FUNCTION_COMMENT = re.compile(r"^(\w+\(\) [{(]) #.*", re.MULTILINE)
 
 
 @cache
@@ -27,7 +28,8 @@ def step_runner() -> str:
 
 
 def _without_comments(text: str) -> str:
-    return "".join(line for line in text.splitlines(keepends=True) if not line.lstrip().startswith("#"))
+    code = "".join(line for line in text.splitlines(keepends=True) if not line.lstrip().startswith("#"))
+    return _FUNCTION_COMMENT.sub(r"\1", code)
 
 
 @cache
@@ -72,8 +74,8 @@ def restore_script(name: str) -> str:
     """Return the complete script of a restore step. `name` is a file in restore/, or "<distribution>/<name>"."""
     # Systems Manager limits the size of a command.
     extra = "".join(map(script, _EXTRA_FUNCTIONS.get(name, ())))
-    shared = _without_comments(script("common") + _functions(name.rpartition("/")[0]) + extra)
-    return shared + script("download") + step_script(name)
+    shared = _without_comments(script("common") + _functions(name.rpartition("/")[0]) + extra + script("download"))
+    return shared + step_script(name)
 
 
 @cache
