@@ -448,7 +448,8 @@ def _api_answers(facts: OutageFacts) -> bool:
 def _impact(facts: OutageFacts) -> str:
     states = {node.health.api_server.state for node in facts.nodes}
     reached = [node.health for node in facts.nodes if node.health.reachable.state == "ok"]
-    if not facts.voters.has_quorum and not any(each.etcd.state == "unknown" for each in reached):
+    is_hidden = are_unreachable_members_running(facts.observed) or any(each.etcd.state == "unknown" for each in reached)
+    if not facts.voters.has_quorum and not is_hidden:
         return "etcd has no quorum"
     if combined_proof(facts.observed, "endpoint").state == "failed":
         return "clients cannot reach the API"

@@ -103,7 +103,7 @@ class NodeState:
             return ()
         is_control_plane = any(path.endswith("/scheduler.conf") for path in survey.bundle_paths)
         folder = survey.static_pod_path or "/etc/kubernetes/manifests"
-        needed = COMPONENTS if is_control_plane else (ETCD,)
+        needed: tuple[str, ...] = COMPONENTS if is_control_plane else (ETCD,)
         if survey.etcd:
             needed = needed[1:]
         return tuple(f"{folder}/{name}.yaml" for name in needed if not self.manifests(name))
