@@ -7,7 +7,8 @@ import sys
 from collections.abc import Sequence
 from pathlib import Path
 
-from builders.node import CLIENT, USER
+from builders.node import USER
+from builders.ssh_keys import CLIENT
 from builders.waiting import wait_for
 from holdfast.local.machines.machine import Machine
 from holdfast.models.health import Diagnosis

@@ -136,7 +136,9 @@ def test_services_fail_without_their_settings(monkeypatch: pytest.MonkeyPatch) -
     """Otherwise the test of each function's environment could never fail."""
     monkeypatch.setenv("AWS_DEFAULT_REGION", "eu-west-1")
     empty = AwsServices(Settings())
-    for service in set().union(*USES.values()) - {"credentials", "copies", "four_eyes"} - OPTIONAL:
+    for service in (
+        set().union(*USES.values()) - {"credentials", "copies", "diagnosis_function", "four_eyes"} - OPTIONAL
+    ):
         with pytest.raises(InvalidInputError, match="setting_missing"):
             getattr(empty, service)
 

@@ -23,6 +23,11 @@ ALL = frozenset(("n1", "n2", "n3"))
 SOUND = {"data": "sound", "revision": 10**7}
 
 
+@pytest.fixture(autouse=True)
+def _no_pauses_between_polls(monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr("holdfast.cli.clusters.check_view.time.sleep", lambda _: None)
+
+
 class Site:
     def __init__(self) -> None:
         self.services: MemoryServices
