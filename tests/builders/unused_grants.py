@@ -226,6 +226,14 @@ UNUSED: tuple[UnusedGrant, ...] = (
     UnusedGrant(
         "CheckFreshnessRole", "s3:ListBucket", ".*SecretsBucket.*", "if a check meets bundles", timing_dependent=True
     ),
+    UnusedGrant("DiagnoseRole", ".*", ".*", "the tutorial's test uses it, unrecorded", timing_dependent=True),
+    UnusedGrant(
+        "OperatorPolicy|(BackupFailed|ChatWorker)Role",
+        "lambda:InvokeFunction|cloudformation:DescribeStacks",
+        r"DiagnoseFunction\.Arn|.*:stack/.*",
+        "for a diagnosis (tests/unit/engine/test_remote_diagnosis.py, and the tutorial's test)",
+        timing_dependent=True,
+    ),
     # Continuous backup.
     UnusedGrant(
         "(AmazonQAnswer|ChatWorker)Role",
