@@ -126,6 +126,11 @@ def test_a_disk_fault_gives_the_truth_or_an_admittedly_inexact_state(life: Life,
         assert keys == life.truth or (report.is_inexact and report.lost_revisions)
 
 
+def test_a_damaged_list_of_members_is_left_out_of_a_rescue(life: Life, tmp_path: Path) -> None:
+    report, keys = salvaged(life.folder(tmp_path, life.images[-1].replace(b'"peerURLs"', bytes(10))), best_effort=True)
+    assert (report.is_inexact, keys) == (True, life.truth)
+
+
 def test_any_damage_gives_a_valid_snapshot_or_a_refusal(life: Life, tmp_path: Path) -> None:
     pick, outcomes = random.Random(3), set()
     for _ in range(120):

@@ -41,9 +41,6 @@ def read_head_and_compaction(source: PageSource) -> tuple[DatabaseHead, Compacti
     bolt = BoltFile(source)
     metadata = dict(bolt.items(_META))
     compaction = read_compaction(metadata)
-    index = metadata.get(b"consistent_index", bytes(8))
-    if len(index) != 8:
-        raise invalid_record(f"consistent_index has {len(index)} bytes, not 8")
     head = DatabaseHead(
         page_size=bolt.meta.page_size,
         high_water_pages=bolt.meta.high_water,
@@ -51,11 +48,26 @@ def read_head_and_compaction(source: PageSource) -> tuple[DatabaseHead, Compacti
         # If a compaction removed the last record, etcd is at the compaction's revision.
         revision=max(last_record_revision(bolt), compaction.latest, _FIRST_REVISION),
         compact_revision=compaction.finished,
-        consistent_index=int.from_bytes(index, "big"),
+        consistent_index=_consistent_index(metadata),
         members=_member_names(bolt),
         cluster_version=_cluster_version(bolt),
     )
     return head, compaction
+
+
+def check_small_buckets(bolt: BoltFile) -> None:
+    """Raise DamagedError unless everything but the keys can be read, and so copied into another database."""
+    metadata = {name: dict(bolt.items(name)) for name in bolt.buckets if name != _KEY}.get(_META, {})
+    read_compaction(metadata)
+    _consistent_index(metadata)
+    _member_names(bolt)
+
+
+def _consistent_index(metadata: dict[bytes, bytes]) -> int:
+    index = metadata.get(b"consistent_index", bytes(8))
+    if len(index) != 8:
+        raise invalid_record(f"consistent_index has {len(index)} bytes, not 8")
+    return int.from_bytes(index, "big")
 
 
 def read_compaction(metadata: dict[bytes, bytes]) -> Compaction:

@@ -12,7 +12,7 @@ from functools import partial
 from holdfast.errors import DamagedError
 from holdfast.etcd.format.bolt import BoltFile
 from holdfast.etcd.format.events import delete_event, lease_of, put_event, revision_key
-from holdfast.etcd.format.head import read_compaction
+from holdfast.etcd.format.head import check_small_buckets
 from holdfast.etcd.format.leaf_scan import Copy, FoundRecord, OnProgress, Scan
 from holdfast.etcd.format.meta import commits
 from holdfast.etcd.format.record import TOMBSTONE_KEY_BYTES, read_key_value
@@ -190,8 +190,6 @@ def _state_of(data: bytes) -> KeyState:
 def _with_small_buckets(databases: Sequence[PageSource]) -> PageSource | None:
     for commit in (each for database in databases for each in commits(database)):
         with suppress(DamagedError):  # a restore needs none of them
-            bolt = BoltFile(commit)
-            small = {name: dict(bolt.items(name)) for name in bolt.buckets if name != b"key"}
-            read_compaction(small.get(b"meta", {}))
+            check_small_buckets(BoltFile(commit))
             return commit
     return None
