@@ -380,7 +380,7 @@ class ChangePending(Model):
     """The step that a phase is waiting for."""
 
     step: StepName  # running on the nodes in `steps`
-    wait_s: int = Field(ge=0, le=300)
+    wait_s: int = Field(ge=1, le=300)
     since: Utc
     steps: tuple[NodeStep, ...]
     said: dict[str, SafeText] = Field(default_factory=dict)  # each node's latest progress line

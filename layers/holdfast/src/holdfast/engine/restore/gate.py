@@ -199,7 +199,8 @@ class Gate:
             self._without_backup(poll, planned)
             return None
         state = emergency.begin_later(self._services, self._run, planned, self._plan)
-        return self._wait(poll.model_copy(update={"backup": state}), 0)
+        # Ids count seconds, and this one must be older than the record of the restore, which marks it as undone.
+        return self._wait(poll.model_copy(update={"backup": state}), 1)
 
     def _poll_backup(self, poll: GatePoll, state: BackupState) -> ChangePending | None:
         try:
