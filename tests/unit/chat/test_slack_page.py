@@ -19,6 +19,7 @@ NEEDS = {
     "status": "view",
     "backups": "view",
     "run": "view",
+    "member status": "view",
     "backup": "backup",
     "object restore": "restore",
     "restore": "restore",

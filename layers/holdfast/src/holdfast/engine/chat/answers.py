@@ -23,13 +23,12 @@ _HELP = (
     Markup("*/holdfast* shows problems and running restores; *status* shows all clusters, *status CLUSTER* one"),
     Markup("*/holdfast member status CLUSTER* names the cause of an outage, and the cure that loses least"),
     Markup("*/holdfast backups CLUSTER* lists the newest backups; *timeline CLUSTER* shows the recoverable periods"),
-    Markup("*/holdfast backup CLUSTER* takes a backup now; *--name NAME* names it"),
+    Markup("*/holdfast backup CLUSTER [--name NAME]* backs up now; *run RUN* shows a run, *run CLUSTER* the newest"),
     Markup("*/holdfast drill CLUSTER [BACKUP | at TIME]* runs a test restore; *drills CLUSTER* lists the results"),
     Markup("*/holdfast object restore CLUSTER [BACKUP | at TIME] -n NAMESPACE* brings back deleted objects"),
     Markup("*/holdfast restore CLUSTER [BACKUP]* restores (default: the newest data); *allow CODE* overrides a check"),
     Markup("*/holdfast restore CLUSTER at TIME* restores a point (UTC); also *revision N*, *before-deletion ns/NAME*"),
     Markup("*/holdfast rancher restore CLUSTER [SNAPSHOT]* has Rancher restore it; also *--config SCOPE*, *--replace*"),
-    Markup("*/holdfast run RUN* shows a run; *run CLUSTER* shows the cluster's newest run"),
     Markup("A restore changes nothing until its plan is approved."),
 )
 
