@@ -69,7 +69,10 @@ def test_layer_has_the_whole_package_except_its_doubles(unpacked: Path) -> None:
     ours = {path.relative_to(package) for path in package.rglob("*.py")}
     ours = {path for path in ours if path.parts[0] not in {"cli", "deployment", "local"}}
     doubles = {path for path in ours if path.name in {"doubles.py", "memory.py", "memory_grants.py", "faulty.py"}}
-    assert ours - {path.relative_to(layer) for path in layer.rglob("*.py")} == doubles
+    assert ours - {path.relative_to(layer) for path in layer.rglob("*.py")} == {
+        *doubles,
+        Path("wiring/without_stack.py"),
+    }
 
 
 def run_isolated(unpacked: Path, code: str, timeout_s: int = 60) -> str:
