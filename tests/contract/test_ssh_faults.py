@@ -323,7 +323,7 @@ def test_connection_that_broke_between_polls_is_reopened(node: Node) -> None:
 
 def test_connection_lost_while_sending_a_step_leaves_at_most_one_step(node: Node) -> None:
     with tcp_proxy(node.ssh_port) as proxy:
-        for sent in (2500, 4500, 6500, 8500):
+        for sent in (2500, 4000, 5500, 7000):
             key = f"broken-{sent}"
             transport = over_ssh(with_fields(ssh_spec(node), port=proxy.port))
             proxy.cut_after = sent

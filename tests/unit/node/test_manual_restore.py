@@ -71,7 +71,7 @@ def test_manual_script_calls_no_step_only_functions(script: str) -> None:
 def test_script_uses_every_variable_in_its_header(script: str) -> None:
     """A variable counts as used if it appears in the script or in the functions prepended to it."""
     plain, secret = variables(script)
-    functions = ("restore", "containers", "download", *scripts.function_files(script.rpartition("/")[0]))
+    functions = ("restore", "api", "containers", "download", *scripts.function_files(script.rpartition("/")[0]))
     texts = (scripts.step_script(script), *map(scripts.script, functions))
     code = "\n".join(line for text in texts for line in text.splitlines() if not line.startswith("#"))
     assert [name for name in (*plain, *secret) if not re.search(rf"\b{name}\b", code)] == []
