@@ -7,6 +7,7 @@ from dataclasses import dataclass, field
 from datetime import UTC, datetime, timedelta
 from functools import cached_property, lru_cache
 from pathlib import Path
+from threading import Lock
 from typing import cast
 
 from builders.bolt_writer import etcd_database, put, with_checksum
@@ -64,12 +65,15 @@ START = datetime(2026, 11, 20, 15, 43, 0, tzinfo=UTC)
 class Clock:
     """A clock that tests control. Every reading advances it by a millisecond, so that durations are never zero."""
 
+    _lock = Lock()  # threads read it too, and must not lose a tick
+
     def __init__(self, now: datetime = START) -> None:
         self.now = now
 
     def __call__(self) -> datetime:
-        self.now += timedelta(milliseconds=1)
-        return self.now
+        with self._lock:
+            self.now += timedelta(milliseconds=1)
+            return self.now
 
     def advance(self, by: timedelta) -> None:
         self.now += by
