@@ -5,22 +5,24 @@ import http.client
 import json
 import random
 import signal
+import socket
 import subprocess
 import threading
 import time
 from collections.abc import Iterator
 from contextlib import closing, contextmanager, suppress
 from dataclasses import dataclass, field
+from itertools import cycle
 from pathlib import Path
 from typing import Any
 
 from builders.waiting import wait_for
-from holdfast.local.etcd_member import free_port
 from holdfast.testbed.child import kill_with_parent_argv
 
 type Json = dict[str, Any]
 
 LEASES = (1, 2, 3, 4, 1 << 62)  # older releases forget a negative id when they restart
+_PORTS = cycle(random.SystemRandom().sample(range(12_000, 32_000), 2000))
 _KEYS = [f"/{folder}/{number}" for folder in "ab" for number in range(12)]
 _FIELDS = {"VERSION": "version", "CREATE": "create_revision", "MOD": "mod_revision", "LEASE": "lease"}
 
@@ -29,14 +31,22 @@ def encoded(text: str | bytes) -> str:
     return base64.b64encode(text.encode() if isinstance(text, str) else text).decode()
 
 
+def _quiet_port() -> int:
+    """Stay below the ports that Linux hands out, which any connection could take while a member is down."""
+    while True:
+        with socket.socket() as probe, suppress(OSError):  # it is in use
+            probe.bind(("127.0.0.1", port := next(_PORTS)))
+            return port
+
+
 @dataclass
 class Member:
     """`programs` is a folder with etcd, and with etcdutl or, for 3.4, etcdctl."""
 
     programs: Path
     data: Path
-    port: int = field(default_factory=free_port)
-    peer: str = field(default_factory=lambda: f"http://127.0.0.1:{free_port()}")
+    port: int = field(default_factory=_quiet_port)
+    peer: str = field(default_factory=lambda: f"http://127.0.0.1:{_quiet_port()}")
     process: subprocess.Popen[bytes] | None = None
 
     def start(self, peers: "list[Member]") -> None:
