@@ -104,6 +104,10 @@ class BoltFile:
         page_id: int = _PAGE_ID.unpack_from(page)[0]
         return page_id * self.meta.page_size if page_id else None
 
+    def small_buckets(self) -> dict[bytes, dict[bytes, bytes]]:
+        """Read every bucket except `key` into memory."""
+        return {name: dict(self.items(name)) for name in self.buckets if name != b"key"}
+
     def items(self, name: bytes) -> Iterator[tuple[bytes, bytes]]:
         """Yield the keys and values of a small bucket, in no particular order."""
         for data, elements in self.leaves(name):

@@ -57,7 +57,7 @@ def read_head_and_compaction(source: PageSource) -> tuple[DatabaseHead, Compacti
 
 def check_small_buckets(bolt: BoltFile) -> None:
     """Raise DamagedError unless everything but the keys can be read, and so copied into another database."""
-    metadata = {name: dict(bolt.items(name)) for name in bolt.buckets if name != _KEY}.get(_META, {})
+    metadata = bolt.small_buckets().get(_META, {})
     read_compaction(metadata)
     _consistent_index(metadata)
     _member_names(bolt)

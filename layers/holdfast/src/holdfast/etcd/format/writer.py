@@ -106,7 +106,7 @@ def _small_buckets(base: PageSource | None) -> dict[bytes, dict[bytes, bytes]]:
     buckets: dict[bytes, dict[bytes, bytes]] = {name: {} for name in _BUCKETS}
     if base is not None:
         bolt = BoltFile(base)
-        buckets |= {name: dict(bolt.items(name)) for name in bolt.buckets if name != b"key"}
+        buckets |= bolt.small_buckets()
     return buckets
 
 

@@ -137,7 +137,7 @@ class _KeyRules:
 
     def __init__(self, source: PageSource, writes: Writes, index: int, *, is_restored: bool) -> None:
         bolt = BoltFile(source)
-        small = {name: dict(bolt.items(name)) for name in bolt.buckets if name != b"key"}
+        small = bolt.small_buckets()
         self._writes, self._index, self._is_restored = writes, index, is_restored
         self._leases = set(map(int.from_bytes, small.get(b"lease", ())))
         self._applies = writes.is_plain and small.get(b"auth", {}).get(b"authEnabled") != b"\1"

@@ -39,7 +39,7 @@ class Tree:
     def __init__(self, source: PageSource) -> None:
         bolt = BoltFile(source)
         self.source = source
-        self.small = {name: dict(bolt.items(name)) for name in bolt.buckets if name != b"key"}
+        self.small = bolt.small_buckets()
         self.compaction = read_compaction(self.small.get(b"meta", {}))
         self._pieces = [
             _Piece(

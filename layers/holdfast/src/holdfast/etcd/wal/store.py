@@ -68,7 +68,7 @@ class Store:
         self.head, compaction = read_head_and_compaction(base)
         self.revision, self._compacted = self.head.revision, compaction.latest
         bolt = BoltFile(base)
-        small = {name: dict(bolt.items(name)) for name in bolt.buckets if name != b"key"}
+        small = bolt.small_buckets()
         self.leases = {int.from_bytes(key): each for key, each in small.get(b"lease", {}).items()}
         self.ended: set[int] | None = None
         self.members = set(small.get(b"members", ()))
