@@ -14,7 +14,7 @@ class Stage(Enum):
     PLANNING = auto()  # the nodes, Rancher or the live objects are inspected
     COPYING_FILES = auto()  # the emergency backup, if no member responds (node_copies.py)
     BACKING_UP = auto()  # the emergency backup of a running member (emergency.py)
-    PREPARING = auto()  # the plan is stored, and the nodes are told to fetch the backup (preparation.py)
+    PREPARING = auto()  # the plan is stored, and the nodes start to download the backup (preparation.py)
 
 
 def stage_of(request: ChangeRequest, poll: StartedPoll | None) -> Stage:
