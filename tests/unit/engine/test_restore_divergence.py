@@ -268,3 +268,20 @@ def test_a_member_that_stays_out_of_a_running_cluster_is_saved_even_without_proo
     assert "backup_revision_fell" not in life.text("status", CLUSTER)
     choose_alternative(life, summary_of(life, run))
     assert life.has([key])
+
+
+def test_a_newer_import_is_not_passed_over_unasked(life: ClusterLife, tmp_path: Path) -> None:
+    assert life.cluster.etcd
+    life.create("configmaps/first", 3)
+    behind, keys = deepcopy(life.cluster.etcd), life.create("configmaps/last", 15)
+    salvaged, taken_at = tmp_path / "salvaged.db", life.world.now.isoformat()
+    salvaged.write_bytes(life.cluster.etcd.snapshot())
+    life.wait(minutes=1)
+    vars(life.cluster.etcd).update(vars(behind))
+    life.world.nodes.readable_files = {"n3"}
+    set_crashed(life, True)
+    assert life.run("backup", "import", CLUSTER, str(salvaged), "--taken-at", taken_at).code == 0
+    refusal = life.outcome(life.request()).error
+    assert refusal
+    life.follow(refusal.hint)
+    assert (refusal.code, life.has(keys)) == ("no_emergency_snapshot", True)

@@ -37,7 +37,7 @@ from holdfast.planning.restores.observed_cluster import ObservedCluster
 from holdfast.planning.restores.restore_findings import override_and_sort
 from holdfast.planning.restores.restore_node_checks import check_cluster_health, check_unfinished_restores
 from holdfast.planning.restores.restore_scope import gone_nodes
-from holdfast.planning.restores.rivals import restore_command
+from holdfast.planning.restores.rivals import import_ahead_of, restore_command
 from holdfast.planning.restores.source_choice import (
     data_on_nodes,
     history_problem,
@@ -96,7 +96,7 @@ def poll_source(
             return RestoreSource(kind="backup", backup=request.backup_if_healthy)
         search = _new_search(services, spec, observed)
         if not reads_nodes(planner_of(spec.driver), observed):
-            return with_divergence(services, spec, _vendor_or_stored(spec, request, observed, search), search)
+            return _compared(services, spec, request, _vendor_or_stored(spec, request, observed, search), search)
         begin = partial(begin_copies, services, spec, run, observed)
         search = search.model_copy(
             update={"copies": begin(data_on_nodes(observed)), "logs": begin(logs_on_nodes(observed))}
@@ -116,9 +116,31 @@ def poll_source(
     if may_pass_over_newer_data(search, best) and "no_emergency_snapshot" not in request.allow:
         raise _newer_data_error(search, best)
     if best is None:
-        return with_divergence(services, spec, _fall_back(services, request, run, search), search, run)
+        return _compared(services, spec, request, _fall_back(services, request, run, search), search, run)
     verified = _poll_verification(services, request, run, search, best)
-    return verified if isinstance(verified, StartedPoll) else with_divergence(services, spec, verified, search, run)
+    return verified if isinstance(verified, StartedPoll) else _compared(services, spec, request, verified, search, run)
+
+
+def _compared(
+    services: Services,
+    spec: ClusterSpec,
+    request: ChangeRequest,
+    source: RestoreSource,
+    search: SourceSearch,
+    run: ChangeRun | None = None,
+) -> RestoreSource:
+    """Add the other histories. An import may be from anywhere, so it is neither chosen nor dropped unasked."""
+    ranked = read_standings(services.reader, spec.id, services.clock(), drills=False)
+    imported = import_ahead_of(source, search, ranked) if source.kind != "vendor" else None
+    if imported and "no_emergency_snapshot" not in request.allow:
+        command = restore_command(spec.id, imported.backup_id, needs_verification=False)
+        raise RefusedError(
+            "no_emergency_snapshot",
+            f"the imported backup {imported.backup_id}, at revision {imported.revision}, may have newer data than the "
+            "nodes and the other backups",
+            hint=f"To restore it: {command} --wait. To give its data up: --allow no_emergency_snapshot.",
+        )
+    return with_divergence(services, spec, source, search, run)
 
 
 def _is_serving(observed: ObservedCluster) -> bool:

@@ -92,6 +92,15 @@ def rivals_in_log(timeline: Timeline, ranked: Sequence[Standing]) -> Iterator[Ri
             yield Rival(f"the continuous log up to {minute(found.end)}", command, found, found in abandoned)
 
 
+def import_ahead_of(source: RestoreSource, search: SourceSearch, ranked: Sequence[Standing]) -> BackupEntry | None:
+    """Return an imported backup, such as a salvage, that goes further than the source and all other stored states."""
+    reached = max(source.revision, search.history.revision)
+    current = {each.backup_id for each in _since_last_choice(ranked)} - {source.backup}
+    sound = (each.entry for each in ranked if each.can_be_latest and each.backup_id in current)
+    ahead = (each for each in sound if not each.is_witness and each.revision > reached)
+    return max(ahead, key=lambda each: each.revision, default=None)
+
+
 def _starts_other_history(later: LogRange, earlier: LogRange) -> bool:
     if later.timeline == earlier.timeline:
         return False
