@@ -61,6 +61,7 @@ class Nodes(RestorableNodes):
     data: dict[bytes, bytes]
     revision: int
     alone: str = ""  # a node that has formed a cluster of its own
+    has_leader: bool = True
 
     def hold(self, uid: str, revision: int, *, configmaps: int, secrets: int) -> None:
         self.revision = revision
@@ -79,6 +80,7 @@ class Nodes(RestorableNodes):
         (row,) = json.loads(output["status out"])
         row["Status"]["header"]["revision"] = self.revision
         row["Status"]["header"]["cluster_id"] += node == self.alone
+        row["Status"]["leader"] *= self.has_leader
         output["status out"] = json.dumps([row])
         if command.values.get("contents"):
             answers: dict[str, dict[str, object]] = {
@@ -337,6 +339,21 @@ def test_a_revision_that_fell_is_reported_and_the_newer_data_is_kept_until_it_is
     site.back_up()
     assert site.good not in stored(site)
     assert "revision fell" not in text_of(site.run("status"))
+
+
+@pytest.mark.parametrize(("next_revision", "has_lost_writes"), [(2050, False), (1950, True)])
+def test_a_survivor_that_lags_shows_no_loss_unless_the_cluster_runs_on_from_it(
+    site: Site, next_revision: int, has_lost_writes: bool
+) -> None:
+    site.nodes.hold(OLD_UID, 1900, configmaps=36, secrets=3)
+    site.nodes.has_leader = False
+    assert "revision fell" not in str(site.back_up().warnings)
+    assert "stale" in text_of(site.run("backup", "list", CLUSTER))
+
+    site.nodes.hold(OLD_UID, next_revision, configmaps=36, secrets=3)
+    site.nodes.has_leader = True
+    site.back_up()
+    assert ("writes that the cluster lost" in text_of(site.run("status"))) == has_lost_writes
 
 
 def test_the_data_from_before_the_revision_fell_expires_after_30_days() -> None:

@@ -247,6 +247,12 @@ class BackupEntry(Model):
     # Why the cluster may never have had this state. Once it is restored, the cluster has had it.
     provisional: Literal["", "inexact", "uncommitted"] = Field(default="", exclude=True)
     diverged_from: str = Field(default="", exclude=True)  # as in its verification report
+    without_quorum: bool = Field(default=False, exclude=True)  # no member had a leader when it was taken
+
+    @property
+    def may_lag(self) -> bool:
+        """Whether it was taken from any member that was left, which may have been behind the others."""
+        return self.emergency or self.without_quorum
 
     @property
     def is_witness(self) -> bool:

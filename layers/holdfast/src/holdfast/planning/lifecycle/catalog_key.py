@@ -5,6 +5,7 @@
     <cluster>/catalog/<backup>.v.lasting-<keys>.<revision>                         the keys that do not expire
     <cluster>/catalog/<backup>.<s|v>.emergency                                     taken before a restore
     <cluster>/catalog/<backup>.v.warned                                            it warns about the cluster
+    <cluster>/catalog/<backup>.v.leaderless                                        etcd had no quorum then
     <cluster>/catalog/<backup>.v.<inexact|uncommitted>                             the cluster may never have had it
     <cluster>/catalog/<backup>.v.diverged-<backup>                                 it lacks writes of that backup
     <cluster>/catalog/<backup>.<s|v>.name-<name>                                   its name, if it has one
@@ -63,6 +64,7 @@ _LASTING = re.compile(rf"v\.lasting-{_NUMBER}\.([0-9]{{1,19}})")
 _DIVERGED = re.compile(r"v\.diverged-([0-9A-Za-z-]+)")
 _EMERGENCY = re.compile(r"[svd]\.emergency")
 _WARNED = re.compile(r"v\.warned")
+_LEADERLESS = "v.leaderless"
 _PROVISIONAL = re.compile(r"v\.(inexact|uncommitted)")
 _ACCEPTED_FALL = re.compile(rf"fell-{_NUMBER}\.accept")
 _HOLD, _ACCEPT = "hold", "accept"
@@ -158,6 +160,7 @@ def entry_keys(entry: BackupEntry) -> tuple[str, ...]:
         entry.lasting_keys is not None and f"v.lasting-{entry.lasting_keys}.{entry.revision}",
         entry.emergency and f"{_letter(entry)}.emergency",
         entry.has_warnings and "v.warned",
+        entry.without_quorum and _LEADERLESS,
         entry.provisional and f"v.{entry.provisional}",
         entry.diverged_from and f"v.diverged-{entry.diverged_from}",
         entry.name and f"{_letter(entry)}.name-{entry.name}",
@@ -240,6 +243,8 @@ def _parse_marker(marker: str) -> dict[str, object]:
         return {"provisional": provisional[1]}
     if diverged := _DIVERGED.fullmatch(marker):
         return {"diverged_from": diverged[1]}
+    if marker == _LEADERLESS:
+        return {"without_quorum": True}
     if _WARNED.fullmatch(marker):
         return {"has_warnings": True}
     return {"emergency": True} if _EMERGENCY.fullmatch(marker) else {}

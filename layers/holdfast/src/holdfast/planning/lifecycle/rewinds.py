@@ -49,7 +49,7 @@ def find_rewinds(entries: Sequence[BackupEntry], future_dated: Collection[str] =
             continue
         earlier = by_identity.setdefault(entry.identity, [])
         if ahead := _ahead_of(entry, earlier):
-            if entry.emergency and entry.next_restore != entry.backup_id:
+            if entry.may_lag and not entry.diverged_from and entry.next_restore != entry.backup_id:
                 continue  # it is one member's data; if the cluster ran on from it, the next backup shows that
             found.append(Rewind(ahead, entry, dated[-1].taken_at - entry.taken_at <= timedelta(days=KEPT_DAYS)))
         earlier.append(entry)
@@ -68,7 +68,11 @@ def predecessors_of(backup: str, identity: str, entries: Sequence[BackupEntry]) 
     """Return the regular backups since the last restore whose writes a new one should have, newest first."""
     regular = (each for each in verified_entries(entries) if not (each.emergency or each.imported_at))
     current = (each for each in regular if each.identity == identity and not (each.undone or each.next_restore))
-    return sorted((each for each in current if each.backup_id < backup), key=lambda each: each.backup_id, reverse=True)
+    found: list[BackupEntry] = []
+    for entry in sorted((each for each in current if each.backup_id < backup), key=lambda each: each.backup_id):
+        if not (found and entry.may_lag and entry.revision < found[-1].revision):
+            found.append(entry)
+    return found[::-1]
 
 
 def rewind_findings(rewinds: Sequence[Rewind]) -> tuple[Finding, ...]:

@@ -135,15 +135,15 @@ def standings(
 
 
 def _stale_copies(entries: Sequence[BackupEntry]) -> set[str]:
-    """Return the emergency backups and imports that are behind their predecessor in the same history.
+    """Return the imports and single members' copies that are behind their predecessor in the same history.
 
-    An emergency backup is taken from any member that is left, and an import's date is only what the user said.
+    Without a quorum, a backup is taken from any member that is left. An import's date is only what the user said.
     """
     current = (each for each in verified_entries(entries) if each.revision and not each.undone)
     stale, reached = set(), dict[str, int]()
     for entry in sorted(current, key=lambda each: (each.taken_at, each.revision)):
         is_chosen = entry.accepted or entry.next_restore == entry.backup_id
-        may_lag = (entry.emergency or not entry.is_witness) and not is_chosen
+        may_lag = (entry.may_lag or not entry.is_witness) and not is_chosen
         if may_lag and entry.revision < reached.get(entry.identity, 0):
             stale.add(entry.backup_id)
         elif entry.is_witness:
