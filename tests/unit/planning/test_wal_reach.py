@@ -17,7 +17,13 @@ def listing(first: int, *hours: float) -> str:
 
 @pytest.mark.parametrize(
     ("text", "hours"),
-    [(listing(7, 1, 2, 3, 4, 4.1), 4), (listing(0, 1, 2, 3, 4, 5), 0), (listing(7, 1, 2), 0), ("stat: no file\n", 0)],
+    [
+        (listing(7, 1, 2, 3, 4, 4.1), 4),
+        (listing(7, 1, 1.1, 1.2, 1.3, 73), 72),
+        (listing(0, 1, 2, 3, 4, 5), 0),
+        (listing(7, 1, 2), 0),
+        ("stat: no file\n", 0),
+    ],
 )
 def test_the_reach_is_known_once_etcd_has_removed_a_file(text: str, hours: int) -> None:
     assert wal_reach_s(text) == hours * 3600
@@ -35,9 +41,10 @@ def test_a_paused_schedule_has_no_interval_to_compare() -> None:
     assert not list(check_wal_reach(spec, [3600], datetime(2026, 10, 1, tzinfo=UTC)))
 
 
+@pytest.mark.parametrize("own", [None, {"rate": "1 day"}])
 @pytest.mark.parametrize(("rate", "warns"), [("6 hours", True), ("1 hour", False)])
-def test_a_member_of_a_group_is_compared_with_the_groups_schedule(rate: str, warns: bool) -> None:
-    services = services_with(nodes_spec("prod-2", group="site", schedule=None))
+def test_a_member_of_a_group_is_compared_with_the_groups_schedule(rate: str, warns: bool, own: object) -> None:
+    services = services_with(nodes_spec("prod-2", group="site", schedule=own))
     services.clusters.put(cluster_spec("prod-1", group="site", schedule={"rate": rate, "group": True}), replace=True)
     services.transport = FakeNodes(services, wal_files=listing(7, 1, 2, 3, 4, 4.1)).transport()
 

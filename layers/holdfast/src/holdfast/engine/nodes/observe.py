@@ -92,9 +92,15 @@ def observe_cluster(
 
 
 def _wal_reach_findings(services: Services, spec: ClusterSpec, reaches_s: Sequence[int]) -> Iterator[Finding]:
-    if reaches_s and spec.group and spec.schedule is None:  # only then is it worth reading every cluster's spec
-        spec = with_effective_schedules([spec, *services.clusters.readable()[0]])[0]
-    return check_wal_reach(spec, reaches_s, services.clock())
+    """A member of a group may have a schedule of its own too. Either one may be frequent enough."""
+    own = list(check_wal_reach(spec, reaches_s, services.clock()))
+    if reaches_s and spec.group and (own or spec.schedule is None):  # only then is it worth reading all the specs
+        member = spec.model_copy(update={"schedule": None})
+        others = (each for each in services.clusters.readable()[0] if each.id != spec.id)
+        member = with_effective_schedules([member, *others])[0]
+        if member.schedule and not member.schedule.paused:
+            return check_wal_reach(member, reaches_s, services.clock())
+    return iter(own)
 
 
 def _observe_for_vendor_tool(

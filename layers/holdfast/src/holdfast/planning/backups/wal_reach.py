@@ -10,16 +10,17 @@ from holdfast.planning.schedules.schedule import schedule_request
 
 
 def wal_reach_s(listing: str) -> int:
-    """Return the seconds that the log's full files cover, or 0 if that is unknown or it still has its first file.
+    """Return the seconds that the log covers, or 0 if that is unknown or it still has its first file.
 
-    Each line has a file's modification time and its name. The last file is left out, so the result does not swing
-    while it fills.
+    Each line has a file's modification time and its name. The result does not swing while the last file fills,
+    unless that takes longer than the others did.
     """
     lines = (line.partition(" ") for line in listing.splitlines())
-    full = sorted((name, int(time)) for time, _, name in lines if time.isdecimal())[:-1]
+    files = sorted((name, int(time)) for time, _, name in lines if time.isdecimal())
+    full = files[:-1]
     if len(full) < 2 or full[0][0].startswith("0" * 16):
         return 0
-    return max(full[-1][1] - full[0][1], 0) * len(full) // (len(full) - 1)
+    return max((full[-1][1] - full[0][1]) * len(full) // (len(full) - 1), files[-1][1] - full[0][1], 0)
 
 
 def check_wal_reach(spec: ClusterSpec, reaches_s: Sequence[int], now: datetime) -> Iterator[Finding]:
