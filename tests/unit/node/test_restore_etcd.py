@@ -1,5 +1,6 @@
 """Restore scripts that query real etcd members, and that change a three-member cluster without losing quorum."""
 
+import json
 import re
 import subprocess
 from collections.abc import Iterator
@@ -301,6 +302,26 @@ def is_healthy(cluster: LocalEtcd, endpoints: str) -> bool:
     except PermanentError:
         return False
     return True
+
+
+@pytest.mark.parametrize("alarmed", ["the removed member", "nobody", "another member"])
+def test_a_removal_clears_a_corrupt_alarm_unless_it_names_another_member(
+    tmp_path: Path, dash: RestoreNode, alarmed: str
+) -> None:
+    with LocalEtcd.start(tmp_path / "three", members=3) as cluster:
+        _, other, removed = (member_id_of(cluster, entry.name) for entry in cluster.members)
+        member_id = int({"the removed member": removed, "nobody": "0", "another member": other}[alarmed], 16)
+        access = etcd_access(cluster)
+        alarm = json.dumps({"action": "ACTIVATE", "alarm": "CORRUPT", "memberID": str(member_id)})
+        tls = ("--cacert", access["ca"], "--cert", access["cert"], "--key", access["key_file"])
+        url = f"{access['endpoint']}/v3/maintenance/alarm"
+        subprocess.run(["curl", "-fsS", "--noproxy", "*", *tls, url, "-d", alarm], check=True, capture_output=True)
+
+        values = {"name": cluster.members[2].name, "member_id": removed, "limit_s": "20"}
+        assert dash.run_ok("remove_member", **access, **values) == {"removed": True}
+
+        remaining = cluster.etcdctl("alarm", "list", f"--endpoints={access['endpoint']}")
+        assert ("CORRUPT" in remaining) == (alarmed == "another member")
 
 
 def test_member_with_a_different_name_is_not_removed(etcd_cluster: LocalEtcd, dash: RestoreNode) -> None:

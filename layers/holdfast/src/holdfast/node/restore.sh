@@ -384,14 +384,14 @@ try_api() { # like ask_api, but sets $output, and ends the step if a permission 
 	return 1
 }
 
-# Quorum. A voter is healthy if it serves a linearizable read.
+# Quorum. A voter is healthy if it serves a linearizable read. etcdctl checks for alarms only after such a read.
 
 count_voters() { # set $members, $voters, $healthy and $healthy_others (excluding $member_id); fails if listing fails
 	members=$(ask_etcd member list) || return 1
 	health=$(ask_etcd endpoint health --cluster)
 	# shellcheck disable=SC2046 # split into words on purpose
 	set -- $(printf '%s\n' "$health" "" "$members" | awk -F ', ' -v id="${member_id:-}" '
-		/ is healthy/ { split($0, words, " "); healthy_urls[words[1]] = 1 }
+		/ is healthy|Active Alarm/ { split($0, words, " "); healthy_urls[words[1]] = 1 }
 		NF >= 5 && $6 != "true" {
 			voters++
 			count = split($5, urls, ",")
