@@ -39,6 +39,9 @@ CASES = [
     ),
     pytest.param(etcd_facts(alarms=(CORRUPT_1,)), [("warn", "corrupt_alarm")], id="one member corrupt"),
     pytest.param(
+        etcd_facts(alarms=(Alarm(member_id="0", kind="CORRUPT"),)), [("warn", "corrupt_alarm")], id="unknown member"
+    ),
+    pytest.param(
         etcd_facts(status(1), status(2), members=(member(1), member(2)), alarms=(CORRUPT_1, CORRUPT_2)),
         [("refuse", "members_corrupt")],
         id="all members corrupt",

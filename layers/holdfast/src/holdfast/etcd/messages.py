@@ -10,7 +10,7 @@ from typing import Literal
 from holdfast.etcd import rpc_pb2 as rpc
 from holdfast.models.etcd import Alarm, Member, MemberStatus
 
-_ALARM_TEXT = re.compile(r"memberID:(\d+)\s+alarm:(NOSPACE|CORRUPT)\b")
+_ALARM_TEXT = re.compile(r"(?:memberID:(\d+)\s+|^)alarm:(NOSPACE|CORRUPT)\b")  # an id of 0 is omitted
 _ALARM_KINDS: dict[int, Literal["NOSPACE", "CORRUPT"]] = {rpc.NOSPACE: "NOSPACE", rpc.CORRUPT: "CORRUPT"}
 
 
@@ -61,6 +61,6 @@ def alarms_in_statuses(statuses: Iterable[MemberStatus]) -> set[Alarm]:
     """
     matches = (match for status in statuses for error in status.errors for match in _ALARM_TEXT.finditer(error))
     return {
-        Alarm(member_id=f"{int(match[1]):x}", kind="NOSPACE" if match[2] == "NOSPACE" else "CORRUPT")
+        Alarm(member_id=f"{int(match[1] or 0):x}", kind="NOSPACE" if match[2] == "NOSPACE" else "CORRUPT")
         for match in matches
     }

@@ -12,7 +12,8 @@ from holdfast.models.etcd import Alarm, HashKV, Member, MemberStatus
 
 MAX_JSON_CHARS = 1 << 20
 _MAX_ID = (1 << 64) - 1
-_ALARM_LINE = re.compile(r"memberID:(\d{1,20})\s+alarm:(NOSPACE|CORRUPT)\b", re.ASCII)
+# etcd omits a member id of 0, which means that it cannot tell.
+_ALARM_LINE = re.compile(r"(?:memberID:(\d{1,20})\s+|^)alarm:(NOSPACE|CORRUPT)\b", re.ASCII)
 _ALARM_KINDS: dict[Any, Literal["NOSPACE", "CORRUPT"]] = {
     1: "NOSPACE",
     2: "CORRUPT",
@@ -113,7 +114,7 @@ def read_alarms(source: str, text: str) -> tuple[Alarm, ...]:
 def alarms_in(lines: Iterable[str]) -> tuple[Alarm, ...]:
     """Find alarms in `alarm list` lines or in status errors. Reading those errors needs no quorum (etcd 3.4+)."""
     matches = [match for line in lines for match in _ALARM_LINE.finditer(line)]
-    return _sorted({Alarm(member_id=f"{int(match[1]):x}", kind=_ALARM_KINDS[match[2]]) for match in matches})
+    return _sorted({Alarm(member_id=f"{int(match[1] or 0):x}", kind=_ALARM_KINDS[match[2]]) for match in matches})
 
 
 def read_range(source: str, text: str) -> tuple[int, bytes]:

@@ -16,6 +16,7 @@ from holdfast.models.cluster import ClusterSpec, SshTransport
 from holdfast.models.etcd import MemberStatus
 from holdfast.models.node import NodeSurvey
 from holdfast.models.openshift import ClusterNode, EtcdPod, Generation, Machine, OpenShiftCluster, OpenShiftHost
+from holdfast.planning.backups.corruption import corrupt_members
 from holdfast.planning.restores.observed_cluster import ChosenBackup, ObservedCluster
 from holdfast.planning.restores.quorum import healthy_voters, tally
 from holdfast.planning.restores.restore_task import TaskNode
@@ -248,8 +249,8 @@ class _Inspection:
             return self._diagnosis(
                 "crash-looping", reason, f"the member on {self.name} is a learner and still catching up"
             )
-        if self._is_corrupt():
-            return self._diagnosis("crash-looping", f"{reason}; its member has a CORRUPT alarm")
+        if self.member_id in corrupt_members(self.observed.etcd):
+            return self._diagnosis("crash-looping", f"{reason}; its member has a CORRUPT alarm or differing data")
         if pod.restarts >= CRASH_LOOP_RESTARTS or pod.phase == "Failed":
             return self._diagnosis("crash-looping", reason)
         return self._diagnosis("crash-looping", reason, f"{reason}: it may still be starting or catching up")
@@ -257,10 +258,6 @@ class _Inspection:
     def _is_learner(self) -> bool:
         statuses = self.observed.etcd.statuses if self.observed.etcd else ()
         return any(each.member_id == self.member_id and each.is_learner for each in statuses)
-
-    def _is_corrupt(self) -> bool:
-        alarms = self.observed.etcd.alarms if self.observed.etcd else ()
-        return any(alarm.kind == "CORRUPT" and alarm.member_id == self.member_id for alarm in alarms)
 
     def _diagnosis(self, cause: Cause, reason: str, may_return: str = "") -> Diagnosis:
         return Diagnosis(self.name, cause, reason, may_return, self.machine)

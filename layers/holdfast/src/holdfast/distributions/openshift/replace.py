@@ -21,6 +21,7 @@ from holdfast.models.cluster import ClusterSpec
 from holdfast.models.openshift import OpenShiftCluster
 from holdfast.models.plan import Finding, info, refuse, warn
 from holdfast.models.restore import ChangeRequest, RestoreFacts, RestorePlan
+from holdfast.planning.backups.corruption import corrupt_members, has_unattributed_corruption
 from holdfast.planning.restores.observed_cluster import ObservedCluster, node_names
 from holdfast.planning.restores.planner import no_plan_error
 from holdfast.planning.restores.quorum import healthy_voters
@@ -228,7 +229,7 @@ def plan_openshift_replacement(
         helper=helper,
         host=_member_host(observed, node, procedure, findings),
         member_id=member_id,
-        corrupt=any(alarm.kind == "CORRUPT" and alarm.member_id == member_id for alarm in observed.etcd.alarms),
+        corrupt=member_id in corrupt_members(observed.etcd) or has_unattributed_corruption(observed.etcd),
         machine=machine,
         new_machine=new_machine_name(machine, cluster.machines) if procedure == "machine" else "",
         existing_machines=tuple(each.name for each in cluster.machines),

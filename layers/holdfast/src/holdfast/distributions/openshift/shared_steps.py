@@ -136,7 +136,7 @@ class MemberTask:
         helper: The host that runs the steps.
         host: The member's own host, for "same-node" only.
         member_id: "" if the member is no longer listed.
-        corrupt: The member has a CORRUPT alarm, so it may still respond.
+        corrupt: The member is corrupt, so it may still respond.
         existing_machines: The names of the control plane's Machines before the replacement.
         guarded: The release has a quorum guard (4.8 and later).
         voters: The expected number of voters afterwards.

@@ -5,6 +5,7 @@ from collections.abc import Mapping
 from holdfast.errors import RefusedError
 from holdfast.models.etcd import EtcdFacts, MemberStatus
 from holdfast.models.plan import MemberChoice
+from holdfast.planning.backups.corruption import alarmed_members, corrupt_members, diverged_members
 
 # How many Raft entries a member may lag behind the most advanced one. A small lag is normal, because the members are
 # queried at different times.
@@ -12,7 +13,7 @@ MAX_LAG = 1_000
 
 
 def choose_member(facts: EtcdFacts, unusable: Mapping[str, str] | None = None) -> MemberChoice:
-    """Choose a responding voting member without a CORRUPT alarm, preferring an up-to-date follower to the leader.
+    """Choose a responding voting member that is not corrupt, preferring an up-to-date follower to the leader.
 
     A snapshot is read from the member's own file, so it works without a quorum and despite a NOSPACE alarm. Without a
     quorum, the most advanced member is chosen. Learners are never chosen, because before etcd 3.4.28 the snapshot call
@@ -62,7 +63,7 @@ def _candidates(facts: EtcdFacts) -> list[MemberStatus]:
             "only learners respond, but a snapshot needs a voting member",
             hint="Add the voting members' endpoints to the cluster file, or find out why they are unreachable.",
         )
-    intact = [status for status in voting if not _is_corrupt(facts, status)]
+    intact = [status for status in voting if status.member_id not in corrupt_members(facts)]
     if not intact:
         raise RefusedError(
             "members_corrupt",
@@ -101,10 +102,6 @@ def _lag(facts: EtcdFacts, status: MemberStatus) -> int:
     return max(other.raft_applied_index for other in facts.statuses) - status.raft_applied_index
 
 
-def _is_corrupt(facts: EtcdFacts, status: MemberStatus) -> bool:
-    return any(alarm.kind == "CORRUPT" and alarm.member_id == status.member_id for alarm in facts.alarms)
-
-
 def _name(facts: EtcdFacts, status: MemberStatus) -> str:
     return next((member.name for member in facts.members if member.member_id == status.member_id), "")
 
@@ -126,7 +123,8 @@ def _describe_skipped(facts: EtcdFacts, status: MemberStatus, unusable: Mapping[
     conditions = [
         (unusable.get(status.member_id, ""), status.member_id in unusable),
         ("learner", status.is_learner),
-        ("CORRUPT alarm", _is_corrupt(facts, status)),
+        ("CORRUPT alarm", status.member_id in alarmed_members(facts)),
+        ("its data differs", status.member_id in diverged_members(facts)),
         ("cut off from the leader", status.leader_id == "0" and not quorum_lost(facts)),
         ("leader", status.is_leader),
         (f"{_entries(lag)} behind", lag > 0),

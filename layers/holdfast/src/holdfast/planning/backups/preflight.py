@@ -7,6 +7,7 @@ from holdfast.models.backup import ClusterWarning
 from holdfast.models.etcd import EtcdFacts, Member, MemberStatus
 from holdfast.models.node import NodeSurvey
 from holdfast.models.plan import Finding, info, refuse, warn
+from holdfast.planning.backups.corruption import alarmed_members, corrupt_members, has_unattributed_corruption
 from holdfast.planning.backups.member_choice import quorum_lost
 from holdfast.planning.backups.node_findings import sort_findings
 from holdfast.planning.etcd_versions import fixed_in, known_bugs, upgrade_prerequisite
@@ -112,7 +113,12 @@ def _nospace(facts: EtcdFacts) -> Iterator[Finding]:
 
 
 def _corrupt(facts: EtcdFacts) -> Iterator[Finding]:
-    corrupt = {alarm.member_id for alarm in facts.alarms if alarm.kind == "CORRUPT"}
+    if has_unattributed_corruption(facts):
+        sign = "a CORRUPT alarm is active" if alarmed_members(facts) else "the members' data differs"
+        text = f"{sign}, and it is unknown which member is wrong; the snapshot may come from that one"
+        yield warn("corrupt_alarm", text, "To compare the members: holdfast member status ID")
+        return
+    corrupt = corrupt_members(facts) - {"0"}
     if not corrupt:
         return
     voting = {status.member_id for status in facts.statuses if not status.is_learner}
@@ -124,9 +130,10 @@ def _corrupt(facts: EtcdFacts) -> Iterator[Finding]:
         )
         return
     names = ", ".join(sorted(_member_label(facts, member_id) for member_id in corrupt))
+    problem = "a CORRUPT alarm is active" if corrupt <= alarmed_members(facts) else "etcd's data is corrupt"
     yield warn(
         "corrupt_alarm",
-        f"a CORRUPT alarm is active on {names}; the snapshot comes from another member",
+        f"{problem} on {names}; the snapshot comes from another member",
         "Rebuild that member from the others: remove it, delete its data, add it again.",
     ).escalated(len(corrupt) - 1)
 

@@ -8,6 +8,7 @@ from holdfast.models.etcd import Member, MemberStatus
 from holdfast.models.health import CureCommand, Diagnosis
 from holdfast.models.members import Health, MemberReport, MemberRow, Replacement
 from holdfast.models.restore import ChangeRequest
+from holdfast.planning.backups.corruption import corrupt_members
 from holdfast.planning.restores.observed_cluster import ChosenBackup, ObservedCluster, node_names
 from holdfast.planning.restores.planner import Planner
 from holdfast.planning.restores.quorum import Tally, healthy_voters
@@ -147,8 +148,7 @@ def _row(observed: ObservedCluster, member: Member, status: MemberStatus | None,
 def _health(observed: ObservedCluster, member: Member, status: MemberStatus | None) -> Health:
     if status is None:
         return "no answer" if member.name else "not started"
-    corrupt = {alarm.member_id for alarm in observed.etcd.alarms if alarm.kind == "CORRUPT"} if observed.etcd else set()
-    if member.member_id in corrupt:
+    if member.member_id in corrupt_members(observed.etcd):
         return "corrupt"
     return "no leader" if status.leader_id == "0" else "healthy"
 

@@ -3,6 +3,7 @@
 from dataclasses import dataclass
 
 from holdfast.models.etcd import EtcdFacts
+from holdfast.planning.backups.corruption import corrupt_members
 from holdfast.planning.text.figures import plural
 
 
@@ -30,11 +31,11 @@ def quorum_of(voters: int) -> int:
 
 
 def healthy_voters(facts: EtcdFacts) -> frozenset[str]:
-    """Return the ids of voters that respond, have a leader and have no CORRUPT alarm.
+    """Return the ids of voters that respond, have a leader and are not corrupt.
 
     To be safe, a member that Holdfast cannot reach counts as unhealthy, even though its peers may reach it.
     """
-    corrupt = {alarm.member_id for alarm in facts.alarms if alarm.kind == "CORRUPT"}
+    corrupt = corrupt_members(facts)
     return frozenset(
         status.member_id
         for status in facts.statuses

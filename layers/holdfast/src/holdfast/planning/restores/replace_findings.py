@@ -9,6 +9,7 @@ from holdfast.models.etcd import Member
 from holdfast.models.node import NodeSurvey
 from holdfast.models.plan import Finding, info, refuse, warn
 from holdfast.models.restore import ChangeRequest
+from holdfast.planning.backups.corruption import has_unattributed_corruption
 from holdfast.planning.backups.node_findings import check_api_permissions
 from holdfast.planning.restores.observed_cluster import ChosenBackup, ObservedCluster, node_names, with_restored_layout
 from holdfast.planning.restores.quorum import Tally, healthy_voters, tally
@@ -163,12 +164,13 @@ def check_member_health(observed: ObservedCluster, node: str, forecast: QuorumFo
         and forecast.outgoing
         and observed.etcd
         and forecast.outgoing.member_id in healthy_voters(observed.etcd)
+        and not has_unattributed_corruption(observed.etcd)  # then only the operator's comparison can tell
     ):
         yield refuse(
             "member_healthy",
             f"member {forecast.outgoing.name or forecast.outgoing.member_id} on {node} is healthy",
-            "Only a member that is unreachable, has no leader or has a CORRUPT alarm can be replaced. To move a "
-            "healthy one, stop its etcd first.",
+            "Only a member that is unreachable, has no leader or is corrupt can be replaced. To move a healthy one, "
+            "stop its etcd first.",
         )
 
 

@@ -1,7 +1,7 @@
 # shellcheck shell=sh disable=SC2034,SC2154 # the caller sets the variables
 # Check that a member is still lost, and that the others have a quorum without it. Read-only.
 # Variables: how, etcd_name, endpoint, ca, cert, key_file (for this host's healthy member), member_id ("" if no longer
-# listed), node_name, node_wanted (lost or ready), corrupt (set if the member has a CORRUPT alarm, in which case it may
+# listed), node_name, node_wanted (lost or ready), corrupt (set if the member's data is corrupt, in which case it may
 # still respond), limit_s.
 refuse_pacemaker
 need_voters
