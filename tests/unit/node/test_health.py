@@ -105,6 +105,9 @@ def test_a_long_error_keeps_its_cause(node: RestoreNode) -> None:
     [
         ('pods "a" is forbidden: violates PodSecurity "restricted:latest"', "passed"),
         ('admission webhook "policy.example" denied the request: no owner', "passed"),
+        ("ValidatingAdmissionPolicy a with binding a denied request: failed expression: false", "passed"),
+        ("ValidatingAdmissionPolicy a with binding a denied request: failed to configure binding: no params", "failed"),
+        ("ValidatingAdmissionPolicy a with binding a denied request: expression b resulted in error: c", "unknown"),
         ('pods is forbidden: User "a" cannot create resource "pods"', "unknown"),
         ("Timeout: request did not complete within requested timeout", "failed"),
         ('Internal error occurred: failed calling webhook "policy.example": context deadline exceeded', "failed"),
@@ -117,6 +120,19 @@ def test_only_a_working_policy_may_reject_the_dry_run(node: RestoreNode, answer:
     health = HealthProbe.model_validate(report["health"])
     assert (health.proof("pods").state, health.proof("kube-scheduler").state) == (state, "failed")
     assert bool(health.webhook) == ("failed calling" in answer)
+
+
+@pytest.mark.parametrize(
+    ("error", "state"),
+    [
+        ("(TooManyRequests): storage is (re)initializing", "failed"),
+        ("(TooManyRequests): Too many requests, please try again later.", "unknown"),
+    ],
+)
+def test_a_failed_cache_is_told_apart_from_a_busy_server(node: RestoreNode, error: str, state: str) -> None:
+    node.stubs |= {"kubectl": f"case $3 in /api/v1/pods?r*) echo 'Error from server {error}' && exit 1 ;; esac"}
+    report = node.run_ok("facts", probes_health="1", service="", etcd_log="", **VALUES | {"kubectl": "kubectl"})
+    assert HealthProbe.model_validate(report["health"]).proof("cache").state == state
 
 
 def test_an_exit_that_is_logged_as_a_plain_error_is_fatal(node: RestoreNode) -> None:

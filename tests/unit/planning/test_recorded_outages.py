@@ -10,14 +10,24 @@ import pytest
 
 from builders.health_reports import PASSED_PROOFS
 from builders.recorded_outages import Recording, read_recordings
-from holdfast.models.etcd import EndpointFailure
+from holdfast.distributions import distribution_of
+from holdfast.models.etcd import Alarm, EndpointFailure
 from holdfast.models.health import Proof
 from holdfast.models.restore import ChangeRequest
+from holdfast.models.restore_source import OwnHistory
+from holdfast.planning.outages.diagnosis import OutageFacts, diagnose_outage
+from holdfast.planning.outages.node_health import InspectedNode
 from holdfast.planning.outages.plan_findings import check_repairs
+from holdfast.planning.outages.without_stack import Login, Workstation, without_stack
 
 REPORTS = Path(__file__).parents[2] / "data/outage-reports.jsonl.xz"
 HARMLESS = ("load", "Pod Security enforced", "a cordoned node", "a harmless flag")
-BAD_DATA = {"one member's data rolled back": "replace_member", "one member lags, two are damaged": "restore_own_data"}
+BAD_DATA = {
+    "one member's data rolled back": "replace_member",
+    "one member lags, two are damaged": "restore_own_data",
+    "a member skipped entries": "replace_member",
+    "a CORRUPT alarm that names no member": "replace_member",
+}
 
 
 @cache
@@ -29,7 +39,8 @@ def recordings() -> dict[str, Recording]:
 def test_no_broken_cluster_is_healthy_and_only_bad_data_is_replaced(has_backup: bool) -> None:
     for title, recording in recordings().items():
         verdict = recording.diagnose(has_backup=has_backup)
-        assert recording.works or verdict.cause != "healthy", title
+        needs_backup = title == "another etcd prefix"  # the new, empty cluster works
+        assert recording.works or verdict.cause != "healthy" or (needs_backup and not has_backup), title
         assert verdict.cure in ([BAD_DATA[title]] if title in BAD_DATA else ["none", "repair"]), title
 
 
@@ -152,3 +163,58 @@ def test_an_etcd_whose_log_is_behind_its_database_is_rebuilt_only_if_writes_fail
 
 def test_a_renamed_host_is_noticed_without_a_backup() -> None:
     assert "kubelet's certificate is for n1" in recordings()["host renamed"].diagnose(has_backup=False).advice
+
+
+def test_a_corrupt_alarm_is_not_taken_for_a_fault_of_the_controllers() -> None:
+    verdict = recordings()["a CORRUPT alarm that names no member"].diagnose()
+    assert (verdict.commands[0].replaces, "etcd rejects writes" in verdict.summary) == ("n3", True)
+
+
+@pytest.mark.parametrize("member_id", ["0", "abc123"], ids=["unknown", "removed"])
+def test_without_a_member_to_blame_the_members_are_compared_first(member_id: str) -> None:
+    recording = recordings()["load"]
+    assert recording.observed.etcd
+    etcd = recording.observed.etcd.model_copy(update={"alarms": (Alarm(member_id=member_id, kind="CORRUPT"),)})
+    verdict = replace(recording, observed=replace(recording.observed, etcd=etcd)).diagnose()
+    assert (verdict.cause, verdict.data, verdict.cure) == ("data_damaged", "unknown", "repair")
+    assert "endpoint hashkv --cluster" in verdict.commands[0].line
+
+
+def test_an_undecodable_object_is_not_cured_by_a_restart() -> None:
+    lines = [each.line for each in recordings()["an undecodable Pod"].diagnose().commands]
+    assert lines == ["holdfast backup run prod --wait", "holdfast drill run prod --wait"]
+
+
+def test_a_ready_api_server_whose_cache_has_failed_is_not_healthy() -> None:
+    proofs = {name: Proof(state="passed") for name in PASSED_PROOFS}
+    proofs["cache"] = Proof(state="failed", detail="storage is (re)initializing")
+    assert "cannot list Pods" in with_probe(recordings()["load"], proofs=proofs).diagnose().summary
+
+
+def test_a_broken_admission_policy_is_named() -> None:
+    denial = "ValidatingAdmissionPolicy 'images' with binding 'images' denied request: failed to configure binding: no"
+    proofs = {name: Proof(state="passed") for name in PASSED_PROOFS} | {"pods": Proof(state="failed", detail=denial)}
+    verdict = with_probe(recordings()["load"], proofs=proofs).diagnose()
+    assert (verdict.cause, "'images'" in verdict.evidence[0]) == ("writes_fail", True)
+    assert verdict.commands[0].line.endswith("get validatingadmissionpolicybindings")
+
+
+def test_only_a_prefix_that_hides_the_data_is_a_fault() -> None:
+    assert recordings()["another etcd prefix"].diagnose().cause == "data_misplaced"
+    returned = recordings()["etcd's authentication turned on"].diagnose()
+    assert ("--etcd-prefix removed" in returned.notes[0], returned.cause) == (True, "unknown")
+
+
+def test_members_that_run_but_reject_the_queries_may_have_a_quorum() -> None:
+    assert "no quorum" not in recordings()["etcd's authentication turned on"].diagnose().summary
+
+
+def test_no_member_is_removed_because_of_a_mistyped_host() -> None:
+    recording, driver, hosts = recordings()["load"], distribution_of("kubeadm"), ("n1", "n2", "n3", "n33")
+    failure = EndpointFailure(endpoint="n33", code="node_unreachable", message="Connection refused")
+    observed = replace(recording.observed, failures=(failure,))
+    controls = driver.controls(observed.surveys[0])
+    nodes = tuple(InspectedNode(name, observed, None, controls, OwnHistory(), recording.now) for name in hosts)
+    verdict = diagnose_outage(OutageFacts(recording.spec, observed, nodes))
+    manual = without_stack(verdict, nodes, driver.manual_steps, Workstation({name: Login(name) for name in hosts}))
+    assert ("Check the host's name" in manual.advice, [each.nodes for each in manual.commands]) == (True, [()])

@@ -82,10 +82,22 @@ prove_admission() { # RESOURCE OBJECT: a denial passes, because it shows that th
 		mv "$probes/webhook.$1" "$probes/field.webhook"
 		proof "$1" failed "$response"
 		;;
+	# A CEL policy also denies requests if it is broken. An expression may fail only for this object, though.
+	*'denied request: failed to configure '* | *'denied request: compilation '*) proof "$1" failed "$response" ;;
+	*'denied request: '*' resulted in error: '*) proof "$1" unknown "$response" ;;
 	*'cannot create resource'* | *Unauthorized* | *'service account'* | *'not found'*) proof "$1" unknown "$response" ;;
 	*'denied the request'* | *'denied request'* | *'is forbidden: '*) proof "$1" passed ;;
 	*) proof "$1" failed "$response" ;;
 	esac
+}
+
+check_pod_cache() { # one Pod that cannot be read empties the cache, and stalls the controllers, while /readyz still passes
+	for pause in 0 2; do # the cache also starts again after a lost watch
+		sleep $pause
+		response=$(call_api '/api/v1/pods?resourceVersion=0&fieldSelector=metadata.name%3Dholdfast-probe') && return
+		case $response in *'(re)initializing'* | *InternalError* | *'from server: '* | *'"code":'*500*) ;; *) return 0 ;; esac
+	done
+	proof cache failed "$(status_message "$response")"
 }
 
 read_object() { # PROOF PATH: set $response, or record why the proof cannot be made
@@ -142,6 +154,7 @@ probe_api() {
 	[ -z "${clients_config:-}" ] || check_administrator &
 	prove_admission pods "$DRY_POD" &
 	prove_admission configmaps "$DRY_CONFIGMAP" &
+	check_pod_cache &
 	prove_lease kube-scheduler "${scheduler_namespace:-kube-system}" kube-scheduler &
 	prove_lease kube-controller-manager kube-system kube-controller-manager &
 	[ -z "${node_name:-}" ] || prove_node &

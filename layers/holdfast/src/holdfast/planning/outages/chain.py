@@ -14,10 +14,12 @@ from holdfast.planning.outages.changes import is_within
 from holdfast.planning.outages.controls import needed_ports
 from holdfast.planning.outages.node_state import API, COMPONENTS, CONTROLLERS, ETCD, NodeState, address_in
 from holdfast.planning.outages.proof import combined_proof
+from holdfast.planning.restores.observed_cluster import ObservedCluster
 from holdfast.planning.text.figures import minute
 from holdfast.planning.text.name_lists import join_first
 
 _ACCOUNTS_FLAG = "use-service-account-credentials"
+_DEFAULT_PREFIX = flag_mark("etcd-prefix", "/registry")
 _DENIED_WORK = re.compile(r'User "system:kube-controller-manager" cannot (?!list|watch)\w+ resource "(?!leases)')
 
 
@@ -32,6 +34,13 @@ def faults_of(node: NodeState) -> tuple[Fault, ...]:
     return tuple(fault for link in (*host, *startup, *readiness) for fault in link(node))
 
 
+def describe_revisions(observed: ObservedCluster) -> str:
+    return "; ".join(
+        f"{each.node} has revision {each.status.revision} at Raft entry {each.status.raft_applied_index}"
+        for each in observed.etcds
+    )
+
+
 def _data_location(node: NodeState) -> Iterator[Fault]:
     """Data that is not where etcd looks for it may be safe elsewhere."""
     if node.probe.unmounted:
@@ -40,6 +49,20 @@ def _data_location(node: NodeState) -> Iterator[Fault]:
     elif not (node.status and node.data == "intact") and (move := _data_move(node)):
         text = "etcd looks for its data in another place on {nodes}"
         yield Fault(cause="data_misplaced", text=text, detail=move, blocks_restore="with_own_files")
+    elif _has_other_prefix(node):
+        text = "the API server looks for its data under another --etcd-prefix on {nodes}"
+        yield Fault(cause="data_misplaced", text=text, component=API, blocks_restore="with_own_files")
+
+
+def _has_other_prefix(node: NodeState) -> bool:
+    """With another prefix, the API server starts a new, empty cluster in the same etcd."""
+    if node.files is None or not any(each.flag == "etcd-prefix" for each in node.changes_of(API)):
+        return False
+    if {mark for mark in node.flag_marks(API) if mark.startswith("etcd-prefix=")} - {_DEFAULT_PREFIX}:
+        return True
+    # A return to the default may be the repair. Holdfast reads that prefix, so it knows when the data there began.
+    began = (each.created_at for each in node.observed.contents.values() if each.created_at)
+    return any(each > node.files.manifest.sealed_at for each in began)
 
 
 def _data_move(node: NodeState) -> str:
@@ -209,7 +232,10 @@ def _data(node: NodeState) -> Iterator[Fault]:
     if not node.has_bad_data:
         return
     detail = "etcd has raised a CORRUPT alarm" if "CORRUPT" in node.alarms else _etcd_said(node)
-    if node.is_damaged and node.data == "intact":
+    if node.has_diverged:
+        text = "etcd's data on {nodes} differs from the other members'"
+        yield Fault(cause="data_damaged", text=text, detail=describe_revisions(node.observed))
+    elif node.is_damaged and node.data == "intact":
         text = "etcd cannot start from its files on {nodes}, although the database is sound"
         yield Fault(cause="data_damaged", text=text, detail=detail)
     elif node.is_damaged:
@@ -252,6 +278,9 @@ def _api_ready(node: NodeState) -> Iterator[Fault]:
             component=API,
             blocks_restore="as_cause" if is_down else "never",
         )
+    elif probe.proof("cache").state == "failed":
+        detail = "; ".join(filter(None, (probe.proof("cache").detail, _said(node, API))))
+        yield Fault(cause="api_down", text="the API server cannot list Pods on {nodes}", detail=detail, component=API)
 
 
 def _controllers_ready(node: NodeState) -> Iterator[Fault]:

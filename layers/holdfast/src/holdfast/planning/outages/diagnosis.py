@@ -8,15 +8,19 @@ from collections.abc import Callable, Iterator
 from dataclasses import dataclass, field, replace
 from functools import cached_property
 
+from holdfast.facts.api_errors import shows_undecodable_object
 from holdfast.models.cluster import ClusterSpec
 from holdfast.models.health import Cause, Cure, CureCommand, DataState, Diagnosis
 from holdfast.models.restore_source import RestoreSource
+from holdfast.planning.backups.corruption import alarmed_members, has_unattributed_corruption
 from holdfast.planning.lifecycle.data_loss import describe_loss
 from holdfast.planning.naming import parse_backup_id
 from holdfast.planning.node_facts import main_etcd
 from holdfast.planning.outages import repairs
+from holdfast.planning.outages.chain import describe_revisions
 from holdfast.planning.outages.evidence import describe, details, names, notes, related_changes
 from holdfast.planning.outages.node_health import InspectedNode
+from holdfast.planning.outages.node_state import ETCD
 from holdfast.planning.outages.proof import combined_proof, unproved
 from holdfast.planning.outages.repairs import Nodes, Repair, needs_repair, on_nodes
 from holdfast.planning.outages.restarts import start_stopped
@@ -234,7 +238,7 @@ def _over_quota(facts: OutageFacts) -> _Verdict | None:
     largest = max(etcd.statuses, key=lambda status: status.db_size)
     quota = f" of {human_bytes(largest.db_size_quota)}" if largest.db_size_quota else ""
     node = next((each for each in facts.nodes if each.status and each.status.leader_id != "0"), None)
-    repair = repairs.reclaim_space(node, min(status.revision for status in etcd.statuses))
+    repair = repairs.reclaim_space(node, _revision_of_all(facts))
     problem = f"etcd has reached its quota{quota} and raised a NOSPACE alarm, so it rejects writes; its data is intact"
     evidence = (
         f"the database has {human_bytes(largest.db_size)}, of which {human_bytes(largest.db_size_in_use)} are in use"
@@ -282,6 +286,8 @@ def _lost_member(facts: OutageFacts) -> _Verdict | None:
         return None
     first, cause = lost[0], lost[0].fault.cause
     advice = "Replace its member. The others have all the data, so do not restore a backup."
+    if first.has_diverged:
+        advice = f"Replace its member. What was written only on {first.name} stays in its old data folder."
     if cause == "node_unreachable":
         advice = f"Try to bring {first.name} back. If it is gone for good, replace its member."
     is_member_list_short = len(facts.observed.member_list()) < sum(each.should_run_etcd for each in facts.nodes)
@@ -291,6 +297,19 @@ def _lost_member(facts: OutageFacts) -> _Verdict | None:
             "could form a second cluster. Give it a new machine or an empty disk, and replace its member."
         )
     return _Verdict(cause, describe(lost), "replace_member", advice, (_replace_command(facts, first),), lost)
+
+
+def _unattributed_corruption(facts: OutageFacts) -> _Verdict | None:
+    etcd = facts.observed.etcd
+    if not has_unattributed_corruption(etcd):
+        return None
+    problem = "etcd's members have different data, and no majority shows which is right"
+    if alarmed_members(etcd):
+        problem = "etcd rejects writes because of a CORRUPT alarm, which names none of its members"
+    repair = repairs.compare_members(next((each for each in facts.nodes if each.status), None), _revision_of_all(facts))
+    verdict = _repair(facts, "data_damaged", problem, repair, ())
+    revisions = describe_revisions(facts.observed)
+    return replace(verdict, evidence=(revisions,) if revisions else (), is_whole_sentence=True)
 
 
 def _unhealthy_voters(facts: OutageFacts) -> _Verdict | None:
@@ -304,6 +323,15 @@ def _unhealthy_voters(facts: OutageFacts) -> _Verdict | None:
         problem = "etcd has no leader, for an unknown reason"
         advice += f" Only if most members have lost their data: holdfast restore plan {facts.spec.id}"
     return _repair(facts, "unknown", problem, Repair(advice), ())
+
+
+def _undecodable_object(facts: OutageFacts) -> _Verdict | None:
+    nodes = [node for node in facts.with_first_fault("api_down") if shows_undecodable_object(node.fault.detail)]
+    if not nodes:
+        return None
+    problem = f"{describe(nodes)}, because an object in etcd cannot be decoded"
+    verdict = _repair(facts, "api_down", problem, repairs.delete_undecodable(facts.spec.id), nodes)
+    return replace(verdict, is_whole_sentence=True)
 
 
 def _endpoint(facts: OutageFacts) -> _Verdict | None:
@@ -395,9 +423,11 @@ _PRECEDENCE: tuple[Cause | Callable[[OutageFacts], _Verdict | None], ...] = (
     _webhook,
     _disagreeing_member,
     _lost_member,
+    _unattributed_corruption,
     "unknown",
     _unhealthy_voters,
     # What depends on a working etcd.
+    _undecodable_object,
     "api_down",
     _endpoint,
     "controller_down",
@@ -471,8 +501,12 @@ def _impact(facts: OutageFacts) -> str:
     states = {node.health.api_server.state for node in facts.nodes}
     reached = [node.health for node in facts.nodes if node.health.reachable.state == "ok"]
     is_hidden = are_unreachable_members_running(facts.observed) or any(each.etcd.state == "unknown" for each in reached)
-    if not facts.voters.has_quorum and not is_hidden:
+    # If etcd's authentication was turned on, all members run and reject the queries, but they still have a quorum.
+    are_all_silent = bool(facts.nodes) and all(node.is_etcd_silent and node.is_running(ETCD) for node in facts.nodes)
+    if not (facts.voters.has_quorum or is_hidden or are_all_silent):
         return "etcd has no quorum"
+    if alarmed_members(facts.observed.etcd):
+        return "etcd rejects writes because of a CORRUPT alarm"
     if combined_proof(facts.observed, "endpoint").state == "failed":
         return "clients cannot reach the API"
     if _api_answers(facts):
@@ -486,6 +520,11 @@ def _revision(facts: OutageFacts) -> int:
     return max((each.revision for each in facts.observed.etcd.statuses), default=0) if facts.observed.etcd else 0
 
 
+def _revision_of_all(facts: OutageFacts) -> int:
+    """Return the highest revision that every responding member has reached."""
+    return min((each.revision for each in facts.observed.etcd.statuses), default=0) if facts.observed.etcd else 0
+
+
 def _is_behind(facts: OutageFacts) -> bool:
     return facts.voters.has_quorum and not facts.observed.lost_data and _revision(facts) < facts.stored_revision
 
@@ -495,6 +534,8 @@ def _data(facts: OutageFacts) -> tuple[DataState, str]:
         return "unknown", "the data may be safe where it was"
     if _is_behind(facts):
         return "unknown", "the data is older than the newest backup"
+    if has_unattributed_corruption(facts.observed.etcd):
+        return "unknown", "it is unknown which members have sound data"
     if facts.voters.has_quorum and not facts.observed.lost_data:
         return "intact", "the data is intact"
     if intact := [node for node in facts.nodes if node.data == "intact"]:

@@ -14,6 +14,7 @@ from holdfast.models.health import HealthProbe
 from holdfast.models.node import EtcdLayout, NodeSurvey
 from holdfast.models.restore import RestoreFacts
 from holdfast.models.restore_source import OwnHistory
+from holdfast.planning.backups.corruption import diverged_members, has_unattributed_corruption
 from holdfast.planning.outages.changes import Change, changes_since, is_within
 from holdfast.planning.outages.controls import NodeControls, has_api_server
 from holdfast.planning.restores.observed_cluster import ChosenBackup, ObservedCluster
@@ -274,6 +275,10 @@ class NodeState:
         return self.data == "damaged" or (self.is_etcd_silent and shows_damaged_data(self.probe.etcd_log))
 
     @property
+    def has_diverged(self) -> bool:
+        return self.status is not None and self.status.member_id in diverged_members(self.observed.etcd)
+
+    @property
     def has_bad_data(self) -> bool:
         """Whether there is evidence against the member's data or membership. Nothing else justifies replacing it."""
         return self.is_damaged or (self.is_etcd_silent and (self.data in ("none", "empty") or self.is_unlisted))
@@ -329,10 +334,12 @@ class NodeState:
     @cached_property
     def data(self) -> _NodeData:
         probe, status = self.probe, self.status
-        if "CORRUPT" in self.alarms:
+        if "CORRUPT" in self.alarms or self.has_diverged:
             return "damaged"
         if status and self.observed.lost_data:
             return "empty"
+        if status and has_unattributed_corruption(self.observed.etcd):
+            return "unchecked"
         if status:
             has_kept_up = status.leader_id != "0" and self.name in self.observed.nodes.values()
             return "intact" if has_kept_up else self._data_at(status.revision)

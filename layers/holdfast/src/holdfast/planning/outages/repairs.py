@@ -6,13 +6,14 @@ from collections.abc import Callable, Iterable, Iterator, Sequence
 from dataclasses import dataclass
 from pathlib import PurePosixPath
 
+from holdfast.facts.api_errors import shows_broken_policy
 from holdfast.models.cluster import ClusterSpec
 from holdfast.models.health import Cause, CureCommand
 from holdfast.models.node import EtcdLayout
 from holdfast.planning.naming import parse_backup_id
 from holdfast.planning.outages.changes import is_within
 from holdfast.planning.outages.node_health import InspectedNode
-from holdfast.planning.outages.node_state import COMPONENTS
+from holdfast.planning.outages.node_state import API, COMPONENTS
 from holdfast.planning.outages.restarts import restart, show_log, start_stopped
 from holdfast.planning.restores.observed_cluster import ChosenBackup, ObservedCluster
 from holdfast.planning.runbooks.runbook import Buckets
@@ -20,6 +21,8 @@ from holdfast.planning.text.figures import minute
 
 type Nodes = Sequence[InspectedNode]
 
+FIND_KEY_IN_DRILL = "A drill of a new backup names the object's key."
+_STARTING_S = 60
 _BREAK_GLASS = "Only the stack's BreakGlassRole may read the backup's files."
 
 
@@ -159,6 +162,12 @@ def _find_data(nodes: Nodes) -> Repair:
         steps = (f"mount {shlex.quote(node.probe.unmounted)}", *restart(node, *COMPONENTS))
         return [" && ".join(filter(None, steps))]
 
+    if all(node.fault.component == API for node in nodes):
+        advice = (
+            "The data is still in etcd, under the old prefix. Undo the change in the API server's manifest. Whatever "
+            "was written since the change stays under the new prefix. If the change was intended, take a backup."
+        )
+        return Repair(advice, on_nodes(nodes, _show_prefix))
     if unmounted := [node for node in nodes if node.probe.unmounted and node.data != "intact"]:
         advice = (
             "The data may be safe on that disk. Mount it, and restart the control plane, which still sees the folder "
@@ -175,6 +184,10 @@ def _find_data(nodes: Nodes) -> Repair:
         "the old place is gone for good, restore or replace the member with --allow node_needs_repair."
     )
     return Repair(advice, on_nodes(nodes, _show_mounts))
+
+
+def _show_prefix(node: InspectedNode) -> Iterator[str]:
+    yield from (f"grep -He --etcd-prefix {shlex.quote(path)}" for path in node.manifests(API))
 
 
 def _show_mounts(node: InspectedNode) -> Iterator[str]:
@@ -236,6 +249,9 @@ def _fix_program(nodes: Nodes) -> Repair:
         yield from restart(node, *(each.component for each in node.health.faults if each.cause == node.fault.cause))
 
     advice = "Fix what its log shows, and restart it, so that it reads its files again."
+    programs = (node.probe.program(node.fault.component) for node in nodes)
+    if all(each.state == "running" and not each.is_fatal and 0 < each.age_s < _STARTING_S for each in programs):
+        advice = f"It has only just started, so first check again in a minute. If it still fails: {advice}"
     if nodes[0].fault.component == "kube-controller-manager" and "provide credentials" in nodes[0].fault.detail:
         advice += (
             " Check that the service accounts' keys (kubeadm's sa.key and sa.pub) are a pair, and the same on every "
@@ -269,6 +285,16 @@ def _investigate(nodes: Nodes) -> Repair:
     return Repair("Read its log, and fix what that shows.", on_nodes(nodes, lines))
 
 
+def _fix_writes(nodes: Nodes) -> Repair:
+    if not shows_broken_policy(nodes[0].fault.detail):
+        return _investigate(nodes)
+    advice = (
+        "An admission policy is broken, and denies every request that it matches. As a cluster administrator, correct "
+        "the policy or recreate its parameters. To bypass it, save its binding to a file and delete the binding."
+    )
+    return Repair(advice, (_kubectl(nodes[0], "get validatingadmissionpolicybindings"),))
+
+
 def _fix_owner(nodes: Nodes) -> Repair:
     def lines(node: InspectedNode) -> Iterator[str]:
         if node.layout:
@@ -294,7 +320,7 @@ _REPAIRS: dict[Cause, Callable[[Nodes], Repair]] = {
     "api_down": _fix_program,
     "controller_down": _fix_program,
     "node_not_ready": _fix_kubelet,
-    "writes_fail": _investigate,
+    "writes_fail": _fix_writes,
     "unknown": _investigate,
 }
 
@@ -396,20 +422,40 @@ def _reclaim_over_http(observed: ObservedCluster, layout: EtcdLayout, revision: 
             yield shlex.join(("post", f"{own}/v3/maintenance/alarm", json.dumps(request)))
 
 
+def delete_undecodable(cluster_id: str) -> Repair:
+    """The API server does not name the key, and cannot delete an object that it cannot read."""
+    advice = f"A restart will not help. {FIND_KEY_IN_DRILL} Delete it with `etcdctl del KEY`, and recreate the object."
+    lines = (f"holdfast backup run {cluster_id} --wait", f"holdfast drill run {cluster_id} --wait")
+    return Repair(advice, tuple(CureCommand(line=line) for line in lines))
+
+
+def compare_members(node: InspectedNode | None, revision: int) -> Repair:
+    """Return the command that shows which member is corrupt. Without `node`, the user's own etcdctl has to connect."""
+    etcdctl, where = (node.controls.etcdctl, (node.name,)) if node and node.controls.etcdctl else ("etcdctl", ())
+    advice = (
+        "Compare the members' hashes, and replace the member whose hash differs from the others'; that also clears the "
+        "alarm. If all are equal, run `etcdctl alarm disarm`."
+    )
+    return Repair(advice, (CureCommand(line=f"{etcdctl} endpoint hashkv --cluster --rev {revision}", nodes=where),))
+
+
 def bypass_webhook(node: InspectedNode) -> Repair:
-    probe, kubectl = node.probe, node.controls.kubectl
-    if not node.has_program(kubectl.partition(" ")[0]):
-        kubectl = ""
+    probe = node.probe
     patch = json.dumps({"webhooks": [{"name": probe.webhook, "failurePolicy": "Ignore"}]}, separators=(",", ":"))
     owner = shlex.quote(probe.webhook_configuration or "KIND/NAME")
-    command = CureCommand(
-        line=f"{kubectl or 'kubectl'} patch {owner} -p {shlex.quote(patch)}", nodes=(node.name,) if kubectl else ()
-    )
     advice = (
         "As a cluster administrator, let requests bypass the webhook until its service runs again. Afterwards, set "
         "failurePolicy back to Fail."
     )
-    return Repair(advice, (command,))
+    return Repair(advice, (_kubectl(node, f"patch {owner} -p {shlex.quote(patch)}"),))
+
+
+def _kubectl(node: InspectedNode, arguments: str) -> CureCommand:
+    """Return a command for the node, or for the user's own machine if the node has no kubectl."""
+    kubectl = node.controls.kubectl
+    if kubectl and node.has_program(kubectl.partition(" ")[0]):
+        return CureCommand(line=f"{kubectl} {arguments}", nodes=(node.name,))
+    return CureCommand(line=f"kubectl {arguments}")
 
 
 def admit_administrator(nodes: Nodes) -> Repair:

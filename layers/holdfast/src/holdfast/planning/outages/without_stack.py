@@ -8,13 +8,17 @@ from datetime import timedelta
 from holdfast.models.health import CureCommand, Diagnosis
 from holdfast.planning.outages.manual_steps import ManualSteps
 from holdfast.planning.outages.node_health import InspectedNode
-from holdfast.planning.outages.repairs import Nodes, Repair
+from holdfast.planning.outages.repairs import FIND_KEY_IN_DRILL, Nodes, Repair
 from holdfast.planning.restores.source_choice import disagrees_with_peers
 from holdfast.planning.text.figures import age, minute
 from holdfast.planning.text.name_lists import join_all
 
 # Younger data may be that of a cluster that has started again empty.
 _YOUNG = timedelta(days=7)
+_FIND_KEY_IN_LIST = (
+    "`kubectl get KIND -A --chunk-size=1` fails at the object, so its key is the next one in `etcdctl get "
+    "/registry/KIND --prefix --keys-only`."
+)
 _NO_HISTORY = "without backups, Holdfast cannot tell whether objects were deleted or the data was rolled back"
 
 
@@ -54,9 +58,7 @@ def without_stack(verdict: Diagnosis, nodes: Nodes, steps: ManualSteps, workstat
         cure = _repair(verdict, steps)
     elif verdict.cure == "replace_member":
         lost = next(node for node in nodes if node.name == verdict.commands[0].replaces)
-        cure = steps.replace(lost, nodes)
-        first = "" if lost.is_reachable else f"Try to bring {lost.name} back. Only if it is gone for good: "
-        cure = Repair(f"The others have a quorum, so do not restore. {first}{cure.advice}", cure.commands)
+        cure = _replace(lost, nodes, steps)
     else:
         cure = _restore(nodes, steps, workstation)
     return verdict.model_copy(update={"advice": cure.advice, "commands": (*cure.commands, workstation.recheck)})
@@ -90,11 +92,24 @@ def _repair(verdict: Diagnosis, steps: ManualSteps) -> Repair:
     """Keep what runs on the nodes. The commands for a workstation all need a stack."""
     advice = verdict.advice.replace("in the cluster file", "among the hosts after --ssh")
     advice = advice.partition(" Only if most members have lost their data: holdfast")[0]
+    advice = advice.replace(FIND_KEY_IN_DRILL, _FIND_KEY_IN_LIST)
     if verdict.cause == "files_missing":
         advice = f"{advice} {steps.recreating_files}".strip()
     if verdict.cause == "restore_unfinished":
         return Repair(f"Use the stack that started it. {advice}", verdict.commands)
     return Repair(advice, tuple(each for each in verdict.commands if each.nodes))
+
+
+def _replace(lost: InspectedNode, nodes: Nodes, steps: ManualSteps) -> Repair:
+    voters = lost.observed.voters()
+    if not lost.is_reachable and lost.is_unlisted and voters.healthy == voters.voters:
+        return Repair(
+            f"All of etcd's members are healthy, and none is on {lost.name}, so remove none. Check the host's name. If "
+            "its member was removed earlier, do not start etcd there with its old data: join a clean machine."
+        )
+    cure = steps.replace(lost, nodes)
+    first = "" if lost.is_reachable else f"Try to bring {lost.name} back. Only if it is gone for good: "
+    return Repair(f"The others have a quorum, so do not restore. {first}{cure.advice}", cure.commands)
 
 
 def _save_and_replace(node: InspectedNode, nodes: Nodes, steps: ManualSteps, workstation: Workstation) -> Repair:
