@@ -38,8 +38,8 @@ def salvage_loss(report: SalvageReport) -> str:
     if report.doubts:
         return "possibly parts of some values, which have a blank page; the replay reached the end of the log"
     if report.is_base_rebuilt:
-        return "only what the base already lacks: the log was replayed to its end"
-    return "no acknowledged write that reached the disk: the log was replayed to its end"
+        return "only what the base already lacks: the write-ahead log was replayed to its end"
+    return "no acknowledged write that reached the disk: the write-ahead log was replayed to its end"
 
 
 def salvage_doubts(report: SalvageReport) -> Iterator[tuple[str, str]]:
