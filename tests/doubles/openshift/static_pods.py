@@ -42,9 +42,10 @@ class StaticPodOperator:
         blocked = self.blocked_reason(api, value)
         stored = self._stored_inputs(api, latest)
         rolling = any(each != latest for each in current.values())
-        if stored is None:
-            self._store_inputs(api, latest, inputs)
-        elif stored != inputs and not blocked and (not rolling or stored["reason"] != inputs["reason"]):
+        if stored is None:  # the seed's revision was not forced, even if a patch has come before this first sync
+            stored = inputs | {"reason": ""}
+            self._store_inputs(api, latest, stored)
+        if stored != inputs and not blocked and (not rolling or stored["reason"] != inputs["reason"]):
             latest += 1
             self._store_inputs(api, latest, inputs)
         self._roll_out(api, nodes, current, latest, inputs["reason"])
