@@ -270,7 +270,8 @@ def test_a_member_that_stays_out_of_a_running_cluster_is_saved_even_without_proo
     assert life.has([key])
 
 
-def test_a_newer_import_is_not_passed_over_unasked(life: ClusterLife, tmp_path: Path) -> None:
+def import_ahead_of_survivor(life: ClusterLife, tmp_path: Path) -> list[str]:
+    """Import a salvage, and return the keys that it has and the only readable node lacks."""
     assert life.cluster.etcd
     life.create("configmaps/first", 3)
     behind, keys = deepcopy(life.cluster.etcd), life.create("configmaps/last", 15)
@@ -281,7 +282,36 @@ def test_a_newer_import_is_not_passed_over_unasked(life: ClusterLife, tmp_path: 
     life.world.nodes.readable_files = {"n3"}
     set_crashed(life, True)
     assert life.run("backup", "import", CLUSTER, str(salvaged), "--taken-at", taken_at).code == 0
+    return keys
+
+
+def test_a_newer_import_is_not_passed_over_unasked(life: ClusterLife, tmp_path: Path) -> None:
+    keys = import_ahead_of_survivor(life, tmp_path)
     refusal = life.outcome(life.request()).error
     assert refusal
     life.follow(refusal.hint)
     assert (refusal.code, life.has(keys)) == ("no_emergency_snapshot", True)
+
+
+def test_the_survivors_copy_does_not_displace_a_newer_import_as_latest(life: ClusterLife, tmp_path: Path) -> None:
+    keys = import_ahead_of_survivor(life, tmp_path)
+    assert life.outcome(life.request()).error
+    life.restore("latest")
+    assert life.has(keys)
+
+
+def test_the_approver_sees_an_import_that_is_given_up(life: ClusterLife, tmp_path: Path) -> None:
+    import_ahead_of_survivor(life, tmp_path)
+    run = life.request("--allow", "no_emergency_snapshot")
+    assert "the imported backup" in summary_of(life, run)["not used"]
+    assert life.approve(run).status == "succeeded"
+
+
+def test_an_import_that_the_cluster_has_run_on_without_blocks_no_restore(life: ClusterLife, tmp_path: Path) -> None:
+    import_ahead_of_survivor(life, tmp_path)
+    set_crashed(life, False)
+    life.back_up()
+    keys = life.create("configmaps/since", 2)
+    set_crashed(life, True)
+    life.restore()
+    assert life.has(keys)

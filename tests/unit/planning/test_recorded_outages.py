@@ -19,6 +19,7 @@ from holdfast.planning.outages.diagnosis import OutageFacts, diagnose_outage
 from holdfast.planning.outages.node_health import InspectedNode
 from holdfast.planning.outages.plan_findings import check_repairs
 from holdfast.planning.outages.without_stack import Login, Workstation, without_stack
+from holdfast.planning.restores.source_choice import data_on_nodes
 
 REPORTS = Path(__file__).parents[2] / "data/outage-reports.jsonl.xz"
 HARMLESS = ("load", "Pod Security enforced", "a cordoned node", "a harmless flag")
@@ -218,3 +219,7 @@ def test_no_member_is_removed_because_of_a_mistyped_host() -> None:
     verdict = diagnose_outage(OutageFacts(recording.spec, observed, nodes))
     manual = without_stack(verdict, nodes, driver.manual_steps, Workstation({name: Login(name) for name in hosts}))
     assert ("Check the host's name" in manual.advice, [each.nodes for each in manual.commands]) == (True, [()])
+
+
+def test_a_member_that_the_majority_contradicts_is_no_source_for_a_restore() -> None:
+    assert [each.node for each in data_on_nodes(recordings()["a member skipped entries"].observed)] == ["n1", "n2"]

@@ -39,6 +39,7 @@ from holdfast.planning.restores.restore_node_checks import check_cluster_health,
 from holdfast.planning.restores.restore_scope import gone_nodes
 from holdfast.planning.restores.rivals import import_ahead_of, restore_command
 from holdfast.planning.restores.source_choice import (
+    backup_alternative,
     data_on_nodes,
     history_problem,
     logs_on_nodes,
@@ -129,18 +130,28 @@ def _compared(
     search: SourceSearch,
     run: ChangeRun | None = None,
 ) -> RestoreSource:
-    """Add the other histories. An import may be from anywhere, so it is neither chosen nor dropped unasked."""
-    ranked = read_standings(services.reader, spec.id, services.clock(), drills=False)
+    return with_divergence(services, spec, _check_imports(services, request, source, search), search, run)
+
+
+def _check_imports(
+    services: Services, request: ChangeRequest, source: RestoreSource, search: SourceSearch
+) -> RestoreSource:
+    """An import may be from anywhere, so one that is ahead is neither chosen nor dropped unasked."""
+    ranked = read_standings(services.reader, request.cluster, services.clock(), drills=False)
     imported = import_ahead_of(source, search, ranked) if source.kind != "vendor" else None
-    if imported and "no_emergency_snapshot" not in request.allow:
-        command = restore_command(spec.id, imported.backup_id, needs_verification=False)
-        raise RefusedError(
-            "no_emergency_snapshot",
-            f"the imported backup {imported.backup_id}, at revision {imported.revision}, may have newer data than the "
-            "nodes and the other backups",
-            hint=f"To restore it: {command} --wait. To give its data up: --allow no_emergency_snapshot.",
-        )
-    return with_divergence(services, spec, source, search, run)
+    if imported is None:
+        return source
+    name, command = f"the imported backup {imported.backup_id}", f"holdfast restore run {request.cluster}"
+    text = f"{name}, at revision {imported.revision}, may have newer data than the nodes and the other backups"
+    if "no_emergency_snapshot" in request.allow:
+        alternatives = dict.fromkeys((backup_alternative(request.cluster, imported.backup_id), *source.alternatives))
+        return source.model_copy(update={"rejected": (text, *source.rejected), "alternatives": tuple(alternatives)})
+    overrides = "".join(f" --allow {each}" for each in request.allow)
+    hint = (
+        f"To restore it: {command} {imported.backup_id}{overrides} --wait. "
+        "To give its data up: --allow no_emergency_snapshot."
+    )
+    raise RefusedError("no_emergency_snapshot", text, hint=hint)
 
 
 def _is_serving(observed: ObservedCluster) -> bool:
@@ -199,17 +210,18 @@ def preview_source(
     """Predict the source without reading any database. For the nodes' own data, `backup` is a stand-in."""
     search = _new_search(services, spec, observed)
     if not reads_nodes(planner_of(spec.driver), observed):
-        return _vendor_or_stored(spec, request, observed, search)
+        return _check_imports(services, request, _vendor_or_stored(spec, request, observed, search), search)
     predicted = predict_source(planner_of(spec.driver), observed, search.history)
     if predicted.source is None:
-        return without_own_data(request, search.stored, (*predicted.rejected, *search.notes))
+        stored = without_own_data(request, search.stored, (*predicted.rejected, *search.notes))
+        return _check_imports(services, request, stored, search)
     ranked = read_standings(services.reader, spec.id, services.clock(), drills=False)
     candidates = filter(None, (choose_latest(ranked).chosen, *(each for each in ranked if each.can_be_latest)))
     stand_in = load_first_usable(services, candidates, lambda _: True)
     if stand_in is None:
         hint = f"Start the run, which saves the nodes' data and shows its plan: holdfast restore run {spec.id} --wait"
         raise PermanentError("no_verified_backup", f"a dry run needs a backup, and {spec.id} has none", hint=hint)
-    return predicted.source.model_copy(
+    source = predicted.source.model_copy(
         update={
             "backup": stand_in.manifest.backup_id,
             "rejected": predicted.rejected,
@@ -217,6 +229,10 @@ def preview_source(
             "is_quorum_restore": request.quorum,
         }
     )
+    if not source.revision:  # only a run finds out how far the files go
+        return source
+    checked = _check_imports(services, request, source.model_copy(update={"backup": None}), search)
+    return checked.model_copy(update={"backup": source.backup})
 
 
 def _new_search(services: Services, spec: ClusterSpec, observed: ObservedCluster) -> SourceSearch:

@@ -134,7 +134,7 @@ def _corrupt(facts: EtcdFacts) -> Iterator[Finding]:
     yield warn(
         "corrupt_alarm",
         f"{problem} on {names}; the snapshot comes from another member",
-        "Rebuild that member from the others: remove it, delete its data, add it again.",
+        "Replace that member. For the command: holdfast member status ID",
     ).escalated(len(corrupt) - 1)
 
 

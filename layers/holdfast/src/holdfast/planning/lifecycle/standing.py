@@ -140,14 +140,17 @@ def _stale_copies(entries: Sequence[BackupEntry]) -> set[str]:
     Without a quorum, a backup is taken from any member that is left. An import's date is only what the user said.
     """
     current = (each for each in verified_entries(entries) if each.revision and not each.undone)
-    stale, reached = set(), dict[str, int]()
+    stale, reached, imported = set(), dict[str, int](), dict[str, int]()
     for entry in sorted(current, key=lambda each: (each.taken_at, each.revision)):
         is_chosen = entry.accepted or entry.next_restore == entry.backup_id
         may_lag = (entry.may_lag or not entry.is_witness) and not is_chosen
-        if may_lag and entry.revision < reached.get(entry.identity, 0):
+        salvaged = imported.get(entry.identity, 0) if entry.is_witness else 0
+        if may_lag and entry.revision < max(reached.get(entry.identity, 0), salvaged):
             stale.add(entry.backup_id)
         elif entry.is_witness:
-            reached[entry.identity] = entry.revision
+            reached[entry.identity], imported[entry.identity] = entry.revision, 0
+        elif not entry.provisional:
+            imported[entry.identity] = max(entry.revision, imported.get(entry.identity, 0))
     return stale
 
 

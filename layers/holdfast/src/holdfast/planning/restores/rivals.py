@@ -6,7 +6,8 @@ engine/restore/divergence.py compares their records.
 
 from collections.abc import Callable, Iterator, Sequence
 from dataclasses import dataclass
-from itertools import pairwise
+from itertools import pairwise, takewhile
+from operator import attrgetter
 from typing import Self
 
 from holdfast.models.backup import BackupEntry
@@ -93,12 +94,14 @@ def rivals_in_log(timeline: Timeline, ranked: Sequence[Standing]) -> Iterator[Ri
 
 
 def import_ahead_of(source: RestoreSource, search: SourceSearch, ranked: Sequence[Standing]) -> BackupEntry | None:
-    """Return an imported backup, such as a salvage, that goes further than the source and all other stored states."""
+    """Return an import, such as a salvage, that goes further than the source and all other stored states.
+
+    An import does not count if a later backup shows that the cluster ran on without it.
+    """
     reached = max(source.revision, search.history.revision)
-    current = {each.backup_id for each in _since_last_choice(ranked)} - {source.backup}
-    sound = (each.entry for each in ranked if each.can_be_latest and each.backup_id in current)
-    ahead = (each for each in sound if not each.is_witness and each.revision > reached)
-    return max(ahead, key=lambda each: each.revision, default=None)
+    recent = takewhile(lambda each: each.may_lag or not each.is_witness, _since_last_choice(ranked))
+    ahead = (each for each in recent if not each.is_witness and each.revision > reached)
+    return max((each for each in ahead if each.backup_id != source.backup), key=attrgetter("revision"), default=None)
 
 
 def _starts_other_history(later: LogRange, earlier: LogRange) -> bool:

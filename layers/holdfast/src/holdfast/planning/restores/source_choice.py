@@ -14,7 +14,7 @@ from holdfast.models.plan import Finding, info, warn
 from holdfast.models.restore import ChangeRequest, RestorePlan
 from holdfast.models.restore_source import NodeCopy, OwnHistory, RestoreSource, SourceSearch
 from holdfast.models.salvage import SalvageReport
-from holdfast.planning.backups.corruption import alarmed_members
+from holdfast.planning.backups.corruption import corrupt_members
 from holdfast.planning.backups.node_findings import sort_findings
 from holdfast.planning.continuous.merges import target_options
 from holdfast.planning.lifecycle.standing import Standing
@@ -64,7 +64,7 @@ def request_for(request: ChangeRequest, source: RestoreSource) -> ChangeRequest:
 def data_on_nodes(observed: ObservedCluster) -> list[NodeData]:
     """Return the databases that are worth reading: not those of learners, or of corrupt or emptied members."""
     statuses = {each.node: each.status for each in observed.etcds}
-    corrupt = alarmed_members(observed.etcd)  # a member that merely differs may have writes of its own
+    corrupt = corrupt_members(observed.etcd)
     corrupt_names = {each.name for each in observed.member_list() if each.member_id in corrupt}
     found = []
     for survey in observed.surveys:
