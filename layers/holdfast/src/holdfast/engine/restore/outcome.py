@@ -63,6 +63,7 @@ from holdfast.models.run import UNKNOWN_CLUSTER, CaughtError, Outcome, Progress,
 from holdfast.planning.lifecycle.data_loss import CLUSTER_LOST_DATA
 from holdfast.planning.naming import run_key
 from holdfast.planning.object_restore.summary import PREDICTIONS
+from holdfast.planning.outages.plan_findings import OUTAGE_CAUSE
 from holdfast.planning.restores.gate import rewinds_data
 from holdfast.planning.restores.preparation import describe_leftovers
 from holdfast.planning.restores.rancher_plan import rancher_notes
@@ -147,7 +148,7 @@ def finish(services: Services, run: ChangeRun) -> Outcome:
     pin_run_storage(services, run)
     services.runs.progress(run.cluster_id, run.run_id, Progress(phase="Finished"))
     plan = plan_if_intact(services, run)
-    plan_warnings = tuple(finding.text for finding in plan.findings if _applies_after_run(finding)) if plan else ()
+    plan_warnings = tuple(map(_as_warning, filter(_applies_after_run, plan.findings))) if plan else ()
     if plan and plan.objects:
         manual_tasks = result_warnings(Journal(services, run).records())
     elif plan and plan.rancher:
@@ -198,6 +199,11 @@ def _undo_warnings(plan: RestorePlan | None, command: str) -> tuple[str, ...]:
 
 def _applies_after_run(finding: Finding) -> bool:
     return finding.level == "warn" and finding.code not in PREDICTIONS
+
+
+def _as_warning(finding: Finding) -> str:
+    """The run may have cured what was diagnosed."""
+    return f"before the run, {finding.text}" if finding.code == OUTAGE_CAUSE else finding.text
 
 
 def _round_warnings(services: Services, run: ChangeRun, plan: RestorePlan | None) -> tuple[str, ...]:
