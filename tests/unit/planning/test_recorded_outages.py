@@ -178,12 +178,13 @@ def test_without_a_member_to_blame_the_members_are_compared_first(member_id: str
     etcd = recording.observed.etcd.model_copy(update={"alarms": (Alarm(member_id=member_id, kind="CORRUPT"),)})
     verdict = replace(recording, observed=replace(recording.observed, etcd=etcd)).diagnose()
     assert (verdict.cause, verdict.data, verdict.cure) == ("data_damaged", "unknown", "repair")
-    assert "endpoint hashkv --cluster" in verdict.commands[0].line
+    assert "endpoint hashkv --cluster" in verdict.commands[-1].line
 
 
 def test_an_undecodable_object_is_not_cured_by_a_restart() -> None:
     lines = [each.line for each in recordings()["an undecodable Pod"].diagnose().commands]
-    assert lines == ["holdfast backup run prod --wait", "holdfast drill run prod --wait"]
+    assert lines[:2] == ["holdfast backup run prod --wait", "holdfast drill run prod --wait"]
+    assert not any("kill" in line for line in lines)
 
 
 def test_a_ready_api_server_whose_cache_has_failed_is_not_healthy() -> None:

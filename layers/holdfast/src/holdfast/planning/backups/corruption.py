@@ -11,7 +11,7 @@ from holdfast.models.etcd import EtcdFacts, MemberStatus
 
 # etcd does not read its revision and its indexes at the same instant. A real difference soon grows beyond this, because
 # Kubernetes' updates compare revisions, and so fail on one side.
-_TOLERANCE = 100
+_TOLERANCE = 20
 
 
 def corrupt_members(facts: EtcdFacts | None) -> frozenset[str]:

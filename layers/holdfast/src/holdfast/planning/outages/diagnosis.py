@@ -306,7 +306,7 @@ def _unattributed_corruption(facts: OutageFacts) -> _Verdict | None:
     problem = "etcd's members have different data, and no majority shows which is right"
     if alarmed_members(etcd):
         problem = "etcd rejects writes because of a CORRUPT alarm, which names none of its members"
-    repair = repairs.compare_members(next((each for each in facts.nodes if each.status), None), _revision_of_all(facts))
+    repair = repairs.compare_members(facts.nodes, facts.spec.id, _revision_of_all(facts))
     verdict = _repair(facts, "data_damaged", problem, repair, ())
     revisions = describe_revisions(facts.observed)
     return replace(verdict, evidence=(revisions,) if revisions else (), is_whole_sentence=True)
@@ -330,7 +330,7 @@ def _undecodable_object(facts: OutageFacts) -> _Verdict | None:
     if not nodes:
         return None
     problem = f"{describe(nodes)}, because an object in etcd cannot be decoded"
-    verdict = _repair(facts, "api_down", problem, repairs.delete_undecodable(facts.spec.id), nodes)
+    verdict = _repair(facts, "api_down", problem, repairs.delete_undecodable(facts.nodes, facts.spec.id), nodes)
     return replace(verdict, is_whole_sentence=True)
 
 

@@ -21,7 +21,8 @@ from holdfast.planning.text.figures import minute
 
 type Nodes = Sequence[InspectedNode]
 
-FIND_KEY_IN_DRILL = "A drill of a new backup names the object's key."
+FIND_KEY_IN_DRILL = "A drill of a new backup names the object."
+REPLACE_WITH = " To replace a member: holdfast"
 _STARTING_S = 60
 _BREAK_GLASS = "Only the stack's BreakGlassRole may read the backup's files."
 
@@ -422,21 +423,29 @@ def _reclaim_over_http(observed: ObservedCluster, layout: EtcdLayout, revision: 
             yield shlex.join(("post", f"{own}/v3/maintenance/alarm", json.dumps(request)))
 
 
-def delete_undecodable(cluster_id: str) -> Repair:
+def delete_undecodable(nodes: Nodes, cluster_id: str) -> Repair:
     """The API server does not name the key, and cannot delete an object that it cannot read."""
-    advice = f"A restart will not help. {FIND_KEY_IN_DRILL} Delete it with `etcdctl del KEY`, and recreate the object."
-    lines = (f"holdfast backup run {cluster_id} --wait", f"holdfast drill run {cluster_id} --wait")
-    return Repair(advice, tuple(CureCommand(line=line) for line in lines))
-
-
-def compare_members(node: InspectedNode | None, revision: int) -> Repair:
-    """Return the command that shows which member is corrupt. Without `node`, the user's own etcdctl has to connect."""
-    etcdctl, where = (node.controls.etcdctl, (node.name,)) if node and node.controls.etcdctl else ("etcdctl", ())
     advice = (
-        "Compare the members' hashes, and replace the member whose hash differs from the others'; that also clears the "
-        "alarm. If all are equal, run `etcdctl alarm disarm`."
+        f"A restart will not help. {FIND_KEY_IN_DRILL} Delete its key with `ectl del /registry/KIND/NAMESPACE/NAME`, "
+        "where KIND is a plural such as pods, and recreate the object."
     )
-    return Repair(advice, (CureCommand(line=f"{etcdctl} endpoint hashkv --cluster --rev {revision}", nodes=where),))
+    lines = (f"holdfast backup run {cluster_id} --wait", f"holdfast drill run {cluster_id} --wait")
+    return Repair(advice, (*(CureCommand(line=line) for line in lines), *_with_etcdctl(nodes)))
+
+
+def compare_members(nodes: Nodes, cluster_id: str, revision: int) -> Repair:
+    advice = (
+        "Compare the members' hashes. Replace the member whose hash differs from the others'. Once all are equal, "
+        f"clear any alarm with `ectl alarm disarm`.{REPLACE_WITH} member replace {cluster_id} NODE --wait"
+    )
+    return Repair(advice, _with_etcdctl(nodes, "ectl member list", f"ectl endpoint hashkv --cluster --rev {revision}"))
+
+
+def _with_etcdctl(nodes: Nodes, *lines: str) -> tuple[CureCommand, ...]:
+    """Define `ectl` for the lines. If no member's node has etcdctl, the user's own has to connect."""
+    node = next((each for each in nodes if each.status and each.controls.etcdctl), None)
+    etcdctl, where = (node.controls.etcdctl, (node.name,)) if node else ("etcdctl", ())
+    return tuple(CureCommand(line=line, nodes=where) for line in (f'ectl() {{ {etcdctl} "$@"; }}', *lines))
 
 
 def bypass_webhook(node: InspectedNode) -> Repair:

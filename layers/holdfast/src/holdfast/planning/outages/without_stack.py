@@ -8,7 +8,7 @@ from datetime import timedelta
 from holdfast.models.health import CureCommand, Diagnosis
 from holdfast.planning.outages.manual_steps import ManualSteps
 from holdfast.planning.outages.node_health import InspectedNode
-from holdfast.planning.outages.repairs import FIND_KEY_IN_DRILL, Nodes, Repair
+from holdfast.planning.outages.repairs import FIND_KEY_IN_DRILL, REPLACE_WITH, Nodes, Repair
 from holdfast.planning.restores.source_choice import disagrees_with_peers
 from holdfast.planning.text.figures import age, minute
 from holdfast.planning.text.name_lists import join_all
@@ -16,7 +16,7 @@ from holdfast.planning.text.name_lists import join_all
 # Younger data may be that of a cluster that has started again empty.
 _YOUNG = timedelta(days=7)
 _FIND_KEY_IN_LIST = (
-    "`kubectl get KIND -A --chunk-size=1` fails at the object, so its key is the next one in `etcdctl get "
+    "`kubectl get KIND -A --chunk-size=1` fails at the object, so its key is the next one in `ectl get "
     "/registry/KIND --prefix --keys-only`."
 )
 _NO_HISTORY = "without backups, Holdfast cannot tell whether objects were deleted or the data was rolled back"
@@ -92,7 +92,7 @@ def _repair(verdict: Diagnosis, steps: ManualSteps) -> Repair:
     """Keep what runs on the nodes. The commands for a workstation all need a stack."""
     advice = verdict.advice.replace("in the cluster file", "among the hosts after --ssh")
     advice = advice.partition(" Only if most members have lost their data: holdfast")[0]
-    advice = advice.replace(FIND_KEY_IN_DRILL, _FIND_KEY_IN_LIST)
+    advice = advice.replace(FIND_KEY_IN_DRILL, _FIND_KEY_IN_LIST).partition(REPLACE_WITH)[0]
     if verdict.cause == "files_missing":
         advice = f"{advice} {steps.recreating_files}".strip()
     if verdict.cause == "restore_unfinished":
