@@ -1,6 +1,6 @@
 """Checking a stored snapshot without reading all of it: its size, its checksum and the database's metadata."""
 
-from holdfast.errors import DamagedError
+from holdfast.errors import DamagedError, TransientError
 from holdfast.etcd.format.head import read_head
 from holdfast.etcd.format.kine import read_sqlite_head
 from holdfast.etcd.format.seekable import FrameSource, SeekTable
@@ -41,7 +41,11 @@ def open_stored(reader: ObjectReader, snapshot: SnapshotObject, *, cached_frames
     """Open the database for ranged reads. Raises DamagedError."""
 
     def read_range(start: int, end: int) -> bytes:
-        return reader.read(snapshot.key, start=start, end=end)
+        try:
+            return reader.read(snapshot.key, start=start, end=end)
+        except TransientError:
+            check_size(reader, snapshot)  # a truncated object looks like a broken connection, but no retry helps
+            raise
 
     table = SeekTable.from_tail(read_range, snapshot.size, snapshot.compression)
     if table.raw_size != snapshot.raw_size:
