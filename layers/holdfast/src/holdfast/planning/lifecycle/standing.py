@@ -302,6 +302,9 @@ def newest_with_fallbacks(ranked: Sequence[Standing], count: int, *, with_bundle
         (each for each in usable if not each.shortcomings),
     )
     chosen = {each.backup_id for each in (*usable[:count], *(next(each, None) for each in fallbacks)) if each}
+    # Without the first backup that shows it, an old fall would look recent, and hold `latest` back again.
+    falls = (each.loss for each in usable if each.backup_id in chosen and each.loss and each.loss.is_fall)
+    chosen |= {each.first.backup_id for each in falls if each.first} & {each.backup_id for each in usable}
     # Held backups are always recovered, so the others will be compared with them.
     return chosen | witnesses(ranked, chosen | {each.backup_id for each in usable if each.entry.held}).keys()
 
