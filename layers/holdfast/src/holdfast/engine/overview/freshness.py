@@ -175,7 +175,8 @@ def _check_cluster(
     if result.late and services:
         from holdfast.engine.overview.past_schedules import past_schedules  # `holdfast status` must start quickly
 
-        past = past_schedules(services, spec, result.at)
+        is_import = any(each.backup_id == result.backup_id and each.imported_at for each in judged)
+        past = past_schedules(services, spec, result.at, was_registered=result.at is not None and not is_import)
         place = place_in_queue(services.clusters.readable()[0], spec) if spec.schedule and spec.schedule.group else 0
         result = freshness(spec, complete, findings, suspicions, now, past, queued_behind=place)
     if result.suspicious:

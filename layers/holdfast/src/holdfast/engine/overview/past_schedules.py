@@ -17,11 +17,14 @@ _SHORT_HOLE = timedelta(hours=1)
 _BEGINNING = datetime(2000, 1, 1, tzinfo=UTC)
 
 
-def past_schedules(services: Services, spec: ClusterSpec, since: datetime | None) -> tuple[ScheduleSpan, ...]:
+def past_schedules(
+    services: Services, spec: ClusterSpec, since: datetime | None, *, was_registered: bool = False
+) -> tuple[ScheduleSpan, ...]:
     """Return the schedules from `since`, or from the registration, until now.
 
     Returns none if the trail is unreadable or does not reach that far back. The caller then assumes that the schedule
-    has never changed, which can raise a false alarm but hides no missed backup.
+    has never changed, which can raise a false alarm but hides no missed backup. If the cluster `was_registered` at
+    `since`, a trail that begins later is that of a new stack.
     """
     if not hasattr(services, "audit_trail"):  # see optional_services.py
         return ()
@@ -33,8 +36,10 @@ def past_schedules(services: Services, spec: ClusterSpec, since: datetime | None
     except (HoldfastError, ValueError):
         return ()
     own = history.records(spec.id)
+    if not own or (own[0].at.replace(microsecond=0) > start and (was_registered or not own[0].created)):
+        return ()
     # An observed record is dated later than the change that it describes.
-    if not own or (own[0].at > start and not own[0].created) or any(each.observed and each.at > start for each in own):
+    if any(each.observed and each.at > start for each in own):
         return ()
     spans = history.schedules(spec.id, Period(start=start, end=services.clock() + timedelta(seconds=1)))
     # Only today's leader was read, so a time without a schedule may have been another leader's.
