@@ -547,7 +547,10 @@ class ClusterModel:
             each.id in self.replaced_by and each.began_at <= backup.sealed_at <= each.ended_at
             for each in self.restores.values()
         )
-        return is_overtaken or any(name < backup.id for _, _, name in restores)
+        is_backdated = backup.is_imported and any(
+            name < backup.id and backup.taken_at < at for at, _, name in self._restored
+        )
+        return is_overtaken or is_backdated or any(name < backup.id for _, _, name in restores)
 
     def _is_undone(self, earlier: Backup, backup: Backup) -> bool:
         """Return whether a restore between two backups has discarded the earlier one, and the later one stands."""

@@ -230,3 +230,31 @@ def test_the_end_of_a_log_that_a_restore_drops_outlasts_its_window(logged: Clust
     revision = next(each.revision for each in lost.copies if each.kind == "log")
     logged.restore("--revision", str(revision), "--allow", "cluster_healthy")
     assert logged.has(keys)
+
+
+def test_an_import_that_is_wrongly_dated_before_a_restore_is_named_as_lost(life: ClusterLife) -> None:
+    write(life)
+    date, path = f"{life.world.now:%FT%TZ}", life.world.folder / "import.db"
+    life.wait(minutes=3)
+    life.restore("latest", "--allow", "cluster_healthy")
+    write(life)
+    assert life.cluster.etcd
+    path.write_bytes(life.cluster.etcd.snapshot())
+    assert not life.run("backup", "import", CLUSTER, str(path), "--taken-at", date, "--force").code
+    life.wait(minutes=3)
+    stop(life)
+
+    lost = plan_of(life, life.request("latest")).lost
+
+    assert lost
+    assert "import" in {each.kind for each in lost.copies}
+
+
+def test_a_backup_of_a_lagging_survivor_does_not_outdate_the_plan(logged: ClusterLife) -> None:
+    keys = leave_a_lagging_survivor(logged)
+    run = logged.request()
+    logged.wait(minutes=3)
+    logged.back_up()
+
+    assert logged.approve(run).status == "succeeded"
+    assert logged.has(keys)

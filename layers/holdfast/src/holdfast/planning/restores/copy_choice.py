@@ -8,6 +8,7 @@ backup that showed the whole cluster's state (`since`), and then its revision.
 
 from collections.abc import Iterable
 
+from holdfast.models.base import is_merged
 from holdfast.models.data_copy import CopyKind, DataCopy, Remainder
 
 # Between equal positions, the last wins. A replay has been checked against the logs, and a backup needs no merge.
@@ -67,7 +68,7 @@ def _may_be_ahead(copy: DataCopy, source: DataCopy) -> bool:
         return True
     if (copy.since or "") < (source.since or ""):  # the cluster ran on from it, or without it
         return False
-    if copy.is_on_node and copy.objection == "doubted" and not source.is_on_node and copy.revision < source.revision:
+    if not source.is_on_node and copy.revision < source.revision and _is_later_and_doubted(copy, source):
         return True  # it may have been wiped or rewound, and have had writes since
     is_other_cluster = bool(copy.identity and source.identity) and copy.identity != source.identity
     if is_other_cluster or not copy.revision or (copy.objection == "emptied" and source.objection != "emptied"):
@@ -75,3 +76,12 @@ def _may_be_ahead(copy: DataCopy, source: DataCopy) -> bool:
     if copy.since != source.since or (copy.is_complete and not source.is_on_node):  # the cluster may have gone back
         return copy.revision != source.revision
     return copy.revision > source.revision
+
+
+def _is_later_and_doubted(copy: DataCopy, source: DataCopy) -> bool:
+    """The dates of imports and points do not show when the cluster had their data."""
+    if copy.objection not in ("doubted", "unproved"):
+        return False
+    if copy.kind == "backup" and copy.stored_at and source.stored_at:
+        return copy.stored_at > source.stored_at and not is_merged(copy.name)
+    return copy.is_on_node

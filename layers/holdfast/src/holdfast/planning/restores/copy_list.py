@@ -13,7 +13,7 @@ from holdfast.models.restore import RestoreFacts, RestorePlan
 from holdfast.models.restore_source import NodeCopy, SourceSearch
 from holdfast.planning.backups.corruption import corrupt_members
 from holdfast.planning.lifecycle.catalog_key import identity_digest
-from holdfast.planning.lifecycle.standing import Standing, choose_latest, is_verified
+from holdfast.planning.lifecycle.standing import Standing, choose_latest, is_bumped, is_verified
 from holdfast.planning.restores.observed_cluster import ChosenBackup, ObservedCluster
 
 
@@ -56,7 +56,7 @@ def backup_copies(ranked: Sequence[Standing], loss: LostData | None = None) -> l
                 revision=entry.revision,
                 objection=_objection(standing, good.entry.revision if good else 0),
                 backup=entry.backup_id,
-                stored_at=entry.imported_at or entry.taken_at,
+                stored_at=entry.imported_at or entry.uploaded_at or entry.taken_at,
             )
         )
     newest = next((each for each in copies if each.name == since), None)
@@ -74,9 +74,12 @@ def _shows_whole_cluster(standing: Standing, identity: str) -> bool:
 
 def _if_backdated(copy: DataCopy, newest: DataCopy | None) -> DataCopy:
     """An import's date is only what the user said. If it arrived after the newest backup, it may be ahead of that."""
-    if copy.kind != "import" or copy.objection == "undone" or not (newest and newest.stored_at and copy.stored_at):
+    if copy.kind != "import" or not (newest and newest.stored_at and copy.stored_at):
         return copy
-    if copy.since == newest.since or copy.stored_at < newest.stored_at or copy.revision <= newest.revision:
+    if copy.stored_at < newest.stored_at or copy.revision <= newest.revision:
+        return copy
+    follows_restore = copy.objection == "undone" and is_bumped(newest.revision, copy.revision)
+    if copy.since == newest.since and not follows_restore:
         return copy
     return copy.model_copy(update={"since": newest.since, "objection": "unproved"})
 
