@@ -7,6 +7,7 @@ from pydantic import Field
 from holdfast.models.base import BackupId, Model, Utc
 from holdfast.models.continuous import MergedPoint, RecoveryTarget
 from holdfast.models.data_copy import DataCopy
+from holdfast.models.replay import ReplayBase
 from holdfast.models.run import BackupState
 from holdfast.models.salvage import SalvageReport
 
@@ -86,6 +87,7 @@ class SourceSearch(Model):
     stored: RestoreSource | None = None  # the best backup or point
     copies: tuple[NodeCopy, ...] = ()
     logs: tuple[NodeCopy, ...] = ()  # until they have been replayed
+    bases: tuple[ReplayBase, ...] | None = None  # what is stored for the replay to start from, once that has been read
     replaying_since: Utc | None = None
     salvage: SalvageReport | None = None
     notes: tuple[str, ...] = ()  # what kept logs from being replayed, or backups from being chosen

@@ -61,6 +61,8 @@ class BackupRequest(ExecutionInput):
     upload: Upload | None = Field(default=None, exclude_if=lambda value: value is None)
     # Verify this backup again instead of taking a new one.
     verify: BackupReference | None = None
+    # With `verify`: a restore is waiting for the result, so verify no other backups.
+    urgent: bool = Field(default=False, exclude_if=lambda value: not value)
     # Merge this point of the continuous log into a backup, without contacting the cluster.
     target: RecoveryTarget | None = Field(default=None, exclude_if=lambda value: value is None)
     allow: tuple[Allowance, ...] = Field(default=(), exclude_if=lambda value: not value)  # only with `target`
@@ -94,6 +96,7 @@ class BackupRun(Model):
     started_at: Utc
     name: str = Field(default="", exclude_if=lambda value: not value)  # the backup's
     imported: bool = Field(default=False, exclude_if=lambda value: not value)
+    urgent: bool = Field(default=False, exclude_if=lambda value: not value)  # as in BackupRequest
 
 
 class ScheduleEvent(Model):

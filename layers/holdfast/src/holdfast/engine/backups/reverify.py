@@ -30,6 +30,6 @@ def start_verification(
             hint=f"List the backups: holdfast backup list {spec.id}",
         )
     spec = lease_cluster(services, spec.id, run_id, LEASE_DURATION)
-    run = run.model_copy(update={"backup_id": backup})
+    run = run.model_copy(update={"backup_id": backup, "urgent": request.urgent})
     open_run(services, run, spec, read_again=True)
     return BackupState(run=run, read_again=True, lock=spec.lock)

@@ -14,14 +14,16 @@ from holdfast.engine.backups.server_token import unverifiable_error
 from holdfast.engine.catalogue.catalog import list_backups, load_manifest, read_report
 from holdfast.engine.catalogue.catalog_index import mark_verified
 from holdfast.engine.catalogue.damage import doubtful_backups, record_damage, withdraw_damage, withdrawable_damage
+from holdfast.engine.catalogue.listed_once import with_catalog_listed_once
 from holdfast.engine.catalogue.signing import signature_state
+from holdfast.engine.catalogue.standing import omitted_entries
 from holdfast.engine.objects.indexing import IndexDraft, index_verified_backup
 from holdfast.engine.progress import enter_phase
 from holdfast.engine.services import Services
 from holdfast.errors import DamagedError, HoldfastError, PermanentError, RefusedError, none_on
 from holdfast.etcd.format.inventory import read_summary
 from holdfast.etcd.format.source import PageSource
-from holdfast.models.backup import Manifest, VerificationReport
+from holdfast.models.backup import BackupEntry, Manifest, VerificationReport
 from holdfast.models.base import is_merged
 from holdfast.models.database import DatabaseSummary
 from holdfast.models.run import BackupRun
@@ -42,8 +44,8 @@ _INDEXING_TIME_LIMIT = timedelta(minutes=12)
 def verify(services: Services, run: BackupRun, work_dir: Path) -> VerificationReport | None:
     """Verify the run's backup. Return None if the backup is intact but must not count as verified.
 
-    Afterwards, verify any emergency backups, and the backups whose damage report is doubtful. Errors in that step never
-    fail the run.
+    Afterwards, unless a recovery is waiting, verify any emergency backups and the backups whose damage report is
+    doubtful. Errors in that step never fail the run.
     """
     enter_phase(services, run, "Verify")
     reverify_until, index_until = services.clock() + _REVERIFY_TIME_LIMIT, services.clock() + _INDEXING_TIME_LIMIT
@@ -55,21 +57,33 @@ def verify(services: Services, run: BackupRun, work_dir: Path) -> VerificationRe
         if error.code not in _NEVER_VERIFIED:
             raise
         report = None
-    with suppress(HoldfastError):  # the next run retries
-        _verify_others(services, run, work_dir, reverify_until)
+    if not (run.urgent or is_merged(run.backup_id)):
+        with suppress(HoldfastError):  # the next run retries
+            _verify_others(services, run, work_dir, reverify_until)
     return report
 
 
-def _unverified_emergency_backups(reader: ObjectReader, cluster_id: str) -> list[str]:
-    sealed = (each for each in list_backups(reader, cluster_id) if each.state == "sealed")
-    return [each.backup_id for each in sealed if each.emergency and not each.possibly_dirty]
+def _unverified_emergency_backups(reader: ObjectReader, cluster_id: str) -> Iterator[str]:
+    listed = list_backups(reader, cluster_id)
+    sealed = (each for each in listed if each.state == "sealed")
+    yield from (each.backup_id for each in sealed if each.emergency and not each.possibly_dirty)
+    omitted = omitted_entries(reader, cluster_id, {each.backup_id for each in listed})
+    yield from (each.backup_id for each in omitted if each.state == "sealed" and _is_emergency(reader, each))
+
+
+def _is_emergency(reader: ObjectReader, entry: BackupEntry) -> bool:
+    """Read from the manifest what a lost catalogue entry would have shown."""
+    try:
+        manifest, _ = load_manifest(reader, entry.cluster_id, entry.backup_id)
+    except PermanentError:  # `holdfast backup index` reports it
+        return False
+    return manifest.emergency and not unverifiable_error(manifest)
 
 
 def _verify_others(services: Services, run: BackupRun, work_dir: Path, until: datetime) -> None:
     cluster_id = run.cluster_id
-    # A merge is part of a recovery, which must not be kept waiting.
-    emergencies = [] if is_merged(run.backup_id) else _unverified_emergency_backups(services.reader, cluster_id)
-    for backup in chain(emergencies, doubtful_backups(services.reader, cluster_id)):
+    reader = with_catalog_listed_once(services, cluster_id).reader
+    for backup in chain(_unverified_emergency_backups(reader, cluster_id), doubtful_backups(reader, cluster_id)):
         if services.clock() >= until:
             return
         with suppress(PermanentError):  # damage is already recorded; `holdfast backup verify` shows other errors

@@ -118,6 +118,16 @@ def _bases(services: Services, run: ChangeRun, search: SourceSearch) -> tuple[Re
         for each in search.copies
         if each.revision and each.state.snapshot and not each.problem and each.history == search.replays
     )
+    newest_first, stored = sorted(own, key=lambda base: -base.revision), stored_bases(services, run, search)
+    # A member's file has no checksum. Where one is visibly damaged, another may be so inside a value.
+    is_suspect = any(each.problem and each.revision is None and not each.is_unread for each in search.copies)
+    return (*stored, *newest_first, *_unreadable(search)) if is_suspect else (*newest_first, *stored)
+
+
+def stored_bases(services: Services, run: ChangeRun, search: SourceSearch) -> tuple[ReplayBase, ...]:
+    """Return the backups and points that the logs may continue. A search reads them only once."""
+    if search.bases is not None:
+        return search.bases
     ranked = read_standings(services.reader, run.cluster_id, services.clock(), drills=False)
     usable = [
         each
@@ -133,11 +143,7 @@ def _bases(services: Services, run: ChangeRun, search: SourceSearch) -> tuple[Re
         )
         for each in _newest_of_each_kind(_trusted(services, usable))
     )
-    newest_first = sorted(own, key=lambda base: -base.revision)
-    stored = (*backups, *_end_of_log(services, run, search, ranked), *_last_restore(services, run, ranked))
-    # A member's file has no checksum. Where one is visibly damaged, another may be so inside a value.
-    is_suspect = any(each.problem and each.revision is None and not each.is_unread for each in search.copies)
-    return (*stored, *newest_first, *_unreadable(search)) if is_suspect else (*newest_first, *stored)
+    return (*backups, *_end_of_log(services, run, search, ranked), *_last_restore(services, run, ranked))
 
 
 def _unreadable(search: SourceSearch) -> Iterator[ReplayBase]:

@@ -1,6 +1,6 @@
 """Read the nodes' databases and write-ahead logs, and save those that a restore would lose."""
 
-from holdfast.engine.restore.log_replay import poll_replay
+from holdfast.engine.restore.log_replay import poll_replay, stored_bases
 from holdfast.engine.restore.node_copies import copies_wait_s, poll_copies, seal_copy
 from holdfast.engine.services import Services
 from holdfast.models.cluster import ClusterSpec
@@ -26,10 +26,11 @@ def poll_reading(
 ) -> tuple[SourceSearch, int]:
     """Poll the uploads once, or after them the replay. Also return the seconds until the next poll."""
     if is_uploading(search):
+        bases = stored_bases(services, run, search) if search.logs else None
         polled = poll_copies(services, spec, run, (*search.copies, *search.logs))
         copies = tuple(_judged(each, search.history) for each in polled if not each.is_log)
         logs = tuple(each for each in polled if each.is_log)
-        return search.model_copy(update={"copies": copies, "logs": logs}), copies_wait_s(polled)
+        return search.model_copy(update={"copies": copies, "logs": logs, "bases": bases}), copies_wait_s(polled)
     search = poll_replay(services, run, search)
     waited = services.clock() - (search.replaying_since or services.clock())
     return search, wait_in_restore(waited.total_seconds()) if search.logs else 0

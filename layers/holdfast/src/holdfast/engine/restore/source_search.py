@@ -188,9 +188,9 @@ def _poll_unverified_backups(services: Services, run: ChangeRun, search: SourceS
     return SourceSearch(has_begun=False, tried=(*tried, due), verifying_since=now)
 
 
-def start_verification(services: Services, run: ChangeRun, name: str, backup: str) -> None:
+def start_verification(services: Services, run: ChangeRun, name: str, backup: str, *, urgent: bool = False) -> None:
     services.leases.release(run.cluster_id, run.run_id)  # the verification needs it
-    request = BackupRequest(cluster=run.cluster_id, verify=backup)
+    request = BackupRequest(cluster=run.cluster_id, verify=backup, urgent=urgent)
     start_once(services.executions, name, request.model_dump_json(exclude_defaults=True))
 
 
@@ -282,7 +282,8 @@ def _poll_verification(
     if search.verifying_since is None:
         for each in (copy, *diverged):
             seal_copy(services, run, each)
-        start_verification(services, run, name, copy.backup_id)
+        # The other histories are offered as alternatives, so they must be verified too.
+        start_verification(services, run, name, copy.backup_id, urgent=not diverged)
         return _wait(services, run, search.model_copy(update={"verifying_since": now}), VERIFYING, 1)
     view = none_if_run_unknown(lambda: services.executions.view(name))
     waited = now - search.verifying_since
