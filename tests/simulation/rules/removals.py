@@ -210,7 +210,13 @@ def _is_still_needed(model: ClusterModel, backup: Backup, newest: Backup) -> boo
     recent = (each for each in model.restores.values() if newest.taken_at - each.ended_at < _SAFETY_PERIOD + 3 * DAY)
     if any(backup.id in str(each.told.get("lost")) for each in recent):  # dropped, or the baseline for what was
         return True
-    line = [each for each in model.present() if each.verified_at and not each.damaged_at]
+    verified = [each for each in model.present() if each.verified_at]
+    return _marks_a_change(verified, backup) or _marks_a_change(
+        [each for each in verified if not each.damaged_at], backup
+    )
+
+
+def _marks_a_change(line: Sequence[Backup], backup: Backup) -> bool:
     index = line.index(backup)
     return any(
         newer.situation != older.situation

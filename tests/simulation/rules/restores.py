@@ -82,15 +82,18 @@ def _has_only_moved_on(restore: Restore) -> bool:
 
 def _may_run_again(restore: Restore) -> bool:
     """Return whether the plan saw no data to compare with, and the approver has allowed a running cluster."""
-    was_down = (restore.told.get("assumes") or {}).get("datastore") is None
-    return was_down and "cluster_healthy" in restore.told.get("allowed", ())
+    return _was_down(restore) and "cluster_healthy" in restore.told.get("allowed", ())
+
+
+def _was_down(restore: Restore) -> bool:
+    return (restore.told.get("assumes") or {}).get("datastore") is None
 
 
 def _is_still_lost(restore: Restore) -> bool:
     """Return whether a cluster that was down or wiped when the plan was made has just restarted empty."""
     planned_in, empty = max(restore.situations, default=0), restore.cluster.restarts_empty
     notes = [(each["code"], each["level"]) for each in restore.told.get("findings", ())]
-    was_lost = planned_in in empty or ("no_emergency_snapshot", "info") in notes
+    was_lost = planned_in in empty or _was_down(restore) or ("no_emergency_snapshot", "info") in notes
     return was_lost and restore.proceeded_in in empty
 
 
