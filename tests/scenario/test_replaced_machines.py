@@ -69,6 +69,37 @@ def test_backups_follow_a_rolling_replacement_and_an_earlier_backup_is_restored(
         account.back_up()
 
 
+def test_tagged_blank_machines_replace_a_lost_member_and_then_the_whole_control_plane(tmp_path: Path) -> None:
+    with operator_of(PROJECT, tmp_path / "stack") as operator, ExitStack() as stack:
+        site, account = Site(stack, tmp_path, (operator.info.port,)), _Account(operator)
+        cluster = MovingCluster(site)
+        n1, n2, n3, m4, m5 = site.machines("n1", "n2", "n3", "m4", "m5")
+        cluster.create(n1, n2, n3)
+        for node in cluster.nodes:
+            account.launch(node)
+        spec = {name: SPEC[name] for name in ("id", "driver", "transport")}
+        (tmp_path / "cluster.json").write_text(json.dumps(spec))
+        operator.holdfast(f"cluster apply -f {tmp_path}/cluster.json")
+        account.back_up()
+
+        account.terminate(n3)
+        site.lose(n3)
+        account.launch(m4)
+        operator.restore("m4", command="member replace")
+        cluster.nodes = (n1, n2, m4)
+        assert {each["name"] for each in cluster.lab.etcdctl("member", "list")["members"]} == {"n1", "n2", "m4"}
+        account.back_up()
+
+        for node in cluster.nodes:
+            account.terminate(node)
+        site.lose(*cluster.nodes)
+        account.launch(m5)
+        operator.restore("--new-hosts")
+        cluster.nodes = (m5,)
+        cluster.assert_works()
+        account.back_up()
+
+
 class _Account:
     def __init__(self, operator: Operator) -> None:
         self._operator, self._home = operator, home.find(operator.checkout, operator.folder)
