@@ -60,7 +60,7 @@ def with_saved_copies(services: Services, run: ChangeRun, plan: RestorePlan, sea
         unsaved = {each.backup_id for each in search.copies} - seal_lost(services, run, search, lost)
         named = (each.model_copy(update={"backup": None}) if each.backup in unsaved else each for each in lost.copies)
         plan = plan.model_copy(update={"lost": lost.model_copy(update={"copies": tuple(named)})})
-    plan = with_copied_files(plan, search.copies)
+    plan = with_copied_files(plan, search.copies, search.notes if search.has_unread_logs else ())
     for copy in (each for each in search.copies if each.backup_id == plan.emergency):
         seal_copy(services, run, copy)
     return plan

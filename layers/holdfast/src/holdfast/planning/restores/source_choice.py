@@ -290,13 +290,16 @@ def with_saved_data(plan: RestorePlan, backup: str | None) -> RestorePlan:
     return plan.model_copy(update={"emergency": backup, "findings": findings})
 
 
-def with_copied_files(plan: RestorePlan, copies: Sequence[NodeCopy]) -> RestorePlan:
+def with_copied_files(plan: RestorePlan, copies: Sequence[NodeCopy], log_problems: Sequence[str] = ()) -> RestorePlan:
     """Add what came of copying the stopped members' data. Unreadable files are named, and do not block the restore."""
     findings = [
         (warn if each.is_unread else info)("no_emergency_snapshot", f"{each.node} {each.problem}")
         for each in copies
         if each.problem
     ]
+    if log_problems:
+        text = f"not every write-ahead log could be saved: {'; '.join(log_problems)}"
+        findings.append(warn("no_emergency_snapshot", text))
     if plan.job == "restore" and not plan.source:
         lost = plan.lost or choose_copy(map(uploaded_copy, copies), planned_source(plan))
         findings += _newer_on_nodes(plan.cluster_id, lost.copies)
