@@ -174,6 +174,8 @@ def recover_elsewhere(world: World, _: Cluster, newest: int) -> None:
         model.registration = "removed" if model.registration == "removed" else "lost"
         note_recovery(world, model)
         model.log.moved(world.now)
+        if not any(map(model.looks_intact, model.own())):  # the new stack has nothing that shows its past
+            model.due.clear()
         for backup in model.present():
             backup.is_copied = True
         for backup in (each for each in model.backups.values() if each.damaged_at and each not in model.present()):

@@ -54,6 +54,8 @@ def _is_owed(world: World, restore: Restore) -> bool:
         return False
     if any(each["code"] == "node_needs_repair" for each in restore.told["findings"]):  # the approver overrode that
         return False
+    if "kubelet-fails" in events and not all(host.has_kubelet for host in world.clusters[model.id].hosts.values()):
+        return False  # that fault has not stopped yet
     if set(model.replaced_by[min(restore.situations) :]) - {restore.id}:
         return False
     made_at = datetime.fromisoformat(restore.told["made_at"])
