@@ -86,8 +86,9 @@ def _wait(poll: GatePoll, seconds: int) -> tuple[ChangePending, GatePoll]:
     return ChangePending(step=FINAL_CHECK, wait_s=seconds, since=poll.since, steps=()), poll
 
 
-def restored_cluster_id(plan: RestorePlan, journal: Journal) -> str:
-    """Return etcd's cluster id when the members last agreed on it, or ""."""
+def restored_cluster_id(plan: RestorePlan, journal: Journal, *, min_revision: int = 0) -> str:
+    """Return etcd's cluster id when the members last agreed on it, or "" if they were below `min_revision` then."""
     steps = [step for step in plan.steps if "one-leader" in step.agree]
     reports = journal.reports(steps[-1]).values() if steps else ()
-    return next((str(report.get("cluster_id", "")) for report in reports), "")
+    reached = (report for report in reports if int(str(report.get("revision") or 0)) >= min_revision)
+    return next((str(report.get("cluster_id", "")) for report in reached), "")

@@ -188,7 +188,9 @@ def _last_restore(services: Services, run: ChangeRun, ranked: Sequence[Standing]
     plan = plan_if_intact(services, run_of(record)) if record else None
     if record is None or plan is None or not any(step.script == "rebuild" for step in plan.steps):
         return
-    cluster_id, revision = restored_cluster_id(plan, Journal(services, run_of(record))), restored_revision(plan)
+    revision = restored_revision(plan)
+    # A resumed run may have seen a cluster that someone had restored manually in the meantime.
+    cluster_id = restored_cluster_id(plan, Journal(services, run_of(record)), min_revision=revision)
     for base in _trusted(services, [each for each in ranked if cluster_id and each.backup_id == plan.backup_id]):
         yield ReplayBase(
             name=f"backup {base.backup_id}, as {record.run_id} restored it",
