@@ -55,7 +55,10 @@ def with_saved_copies(services: Services, run: ChangeRun, plan: RestorePlan, sea
     """Save what was read of the stopped members after the plan was made, and correct the plan's remainder."""
     if plan.lost:
         has_read_logs = search.replays > 0 or search.has_unread_logs
-        copies = refined(plan.lost.copies, [*searched_copies(search)], has_read_logs=has_read_logs)
+        read = [*searched_copies(search)]
+        if all(each.revision < plan.revision for each in read):  # the nodes may have been wiped or rewound
+            read = [each.model_copy(update={"objection": "doubted"}) for each in read]
+        copies = refined(plan.lost.copies, read, has_read_logs=has_read_logs)
         lost = choose_copy(copies, plan.lost.source)
         unsaved = {each.backup_id for each in search.copies} - seal_lost(services, run, search, lost)
         named = (each.model_copy(update={"backup": None}) if each.backup in unsaved else each for each in lost.copies)
