@@ -187,10 +187,14 @@ def _authentic(files: list[LogFile], unsigned: Collection[LogFile], head: Timeli
         (span.after, max((each for each in anchors if span.after <= each <= span.last), default=span.after))
         for span in log_spans(file for file in files if file.kind != "mismatch")
     ]
+    # A merge prefers a roll-up to the segments that are left of it.
+    shadows = [file for file in files if file in unsigned]
 
     def is_authentic(file: LogFile) -> bool:
         if file.kind != "segment":
             return file not in unsigned
+        if any(each.after <= file.after < file.last <= each.last for each in shadows):
+            return False
         return file.after == file.last or any(low <= file.after and file.last <= high for low, high in vouched)
 
     return list(filter(is_authentic, files))
