@@ -211,6 +211,8 @@ def _is_still_needed(model: ClusterModel, backup: Backup, newest: Backup) -> boo
     if any(backup.id in str(each.told.get("lost")) for each in recent):  # dropped, or the baseline for what was
         return True
     verified = [each for each in model.present() if each.verified_at]
+    if newest.size < backup.size and any(newest.size < 0.6 * each.size for each in verified):
+        return True  # without it, the next backup could look like a fall
     return _marks_a_change(verified, backup) or _marks_a_change(
         [each for each in verified if not each.damaged_at], backup
     )

@@ -150,6 +150,9 @@ def plan_retention(services: Services, cluster_id: str, *, current: str = "") ->
     }
     if locks or damage_times or in_use:
         verdicts = decide_verdicts(entries, locks=locks, damage_times=damage_times, in_use=in_use)
+        # Only the first decision's removals were checked for locks and damage reports, so this one must add none.
+        kept_at_first = {each.backup_id: each for each in plan.verdicts if each.keep}
+        verdicts = tuple(each if each.keep else kept_at_first.get(each.backup_id, each) for each in verdicts)
         plan = plan.model_copy(update={"verdicts": verdicts})
     if facts.merged:
         verdicts = with_merged_backups(services, cluster_id, plan.verdicts, facts.merged, now)
