@@ -131,6 +131,8 @@ def _backups(world: World, model: ClusterModel) -> Iterator[_Holder]:
     newest_own = max((each.id for each in model.own()), default="")
     for backup in (each for each in model.present() if model.is_restorable(each) and not each.is_marked_damaged):
         assert backup.state
+        if "undone" in model.doubts(backup, world.now):  # Holdfast cannot know if it was restored manually since
+            continue
         doubts = model.possible_doubts(backup, world.now) - {"no-bundle", "lost-bundle", "failed-drill"}
         if world.model.is_pristine:  # otherwise its verification may fail again
             doubts -= {"unverified"}
