@@ -258,3 +258,15 @@ def test_a_backup_of_a_lagging_survivor_does_not_outdate_the_plan(logged: Cluste
 
     assert logged.approve(run).status == "succeeded"
     assert logged.has(keys)
+
+
+def test_a_cluster_that_restarts_empty_does_not_outdate_the_plan(life: ClusterLife) -> None:
+    keys = write(life)
+    life.back_up()
+    stop(life)
+    run = life.request()
+    life.wipe()
+    life.wait(minutes=20)
+
+    assert life.approve(run).status == "succeeded"
+    assert life.has(keys)

@@ -87,13 +87,12 @@ def unplanned_losses(plan: RestorePlan, copies: Iterable[DataCopy]) -> list[Data
     """Return the copies by which the remainder has grown since the plan was made, newest first."""
     source, admitted = planned_source(plan), plan.lost.copies if plan.lost else ()
     made_at = plan.made_at.replace(microsecond=0)  # ids count seconds
-    seen = plan.assumes.datastore if plan.assumes else None
+    # A doubted backup that is later, but behind, is of members that lag or restarted empty. The gate inspects those.
+    source = source.model_copy(update={"stored_at": None})
 
     def is_new(copy: DataCopy) -> bool:
         if copy.stored_at and copy.stored_at < made_at:
             return False
-        if seen and 0 < copy.revision <= seen.revision < source.revision and copy.kind == "backup":
-            return False  # it is of a member that the plan knew to be behind
         if copy.backup:
             return copy.backup not in (plan.emergency, *(each.backup for each in admitted))
         return all(each.revision != copy.revision for each in admitted)
