@@ -179,6 +179,8 @@ def copies_differ(world: World, cluster: Cluster, outage: str, meanwhile: str, s
             words = commands[0]
         elif "member-is-corrupt" in (outage, meanwhile) and "--allow no_emergency_snapshot" in hint:
             words += ("--allow", "no_emergency_snapshot")
+        elif hint.startswith("Make the node reachable"):
+            world.nodes.unreachable = frozenset()
         else:
             break
         run = _request(world, words)

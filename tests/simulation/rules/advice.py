@@ -161,6 +161,8 @@ def own_data_is_the_newest(world: World, cluster: Cluster, run: str, old: Etcd |
     if source.get("kind") != "member" or run in model.replaced_by or model.lost_catalogue:
         return
     earlier = [each for each in model.wanted(world.now) if each.id < source["backup"]]
+    if "no_emergency_snapshot" in model.restore(run).told["allowed"]:  # this override gives up an import
+        earlier = [each for each in earlier if not each.is_imported]
     state, stored = model.find_state(new.keys), earlier[0].state if earlier else None
     if state and stored and stored.includes(state) and not state.includes(stored):
         yield "own-data-is-stale", f"{run} restores a survivor that lacks writes of {earlier[0].id}"
