@@ -48,6 +48,8 @@ def _can_replay(model: ClusterModel, backup: Backup) -> bool:
     etcd = model.datastores[-1]
     written = (each.revision for each in etcd.history if each.data is not None)
     has_writes = backup.situation == model.situation and not backup.is_emergency
+    if etcd.is_restored and has_writes and not model.replaced_by[-1]:  # a compaction may have left too few of them
+        return sum(each.revision > etcd.started_at for each in etcd.keys_at(backup.revision).values()) >= 4
     return not etcd.is_restored or (has_writes and any(each <= backup.revision for each in written))
 
 
@@ -192,7 +194,8 @@ def the_newest_member_counts(world: World, cluster: Cluster, wanted: Etcd) -> Vi
 def diverged_histories_are_offered(world: World, cluster: Cluster, run: str, histories: tuple[Etcd, ...]) -> Violations:
     model, plan = cluster.model, cluster.model.restore(run).told
     source = plan.get("source") or {}
-    named = str([source.get("backup"), source.get("alternatives")])
+    around_a_fall = [each["text"] for each in plan.get("findings", ()) if each["code"] == "restore_candidate"]
+    named = str([source.get("backup"), source.get("alternatives"), around_a_fall])
     offered = [each.state for each in model.backups.values() if each.id in named]
     if not source.get("diverged"):
         yield "divergence-not-shown", f"{run} does not say that there is another history"

@@ -172,10 +172,9 @@ def expired_backups_are_removed(world: World, outcome: Outcome, had_faults: bool
     for each in (
         each for each in model.own() if each.is_emergency and not (each.is_held or each.is_accepted or each.drill)
     ):
-        if (
-            len([newer for newer in whole if newer.taken_at - each.taken_at > _SAFETY_PERIOD])
-            >= model.promised.at_least
-        ):
+        if len(
+            [newer for newer in whole if newer.taken_at - each.taken_at > _SAFETY_PERIOD]
+        ) >= model.promised.at_least and not _is_in_recent_plan(model, each, whole[0]):
             yield "emergency-backup-never-expires", f"{each.id} is kept for more than 30 days"
     log_kept = _LOG_KEPT if model.file.continuous == "off" else WINDOW + DAY
     yield from _check_log_expiry(model, whole, log_kept)
@@ -207,8 +206,7 @@ def _is_still_needed(model: ClusterModel, backup: Backup, newest: Backup) -> boo
     unfinished = (each for each in model.restores.values() if each.status != "succeeded")
     if any(each.status != "failed" or newest.taken_at - each.ended_at < 4 * DAY for each in unfinished):
         return True
-    recent = (each for each in model.restores.values() if newest.taken_at - each.ended_at < _SAFETY_PERIOD + 3 * DAY)
-    if any(backup.id in str(each.told.get("lost")) for each in recent):  # dropped, or the baseline for what was
+    if _is_in_recent_plan(model, backup, newest):
         return True
     verified = [each for each in model.present() if each.verified_at]
     if newest.size < backup.size and any(newest.size < 0.6 * each.size for each in verified):
@@ -216,6 +214,12 @@ def _is_still_needed(model: ClusterModel, backup: Backup, newest: Backup) -> boo
     return _marks_a_change(verified, backup) or _marks_a_change(
         [each for each in verified if not each.damaged_at], backup
     )
+
+
+def _is_in_recent_plan(model: ClusterModel, backup: Backup, newest: Backup) -> bool:
+    """Return whether a restore has dropped it, or it is the baseline for what was dropped."""
+    recent = (each for each in model.restores.values() if newest.taken_at - each.ended_at < _SAFETY_PERIOD + 3 * DAY)
+    return any(backup.id in str(each.told.get("lost")) for each in recent)
 
 
 def _marks_a_change(line: Sequence[Backup], backup: Backup) -> bool:
