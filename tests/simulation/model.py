@@ -125,7 +125,7 @@ class Backup:
     def identity(self) -> Value | None:
         return self.state.identity if self.state else None
 
-    @property
+    @cached_property
     def revision(self) -> int:
         return read_snapshot(decompress(self.body))[1]
 
@@ -490,8 +490,16 @@ class ClusterModel:
             )
         unclear = {"emptied": looks_wiped, "shrunk": bool(larger), "future": backup.is_misdated}
         unclear |= {"damaged": backup.damaged_at is not None, "undone": self._may_be_undone(backup)}
+        unclear["stale"] = self._looks_stale(backup)
         doubts = self.doubts(backup, now) | {name for name, holds in unclear.items() if holds}
         return doubts | ({"no-bundle", "lost-bundle"} if doubts & {"no-bundle", "lost-bundle"} else set())
+
+    def _looks_stale(self, backup: Backup) -> bool:
+        """After a manual restore, an import or one member's data looks like an old file or a member that lags."""
+        if not (backup.is_imported or backup.is_emergency) or not self._restored_manually:
+            return False
+        earlier = (each for each in self._before(backup) if each.situation < backup.situation and not each.is_removed)
+        return any(each.identity == backup.identity and each.revision > backup.revision for each in earlier)
 
     def _history(self) -> list[Backup]:
         """Return every verified backup that it has had, oldest first. An import counts once it has been restored."""
@@ -638,7 +646,7 @@ class ClusterModel:
 
     def wanted(self, now: datetime, *, is_wiped: bool = False) -> list[Backup]:
         """Return the backups that nothing can keep from being `latest`, newest first."""
-        objections = {"damaged", "unverified", "future", "emptied", "undone"}
+        objections = {"damaged", "unverified", "future", "emptied", "undone", "stale"}
         sound = (each for each in self.present() if not self.possible_doubts(each, now) & objections)
         return [each for each in sound if is_wiped or not self.may_be_held_back(each, now)]
 

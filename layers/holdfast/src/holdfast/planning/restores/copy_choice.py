@@ -79,9 +79,9 @@ def _may_be_ahead(copy: DataCopy, source: DataCopy) -> bool:
 
 
 def _is_later_and_doubted(copy: DataCopy, source: DataCopy) -> bool:
-    """The dates of imports and points do not show when the cluster had their data."""
+    """A point was built afterwards, so its date shows no fall of the revision."""
     if copy.objection not in ("doubted", "unproved"):
         return False
-    if copy.kind == "backup" and copy.stored_at and source.stored_at:
+    if copy.kind in ("backup", "import") and copy.stored_at and source.stored_at:
         return copy.stored_at > source.stored_at and not is_merged(copy.name)
     return copy.is_on_node
