@@ -81,13 +81,12 @@ def _base_name(copy: NodeCopy) -> str:
 
 def _with_result(services: Services, run: ChangeRun, search: SourceSearch, state: BackupState) -> SourceSearch:
     report = state.salvage
-    if report is None or state.refusal:
+    refusal = state.refusal.message if state.refusal else _disproof(stored_bases(services, run, search), state)
+    if report is None or refusal:
         # Only a database that could be read can show that its member is behind what is stored.
         if report is None or any(each.is_damaged or each.revision is None for each in search.copies):
             search = search.model_copy(update={"has_unread_logs": True})
-        return _ended(
-            search, f"the logs were not replayed: {state.refusal.message if state.refusal else state.skipped}"
-        )
+        return _ended(search, f"the logs were not replayed: {refusal or state.skipped}")
     search = search.model_copy(
         update={"salvage": report, "contradicted": {**search.contradicted, search.replays: state.contradicted}}
     )
@@ -100,6 +99,17 @@ def _with_result(services: Services, run: ChangeRun, search: SourceSearch, state
     if problem := history_problem(log.node, report.revision, search.history):  # it may still have writes of its own
         copy = copy.model_copy(update={"problem": f"{problem} (after replaying its write-ahead log)"})
     return _ended(search.model_copy(update={"copies": (*search.copies, copy)}), *unused)
+
+
+def _disproof(bases: Sequence[ReplayBase], state: BackupState) -> str:
+    """Return why a log may not continue the last restore, or "". A manual restore can reuse that cluster's id."""
+    report = state.salvage
+    if report is None or not any(each.restored and each.name == report.base for each in bases):
+        return ""
+    for base in (each for each in bases if each.backup and each.revision > report.base_revision):
+        if base.revision > report.revision or base.backup in state.contradicted:
+            return f"the log of {report.member} does not lead to {base.name}, so another restore may lie between them"
+    return ""
 
 
 def _ended(search: SourceSearch, *notes: str) -> SourceSearch:
