@@ -356,6 +356,11 @@ class Nodes(MemoryTransport):
         self.cluster.model.served(self.cluster.etcd)
         return {"ready": True}
 
+    def _update_nodes(self, host: Host, values: Values) -> Report:
+        """The simulated clusters have no Node objects."""
+        self._ready_etcd(host, values)
+        return {"warnings": []}
+
     def _report(self, script: str, values: Values) -> None:
         self._notify("destructive step", cluster=self.cluster, run=_run_of(values), script=script)
 

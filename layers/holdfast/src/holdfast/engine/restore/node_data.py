@@ -54,7 +54,7 @@ def seal_lost(services: Services, run: ChangeRun, search: SourceSearch, lost: Re
 def with_saved_copies(services: Services, run: ChangeRun, plan: RestorePlan, search: SourceSearch) -> RestorePlan:
     """Save what was read of the stopped members after the plan was made, and correct the plan's remainder."""
     if plan.lost:
-        has_read_logs = search.replays > 0 or search.has_unread_logs
+        has_read_logs = search.salvage is not None or search.has_unread_logs
         read = [*searched_copies(search)]
         if all(each.revision < plan.revision for each in read):  # the nodes may have been wiped or rewound
             read = [each.model_copy(update={"objection": "doubted"}) for each in read]
@@ -63,7 +63,8 @@ def with_saved_copies(services: Services, run: ChangeRun, plan: RestorePlan, sea
         unsaved = {each.backup_id for each in search.copies} - seal_lost(services, run, search, lost)
         named = (each.model_copy(update={"backup": None}) if each.backup in unsaved else each for each in lost.copies)
         plan = plan.model_copy(update={"lost": lost.model_copy(update={"copies": tuple(named)})})
-    plan = with_copied_files(plan, search.copies, search.notes if search.has_unread_logs else ())
+    has_saved_logs = search.salvage is not None and not search.has_unread_logs
+    plan = with_copied_files(plan, search.copies, () if has_saved_logs else search.notes)
     for copy in (each for each in search.copies if each.backup_id == plan.emergency):
         seal_copy(services, run, copy)
     return plan
