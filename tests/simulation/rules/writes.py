@@ -104,6 +104,7 @@ def refusals_lead_to_a_restore(world: World, model: ClusterModel, run: str) -> V
 
 def _admits(plan: dict[str, Any], holders: set[str]) -> bool:
     named = {_LOG if each["kind"] == "log" else each["name"] for each in plan["lost"]["copies"]}
+    named |= {each["backup"] for each in plan["lost"]["copies"]}
     if any(each["kind"] == "member" for each in plan["lost"]["copies"]):  # the plan says where it saves that member
         named.add(plan["emergency"])
     claims = (each["text"] for each in plan["findings"] if each["code"] == "written_since_backup")
