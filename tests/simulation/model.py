@@ -622,6 +622,8 @@ class ClusterModel:
 
     def may_be_held_back(self, backup: Backup, now: datetime) -> bool:
         """Return whether a backup has first shown a fall within the last day, and this one shows it too."""
+        if backup.is_imported and any(map(backup.has_fallen_from, self._comparable(backup))):
+            return True  # it may be from anywhere, so time does not settle its fall
         if any(
             self._is_emptied(each) and self._is_proof(each) and not self._may_be_undone(each)
             for each in self.own()

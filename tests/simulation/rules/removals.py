@@ -209,8 +209,10 @@ def _is_still_needed(model: ClusterModel, backup: Backup, newest: Backup) -> boo
     if _is_in_recent_plan(model, backup, newest):
         return True
     verified = [each for each in model.present() if each.verified_at]
-    if newest.size < backup.size and any(newest.size < 0.6 * each.size for each in verified):
-        return True  # without it, the next backup could look like a fall
+    smaller = (each for each in verified if each.id > backup.id and each.size < backup.size)
+    between = ((later, each) for later in smaller for each in verified if backup.id < each.id < later.id)
+    if any(later.size < 0.6 * each.size and backup.size < each.size for later, each in between):
+        return True  # without it, a peak would pass for the usual size, and a later backup for a fall
     return _marks_a_change(verified, backup) or _marks_a_change(
         [each for each in verified if not each.damaged_at], backup
     )
