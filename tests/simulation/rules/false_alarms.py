@@ -17,6 +17,8 @@ def only_a_loss_is_suspicious(world: World) -> Violations:
         newest = model.newest_verified()
         if newest is None or _SUSPICIOUS not in world.alarms[model.id]:
             continue
+        if newest.is_accepted and newest.taken_at > world.now:
+            continue  # it cannot be `latest`, so the loss is reported until the next backup
         # Holdfast may not know yet that a newer one is damaged or misdated.
         suspects = (each for each in model.present() if each.taken_at >= newest.true_time)
         if not any(model.possible_doubts(each, world.now) & {"emptied", "shrunk"} for each in suspects):

@@ -172,9 +172,8 @@ def expired_backups_are_removed(world: World, outcome: Outcome, had_faults: bool
     for each in (
         each for each in model.own() if each.is_emergency and not (each.is_held or each.is_accepted or each.drill)
     ):
-        if len(
-            [newer for newer in whole if newer.taken_at - each.taken_at > _SAFETY_PERIOD]
-        ) >= model.promised.at_least and not _is_in_recent_plan(model, each, whole[0]):
+        much_newer = [newer for newer in whole if newer.taken_at - each.taken_at > _SAFETY_PERIOD]
+        if len(much_newer) >= model.promised.at_least and not _is_in_recent_plan(model, each, whole[0]):
             yield "emergency-backup-never-expires", f"{each.id} is kept for more than 30 days"
     log_kept = _LOG_KEPT if model.file.continuous == "off" else WINDOW + DAY
     yield from _check_log_expiry(model, whole, log_kept)
@@ -213,9 +212,8 @@ def _is_still_needed(model: ClusterModel, backup: Backup, newest: Backup) -> boo
     between = ((later, each) for later in smaller for each in verified if backup.id < each.id < later.id)
     if any(later.size < 0.6 * each.size and backup.size < each.size for later, each in between):
         return True  # without it, a peak would pass for the usual size, and a later backup for a fall
-    return _marks_a_change(verified, backup) or _marks_a_change(
-        [each for each in verified if not each.damaged_at], backup
-    )
+    intact = [each for each in verified if not each.damaged_at]
+    return _marks_a_change(verified, backup) or _marks_a_change(intact, backup)
 
 
 def _is_in_recent_plan(model: ClusterModel, backup: Backup, newest: Backup) -> bool:

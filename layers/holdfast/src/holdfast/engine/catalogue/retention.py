@@ -48,7 +48,7 @@ from holdfast.models.retention import RetentionPlan, Verdict
 from holdfast.models.run import BackupRun
 from holdfast.models.timeline_record import LogTrim
 from holdfast.planning.backups.backup_plan import LEASE_DURATION
-from holdfast.planning.backups.suspicion import baseline_start, suspicions
+from holdfast.planning.backups.suspicion import baseline_start, entries_dated, suspicions
 from holdfast.planning.drills.results import DrillResults, backup_to_keep, failure_finding
 from holdfast.planning.lifecycle.retention import decide, floor
 from holdfast.planning.lifecycle.rewinds import find_rewinds, rewind_findings
@@ -232,7 +232,7 @@ def _suspicions(entries: Sequence[BackupEntry], current: str, now: datetime) -> 
     A backup taken with a clock that is a year ahead stays the newest for a year. Without the second check,
     suspicious backups would go unnoticed during that time.
     """
-    not_in_future = [each for each in entries if (each.backup_id <= current if current else each.taken_at <= now)]
+    not_in_future = entries_dated(entries, lambda each: each.backup_id <= current if current else each.taken_at <= now)
     return tuple(dict.fromkeys((*suspicions(entries), *suspicions(not_in_future))))
 
 

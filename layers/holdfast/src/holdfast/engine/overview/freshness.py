@@ -29,7 +29,7 @@ from holdfast.models.freshness import Freshness, FreshnessReport, FreshnessSumma
 from holdfast.models.log_status import LogStatus
 from holdfast.models.plan import Finding, refuse, warn
 from holdfast.planning.backups.cluster_findings import NO_CLUSTER, warning_findings
-from holdfast.planning.backups.suspicion import entries_until
+from holdfast.planning.backups.suspicion import entries_dated, entries_until
 from holdfast.planning.drills.results import drill_findings, restored_backup
 from holdfast.planning.lifecycle.data_loss import with_diagnosis_first
 from holdfast.planning.lifecycle.falls import latest_findings
@@ -230,9 +230,9 @@ def _suspicions(
     A wrong clock may have dated it too late, so also check the newest backup that is not dated in the future, and the
     one that was uploaded last.
     """
-    views = [entries, [entry for entry in entries if entry.taken_at <= now + CLOCK_SKEW]]
+    views = [entries, entries_dated(entries, lambda entry: entry.taken_at <= now + CLOCK_SKEW)]
     if last := max(complete, key=lambda each: each.at, default=None):
-        views.append([entry for entry in entries if entry.backup_id <= last.backup_id])
+        views.append(entries_dated(entries, lambda entry: entry.backup_id <= last.backup_id))
         views.append(entries_until(entries, last.backup_id))
     distinct = {frozenset(entry.backup_id for entry in view): view for view in views}.values()
     return tuple(dict.fromkeys(finding for view in distinct for finding in find_suspicions(reader, view)))

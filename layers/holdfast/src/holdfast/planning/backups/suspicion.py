@@ -11,7 +11,7 @@ many there are. A fall like one that was accepted before is not suspicious.
 """
 
 import hashlib
-from collections.abc import Iterable, Iterator, Sequence
+from collections.abc import Callable, Iterable, Iterator, Sequence
 from dataclasses import dataclass, replace
 from datetime import datetime
 from statistics import median
@@ -150,6 +150,11 @@ def entries_until(entries: Sequence[BackupEntry], backup: str) -> list[BackupEnt
     """Return a backup's entry and those that precede it in the order of the comparisons."""
     last = next(_true_position(each) for each in entries if each.backup_id == backup)
     return [each for each in entries if _true_position(each) <= last]
+
+
+def entries_dated(entries: Sequence[BackupEntry], is_in_period: Callable[[BackupEntry], bool]) -> list[BackupEntry]:
+    """Select entries by their date. An accepted backup with a wrong date stays, as the baseline of those after it."""
+    return [each for each in entries if is_in_period(each) or (each.accepted and each.uploaded_at)]
 
 
 def baseline_start(entries: Sequence[BackupEntry]) -> str:
