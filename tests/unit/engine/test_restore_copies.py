@@ -1,6 +1,7 @@
 """A restore sees every copy of the data: it chooses the newest, and names, saves and keeps what it drops."""
 
 from collections.abc import Iterator
+from datetime import datetime
 from pathlib import Path
 
 import pytest
@@ -46,10 +47,11 @@ def leave_a_lagging_survivor(life: ClusterLife, *, files: str = "", logs: str = 
     return keys
 
 
-def import_snapshot(life: ClusterLife, body: bytes) -> None:
+def import_snapshot(life: ClusterLife, body: bytes, *options: str, taken_at: datetime | None = None) -> None:
     path = life.world.folder / "import.db"
     path.write_bytes(body)
-    assert not life.run("backup", "import", CLUSTER, str(path), "--taken-at", f"{life.world.now:%FT%TZ}").code
+    date = f"{taken_at or life.world.now:%FT%TZ}"
+    assert not life.run("backup", "import", CLUSTER, str(path), "--taken-at", date, *options).code
 
 
 def write(life: ClusterLife, namespace: str = "orders", count: int = 10) -> list[str]:
@@ -234,13 +236,12 @@ def test_the_end_of_a_log_that_a_restore_drops_outlasts_its_window(logged: Clust
 
 def test_an_import_that_is_wrongly_dated_before_a_restore_is_named_as_lost(life: ClusterLife) -> None:
     write(life)
-    date, path = f"{life.world.now:%FT%TZ}", life.world.folder / "import.db"
+    date = life.world.now
     life.wait(minutes=3)
     life.restore("latest", "--allow", "cluster_healthy")
     write(life)
     assert life.cluster.etcd
-    path.write_bytes(life.cluster.etcd.snapshot())
-    assert not life.run("backup", "import", CLUSTER, str(path), "--taken-at", date, "--force").code
+    import_snapshot(life, life.cluster.etcd.snapshot(), "--force", taken_at=date)
     life.wait(minutes=3)
     stop(life)
 
@@ -248,6 +249,19 @@ def test_an_import_that_is_wrongly_dated_before_a_restore_is_named_as_lost(life:
 
     assert lost
     assert "import" in {each.kind for each in lost.copies}
+
+
+def test_an_import_that_may_be_of_a_rewound_cluster_outdates_the_plan(life: ClusterLife) -> None:
+    assert life.cluster.etcd
+    behind = life.cluster.etcd.snapshot()
+    write(life)
+    life.back_up()
+    stop(life)
+    run = life.request("latest")
+    life.wait(minutes=3)
+    import_snapshot(life, behind, "--force")
+
+    assert "plan_outdated" in str(life.approve(run).error)
 
 
 def test_a_backup_of_a_lagging_survivor_does_not_outdate_the_plan(logged: ClusterLife) -> None:

@@ -7,7 +7,7 @@ from holdfast.models.cluster import ClusterSpec
 from holdfast.models.data_copy import Remainder
 from holdfast.models.restore import ChangeRun, RestorePlan
 from holdfast.models.restore_source import NodeCopy, OwnHistory, SourceSearch
-from holdfast.planning.restores.copy_choice import choose_copy
+from holdfast.planning.restores.copy_choice import choose_copy, doubted_if_behind
 from holdfast.planning.restores.copy_list import refined, searched_copies
 from holdfast.planning.restores.source_choice import history_problem, newest_copy, with_copied_files
 from holdfast.planning.waiting import wait_in_restore
@@ -55,9 +55,7 @@ def with_saved_copies(services: Services, run: ChangeRun, plan: RestorePlan, sea
     """Save what was read of the stopped members after the plan was made, and correct the plan's remainder."""
     if plan.lost:
         has_read_logs = search.salvage is not None or search.has_unread_logs
-        read = [*searched_copies(search)]
-        if all(each.revision < plan.revision for each in read):  # the nodes may have been wiped or rewound
-            read = [each.model_copy(update={"objection": "doubted"}) for each in read]
+        read = doubted_if_behind([*searched_copies(search)], plan.revision)
         copies = refined(plan.lost.copies, read, has_read_logs=has_read_logs)
         lost = choose_copy(copies, plan.lost.source)
         unsaved = {each.backup_id for each in search.copies} - seal_lost(services, run, search, lost)

@@ -6,7 +6,7 @@ A revision orders only one line of writes, and a restore or a rewind can lower i
 backup that showed the whole cluster's state (`since`), and then its revision.
 """
 
-from collections.abc import Iterable
+from collections.abc import Iterable, Sequence
 
 from holdfast.models.base import is_merged
 from holdfast.models.data_copy import CopyKind, DataCopy, Remainder
@@ -15,11 +15,13 @@ from holdfast.models.data_copy import CopyKind, DataCopy, Remainder
 _PREFERENCE: dict[CopyKind, int] = {"log": 0, "import": 1, "backup": 1, "file": 2, "member": 3, "wal": 4}
 
 
-def choose_copy(copies: Iterable[DataCopy], named: DataCopy | None = None) -> Remainder:
+def choose_copy(copies: Iterable[DataCopy], named: DataCopy | None = None, *, at_gate: bool = False) -> Remainder:
     """Return the source, and every copy that is or may be ahead of it. `named` only fixes the source.
 
     The nodes' data comes first, because a member that is behind what is stored has an objection. So only an import can
     be ahead without one; it may be from anywhere, and displaces no member. Of equal copies, the first is chosen.
+
+    The gate inspects members that lag or restarted empty, so `at_gate` their backups count only by their position.
     """
     listed = list(copies)
     present = max((each.since or "" for each in (*listed, named) if each), default="")
@@ -27,7 +29,15 @@ def choose_copy(copies: Iterable[DataCopy], named: DataCopy | None = None) -> Re
     source = _placed(named, present) if named else next(filter(_is_eligible, ordered), None)
     has_everything = any(each.is_complete and not each.objection for each in (*ordered, source) if each)
     rivals = (each for each in ordered if each.objection != "undone" and not (has_everything and _is_unseen(each)))
-    return Remainder(source=source, copies=tuple(each for each in rivals if not source or _may_be_ahead(each, source)))
+    lost = (each for each in rivals if not source or _may_be_ahead(each, source, at_gate=at_gate))
+    return Remainder(source=source, copies=tuple(lost))
+
+
+def doubted_if_behind(on_nodes: Sequence[DataCopy], revision: int) -> list[DataCopy]:
+    """If no node's data reaches a source's `revision`, the cluster may have been wiped or rewound since."""
+    if any(each.revision >= revision for each in on_nodes):
+        return list(on_nodes)
+    return [each.model_copy(update={"objection": "doubted"}) for each in on_nodes]
 
 
 def beyond_running_cluster(lost: Remainder) -> tuple[DataCopy, ...]:
@@ -61,14 +71,15 @@ def _is_unseen(copy: DataCopy) -> bool:
     return copy.is_on_node and not (copy.revision or copy.is_complete)
 
 
-def _may_be_ahead(copy: DataCopy, source: DataCopy) -> bool:
+def _may_be_ahead(copy: DataCopy, source: DataCopy, *, at_gate: bool = False) -> bool:
     if copy == source or (copy.backup and copy.backup == source.backup):
         return False
     if copy.is_diverged or (copy.is_on_node and source.is_on_node and copy.history != source.history):
         return True
     if (copy.since or "") < (source.since or ""):  # the cluster ran on from it, or without it
         return False
-    if not source.is_on_node and copy.revision < source.revision and _is_later_and_doubted(copy, source):
+    is_behind = not source.is_on_node and copy.revision < source.revision
+    if is_behind and _is_later_and_doubted(copy, source) and not (at_gate and copy.kind == "backup"):
         return True  # it may have been wiped or rewound, and have had writes since
     is_other_cluster = bool(copy.identity and source.identity) and copy.identity != source.identity
     if is_other_cluster or not copy.revision or (copy.objection == "emptied" and source.objection != "emptied"):

@@ -87,8 +87,6 @@ def unplanned_losses(plan: RestorePlan, copies: Iterable[DataCopy]) -> list[Data
     """Return the copies by which the remainder has grown since the plan was made, newest first."""
     source, admitted = planned_source(plan), plan.lost.copies if plan.lost else ()
     made_at = plan.made_at.replace(microsecond=0)  # ids count seconds
-    # A doubted backup that is later, but behind, is of members that lag or restarted empty. The gate inspects those.
-    source = source.model_copy(update={"stored_at": None})
 
     def is_new(copy: DataCopy) -> bool:
         if copy.stored_at and copy.stored_at < made_at:
@@ -99,4 +97,4 @@ def unplanned_losses(plan: RestorePlan, copies: Iterable[DataCopy]) -> list[Data
 
     # Even if the catalogue has lost the backups that place it, a new copy does not precede the source.
     placed = (each.model_copy(update={"since": max(each.since or "", source.since or "")}) for each in copies)
-    return list(_abridged(choose_copy(filter(is_new, placed), source)).copies)
+    return list(_abridged(choose_copy(filter(is_new, placed), source, at_gate=True)).copies)
