@@ -28,6 +28,7 @@ from holdfast.etcd.wal.log import read_log
 from holdfast.etcd.wal.salvage import Base, salvage
 from holdfast.local.etcd_binaries import etcd_binary
 from holdfast.models.salvage import RestoredCluster, SalvageReport
+from holdfast.planning.text.salvage import salvage_loss
 
 pytestmark = pytest.mark.timeout(600)
 TOOLS = Path(__file__).parents[2] / ".tools"
@@ -127,10 +128,12 @@ def test_the_replay_continues_past_requests_about_users_and_roles(tmp_path: Path
         "user/grant": {"user": "a", "role": "r"},
         "user/list": {},
         "role/delete": {"role": "r"},
+        "disable": {},
     }
     with running([member]):
         assert member.call("kv/put", {"key": encoded("first")})
         backup = member.save(tmp_path / "backup.db")
+        assert not member.call("auth/enable")  # there is no user named root
         for path, body in requests.items():
             assert member.call(f"auth/{path}", body)
             assert member.call("kv/put", {"key": encoded(path)})
@@ -139,6 +142,34 @@ def test_the_replay_continues_past_requests_about_users_and_roles(tmp_path: Path
     report = salvaged(tmp_path / "out.db", [member.data / "member/wal"], backup)
 
     assert (report.gap, restored_state(programs, tmp_path / "out.db")) == ("", truth)
+    assert report.skipped_user_changes == 4
+    assert "users and roles" in salvage_loss(report)
+
+
+def test_no_salvage_repeats_a_deletion_that_etcd_denied(tmp_path: Path) -> None:
+    programs = programs_of("newest")
+    member = Member(programs, tmp_path / "n1")
+    with running([member]):
+        assert member.call("kv/put", {"key": encoded("first"), "value": encoded("x" * 2000)})
+        backup = member.save(tmp_path / "backup.db")
+        assert member.call("auth/user/add", {"name": "root", "password": "root"})
+        assert member.call("auth/user/grant", {"user": "root", "role": "root"})
+        assert member.call("auth/enable")
+        assert not member.call("kv/deleterange", {"key": encoded("a"), "range_end": encoded("z")})
+        etcdctl = [programs / "etcdctl", f"--endpoints=127.0.0.1:{member.port}", "--user=root:root"]
+        subprocess.run([*etcdctl, "auth", "disable"], check=True, capture_output=True, timeout=60)
+        assert member.call("kv/put", {"key": encoded("second")})
+        truth = member.state()
+    with (member.data / "member/snap/db").open("r+b") as database:
+        database.write(bytes(8192))
+
+    exact = salvaged(tmp_path / "exact.db", [member.data], backup)
+    with salvage_folders([member.data], backup, best_effort=True) as rescued:
+        write_database(tmp_path / "rescued.db", rescued.pages)
+
+    assert (exact.revision, "authenticating" in exact.gap) == (2, True)
+    assert "may have denied" in rescued.report.gap
+    assert restored_state(programs, tmp_path / "rescued.db") == truth
 
 
 @pytest.mark.parametrize("then", ["goes on", "restarts", "restarts and is read"])

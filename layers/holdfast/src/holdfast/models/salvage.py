@@ -47,6 +47,7 @@ class SalvageReport(StoredModel):
     certain_revision: int = Field(default=0, exclude_if=not_)  # if `gap` concerns writes before `revision` too
     seen_revision: int = Field(default=0, exclude_if=not_)  # if a file shows a later one than `revision`
     unchecked_keys: int = Field(default=0, exclude_if=not_)  # no checksum, log or other member confirms their values
+    skipped_user_changes: int = Field(default=0, exclude_if=not_)  # requests to change etcd's own users or roles
     is_inexact: bool = Field(default=False, exclude_if=not_)  # the cluster may never have had this state
     is_base_rebuilt: bool = Field(default=False, exclude_if=not_)  # it may be the result of an inexact salvage
     lost_revisions: tuple[tuple[int, int], ...] = Field(default=(), exclude_if=not_)  # from first to last

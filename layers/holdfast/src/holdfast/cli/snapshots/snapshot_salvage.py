@@ -64,7 +64,9 @@ def salvage(
     with salvage_folders(folders, base, best_effort=best_effort, on_progress=_progress_printer()) as salvaged:
         write_database(out, salvaged.pages)
     result = {"file": str(out), "salvage": salvaged.report}
-    print_result(result, lambda: _report(out, salvaged.report), as_json=session_of(context).as_json)
+    print_result(
+        result, lambda: _report(out, salvaged.report, best_effort=best_effort), as_json=session_of(context).as_json
+    )
 
 
 def _salvage_point(paths: list[Path], base: Path | None, out: Path, target: "RecoveryTarget", *, as_json: bool) -> None:
@@ -109,14 +111,14 @@ def _progress_printer() -> Callable[[str, float], None]:
     return show
 
 
-def _report(out: Path, report: "SalvageReport") -> "Iterator[RenderableType]":
+def _report(out: Path, report: "SalvageReport", *, best_effort: bool = False) -> "Iterator[RenderableType]":
     from holdfast.planning.restores.restore_plan import MIN_REVISION_BUMP
     from holdfast.planning.text.salvage import salvage_doubts, salvage_loss, salvage_source
 
     yield f"wrote {out}, at revision {report.revision}"
     lines = [("source", salvage_source(report)), ("lost", salvage_loss(report)), *salvage_doubts(report)]
     yield key_value_table([*lines, *(("not used", each) for each in report.unused)])
-    if report.gap and report.damaged and not report.is_inexact:
+    if report.gap and report.damaged and not best_effort:
         yield "The damaged databases may have newer writes. To rescue them too, use --best-effort."
     bump = MIN_REVISION_BUMP + max(report.seen_revision - report.revision, 0)
     yield "To restore it:"

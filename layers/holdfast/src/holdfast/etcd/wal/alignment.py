@@ -229,6 +229,7 @@ def prepare(store: Store, run: Run, meeting: Meeting) -> None:
     """
     if is_merged(store.head):
         _recall_leases(store, run, meeting.last)
+        store.may_have_root = True  # it has the users of its own base
         return
     # etcd 3.5.0 to 3.5.2 could store an index before applying its entry.
     for index in range(meeting.last, meeting.newest, -1):

@@ -1,4 +1,4 @@
-"""The requests in the entries of a log, as far as they bear on keys, leases, alarms, members and the version.
+"""The requests in the entries of a log, as far as they bear on keys, leases, alarms, members, users and the version.
 
 (Source: etcd `api/etcdserverpb/raft_internal.proto` and `rpc.proto`.)
 """
@@ -19,7 +19,9 @@ _HEADER_FIELDS = (1, 100)
 _WITHOUT_EFFECT = (3, 11, 1013, 1301, 1302)
 # A login, and the requests about users and roles. They change no key, and matter only while authentication is enabled.
 _USERS_AND_ROLES = (1012, *range(1100, 1108), *range(1200, 1205))
-_AUTHENTICATION = (1000, 1011)  # enable and disable it
+_USER_QUERIES = (1012, 1102, 1106, 1107, 1202)
+_ADD_USER = 1100
+_AUTHENTICATION = {1000: True, 1011: False}  # whether it is to be enabled
 _REMOVE_NODE, _UPDATE_NODE = 1, 2
 
 
@@ -103,8 +105,20 @@ class ClusterVersion(NamedTuple):
     version: bytes
 
 
+class UserChange(NamedTuple):
+    """A request to change etcd's own users or roles."""
+
+    adds_root: bool
+
+
+class Authentication(NamedTuple):
+    is_enabled: bool
+
+
 type Operation = Put | Delete | Read | Transaction
-type Request = Transaction | Grant | Revoke | Alarm | Compact | MemberChange | ClusterVersion | None
+type Request = (
+    Transaction | Grant | Revoke | Alarm | Compact | MemberChange | ClusterVersion | UserChange | Authentication | None
+)
 
 
 class Message:
@@ -173,13 +187,13 @@ def _request(kind: int, data: bytes) -> Request:
         return Alarm(alarm.number(2), alarm.number(3), alarm.number(1) == 1) if is_change else None
     if kind == 1300:
         return ClusterVersion(Message(data).bytes(1))
-    if kind in _WITHOUT_EFFECT or kind in _USERS_AND_ROLES:
+    if kind in _WITHOUT_EFFECT or kind in _USER_QUERIES:
         return None
-    raise UnknownRequestError(
-        "a request to start or stop authenticating etcd's own users"
-        if kind in _AUTHENTICATION
-        else f"a request of type {kind}"
-    )
+    if kind in _USERS_AND_ROLES:
+        return UserChange(adds_root=kind == _ADD_USER and Message(data).bytes(1) == b"root")
+    if kind in _AUTHENTICATION:
+        return Authentication(_AUTHENTICATION[kind])
+    raise UnknownRequestError(f"a request of type {kind}")
 
 
 def _put(data: bytes) -> Put:

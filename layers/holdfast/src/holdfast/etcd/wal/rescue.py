@@ -22,6 +22,7 @@ from holdfast.etcd.format.writer import DatabasePages, Record
 from holdfast.etcd.wal.audit import BLANK_PAGE
 from holdfast.etcd.wal.inference import KeyState, infer_steps
 from holdfast.etcd.wal.requests import Message, UnknownRequestError
+from holdfast.etcd.wal.store import has_authentication
 from holdfast.etcd.wal.writes import Write, Writes, digest_of
 from holdfast.models.salvage import KeyDoubt, KeyDoubtKind
 from holdfast.planning.text.salvage import object_name
@@ -33,9 +34,15 @@ _FIRST_SUB = 1 << 32
 
 
 class Rescue:
-    """`holes` are the revisions from before the log that no leaf spans."""
+    """`holes` are the revisions from before the log that no leaf spans.
 
-    def __init__(self, scan: Scan, writes: Writes, on_progress: OnProgress) -> None:
+    The log also has the requests that etcd's own authentication denied. If any `may_be_denied`, a request that deletes
+    many keys counts only through its surviving tombstones.
+    """
+
+    def __init__(self, scan: Scan, writes: Writes, on_progress: OnProgress, *, may_be_denied: bool = False) -> None:
+        if may_be_denied:
+            writes = writes.of_single_keys()
         self._writes = writes
         self._revoked = {lease for _, lease in writes.revocations if lease}
         self._doubts: dict[KeyDoubtKind, tuple[int, list[str]]] = {}
@@ -66,7 +73,7 @@ class Rescue:
         for key, attempts in writes.by_key.items():
             if not all(each.is_plain for each in attempts):
                 self._doubt("outdated", key)
-            elif key in self._rebuilt and self._states[key].digest is not None:
+            elif key in self._rebuilt and (may_be_denied or self._states[key].digest is not None):
                 self._doubt("rebuilt", key)
 
     @property
@@ -187,6 +194,12 @@ def _state_of(data: bytes) -> KeyState:
     record = Message(data)
     digest = digest_of(record.bytes(1), record.bytes(5))
     return KeyState(record.number(3), digest, record.number(2), record.number(4), record.number(6))
+
+
+def requires_login(databases: Sequence[PageSource]) -> bool:
+    """Return whether etcd's own authentication is enabled in the first of `databases` that still shows it."""
+    source = _with_small_buckets(databases)
+    return source is not None and has_authentication(BoltFile(source).small_buckets())
 
 
 def _with_small_buckets(databases: Sequence[PageSource]) -> PageSource | None:

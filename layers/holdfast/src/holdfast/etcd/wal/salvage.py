@@ -43,7 +43,7 @@ from holdfast.etcd.wal.log import MemberLog, Run
 from holdfast.etcd.wal.patchwork import Tree, write_patchwork
 from holdfast.etcd.wal.playback import Playback, play, recall_alarms
 from holdfast.etcd.wal.requests import UnknownRequestError
-from holdfast.etcd.wal.rescue import Rescue
+from holdfast.etcd.wal.rescue import Rescue, requires_login
 from holdfast.etcd.wal.store import Store
 from holdfast.etcd.wal.writes import Writes
 from holdfast.models.salvage import KeyDoubt, RestoredCluster, SalvageReport
@@ -56,6 +56,10 @@ ONE_HISTORY_HINT = (
     "that had long been down."
 )
 _EMPTY = "an empty database"
+_DENIED_WRITES = (
+    "etcd's own authentication may have denied writes that are in the log, so deletions of ranges and leases were not "
+    "repeated. After the restore, check etcd's users and whether authentication is enabled"
+)
 _MAX_RESTARTS_TRIED, _MAX_NAMED = 4, 10
 
 
@@ -115,7 +119,10 @@ class _Result(NamedTuple):
     @property
     def rank(self) -> Position:
         report = self.report
-        return replace(self.position, preference=(not self.is_disputed, not report.gap, not report.doubts))
+        return replace(
+            self.position,
+            preference=(not self.is_disputed, not report.gap, not report.doubts, not report.skipped_user_changes),
+        )
 
 
 @contextmanager
@@ -157,7 +164,7 @@ def salvage(
             _require_same_history(best, search.replays, logs)
         report = _final_report(best, candidates, problems, search.damaged | search.disputed) if best else None
         if best_effort and scan.leaves and (report is None or report.gap):
-            rescued = _rescue(scan, damaged, candidates, problems, on_progress)
+            rescued = _rescue(scan, damaged, candidates, problems, on_progress, exact=best)
             if report is None or rescued.report.revision > report.revision:
                 yield rescued
                 return
@@ -179,12 +186,24 @@ def _final_report(best: _Result, candidates: Candidates, problems: list[str], da
 
 
 def _rescue(
-    scan: Scan, databases: dict[str, PageSource], candidates: Candidates, problems: list[str], on_progress: OnProgress
+    scan: Scan,
+    databases: dict[str, PageSource],
+    candidates: Candidates,
+    problems: list[str],
+    on_progress: OnProgress,
+    *,
+    exact: _Result | None = None,
 ) -> Salvaged:
     first = next(iter(candidates.ranked), None)
     writes = first.writes if first else Writes(Run(1))
-    rescue = Rescue(scan, writes, on_progress)
+    sources = [*databases.values()]
+    if exact and requires_login([exact.store.base]):
+        sources.append(exact.store.base)
+    may_be_denied = writes.switches_authentication or requires_login(sources)
+    rescue = Rescue(scan, writes, on_progress, may_be_denied=may_be_denied)
     gaps = ["the state was pieced together from damaged files, and cannot be proved exact", writes.run.ending]
+    if may_be_denied:
+        gaps.append(_DENIED_WRITES)
     if rescue.log_revision < scan.revision:
         gaps.append(f"no log is known to reach revision {scan.revision}, so later writes may be missing")
     report = SalvageReport(
@@ -201,7 +220,7 @@ def _rescue(
         lost_revisions=tuple((each[0], each[-1]) for each in rescue.holes),
         doubts=rescue.doubts,
     )
-    return Salvaged(report, rescue.pages([*databases.values()]))
+    return Salvaged(report, rescue.pages(sources))
 
 
 def _require_same_history(best: _Result, replays: Iterable[SalvageReport], logs: Mapping[str, MemberLog]) -> None:
@@ -255,9 +274,10 @@ class _Search:
     def is_finished(self) -> bool:
         """Whether the first log has been replayed, so that no older base can get further."""
         best = self.best
-        return bool(
-            best and best.candidate and not (best.candidate.outranked or best.is_disputed or best.report.doubts)
-        )
+        if best is None or best.candidate is None:
+            return False
+        report = best.report
+        return not (best.candidate.outranked or best.is_disputed or report.doubts or report.skipped_user_changes)
 
     def try_bases(self) -> None:
         for base in self._bases:
@@ -447,6 +467,7 @@ class _Search:
             last_index=played.last,
             gap="; ".join(filter(None, (doubt, gap))),
             certain_revision=certain,
+            skipped_user_changes=store.skipped_user_changes,
             committed_revision=played.committed_revision if played.committed_revision < store.revision else 0,
         )
         if is_merged(store.head) and not base.is_own and meeting.last > run.committed:  # an earlier replay's result

@@ -10,7 +10,7 @@ import struct
 from array import array
 from bisect import bisect_left, insort
 from collections import defaultdict
-from collections.abc import Iterator
+from collections.abc import Iterator, Mapping
 from typing import BinaryIO, NamedTuple
 
 from holdfast.etcd.format.bolt import BoltFile
@@ -24,6 +24,7 @@ from holdfast.etcd.format.writer import DatabasePages
 from holdfast.etcd.wal import requests
 from holdfast.etcd.wal.requests import (
     Alarm,
+    Authentication,
     ClusterVersion,
     Compact,
     Comparison,
@@ -38,6 +39,7 @@ from holdfast.etcd.wal.requests import (
     Span,
     Transaction,
     UnknownRequestError,
+    UserChange,
 )
 
 _MAX_TTL_S = 9_000_000_000
@@ -57,6 +59,10 @@ class _Stored(NamedTuple):
     lease: int = 0
 
 
+def has_authentication(small_buckets: Mapping[bytes, Mapping[bytes, bytes]]) -> bool:
+    return small_buckets.get(b"auth", {}).get(b"authEnabled") == b"\1"
+
+
 class Store:
     """`spool` is an empty temporary file. Raises DamagedError if the base is damaged.
 
@@ -74,7 +80,9 @@ class Store:
         self.ended: set[int] | None = None
         self.members = set(small.get(b"members", ()))
         self._alarms = {(each.number(1), each.number(2)) for each in map(Message, small.get(b"alarm", ()))}
-        self._has_users = small.get(b"auth", {}).get(b"authEnabled") == b"\1"
+        self._has_users = has_authentication(small)
+        self.may_have_root = b"root" in small.get(b"authUsers", ())
+        self.skipped_user_changes = 0
         self._bumped_to = 0
         self._cluster: dict[bytes, bytes] = {}
         self._locations: dict[bytes, int] = {}
@@ -129,6 +137,16 @@ class Store:
                 (self.members.add if is_added else self.members.discard)(b"%x" % member_id)
             case ClusterVersion(version):
                 self._cluster[b"clusterVersion"] = version
+            case UserChange() | Authentication():
+                self._skip(request)
+
+    def _skip(self, request: UserChange | Authentication) -> None:
+        """etcd refuses to enable authentication without a user named root (`server/auth/store.go`)."""
+        if isinstance(request, UserChange):
+            self.skipped_user_changes += 1
+            self.may_have_root |= request.adds_root
+        elif self._has_users or (request.is_enabled and self.may_have_root):
+            raise UnknownRequestError("a request to start or stop authenticating etcd's own users")
 
     def grant(self, grant: Grant) -> None:
         if grant.lease and grant.ttl <= _MAX_TTL_S:

@@ -5,11 +5,23 @@ even without it.
 """
 
 from collections import defaultdict
-from typing import NamedTuple
+from copy import copy
+from typing import NamedTuple, Self
 
 from holdfast.etcd.wal import requests
 from holdfast.etcd.wal.log import Run
-from holdfast.etcd.wal.requests import Alarm, Delete, Grant, Put, Read, Revoke, Span, Transaction, UnknownRequestError
+from holdfast.etcd.wal.requests import (
+    Alarm,
+    Authentication,
+    Delete,
+    Grant,
+    Put,
+    Read,
+    Revoke,
+    Span,
+    Transaction,
+    UnknownRequestError,
+)
 
 # How kube-apiserver's protobuf envelope starts, and the two empty fields with which it ends.
 _ENVELOPE_START, _ENVELOPE_END = b"k8s\0", b"\x1a\0\x22\0"
@@ -48,12 +60,19 @@ class Writes:
         self.grants: dict[int, tuple[int, int]] = {}  # the entry and the TTL of each lease's last grant
         self.revocations: list[tuple[int, int]] = []
         self.alarms: list[tuple[int, Alarm]] = []
+        self.switches_authentication = False
         self._envelope_ends: set[bool] = set()
         for index in range(run.first, run.last + 1):
             try:
                 self._add(index, run.request(index))
             except UnknownRequestError:
                 self.is_plain = False
+
+    def of_single_keys(self) -> Self:
+        """Return a copy without the deletions of ranges and the revocations of leases."""
+        narrowed = copy(self)
+        narrowed.ranges, narrowed.revocations, narrowed.is_plain = [], [], False
+        return narrowed
 
     def is_torn(self, value: bytes) -> bool:
         """Return whether a value lacks the end that all Kubernetes objects in the log have."""
@@ -75,6 +94,8 @@ class Writes:
                 self.revocations.append((index, lease))
             case Alarm():
                 self.alarms.append((index, request))
+            case Authentication():
+                self.switches_authentication, self.is_plain = True, False
 
     def _add_transaction(self, index: int, request: Transaction) -> None:
         operations = [each for each in request.possible() if not isinstance(each, Read)]

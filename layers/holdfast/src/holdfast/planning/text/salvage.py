@@ -5,6 +5,7 @@ from collections.abc import Iterator
 from holdfast.models.salvage import KeyDoubtKind, SalvageReport
 from holdfast.models.text import sanitize
 from holdfast.objects.etcd_key import parse_etcd_key
+from holdfast.planning.text.figures import plural
 from holdfast.planning.text.name_lists import join_first
 
 _MAX_SHOWN = 10
@@ -37,6 +38,8 @@ def salvage_loss(report: SalvageReport) -> str:
         return f"any writes after revision {report.certain_revision or report.revision}: {report.gap}"
     if report.doubts:
         return "possibly parts of some values, which have a blank page; the replay reached the end of the log"
+    if report.skipped_user_changes and not report.is_base_rebuilt:
+        return "only changes to etcd's own users and roles: the write-ahead log was replayed to its end"
     if report.is_base_rebuilt:
         return "only what the base already lacks: the write-ahead log was replayed to its end"
     return "no acknowledged write that reached the disk: the write-ahead log was replayed to its end"
@@ -51,6 +54,9 @@ def salvage_doubts(report: SalvageReport) -> Iterator[tuple[str, str]]:
         label, reason = _DOUBTS[doubt.kind]
         more = f" and {doubt.count - _MAX_SHOWN} more" if doubt.count > _MAX_SHOWN else ""
         yield label, f"{', '.join(doubt.objects[:_MAX_SHOWN])}{more} ({reason})"
+    if report.skipped_user_changes:
+        requests = plural(report.skipped_user_changes, "request")
+        yield "skipped", f"{requests} to change etcd's own users or roles: the result has those of the base"
     if report.is_base_rebuilt:
         yield "unchecked", "the base, which Holdfast rebuilt: if that needed --best-effort, its report still applies"
     if report.unchecked_keys:
