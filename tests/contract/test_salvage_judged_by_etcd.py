@@ -123,9 +123,9 @@ def test_the_replay_continues_past_requests_about_users_and_roles(tmp_path: Path
     programs = programs_of("newest")
     member = Member(programs, tmp_path / "n1")
     requests: dict[str, dict[str, Any]] = {
-        "user/add": {"name": "a", "options": {"no_password": True}},
+        "user/add": {"name": "root", "options": {"no_password": True}},
         "role/add": {"name": "r"},
-        "user/grant": {"user": "a", "role": "r"},
+        "user/grant": {"user": "root", "role": "r"},
         "user/list": {},
         "role/delete": {"role": "r"},
         "disable": {},
@@ -133,9 +133,9 @@ def test_the_replay_continues_past_requests_about_users_and_roles(tmp_path: Path
     with running([member]):
         assert member.call("kv/put", {"key": encoded("first")})
         backup = member.save(tmp_path / "backup.db")
-        assert not member.call("auth/enable")  # there is no user named root
         for path, body in requests.items():
             assert member.call(f"auth/{path}", body)
+            assert not member.call("auth/enable")  # root lacks the role root
             assert member.call("kv/put", {"key": encoded(path)})
         truth = member.state()
 
@@ -156,7 +156,8 @@ def test_no_salvage_repeats_a_deletion_that_etcd_denied(tmp_path: Path) -> None:
         assert member.call("auth/user/grant", {"user": "root", "role": "root"})
         assert member.call("auth/enable")
         assert not member.call("kv/deleterange", {"key": encoded("a"), "range_end": encoded("z")})
-        etcdctl = [programs / "etcdctl", f"--endpoints=127.0.0.1:{member.port}", "--user=root:root"]
+        assert not member.call("kv/deleterange", {"key": encoded("first")})
+        etcdctl = [str(programs / "etcdctl"), f"--endpoints=127.0.0.1:{member.port}", "--user=root:root"]
         subprocess.run([*etcdctl, "auth", "disable"], check=True, capture_output=True, timeout=60)
         assert member.call("kv/put", {"key": encoded("second")})
         truth = member.state()

@@ -231,7 +231,6 @@ def test_the_highest_term_wins_over_the_longest_log() -> None:
 @pytest.mark.parametrize(
     ("request_", "reason"),
     [
-        (message(f1000=b""), "etcd's own users"),
         (message(f12=b""), "type 12"),
         (message(f4=message(f1=b"k", f9=1)), "unknown field 9"),
         (message(f10=message(f1=1, f2=1, f3=2)), "corrupt data"),
@@ -284,6 +283,15 @@ def test_asking_for_the_status_of_authentication_does_not_end_the_replay() -> No
     log = written("a")
     log.append(message(f1013=b""), *puts("b"))
     assert replay(log.files()).names == ["a", "b"]
+
+
+def test_a_merged_base_learns_from_the_log_that_writes_may_have_been_denied() -> None:
+    base = replay(written("a").files()).snapshot
+    log = WalWriter()
+    log.append(message(f1104=message(f1=b"root", f2=b"root")), message(f1000=b""), *puts("a"), delete_request(b"a"))
+    result = replay(log.files(), base=base)
+    assert result.names == ["a"]
+    assert "authentication is enabled" in result.report.gap
 
 
 def test_a_file_without_unused_space_is_whole_only_if_etcd_has_repaired_it() -> None:

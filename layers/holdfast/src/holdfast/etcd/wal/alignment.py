@@ -16,6 +16,7 @@ from holdfast.etcd.format.source import PageSource
 from holdfast.etcd.wal.log import MemberLog, Run
 from holdfast.etcd.wal.requests import (
     Alarm,
+    Authentication,
     Delete,
     Grant,
     Message,
@@ -229,7 +230,8 @@ def prepare(store: Store, run: Run, meeting: Meeting) -> None:
     """
     if is_merged(store.head):
         _recall_leases(store, run, meeting.last)
-        store.may_have_root = True  # it has the users of its own base
+        switches = (each for each in small_requests(run, meeting.last) if isinstance(each, Authentication))
+        store.doubt_users(may_be_enabled=any(each.is_enabled for each in switches))
         return
     # etcd 3.5.0 to 3.5.2 could store an index before applying its entry.
     for index in range(meeting.last, meeting.newest, -1):
@@ -246,7 +248,7 @@ def _is_missing(store: Store, request: Transaction) -> bool:
 
 
 def small_requests(run: Run, last: int) -> Iterator[Request]:
-    """Yield the requests up to entry `last` that can be about a lease or an alarm, without parsing the others."""
+    """Yield the requests up to entry `last` that can be about a lease, an alarm or authentication; parse no others."""
     for index in range(run.first, last + 1):
         if len(run.record(index)) <= _MAX_LEASE_RECORD_BYTES:
             yield _request(run, index)

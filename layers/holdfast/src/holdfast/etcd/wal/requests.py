@@ -20,7 +20,7 @@ _WITHOUT_EFFECT = (3, 11, 1013, 1301, 1302)
 # A login, and the requests about users and roles. They change no key, and matter only while authentication is enabled.
 _USERS_AND_ROLES = (1012, *range(1100, 1108), *range(1200, 1205))
 _USER_QUERIES = (1012, 1102, 1106, 1107, 1202)
-_ADD_USER = 1100
+_GRANT_ROLE = 1104
 _AUTHENTICATION = {1000: True, 1011: False}  # whether it is to be enabled
 _REMOVE_NODE, _UPDATE_NODE = 1, 2
 
@@ -106,9 +106,9 @@ class ClusterVersion(NamedTuple):
 
 
 class UserChange(NamedTuple):
-    """A request to change etcd's own users or roles."""
+    """A request to change etcd's own users or roles. It `grants_root` if it gives that role to the user root."""
 
-    adds_root: bool
+    grants_root: bool
 
 
 class Authentication(NamedTuple):
@@ -187,10 +187,17 @@ def _request(kind: int, data: bytes) -> Request:
         return Alarm(alarm.number(2), alarm.number(3), alarm.number(1) == 1) if is_change else None
     if kind == 1300:
         return ClusterVersion(Message(data).bytes(1))
-    if kind in _WITHOUT_EFFECT or kind in _USER_QUERIES:
+    return None if kind in _WITHOUT_EFFECT else _access_request(kind, data)
+
+
+def _access_request(kind: int, data: bytes) -> Request:
+    if kind in _USER_QUERIES:
         return None
+    if kind == _GRANT_ROLE:
+        grant = Message(data)
+        return UserChange(grants_root=grant.bytes(1) == grant.bytes(2) == b"root")
     if kind in _USERS_AND_ROLES:
-        return UserChange(adds_root=kind == _ADD_USER and Message(data).bytes(1) == b"root")
+        return UserChange(grants_root=False)
     if kind in _AUTHENTICATION:
         return Authentication(_AUTHENTICATION[kind])
     raise UnknownRequestError(f"a request of type {kind}")

@@ -36,13 +36,13 @@ _FIRST_SUB = 1 << 32
 class Rescue:
     """`holes` are the revisions from before the log that no leaf spans.
 
-    The log also has the requests that etcd's own authentication denied. If any `may_be_denied`, a request that deletes
-    many keys counts only through its surviving tombstones.
+    The log also has the requests that etcd's own authentication denied. If any `may_be_denied`, an unconditional
+    deletion counts only through its surviving tombstones.
     """
 
     def __init__(self, scan: Scan, writes: Writes, on_progress: OnProgress, *, may_be_denied: bool = False) -> None:
         if may_be_denied:
-            writes = writes.of_single_keys()
+            writes = writes.with_doubted_deletions()
         self._writes = writes
         self._revoked = {lease for _, lease in writes.revocations if lease}
         self._doubts: dict[KeyDoubtKind, tuple[int, list[str]]] = {}

@@ -57,7 +57,7 @@ ONE_HISTORY_HINT = (
 )
 _EMPTY = "an empty database"
 _DENIED_WRITES = (
-    "etcd's own authentication may have denied writes that are in the log, so deletions of ranges and leases were not "
+    "etcd's own authentication may have denied writes that are in the log, so unconditional deletions were not "
     "repeated. After the restore, check etcd's users and whether authentication is enabled"
 )
 _MAX_RESTARTS_TRIED, _MAX_NAMED = 4, 10

@@ -81,7 +81,7 @@ class Store:
         self.members = set(small.get(b"members", ()))
         self._alarms = {(each.number(1), each.number(2)) for each in map(Message, small.get(b"alarm", ()))}
         self._has_users = has_authentication(small)
-        self.may_have_root = b"root" in small.get(b"authUsers", ())
+        self._may_have_root = b"root" in Message(small.get(b"authUsers", {}).get(b"root", b"")).repeated(3)  # its roles
         self.skipped_user_changes = 0
         self._bumped_to = 0
         self._cluster: dict[bytes, bytes] = {}
@@ -141,12 +141,17 @@ class Store:
                 self._skip(request)
 
     def _skip(self, request: UserChange | Authentication) -> None:
-        """etcd refuses to enable authentication without a user named root (`server/auth/store.go`)."""
+        """etcd refuses to enable authentication unless the user root has the role root (`server/auth/store.go`)."""
         if isinstance(request, UserChange):
             self.skipped_user_changes += 1
-            self.may_have_root |= request.adds_root
-        elif self._has_users or (request.is_enabled and self.may_have_root):
+            self._may_have_root |= request.grants_root
+        elif self._has_users or (request.is_enabled and self._may_have_root):
             raise UnknownRequestError("a request to start or stop authenticating etcd's own users")
+
+    def doubt_users(self, *, may_be_enabled: bool) -> None:
+        """Allow for a merged base, whose users and authentication are those of an older database."""
+        self._may_have_root = True
+        self._has_users |= may_be_enabled
 
     def grant(self, grant: Grant) -> None:
         if grant.lease and grant.ttl <= _MAX_TTL_S:

@@ -68,11 +68,16 @@ class Writes:
             except UnknownRequestError:
                 self.is_plain = False
 
-    def of_single_keys(self) -> Self:
-        """Return a copy without the deletions of ranges and the revocations of leases."""
-        narrowed = copy(self)
-        narrowed.ranges, narrowed.revocations, narrowed.is_plain = [], [], False
-        return narrowed
+    def with_doubted_deletions(self) -> Self:
+        """Return a copy from which no unconditional deletion is inferred, whether of a key, a range or a lease."""
+
+        def doubt(write: Write) -> Write:
+            return write._replace(is_plain=False) if write.digest is None and write.is_unconditional else write
+
+        doubted = copy(self)
+        doubted.ranges, doubted.revocations, doubted.is_plain = [], [], False
+        doubted.by_key = defaultdict(list, {key: [*map(doubt, writes)] for key, writes in self.by_key.items()})
+        return doubted
 
     def is_torn(self, value: bytes) -> bool:
         """Return whether a value lacks the end that all Kubernetes objects in the log have."""
