@@ -93,6 +93,14 @@ def test_an_approved_run_waiting_for_a_backup_is_stopped_and_rolled_back() -> No
     assert services.restore_executions.view(RUN).error == "run_aborted"
 
 
+def test_a_run_that_was_refused_before_it_had_a_plan_needs_no_rollback() -> None:
+    services = services_with()
+    begin(services)
+    services.bucket.remove([run_key(CLUSTER, RUN, "plan.json")])
+    end(services, code="lease_held", phase="Started")
+    assert (abort(services), list(services.restore_executions.payloads)) == (None, [RUN])
+
+
 def test_a_run_aborted_before_it_has_a_plan_needs_no_rollback() -> None:
     services = services_with()
     begin(services)

@@ -116,7 +116,7 @@ def abort_change(
     sleep: Callable[[float], None],
     unsigned_plan: bool = False,
 ) -> StartedRun | None:
-    """Stop a run and roll it back. Return None if it was still planning or awaiting approval.
+    """Stop a run and roll it back. Return None if it had no plan yet, or was awaiting approval.
 
     The run's record is marked first, so no step starts after that. If the run is past its point of no return, raises
     RefusedError `past_no_return` and does not stop the run. Raises `nothing_to_resume` if the run succeeded, and
@@ -139,6 +139,8 @@ def abort_change(
         return None
     refuse_past_no_return(services, record)
     if record.outcome is not None:
+        if find_plan(services, run_of(record), record) is None and not _has_journal(services, cluster_id, run):
+            return None
         _refuse_rolled_back(services, record)
     _mark_aborted(services, record)
     if record.outcome is None:
