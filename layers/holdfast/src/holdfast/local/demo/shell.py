@@ -69,9 +69,13 @@ def _install_etcd_tools(programs: Path, scene: KubeadmScene) -> None:
         f"--cacert={pki}/ca.crt",
         f"--cert={pki}/healthcheck-client.crt",
         f"--key={pki}/healthcheck-client.key",
-        f"--endpoints={','.join(scene.endpoints)}",
     )
-    _write_script(programs / "etcdctl", f'exec {shlex.join(command)} "$@"\n')
+    script = (
+        f"endpoints={shlex.quote(','.join(scene.endpoints))}\n"
+        '[ "$1" != snapshot ] || endpoints=${endpoints%%,*} # a snapshot is of one member\n'
+        f'exec {shlex.join(command)} --endpoints="$endpoints" "$@"\n'
+    )
+    _write_script(programs / "etcdctl", script)
 
 
 def _write_script(path: Path, body: str) -> None:
