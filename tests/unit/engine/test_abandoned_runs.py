@@ -78,8 +78,9 @@ def test_a_restore_awaiting_approval_is_found_behind_a_later_successful_one() ->
     wait_for_approval(services)
     later = services.runs.get(CLUSTER, RUN).started_at + timedelta(hours=1)
     services.runs.close(succeeded("another", job="restore", started_at=later))
-    with pytest.raises(RefusedError, match=rf"cluster_at_work.*{RUN}.*approval"):
+    with pytest.raises(RefusedError, match=rf"cluster_at_work.*{RUN}.*approval, but a later run") as refused:
         remove_cluster(services, CLUSTER)
+    assert refused.value.hint == f"Cancel it: holdfast restore abort {RUN}"
 
 
 def test_a_concurrent_change_of_the_registration_is_refused() -> None:

@@ -22,7 +22,7 @@ def test_the_error_names_the_running_run_and_the_command_to_follow_it(*, on_reco
         take_lease(services, "prod-1", "another", timedelta(hours=2))
     holder = "a backup of prod-1" if on_record else "another run of prod-1"
     assert refused.value.message == f"{holder} is in progress: {FIRST}"
-    assert refused.value.hint == f"To follow it: holdfast run watch {FIRST}"
+    assert refused.value.hint == f"Try again when it has ended. To follow it: holdfast run watch {FIRST}"
     assert refused.value.owner == FIRST
 
 

@@ -43,7 +43,7 @@ def _busy_error(services: Services, cluster_id: str, error: LeaseHeldError) -> L
     return LeaseHeldError(
         error.code,
         f"{holder} of {cluster_id} is in progress: {error.owner}",
-        hint=f"To follow it: holdfast run watch {error.owner}",
+        hint=f"Try again when it has ended. To follow it: holdfast run watch {error.owner}",
         owner=error.owner,
         expires_at=error.expires_at,
     )

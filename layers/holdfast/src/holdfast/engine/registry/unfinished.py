@@ -84,13 +84,13 @@ def find_unfinished(services: Services, records: Iterable[RunRecord], *, abandon
     A failed run is ignored if `abandon` names that run or a later one, or if a later restore or member replacement
     succeeded.
     """
-    ignore_failures = False
+    ignore_failures = is_superseded = False
     for record in records:
         if record.job == "backup":
             continue
-        supersedes_earlier = record.status == "succeeded" and record.job not in ("approve-csrs", "restore-objects")
-        ignore_failures = ignore_failures or supersedes_earlier or record.run_id == abandon
-        if status := _running_status(services, record):
+        is_superseded |= record.status == "succeeded" and record.job not in ("approve-csrs", "restore-objects")
+        ignore_failures = ignore_failures or is_superseded or record.run_id == abandon
+        if status := _running_status(services, record, is_superseded=is_superseded):
             return UnfinishedRun(record, True, *status)
         # A failed object restore leaves a working cluster, and a new run can replace it.
         if not ignore_failures and record.job != "restore-objects" and (status := _halfway_status(services, record)):
@@ -98,7 +98,7 @@ def find_unfinished(services: Services, records: Iterable[RunRecord], *, abandon
     return None
 
 
-def _running_status(services: Services, record: RunRecord) -> tuple[str, str] | None:
+def _running_status(services: Services, record: RunRecord, *, is_superseded: bool = False) -> tuple[str, str] | None:
     """Return the status and a hint for a running change, or None if its execution has ended."""
     # The restore engine is imported only for clusters that have had a restore: `holdfast status` must start quickly.
     from holdfast.engine.restore.run_state import owning_execution
@@ -109,6 +109,8 @@ def _running_status(services: Services, record: RunRecord) -> tuple[str, str] | 
     if view is None or view.status != "RUNNING":
         return None
     run = record.run_id
+    if record.question is not None and is_superseded:
+        return "is waiting for approval, but a later run has succeeded", f"Cancel it: holdfast restore abort {run}"
     if record.question is not None:
         return (
             "is waiting for approval",

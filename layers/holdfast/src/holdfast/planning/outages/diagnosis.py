@@ -682,7 +682,7 @@ def _restore_command(facts: OutageFacts, *allow: str, new_hosts: bool = False) -
 
 def _replace_command(facts: OutageFacts, node: InspectedNode) -> CureCommand:
     own = (node.name,)
-    place = "a folder on that node, which the run's outcome names" if node.facts and node.facts.data_exists else ""
+    place = "a folder on that node, with the run's id in its name" if node.facts and node.facts.data_exists else ""
     return CureCommand(
         line=f"holdfast member replace {facts.spec.id} {node.name} --wait",
         replaces=node.name,
