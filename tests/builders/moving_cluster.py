@@ -61,6 +61,17 @@ class MovingCluster:
         self.site.join(node, self.endpoint)
         return node
 
+    def wait_for_members(self) -> None:
+        """A Deployment needs only a quorum, but `kubeadm join` needs every member."""
+
+        def all_answer() -> bool:
+            try:
+                return all(each["health"] for each in self.lab.etcdctl("endpoint", "health", "--cluster"))
+            except HoldfastError:
+                return False
+
+        wait_for(all_answer, "every etcd member", _TIMEOUT_S)
+
     @property
     def lab(self) -> KubernetesCluster:
         return KubernetesCluster(self.nodes, self.site.api_port)

@@ -54,6 +54,7 @@ def test_three_lost_machines_are_replaced_through_the_stack_and_systems_manager(
         for node in cluster.nodes:
             node.reboot()
         cluster.deploy("rebooted")
+        cluster.wait_for_members()
         cluster.join("m7")
         assert {each["name"] for each in cluster.lab.etcdctl("member", "list")["members"]} == {"m4", "m5", "m6", "m7"}
 
