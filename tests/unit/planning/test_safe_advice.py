@@ -77,6 +77,15 @@ def test_one_member_with_a_leader_proves_the_quorum() -> None:
     assert "no login for n1" in verdict.summary
 
 
+@pytest.mark.parametrize(("own_ports", "is_certain"), [("refused", True), ("blocked", False)])
+def test_a_node_whose_connections_fail_cannot_show_that_the_quorum_is_lost(own_ports: str, is_certain: bool) -> None:
+    probe = healthy().observed.facts["n1"].health
+    assert probe
+    seen = only("n1", ports=dict.fromkeys(probe.ports, own_ports), peers=(peer("n2", "blocked"),), programs={})
+    verdict = diagnose(replace(seen, etcd=None, etcds=(), nodes={}))
+    assert ("no quorum" in verdict.summary) == is_certain, verdict.summary
+
+
 @pytest.mark.parametrize("name", ["n1", "other"])
 @pytest.mark.parametrize(("port", "is_restored"), [("blocked", True), ("open", False)])
 def test_blank_machines_are_restored_unless_the_old_ones_may_run(name: str, port: str, is_restored: bool) -> None:

@@ -26,7 +26,13 @@ from holdfast.planning.outages.proof import combined_proof, unproved
 from holdfast.planning.outages.repairs import Nodes, Repair, needs_repair, on_nodes
 from holdfast.planning.outages.restarts import start_stopped
 from holdfast.planning.outages.safety import kept_nodes, safe_cure
-from holdfast.planning.outages.unseen import beyond_reach, may_hide_quorum, may_work_unseen, without_host
+from holdfast.planning.outages.unseen import (
+    beyond_reach,
+    is_view_blocked,
+    may_hide_quorum,
+    may_work_unseen,
+    without_host,
+)
 from holdfast.planning.restores.advised_restore import advised_restore
 from holdfast.planning.restores.membership import UnseenMember
 from holdfast.planning.restores.observed_cluster import ObservedCluster
@@ -704,7 +710,7 @@ def _impact(facts: OutageFacts) -> str:
     states = {node.health.api_server.state for node in facts.nodes}
     reached = [node.health for node in facts.nodes if node.health.reachable.state == "ok"]
     is_hidden = are_unreachable_members_running(facts.observed) or may_hide_quorum(facts.nodes)
-    is_hidden = is_hidden or any(each.etcd.state == "unknown" for each in reached)
+    is_hidden = is_hidden or is_view_blocked(facts.nodes) or any(each.etcd.state == "unknown" for each in reached)
     # If etcd's authentication was turned on, all members run and reject the queries, but they still have a quorum.
     are_all_silent = bool(facts.nodes) and all(node.is_etcd_silent and node.is_running(ETCD) for node in facts.nodes)
     if not (facts.voters.has_quorum or is_hidden or are_all_silent):

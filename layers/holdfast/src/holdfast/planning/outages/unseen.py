@@ -41,6 +41,14 @@ def may_work_unseen(node: InspectedNode, nodes: Nodes) -> bool:
     return not node.is_reachable and any(each.may_work for each in beyond_reach(nodes) if each not in matched)
 
 
+def is_view_blocked(nodes: Nodes) -> bool:
+    """Return whether some members could be probed only from nodes whose own connections fail."""
+    reached = [node for node in nodes if node.is_reachable]
+    has_others = len(reached) < len(nodes) or bool(beyond_reach(nodes))
+    blocked = [node for node in reached if any(each.cause == "port_blocked" for each in node.health.faults)]
+    return has_others and 0 < len(blocked) == len(reached)
+
+
 def may_hide_quorum(nodes: Nodes) -> bool:
     """Return whether members that a restore would not stop may be accepting writes."""
     if not nodes:
