@@ -120,6 +120,8 @@ class _Account:
         client_on(self._operator.info, "stepfunctions").start_execution(stateMachineArn=machine, input=request)
         self._operator.wait_until_idle()
         outcomes = [each.outcome for each in self._runs.list(CLUSTER, 50) if each.outcome]
+        # The schedule and the log start backups too. Of two that coincide, one is refused.
+        outcomes = [each for each in outcomes if not (each.error and each.error.code == "lease_held")]
         assert [each.error for each in outcomes if each.error] == []
         assert outcomes[0].warnings == ()
         return str(outcomes[0].backup_id)
