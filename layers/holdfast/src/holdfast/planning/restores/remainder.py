@@ -21,7 +21,7 @@ def remainder_of(
     stored: Sequence[DataCopy], observed: ObservedCluster, backup: ChosenBackup | None, source: RestoreSource | None
 ) -> Remainder | None:
     """Return what a plan loses, or None if only a run or a vendor's script finds out how far its source goes."""
-    read = source.copies if source else ()
+    read = _with_identities(source.copies, stored) if source else []
     without_etcd = (
         {each.node for each in backup.surveys if not (each.etcd or backup.manifest.emergency)} if backup else set()
     )
@@ -40,6 +40,12 @@ def remainder_of(
     if named and source and source.is_own_data and source.saved:
         named = named.model_copy(update={"condition": "verified", "since": None})
     return _abridged(choose_copy(copies, named)) if named else None
+
+
+def _with_identities(read: Sequence[DataCopy], stored: Sequence[DataCopy]) -> list[DataCopy]:
+    """Only the verification of a node's rejected data shows whether it is another cluster's."""
+    identities = {each.backup: each.identity for each in stored if each.backup and each.objection == "emptied"}
+    return [each.model_copy(update={"identity": identities.get(each.backup or "", each.identity)}) for each in read]
 
 
 def _abridged(lost: Remainder) -> Remainder:
