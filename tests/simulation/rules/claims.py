@@ -42,7 +42,10 @@ def latest_is_the_newest_good_backup(world: World, model: ClusterModel) -> Viola
             yield "latest-is-missing", f"{model.id} has no latest, although {wanted[0].id} is good"
         return
     latest = model.backups[chosen.backup_id]
-    if wanted and latest.id < wanted[0].id and not latest.includes(wanted[0]) and not model.lost_catalogue:
+    # A misdated backup that has lost its place in the order no longer shows when a fall began.
+    displaced = (each for each in model.present() if each.is_unplaced)
+    is_unclear = model.lost_catalogue or any("shrunk" in model.possible_doubts(each, world.now) for each in displaced)
+    if wanted and latest.id < wanted[0].id and not latest.includes(wanted[0]) and not is_unclear:
         yield "latest-is-outdated", f"latest is {latest.id}, although {wanted[0].id} is good"
     if model.has_bundles and _unfit(world, model, latest):
         yield from _check_plan(world, model, has_choice=bool(wanted))
