@@ -238,7 +238,7 @@ class Comparison:
             if found := _attempt(str(present), partial(self._with_moment, restored, present), problems):
                 gaps = (*found.gaps, *(f"Passed over: {each}." for each in problems))
                 return replace(found, gaps=gaps, nodes=self.known_nodes(restored, present))
-        nothing = "no trusted backup is newer" if self._passed_over else "nothing newer can be read"
+        nothing = "no later backup can be trusted" if self._passed_over else "nothing newer can be read"
         reason = "; ".join(problems) or nothing
         alone = _attempt("the backup", partial(self._alone, restored), problems)
         basis = f"Not compared: {reason}."
