@@ -9,6 +9,7 @@ import threading
 from http.server import BaseHTTPRequestHandler, HTTPServer
 from pathlib import Path
 from typing import Any
+from urllib.parse import parse_qs
 
 import pytest
 
@@ -461,11 +462,13 @@ def test_host_etcdctl_runs_without_conflicting_environment_variables(node: Snaps
 
 
 def test_signed_urls_are_not_visible_in_any_process(dash: SnapshotNode, upload: PendingUpload) -> None:
-    """The curl stub searches the arguments of every process, and its own environment, for a signature."""
-    stub = """grep -la X-Amz-Signature /proc/[0-9]*/cmdline /proc/self/environ 2>/dev/null >>"${0%/*}/seen"
+    """The curl stub searches the arguments of every process, and its own environment, for this test's signatures."""
+    stub = """grep -laFf "${0%/*}/signatures" /proc/[0-9]*/cmdline /proc/self/environ 2>/dev/null >>"${0%/*}/seen"
 echo called >>"${0%/*}/calls"
 exec /usr/bin/curl "$@" """
     program = dash.program(upload, stubs={"curl": stub})
+    urls = (program.secrets["plan_url"], *upload.lines)
+    (dash.folder / "bin" / "signatures").write_text("\n".join(parse_qs(url)["X-Amz-Signature"][0] for url in urls))
     result = program.run()
     assert result.exit_code == 0, result
     assert (dash.folder / "bin" / "seen").read_text() == ""

@@ -4,6 +4,7 @@ import os
 import signal
 import subprocess
 import time
+import uuid
 from dataclasses import dataclass, replace
 from pathlib import Path
 
@@ -317,14 +318,17 @@ def test_each_non_ascii_or_control_byte_becomes_a_question_mark(node: Node) -> N
 
 
 def test_secrets_reach_the_script_and_nothing_else(node: Node, tmp_path: Path) -> None:
+    signature = uuid.uuid4().hex  # unique, because the search also sees the processes of other tests
+    (tmp_path / "signature").write_text(signature)
+    secret = f"https://bucket/part?X-Amz-Signature={signature}"
     script = """. ./secrets
 echo "${#url}"
-grep -la "X-Amz-Signature" /proc/[0-9]*/cmdline /proc/[0-9]*/environ 2>/dev/null >"$folder/seen"
+grep -laFf "$folder/signature" /proc/[0-9]*/cmdline /proc/[0-9]*/environ 2>/dev/null >"$folder/seen"
 exit 0"""
-    command = Command(script, {"folder": str(tmp_path)}, {"url": SecretStr(SECRET)})
-    assert node.finish("s", command).stdout == f"{len(SECRET)}\n"
+    command = Command(script, {"folder": str(tmp_path)}, {"url": SecretStr(secret)})
+    assert node.finish("s", command).stdout == f"{len(secret)}\n"
     assert (tmp_path / "seen").read_text() == ""
-    assert not [file for file in node.steps.rglob("*") if file.is_file() and SECRET in file.read_text()]
+    assert not [file for file in node.steps.rglob("*") if file.is_file() and secret in file.read_text()]
     assert {file.stat().st_mode & 0o077 for file in node.steps.rglob("*")} == {0}
 
 
