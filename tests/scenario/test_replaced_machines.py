@@ -115,6 +115,7 @@ class _Account:
     def back_up(self) -> str:
         """Start a backup as the schedule does. It must have no warning, and no run so far may have failed."""
         self._operator.wait_until_idle()
+        earlier = [each.outcome for each in self._runs.list(CLUSTER, 50)]
         request = json.dumps({"cluster": CLUSTER, "kind": "recurring"})
         machine = self._operator.info.outputs["StateMachineArn"]
         client_on(self._operator.info, "stepfunctions").start_execution(stateMachineArn=machine, input=request)
@@ -123,6 +124,7 @@ class _Account:
         # The schedule and the log start backups too. Of two that coincide, one is refused.
         outcomes = [each for each in outcomes if not (each.error and each.error.code == "lease_held")]
         assert [each.error for each in outcomes if each.error] == []
+        assert outcomes[0] not in earlier, "no new backup was taken"
         assert outcomes[0].warnings == ()
         return str(outcomes[0].backup_id)
 

@@ -19,8 +19,9 @@ def only_a_loss_is_suspicious(world: World) -> Violations:
             continue
         if newest.is_accepted and newest.taken_at > world.now:
             continue  # it cannot be `latest`, so the loss is reported until the next backup
-        if any(each.is_accepted and each.is_unplaced for each in model.present()):
-            continue
+        has_lost = any(newest.has_fallen_from(each) or newest.identity != each.identity for each in model.present())
+        if has_lost and any(each.is_accepted and each.is_unplaced for each in model.present()):
+            continue  # nothing shows which backups that acceptance covers
         # Holdfast may not know yet that a newer one is damaged or misdated.
         suspects = (each for each in model.present() if each.taken_at >= newest.true_time)
         if not any(model.possible_doubts(each, world.now) & {"emptied", "shrunk"} for each in suspects):
