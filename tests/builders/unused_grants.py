@@ -295,12 +295,6 @@ UNUSED: tuple[UnusedGrant, ...] = (
     UnusedGrant("CaptureRole", "s3:GetObject", r".*\.json", "only for clusters with tags"),
     UnusedGrant("CaptureRole", "s3:PutObject", r".*\.upload", "for captures over SSM"),
     UnusedGrant(
-        "RestoreStartedRole",
-        "states:.*",
-        r"StateMachine|.*:\$\{StateMachine\.Name\}:\*",
-        "to merge the point of a restore (the demo does; its calls are not recorded)",
-    ),
-    UnusedGrant(
         "RollupRole", "s3:DeleteObjectVersion", r".*\.(segment|damaged)", "20 minutes after a roll-up was written"
     ),
     # Trust policies. The embedded stack has no EKS cluster.
