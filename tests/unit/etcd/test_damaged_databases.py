@@ -103,7 +103,15 @@ def life(tmp_path_factory: pytest.TempPathFactory) -> Life:
             client.write(f"recent-{number}")
             images.append(client.committed())
         client.churn(pick, 3)
-        truth = {each["key"]: (int(each["mod_revision"]), each["value"]) for each in member.state()["keys"]}
+        truth = _true_keys(member)
+    return _life_of(member, images, start, truth)
+
+
+def _true_keys(member: Member) -> Keys:
+    return {each["key"]: (int(each["mod_revision"]), each["value"]) for each in member.state()["keys"]}
+
+
+def _life_of(member: Member, images: list[bytes], start: int, truth: Keys) -> Life:
     log = read_log({each.name: BytesSource(each.read_bytes()) for each in member.data.glob("member/wal/*.wal")})
     (run,) = log.runs
     requests = [Message(Message(run.record(each)).bytes(3)).bytes(4) for each in range(start + 1, run.last + 1)]
@@ -300,3 +308,26 @@ def test_etcd_restores_a_rescue_and_drops_its_mark(life: Life, tmp_path: Path) -
     subprocess.run(list(map(str, command)), capture_output=True, check=True)
     before, after = (read_head(BytesSource(each.read_bytes())) for each in (rescued, tmp_path / "new/member/snap/db"))
     assert (before.is_inexact, after.is_inexact, after.revision) == (True, False, before.revision)
+
+
+@pytest.mark.parametrize("later", [("leased", "new"), ("deleted", "new"), ("new", "leased")], ids="-".join)
+def test_the_rescue_counts_the_revision_of_an_expired_lease(tmp_path: Path, later: tuple[str, ...]) -> None:
+    """The key got its lease before the log begins, so only its tombstone shows that the expiry changed anything."""
+    member = Member(etcd_binary("etcd").parent, tmp_path / "etcd")
+    client = Client(member)
+    with running([member]):
+        assert member.call("lease/grant", {"ID": 7, "TTL": 600})
+        assert member.call("kv/put", {"key": encoded("/registry/configmaps/shop/leased"), "lease": 7})
+        start = int(member.call("maintenance/status")["raftIndex"])
+        for name in ("deleted", *(f"logged-{number}" for number in range(20))):
+            client.write(name)
+        client.revision = int(member.call("lease/revoke", {"ID": 7})["header"]["revision"])
+        image = client.committed()
+        for name in later:
+            client.write(name, deletes=name == "deleted")
+        truth = _true_keys(member)
+    folder = _life_of(member, [image], start, truth).folder(tmp_path / "data", bytes(2 * PAGE) + image[2 * PAGE :])
+
+    _, keys = salvaged(folder, best_effort=True)
+
+    assert keys == truth

@@ -32,8 +32,16 @@ class Step:
     revision: int = 0
 
 
-def infer_steps(writes: Writes, found: Mapping[bytes, KeyState], pins: Mapping[int, int]) -> list[Step]:
-    """`found` has the surviving record of each key that the log touches. `pins` maps entries to their revisions."""
+def infer_steps(
+    writes: Writes,
+    found: Mapping[bytes, KeyState],
+    pins: Mapping[int, int],
+    tombstones: Mapping[int, set[bytes]] | None = None,
+) -> list[Step]:
+    """`found` has the surviving record of each key that the log touches. `pins` maps entries to their revisions.
+
+    `tombstones` has the deleted keys of each revision after the last pin.
+    """
     inference = _Inference(found, _ascending(pins))
     entries: list[tuple[int, Write | Span | Revoke | Alarm]] = [*writes.ranges, *writes.alarms]
     entries += ((entry, Revoke(lease)) for entry, lease in writes.revocations)
@@ -45,9 +53,18 @@ def infer_steps(writes: Writes, found: Mapping[bytes, KeyState], pins: Mapping[i
     first = min(known, default=0)
     revision = known.get(first, max((each.modified for each in found.values()), default=1) + 1) - first - 1
     for number, step in enumerate(steps):
-        revision = known.get(number, revision + 1)
+        revision = known.get(number) or _next_revision(revision, step, tombstones or {})
         step.revision = max(revision, 2)
     return steps
+
+
+def _next_revision(previous: int, step: Step, tombstones: Mapping[int, set[bytes]]) -> int:
+    """Skip the deletions that have no step, such as the expiry of a lease whose keys are older than the log."""
+    deleted = {each.key for each in step.writes if each.digest is None}
+    revision = previous + 1
+    while revision in tombstones and tombstones[revision].isdisjoint(deleted):
+        revision += 1
+    return revision
 
 
 def _ascending(revisions: Mapping[int, int]) -> dict[int, int]:

@@ -54,15 +54,18 @@ class Rescue:
         self._rebuilt: dict[bytes, Write] = {}
         self._pins: dict[int, int] = {}
         self.holes = list(scan.holes())
+        tombstones: dict[int, set[bytes]] = {}
         is_new = SeenKeys().add
         for record in scan.records(partial(on_progress, "collecting the records")):
             copy = max(record.copies, key=self._trust) if len(record.copies) > 1 else record.copies[0]
             key, value = _key_and_value(copy.data)
             if write := writes.by_digest.get(digest_of(key, value)):
                 self._pins[write.entry] = int.from_bytes(record.position[:8])
+            if len(record.position) == TOMBSTONE_KEY_BYTES and not self._pins:  # the newest records come first
+                tombstones.setdefault(int.from_bytes(record.position[:8]), set()).add(key)
             if key and is_new(key):
                 self._add(record, copy, key, value)
-        steps = infer_steps(writes, self._states, self._pins)
+        steps = infer_steps(writes, self._states, self._pins, tombstones)
         for step in steps:
             for write in step.writes:
                 self._apply(write, step.revision)
