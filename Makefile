@@ -19,8 +19,9 @@ NODES := nsenter:util-linux curl:curl openssl:openssl zstd:zstd
 # A real S3 server for tests/interop: 67 MB to download, 250 MB on disk, 13 seconds.
 CEPH := ceph-mon:ceph-mon ceph-osd:ceph-osd radosgw:radosgw ceph-authtool:ceph-common
 
-# Each machine of the test cluster (tests/lab) has its own network namespace.
-NETWORK := ip:iproute2
+# Each machine of the test cluster (tests/lab) has its own network namespace. Its pods get a bridge and kube-proxy,
+# and run this machine's Python.
+NETWORK := ip:iproute2 nft:nftables /usr/lib/cni/bridge:containernetworking-plugins /usr/bin/python3:python3
 
 # A browser for tests/page, and the tool that fetches axe-core for its accessibility checks.
 BROWSER := chromium:chromium npm:npm

@@ -8,7 +8,7 @@ import os
 import re
 import shutil
 import subprocess
-from collections.abc import Iterator, Mapping, Sequence
+from collections.abc import Callable, Iterator, Mapping, Sequence
 from contextlib import ExitStack, contextmanager
 from dataclasses import dataclass
 from functools import cache, partial
@@ -53,6 +53,7 @@ class Site:
     """
 
     def __init__(self, stack: ExitStack, folder: Path, ports: tuple[int, ...] = ()) -> None:
+        self.before_boot: Callable[[KubernetesNode], None] = lambda _: None
         self._stack, self._folder, self._ports = stack, folder, ports
         self._switch, self._host = Switch(), Namespace()
         stack.callback(self._host.close)
@@ -68,6 +69,13 @@ class Site:
             self._switch.ip("address", "replace", f"{address}/24", "dev", "br0")
         self._stack.enter_context(Relay(self._switch, (address, API_PORT), self._switch, self._servers))
         return f"{address}:{API_PORT}"
+
+    def route(self, addresses: str, node: KubernetesNode) -> None:
+        """Send a range to a machine, as a cloud's router does."""
+        with self._switch.entered():
+            for name, value in (("ip_forward", 1), ("conf/all/send_redirects", 0), ("conf/br0/send_redirects", 0)):
+                Path("/proc/sys/net/ipv4", name).write_text(str(value))
+            self._switch.ip("route", "replace", addresses, "via", node.ip)
 
     def machines(self, *names: str) -> tuple[KubernetesNode, ...]:
         """Boot blank machines. The number at the end of a name decides the address, and w1, w2, ... are workers."""
@@ -91,6 +99,7 @@ class Site:
         node = KubernetesNode(self._folder, name, self._networks[number], programs)
         self._stack.callback(node.stop)
         self._set_link(node, "up")
+        self.before_boot(node)
         node.launch()
         self._servers.append((node.ip, API_PORT))
         return node
