@@ -5,7 +5,7 @@ Unknown fields are kept under their field numbers and listed in `Decoder.unknown
 
 import base64
 import json
-from collections.abc import Collection
+from collections.abc import Collection, Mapping
 from datetime import UTC, datetime, timedelta
 from typing import Any
 
@@ -16,12 +16,15 @@ MAX_DEPTH = 100
 MAX_JSON_DEPTH = 200  # consumers may recurse at each level, and Python's recursion limit is about 1000
 _EPOCH = datetime(1970, 1, 1, tzinfo=UTC)
 
+# The fields to decode, by the name of their message. Any other message is decoded in full.
+type Wanted = Mapping[str, Collection[str]]
+
 
 class Decoder:
     """Decodes the messages of one API version. `unknown` collects the paths of fields that are not in any table."""
 
-    def __init__(self, messages: Messages) -> None:
-        self._messages = messages
+    def __init__(self, messages: Messages, wanted: Wanted | None = None) -> None:
+        self._messages, self._wanted = messages, wanted or {}
         self.unknown: list[str] = []
 
     def decode_object(self, kind: str, data: bytes) -> dict[str, Any]:
@@ -37,12 +40,14 @@ class Decoder:
         """Decode the message `name`, limited to the fields in `only` if given."""
         if depth > MAX_DEPTH:
             raise damaged(f"messages are nested more than {MAX_DEPTH} levels deep")
-        message = self._messages.get(name) or {}
+        message, wanted = self._messages.get(name) or {}, self._wanted.get(name)
         decoded: dict[str, Any] = {}
         for number, value in fields(data):
             if only and number not in only:
                 continue
             field = message.get(number)
+            if wanted and (field is None or field.name not in wanted):
+                continue
             if field is None:
                 self._keep_unknown(decoded, number, value, path)
             elif not field.name:
@@ -51,7 +56,7 @@ class Decoder:
                 self._set_wrapped(decoded, field, _bytes(value, field), f"{path}.{field.name}".lstrip("."), depth + 1)
             else:
                 self._set(decoded, field, value, f"{path}.{field.name}".lstrip("."), depth + 1)
-        return decoded if only else _with_null_defaults(decoded, message)
+        return decoded if only or wanted else _with_null_defaults(decoded, message)
 
     def _set(self, decoded: dict[str, Any], field: Field, value: int | bytes, path: str, depth: int) -> None:
         if field.collection == "{}":
