@@ -44,6 +44,7 @@ class ChangingNodes(RestorableNodes):
     has_leader: bool = True
     ran: list[str] = field(default_factory=list)
     on_script: Callable[[str], None] = lambda _name: None
+    rebuilt_from: dict[str, str] = field(default_factory=dict)  # the snapshot's hash, by node
 
     def program(self, node: str, command: Command) -> CommandResult:
         name = next(
@@ -58,6 +59,8 @@ class ChangingNodes(RestorableNodes):
         self.ran.append(name)
         if name in _IRREVERSIBLE:
             raise Stopped
+        if name == "rebuild":
+            self.rebuilt_from[node] = command.values["sha256"]
         bumped = {"bumped": int(command.values["bump"] or 0)} if name == "rebuild" else {}
         return CommandResult(0, json.dumps(_REPORTS[name] | bumped))
 

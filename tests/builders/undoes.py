@@ -137,5 +137,7 @@ def undo_scene() -> UndoScene:
 
 
 def _key(each: Object) -> bytes:
-    parts = ("/registry", f"{each['kind'].lower()}s", each["metadata"].get("namespace"), each["metadata"]["name"])
+    group = each["apiVersion"].rpartition("/")[0]
+    prefix = f"/registry/{group}" if "." in group and not group.endswith(".k8s.io") else "/registry"
+    parts = (prefix, f"{each['kind'].lower()}s", each["metadata"].get("namespace"), each["metadata"]["name"])
     return "/".join(filter(None, parts)).encode()

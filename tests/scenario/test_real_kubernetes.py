@@ -276,7 +276,7 @@ def test_restore_to_a_time_gives_what_etcd_had_then_and_backups_still_work(scene
         plans.append(plan)
         live.extend(scene.records(plan.revision))
 
-    outcome = scene.restore(None, review, target={"at": moment}, allow=["cluster_healthy"])
+    outcome = scene.restore(None, review, target={"at": moment}, exact=True, allow=["cluster_healthy"])
 
     assert outcome.status == "succeeded", outcome.error
     (plan,) = plans

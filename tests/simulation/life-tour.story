@@ -27,3 +27,6 @@ etcd-stops prod-1
 repair prod-1
 approve-late prod-1 meanwhile=write minutes=20 allow=healthy
 resume-late prod-1 script=start_api meanwhile=write
+worker-is-replaced prod-1
+back-up prod-1
+approve-late prod-1 meanwhile=worker-is-replaced minutes=20 allow=healthy

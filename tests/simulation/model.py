@@ -8,13 +8,14 @@ from collections.abc import Iterable, Iterator, Mapping
 from dataclasses import dataclass, field, replace
 from datetime import datetime, timedelta
 from functools import cached_property
+from itertools import chain
 from typing import Any, Literal
 
 import zstandard
 
 from simulation.log_model import LONG_AGO, Capture, LogModel
 from simulation.retention_model import Rule
-from simulation.world.etcd import Etcd, Value, read_snapshot, resource_of
+from simulation.world.etcd import RUNNING, Etcd, Value, read_snapshot, resource_of
 
 type Schedule = Literal["own", "paused", "none", "group"]
 type Continuous = Literal["on", "paused", "off"]
@@ -332,6 +333,23 @@ class ClusterModel:
                 self._restored_manually.append(now)
             if state.loss and not state.writes:  # a backup of a cluster that had just been wiped
                 self.restarts_empty.add(self.situation)
+
+    def mixed(self, etcd: Etcd) -> None:
+        """Let restored data count as a past state, if it differs from that only in Nodes and pods."""
+
+        def settings(keys: Iterable[tuple[str, Value]]) -> Fingerprint:
+            return frozenset(each for each in keys if resource_of(each[0]) not in RUNNING)
+
+        keys = frozenset(etcd.keys.items())
+        partial = (
+            replace(before, keys=frozenset(earlier.keys_at(each).items()))
+            for earlier, revisions, before in self._batches
+            for each in revisions
+        )
+        for state in chain(list(self._states.values()), partial) if settings(keys) != keys else ():
+            if settings(state.keys) == settings(keys):
+                self._states.setdefault(keys, replace(state, keys=keys))
+                return
 
     def was_restored_since(self, moment: datetime) -> bool:
         return any(at >= moment for at in (*self._restored_manually, *(each[0] for each in self._restored)))

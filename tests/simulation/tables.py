@@ -59,6 +59,7 @@ EXPECTED: set[str] = set()
 HARMLESS = {"write", "refill", "days-pass", "minutes-pass", "back-up", "hold", "verify", "apply-retention", "audit"}
 HARMLESS |= {"grow", "retire-workloads", "events-pile-up", "events-expire", "shrink-nightly", "accept-meant-fall"}
 HARMLESS |= {"upgrade", "replace-member", "retain-by", "log-runs", "busy-spell", "back-up-after-write"}
+HARMLESS |= {"worker-is-replaced"}
 # With these too, a cluster can lose its data, but nothing stands in the way of a restore.
 ORDINARY = HARMLESS | {
     "recover-as-advised",

@@ -20,6 +20,7 @@ _MEANWHILE: dict[str, dict[str, str | int]] = {
     "rotate-encryption-key": {"old": "dropped"},
     "restore": {"backup": 1, "mode": "etcd"},
     "back-up": {},
+    "worker-is-replaced": {},
 }
 _OUTAGES: dict[str, dict[str, str | int]] = {"etcd-stops": {}, "power-fails": {}, "kubelet-fails": {"hosts": 3}}
 

@@ -35,6 +35,8 @@ def the_new_data_is_as_approved(world: World, cluster: Cluster, run: str, old: E
     for step in (each for each in plan.get("steps", ()) if each["name"] == "rebuild"):
         values = step["commands"][0]["values"]
         approved = values["token"], plan["revision"] + int(values["bump"] or 0)
+        if mixture := (plan.get("applications") or {}).get("mixture"):
+            approved = values["token"], mixture["hash_kv"]["revision"]
         if (new.token, new.started_at) != approved:
             yield "stale-data", f"{run} installs {new.token} at revision {new.started_at}, but {approved} was approved"
 

@@ -38,6 +38,7 @@ _CONSTANT_REPORTS: dict[str, Report] = {
     "restart_kubelet": {"active": True},
     "start_kubelet": {"active": True},
     "node_ready": {"ready": True, "renewed": True},
+    "serving": {},
     "write_watch": {"wrote": True, "seen": True},
 }
 
@@ -270,7 +271,10 @@ class Nodes(MemoryTransport):
         asked = tuple(values[name] for name in ("sha256", "name", "peer_urls", "initial_cluster", "token", "bump"))
         if folder.new is None or folder.built_with != asked:
             etcd = Etcd.restored(folder.snapshot, members, token, bump)
-            folder.new, folder.built_with = self._rebuilt.setdefault(f"{token} {etcd.revision}", etcd), asked
+            folder.new, folder.built_with = (
+                self._rebuilt.setdefault(f"{token} {etcd.revision} {values['sha256']}", etcd),
+                asked,
+            )
         ids = sorted(f"{folder.new.member_id(name):x}" for name in members)
         return {"members": ids, "tool": "etcdutl", "bumped": bump, "owner": "0:0", "mode": "700"}
 
@@ -319,6 +323,7 @@ class Nodes(MemoryTransport):
             if host.runs(ETCD):
                 raise ScriptError("restore_etcd_still_runs")
             self._report("swap", values)
+            self.cluster.model.mixed(folder.new)
             self._notify("swap", cluster=self.cluster, run=_run_of(values), old=host.data, new=folder.new)
             self.cluster.model.restored(folder.new, self._services().clock(), run=_run_of(values))
             host.data, host.crashed, folder.swapped = folder.new, False, True
@@ -357,7 +362,7 @@ class Nodes(MemoryTransport):
         return {"ready": True}
 
     def _update_nodes(self, host: Host, values: Values) -> Report:
-        """The simulated clusters have no Node objects."""
+        """Only workers have Node objects here, and an exact restore leaves those as the backup has them."""
         self._ready_etcd(host, values)
         return {"warnings": []}
 

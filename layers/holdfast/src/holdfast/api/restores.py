@@ -48,6 +48,7 @@ class RestoreWish(PointFields):
         "run again.",
     )
     api_address: ApiAddress = Field(default="", description="In mode `new-hosts`: the API's new HOST[:PORT].")
+    exact: bool = Field(default=False, description="Also rewind the Nodes and pods, so that every newer pod stops.")
 
 
 class ReplacementWish(RequestBody):
@@ -102,6 +103,7 @@ def request_for(cluster: str, body: RestoreWish, key: str = "") -> ChangeRequest
     arguments = {"cluster": cluster, "allow": body.allow, "quorum": body.quorum, "objects": body.objects}
     arguments["prevent_dangers"] = body.prevent_dangers
     arguments["api_address"] = body.api_address
+    arguments["exact"] = body.exact
     if body.rancher:
         return change_request(
             **arguments, rancher=body.rancher, backup=body.backup, target=body.target(), mode=body.mode

@@ -9,6 +9,7 @@ from typing import Annotated, Any, Literal, Self
 
 from pydantic import Field, StringConstraints, model_validator
 
+from holdfast.models.applications import Applications, Mixture
 from holdfast.models.approval import Approval, ApprovalResponse, TaskToken
 from holdfast.models.backup import TransportKind
 from holdfast.models.base import (
@@ -105,6 +106,14 @@ class ChangeRequest(ExecutionInput):
     backup_if_healthy: BackupId | None = Field(default=None, exclude_if=lambda value: value is None)
     # In mode new-hosts: the address at which clients reach the API from now on, such as a new load balancer's.
     api_address: ApiAddress = Field(default="", exclude_if=lambda value: not value)
+    # Also rewind the records of what is running, so that every pod that is newer than the backup stops.
+    exact: bool = Field(default=False, exclude_if=lambda value: not value)
+
+    @model_validator(mode="after")
+    def _exact_needs_whole_cluster(self) -> Self:
+        if self.exact and (self.objects or self.replace or self.csrs or self.resume or self.abort):
+            raise ValueError("`exact` is only allowed when a restore of the whole cluster is started")
+        return self
 
     @model_validator(mode="after")
     def _address_needs_new_hosts(self) -> Self:
@@ -305,6 +314,18 @@ class RestorePlan(Model):
     lost: Remainder | None = Field(default=None, exclude_if=lambda value: value is None)
     # The UID of kube-system in the backup. "" if it is unknown, and in plans of earlier releases.
     cluster_uid: str = Field(default="", exclude_if=lambda value: not value)
+    # None unless a whole cluster is restored, and in plans of earlier releases.
+    applications: Applications | None = Field(default=None, exclude_if=lambda value: value is None)
+
+    @property
+    def mixture(self) -> Mixture | None:
+        """What the nodes restore in place of the backup. `snapshot_key`, `raised` and `counts` are then its own."""
+        return self.applications.mixture if self.applications else None
+
+    @property
+    def keeps_nodes(self) -> bool:
+        """Whether the restored data has the Nodes of the newest known state."""
+        return self.applications is not None and self.applications.pods is not None
 
     @property
     def expected_hash(self) -> HashKV | None:

@@ -13,6 +13,7 @@ from typing import Annotated, Any
 
 from pydantic import AfterValidator, Field, StringConstraints, model_validator
 
+from holdfast.models.applications import ServingFaults
 from holdfast.models.base import StoredModel
 from holdfast.models.restore import RestoreFacts
 from holdfast.models.text import Lines, SafeText, sanitize
@@ -236,6 +237,7 @@ SHARED_REPORTS: dict[str, type[StoredModel]] = {
     "restart_kubelet": ActiveReport,
     "start_kubelet": StartedKubelet,
     "node_ready": ReadyReport,
+    "serving": ServingFaults,
     "write_watch": WriteWatchReport,
     "remove_member": RemovedMember,
     "add_learner": LearnerReport,

@@ -23,6 +23,7 @@ from holdfast.engine.restore.follow import ObservedChange
 from holdfast.engine.restore.gate import BACKING_UP, INSPECTING
 from holdfast.engine.restore.phase import WAITING_FOR_BACKUP
 from holdfast.engine.restore.point import MERGING
+from holdfast.engine.restore.serving import SERVING_CHECK
 from holdfast.engine.restore.source_search import REPLAYING, SAVING, VERIFYING
 from holdfast.engine.restore.started_stage import BACKING_UP_FIRST, PLANNING
 from holdfast.engine.restore.step_states import State, StepState, step_states
@@ -155,6 +156,7 @@ def wait_reason(progress: "Progress") -> str:
         WAITING_FOR_BACKUP: "waiting for a backup that is in progress",
         INSPECTING: "checking that the cluster is still as planned",
         BACKING_UP: "taking a new emergency backup of the writes since the plan",
+        SERVING_CHECK: "waiting up to 30 s for the applications",
         FINAL_CHECK: "checking that the cluster holds the restored data",
     }
     return reasons.get(progress.step, "")

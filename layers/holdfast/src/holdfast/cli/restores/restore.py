@@ -77,6 +77,9 @@ PreventOption = Annotated[
         help="Before the controllers start: keep Retain, repeat revocations, and suspend Jobs that would run again.",
     ),
 ]
+ExactOption = Annotated[
+    bool, typer.Option("--exact", help="Also rewind the Nodes and pods, so that every newer pod stops at once.")
+]
 WaitOption = Annotated[bool, typer.Option("--wait", help="Show progress until the run ends.")]
 
 
@@ -96,6 +99,7 @@ def plan(
     before_deletion: BeforeDeletionOption = None,
     prevent_dangers: PreventOption = False,
     api_address: ApiAddressOption = "",
+    exact: ExactOption = False,
 ) -> None:
     """Show what a restore would do, or what blocks it. Changes nothing.
 
@@ -114,6 +118,7 @@ def plan(
         target=target,
         prevent_dangers=prevent_dangers,
         api_address=api_address,
+        exact=exact,
     )
     show_preview(session, request, verbose=verbose, commands=commands)
 
@@ -171,6 +176,7 @@ def _restore_request(
     target: "RecoveryTarget | None" = None,
     prevent_dangers: bool = False,
     api_address: str = "",
+    exact: bool = False,
 ) -> "ChangeRequest":
     """Build the request.
 
@@ -180,7 +186,7 @@ def _restore_request(
     from holdfast.errors import InvalidInputError
 
     fields = {"cluster": cluster, "allow": override_codes(allow), "prevent_dangers": prevent_dangers}
-    fields["api_address"] = api_address
+    fields |= {"api_address": api_address, "exact": exact}
     if target and (backup is not None or quorum):
         problem = f"{'--quorum' if quorum else 'BACKUP'} cannot be combined with --at, --revision or --before-deletion"
         raise InvalidInputError("input_invalid", problem, hint="omit one of them; a point chooses its own backup")
@@ -217,6 +223,7 @@ def run(
     before_deletion: BeforeDeletionOption = None,
     prevent_dangers: PreventOption = False,
     api_address: ApiAddressOption = "",
+    exact: ExactOption = False,
 ) -> None:
     """Start a restore. Changes nothing until its plan is approved.
 
@@ -237,6 +244,7 @@ def run(
         target=target,
         prevent_dangers=prevent_dangers,
         api_address=api_address,
+        exact=exact,
     )
     start_run(session, request, wait=wait, dry_run=dry_run)
 

@@ -32,7 +32,7 @@ from holdfast.engine.catalogue.retention_facts import (
     with_import_times,
 )
 from holdfast.engine.catalogue.standing_facts import find_future_dated, is_dated_after_upload
-from holdfast.engine.catalogue.uploads import remove_uploads
+from holdfast.engine.catalogue.uploads import remove_mixtures, remove_uploads
 from holdfast.engine.continuous.retention import plan_log_retention, record_trim, remove_log_files
 from holdfast.engine.drills.history import drill_results
 from holdfast.engine.progress import enter_phase
@@ -84,6 +84,7 @@ class RetentionDecision:
     expired_log: tuple[LogFile, ...] = ()
     log_trim: LogTrim | None = None
     has_uploads: bool = False
+    has_mixtures: bool = False
 
 
 def plan_retention(services: Services, cluster_id: str, *, current: str = "") -> RetentionDecision:
@@ -160,7 +161,9 @@ def plan_retention(services: Services, cluster_id: str, *, current: str = "") ->
     forced = any(each.backup_id == current and each.possibly_dirty for each in facts.entries)
     trim = log.trim if log else None
     kept = floor(facts.entries, spec)
-    return RetentionDecision(plan, kept, facts.superseded, forced, expired_log, trim, facts.has_uploads)
+    return RetentionDecision(
+        plan, kept, facts.superseded, forced, expired_log, trim, facts.has_uploads, facts.has_mixtures
+    )
 
 
 def _last_restored(reader: ObjectReader, drills: DrillResults, entries: Sequence[BackupEntry]) -> str:
@@ -351,6 +354,8 @@ def retain(services: Services, run: BackupRun) -> tuple[Verdict, ...]:
     )
     if decision.has_uploads:  # an import whose run never started leaves the cluster's Secrets and keys there
         remove_uploads(services, run)
+    if decision.has_mixtures:
+        remove_mixtures(services, run)
     return verdicts
 
 

@@ -23,7 +23,7 @@ from holdfast.models.retention import RetentionSpec
 from holdfast.planning.continuous.keys import log_prefix
 from holdfast.planning.lifecycle.retention import floor, successors
 from holdfast.planning.lifecycle.standing import is_verified, standings
-from holdfast.planning.naming import backup_of_folder, reveals_prefix, uploads_prefix
+from holdfast.planning.naming import backup_of_folder, mixtures_prefix, reveals_prefix, uploads_prefix
 from holdfast.planning.restores.history import history_prefix
 from holdfast.storage.base import ObjectReader
 
@@ -52,6 +52,7 @@ class RetentionFacts:
     has_reveals: bool = False
     uncatalogued_sealed: frozenset[str] = frozenset()
     has_restores: bool = False
+    has_mixtures: bool = False
 
 
 def collect_facts(reader: ObjectReader, cluster_id: str, spec: RetentionSpec, current: str = "") -> RetentionFacts:
@@ -87,6 +88,7 @@ def collect_facts(reader: ObjectReader, cluster_id: str, spec: RetentionSpec, cu
         stored - folders,
         has_uploads,
         has_restores=history_prefix(cluster_id) in names,
+        has_mixtures=mixtures_prefix(cluster_id) in names,
         has_reveals=reveals_prefix(cluster_id) in names,
         uncatalogued_sealed=unlisted & {entry.backup_id for entry in entries if entry.state == "sealed"},
     )

@@ -1,14 +1,17 @@
-"""Removing the files that were uploaded for an import, once its run no longer needs them."""
+"""Removing the files that were uploaded for an import or a restore, once the run no longer needs them."""
 
 from datetime import timedelta
 
+from holdfast.engine.catalogue.removal import remove_superseded
 from holdfast.engine.services import Services
 from holdfast.errors import RefusedError
 from holdfast.models.run import BackupRun
-from holdfast.planning.naming import upload_key, uploads_prefix
+from holdfast.planning.naming import SNAPSHOT, mixtures_prefix, upload_key, uploads_prefix
 
 # An upload this old has no run: its command was killed, or was not allowed to start one.
 _ABANDONED_AFTER = timedelta(days=1)
+# A restore may wait a day for its approval, and be resumed a day later.
+_MIXTURE_LIFETIME = timedelta(days=3)
 
 
 def remove_uploads(services: Services, run: BackupRun) -> None:
@@ -22,3 +25,9 @@ def remove_uploads(services: Services, run: BackupRun) -> None:
             except RefusedError as error:
                 if error.code != "object_locked":
                     raise
+
+
+def remove_mixtures(services: Services, run: BackupRun) -> None:
+    """Remove the snapshots that earlier restores built. The run's verified backup replaces them as a replay's base."""
+    stored, cutoff = services.reader.list(mixtures_prefix(run.cluster_id)), run.started_at - _MIXTURE_LIFETIME
+    remove_superseded(services, [each.key for each in stored if each.key.endswith(SNAPSHOT) and each.modified < cutoff])

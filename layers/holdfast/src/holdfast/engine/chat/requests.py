@@ -164,7 +164,7 @@ def _restore(services: Services, request: ChatRequest, command: ChatCommand) -> 
     cluster = require_exact_cluster_id(services, command.args[0], request.caller)
     now = services.clock()
     options = {"mode": command.mode, "allow": command.allow, "prevent_dangers": command.prevent_dangers}
-    options["api_address"] = command.api_address
+    options |= {"api_address": command.api_address, "exact": command.exact}
     if target := parse_target(command.at, command.revision, command.before_deletion, now=now, zone=UTC):
         change = change_request(cluster=cluster, target=target, **options)
         data_loss = format_markup("The point is {}: everything written after it will be lost.", target_options(target))

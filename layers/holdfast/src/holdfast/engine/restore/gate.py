@@ -16,6 +16,8 @@ from holdfast.engine.restore import emergency, gate_keys
 from holdfast.engine.restore.gate_facts import gather_facts, inspect_unless_down, inspection_of, one_cluster, stage_of
 from holdfast.engine.restore.history import backup_revision, record_dropped, record_restore
 from holdfast.engine.restore.journal import Journal
+from holdfast.engine.restore.later_mixture import is_loadable, mix_again, mixed_backup
+from holdfast.engine.restore.mixture import TIME_LIMIT
 from holdfast.engine.restore.rollback import is_step_finished
 from holdfast.engine.restore.run_state import (
     EMERGENCY,
@@ -35,7 +37,14 @@ from holdfast.models.gate import Assumptions, Clearance, Datastore, GatePoll
 from holdfast.models.plan import BackupPlan
 from holdfast.models.restore import ChangePending, ChangeRun, RestorePlan, RestoreStep
 from holdfast.models.run import BackupState, Pending, RunRecord
-from holdfast.planning.restores.gate import GateFacts, Verdict, decide, rewinds_data, why_source_is_outdated
+from holdfast.planning.restores.gate import (
+    MAX_UNSAVED,
+    GateFacts,
+    Verdict,
+    decide,
+    rewinds_data,
+    why_source_is_outdated,
+)
 from holdfast.planning.restores.restore_advice import PLAN_OUTDATED, rerun_command
 from holdfast.transports.base import Transport
 
@@ -82,7 +91,7 @@ class Gate:
     ) -> None:
         self._services, self._transport, self._spec = services, transport, spec
         self._run, self._record, self._plan, self._journal = run, record, plan, journal
-        self.poll = poll
+        self.poll, self._began_at = poll, services.clock()
         # A clearance that no step followed may be old: the function died, and its retry can take hours.
         self._is_cleared = GATE in record.bound and stage_of(plan, journal) not in ("new", "prepared")
 
@@ -93,6 +102,8 @@ class Gate:
         """
         if not self._can_destroy_data() or (self._is_cleared and not step.no_return):
             return None
+        if not is_loadable(self._plan, self._journal, self._record):
+            raise self.outdated_error("was backed up again for this run, but the table has no record of the result")
         if self.needs_nodes(step) and (pending := self._inspect()):
             return pending
         facts = gather_facts(self._services, self._plan, self._journal, self._record)
@@ -228,7 +239,21 @@ class Gate:
             revision = backup_revision(self._services.reader, self._plan.cluster_id, state.run.backup_id)
             if reason := why_source_is_outdated(self._plan, revision):
                 raise self.outdated_error(reason)
+        if pending := self._keep_newer_pods(poll, state):
+            return pending
         self._clear(poll, "was backed up again", state.run.backup_id)
+        return None
+
+    def _keep_newer_pods(self, poll: GatePoll, state: BackupState) -> ChangePending | None:
+        """Have the nodes load a mixture with the new backup, once per execution. The gate resumes when they have."""
+        run, backup, now = self._run, state.run.backup_id, self._services.clock()
+        mixed = mixed_backup(run, self._journal)
+        if mixed == backup and now - state.run.started_at > MAX_UNSAVED:
+            return self._wait(GatePoll(since=now), 1)
+        if mixed or stage_of(self._plan, self._journal) != "prepared":
+            return None
+        if mix_again(self._services, run, self._plan, self._journal, backup, self._began_at + TIME_LIMIT):
+            return self._wait(poll, 1)
         return None
 
     def _without_backup(self, poll: GatePoll, failure: EndpointFailure | None) -> None:

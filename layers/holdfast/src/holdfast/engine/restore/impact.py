@@ -24,6 +24,7 @@ from holdfast.planning.restores.restore_loss import NEWER_IN_LOG, WRITTEN_SINCE,
 from holdfast.planning.restores.restore_scope import NODES_LEFT_OUT
 from holdfast.planning.restores.rivals import HISTORIES_DIVERGED
 from holdfast.planning.restores.source_choice import NEWER_ON_NODES, describe_source
+from holdfast.planning.running.plans import describe_applications
 from holdfast.planning.text.figures import age, human_bytes, human_seconds, minute
 from holdfast.planning.undoes.section import PREDATES_COMPARISON, describe_undoes
 
@@ -44,6 +45,8 @@ def estimate_impact(plan: RestorePlan, zone: tzinfo | None = UTC) -> Iterator[tu
     yield from standing_facts(plan.findings)
     if plan.rancher:
         yield from rancher_impact(plan.rancher, plan.made_at)
+        if plan.applications:
+            yield "applications", describe_applications(plan.applications)
         yield from _undoes(plan)
         return
     if plan.point:
@@ -76,6 +79,8 @@ def estimate_impact(plan: RestorePlan, zone: tzinfo | None = UTC) -> Iterator[tu
     yield from (("newer", f"{each.text}. {each.hint}") for each in plan.findings if each.code == NEWER_IN_LOG)
     if plan.job in ("restore", "restore-quorum"):
         yield "downtime", _downtime(plan)
+    if plan.applications:
+        yield "applications", describe_applications(plan.applications)
     if plan.preparation:
         yield "meanwhile", describe_preparation(plan.preparation)
     yield from _undoes(plan)

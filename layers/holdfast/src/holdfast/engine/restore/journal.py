@@ -12,12 +12,13 @@ Some steps repeat in rounds. Every round except the last ends with the status "a
 
 A step's results stay valid unless the nodes' reports disagree. In that case, every node runs the step again, with a
 higher attempt number than any of the conflicting results. The same goes for a step whose effect was reverted when the
-run failed (guards.py).
+run failed (guards.py), and for one whose input has changed (later_mixture.py).
 """
 
 import logging
 from collections.abc import Collection, Iterator
 from dataclasses import dataclass
+from datetime import datetime
 from typing import Literal, get_args
 
 from holdfast.engine.services import Services
@@ -81,6 +82,11 @@ class Journal:
         fields = {"step": mark.step, "node": mark.node, "attempt": mark.attempt, "undo": mark.undo}
         _LOG.info("%s: %s", mark.step, mark.status, extra=fields)
 
+    def repeat(self, step: RestoreStep, now: datetime) -> None:
+        """Have every node run a finished step again."""
+        attempt = max(self.last_attempt(step, each.node) for each in step.commands)
+        self.append(StepRecord(step=step.name, node=ALL_NODES, attempt=attempt, status="again", at=now, started_at=now))
+
     def attempt(self, step: str, node: str) -> int:
         """Return the current attempt number. It advances after a failure, a finished round or a disagreement."""
         last = max((mark.attempt for mark in self._marks_for(step, node)), default=1)
@@ -114,7 +120,7 @@ class Journal:
         return any(mark.node == node for mark in self._done(step.name))
 
     def is_agreed(self, step: RestoreStep) -> bool:
-        return not step.agree or self._has(step.name, ALL_NODES, undo=False, status="done")
+        return not step.agree or self._last_verdict(step.name, "done") > self._last_verdict(step.name, "again")
 
     def was_started(self, step: RestoreStep, node: str) -> bool:
         return any(not mark.undo for mark in self._marks_for(step.name, node))
@@ -157,10 +163,13 @@ class Journal:
         return sorted(mark for mark in marks if mark.node != ALL_NODES and mark.attempt > invalid)
 
     def _last_invalid_attempt(self, step: str) -> int:
-        """Return the last attempt that a disagreement between the nodes has invalidated, or 0."""
-        if self._has(step, ALL_NODES, undo=False, status="done"):
-            return 0
+        """Return the last attempt that a disagreement between the nodes or a repetition has invalidated, or 0."""
+        if self._last_verdict(step, "done") > (repeated := self._last_verdict(step, "again")):
+            return repeated
         return max((mark.attempt for mark in self._marks_for(step, ALL_NODES)), default=0)
+
+    def _last_verdict(self, step: str, status: Status) -> int:
+        return max((mark.attempt for mark in self._marks_for(step, ALL_NODES) if mark.status == status), default=0)
 
     def still_down_warnings(self) -> tuple[str, ...]:
         """Return warnings for components that are down after a rollback. They may have been down before the run."""
@@ -180,6 +189,10 @@ class Journal:
         """Return the records of the finished rounds of these steps, oldest first."""
         ended = (mark for mark in self._marks if mark.step in steps and mark.status in ("again", "done"))
         return tuple(sorted((self._read(mark) for mark in ended if mark.node != ALL_NODES), key=lambda each: each.at))
+
+    def run_records(self, step: str) -> tuple[StepRecord, ...]:
+        """Return the records that belong to no node, oldest first."""
+        return tuple(map(self._read, sorted(self._marks_for(step, ALL_NODES))))
 
     def _marks_for(self, step: str, node: str) -> list[Mark]:
         return [mark for mark in self._marks if mark.step == step and mark.node == node]

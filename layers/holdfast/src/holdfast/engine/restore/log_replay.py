@@ -11,6 +11,7 @@ from holdfast.engine.idempotency import start_once
 from holdfast.engine.restore.final_check import restored_cluster_id
 from holdfast.engine.restore.history import read_history
 from holdfast.engine.restore.journal import Journal
+from holdfast.engine.restore.later_mixture import is_vouched_for, plan_in_effect
 from holdfast.engine.restore.node_copies import replayed_copy
 from holdfast.engine.restore.observe import load_first_usable
 from holdfast.engine.restore.run_state import find_record, plan_if_intact, run_of
@@ -198,14 +199,18 @@ def _last_restore(services: Services, run: ChangeRun, ranked: Sequence[Standing]
     plan = plan_if_intact(services, run_of(record)) if record else None
     if record is None or plan is None or not any(step.script == "rebuild" for step in plan.steps):
         return
+    journal = Journal(services, run_of(record))
+    plan = plan_in_effect(plan, journal)
+    if not is_vouched_for(journal, record):
+        return
     revision = restored_revision(plan)
     # A resumed run may have seen a cluster that someone had restored manually in the meantime.
-    cluster_id = restored_cluster_id(plan, Journal(services, run_of(record)), min_revision=revision)
+    cluster_id = restored_cluster_id(plan, journal, min_revision=revision)
     for base in _trusted(services, [each for each in ranked if cluster_id and each.backup_id == plan.backup_id]):
         yield ReplayBase(
             name=f"backup {base.backup_id}, as {record.run_id} restored it",
             revision=revision,
-            snapshot=base.snapshot,
+            snapshot=plan.mixture.snapshot if plan.mixture else base.snapshot,
             restored=RestoredCluster(cluster_id=cluster_id, revision=revision),
         )
 

@@ -11,6 +11,7 @@ from holdfast.engine.restore.observe import (
     observe_for_restore,
     with_diagnosis,
 )
+from holdfast.engine.restore.serving import with_applications_checked
 from holdfast.engine.restore.stored_state import best_stored, newest_with_files, own_history
 from holdfast.engine.services import Services
 from holdfast.errors import HoldfastError
@@ -61,6 +62,7 @@ def inspect_hosts(
         observed = poll(observed)
     newest = {node: newest_backup_for_node(services, spec.id, node) for node in nodes_without_files(spec, observed)}
     observed = _with_deletions(_diagnose(services, spec, observed, ranked, files), files)
+    observed = with_applications_checked(services, spec, observed, query_id, wait)
     return observed, {node: backup for node, backup in newest.items() if backup}
 
 

@@ -16,6 +16,7 @@ from holdfast.engine.restore.final_check import final_check_warnings
 from holdfast.engine.restore.follow_up_backup import start_backup_after
 from holdfast.engine.restore.guards import switch_guards_on
 from holdfast.engine.restore.journal import Journal
+from holdfast.engine.restore.later_mixture import later_mixture_notes
 from holdfast.engine.restore.lost_record import run_without_record
 from holdfast.engine.restore.markers import marker_time, rancher_marker
 from holdfast.engine.restore.outlived import refuse_outlived
@@ -36,6 +37,7 @@ from holdfast.engine.restore.run_state import (
     superseding_execution,
     take_over,
 )
+from holdfast.engine.restore.serving import serving_warnings
 from holdfast.engine.restore.step_states import past_no_return
 from holdfast.engine.restore.undoes import follow_up_tasks, tasks_after_failure
 from holdfast.engine.run_spec import pin_run_storage
@@ -174,9 +176,11 @@ def finish(services: Services, run: ChangeRun) -> Outcome:
         started_at=run.started_at,
         finished_at=services.clock(),
         warnings=(
+            *serving_warnings(records),
             *follow_up_tasks(services, run, plan),
             *plan_warnings,
             *later_backup_notes(services, run),
+            *later_mixture_notes(records),
             *catalog_warnings,
             *backup_warnings,
             *_round_warnings(services, run, plan),

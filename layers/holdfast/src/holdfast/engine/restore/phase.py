@@ -16,6 +16,7 @@ from holdfast.engine.restore.approval import accept_approval, require_new_approv
 from holdfast.engine.restore.final_check import has_final_check, poll_final_check
 from holdfast.engine.restore.gate import Gate, admit_batch
 from holdfast.engine.restore.journal import ALL_NODES, Journal
+from holdfast.engine.restore.later_mixture import plan_in_effect
 from holdfast.engine.restore.rancher_steps import RancherSteps
 from holdfast.engine.restore.rollback import current_step_name as current_step_name
 from holdfast.engine.restore.rollback import is_rolled_back as is_rolled_back
@@ -30,6 +31,7 @@ from holdfast.engine.restore.run_state import (
     require_ownership,
     require_permission_to_start,
 )
+from holdfast.engine.restore.serving import SERVING_CHECK, poll_serving_check
 from holdfast.engine.restore.snapshot_check import check_snapshot_after
 from holdfast.engine.restore.step_states import past_no_return
 from holdfast.engine.restore.steps import WAIT_WINDOW, NodeFailure, StepRunner, step_error
@@ -37,6 +39,7 @@ from holdfast.engine.run_spec import spec_of_run
 from holdfast.engine.services import Services
 from holdfast.errors import HoldfastError, PermanentError
 from holdfast.models.cluster import ClusterSpec, NodeTransport
+from holdfast.models.gate import GatePoll
 from holdfast.models.restore import (
     CONTROL_PLANE_PHASES,
     ChangePending,
@@ -77,8 +80,8 @@ def advance(services: Services, state: PhaseState, *, run_ahead: bool = False) -
     if record is None:
         raise record_lost_error(run.cluster_id, run.run_id)
     spec = spec_of_run(services, run, record)
-    plan = load_plan(services, run, record)
-    journal = Journal(services, run)
+    approved, journal = load_plan(services, run, record), Journal(services, run)
+    plan = plan_in_effect(approved, journal)
     steps = steps_to_undo(plan, journal) if state.phase == "Rollback" else plan.steps_of(state.phase)
     require_ownership(services, run, record)
     if state.phase == "Rollback":
@@ -86,7 +89,7 @@ def advance(services: Services, state: PhaseState, *, run_ahead: bool = False) -
         _refuse_past_no_return(services, record, plan, journal)
     else:
         require_permission_to_start(services, run, record)
-        accept_approval(services, run, plan, state.approval, record)
+        accept_approval(services, run, approved, state.approval, record)
     phase_name = "Restore" if plan.objects and state.phase in CONTROL_PLANE_PHASES else state.phase
     progress = _progress(phase_name, steps, journal)
     ahead = _AHEAD.get(state.phase, ()) if run_ahead and not (plan.objects or plan.rancher) else ()
@@ -121,13 +124,22 @@ def advance(services: Services, state: PhaseState, *, run_ahead: bool = False) -
                 phase.run_ahead(ahead)
             failed_rollbacks, gate_poll = phase.failed_rollbacks, gate.poll
             if pending is None and state.phase == "Finished" and has_final_check(plan):
-                pending, gate_poll = poll_final_check(services, transport, spec, state, plan, journal)
+                pending, gate_poll = _poll_last_checks(services, transport, spec, state, plan, journal)
     after = _with_node_progress(progress, pending)
     if pending and after != before and (after.said or after.away or before.away or gate_poll or state.gate):
         with suppress(HoldfastError):  # a failed progress update must not fail the step
             services.runs.progress(run.cluster_id, run.run_id, after)
     changes = {"pending": pending, "looks": state.looks + 1, "given_up": failed_rollbacks, "gate": gate_poll}
     return state.model_copy(update=changes)
+
+
+def _poll_last_checks(
+    services: Services, transport: Transport, spec: ClusterSpec, state: PhaseState, plan: RestorePlan, journal: Journal
+) -> tuple[ChangePending | None, GatePoll | None]:
+    if state.pending and state.pending.step == SERVING_CHECK:
+        return poll_serving_check(services, transport, plan, journal, state.pending), None
+    pending, poll = poll_final_check(services, transport, spec, state, plan, journal)
+    return pending or poll_serving_check(services, transport, plan, journal, None), poll
 
 
 def _progress(phase: ChangePhase, steps: tuple[RestoreStep, ...], journal: Journal) -> Progress:

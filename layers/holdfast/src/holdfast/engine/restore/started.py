@@ -323,12 +323,12 @@ def _plan_on_nodes(
     plan = plan_of(scope, observed, backup, request, run, emergency_backup, findings, now)
     plan = plan.model_copy(update={"source": backup.source if backup else source, "lost": lost})
     if source and source.saved and all(is_saved_in(source, each.status.revision) for each in observed.etcds):
-        return _back_up_first(services, spec, request, run, with_saved_data(plan, source.saved), None)
+        return _back_up_first(services, spec, request, run, with_saved_data(plan, source.saved), None, now)
     if rewinds_data(plan) and (stopped := data_to_save(planner_of(spec.driver), observed, plan)):
         next_backup = emergency_backup if isinstance(emergency_backup, BackupPlan) else None
         copies = begin_copies(services, spec, run, observed, stopped, plan, next_backup)
         return _poll_stopped_data(services, spec, request, run, copies, None)
-    return _back_up_first(services, spec, request, run, plan, emergency_backup)
+    return _back_up_first(services, spec, request, run, plan, emergency_backup, now)
 
 
 def _with_remainder(
@@ -398,12 +398,14 @@ def _back_up_first(
     run: ChangeRun,
     plan: RestorePlan,
     emergency_backup: BackupPlan | EndpointFailure | None,
+    began_at: datetime | None = None,
 ) -> ChangeState:
+    """`began_at` is when this call began to wait for the nodes, which leaves less time for the rest."""
     if not isinstance(emergency_backup, BackupPlan):
-        return _ready_for_approval(services, run, add_undoes(services, spec, request, plan))
+        return _ready_for_approval(services, run, add_undoes(services, spec, request, plan, began_at=began_at))
     backup_state = emergency.begin(services, run, EmergencyPlans(backup=emergency_backup, plan=plan))
     first_poll = StartedPoll(wait_s=1, since=plan.made_at)
-    return _poll_emergency_backup(services, spec, request, run, first_poll, backup_state)
+    return _poll_emergency_backup(services, spec, request, run, first_poll, backup_state, began_at)
 
 
 def findings_of(
@@ -691,7 +693,9 @@ def _poll_emergency_backup(
     run: ChangeRun,
     poll: StartedPoll,
     backup_state: BackupState,
+    began_at: datetime | None = None,
 ) -> ChangeState:
+    began_at = began_at or services.clock()
     plans = emergency.load(services, run)
     try:
         state = emergency.poll(services, spec, run, plans.backup, backup_state)
@@ -700,11 +704,11 @@ def _poll_emergency_backup(
             raise
         emergency.abandon(services, run, plans.backup)
         plan = _without_emergency(plans.plan, error)
-        return _ready_for_approval(services, run, add_undoes(services, spec, request, plan))
+        return _ready_for_approval(services, run, add_undoes(services, spec, request, plan, began_at=began_at))
     if state.pending is not None:
         waiting = poll.model_copy(update={"emergency": state, "wait_s": state.pending.wait_s})
         return ChangeState(run=run, look=waiting)
-    return _ready_for_approval(services, run, add_undoes(services, spec, request, plans.plan))
+    return _ready_for_approval(services, run, add_undoes(services, spec, request, plans.plan, began_at=began_at))
 
 
 def _without_emergency(plan: RestorePlan, error: HoldfastError) -> RestorePlan:

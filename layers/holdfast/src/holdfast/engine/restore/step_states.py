@@ -9,6 +9,8 @@ from holdfast.engine.restore.journal import ALL_NODES
 from holdfast.models.restore import RestorePlan, RestoreStep, StepRecord
 
 State = Literal["open", "at work", "done", "failed", "going back", "taken back", "not taken back"]
+# The journal's record of a mixture that the gate has built (later_mixture.py).
+LATER_MIXTURE = "later-mixture"
 # Steps that run while the control plane is still up, if the plan begins with them.
 PREPARATIONS = (
     "fetch",
@@ -21,6 +23,7 @@ PREPARATIONS = (
     "check-server",
     "check-hosts",
     "prepare-db",
+    LATER_MIXTURE,
 )
 
 

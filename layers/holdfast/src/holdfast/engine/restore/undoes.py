@@ -25,10 +25,12 @@ from holdfast.engine.objects.stored_backup import open_backup
 from holdfast.engine.restore.emergency import later_backups
 from holdfast.engine.restore.history import backup_revision, read_history
 from holdfast.engine.restore.journal import Journal
+from holdfast.engine.restore.mixture import TIME_LIMIT, MixResult, mix
 from holdfast.engine.restore.run_state import PLAN
 from holdfast.engine.services import Services
 from holdfast.errors import HoldfastError
 from holdfast.etcd.format.source import PageSource
+from holdfast.models.applications import Applications
 from holdfast.models.base import is_merged
 from holdfast.models.cluster import ClusterSpec
 from holdfast.models.continuous import RecoveryPoint
@@ -38,12 +40,13 @@ from holdfast.planning.lifecycle.data_loss import CLUSTER_LOST_DATA
 from holdfast.planning.lifecycle.standing import Standing
 from holdfast.planning.naming import parse_backup_id, run_key
 from holdfast.planning.restores.node_objects import KnownNodes, Nodes, with_nodes
+from holdfast.planning.running.plans import NO_NEWER_STATE, why_exact, with_applications
 from holdfast.planning.text.figures import age, minute
 from holdfast.planning.undoes.changes import Changes, ObjectChange, Present
 from holdfast.planning.undoes.earlier_restores import restores_between, with_unrecorded_restores
 from holdfast.planning.undoes.prevention import SCRIPT, failed_paths, unsent_paths
 from holdfast.planning.undoes.rules import effects_in_backup, effects_of, is_other_cluster
-from holdfast.planning.undoes.section import Assessment, to_do_list, with_undoes
+from holdfast.planning.undoes.section import Assessment, to_do_list, with_undoes, without_kept
 
 # The Started function has 300 s, of which unreachable nodes can take three minutes. Reading a long log may use only
 # part of the time, so that a backup can still take its place.
@@ -111,13 +114,20 @@ def add_undoes(
     *,
     is_preview: bool = False,
     reads_snapshots: bool = True,
+    began_at: datetime | None = None,
 ) -> RestorePlan:
-    """Complete the plan of a cluster restore. In a preview, its emergency backup does not exist yet."""
+    """Complete the plan of a cluster restore. In a preview, its emergency backup does not exist yet.
+
+    `began_at` is when the function was called (default: now).
+    """
+    until = (began_at or services.clock()) + TIME_LIMIT
     if plan.job == "replace-member" and plan.hosts:
         return with_nodes(plan, _nodes_in(services, spec, None if is_preview else plan.emergency))[0]
     if plan.job != "restore":
         return plan
+    kept = MixResult(Applications(exact_requested=request.exact, exact_because=why_exact(plan)))
     if plan.source and plan.source.is_own_data:
+        kept = MixResult(Applications(exact_requested=request.exact, basis="the nodes' own data"))
         nodes = _nodes_in(services, spec, plan.backup_id if plan.hosts and reads_snapshots else None)
         found = Assessment("Not compared: the nodes' own data is the newest state that is known.", nodes=nodes)
     elif plan.backup_id is None:
@@ -128,9 +138,15 @@ def add_undoes(
         restored = Moment.of_point(plan.point) if plan.unmerged and plan.point else Moment.of_backup(plan.backup_id)
         emergency = _emergency_backup(plan)
         found = assess(services, spec, restored, None if is_preview else emergency, plan.made_at, plan.allowed)
+        may_keep = not (request.exact or why_exact(plan))
+        if may_keep and found.present:
+            kept = mix(services, plan, restored, found.present, until, stores=not is_preview)
+        elif may_keep and not (is_preview and emergency):
+            kept = MixResult(Applications(exact_because=NO_NEWER_STATE))
         if is_preview and emergency:
             found = replace(found, basis=f"{found.basis} A run compares with its emergency backup.")
-    return with_undoes(plan, found, prevent=request.prevent_dangers)
+    plan = with_applications(plan, kept.applications)
+    return with_undoes(plan, without_kept(found, kept.added), prevent=request.prevent_dangers)
 
 
 def assess(
@@ -237,7 +253,7 @@ class Comparison:
         for present in self._presents(restored, emergency, problems):
             if found := _attempt(str(present), partial(self._with_moment, restored, present), problems):
                 gaps = (*found.gaps, *(f"Passed over: {each}." for each in problems))
-                return replace(found, gaps=gaps, nodes=self.known_nodes(restored, present))
+                return replace(found, gaps=gaps, nodes=self.known_nodes(restored, present), present=present)
         nothing = "no later backup can be trusted" if self._passed_over else "nothing newer can be read"
         reason = "; ".join(problems) or nothing
         alone = _attempt("the backup", partial(self._alone, restored), problems)

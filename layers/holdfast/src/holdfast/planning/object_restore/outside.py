@@ -15,6 +15,11 @@ from holdfast.planning.object_restore.versions import is_custom
 from holdfast.planning.object_restore.workloads import entries, pod_spec
 
 HELD_BACK = "held_back"
+# The kinds that have one record for each machine.
+MACHINE_RECORDS = (
+    *("nodeclaims.karpenter.sh", "machines.karpenter.sh"),
+    *("machines.cluster.x-k8s.io", "machines.machine.openshift.io"),
+)
 
 _LOAD_BALANCER = "would take over the original's load balancer"
 _MACHINE = "would launch or take over a machine"
@@ -24,8 +29,7 @@ _DNS = "would take over the original's DNS records"
 _RESOURCES = (
     (("*providerconfigs.*", "*.core.cnrm.cloud.google.com"), ""),  # only credentials and settings
     (("targetgroupbindings.*", "servicenetworkendpointgroups.networking.gke.io"), _LOAD_BALANCER),
-    (("nodeclaims.karpenter.sh", "machines.karpenter.sh", "*.cluster.x-k8s.io"), _MACHINE),
-    (("machines.machine.openshift.io", "*machinesets.machine.openshift.io"), _MACHINE),
+    ((*MACHINE_RECORDS, "*.cluster.x-k8s.io", "*machinesets.machine.openshift.io"), _MACHINE),
     (("*.services.k8s.aws", "*.cnrm.cloud.google.com", "*.*.*.upbound.io"), _CLOUD),
     (("dnsendpoints.externaldns.k8s.io",), _DNS),
 )

@@ -5,6 +5,7 @@ Each function returns None if no node needs the step. The scripts are in node/re
 
 from collections.abc import Iterable
 
+from holdfast.models.node import ApiServerLayout
 from holdfast.models.restore import NodeCommand, RestoreStep
 from holdfast.planning import etcdctl
 from holdfast.planning.restores.data_steps import Nodes, data_paths, node_command, unless_empty
@@ -21,7 +22,10 @@ def owner_variables(node: TaskNode) -> dict[str, str]:
 
 
 def api_variables(node: TaskNode) -> dict[str, str]:
-    server = node.apiserver
+    return api_server_variables(node.apiserver)
+
+
+def api_server_variables(server: ApiServerLayout | None) -> dict[str, str]:
     return {
         "api_url": server.url if server else "",
         "api_ca": (server.ca if server else None) or "",

@@ -75,7 +75,7 @@ def with_nodes(plan: RestorePlan, known: KnownNodes) -> tuple[RestorePlan, set[s
     steps = (*plan.steps[:index], *_steps(changes, writer), *plan.steps[index:])
     # Only a restart of kubelet registers its CSI drivers again.
     settled = {name for name, node in changes.recreated.items() if _CSI_DRIVERS not in node["metadata"]["annotations"]}
-    findings = (*plan.findings, *_check_pod_ranges(changes, known))
+    findings = (*plan.findings, *(() if plan.keeps_nodes else _check_pod_ranges(changes, known)))
     return plan.model_copy(update={"steps": steps, "findings": findings}), {
         *settled,
         *changes.created,
@@ -137,7 +137,24 @@ def _metadata(node: Object, name: str) -> dict[str, str]:
 
 
 def _taints(node: Object) -> list[Object]:
-    return [each for each in entries(node, "spec", "taints") if not _TRANSIENT_TAINT.match(str(each.get("key")))]
+    return [each for each in entries(node, "spec", "taints") if not is_transient_taint(each)]
+
+
+def is_transient_taint(taint: Object) -> bool:
+    return bool(_TRANSIENT_TAINT.match(str(taint.get("key"))))
+
+
+def chosen_labels(labels: Mapping[str, str]) -> dict[str, str]:
+    """Return a Node's labels without those that describe its machine."""
+    return {key: value for key, value in labels.items() if not _MACHINE_LABEL.search(key)}
+
+
+def is_lost_machine(hosts: HostPlan | None, name: str, node: Object) -> bool:
+    """Return whether a run replaces the machine of a Node that is in the newest known state."""
+    if hosts is None:
+        return False
+    machine = next((each for each in hosts.machines if each.name == name), None)
+    return machine.is_new if machine else bool(hosts.moved) and _has_role(node)
 
 
 def _as_it_was(name: str, node: Object) -> Object:
@@ -160,7 +177,7 @@ def _from_role(machine: PlannedHost, known: KnownNodes) -> Object:
     """A successor inherits whatever does not describe the old machine. Any other gets only the role of its peers."""
     peers = {name: node for name, node in {**known.restored, **known.newest}.items() if _has_role(node)}
     model = peers.get(machine.replaces) or peers.get(machine.files_of) or next(iter(peers.values()), _DEFAULT_NODE)
-    labels = {key: value for key, value in _metadata(model, "labels").items() if not _MACHINE_LABEL.search(key)}
+    labels = chosen_labels(_metadata(model, "labels"))
     taints = _taints(model)
     if machine.replaces not in peers:
         labels = {key: value for key, value in labels.items() if key in _ROLE_LABELS}

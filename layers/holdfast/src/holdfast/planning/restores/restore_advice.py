@@ -135,6 +135,8 @@ def rerun_command(plan: RestorePlan) -> str:
         command += f" --api-address {shlex.quote(plan.hosts.api_address)}"
     if plan.undoes and plan.undoes.prevention_requested and not plan.rancher:
         command += " --prevent-dangers"
+    if plan.applications and plan.applications.exact_requested and not plan.rancher:
+        command += " --exact"
     return command + "".join(f" --allow {code}" for code in plan.allowed)
 
 

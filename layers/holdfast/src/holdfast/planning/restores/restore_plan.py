@@ -3,6 +3,8 @@
 from dataclasses import replace
 from datetime import datetime
 
+from holdfast.models.applications import Mixture
+from holdfast.models.backup import SnapshotObject
 from holdfast.models.cluster import ClusterSpec
 from holdfast.models.database import DatabaseSummary
 from holdfast.models.plan import Finding
@@ -125,6 +127,12 @@ def plan_from_backup(
         backup_after=backup_after,
         cluster_uid=summary.cluster_uid if summary else "",
     )
+
+
+def mixture_of(snapshot: SnapshotObject, summary: DatabaseSummary, changed: dict[str, int]) -> Mixture:
+    """Describe a stored mixture, with the values that the restored members are compared with."""
+    fields = {"snapshot": snapshot, "hash_kv": summary.hash_kv, "counts": _expected_counts(summary), "changed": changed}
+    return Mixture.model_validate(fields)
 
 
 def _was_crashing(observed: ObservedCluster, node: TaskNode) -> bool:

@@ -17,6 +17,10 @@ _NO_RETURN_WARNING = (
     "> **Point of no return.** Everything so far can be undone: see *Rolling back*. The next step moves the old data "
     "aside. The old data is kept, but from then on you should roll back only if the new data is wrong."
 )
+_ONLY_ONCE = (
+    "## Restoring again",
+    "This run's snapshot has a fixed revision, and the pods of its time. To restore again, use the backup's runbook.",
+)
 # The introduction to each phase.
 _PHASE_INTRODUCTIONS = {
     "Shutdown": (
@@ -100,7 +104,7 @@ def runbook(
         *(_lost_files(lost_files_plan, names.secrets) if lost_files_plan else ()),
         *before_no_return(plan),
         *text.after_no_return(plan),
-        *text.restoring_again(plan),
+        *(_ONLY_ONCE if plan.mixture else text.restoring_again(plan)),
         *_counts(plan),
         "## Functions",
         "All blocks share these shell functions. The *Prepare* section extracts them from this file.",
@@ -252,10 +256,8 @@ def _describe_agreement_check(name: str, step: RestoreStep, plan: RestorePlan) -
 def _counts(plan: RestorePlan) -> Iterator[str]:
     if plan.counts:
         yield "## Counts"
-        yield (
-            f"Objects in the backup, at revision {plan.revision}. The row `other keys` appears as `other` in the "
-            "block's output."
-        )
+        source = "the run's snapshot" if plan.mixture else f"the backup, at revision {plan.revision}"
+        yield f"Objects in {source}. The row `other keys` appears as `other` in the block's output."
         yield "\n".join(
             [
                 "| resource | objects |",

@@ -4,7 +4,7 @@ import shlex
 from collections.abc import Iterator
 
 from holdfast.models.restore import NodeCommand, RestorePlan
-from holdfast.planning.naming import MANIFEST, SIGNATURE
+from holdfast.planning.naming import MANIFEST, RUN_PLAN, SIGNATURE, run_key
 from holdfast.planning.runbooks.runbook_blocks import MANUAL_DIR, command_group, shell_code_block
 
 _WORK_DIR = "$HOME/holdfast-restore"
@@ -78,6 +78,12 @@ def _bucket(name: str, variable: str, description: str) -> Iterator[str]:
 
 def _snapshot(plan: RestorePlan, command: NodeCommand, bucket: str) -> Iterator[str]:
     compressed = shlex.quote(plan.snapshot_key.rpartition("/")[2])
+    if plan.mixture:
+        yield (
+            "This run restores its own snapshot: the backup, with the records of the pods that were running. It is "
+            "removed after three days; use the backup's runbook then. If the run has a record `later-mixture` in "
+            "`steps/` and has swapped the data, the hash and counts in that record replace those on this page."
+        )
     yield "Download the snapshot:"
     yield from _bucket(bucket, "SNAPSHOTS", "the snapshots bucket")
     yield command_group(
@@ -101,7 +107,7 @@ def _signature(plan: RestorePlan) -> Iterator[str]:
     hashes too. The public key must therefore come from elsewhere, and the signed hash is compared with the downloaded
     file.
     """
-    prefix = shlex.quote(plan.snapshot_key.rpartition("/")[0])
+    signed, commands = _plan_signature(plan) if plan.mixture else _manifest_signature(plan)
     yield (
         f"Verify the signature. First save the installation's public key as `{_WORK_DIR}/signing-key.pem`. Use a copy "
         "that you keep outside the bucket (from `holdfast backup signing-key` or `aws kms get-public-key`)."
@@ -109,16 +115,33 @@ def _signature(plan: RestorePlan) -> Iterator[str]:
     yield command_group(
         [
             "if [ -f signing-key.pem ]; then",
-            f'aws s3 cp "s3://$SNAPSHOTS/"{prefix}/{MANIFEST} {MANIFEST} &&',
-            f'aws s3 cp "s3://$SNAPSHOTS/"{prefix}/{SIGNATURE} {SIGNATURE} &&',
-            rf"""sed -n 's/.*"signature": *"\([^"]*\)".*/\1/p' {SIGNATURE} | openssl base64 -d -A >manifest.der &&""",
-            f"openssl dgst -sha256 -verify signing-key.pem -signature manifest.der {MANIFEST} &&",
-            f"""grep -F "$(head -c -32 snapshot.db | sha256sum | cut -d ' ' -f 1)" {MANIFEST}""",
+            *commands,
+            f"""grep -F "$(head -c -32 snapshot.db | sha256sum | cut -d ' ' -f 1)" {signed}""",
             "else echo 'not checked: there is no signing-key.pem here'; fi",
         ]
     )
     yield (
-        "Continue when it prints `Verified OK` and then the manifest's `sha256` line. `Verification Failure` or a "
+        "Continue when it prints `Verified OK` and then a `sha256` line. `Verification Failure` or a "
         "missing line means that someone else wrote this backup: use another one, and find out who writes to the "
         "bucket. A backup that predates the signing key has no signature, so you must decide whether to trust it."
     )
+
+
+def _manifest_signature(plan: RestorePlan) -> tuple[str, list[str]]:
+    """Return the signed file, and the commands that download and verify it."""
+    prefix = shlex.quote(plan.snapshot_key.rpartition("/")[0])
+    return MANIFEST, [
+        f'aws s3 cp "s3://$SNAPSHOTS/"{prefix}/{MANIFEST} {MANIFEST} &&',
+        f'aws s3 cp "s3://$SNAPSHOTS/"{prefix}/{SIGNATURE} {SIGNATURE} &&',
+        rf"""sed -n 's/.*"signature": *"\([^"]*\)".*/\1/p' {SIGNATURE} | openssl base64 -d -A >manifest.der &&""",
+        f"openssl dgst -sha256 -verify signing-key.pem -signature manifest.der {MANIFEST} &&",
+    ]
+
+
+def _plan_signature(plan: RestorePlan) -> tuple[str, list[str]]:
+    """Like `_manifest_signature`. A mixture has no manifest, but the signed plan has its hash."""
+    prefix = shlex.quote(run_key(plan.cluster_id, plan.run_id, ""))
+    return RUN_PLAN, [
+        *(f'aws s3 cp "s3://$SNAPSHOTS/"{prefix}{name} {name} &&' for name in (RUN_PLAN, "plan.sig")),
+        f"(echo holdfast-plan-1; cat {RUN_PLAN}) | openssl dgst -sha256 -verify signing-key.pem -signature plan.sig &&",
+    ]

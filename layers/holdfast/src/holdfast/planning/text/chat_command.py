@@ -72,7 +72,7 @@ _SHORT_OPTIONS = {"n": "namespace", "a": "all-namespaces"}
 # Options take a value, flags do not. A run's progress is always posted to the chat, so --wait has no effect.
 _POINT_OPTIONS = ("at", "revision", "before-deletion")
 _OPTIONS = ("allow", "mode", "api-address", *_POINT_OPTIONS)
-_FLAGS = ("new-hosts", "prevent-dangers", "wait")
+_FLAGS = ("exact", "new-hosts", "prevent-dangers", "wait")
 _TAKE_VALUE = (*_OPTIONS, "config", "name", "namespace", "kind")
 _OBJECT_OPTIONS = ("namespace", "all-namespaces", "kind", "overwrite", "decrypt")
 _RANCHER_SCOPES = {"none": "none", "kubernetesversion": "kubernetesVersion", "all": "all"}
@@ -92,7 +92,8 @@ _DASHES = re.compile("[\u2010-\u2015\u2212\u2e3a\u2e3b]")
 # A phone may also drop the space before a long dash: "latest\u2014new-hosts".
 _DASH_WITHOUT_SPACE = re.compile(
     r"(?<=\w)[\u2013-\u2015]"
-    r"(?=(?:allow|api\Waddress|at|before\Wdeletion|config|replace|revision|mode|new\Whosts|prevent\Wdangers|wait)\b)",
+    r"(?=(?:allow|api\Waddress|at|before\Wdeletion|config|exact|replace|revision|mode|"
+    r"new\Whosts|prevent\Wdangers|wait)\b)",
     re.IGNORECASE,
 )
 
@@ -114,6 +115,7 @@ class ChatCommand:
     backup_name: str = ""
     objects: Mapping[str, str | bool] = field(default_factory=dict)  # the fields of an ObjectRequest
     api_address: str = ""
+    exact: bool = False
 
     @property
     def command_line(self) -> str:
@@ -123,6 +125,7 @@ class ChatCommand:
         options += f" --mode {self.mode}" if self.mode != "etcd" else ""
         options += f" --api-address {shlex.quote(self.api_address)}" if self.api_address else ""
         options += " --prevent-dangers" if self.prevent_dangers else ""
+        options += " --exact" if self.exact else ""
         values = zip(_POINT_OPTIONS, (self.at, self.revision, self.before_deletion), strict=True)
         point = "".join(f" --{option} {shlex.quote(str(value))}" for option, value in values if value is not None)
         if self.name == "rancher restore":
@@ -206,8 +209,12 @@ def parse_command(text: str) -> ChatCommand:
     if revision is not None and not re.fullmatch(r"[0-9]{1,19}", revision):
         raise _invalid(f"{revision[:40]} is not a revision", "pass a number, such as --revision 48213")
     number = None if revision is None else int(revision)
+    if options.get("exact"):
+        raise _invalid("--exact takes no value", "pass it alone, or omit it")
     mode, prevents = (modes or ["etcd"])[-1], "prevent-dangers" in options
-    command = ChatCommand(name, tuple(ids), allowed, mode, at, number, deleted, prevent_dangers=prevents)
+    command = ChatCommand(
+        name, tuple(ids), allowed, mode, at, number, deleted, prevent_dangers=prevents, exact="exact" in options
+    )
     if name == "object restore":
         return dataclasses.replace(command, objects=_object_fields(options))
     address = options.get("api-address", [""])[-1]
@@ -257,7 +264,7 @@ def _split_options(words: list[str]) -> tuple[list[str], dict[str, list[str]]]:
         if pending_option:
             options[pending_option].append(word)
             pending_option = ""
-        elif dashed or (name in (*_OPTIONS, "new-hosts", "prevent-dangers") and positional[1:]):
+        elif dashed or (name in (*_OPTIONS, "exact", "new-hosts", "prevent-dangers") and positional[1:]):
             if name in _POINT_OPTIONS and name in options:
                 raise _invalid(f"--{name} is given twice", "give one point")
             options.setdefault(name, []).extend([value] if sign else [])

@@ -7,7 +7,7 @@ from collections.abc import Iterable, Sequence
 from dataclasses import dataclass, field
 from datetime import datetime
 from functools import cached_property
-from typing import Any, Literal, NamedTuple
+from typing import Any, Literal, NamedTuple, Protocol
 from urllib.parse import quote
 
 from holdfast.objects.etcd_key import ParsedKey
@@ -43,6 +43,7 @@ class Effect:
     writes: tuple[ApiWrite, ...] = ()
     to_resume: str = ""
     node: str = field(default="", compare=False)  # the Node that has joined or left
+    missing: ParsedKey | None = field(default=None, compare=False)  # the later object whose absence is the cause
 
 
 @dataclass(frozen=True)
@@ -118,6 +119,17 @@ class Present:
 
     at: datetime
     source: str
+
+
+class StoredState(Protocol):
+    """A backup and, with `timeline`, the continuous log up to `revision`. Its string names it in a plan."""
+
+    @property
+    def backup(self) -> str: ...
+    @property
+    def timeline(self) -> str: ...
+    @property
+    def revision(self) -> int: ...
 
 
 @dataclass

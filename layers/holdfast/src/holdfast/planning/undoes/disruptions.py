@@ -69,9 +69,17 @@ def policy_changes(change: ObjectChange, changes: Changes) -> Iterator[Effect]:
 
 def node_changes(change: ObjectChange, _: Changes) -> Iterator[Effect]:
     if not change.before:
-        yield Effect("node_changes", f"restart the kubelet on {change.name}", node=change.name)
+        yield Effect("node_changes", f"restart the kubelet on {change.name}", node=change.name, missing=change.key)
     elif not change.after:
         yield Effect("node_changes", f"delete {change.name}", change.kubectl("delete"), node=change.name)
+
+
+def machine_forgotten(change: ObjectChange, changes: Changes) -> Iterator[Effect]:
+    """Karpenter terminates its instances that have no record, without draining them. The others launch new ones."""
+    if not change.before and not is_terminating(change.after):
+        subject = f"{change.label} disappears, so its controller may terminate or abandon the running machine"
+        to_do = f"To keep it, stop that controller, then: {change.restore_command(changes.present)}"
+        yield Effect("machine_forgotten", subject, to_do, missing=change.key)
 
 
 def workload_stops(change: ObjectChange, _: Changes) -> Iterator[Effect]:

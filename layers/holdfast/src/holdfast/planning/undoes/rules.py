@@ -8,6 +8,7 @@ from typing import NamedTuple
 
 from holdfast.models.undoes import Level
 from holdfast.objects.etcd_key import SYSTEM_NAMESPACE, ParsedKey
+from holdfast.planning.object_restore.outside import MACHINE_RECORDS
 from holdfast.planning.undoes import dangers, disruptions
 from holdfast.planning.undoes.access import BINDINGS, RETURNS, REVOKED, ROLES, Revocations
 from holdfast.planning.undoes.changes import DEFINITIONS, WORKLOADS, Changes, Effect, ObjectChange, Prevention
@@ -29,6 +30,7 @@ RULES = {
     "cronjob_repeats": Rule("danger", prevention="suspend-jobs"),
     "job_repeats": Rule("danger", prevention="suspend-jobs"),
     "disk_gone": Rule("danger"),
+    "machine_forgotten": Rule("danger"),
     "volume_forgotten": Rule("warning", "new volumes are forgotten, and their disks orphaned: {}"),
     "secret_reverts": Rule("warning", "Secrets go back to their old values: {}"),
     "stateful_image_reverts": Rule("warning", "old code may meet migrated data in StatefulSets: {}"),
@@ -57,6 +59,7 @@ _POLICIES = (
 READING_ORDER = (
     *("namespaces", "persistentvolumeclaims", "persistentvolumes", "jobs", *WORKLOADS),
     *("serviceaccounts", *BINDINGS, *ROLES, "secrets", DEFINITIONS, "services", "ingresses", *_POLICIES, "nodes"),
+    *MACHINE_RECORDS,
 )
 _HELM_RELEASE = "sh.helm.release."
 # What a rule raises for an object whose fields have the wrong form.
@@ -74,7 +77,7 @@ def reading_rank(key: ParsedKey, *, existed: bool, exists: bool) -> int | None:
     """Return how early to decode a changed object, or None if it matters only if its deletion was pending."""
     if key.resource not in READING_ORDER or key.name.startswith(_HELM_RELEASE):
         return None
-    if key.resource in ("nodes", *_POLICIES) and existed and exists:
+    if key.resource in ("nodes", *_POLICIES, *MACHINE_RECORDS) and existed and exists:
         return None
     if key.resource in ("jobs", "persistentvolumeclaims", "secrets", "serviceaccounts", *ROLES) and not existed:
         return None
@@ -109,6 +112,7 @@ def effects_of(changes: Changes) -> Verdict:
         (changes.of(DEFINITIONS), bound(disruptions.definition_reverts)),
         (changes.of("services", "ingresses"), bound(disruptions.address_changes)),
         (changes.of(*_POLICIES), bound(disruptions.policy_changes)),
+        (changes.of(*MACHINE_RECORDS), bound(disruptions.machine_forgotten)),
         (changes.of("nodes"), bound(disruptions.node_changes)),
         (changes.of("namespaces", *WORKLOADS), bound(disruptions.workload_stops)),
     )

@@ -1,17 +1,18 @@
 """The plan's section on what a restore undoes, and the outcome's to-do list."""
 
 from collections import Counter
-from collections.abc import Iterator, Mapping, Sequence
+from collections.abc import Collection, Iterator, Mapping, Sequence
 from dataclasses import dataclass, field, replace
 from itertools import groupby
 
 from holdfast.models.restore import RestorePlan
 from holdfast.models.text import sanitize
 from holdfast.models.undoes import Consequence, Undoes
+from holdfast.objects.etcd_key import ParsedKey
 from holdfast.planning.restores.node_objects import KnownNodes, with_nodes
 from holdfast.planning.text.figures import plural
 from holdfast.planning.text.name_lists import join_first
-from holdfast.planning.undoes.changes import Effect
+from holdfast.planning.undoes.changes import Effect, StoredState
 from holdfast.planning.undoes.prevention import UNSENT, obstacle, preventable, with_prevention
 from holdfast.planning.undoes.rules import RULES
 
@@ -32,11 +33,20 @@ class Assessment:
     is_compared: bool = False
     list_command: str = ""
     nodes: KnownNodes = field(default_factory=KnownNodes)
+    present: StoredState | None = None  # what the backup was compared with
 
 
 def full_list(assessment: Assessment) -> Undoes:
     """Return one consequence for each object."""
     return _undoes(assessment, [_consequence(each) for each in assessment.effects])
+
+
+def without_kept(assessment: Assessment, kept: Collection[ParsedKey]) -> Assessment:
+    """Account for the objects that the restored data has, although the backup lacks them."""
+    known = assessment.nodes
+    nodes = {name: node for name, node in known.newest.items() if ParsedKey("nodes", "", name) in kept}
+    effects = [each for each in assessment.effects if each.missing not in kept]
+    return replace(assessment, effects=effects, nodes=KnownNodes({**known.restored, **nodes}, known.newest))
 
 
 def with_undoes(plan: RestorePlan, assessment: Assessment, *, prevent: bool) -> RestorePlan:
@@ -50,7 +60,7 @@ def with_undoes(plan: RestorePlan, assessment: Assessment, *, prevent: bool) -> 
         effects, rule = list(group), RULES[code]
         if rule.level != "danger":
             names = join_first([each.subject for each in effects], _NAMES_PER_RULE)
-            consequences.append(_consequence(Effect(code, names)))
+            consequences.append(_consequence(Effect(code, names, _restart_task(effects, assessment.list_command))))
             continue
         remaining = [each for each in effects if each not in prevented]
         consequences += map(_consequence, remaining[:_NAMES_PER_RULE])
@@ -61,6 +71,15 @@ def with_undoes(plan: RestorePlan, assessment: Assessment, *, prevent: bool) -> 
     undoes = _undoes(assessment, consequences).model_copy(update=extra)
     steps = with_prevention(plan, candidates) if prevented else plan.steps
     return plan.model_copy(update={"undoes": undoes, "steps": steps})
+
+
+def _restart_task(effects: Sequence[Effect], list_command: str) -> str:
+    """Only a restart of kubelet registers a Node or its CSI drivers again."""
+    joined = [each.node for each in effects if each.node and each.missing]
+    if not joined:
+        return ""
+    task = f"restart kubelet on the machines that joined after the backup: {join_first(joined, _NAMES_PER_RULE)}"
+    return f"{task}. To list all: {list_command}" if len(joined) > _NAMES_PER_RULE else task
 
 
 def describe_undoes(undoes: Undoes) -> Iterator[tuple[str, str]]:
@@ -86,6 +105,7 @@ def danger_count(undoes: Undoes | None) -> str:
 
 def to_do_list(undoes: Undoes, failed: Mapping[str, str]) -> Iterator[str]:
     """Yield the outcome's warnings. `failed` maps the API paths of failed writes to their HTTP status."""
+    yield from (each.to_do for each in undoes.consequences if each.code == "node_changes" and each.to_do)
     done = []
     for each in undoes.dangers:
         if (status := failed.get(each.prevented_at)) == UNSENT:

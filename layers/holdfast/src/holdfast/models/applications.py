@@ -1,0 +1,56 @@
+"""What a restore does to the running applications, and what keeps them from serving afterwards."""
+
+from pydantic import Field
+
+from holdfast.models.backup import SnapshotObject
+from holdfast.models.base import Model, StoredModel
+from holdfast.models.etcd import HashKV
+from holdfast.models.text import SafeText
+
+
+class PodCounts(Model):
+    """The pods of the newest known state, except static pods, by what the restore does to them."""
+
+    keep_running: int = 0
+    roll_back: int = Field(default=0, description="A rolling update replaces them.")
+    restart: int = Field(default=0, description="They stop before their successors run.")
+    stop: int = 0
+    come_back: int = Field(default=0, description="Further pods of the backup's workloads, which no longer run.")
+
+
+class Mixture(Model):
+    """A snapshot of the backup with the records of what is running. Only its own run restores it."""
+
+    snapshot: SnapshotObject
+    hash_kv: HashKV
+    counts: dict[str, int] = Field(description="The keys of each resource.")
+    changed: dict[str, int] = Field(description="The records of each resource that differ from the backup.")
+
+
+class Applications(Model):
+    """What a restore does to the pods."""
+
+    exact_requested: bool = False
+    exact_because: SafeText = Field(default="", description="Why Holdfast restores exactly without being asked to.")
+    basis: SafeText = Field(default="", description="The newest known state.")
+    pods: PodCounts | None = Field(default=None, description="Null unless the backup was compared with that state.")
+    not_kept: dict[SafeText, int] = Field(default_factory=dict, description="The newer pods that stop, by reason.")
+    mixture: Mixture | None = Field(default=None, description="Null in a dry run, and if no record differs.")
+
+
+class Names(StoredModel):
+    """The `first` of `count` names."""
+
+    count: int = 0
+    first: tuple[SafeText, ...] = ()
+
+
+class ServingFaults(StoredModel):
+    """The report of node/restore/serving.sh. A workload is named NAMESPACE/KIND/NAME."""
+
+    idle: Names = Field(default_factory=Names)  # the workloads that want pods, and have no ready one
+    unconfirmed: Names = Field(default_factory=Names)  # those whose pods are ready only according to the restored data
+    silent: Names = Field(default_factory=Names)  # Nodes
+    unregistered: Names = Field(default_factory=Names)  # kubelets
+    requests: Names = Field(default_factory=Names)  # for serving certificates, as NODE/REQUEST
+    labels: dict[SafeText, SafeText] = Field(default_factory=dict)  # of the first silent Node

@@ -1,0 +1,1 @@
+"""Rewind what people asked for, and keep what is running. selection.py is the entry point."""

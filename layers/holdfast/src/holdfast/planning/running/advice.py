@@ -1,0 +1,86 @@
+"""Name what is not serving, and the commands that cure it: for the outcome of a restore, and for `member status`."""
+
+import shlex
+from collections.abc import Collection, Iterator
+
+from holdfast.models.applications import Names, ServingFaults
+from holdfast.models.health import Diagnosis
+from holdfast.planning.restores.node_objects import chosen_labels
+from holdfast.planning.text.figures import plural
+
+# An outcome has to fit into a notification.
+_MAX_NAMES = 10
+
+
+def serving_advice(faults: ServingFaults, never_ready: Collection[str] = ()) -> Iterator[str]:
+    """Yield sentences in the order in which to act on them. A command ends its sentence, so that it can be pasted.
+
+    `never_ready` are the workloads that had no ready pod in the backup either.
+    """
+    idle, unconfirmed = (_without(each, never_ready) for each in (faults.idle, faults.unconfirmed))
+    if idle.first:
+        namespace = idle.first[0].partition("/")[0]
+        yield (
+            f"not serving: {_listed(idle)}. No pod of theirs is ready, though some may be starting. "
+            f"To see them: kubectl get pods -o wide -n {namespace}"
+        )
+    yield from _unregistered(faults, is_suspected=bool(idle.count and faults.silent.count))
+    if faults.silent.count:
+        command = shlex.join(("kubectl", "delete", "node", *faults.silent.first[:_MAX_NAMES]))
+        yield (
+            f"silent Nodes, whose kubelet has not reported in: {_listed(faults.silent)}. If such a machine still runs, "
+            f"check its kubelet. If the machines are gone, free their pods: {command}"
+        )
+    if faults.requests.count:
+        requests = dict(each.split("/", 1) for each in faults.requests.first[:_MAX_NAMES])
+        more = " and more" if faults.requests.count > _MAX_NAMES else ""
+        yield (
+            f"serving certificates are pending for {', '.join(requests)}{more}, so `kubectl logs` may fail there. "
+            "Check the names and addresses in each request, then: "
+            + shlex.join(("kubectl", "certificate", "approve", *requests.values()))
+        )
+    if unconfirmed.count:
+        yield (
+            f"not confirmed: {plural(unconfirmed.count, 'workload')} with a ready pod whose status is from before the "
+            "restore, and whose kubelet could not be asked"
+        )
+
+
+def _unregistered(faults: ServingFaults, *, is_suspected: bool) -> Iterator[str]:
+    """Such a kubelet shows itself only in Events, and may post none for a minute."""
+    if faults.unregistered.count:
+        subject = f"kubelets without a Node: {_listed(faults.unregistered)}. On each such machine that should stay"
+    elif is_suspected:
+        subject = "a worker that joined after the backup has no Node. On each one that `kubectl get nodes` lacks"
+    else:
+        return
+    yield f"{subject}, run as root: systemctl restart kubelet"
+    labels = [f"{name}={value}" for name, value in chosen_labels(faults.labels).items()]
+    if labels and "node-role.kubernetes.io/control-plane" not in faults.labels:
+        target = faults.unregistered.first[0] if faults.unregistered.count == 1 else "NAME"
+        yield (
+            f"a Node that registers again lacks the labels and taints that were added to it. If it replaces "
+            f"{faults.silent.first[0]}: {shlex.join(('kubectl', 'label', 'node', target, *labels))}"
+        )
+
+
+def with_serving_advice(diagnosis: Diagnosis, faults: ServingFaults) -> Diagnosis:
+    """Add the advice if a Node or kubelet is at fault. A workload may be down for reasons of its own."""
+    has_lost_nodes = bool(faults.silent.count or faults.unregistered.count)
+    advice = tuple(serving_advice(faults if has_lost_nodes else ServingFaults(requests=faults.requests)))
+    if diagnosis.cause != "webhook_down" or not has_lost_nodes:
+        return diagnosis.model_copy(update={"notes": (*advice, *diagnosis.notes)})
+    first = "Repair the Nodes first, as shown above: the webhook's pods may be waiting for them."
+    return diagnosis.model_copy(
+        update={"evidence": (*diagnosis.evidence, *advice), "advice": f"{first} {diagnosis.advice}"}
+    )
+
+
+def _without(names: Names, excluded: Collection[str]) -> Names:
+    first = tuple(each for each in names.first if each not in excluded)
+    return Names(count=names.count - len(names.first) + len(first), first=first)
+
+
+def _listed(names: Names) -> str:
+    shown = names.first[:_MAX_NAMES]
+    return ", ".join(shown) + (f" and {names.count - len(shown)} more" if names.count > len(shown) else "")

@@ -1,0 +1,49 @@
+"""The table of the kinds that record what is running. Every other kind is restored exactly."""
+
+from enum import Enum, auto
+
+
+class Role(Enum):
+    NODE = auto()
+    POD = auto()
+    REVISION = auto()  # lets a workload's controller roll its kept pods back
+    ENDPOINTS = auto()
+    OF_NODE = auto()  # named after its Node
+    MACHINE = auto()  # owns a Node, whose machine is terminated without it
+    ATTACHMENT = auto()
+    OF_POD = auto()  # named after its pod
+    ALLOCATION = auto()  # one record may cover many pods, so the whole kind is kept
+
+
+# Calico has these kinds in its internal group and, with its native v3 definitions, in the public one.
+_CALICO = ("crd.projectcalico.org", "projectcalico.org")
+
+KINDS: dict[str, Role] = {
+    "nodes": Role.NODE,
+    "pods": Role.POD,
+    "replicasets": Role.REVISION,
+    "controllerrevisions": Role.REVISION,
+    "endpointslices": Role.ENDPOINTS,
+    "endpoints": Role.ENDPOINTS,
+    "csinodes": Role.OF_NODE,
+    "volumeattachments": Role.ATTACHMENT,
+    "nodeclaims.karpenter.sh": Role.MACHINE,
+    "ciliumnodes.cilium.io": Role.OF_NODE,
+    "ciliumendpoints.cilium.io": Role.OF_POD,
+    "ciliumendpointslices.cilium.io": Role.ALLOCATION,
+    "ciliumidentities.cilium.io": Role.ALLOCATION,
+    **{
+        f"{kind}.{group}": Role.ALLOCATION
+        for kind in ("ipamblocks", "ipamhandles", "blockaffinities")
+        for group in _CALICO
+    },
+    "ippools.whereabouts.cni.cncf.io": Role.ALLOCATION,
+    "nodeslicepools.whereabouts.cni.cncf.io": Role.ALLOCATION,
+    "overlappingrangeipreservations.whereabouts.cni.cncf.io": Role.ALLOCATION,
+}
+# The ranges from which those allocators take addresses. People define them, so they are restored.
+POOLS = (*(f"ippools.{group}" for group in _CALICO), "ciliumpodippools.cilium.io")
+
+
+def kinds_with(*roles: Role) -> list[str]:
+    return [resource for resource, role in KINDS.items() if role in roles]

@@ -1,0 +1,95 @@
+"""Make a plan restore a mixture in place of its backup, and describe what happens to the applications."""
+
+from datetime import datetime
+
+from holdfast.models.applications import Applications, Mixture
+from holdfast.models.restore import NodeCommand, RestorePlan, RestoreStep
+from holdfast.planning.restores.gate import restored_revision
+from holdfast.planning.restores.restore_plan import revision_bump
+from holdfast.planning.text.figures import plural
+from holdfast.planning.text.name_lists import join_all
+
+NO_NEWER_STATE = "no newer state is known"
+_NEWER_PODS_STOP = "pods that are newer than the backup will stop"
+
+
+def why_exact(plan: RestorePlan) -> str:
+    """Return why the plan's steps cannot restore a mixture, or ""."""
+    if not any(step.script == "rebuild" for step in plan.steps):
+        return f"the procedure of {'Rancher' if plan.rancher else plan.driver} restores the snapshot as it is"
+    releases = plan.comparison
+    if releases and releases.in_backup and (other := set(releases.before) - set(releases.in_backup)):
+        return f"the cluster has Kubernetes {max(other)}, and the backup {releases.in_backup[-1]}"
+    return ""
+
+
+def mixture_revision(plan: RestorePlan, highest: int, now: datetime) -> int:
+    """Return the revision of a mixture. It is raised even if the nodes' etcd cannot do that."""
+    if (planned := restored_revision(plan)) > plan.revision:
+        return planned
+    return plan.revision + revision_bump(plan.revision, now, highest)
+
+
+def with_applications(plan: RestorePlan, applications: Applications) -> RestorePlan:
+    """The steps then fetch the mixture, if there is one, and compare the members with it."""
+    plan, mixture = plan.model_copy(update={"applications": applications}), applications.mixture
+    if mixture is None:
+        return plan
+    return plan.model_copy(
+        update={
+            "snapshot_key": mixture.snapshot.key,
+            "raised": mixture.hash_kv,
+            "counts": mixture.counts,
+            "steps": tuple(_step_for(each, mixture) for each in plan.steps),
+            "preparation": plan.preparation and _step_for(plan.preparation, mixture),
+        }
+    )
+
+
+def loading_steps(plan: RestorePlan) -> list[RestoreStep]:
+    """Return the steps that must run again for another mixture."""
+    return [step for step in plan.steps if step.script in ("fetch", "rebuild")]
+
+
+def _step_for(step: RestoreStep, mixture: Mixture) -> RestoreStep:
+    step = step.model_copy(update={"commands": tuple(_command_for(each, mixture) for each in step.commands)})
+    if step.script != "fetch" or not mixture.changed:
+        return step
+    done_when = f"the hash matches that of the backup with the newest {join_all(sorted(mixture.changed))}"
+    return step.model_copy(update={"done_when": done_when})
+
+
+def _command_for(command: NodeCommand, mixture: Mixture) -> NodeCommand:
+    snapshot, values = mixture.snapshot, {}
+    if "sha256" in command.values:
+        values = {"sha256": snapshot.sha256, "raw_size": str(snapshot.raw_size), "compression": snapshot.compression}
+        values["bump"] = ""
+    if command.values.get("at", "0") != "0":
+        values["at"] = str(mixture.hash_kv.revision)
+    return NodeCommand(node=command.node, values={name: values.get(name, old) for name, old in command.values.items()})
+
+
+def describe_applications(applications: Applications) -> str:
+    """Return the plan's line."""
+    pods = applications.pods
+    if applications.exact_requested:
+        return f"{_NEWER_PODS_STOP}, because of --exact"
+    if applications.exact_because:
+        return f"{_NEWER_PODS_STOP}, because {applications.exact_because}"
+    if pods is None and applications.basis:
+        return f"no pod is rewound: {applications.basis} is the newest known state. Any newer pod will stop"
+    if pods is None:
+        return "not counted in this dry run. A run keeps the pods of the newest known state running where that is safe"
+    counts = {
+        "keep running": pods.keep_running,
+        "roll back": pods.roll_back,
+        "restart": pods.restart,
+        "stop": pods.stop,
+    }
+    fates = ", ".join(f"{count} {fate}" for fate, count in counts.items())
+    text = f"of {plural(sum(counts.values()), 'pod')} in {applications.basis}: {fates}"
+    if pods.come_back:
+        text += f"; {pods.come_back} more will start"
+    if applications.not_kept:
+        text += ". Not kept: " + ", ".join(f"{count} ({reason})" for reason, count in applications.not_kept.items())
+    return f"{text}. Any newer pod will stop"

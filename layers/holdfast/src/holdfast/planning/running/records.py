@@ -1,0 +1,138 @@
+"""The input and output of the selection. Values are read on demand, because a large cluster's do not fit in memory."""
+
+from collections import defaultdict
+from collections.abc import Callable, Collection, Mapping
+from dataclasses import dataclass, field
+from typing import NamedTuple
+
+from holdfast.errors import DamagedError
+from holdfast.objects.decoder import Wanted
+from holdfast.objects.editing import Edits, edit_value
+from holdfast.objects.etcd_key import ParsedKey
+from holdfast.objects.stored import StoredObject
+from holdfast.objects.well_formed import check_value
+from holdfast.planning.object_restore.manifest import Object, dig
+from holdfast.planning.object_restore.workloads import entries
+
+# The other fields, above all managedFields, would take most of the time.
+METADATA: Wanted = {
+    "ObjectMeta": {"name", "uid", "generation", "deletionTimestamp", "labels", "annotations", "ownerReferences"}
+}
+
+
+class DoubtError(Exception):
+    """The two states cannot safely be mixed. The argument is the reason, which never quotes a value."""
+
+
+class Records:
+    """The objects of one state of a cluster. `digests` are equal where the values are.
+
+    `encryption_keys` are the labels of the keys with which any value is encrypted.
+    """
+
+    def __init__(
+        self,
+        digests: Mapping[ParsedKey, object],
+        read_value: Callable[[ParsedKey], bytes],
+        encryption_keys: Collection[str] = (),
+    ) -> None:
+        self._digests, self.value, self.encryption_keys = digests, read_value, frozenset(encryption_keys)
+        self._keys = defaultdict[str, list[ParsedKey]](list)
+        for key in sorted(digests):
+            self._keys[key.resource].append(key)
+
+    def __contains__(self, key: ParsedKey) -> bool:
+        return key in self._digests
+
+    @property
+    def resources(self) -> set[str]:
+        return set(self._keys)
+
+    def keys_of(self, resource: str) -> list[ParsedKey]:
+        return self._keys.get(resource, [])
+
+    def differs(self, other: "Records", key: ParsedKey) -> bool:
+        return self._digests.get(key) != other._digests.get(key)
+
+    def read(self, key: ParsedKey, wanted: Wanted = METADATA) -> Object:
+        """Return the object, or {} if there is none. Raises DoubtError if it is encrypted or damaged."""
+        if key not in self:
+            return {}
+        stored = StoredObject(b"", 0, self.value(key))
+        if stored.encryption:
+            raise DoubtError(f"the cluster encrypts its {key.resource}")
+        try:
+            return stored.decoded(wanted)[0]
+        except DamagedError as error:
+            raise _undecodable(key) from error
+
+
+class Version(NamedTuple):
+    """A record as it is in `source`, with `edits`."""
+
+    source: Records
+    edits: Edits
+
+    def value(self, key: ParsedKey) -> bytes:
+        """Raises DoubtError if an API server could not decode it: one such record fails every list of its kind."""
+        try:
+            value = edit_value(self.source.value(key), self.edits)
+            check_value(key.resource, value)
+        except DamagedError as error:
+            raise _undecodable(key) from error
+        return value
+
+
+@dataclass
+class Mix:
+    """The backup, and how the restored data differs from it: None in `changes` drops a record."""
+
+    backup: Records
+    newest: Records
+    changes: dict[ParsedKey, Version | None] = field(default_factory=dict)
+
+    def keys_of(self, resource: str) -> list[ParsedKey]:
+        """Return the keys of either state."""
+        return sorted({*self.backup.keys_of(resource), *self.newest.keys_of(resource)})
+
+    def differs(self, key: ParsedKey) -> bool:
+        return self.backup.differs(self.newest, key)
+
+    def keep(self, key: ParsedKey, edits: Edits | None = None) -> None:
+        """Leave a record as it is in the newest state, where it may be absent."""
+        if key not in self.newest:
+            self.drop(key)
+        elif edits or self.differs(key):
+            self.changes[key] = Version(self.newest, edits or {})
+
+    def restore(self, key: ParsedKey, edits: Edits) -> None:
+        """Restore the backup's record with edits."""
+        if edits:
+            self.changes[key] = Version(self.backup, edits)
+
+    def drop(self, key: ParsedKey) -> None:
+        if key in self.backup:
+            self.changes[key] = None
+
+
+def uid_of(obj: Object) -> str:
+    return str(dig(obj, "metadata", "uid") or "")
+
+
+def labels_of(obj: Object) -> dict[str, str]:
+    return dict(dig(obj, "metadata", "labels") or {})
+
+
+def condition_of(obj: Object, name: str) -> str:
+    """Return "True", "False" or "Unknown", or "" if the object's status has no such condition."""
+    found = (each for each in entries(obj, "status", "conditions") if each.get("type") == name)
+    return str(next(found, {}).get("status", ""))
+
+
+def effective_edits(obj: Object, edits: Edits) -> Edits:
+    """Return the edits that change the object."""
+    return {path: value for path, value in edits.items() if (dig(obj, *path.split(".")) or None) != (value or None)}
+
+
+def _undecodable(key: ParsedKey) -> DoubtError:
+    return DoubtError(f"{'/'.join(filter(None, key))} cannot be decoded")

@@ -1,0 +1,112 @@
+"""The check of what is not serving, against a real API server. The test writes what kubelets would."""
+
+import base64
+import json
+import shlex
+from collections.abc import Iterator
+from dataclasses import dataclass
+from pathlib import Path
+
+import pytest
+from cryptography import x509
+from cryptography.hazmat.primitives import hashes, serialization
+from cryptography.hazmat.primitives.asymmetric import ec
+
+from builders.control_plane import ControlPlane, control_plane
+from builders.restore_node import RestoreNode
+from builders.undoes import obj, pod_template
+from holdfast.local.pki import issue_ca
+from holdfast.models.applications import ServingFaults
+from holdfast.planning.running.advice import serving_advice
+
+# People's text must not be taken for the API server's.
+NOISE = {"annotations": {"note": '{"cells":["x"],"name":"y"},\n"continue":"z"', "name": "other"}}
+
+
+@dataclass
+class Restored:
+    """Whatever was written up to the revision `since` came from the backup."""
+
+    plane: ControlPlane
+    since: str
+
+    def check(self, folder: Path, shell: str = "dash", limit_s: int = 12) -> ServingFaults:
+        self.plane.kubectl("annotate", "-n=kube-node-lease", "lease/heard", "--overwrite", f"renewed={folder}")
+        files = {"api_ca": "apiserver.crt", "api_cert": "admin.crt", "api_key": "admin.key"}
+        values = {name: str(self.plane.folder / file) for name, file in files.items()}
+        values |= {"api_url": self.plane.server, "since": self.since, "limit_s": str(limit_s)}
+        return ServingFaults.model_validate(RestoreNode(folder, shell).run_ok("serving", **values))
+
+
+def deploy(plane: ControlPlane, name: str, on: str, *, is_ready: bool = True, replicas: int = 1) -> None:
+    spec = {"replicas": replicas, "selector": {"matchLabels": {"app": "a"}}, "template": pod_template()}
+    owner = {"apiVersion": "apps/v1", "kind": "ReplicaSet", "name": f"{name}-5b6cd", "uid": name, "controller": True}
+    pod = obj("Pod", f"default/{name}", NOISE | {"ownerReferences": [owner]}, spec=pod_template(nodeName=on)["spec"])
+    plane.create(obj("Deployment", f"default/{name}", NOISE, spec=spec), pod)
+    status = {"phase": "Running", "containerStatuses": [{"name": "app", "ready": is_ready, "state": {"running": {}}}]}
+    plane.kubectl("patch", "pod", name, "--subresource=status", "-p", json.dumps({"status": status}))
+
+
+def request_certificate(plane: ControlPlane, node: str) -> None:
+    subject = x509.Name.from_rfc4514_string(f"CN=system:node:{node},O=system:nodes")
+    request = x509.CertificateSigningRequestBuilder().subject_name(subject)
+    pem = request.sign(ec.generate_private_key(ec.SECP256R1()), hashes.SHA256()).public_bytes(
+        serialization.Encoding.PEM
+    )
+    spec = {
+        "request": base64.b64encode(pem).decode(),
+        "signerName": "kubernetes.io/kubelet-serving",
+        "usages": ["digital signature", "server auth"],
+    }
+    body = json.dumps(obj("CertificateSigningRequest", f"csr-{node}", apiVersion="certificates.k8s.io/v1", spec=spec))
+    plane.kubectl("create", "-f-", f"--as=system:node:{node}", "--as-group=system:masters", stdin=body)
+
+
+def post_event(plane: ControlPlane, node: str) -> None:
+    source, subject = {"component": "kubelet", "host": node}, {"kind": "Node", "name": node}
+    plane.create(obj("Event", f"default/{node}", source=source, involvedObject=subject))
+
+
+@pytest.fixture(scope="module")
+def restored(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Restored]:
+    folder, ca = tmp_path_factory.mktemp("serving"), issue_ca()
+    admin = ca.issue_client(group="system:masters")
+    for name, text in (("ca.crt", ca.certificate), ("admin.crt", admin.certificate), ("admin.key", admin.key)):
+        (folder / name).write_text(text)
+    with control_plane(folder, "--client-ca-file=ca.crt", "--disable-admission-plugins=ServiceAccount") as plane:
+        plane.wait_until(lambda: plane.get("/api/v1/namespaces/kube-node-lease"), "the namespace of the Leases")
+        for name in ("heard", "gone"):
+            lease = obj("Lease", f"kube-node-lease/{name}", apiVersion="coordination.k8s.io/v1")
+            plane.create(obj("Node", name, {"labels": {"pool": "apps", "kubernetes.io/hostname": name}}), lease)
+        deploy(plane, "stranded", "gone")
+        deploy(plane, "old", "heard")
+        post_event(plane, "retired")
+        since = plane.get("/api/v1/namespaces/default/events/retired")["metadata"]["resourceVersion"]
+        deploy(plane, "fresh", "heard")
+        deploy(plane, "crashing", "heard", is_ready=False)
+        deploy(plane, "scaled-down", "heard", is_ready=False, replicas=0)
+        for name in ("heard", "later"):
+            post_event(plane, name)
+            request_certificate(plane, name)
+        yield Restored(plane, since)
+
+
+@pytest.mark.parametrize("shell", ["dash", "busybox"])
+def test_a_status_from_the_backup_is_no_evidence(restored: Restored, tmp_path: Path, shell: str) -> None:
+    faults = restored.check(tmp_path, shell)
+    assert faults.idle.first == ("default/deployment/crashing", "default/deployment/stranded")
+    assert faults.unconfirmed.first == ("default/deployment/old",)
+    assert (faults.silent.first, faults.unregistered.first) == (("gone",), ("later",))
+    assert faults.requests.first == ("heard/csr-heard",)
+
+
+def test_kubectl_accepts_the_advice_and_the_faults_are_gone(restored: Restored, tmp_path: Path) -> None:
+    advice = list(serving_advice(restored.check(tmp_path / "before"), {"default/deployment/crashing"}))
+    assert advice[0].startswith("not serving: default/deployment/stranded.")
+    restored.plane.create(obj("Node", "later"))
+    for each in advice:
+        if ": kubectl " in each:
+            restored.plane.kubectl(*shlex.split(each.rpartition(": kubectl ")[2]))
+    after = restored.check(tmp_path / "after")
+    assert (after.silent.first, after.requests.first) == (("later",), ("later/csr-later",))
+    assert after.labels == {"pool": "apps"}

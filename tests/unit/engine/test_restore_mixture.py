@@ -1,0 +1,228 @@
+"""Whole runs that keep the running pods: what the nodes load, and what the plan and the catalogue say about it."""
+
+import json
+from collections.abc import Callable
+from dataclasses import replace
+from datetime import timedelta
+from pathlib import Path
+from tempfile import gettempdir
+
+import pytest
+
+from builders.command_line import holdfast
+from builders.fake_node_backups import CLUSTER
+from builders.gated_cluster import ALL_NODES, GatedCluster
+from builders.http_api import HttpApi
+from builders.restore_machine import Stopped
+from builders.running import named, node, owned_by, pod, revision, workload
+from builders.undoes import UndoScene, obj, undo_scene
+from holdfast.engine.backups.readback import open_database
+from holdfast.engine.catalogue.catalog import load_manifest, newest_verified
+from holdfast.engine.restore.impact import estimate_impact
+from holdfast.engine.restore.journal import Journal
+from holdfast.engine.restore.later_mixture import plan_in_effect
+from holdfast.engine.restore.run_state import run_of
+from holdfast.etcd.format.head import read_head
+from holdfast.etcd.format.live import live_keys
+from holdfast.models.restore import RestorePlan
+from holdfast.models.run import Outcome
+from holdfast.planning.naming import backup_prefix, mixtures_prefix, run_key
+from holdfast.planning.restores.gate import restored_revision
+from holdfast.planning.restores.restore_advice import rerun_command
+from holdfast.planning.text.chat_command import parse_command
+from holdfast.state.memory import MemoryRuns
+
+OLD, NEW = workload(), workload(version=2)
+SETTINGS = obj("ConfigMap", "shop/settings")
+SECOND = pod("second", NEW, "w2", number=2, hostname="swordfish")
+
+
+@pytest.fixture
+def scene() -> UndoScene:
+    """After the backup, w2 has replaced w1, version 2 was rolled out, and a ConfigMap was deleted."""
+    scene = undo_scene()
+    scene.put(node("w1"), OLD, revision(OLD), pod("first", OLD), SETTINGS)
+    scene.back_up()
+    scene.delete(node("w1"), pod("first", OLD), SETTINGS)
+    scene.put(node("w2"), NEW, revision(NEW), SECOND)
+    return scene
+
+
+@pytest.fixture
+def cluster(scene: UndoScene) -> GatedCluster:
+    return GatedCluster(scene.services, scene.nodes, scene.backup)
+
+
+def contents(scene: UndoScene, plan: RestorePlan) -> dict[str, bytes]:
+    assert plan.mixture, plan.applications
+    with open_database(scene.services.reader, plan.mixture.snapshot, Path(gettempdir())) as source:
+        assert read_head(source).revision > scene.nodes.revision
+        return {each.key.decode().removeprefix("/registry/"): each.value for each in live_keys(source)}
+
+
+def loaded_pods(scene: UndoScene, cluster: GatedCluster, outcome: Outcome) -> list[str]:
+    """Return the pods in the snapshot from which every node has last built its data."""
+    journal = Journal(scene.services, run_of(scene.services.runs.get(CLUSTER, outcome.run_id)))
+    plan = plan_in_effect(cluster.plan_of(outcome), journal)
+    assert plan.mixture
+    assert scene.nodes.rebuilt_from == dict.fromkeys(ALL_NODES, plan.mixture.snapshot.sha256)
+    return [key.rpartition("/")[2] for key in contents(scene, plan) if key.startswith("pods/")]
+
+
+def line_of(plan: RestorePlan) -> str:
+    return dict(estimate_impact(plan))["applications"]
+
+
+def replace_pod_an_hour_later(scene: UndoScene) -> Callable[[], None]:
+    def change() -> None:
+        scene.services.clock.advance(timedelta(hours=1))
+        scene.delete(SECOND)
+        scene.put(pod("third", NEW, "w2", number=3))
+
+    return change
+
+
+def stop_at_script(scene: UndoScene, number: int) -> None:
+    def stop(_name: str) -> None:
+        if len(scene.nodes.ran) == number:
+            scene.nodes.on_script = lambda _name: None
+            raise Stopped
+
+    scene.nodes.on_script = stop
+
+
+def test_the_nodes_load_the_backups_wishes_with_the_newest_pods(scene: UndoScene, cluster: GatedCluster) -> None:
+    outcome = cluster.execute()
+    plan = cluster.plan_of(outcome)
+    stored = contents(scene, plan)
+    assert loaded_pods(scene, cluster, outcome) == ["second"]
+    assert [json.loads(stored[key]) for key in ("deployments/shop/web", "configmaps/shop/settings")] == [OLD, SETTINGS]
+    assert json.loads(stored["nodes/w2"]) == node("w2")
+    assert "0 keep running, 1 roll back, 0 restart, 0 stop" in line_of(plan)
+    assert restored_revision(plan) > scene.nodes.revision
+
+
+def test_the_backup_stays_untouched_and_latest(scene: UndoScene) -> None:
+    reader, prefix = scene.services.reader, backup_prefix(CLUSTER, scene.backup)
+    before = list(reader.list(prefix))
+    assert scene.plan().mixture
+    assert list(reader.list(prefix)) == before
+    assert newest_verified(reader, CLUSTER) == scene.backup
+
+
+def test_no_file_of_the_run_has_a_pods_contents(scene: UndoScene) -> None:
+    reader = scene.services.reader
+    files = [reader.read(each.key) for each in reader.list(run_key(CLUSTER, scene.plan().run_id, ""))]
+    assert files
+    assert b"swordfish" not in b"".join(files)
+
+
+def test_any_number_of_later_workers_is_kept_without_a_write_to_the_api(scene: UndoScene) -> None:
+    scene.put(*(node(f"later-{number}") for number in range(400)))
+    plan = scene.plan()
+    assert sum(key.startswith("nodes/later-") for key in contents(scene, plan)) == 400
+    assert "later-" not in plan.model_dump_json()
+
+
+def test_exact_restores_the_backups_own_file(scene: UndoScene) -> None:
+    plan = scene.plan(exact=True)
+    assert plan.snapshot_key.startswith(backup_prefix(CLUSTER, scene.backup))
+    assert not list(scene.services.reader.list(mixtures_prefix(CLUSTER)))
+    assert "--exact" in rerun_command(plan)
+
+
+def test_exact_reaches_the_plan_from_every_interface(scene: UndoScene) -> None:
+    waits = [lambda: None] * 50
+    words = "restore", "plan", CLUSTER, scene.backup, "--allow", "cluster_healthy", "--exact"
+    assert "because of --exact" in holdfast(*words, services=scene.services, while_waiting=waits).stdout
+    assert parse_command("restore prod-1 latest --exact").exact
+    response = HttpApi(scene.services).post(f"/clusters/{CLUSTER}/restore-plans", {"backup": "latest", "exact": True})
+    assert response.value["plan"]["applications"]["exact_requested"]
+
+
+def test_without_a_newer_state_the_plan_says_that_newer_pods_stop(scene: UndoScene) -> None:
+    scene.nodes.etcd_down = ALL_NODES
+    assert line_of(scene.plan()) == "pods that are newer than the backup will stop, because no newer state is known"
+
+
+def test_a_later_backup_is_the_newest_state_of_a_cluster_that_is_down(scene: UndoScene) -> None:
+    scene.back_up()
+    scene.nodes.etcd_down = ALL_NODES
+    assert "pods/shop/second" in contents(scene, scene.plan())
+
+
+def test_a_newer_state_that_differs_from_its_manifest_is_not_used(scene: UndoScene) -> None:
+    reader, later = scene.services.reader, scene.back_up()
+    key = load_manifest(reader, CLUSTER, later)[0].snapshot.key
+    scene.services.writer.put(key, reader.read(key) + b"x")
+    scene.nodes.etcd_down = ALL_NODES
+    plan = scene.plan()
+    assert (plan.mixture, "will stop, because" in line_of(plan)) == (None, True)
+
+
+def test_a_damaged_pod_makes_the_restore_exact(scene: UndoScene) -> None:
+    scene.put(SECOND, value=b"k8s\0\xff")
+    plan = scene.plan()
+    assert (plan.mixture, line_of(plan).endswith("pods/shop/second cannot be decoded")) == (None, True)
+
+
+@pytest.mark.parametrize("exact", [False, True])
+def test_a_later_machine_is_in_danger_unless_its_record_is_kept(scene: UndoScene, exact: bool) -> None:
+    claim = named("NodeClaim", "later", apiVersion="karpenter.sh/v1")
+    scene.put(claim, node("w2", owned_by(claim)))
+    undoes = scene.plan(exact=exact).undoes
+    assert undoes
+    assert [each.code for each in undoes.dangers] == ["machine_forgotten"] * exact
+
+
+def test_a_late_approval_keeps_the_pods_of_the_gates_backup(scene: UndoScene, cluster: GatedCluster) -> None:
+    outcome = cluster.execute(replace_pod_an_hour_later(scene))
+    assert loaded_pods(scene, cluster, outcome) == ["third"]
+    assert "rebuild" not in scene.nodes.ran[scene.nodes.ran.index("stop_pods") :]
+
+
+def test_a_late_approval_of_an_exact_plan_stays_exact(scene: UndoScene, cluster: GatedCluster) -> None:
+    cluster.execute(replace_pod_an_hour_later(scene), exact=True, allow=["cluster_healthy"])
+    assert "swap" in scene.nodes.ran
+    assert not list(scene.services.reader.list(mixtures_prefix(CLUSTER)))
+
+
+@pytest.mark.parametrize("scripts", [1, 4, 6, 7, 10, 12, 14])
+def test_a_late_run_resumes_with_one_snapshot_on_all_nodes(
+    scene: UndoScene, cluster: GatedCluster, scripts: int
+) -> None:
+    stop_at_script(scene, scripts)
+    stopped = cluster.execute(replace_pod_an_hour_later(scene))
+    assert "swap" not in scene.nodes.ran
+    resumed = cluster.execute(resume=stopped.run_id)
+    assert "swap" in scene.nodes.ran, resumed.error
+    assert loaded_pods(scene, cluster, resumed) == ["third"]
+
+
+@pytest.mark.parametrize("scripts", [7, 10, 14])
+def test_a_late_run_is_rolled_back_on_all_nodes(scene: UndoScene, cluster: GatedCluster, scripts: int) -> None:
+    stop_at_script(scene, scripts)
+    cluster.execute(abort=cluster.execute(replace_pod_an_hour_later(scene)).run_id)
+    assert scene.nodes.ran[-3:] == ["forget_new"] * 3
+    assert scene.services.leases.holder(CLUSTER) is None
+
+
+def test_a_later_snapshot_is_not_loaded_on_the_word_of_the_bucket_alone(
+    scene: UndoScene, cluster: GatedCluster
+) -> None:
+    stop_at_script(scene, 7)
+    stopped = cluster.execute(replace_pod_an_hour_later(scene))
+    scene.services.runs = MemoryRuns()
+    error = cluster.execute(resume=stopped.run_id).error
+    assert (error and error.code, "stop_pods" in scene.nodes.ran) == ("plan_outdated", False)
+
+
+def test_retention_removes_the_snapshot_after_three_days(scene: UndoScene) -> None:
+    key, stored = scene.plan().snapshot_key, []
+    objects = scene.services.bucket.objects
+    objects[key] = replace(objects[key], modified=scene.services.clock())
+    for _ in range(2):
+        scene.services.clock.advance(timedelta(days=2))
+        scene.back_up()
+        stored.append([each.key for each in scene.services.reader.list(mixtures_prefix(CLUSTER))])
+    assert stored == [[key], []]
