@@ -14,6 +14,7 @@ import tempfile
 import time
 from collections.abc import Callable
 from concurrent.futures import ProcessPoolExecutor
+from datetime import timedelta
 from functools import partial
 from itertools import batched, islice
 from pathlib import Path
@@ -25,6 +26,7 @@ from rich.table import Table
 from bench.catalogue import fill, generate_backups
 from bench.command import describe_machine
 from bench.database import SAMPLE_NAMESPACE, write_snapshot
+from bench.large_cluster import PODS_PER_NODE, write_cluster
 from bench.object_changes import measure_diff, measure_history
 from bench.problem import BenchError
 from bench.stores import Target, store, with_bucket
@@ -32,6 +34,7 @@ from builders.live_cluster import live_cluster
 from builders.object_backups import back_up
 from builders.services import START, MemoryServices, services_with
 from builders.stored_objects import api_objects
+from builders.undoes import undo_scene
 from holdfast.engine.backups.verification import load_report, verify_and_record, verify_backup
 from holdfast.engine.objects.find import find_objects
 from holdfast.engine.objects.history import newest_history, write_history
@@ -41,7 +44,7 @@ from holdfast.engine.objects.sorted_file import SortedFile, write_sorted
 from holdfast.engine.objects.stored_backup import open_backup
 from holdfast.engine.restore.run_state import load_plan
 from holdfast.engine.restore.started import start
-from holdfast.engine.restore.undoes import Moment, assess
+from holdfast.engine.restore.undoes import Moment, add_undoes, assess
 from holdfast.errors import HoldfastError
 from holdfast.models.object_restore import ObjectRequest
 from holdfast.models.restore import ChangeRequest
@@ -124,6 +127,18 @@ def _compare(backup: str, emergency: str, services: MemoryServices) -> None:
         raise BenchError(" ".join((found.basis, *found.gaps)))
 
 
+def _keep_pods(backup: str, emergency: str, services: MemoryServices) -> None:
+    """Do all that a run does between its emergency backup and its plan, under the real time limits."""
+    scene = undo_scene()
+    scene.back_up()
+    plan = scene.plan().model_copy(update={"backup_id": backup, "emergency": emergency})
+    began, now = time.monotonic(), services.clock()
+    vars(services)["clock"] = lambda: now + timedelta(seconds=time.monotonic() - began)
+    plan = add_undoes(services, services.clusters.get(CLUSTER), scene.request(), plan)
+    if not plan.mixture:
+        raise BenchError(f"the restore would be exact: {plan.applications}")
+
+
 def _back_up(services: MemoryServices, path: Path) -> str:
     with path.open("rb") as file, mmap.mmap(file.fileno(), 0, access=mmap.ACCESS_READ) as content:
         backup = back_up(services, cast("bytes", content))
@@ -193,6 +208,18 @@ def measure_undoes(target: Target, megabytes: int, folder: Path) -> Figures:
     return {"mb": megabytes} | _measure(target, partial(_compare, older, newer))
 
 
+def measure_mixture(target: Target, nodes: int, folder: Path) -> Figures:
+    """Plan a restore after half of the Nodes and pods have been replaced."""
+    services, path, backups = _services(target, target.client()), folder / "snapshot.db", []
+    for replaced in (0, nodes // 2):
+        write_cluster(path, nodes, replaced=replaced)
+        size: Figures = {"nodes": nodes, "pods": nodes * PODS_PER_NODE, "mb": round(path.stat().st_size / 1e6)}
+        backups.append(_back_up(services, path))
+    older, newer = backups
+    services.remover.remove([backup_key(CLUSTER, newer, each) for each in INDEX_FILES])
+    return size | _measure(target, partial(_keep_pods, older, newer))
+
+
 def main() -> int:
     parser = argparse.ArgumentParser(description="measure finding and reading objects in backups")
     parser.add_argument("--backups", type=int, default=1000, help="backups to search (default 1000)")
@@ -213,6 +240,8 @@ def main() -> int:
                 figures |= {f"{label}_{operation}": values for operation, values in measured.items()}
             console.print("finding out what a restore undoes")
             figures["undoes"] = measure_undoes(with_bucket(target), max(arguments.mb // 2, 1), Path(name))
+            console.print(f"keeping the pods of {arguments.mb} Nodes")
+            figures["mixture"] = measure_mixture(with_bucket(target), max(arguments.mb, 2), Path(name))
             console.print("measuring the history and a diff")
             figures |= {"history": measure_history(arguments.backups), "diff": measure_diff(Path(name))}
     except BenchError as error:

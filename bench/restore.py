@@ -33,6 +33,10 @@ Up to the first write, it also counts the round trips to one node, the calls of 
 python -m bench.restore --move      as root, after `make before-tests`; 4 minutes a round
 
 This times `restore run ID --new-hosts --wait` after the loss of three machines, with the old addresses and with others.
+
+python -m bench.restore --serving      as root, after `make before-tests`; 12 minutes a round
+
+This counts the seconds in which Services fail, if a worker was replaced and a Deployment updated after the backup.
 """
 
 import argparse
@@ -64,6 +68,7 @@ sys.path.insert(0, str(Path(__file__).parents[1] / "tests"))
 
 from bench.restore_lab import Backup, Lab, grow_database, start_lab
 from bench.restore_move import measure_move
+from bench.restore_serving import measure_serving
 from bench.restore_ways import Case, Timing, restore_with_holdfast, restore_with_script
 from bench.restore_whole import SOURCES, TRANSPORTS, measure_whole
 from builders.real_cluster import RealCluster
@@ -251,6 +256,7 @@ def main() -> int:
     parser.add_argument(
         "--crashing", type=int, default=CRASHING_S, metavar="SECONDS", help="length of an outage (default %(default)s)"
     )
+    parser.add_argument("--serving", action="store_true", help="count failed requests, on a cluster of its own")
     whole = parser.add_argument_group("from the typed command")
     whole.add_argument("--whole", action="store_true", help="time the whole command, on a cluster of its own")
     whole.add_argument("--move", action="store_true", help="compare new machines with the old and with other addresses")
@@ -263,6 +269,9 @@ def main() -> int:
     try:
         if arguments.whole:
             results = _run_whole(arguments, console)
+        elif arguments.serving:
+            with _bench_errors():
+                results = measure_serving(console, arguments.rounds)
         elif arguments.move:
             results = dict(measure_move(console.log, arguments.rounds))
         else:

@@ -52,7 +52,8 @@ class Operator:
         secret = json.dumps({"private_key": CLIENT.private})
         client_on(self.info, "secretsmanager").create_secret(Name=KEY, SecretString=secret)
 
-    def register(self, cluster: KubernetesCluster, transport: str) -> None:
+    def register(self, cluster: KubernetesCluster, transport: str, **settings: Any) -> None:
+        """`settings` are further fields of the cluster file."""
         reach = spec_over_ssh("kubeadm", cluster.nodes, credentials=KEY).transport.model_dump(mode="json")
         if transport == "ssm":
             reach = {"kind": "ssm", "nodes": []}
@@ -61,7 +62,7 @@ class Operator:
                 nodes.register(home.find(self.checkout, self.folder), instance, node.enter())
                 reach["nodes"].append({"name": node.name, "instance": instance})
         file = self.folder / "cluster.json"
-        file.write_text(json.dumps({"id": CLUSTER, "driver": "kubeadm", "transport": reach}))
+        file.write_text(json.dumps({"id": CLUSTER, "driver": "kubeadm", "transport": reach, **settings}))
         self.holdfast(f"cluster apply --replace -f {file}")
 
     def restore(self, options: str = "", *, command: str = "restore run") -> str:

@@ -41,10 +41,10 @@ class Timing:
     down_s: float = 0.0
 
 
-def restore_with_holdfast(lab: Lab, backup: Backup, case: Case = "running") -> Timing:
+def restore_with_holdfast(lab: Lab, backup: Backup, case: Case = "running", *, exact: bool = False) -> Timing:
     restoring = lab.restoring
     allowed = ["cluster_healthy"] if case == "running" else []
-    execution = restoring.start(backup=backup.backup_id, mode="etcd", allow=allowed)
+    execution = restoring.start(backup=backup.backup_id, mode="etcd", allow=allowed, exact=exact)
     _wait_for_approval_request(lab, execution)
     if case == "prepared":
         _wait_for_prepared_files(lab, execution)

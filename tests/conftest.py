@@ -54,7 +54,7 @@ GROUPS = (
     ("scenario/test_openshift_restore_faults",),
     ("interop/",),
     ("e2e/test_node_uploads", "e2e/test_embedded_"),
-    ("scenario/test_real_kubernetes", "scenario/test_other_machines"),
+    ("scenario/test_real_kubernetes", "scenario/test_other_machines", "scenario/test_serving."),
     ("scenario/test_object_",),
     ("e2e/test_demo",),
     ("e2e/test_proof",),
