@@ -1,0 +1,174 @@
+"""The verdicts on etcd's data: it is split, lost, corrupt, outdated or too large."""
+
+from dataclasses import replace
+
+from holdfast.models.health import CureCommand, Effects
+from holdfast.planning.backups.corruption import alarmed_members, has_unattributed_corruption
+from holdfast.planning.lifecycle.data_loss import describe_loss
+from holdfast.planning.node_facts import claim_to_cluster
+from holdfast.planning.outages import repairs
+from holdfast.planning.outages.chain import describe_revisions
+from holdfast.planning.outages.evidence import names
+from holdfast.planning.outages.outage_facts import OutageFacts, common_revision, highest_revision, is_behind_backup
+from holdfast.planning.outages.proof import combined_proof
+from holdfast.planning.outages.repairs import Repair
+from holdfast.planning.outages.safety import kept_nodes
+from holdfast.planning.outages.unseen import (
+    beyond_reach,
+)
+from holdfast.planning.outages.verdict import (
+    Verdict,
+    list_hosts,
+    peer_names,
+    recheck_command,
+    repair_verdict,
+    replace_command,
+    restore_command,
+    restore_verdict,
+)
+from holdfast.planning.restores.advised_restore import advised_restore
+from holdfast.planning.restores.source_choice import disagrees_with_peers
+from holdfast.planning.text.figures import human_bytes
+from holdfast.planning.text.name_lists import join_all
+
+
+def split_etcd(facts: OutageFacts) -> Verdict | None:
+    etcds, kept = facts.observed.etcds, kept_nodes(facts.nodes)
+    strays = [node for node in facts.nodes if node.status and node not in kept]
+    if not strays:
+        return None
+    backup = kept[0].files
+    recorded = backup.manifest.source.etcd_cluster_id if backup else ""
+    evidence = ["revisions: " + ", ".join(f"{each.node} {each.status.revision}" for each in etcds)]
+    has_one_id = len({each.cluster_id for each in etcds}) == 1
+    if not has_one_id and (original := [each.node for each in etcds if each.cluster_id == recorded]):
+        evidence.append(f"the backups have the cluster id of {join_all(original)}")
+    problem = f"etcd is split: the data on {names(strays)} is separate from the data on {names(kept)}"
+    verdict = Verdict("etcd_split", problem, "repair", evidence=tuple(evidence), is_whole_sentence=True)
+    claims = {each.node: claim_to_cluster(each, etcds, recorded) for each in etcds}
+    has_majority = facts.voters.has_quorum and max(claims[node.name][1] for node in kept) > len(strays)
+    if has_one_id and not has_majority:
+        advice = (
+            "No side has a majority. Stop whatever writes to the cluster, and rebuild it from the etcd that the plan "
+            "names. The others are saved as backups, from which you can restore their objects."
+        )
+        command = restore_command(facts, "cluster_healthy")
+        return replace(verdict, cure="restore_own_data", advice=advice, commands=(command,))
+    if max(claims[node.name] for node in strays) == max(claims.values()):
+        advice = (
+            "Neither a majority nor a backup shows which side is the cluster, and their revisions are not comparable. "
+            "Choose one. On the others, stop etcd, and move its member folder to a safe place. Then check again."
+        )
+        return replace(verdict, advice=advice, commands=(recheck_command(facts),))
+    advice = (
+        f"Keep the etcd on {names(kept)}. What was written only on {names(strays)} leaves the cluster. To get those "
+        "objects back, make a snapshot of the saved data with `holdfast snapshot salvage`, and read it with `holdfast "
+        "snapshot get`."
+    )
+    rejoin = replace_command(facts, strays[0])
+    if has_one_id:
+        return replace(verdict, cure="replace_member", advice=advice, commands=(rejoin,))
+    advice = f"If you have listed a host of another cluster, only remove it from the list. {advice}"
+    if has_majority and facts.observed.seen_voters().has_quorum and len(strays) == 1 and strays[0].member:
+        rejoin = rejoin.model_copy(update={"effects": Effects(removes=(strays[0].name,))})
+        return replace(verdict, cure="replace_member", advice=advice, commands=(*repairs.stop_members(strays), rejoin))
+    return replace(verdict, advice=advice, commands=(*repairs.stop_members(strays), recheck_command(facts)))
+
+
+def unseen_split(facts: OutageFacts) -> Verdict | None:
+    others = [each for each in beyond_reach(facts.nodes) if each.member is None and each.state == "working"]
+    kept = kept_nodes(facts.nodes)
+    if not (others and kept and facts.observed.member_list()):
+        return None
+    problem = f"etcd is split: the data on {names(kept)} is separate from the data at {peer_names(others)}"
+    repair = list_hosts("Change nothing until Holdfast can log in on both sides.")
+    return replace(repair_verdict(facts, "etcd_split", problem, repair, ()), is_whole_sentence=True)
+
+
+def lost_data(facts: OutageFacts) -> Verdict | None:
+    loss = facts.observed.lost_data
+    if loss is None:
+        return None
+    warning = "Do not join other nodes to it: they would copy the empty data."
+    verdict = restore_verdict(facts, "data_lost", describe_loss(loss), facts.nodes, warning)
+    return replace(verdict, is_whole_sentence=True)
+
+
+def lost_wal(facts: OutageFacts) -> Verdict | None:
+    indexes = {node: node.status.raft_index for node in facts.nodes if node.status}
+    is_behind = bool(indexes) and all(node.has_lost_wal for node in indexes)
+    has_stale_lease = combined_proof(facts.observed, "kube-scheduler").state == "failed"
+    if not (is_behind and has_stale_lease and facts.voters.has_quorum):
+        return None
+    return Verdict(
+        "data_damaged",
+        f"etcd has lost its write-ahead log on {names(list(indexes))}, so it serves reads but drops every write",
+        "restore_own_data",
+        "Rebuild etcd from its own database.",
+        (restore_command(facts, "cluster_healthy"),),
+        evidence=tuple(
+            f"{node.name}: the write-ahead log ends at entry {index}, but the database is at {node.probe.start_index}"
+            for node, index in indexes.items()
+        ),
+        is_whole_sentence=True,
+    )
+
+
+def over_quota(facts: OutageFacts) -> Verdict | None:
+    etcd = facts.observed.etcd
+    if etcd is None or not any(alarm.kind == "NOSPACE" for alarm in etcd.alarms):
+        return None
+    largest = max(etcd.statuses, key=lambda status: status.db_size)
+    quota = f" of {human_bytes(largest.db_size_quota)}" if largest.db_size_quota else ""
+    node = next((each for each in facts.nodes if each.status and each.status.leader_id != "0"), None)
+    repair = repairs.reclaim_space(node, common_revision(facts))
+    problem = f"etcd has reached its quota{quota} and raised a NOSPACE alarm, so it rejects writes; its data is intact"
+    evidence = (
+        f"the database has {human_bytes(largest.db_size)}, of which {human_bytes(largest.db_size_in_use)} are in use"
+    )
+    verdict = repair_verdict(facts, "quota_exceeded", problem, repair, facts.with_first_fault("api_down"))
+    return replace(verdict, evidence=(evidence,), is_whole_sentence=True)
+
+
+def disagreeing_member(facts: OutageFacts) -> Verdict | None:
+    """The majority is not always right: it may have started from old disk images."""
+    nodes = [node for node in facts.nodes if not node.is_damaged and disagrees_with_peers(facts.observed, node.name)]
+    if not (nodes and facts.voters.has_quorum):
+        return None
+    problem = (
+        f"etcd does not start on {names(nodes)}, because its data differs from the running members'; it is corrupt, or "
+        "has writes that the cluster has lost"
+    )
+    advice = (
+        "Save and compare both sides first: this run changes nothing until you approve it. To keep the running "
+        "cluster, decline it, replace the member, and restore any missing objects from the saved backup."
+    )
+    command = CureCommand(line=advised_restore(facts.spec.id, allow=["cluster_healthy"]), needs_stack=True)
+    return Verdict("etcd_split", problem, "repair", advice, (command,), nodes, is_whole_sentence=True)
+
+
+def unattributed_corruption(facts: OutageFacts) -> Verdict | None:
+    etcd = facts.observed.etcd
+    if not has_unattributed_corruption(etcd):
+        return None
+    problem = "etcd's members have different data, and no majority shows which is right"
+    if alarmed_members(etcd):
+        problem = "etcd rejects writes because of a CORRUPT alarm, which names none of its members"
+    repair = repairs.compare_members(facts.nodes, facts.spec.id, common_revision(facts))
+    verdict = repair_verdict(facts, "data_damaged", problem, repair, ())
+    revisions = describe_revisions(facts.observed)
+    return replace(verdict, evidence=(revisions,) if revisions else (), is_whole_sentence=True)
+
+
+def behind_history(facts: OutageFacts) -> Verdict | None:
+    if not is_behind_backup(facts):
+        return None
+    cluster = facts.spec.id
+    problem = f"etcd has gone back to revision {highest_revision(facts)}, although a backup has {facts.stored_revision}"
+    advice = (
+        f"After a manual restore, confirm it with a backup: holdfast backup run {cluster}. Otherwise an old disk "
+        "or machine image is in use: put the current one back, or see what a restore would bring. Both discard the "
+        "writes since it went back, but a restore saves them first."
+    )
+    repair = Repair(advice, (CureCommand(line=f"holdfast restore plan {cluster} latest --allow cluster_healthy"),))
+    return replace(repair_verdict(facts, "data_behind", problem, repair, ()), is_whole_sentence=True)

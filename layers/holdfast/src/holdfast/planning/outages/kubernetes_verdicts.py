@@ -1,0 +1,114 @@
+"""The verdicts on what depends on a working etcd: the API, its objects, the Nodes and the workloads."""
+
+import shlex
+from dataclasses import replace
+
+from holdfast.facts.api_errors import shows_undecodable_object
+from holdfast.models.health import CureCommand
+from holdfast.planning.outages import repairs, workloads
+from holdfast.planning.outages.evidence import describe, names
+from holdfast.planning.outages.outage_facts import OutageFacts
+from holdfast.planning.outages.proof import combined_proof
+from holdfast.planning.outages.repairs import Repair, on_nodes
+from holdfast.planning.outages.restarts import start_stopped
+from holdfast.planning.outages.verdict import NO_RESTORE, Verdict, repair_verdict
+from holdfast.planning.text.name_lists import join_all
+
+
+def failing_webhook(facts: OutageFacts) -> Verdict | None:
+    nodes = facts.with_first_fault("webhook_down")
+    if not nodes:
+        return None
+    problem = f"{nodes[0].fault.text}; etcd and its data are intact"
+    verdict = repair_verdict(facts, "webhook_down", problem, repairs.bypass_webhook(nodes[0]), nodes)
+    return replace(verdict, is_whole_sentence=True)
+
+
+def undecodable_object(facts: OutageFacts) -> Verdict | None:
+    nodes = [node for node in facts.with_first_fault("api_down") if shows_undecodable_object(node.fault.detail)]
+    if not nodes:
+        return None
+    problem = f"{describe(nodes)}, because an object in etcd cannot be decoded"
+    verdict = repair_verdict(facts, "api_down", problem, repairs.delete_undecodable(facts.nodes, facts.spec.id), nodes)
+    return replace(verdict, is_whole_sentence=True)
+
+
+def unreachable_endpoint(facts: OutageFacts) -> Verdict | None:
+    proof = combined_proof(facts.observed, "endpoint")
+    if proof.state != "failed":
+        return None
+    nodes = [node for node in facts.nodes if node.probe.proof("endpoint").state == "failed"]
+    problem = f"the address that clients use is unreachable from {names(nodes)}, although the API server is ready there"
+    advice = f"{NO_RESTORE} Repair the load balancer or virtual IP address, its DNS name, or the route to it."
+    verdict = repair_verdict(
+        facts, "endpoint_down", problem, Repair(advice, on_nodes(nodes[:1], repairs.show_network)), ()
+    )
+    return replace(verdict, evidence=(proof.detail,), is_whole_sentence=True)
+
+
+def deleted_objects(facts: OutageFacts) -> Verdict | None:
+    if not facts.before_fall:
+        return None
+    return Verdict(
+        "objects_deleted",
+        "the control plane works, but most of the cluster's objects have been deleted",
+        "restore_objects",
+        "Unless that was intended, restore them. This leaves the other objects as they are.",
+        (CureCommand(line=f"holdfast object restore {facts.spec.id} {facts.before_fall} -A --wait"),),
+        is_whole_sentence=True,
+    )
+
+
+def locked_out(facts: OutageFacts) -> Verdict | None:
+    """This is no proof of an outage: admin.conf may have been revoked on purpose."""
+    nodes = [node for node in facts.nodes if node.probe.proof("administrator").state == "failed"]
+    if not nodes:
+        return None
+    problem = f"the API server rejects {nodes[0].controls.clients_config} on {names(nodes)}"
+    verdict = repair_verdict(facts, "unchecked", problem, repairs.admit_administrator(nodes), ())
+    return replace(verdict, evidence=(nodes[0].probe.proof("administrator").detail,))
+
+
+def unregistered_nodes(facts: OutageFacts) -> Verdict | None:
+    """This is no proof of an outage either: a kubelet may be set not to register."""
+    absent = (node for node in facts.nodes if node.probe.proof("node").state == "absent")
+    nodes = [node for node in absent if node.controls.service == "kubelet" and node.survey and node.survey.node_name]
+    if not nodes:
+        return None
+    advice = (
+        "If it was deleted, restart kubelet, which registers only when it starts. Then put back the Node's labels and "
+        "taints, without which any pod may be scheduled there."
+    )
+    repair = Repair(advice, on_nodes(nodes, lambda node: [start_stopped(node)]))
+    return repair_verdict(facts, "unchecked", f"the cluster has no Node for {names(nodes)}", repair, ())
+
+
+def failing_workers(facts: OutageFacts) -> Verdict | None:
+    state, servers = workloads.cluster_state(facts.observed), [node for node in facts.nodes if node.api == "up"]
+    if not (state and servers and (conditions := workloads.widespread_conditions(state, len(servers)))):
+        return None
+    advice = f"{NO_RESTORE} Read their conditions, and kubelet's log on one of them."
+    repair = Repair(
+        advice, (repairs.kubectl_command(servers[0], shlex.join(("describe", "node", *conditions[0].nodes))),)
+    )
+    verdict = repair_verdict(facts, "node_not_ready", workloads.describe_condition(conditions[0], state), repair, ())
+    return replace(verdict, is_whole_sentence=True)
+
+
+def failing_workloads(facts: OutageFacts) -> Verdict | None:
+    state, servers = workloads.cluster_state(facts.observed), [node for node in facts.nodes if node.api == "up"]
+    if not (state and servers and (failed := workloads.failed_workloads(state))):
+        return None
+    pods = [pod for each in failed for pod in workloads.pods_of(each, state)[:1]]
+    problem = (
+        f"the control plane works, but no pod of {join_all([each.name for each in failed])} in kube-system is ready"
+    )
+    query: tuple[str, ...] = ("describe", failed[0].kind, failed[0].name)
+    if pods:
+        problem += f": {workloads.describe_pod(pods[0])}"
+        query = ("logs", "--all-containers", pods[0].name) if pods[0].restarts else ("describe", "pod", pods[0].name)
+    command = repairs.kubectl_command(servers[0], f"-n kube-system {shlex.join(query)}")
+    verdict = repair_verdict(
+        facts, "workload_down", problem, Repair(f"{NO_RESTORE} Fix what this shows.", (command,)), ()
+    )
+    return replace(verdict, evidence=tuple(map(workloads.describe_pod, pods[1:])), is_whole_sentence=True)

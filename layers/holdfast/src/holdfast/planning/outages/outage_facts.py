@@ -1,0 +1,108 @@
+"""What a diagnosis is made from, and what that shows about the data."""
+
+from dataclasses import dataclass, field
+from functools import cached_property
+
+from holdfast.models.cluster import ClusterSpec
+from holdfast.models.health import Cause, DataState
+from holdfast.models.restore_source import RestoreSource
+from holdfast.planning.backups.corruption import has_unattributed_corruption
+from holdfast.planning.outages.evidence import names
+from holdfast.planning.outages.node_health import InspectedNode
+from holdfast.planning.outages.repairs import Nodes
+from holdfast.planning.outages.unseen import (
+    beyond_reach,
+)
+from holdfast.planning.restores.observed_cluster import ObservedCluster
+from holdfast.planning.restores.quorum import Tally
+from holdfast.planning.runbooks.runbook import Buckets
+
+
+@dataclass(frozen=True)
+class OutageFacts:
+    """What a diagnosis is made from.
+
+    `nodes` is empty if Holdfast does not reach the hosts. `stored` is the best backup or point. `before_fall` is the
+    backup that has the objects which the cluster has lost since, if it has shrunk. `restores_own_data` means that the
+    restore would take its data from the nodes (`predict_source`). The cluster has once reached `stored_revision`.
+    """
+
+    spec: ClusterSpec
+    observed: ObservedCluster
+    nodes: tuple[InspectedNode, ...] = ()
+    stored: RestoreSource | None = None
+    before_fall: str = ""
+    restores_own_data: bool = False
+    buckets: Buckets = field(default_factory=Buckets)
+    stored_revision: int = 0
+    restores_new_hosts: bool = True  # the distribution has that mode
+
+    @cached_property
+    def voters(self) -> Tally:
+        return self.observed.voters()
+
+    def with_first_fault(self, *causes: Cause) -> list[InspectedNode]:
+        return [node for node in self.nodes if node.health.faults and node.fault.cause in causes]
+
+
+def highest_revision(facts: OutageFacts) -> int:
+    return max((each.revision for each in facts.observed.etcd.statuses), default=0) if facts.observed.etcd else 0
+
+
+def common_revision(facts: OutageFacts) -> int:
+    """Return the highest revision that every responding member has reached."""
+    return min((each.revision for each in facts.observed.etcd.statuses), default=0) if facts.observed.etcd else 0
+
+
+def is_behind_backup(facts: OutageFacts) -> bool:
+    return (
+        facts.voters.has_quorum and not facts.observed.lost_data and 0 < highest_revision(facts) < facts.stored_revision
+    )
+
+
+def are_all_blank(facts: OutageFacts) -> bool:
+    hosts = [node for node in facts.nodes if node.is_reachable and (node.is_blank or not node.is_worker)]
+    return bool(hosts) and all(node.is_blank for node in hosts)
+
+
+def judge_data(facts: OutageFacts) -> tuple[DataState, str]:
+    """Data is lost only if every member's was read."""
+    state, text = judge_reachable_data(facts)
+    is_unread = any(node.should_run_etcd and not node.is_reachable for node in facts.nodes)
+    if state == "lost" and (is_unread or any(not each.is_unstarted for each in beyond_reach(facts.nodes))):
+        return "unknown", f"{text}, but the other members' data was not read"
+    return state, text
+
+
+def judge_reachable_data(facts: OutageFacts) -> tuple[DataState, str]:
+    if facts.with_first_fault("data_misplaced") and not any(node.data == "intact" for node in facts.nodes):
+        return "unknown", "the data may be safe where it was"
+    if is_behind_backup(facts):
+        return "unknown", "the data is older than the newest backup"
+    if has_unattributed_corruption(facts.observed.etcd):
+        return "unknown", "it is unknown which members have sound data"
+    if facts.voters.has_quorum and not facts.observed.lost_data:
+        return "intact", "the data is intact"
+    if intact := [node for node in facts.nodes if node.data == "intact"]:
+        return "intact", f"the data is intact on {names(intact)}"
+    if unchecked := [node for node in facts.nodes if node.data == "unchecked"]:
+        return "unchecked", f"there is still a database file on {names(unchecked)}"
+    if logged := with_only_a_log(facts):
+        return "unchecked", f"no database is sound, but the write-ahead log is still on {names(logged)}"
+    if not facts.observed.lost_data and (stale := [node for node in facts.nodes if node.data == "stale"]):
+        return "lost", f"the data on {names(stale)} is behind what is stored, but may have writes of its own"
+    reached = [node for node in facts.nodes if node.is_reachable and (node.should_run_etcd or node.is_blank)]
+    if facts.observed.lost_data or (reached and not any(node.data == "unknown" for node in reached)):
+        return "lost", "no reachable node has a sound database"
+    return "unknown", "it is unknown whether the data is intact"
+
+
+def with_only_a_log(facts: OutageFacts) -> Nodes:
+    """Return the stopped members that have a log, if no node has a database that may be sound."""
+    if (
+        not facts.restores_own_data
+        or facts.observed.etcds
+        or any(node.data in ("intact", "unchecked") for node in facts.nodes)
+    ):
+        return []
+    return [node for node in facts.nodes if node.facts and node.facts.wal_size and node.data != "empty"]

@@ -1,0 +1,111 @@
+"""A candidate for the diagnosis, and the cures that several causes share."""
+
+from collections.abc import Sequence
+from dataclasses import dataclass, replace
+
+from holdfast.models.health import Cause, Cure, CureCommand, Effects
+from holdfast.planning.naming import parse_backup_id
+from holdfast.planning.outages.evidence import names
+from holdfast.planning.outages.node_health import InspectedNode
+from holdfast.planning.outages.outage_facts import OutageFacts, are_all_blank, highest_revision, with_only_a_log
+from holdfast.planning.outages.repairs import Nodes, Repair
+from holdfast.planning.restores.advised_restore import advised_restore
+from holdfast.planning.restores.membership import UnseenMember
+from holdfast.planning.text.figures import minute
+from holdfast.planning.text.name_lists import join_all
+
+NO_RESTORE = "A restore will not help."
+LIST_IN_FILE = "Add every member's host to the cluster file, even if it is down, and apply the file. With tags, tag it."
+LIST_AFTER_SSH = "Name every member's host after --ssh, even if it is down."
+_PEER_STATES = {
+    "working": "works",
+    "leaderless": "runs without a leader",
+    "listening": "accepts connections, so it may be working",
+    "stopped": "refuses the nodes' connections",
+    "silent": "is unreachable from the nodes",
+    "unknown": "could not be checked",
+}
+
+
+@dataclass(frozen=True)
+class Verdict:
+    """`problem` starts the summary. `nodes` are those whose first faults it describes."""
+
+    cause: Cause
+    problem: str
+    cure: Cure = "none"
+    advice: str = ""
+    commands: tuple[CureCommand, ...] = ()
+    nodes: Nodes = ()
+    evidence: tuple[str, ...] = ()
+    is_whole_sentence: bool = False
+    with_stack: str = ""  # as in `Repair`
+    without_stack: str = ""
+
+
+def repair_verdict(facts: OutageFacts, cause: Cause, problem: str, repair: Repair, nodes: Nodes) -> Verdict:
+    verdict = Verdict(cause, problem, "repair", repair.advice, repair.commands or (recheck_command(facts),), nodes)
+    return replace(verdict, with_stack=repair.with_stack, without_stack=repair.without_stack)
+
+
+def list_hosts(advice: str) -> Repair:
+    return Repair(advice, with_stack=LIST_IN_FILE, without_stack=LIST_AFTER_SSH)
+
+
+def peer_names(peers: Sequence[UnseenMember]) -> str:
+    return join_all([each.name for each in peers])
+
+
+def describe_peer(peer: UnseenMember) -> str:
+    subject = "the member" if peer.member else "etcd at"
+    return f"{subject} {peer.name} {'was added, but never started' if peer.is_unstarted else _PEER_STATES[peer.state]}"
+
+
+def restore_verdict(facts: OutageFacts, cause: Cause, problem: str, nodes: Nodes, first: str = "") -> Verdict:
+    has_new_hosts = any(node.is_blank and node.before is None for node in facts.nodes) or are_all_blank(facts)
+    stored, command = (
+        facts.stored,
+        restore_command(facts, new_hosts=has_new_hosts and facts.restores_new_hosts),
+    )
+    cure: Cure = "restore_backup"
+    if with_only_a_log(facts):
+        cure = "restore_own_data"
+        advice = "A restore would try to replay the write-ahead logs; its plan says how far that gets."
+    elif facts.restores_own_data:
+        cure, advice = "restore_own_data", "A restore would use the nodes' own data."
+        if cause == "node_unreachable" and (survivors := [node for node in facts.nodes if node.status]):
+            advice += f" It survives on {names(survivors)}."
+    elif stored and stored.target:
+        cure, advice = "restore_log", "A restore would use the continuous log, up to its last point."
+    elif stored and stored.backup:
+        advice = f"A restore would use the backup of {minute(parse_backup_id(stored.backup)[0])}."
+        if facts.observed.lost_data and 0 < facts.stored_revision < highest_revision(facts):
+            advice += " If a log continues it, the writes up to the loss come back too."
+    else:
+        advice = "There is no verified backup. Import a snapshot that you have elsewhere."
+        command = CureCommand(line=f"holdfast backup import {facts.spec.id} FILE", effects=command.effects)
+    if not facts.spec.transport.can_restore:
+        advice += " It needs transport ssh or ssm in the cluster file."
+    return Verdict(cause, problem, cure, f"{first} {advice}".strip(), (command,), nodes)
+
+
+def restore_command(facts: OutageFacts, *allow: str, new_hosts: bool = False) -> CureCommand:
+    line = advised_restore(facts.spec.id, allow=allow, new_hosts=new_hosts)
+    members = tuple(node.name for node in facts.nodes if node.is_reachable and node.should_run_etcd)
+    effects = Effects(stops=members, overwrites=members, saves=members, restores=True)
+    return CureCommand(line=line, needs_stack=True, effects=effects)
+
+
+def replace_command(facts: OutageFacts, node: InspectedNode) -> CureCommand:
+    own = (node.name,)
+    place = "a folder on that node, with the run's id in its name" if node.facts and node.facts.data_exists else ""
+    return CureCommand(
+        line=f"holdfast member replace {facts.spec.id} {node.name} --wait",
+        replaces=node.name,
+        needs_stack=True,
+        effects=Effects(stops=own, removes=own, overwrites=own, saves=own, saved_in=place),
+    )
+
+
+def recheck_command(facts: OutageFacts) -> CureCommand:
+    return CureCommand(line=f"holdfast member status {facts.spec.id}", needs_stack=True)
