@@ -191,11 +191,11 @@ def test_restore_downloads_and_rebuilds_before_anything_stops(plan: RestorePlan)
 
 @every
 def test_only_the_api_servers_of_a_restore_are_killed(plan: RestorePlan) -> None:
-    """etcd stops cleanly unless it was crashing. In a replacement the cluster keeps serving, so API servers drain."""
+    """etcd stops cleanly unless it was crashing. In a replacement, an API server that still serves drains."""
     for step in plan.steps:
         for command in step.commands:
-            was_crashing = plan.job == "restore" and command.values.get("patience_s") == "0"
-            is_killed = (plan.job, step.name) == ("restore", "stop-api") or (step.name == "stop-etcd" and was_crashing)
+            was_crashing = command.values.get("patience_s") == "0"
+            is_killed = (plan.job, step.name) == ("restore", "stop-api") or was_crashing
             assert ("drain_s" in command.values) == is_killed
 
 

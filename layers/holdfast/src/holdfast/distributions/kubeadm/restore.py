@@ -125,7 +125,7 @@ def replace_steps(task: ReplaceTask) -> tuple[RestoreStep, ...]:
             data_steps.move_data_aside(task.run_id, target),
             steps.start_kubelet(bundle_nodes),
             steps.enable_units(bundle_nodes, with_events=False),
-            add_learner(task.helper, task.node, quorum_after_removal, name="add-learner"),
+            _with_api(add_learner(task.helper, task.node, quorum_after_removal, name="add-learner"), task.helper),
             join_files(task.run_id, task.node, task.initial_cluster, name="join-files"),
             *steps.start_etcd(task.run_id, target),
             promote(task.helper, task.node, task.raw_size, quorum_after_promotion, name="promote"),
@@ -140,6 +140,12 @@ def replace_steps(task: ReplaceTask) -> tuple[RestoreStep, ...]:
             report_step(),
         ]
     )
+
+
+def _with_api(step: RestoreStep, helper: TaskNode) -> RestoreStep:
+    """Record how the helper reaches its API server, through which node_objects.py brings back a deleted Node."""
+    command = node_command(helper, step.commands[0].values, member_steps.api_variables(helper))
+    return step.model_copy(update={"commands": (command,)}) if helper.apiserver else step
 
 
 def _titled(step: RestoreStep | None, title: str) -> RestoreStep | None:

@@ -1,10 +1,14 @@
 # shellcheck shell=sh disable=SC2034,SC2154 # the caller sets the variables
 # Remove and create Nodes. A failure is a warning, and does not keep the controllers from starting.
-# Variables: api_url, api_ca, api_cert, api_key, nodes (lines "remove NAME", and "create|recreate NAME JSON"), limit_s.
+# Variables: api_url, api_ca, api_cert, api_key, nodes (lines "remove NAME", and "create|recreate|ensure NAME JSON"),
+# limit_s.
 true # library: api_write
+has_role() { # of the Node in $answer
+	case $answer in *'"node-role.kubernetes.io/control-plane":'* | *'"node-role.kubernetes.io/master":'*) ;; *) return 1 ;; esac
+}
 remove_node() { # only one of the control plane. Its mirror pods would tell kubeadm where to find etcd
 	write_succeeds GET "/api/v1/nodes/$name" '' || { [ "$status" = 404 ] && return; } || return
-	case $answer in *'"node-role.kubernetes.io/control-plane":'* | *'"node-role.kubernetes.io/master":'*) ;; *) return 0 ;; esac
+	has_role || return 0
 	mirrors="labelSelector=tier%3Dcontrol-plane&fieldSelector=spec.nodeName%3D$name"
 	write_succeeds DELETE "/api/v1/namespaces/kube-system/pods?$mirrors" '{"gracePeriodSeconds":0}' &&
 		write_succeeds DELETE "/api/v1/nodes/$name" '{}'
@@ -14,18 +18,23 @@ has_cloud_controller() { # kubelet would register with a taint, which has that c
 		grep -q -e '--cloud-provider[= ]external'
 }
 create_node() { # kubelet may have been faster
-	if [ "$action" = create ] && has_cloud_controller; then
+	if [ "$action" != recreate ] && has_cloud_controller; then
 		taint='{"key":"node.cloudprovider.kubernetes.io/uninitialized","value":"true","effect":"NoSchedule"}'
 		node=$(printf '%s\n' "$node" | sed "s|\"taints\":\\[|&$taint,|; s|},]|}]|")
 	fi
 	write_succeeds POST /api/v1/nodes "{\"apiVersion\":\"v1\",\"kind\":\"Node\",${node#?}" || return
 	[ "$status" != 409 ] || write_succeeds PATCH "/api/v1/nodes/$name" "$node"
 }
+ensure_node() { # a Node that has its role stays as it is
+	write_succeeds GET "/api/v1/nodes/$name" '' || [ "$status" = 404 ] || return
+	has_role || create_node
+}
 printf '%s\n' "$nodes" | {
 	kept="" absent="" warnings=""
 	while read -r action name node; do
 		case $action in
 		remove) remove_node && continue || kept="$kept $name" ;;
+		ensure) ensure_node && continue || absent="$absent $name" ;;
 		*) create_node && continue || absent="$absent $name" ;;
 		esac
 		reason=$(api_error "$answer" | cut -c 1-200)

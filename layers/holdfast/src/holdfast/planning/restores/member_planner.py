@@ -7,11 +7,12 @@ from typing import Unpack
 from holdfast.errors import RefusedError
 from holdfast.models.cluster import ClusterSpec
 from holdfast.models.differences import ClusterComparison, Difference
+from holdfast.models.hosts import HostPlan, PlannedHost
 from holdfast.models.plan import Finding
 from holdfast.models.restore import ChangeRequest, RestoreMode, RestorePlan
 from holdfast.planning.naming import initial_cluster_token
 from holdfast.planning.restores.cluster_api import cluster_api_finding
-from holdfast.planning.restores.differences import WITH_OWN_FILES, host_differences
+from holdfast.planning.restores.differences import WITH_OWN_FILES, host_differences, kubernetes_name
 from holdfast.planning.restores.host_moves import Relocation, map_hosts
 from holdfast.planning.restores.host_pairs import HostPair, short_name
 from holdfast.planning.restores.host_plan import hosts_after_move, hosts_as_they_are, replaced_hosts
@@ -19,6 +20,7 @@ from holdfast.planning.restores.member_move import map_member
 from holdfast.planning.restores.move_findings import check_moved_member, check_relocation
 from holdfast.planning.restores.observed_cluster import ChosenBackup, ObservedCluster, node_names
 from holdfast.planning.restores.planner import Planner, RunDetails
+from holdfast.planning.restores.replace_findings import target_layout
 from holdfast.planning.restores.replace_plan import plan_replacement, replacement_findings
 from holdfast.planning.restores.restore_findings import override_and_sort, restore_findings
 from holdfast.planning.restores.restore_nodes import FILE_RESTORING_MODES
@@ -141,7 +143,17 @@ class MemberPlanner(Planner):
             plan = plan_replacement(
                 self.driver, spec, observed, node, request, **run, backup=backup, relocation=relocation
             )
+            hosts = hosts or _staying_host(observed, node, backup)
         return plan.model_copy(update={"hosts": hosts})
+
+
+def _staying_host(observed: ObservedCluster, node: str, backup: ChosenBackup | None) -> HostPlan | None:
+    """Describe a machine whose member is replaced in place, if it has a Node of the control plane."""
+    survey = observed.survey_of(node)
+    layout = target_layout(survey, backup) if survey else None
+    if layout is None or layout.apiserver is None:
+        return None
+    return HostPlan(machines=(PlannedHost(node=node, name=kubernetes_name(layout)),))
 
 
 def csrs_unsupported_error(spec: ClusterSpec) -> RefusedError:

@@ -55,6 +55,7 @@ class KnownNodes:
 
     restored: Nodes = field(default_factory=dict)
     newest: Nodes = field(default_factory=dict)
+    earlier: Nodes = field(default_factory=dict)  # for a replacement: in the last backup of the member's machine
 
 
 @dataclass(frozen=True)
@@ -62,10 +63,13 @@ class _NodeChanges:
     removed: tuple[str, ...]
     recreated: Nodes  # as they were in the newest state
     created: Nodes  # from their role
+    ensured: Nodes = field(default_factory=dict)  # written only if the cluster has no such Node with the role
 
 
 def with_nodes(plan: RestorePlan, known: KnownNodes) -> tuple[RestorePlan, set[str]]:
     """Add the steps and findings. Also return the Nodes that leave nothing for the operator to do."""
+    if plan.replaced and plan.hosts and not plan.hosts.moved:
+        return _with_own_node(plan, plan.hosts.machines[0], known), set()
     plan = with_cluster_api(plan, (*known.newest.values(), *known.restored.values()))
     place = _place(plan)
     if place is None:
@@ -81,6 +85,26 @@ def with_nodes(plan: RestorePlan, known: KnownNodes) -> tuple[RestorePlan, set[s
         *changes.created,
         *changes.removed,
     }
+
+
+def may_lack_node(plan: RestorePlan, known: KnownNodes) -> bool:
+    """Return whether the Node of a member that is replaced in place may be deleted, or registered as a worker."""
+    machines = plan.hosts.machines if plan.hosts and not plan.hosts.moved else ()
+    return any(not _has_role(known.restored.get(each.name, {})) for each in machines)
+
+
+def _with_own_node(plan: RestorePlan, machine: PlannedHost, known: KnownNodes) -> RestorePlan:
+    """The usual recipes for a lost member delete its Node. Its pod CIDR may belong to another Node by now."""
+    writer, former = plan.step("add-learner").commands[0], known.earlier.get(machine.name, {})
+    has_model = any(map(_has_role, (former, *known.restored.values())))
+    if not (may_lack_node(plan, known) and has_model and writer.values.get("api_url")):
+        return plan
+    node: Object = {**_as_it_was(machine.name, former), "spec": {"taints": _taints(former)}}
+    if not (_has_role(former) and _fits(node)):
+        node = _from_role(machine, known)
+    index = plan.steps.index(plan.steps_of("RestartCluster")[0])
+    added = _steps(_NodeChanges((), {}, {}, ensured={machine.name: node}), writer)
+    return plan.model_copy(update={"steps": (*plan.steps[:index], *added, *plan.steps[index:])})
 
 
 def _place(plan: RestorePlan) -> tuple[int, NodeCommand] | None:
@@ -185,6 +209,7 @@ def _steps(changes: _NodeChanges, writer: NodeCommand) -> Iterator[RestoreStep]:
     lines = [("remove", name, "") for name in changes.removed]
     lines += [("create", name, _compact(node)) for name, node in changes.created.items()]
     lines += [("recreate", name, _compact(node)) for name, node in changes.recreated.items()]
+    lines += [("ensure", name, _compact(node)) for name, node in changes.ensured.items()]
     access = {name: writer.values[name] for name in ("api_url", "api_ca", "api_cert", "api_key")}
     for number, batch in enumerate(_batches(lines), start=1):
         values = access | {"nodes": "\n".join(" ".join(line).rstrip() for line in batch), "limit_s": str(_LIMIT_S)}

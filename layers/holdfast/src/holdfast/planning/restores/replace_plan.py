@@ -51,6 +51,7 @@ def plan_replacement(
     layout = target_layout(survey, backup)
     files_backup = backup if layout is not survey else None
     target = node_with_files(driver, layout, observed.facts.get(node, RestoreFacts()), files_backup)
+    target = replace(target, was_crashing=_is_down(observed, node))
     if files_backup:
         target = replace(target, renewal=renewal_for(driver, files_backup, target.bundle, now))
     others = tuple(each for each in _healthy_nodes(observed, node) if each.node != helper.node)
@@ -86,6 +87,12 @@ def plan_replacement(
         steps=driver.replace_steps(task),
         backup_after=True,  # the new member's log does not reach back to any backup
     )
+
+
+def _is_down(observed: ObservedCluster, node: str) -> bool:
+    """Return whether neither the node's member nor its API server has clients to drain."""
+    probe = observed.facts.get(node, RestoreFacts()).health
+    return node not in observed.nodes.values() and not (probe and probe.api == "up")
 
 
 def _healthy_nodes(observed: ObservedCluster, excluded_node: str) -> tuple[TaskNode, ...]:
