@@ -25,6 +25,7 @@ from holdfast.engine.objects.stored_backup import open_backup
 from holdfast.engine.restore.emergency import later_backups
 from holdfast.engine.restore.history import backup_revision, read_history
 from holdfast.engine.restore.journal import Journal
+from holdfast.engine.restore.observe import newest_backup_for_node
 from holdfast.engine.restore.run_state import PLAN
 from holdfast.engine.services import Services
 from holdfast.errors import HoldfastError
@@ -37,7 +38,7 @@ from holdfast.planning.continuous.merges import merge_overrides
 from holdfast.planning.lifecycle.data_loss import CLUSTER_LOST_DATA
 from holdfast.planning.lifecycle.standing import Standing
 from holdfast.planning.naming import parse_backup_id, run_key
-from holdfast.planning.restores.node_objects import KnownNodes, Nodes, with_nodes
+from holdfast.planning.restores.node_objects import KnownNodes, Nodes, may_lack_node, with_nodes
 from holdfast.planning.text.figures import age, minute
 from holdfast.planning.undoes.changes import Changes, ObjectChange, Present
 from holdfast.planning.undoes.earlier_restores import restores_between, with_unrecorded_restores
@@ -114,7 +115,12 @@ def add_undoes(
 ) -> RestorePlan:
     """Complete the plan of a cluster restore. In a preview, its emergency backup does not exist yet."""
     if plan.job == "replace-member" and plan.hosts:
-        return with_nodes(plan, _nodes_in(services, spec, None if is_preview else plan.emergency))[0]
+        nodes = _nodes_in(services, spec, None if is_preview else plan.emergency)
+        if not is_preview and may_lack_node(plan, nodes):
+            last = newest_backup_for_node(services, spec.id, plan.replaced or "")
+            earlier = _nodes_in(services, spec, last.manifest.backup_id if last else None)
+            nodes = replace(nodes, earlier=earlier.restored)
+        return with_nodes(plan, nodes)[0]
     if plan.job != "restore":
         return plan
     if plan.source and plan.source.is_own_data:
