@@ -6,8 +6,13 @@ from hypothesis import strategies as st
 
 from builders.etcd_facts import etcd_facts, failure, status
 from holdfast.facts.etcdctl import alarms_in
-from holdfast.models.etcd import Alarm, MemberStatus
-from holdfast.planning.backups.corruption import corrupt_members, has_unattributed_corruption
+from holdfast.models.etcd import Alarm, EtcdFacts, MemberDigest, MemberStatus
+from holdfast.planning.backups.corruption import (
+    corrupt_members,
+    has_unattributed_corruption,
+    has_uncompared_members,
+    has_unequal_members,
+)
 from holdfast.planning.backups.member_choice import choose_member
 from holdfast.planning.restores.quorum import tally
 
@@ -47,3 +52,32 @@ def test_a_member_that_is_loading_a_snapshot_is_not_compared() -> None:
 
 def test_an_alarm_without_a_member_id_is_read_from_a_status() -> None:
     assert alarms_in(["alarm:CORRUPT "]) == (Alarm(member_id="0", kind="CORRUPT"),)
+
+
+def compared(*members: tuple[int, MemberDigest]) -> EtcdFacts:
+    """Take each member's revision and digest."""
+    statuses = [at(number, 3_200, revision) for number, (revision, _) in enumerate(members, start=1)]
+    digests = {each.member_id: digest for each, (_, digest) in zip(statuses, members, strict=True)}
+    return etcd_facts(*statuses).model_copy(update={"digests": digests})
+
+
+def test_close_revisions_are_no_majority() -> None:
+    facts = compared(*((revision, MemberDigest(reached=revision)) for revision in (100, 105, 135)))
+    assert (corrupt_members(facts), has_unequal_members(facts, without="a3")) == (frozenset(), True)
+
+
+@pytest.mark.parametrize(
+    ("hashes", "corrupt", "is_split"), [((7, 7, 7), set(), False), ((7, 8, 7), {"a2"}, False), ((7, 8, 9), set(), True)]
+)
+def test_at_equal_revisions_the_hashes_decide(hashes: tuple[int, ...], corrupt: set[str], is_split: bool) -> None:
+    facts = compared(*((100, MemberDigest(reached=140, revision=100, hash=each)) for each in hashes))
+    assert (corrupt_members(facts), has_unequal_members(facts)) == (corrupt, is_split)
+    assert not has_uncompared_members(facts)
+
+
+@pytest.mark.parametrize("odd", [MemberDigest(), MemberDigest(revision=100, compact_revision=50, hash=8)])
+def test_a_timeout_or_a_compaction_proves_neither_a_difference_nor_agreement(odd: MemberDigest) -> None:
+    usual = MemberDigest(revision=100, hash=7)
+    facts = compared((100, usual), (100, usual), (100, odd))
+    assert (corrupt_members(facts), has_uncompared_members(facts)) == (frozenset(), True)
+    assert not has_uncompared_members(facts, without="a3")

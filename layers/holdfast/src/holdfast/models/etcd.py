@@ -3,6 +3,8 @@
 from datetime import timedelta
 from typing import Literal, Self
 
+from pydantic import Field
+
 from holdfast.errors import HoldfastError
 from holdfast.models.base import Model, Utc
 
@@ -64,6 +66,15 @@ class Alarm(Model):
     kind: Literal["NOSPACE", "CORRUPT"]
 
 
+class MemberDigest(Model):
+    """What a member returned after all members had reported their status. A revision is 0 if its query failed."""
+
+    reached: int = 0  # the revision of a linearizable read
+    revision: int = 0  # of the hash
+    compact_revision: int = 0
+    hash: int = 0
+
+
 class EtcdFacts(Model):
     """The input of the preflight checks."""
 
@@ -74,6 +85,8 @@ class EtcdFacts(Model):
     alarms: tuple[Alarm, ...] = ()
     # The remaining validity of Holdfast's client certificate at the time of the query.
     client_certificate_left: timedelta | None = None
+    # By member id. Only diagnoses and plans request them.
+    digests: dict[str, MemberDigest] = Field(default_factory=dict, exclude_if=lambda value: not value)
 
     @property
     def is_sqlite(self) -> bool:

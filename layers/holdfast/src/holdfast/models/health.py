@@ -5,7 +5,7 @@ from typing import Annotated, Literal
 from pydantic import Field, StringConstraints
 
 from holdfast.models.base import Model, StoredModel
-from holdfast.models.etcd import Member
+from holdfast.models.etcd import Member, MemberDigest
 from holdfast.models.text import SafeText
 
 # What is wrong. "unchecked" means that nothing is known to be, but that some condition of health could not be checked.
@@ -150,6 +150,7 @@ class HealthProbe(StoredModel):
     ports: dict[SafeText, Literal["open", "refused", "blocked", "unknown"]] = Field(default_factory=dict)
     proofs: dict[str, Proof] = Field(default_factory=dict)
     peers: tuple[Peer, ...] = Field(default=(), exclude_if=lambda value: not value)
+    digest: MemberDigest | None = Field(default=None, exclude_if=lambda value: value is None)  # only on request
     cluster: ClusterState | None = Field(
         default=None, exclude_if=lambda value: value is None
     )  # None if it was not read

@@ -191,6 +191,7 @@ start_probes() {
 	booted_at=$(($(date +%s) - ${init:-$(uptime_s)} - 1))
 	probe_api &
 	[ -z "${peers:-}${finds_peers:-}" ] || probe_peers &
+	[ -z "${digest_at:-}" ] || probe_digest >"$probes/field.digest" &
 	[ -z "$service" ] || probe_service &
 	count=0
 	set -f # an IPv6 address looks like a pattern

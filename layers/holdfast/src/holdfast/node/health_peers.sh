@@ -3,13 +3,25 @@
 #
 # Variables: peers (lines of "PEER_URL [CLIENT_URL]"), seen_peers (peer URLs that need no query), etcd_ca, etcd_cert and
 # etcd_key. With finds_peers, the member list is unknown or in doubt, so the node's own files name further members.
-# With only_peers, restore/facts.sh runs no other probe.
+# With only_peers, restore/facts.sh runs no other probe. With digest_at, hash_s and etcd_url, the node's own member
+# is hashed. etcd_config is a file that may name another URL for etcd's HTTP API.
 PEER_S=2
 MAX_PEERS=12
 
-post_etcd() { # CLIENT_URL PATH
-	curl -q -sf -g -m $PEER_S --noproxy '*' --cacert "$etcd_ca" --cert "$etcd_cert" --key "$etcd_key" -d '{}' \
+post_etcd() { # CLIENT_URL PATH [BODY]
+	[ $# -gt 2 ] || set -- "$@" '{}'
+	curl -q -sf -g -m "$PEER_S" --noproxy '*' --cacert "$etcd_ca" --cert "$etcd_cert" --key "$etcd_key" -d "$3" \
 		--url "$1/v3/$2" 2>/dev/null </dev/null | tr -d ' \n'
+}
+
+probe_digest() { # the read makes the member catch up, so it has to come first
+	url=$(sed -n 's|^listen-client-http-urls:[^h]*\(https://[][0-9A-Za-z.:-]*\).*|\1|p' "$etcd_config" 2>/dev/null)
+	reached=$(post_etcd "${url:=${etcd_url%/}}" kv/range '{"key":"AA=="}' | number revision)
+	PEER_S=$hash_s
+	response=$(post_etcd "$url" maintenance/hashkv "{\"revision\":\"$digest_at\"}")
+	case $response in *'"hash":'*) ;; *) digest_at=0 ;; esac
+	printf '"digest":{"reached":%s,"revision":%s,"compact_revision":%s,"hash":%s}\n' "$reached" "$digest_at" \
+		"$(printf '%s' "$response" | number compact_revision)" "$(printf '%s' "$response" | number hash)"
 }
 
 first_text() { # NAME JSON: print the field's string, or the first of its strings
@@ -32,7 +44,7 @@ list_members() { # CLIENT_URL: print the members as JSON, and note their URLs fo
 }
 
 probe_peer() { # PEER_URL CLIENT_URL FILE
-	port_state "${1#*://}" $PEER_S >"$3.port" &
+	port_state "${1#*://}" "$PEER_S" >"$3.port" &
 	[ -z "$2" ] || [ -z "${finds_peers:-}" ] || list_members "$2" >"$3.members" &
 	status=$([ -z "$2" ] || post_etcd "$2" maintenance/status)
 	wait

@@ -13,6 +13,7 @@ from holdfast.distributions.k3s.planner import K3sPlanner
 from holdfast.distributions.k3s.runbook import AGENT_RESTART_HINT, K3sRunbookText, pod_restart_hint
 from holdfast.distributions.k3s.sqlite_restore import restores_sqlite
 from holdfast.distributions.k3s.survey import (
+    ETCD_SUBDIR,
     SNAPSHOT_DIR,
     data_disk_problem,
     node_findings,
@@ -116,7 +117,7 @@ class K3s(Distribution):
     def manual_steps(self) -> ManualSteps:
         return ManualSteps(
             restoring=(
-                f"Then stop {self.name} on every server. On {{first}}, run `{self.name} server --cluster-reset "
+                f"{self.name} must be stopped on every server. On {{first}}, run `{self.name} server --cluster-reset "
                 "--cluster-reset-restore-path={file} --etcd-s3=false` with its usual options but no `server`, and "
                 "start it. On each other server, move server/db aside, and start it with `server` set to {first}."
             ),
@@ -139,6 +140,7 @@ class K3s(Distribution):
             kubectl="k3s kubectl" if is_embedded else f"{data}/bin/kubectl --kubeconfig {self.admin_kubeconfig}",
             etcdctl="" if is_embedded else etcdctl_line(ETCDCTL_OF_CONTAINER, survey.etcd),
             stop_etcd=f"systemctl stop {self.unit}" if is_embedded else f"{self.name}-killall.sh",
+            etcd_config=f"{data}{ETCD_SUBDIR}/config",
             restart=restart,
             renewal=(restart,),
             renewal_hint=f"Restart the servers one at a time, which renews them: systemctl restart {self.unit}",

@@ -1,13 +1,15 @@
-"""Decide which of etcd's members are corrupt, from its alarms and from the members' revisions.
+"""Decide which of etcd's members are corrupt, from its alarms and from the members' revisions and hashes.
 
 All members apply the same Raft entries, and an entry raises the revision by one at most. So their revisions differ by
 no more than their applied indexes do, unless one has skipped or repeated entries. By default, a running etcd does not
-check this.
+check this. Close revisions prove nothing, though: members agree only if their hashes do.
 """
 
+from collections.abc import Iterable
 from itertools import combinations
+from statistics import median_low
 
-from holdfast.models.etcd import EtcdFacts, MemberStatus
+from holdfast.models.etcd import EtcdFacts, MemberDigest, MemberStatus
 
 # etcd does not read its revision and its indexes at the same instant. A real difference soon grows beyond this, because
 # Kubernetes' updates compare revisions, and so fail on one side.
@@ -25,15 +27,15 @@ def alarmed_members(facts: EtcdFacts | None) -> frozenset[str]:
 
 
 def diverged_members(facts: EtcdFacts | None) -> frozenset[str]:
-    """Return the ids of the members whose revision contradicts those of a majority that agrees."""
+    """Return the ids of the members whose data contradicts that of a majority that agrees."""
     if facts is None:
         return frozenset()
     statuses = _comparable(facts)
     voters = max(sum(not each.is_learner for each in facts.members), len(statuses) + len(facts.failures))
 
     def is_outvoted(status: MemberStatus) -> bool:
-        others = [each for each in statuses if _disagree(status, each)]
-        return len(others) > voters // 2 and not any(_disagree(*pair) for pair in combinations(others, 2))
+        others = [each for each in statuses if _disagree(facts, status, each)]
+        return any(not _any_disagree(facts, majority) for majority in combinations(others, voters // 2 + 1))
 
     return frozenset(each.member_id for each in statuses if is_outvoted(each))
 
@@ -45,7 +47,34 @@ def has_unattributed_corruption(facts: EtcdFacts | None) -> bool:
     current = {member.member_id for member in facts.members} | {status.member_id for status in facts.statuses}
     if corrupt_members(facts) & current:
         return False
-    return bool(alarmed_members(facts)) or any(_disagree(*pair) for pair in combinations(_comparable(facts), 2))
+    return bool(alarmed_members(facts)) or has_unequal_members(facts)
+
+
+def has_unequal_members(facts: EtcdFacts | None, *, without: str = "") -> bool:
+    """Return whether members differ of which none is known to be corrupt. `without` is the id of one that leaves."""
+    return facts is not None and _any_disagree(facts, _staying(facts, without))
+
+
+def has_uncompared_members(facts: EtcdFacts | None, *, without: str = "") -> bool:
+    """Return whether the hashes of the same members were requested, but some are missing or not comparable."""
+    if facts is None or not facts.digests:
+        return False
+    digests = (_digest(facts, each) for each in _staying(facts, without))
+    return not all(_cover_same_revisions(*pair) for pair in combinations(digests, 2))
+
+
+def revision_to_compare(statuses: Iterable[MemberStatus]) -> int:
+    """Return the revision at which to hash, or 0 if there are no two members to compare.
+
+    It is the median, because the others may have compacted the revision of a member that is far behind.
+    """
+    revisions = [each.revision for each in statuses if each.leader_id != "0" and not each.is_learner]
+    return median_low(revisions) if len(revisions) > 1 else 0
+
+
+def _staying(facts: EtcdFacts, without: str) -> list[MemberStatus]:
+    leaving = {without, *corrupt_members(facts)}
+    return [each for each in _comparable(facts) if each.member_id not in leaving]
 
 
 def _comparable(facts: EtcdFacts) -> list[MemberStatus]:
@@ -55,7 +84,27 @@ def _comparable(facts: EtcdFacts) -> list[MemberStatus]:
     return list({each.member_id: each for each in current}.values())
 
 
-def _disagree(one: MemberStatus, other: MemberStatus) -> bool:
+def _any_disagree(facts: EtcdFacts, statuses: Iterable[MemberStatus]) -> bool:
+    return any(_disagree(facts, *pair) for pair in combinations(statuses, 2))
+
+
+def _disagree(facts: EtcdFacts, one: MemberStatus, other: MemberStatus) -> bool:
+    if one.leader_id != other.leader_id:
+        return False
     behind, ahead = sorted((one, other), key=lambda each: each.revision)
+    first, second = _digest(facts, behind), _digest(facts, ahead)
+    if _cover_same_revisions(first, second) and first.hash != second.hash:
+        return True
+    # A linearizable read includes every write that any member had applied before it.
+    if 0 < first.reached < ahead.revision:
+        return True
     entries = max(0, ahead.raft_applied_index - behind.raft_applied_index)
-    return one.leader_id == other.leader_id and ahead.revision - behind.revision > entries + _TOLERANCE
+    return ahead.revision - behind.revision > entries + _TOLERANCE
+
+
+def _digest(facts: EtcdFacts, status: MemberStatus) -> MemberDigest:
+    return facts.digests.get(status.member_id) or MemberDigest()
+
+
+def _cover_same_revisions(one: MemberDigest, other: MemberDigest) -> bool:
+    return one.revision > 0 and (one.revision, one.compact_revision) == (other.revision, other.compact_revision)

@@ -7,10 +7,13 @@ from dataclasses import dataclass
 
 from holdfast.models.node import EtcdLayout, NodeSurvey
 from holdfast.models.run import Pending
-from holdfast.planning.node_facts import main_etcd
+from holdfast.planning.backups.corruption import corrupt_members, revision_to_compare
+from holdfast.planning.node_facts import main_etcd, merge_etcd_reports
 
 # etcd's images have their own etcdctl. This path reaches it whatever the container runtime and its client.
 ETCDCTL_OF_CONTAINER = "/proc/$(pgrep -xo etcd)/root/usr/local/bin/etcdctl"
+# A hash reads the whole database. The wait is longer if a member may have to be replaced.
+_HASH_S, _THOROUGH_HASH_S = 3, 8
 _URL = re.compile(r"https?://([\w.:\[\]-]+:[0-9]+)/?", re.ASCII)
 _LOOPBACK = re.compile(r"https?://(127\.0\.0\.1|localhost|\[::1\]):")
 
@@ -39,6 +42,7 @@ class NodeControls:
         manifest_copies: A pattern of the folders in which the node keeps copies of its manifests. If it is set, the
             secrets bundle is the vendor's archive, from which no single file can be put back.
         etcd_client: The usual authority, certificate and key of a client of etcd, for a node whose member is unknown.
+        etcd_config: etcd's configuration file, if it may give the HTTP API a port of its own.
     """
 
     service: str = ""
@@ -59,6 +63,7 @@ class NodeControls:
     pod_namespace: str = "kube-system"
     manifest_copies: str = ""
     etcd_client: tuple[str, str, str] = ("", "", "")
+    etcd_config: str = ""
 
 
 def etcdctl_line(program: str, layout: EtcdLayout | None) -> str:
@@ -125,6 +130,22 @@ def peer_variables(
         "peers": "\n".join(dict.fromkeys(" ".join(url for url in each if not is_loopback(url)) for each in urls)),
         "seen_peers": " ".join(url for each in seen for url in each.peer_urls),
         "finds_peers": "1" if len(members) < 2 else "",
+        **_digest_variables(controls, survey, surveyed),
+    }
+
+
+def _digest_variables(controls: NodeControls, survey: NodeSurvey, surveyed: Pending) -> dict[str, str]:
+    statuses = {each.node: each.status for each in main_etcd(surveyed.etcds)}
+    revision = revision_to_compare(statuses.values())
+    if not (revision and survey.etcd and survey.node in statuses):
+        return {}
+    etcd = merge_etcd_reports((), main_etcd(surveyed.etcds), ())
+    may_replace = len(statuses) < max(len(etcd.members), len(surveyed.etcds)) or corrupt_members(etcd)
+    return {
+        "digest_at": str(revision),
+        "hash_s": str(_THOROUGH_HASH_S if may_replace else _HASH_S),
+        "etcd_url": survey.etcd.client_urls[0],
+        "etcd_config": controls.etcd_config,
     }
 
 

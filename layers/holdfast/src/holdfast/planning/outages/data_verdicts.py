@@ -3,7 +3,7 @@
 from dataclasses import replace
 
 from holdfast.models.health import CureCommand, Effects
-from holdfast.planning.backups.corruption import alarmed_members, has_unattributed_corruption
+from holdfast.planning.backups.corruption import alarmed_members, has_unattributed_corruption, has_unequal_members
 from holdfast.planning.lifecycle.data_loss import describe_loss
 from holdfast.planning.node_facts import claim_to_cluster
 from holdfast.planning.outages import repairs
@@ -46,7 +46,8 @@ def split_etcd(facts: OutageFacts) -> Verdict | None:
     problem = f"etcd is split: the data on {names(strays)} is separate from the data on {names(kept)}"
     verdict = Verdict("etcd_split", problem, "repair", evidence=tuple(evidence), is_whole_sentence=True)
     claims = {each.node: claim_to_cluster(each, etcds, recorded) for each in etcds}
-    has_majority = facts.voters.has_quorum and max(claims[node.name][1] for node in kept) > len(strays)
+    is_sound = facts.voters.has_quorum and not has_unequal_members(facts.observed.etcd)
+    has_majority = is_sound and max(claims[node.name][1] for node in kept) > len(strays)
     if has_one_id and not has_majority:
         advice = (
             "No side has a majority. Stop whatever writes to the cluster, and rebuild it from the etcd that the plan "
@@ -83,6 +84,26 @@ def unseen_split(facts: OutageFacts) -> Verdict | None:
     problem = f"etcd is split: the data on {names(kept)} is separate from the data at {peer_names(others)}"
     repair = list_hosts("Change nothing until Holdfast can log in on both sides.")
     return replace(repair_verdict(facts, "etcd_split", problem, repair, ()), is_whole_sentence=True)
+
+
+def unequal_members(facts: OutageFacts) -> Verdict | None:
+    """They share a leader and a Raft log, so etcd itself notices nothing."""
+    if not (facts.nodes and has_unequal_members(facts.observed.etcd)):
+        return None
+    advice = "Replace no member: each may have writes that the others lack. Stop whatever writes to the cluster."
+    if facts.restores_own_data:
+        advice += " The restore saves the members as backups, and rebuilds etcd from the one that its plan names."
+    else:
+        advice += " Save a snapshot of every member, and then read in the restore's plan what it would use."
+    return Verdict(
+        "etcd_split",
+        "etcd's members have different data, and no majority shows which is right",
+        "restore_own_data" if facts.restores_own_data else "restore_backup",
+        advice,
+        (restore_command(facts, "cluster_healthy"),),
+        evidence=(describe_revisions(facts.observed),),
+        is_whole_sentence=True,
+    )
 
 
 def lost_data(facts: OutageFacts) -> Verdict | None:

@@ -8,7 +8,7 @@ from collections.abc import Callable, Iterator
 from dataclasses import replace
 
 from holdfast.models.health import Cause, CureCommand, Diagnosis
-from holdfast.planning.backups.corruption import alarmed_members
+from holdfast.planning.backups.corruption import alarmed_members, has_uncompared_members
 from holdfast.planning.outages import data_verdicts, kubernetes_verdicts, member_verdicts, repairs
 from holdfast.planning.outages.evidence import describe, describe_with_error, details, notes, related_changes
 from holdfast.planning.outages.node_state import ETCD
@@ -49,7 +49,9 @@ def diagnose_outage(facts: OutageFacts) -> Diagnosis:
     data, data_text = judge_data(facts)
     summary = verdict.problem if verdict.is_whole_sentence else f"{verdict.problem}; {_impact(facts)}, and {data_text}"
     evidence = (*verdict.evidence, *details(verdict.nodes), *related_changes(verdict.nodes))[:_MAX_EVIDENCE]
-    remarks = notes(facts.nodes, is_healthy=verdict.cause == "healthy")
+    remarks = [*notes(facts.nodes, is_healthy=verdict.cause == "healthy")]
+    if data == "intact" and has_uncompared_members(facts.observed.etcd):
+        remarks.append("the members' hashes could not be compared, only their revisions")
     diagnosis = Diagnosis(
         cause=verdict.cause,
         summary=summary,
@@ -128,6 +130,7 @@ _PRECEDENCE: tuple[Cause | Callable[[OutageFacts], Verdict | None], ...] = (
     member_verdicts.hidden_quorum,
     member_verdicts.lost_quorum,
     data_verdicts.lost_wal,
+    data_verdicts.unequal_members,
     data_verdicts.over_quota,
     kubernetes_verdicts.failing_webhook,
     member_verdicts.unstarted_member,

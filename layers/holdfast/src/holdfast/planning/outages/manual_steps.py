@@ -2,9 +2,9 @@
 
 from dataclasses import dataclass
 
-from holdfast.models.health import CureCommand
+from holdfast.models.health import CureCommand, Effects
 from holdfast.planning.outages.node_health import InspectedNode
-from holdfast.planning.outages.repairs import Nodes, Repair
+from holdfast.planning.outages.repairs import Nodes, Repair, on_nodes, with_effects
 
 
 @dataclass(frozen=True)
@@ -20,8 +20,9 @@ class ManualSteps:
 
     def stop(self, nodes: Nodes) -> tuple[CureCommand, ...]:
         """Return the commands that keep the members' files from changing while they are copied."""
-        del nodes
-        return ()
+        stoppable = [node for node in nodes if node.layout and node.controls.service_is_etcd]
+        commands = on_nodes(stoppable, lambda node: [node.controls.stop_etcd])
+        return with_effects(commands, Effects(stops=tuple(node.name for node in stoppable)))
 
     def needing_snapshot(self, members: Nodes) -> Nodes:
         return members[:1]

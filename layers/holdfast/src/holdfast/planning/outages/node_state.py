@@ -14,7 +14,7 @@ from holdfast.models.health import HealthProbe
 from holdfast.models.node import EtcdLayout, NodeSurvey
 from holdfast.models.restore import RestoreFacts
 from holdfast.models.restore_source import OwnHistory
-from holdfast.planning.backups.corruption import diverged_members, has_unattributed_corruption
+from holdfast.planning.backups.corruption import diverged_members, has_unattributed_corruption, has_unequal_members
 from holdfast.planning.outages.changes import Change, changes_since, is_network_file, is_within
 from holdfast.planning.outages.controls import NodeControls, has_api_server, is_loopback
 from holdfast.planning.restores.host_identity import is_blank
@@ -379,7 +379,7 @@ class NodeState:
             return "damaged"
         if status and self.observed.lost_data:
             return "empty"
-        if status and has_unattributed_corruption(self.observed.etcd):
+        if status and (has_unattributed_corruption(self.observed.etcd) or has_unequal_members(self.observed.etcd)):
             return "unchecked"
         if status:
             has_kept_up = status.leader_id != "0" and self.name in self.observed.nodes.values()

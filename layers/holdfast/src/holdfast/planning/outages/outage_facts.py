@@ -6,7 +6,7 @@ from functools import cached_property
 from holdfast.models.cluster import ClusterSpec
 from holdfast.models.health import Cause, DataState
 from holdfast.models.restore_source import RestoreSource
-from holdfast.planning.backups.corruption import has_unattributed_corruption
+from holdfast.planning.backups.corruption import has_unattributed_corruption, has_unequal_members
 from holdfast.planning.outages.evidence import names
 from holdfast.planning.outages.node_health import InspectedNode
 from holdfast.planning.outages.repairs import Nodes
@@ -79,7 +79,7 @@ def judge_reachable_data(facts: OutageFacts) -> tuple[DataState, str]:
         return "unknown", "the data may be safe where it was"
     if is_behind_backup(facts):
         return "unknown", "the data is older than the newest backup"
-    if has_unattributed_corruption(facts.observed.etcd):
+    if has_unattributed_corruption(facts.observed.etcd) or has_unequal_members(facts.observed.etcd):
         return "unknown", "it is unknown which members have sound data"
     if facts.voters.has_quorum and not facts.observed.lost_data:
         return "intact", "the data is intact"

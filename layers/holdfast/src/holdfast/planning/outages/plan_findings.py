@@ -9,6 +9,7 @@ from holdfast.models.restore import ChangeRequest
 from holdfast.planning.restores.advised_restore import advised_restore
 from holdfast.planning.restores.host_identity import is_blank
 from holdfast.planning.restores.observed_cluster import ObservedCluster
+from holdfast.planning.restores.replace_findings import check_staying_members
 from holdfast.planning.restores.restore_nodes import FILE_RESTORING_MODES
 from holdfast.planning.restores.source_choice import NEWER_ON_NODES
 from holdfast.planning.text.name_lists import join_all
@@ -62,6 +63,8 @@ def cure_hint(diagnosis: Diagnosis, cluster_id: str) -> str:
 def check_repairs(observed: ObservedCluster, request: ChangeRequest) -> Iterator[Finding]:
     """Refuse a restore or replacement that would stop the control plane, and then wait in vain for it to start."""
     yield from _check_forced_members(observed, request)
+    if request.replace:
+        yield from check_staying_members(observed, request.replace, request.cluster)
     diagnosis = observed.diagnosis
     if diagnosis is None:
         return

@@ -3,10 +3,12 @@
 from collections.abc import Iterator, Sequence
 
 from holdfast.models.health import CureCommand, Diagnosis
+from holdfast.planning.backups.corruption import has_uncompared_members, has_unequal_members
 from holdfast.planning.node_facts import main_etcd
 from holdfast.planning.outages.node_health import InspectedNode
 from holdfast.planning.outages.repairs import Nodes
 from holdfast.planning.outages.unseen import may_hide_quorum, may_work_unseen
+from holdfast.planning.restores.replace_findings import COMPARE_MANUALLY
 from holdfast.planning.text.name_lists import join_all
 
 
@@ -16,7 +18,10 @@ def safe_cure(verdict: Diagnosis, nodes: Nodes, recheck: CureCommand) -> Diagnos
         advice = f"Do not touch etcd's data yet: {reason}. Let Holdfast log in on every member's host, and check again."
         changes = {"cure": "repair", "advice": advice, "manual_advice": "", "commands": (recheck,)}
         return verdict.model_copy(update=changes)
-    return verdict.model_copy(update={"advice": " ".join((verdict.advice, *_places(verdict.commands)))})
+    advice = [verdict.advice, *_places(verdict.commands)]
+    if verdict.cure == "replace_member" and nodes and has_uncompared_members(nodes[0].observed.etcd):
+        advice.append(f"The hashes of the members that stay could not be compared. {COMPARE_MANUALLY}")
+    return verdict.model_copy(update={"advice": " ".join(advice)})
 
 
 def kept_nodes(nodes: Nodes) -> list[InspectedNode]:
@@ -34,6 +39,8 @@ def _broken_rules(commands: Sequence[CureCommand], nodes: Nodes) -> Iterator[str
         yield "members that a restore would not stop may be accepting writes"
     if is_restore and _has_sound_quorum(nodes):
         yield "etcd has a quorum"
+    if nodes and any(each.replaces for each in commands) and has_unequal_members(nodes[0].observed.etcd):
+        yield "the members that would stay have different data"
     saved: set[str] = set()
     for effects in (each.effects for each in commands):
         saved.update(effects.saves)
@@ -52,8 +59,10 @@ def _broken_rules(commands: Sequence[CureCommand], nodes: Nodes) -> Iterator[str
 
 
 def _has_sound_quorum(nodes: Nodes) -> bool:
-    """A quorum is worth nothing if its data is lost, it drops writes, or it is only one of several equal parts."""
+    """A quorum is worth nothing if its data is lost, it drops writes, or no majority has the same data."""
     if not nodes or not nodes[0].observed.voters().has_quorum or nodes[0].observed.lost_data:
+        return False
+    if has_unequal_members(nodes[0].observed.etcd):
         return False
     responding = [node for node in nodes if node.status]
     if not responding:

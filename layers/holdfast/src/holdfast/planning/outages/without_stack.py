@@ -7,11 +7,15 @@ from datetime import datetime, timedelta
 
 from holdfast.models.command import THIS_MACHINE
 from holdfast.models.health import CureCommand, Diagnosis, Effects
+from holdfast.planning.backups.corruption import has_unequal_members
 from holdfast.planning.outages.manual_steps import ManualSteps
 from holdfast.planning.outages.node_health import InspectedNode
 from holdfast.planning.outages.repairs import Nodes, Repair
 from holdfast.planning.outages.safety import safe_cure
 from holdfast.planning.outages.unseen import without_host
+from holdfast.planning.restores.copy_choice import choose_copy
+from holdfast.planning.restores.copy_list import reported_copies
+from holdfast.planning.restores.observed_cluster import ObservedCluster
 from holdfast.planning.restores.source_choice import disagrees_with_peers
 from holdfast.planning.text.figures import age, minute
 from holdfast.planning.text.name_lists import join_all
@@ -160,7 +164,8 @@ def _restore(nodes: Nodes, steps: ManualSteps, workstation: Workstation) -> Repa
     folder = _salvage_folder(nodes[0])
     snapshot, on_node = f"{folder}/snapshot.db", f"/var/lib/{folder}.db"
     sources = [node for node in members if node.facts and (node.facts.db_size or node.facts.wal_size)]
-    commands = [*steps.stop(reachable), *_salvage(sources, folder, snapshot, workstation)]
+    chosen = _chosen_member(nodes[0].observed)
+    commands = [*steps.stop(reachable), *_salvage(sources, folder, snapshot, workstation, only=chosen)]
     receive = ("sh", "-c", f"umask 077; cat >{on_node}")
     for node in steps.needing_snapshot(members):
         line = workstation.as_root(node.name, *receive, reading=snapshot)
@@ -169,7 +174,12 @@ def _restore(nodes: Nodes, steps: ManualSteps, workstation: Workstation) -> Repa
     advice = [f"Continue only if the cluster has no other etcd hosts than {join_all([node.name for node in nodes])}."]
     if away := [*(node.name for node in nodes if not node.survey), *(each.name for each in without_host(nodes))]:
         advice.append(f"First try to bring back {join_all(away)}: unreachable members must stay off after a restore.")
-    if sources:
+    if chosen:
+        advice.append(
+            f"Save every member, and rebuild etcd from {chosen}, which has the highest revision. For what was written "
+            "only on another, salvage its archive alone, and compare the results with holdfast snapshot diff."
+        )
+    elif sources:
         advice.append("Rebuild a snapshot from the members' own files, and read what the salvage says is lost.")
         advice.append("If you have an older snapshot, pass it with --base.")
     else:
@@ -181,7 +191,16 @@ def _restore(nodes: Nodes, steps: ManualSteps, workstation: Workstation) -> Repa
     return Repair(" ".join(advice), (*commands, *restore.commands))
 
 
-def _salvage(sources: Nodes, folder: str, snapshot: str, workstation: Workstation) -> Iterator[CureCommand]:
+def _chosen_member(observed: ObservedCluster) -> str:
+    """Return the node whose data is restored if the members differ, or "" if their files can be combined."""
+    source = choose_copy(each for each in reported_copies(observed) if each.kind == "member").source
+    return source.name if source and has_unequal_members(observed.etcd) else ""
+
+
+def _salvage(
+    sources: Nodes, folder: str, snapshot: str, workstation: Workstation, *, only: str = ""
+) -> Iterator[CureCommand]:
+    """Save all sources, and make a snapshot of them all or `only` of one."""
     if any(each.needs_password for each in workstation.logins.values()):
         yield CureCommand(line="printf 'sudo password: '; stty -echo; IFS= read -r password; stty echo")
     yield CureCommand(line=f"mkdir -m 700 {folder}")
@@ -192,5 +211,7 @@ def _salvage(sources: Nodes, folder: str, snapshot: str, workstation: Workstatio
             pack = ("tar", "-czf", "-", "-C", node.layout.host_data_dir, "member")
             line = f"{workstation.as_root(node.name, *pack, reading='/dev/null')} >{archives[-1]}"
             yield CureCommand(line=line, effects=Effects(saves=(node.name,)))
+    if only:
+        archives = [f"{folder}/{only}.tar.gz"]
     if archives:
         yield CureCommand(line=f"holdfast snapshot salvage {' '.join(archives)} --out {snapshot}")

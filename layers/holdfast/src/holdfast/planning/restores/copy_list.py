@@ -11,7 +11,7 @@ from holdfast.models.data_loss import LostData
 from holdfast.models.etcd import MemberStatus
 from holdfast.models.restore import RestoreFacts, RestorePlan
 from holdfast.models.restore_source import NodeCopy, SourceSearch
-from holdfast.planning.backups.corruption import corrupt_members
+from holdfast.planning.backups.corruption import corrupt_members, has_unequal_members
 from holdfast.planning.lifecycle.catalog_key import identity_digest
 from holdfast.planning.lifecycle.standing import Standing, choose_latest, is_bumped, is_verified
 from holdfast.planning.restores.observed_cluster import ChosenBackup, ObservedCluster
@@ -177,6 +177,7 @@ def reported_copies(observed: ObservedCluster) -> Iterator[DataCopy]:
 
 def _member_copy(observed: ObservedCluster, node: str, status: MemberStatus) -> DataCopy:
     contents, is_corrupt = observed.contents.get(status.member_id), status.member_id in corrupt_members(observed.etcd)
+    has_majority = observed.voters().has_quorum and not has_unequal_members(observed.etcd)
     return DataCopy(
         kind="member",
         name=node,
@@ -184,7 +185,7 @@ def _member_copy(observed: ObservedCluster, node: str, status: MemberStatus) -> 
         identity=identity_digest(contents.cluster_uid) if contents else "",
         revision=status.revision,
         objection="emptied" if observed.lost_data else "",
-        is_complete=observed.voters().has_quorum and status.leader_id != "0" and not is_corrupt,
+        is_complete=has_majority and status.leader_id != "0" and not is_corrupt,
     )
 
 

@@ -8,7 +8,7 @@ from dataclasses import dataclass
 from typing import Literal
 from urllib.parse import urlsplit
 
-from holdfast.models.etcd import EtcdFacts, Member
+from holdfast.models.etcd import EtcdFacts, Member, MemberDigest
 from holdfast.models.health import Peer
 from holdfast.models.node import NodeEtcd
 from holdfast.models.restore import RestoreFacts
@@ -58,6 +58,12 @@ def host_of(url: str) -> str:
         return urlsplit(url).hostname or url
     except ValueError:
         return url
+
+
+def digests_in(facts: Mapping[str, RestoreFacts], nodes: Mapping[str, str]) -> dict[str, MemberDigest]:
+    """Return the digests by member id. `nodes` maps those ids to their nodes."""
+    probes = {member: facts[node].health for member, node in nodes.items() if node in facts}
+    return {member: probe.digest for member, probe in probes.items() if probe and probe.digest}
 
 
 def peers_in(facts: Mapping[str, RestoreFacts]) -> list[Peer]:

@@ -9,8 +9,13 @@ from holdfast.models.etcd import Member
 from holdfast.models.node import NodeSurvey
 from holdfast.models.plan import Finding, info, refuse, warn
 from holdfast.models.restore import ChangeRequest
-from holdfast.planning.backups.corruption import has_unattributed_corruption
+from holdfast.planning.backups.corruption import (
+    has_unattributed_corruption,
+    has_uncompared_members,
+    has_unequal_members,
+)
 from holdfast.planning.backups.node_findings import check_api_permissions
+from holdfast.planning.restores.advised_restore import advised_restore
 from holdfast.planning.restores.observed_cluster import ChosenBackup, ObservedCluster, node_names, with_restored_layout
 from holdfast.planning.restores.quorum import Tally, healthy_voters, tally
 from holdfast.planning.restores.restore_backup_checks import check_bundled_certificates, check_expiries, check_signature
@@ -26,6 +31,8 @@ from holdfast.planning.restores.restore_node_checks import (
 from holdfast.planning.restores.restore_task import RestoreDriver
 from holdfast.planning.text.figures import human_bytes
 
+COMPARE_MANUALLY = "First check that they are equal, with `etcdctl endpoint hashkv --cluster --rev REVISION`."
+_UNEQUAL = "members_unequal"
 _RESTORE_HINT = "Recover more voting members, or restore the cluster: holdfast restore run {} --wait"
 _REPLACE_MANUALLY = (
     "Replace the member manually with etcdctl: remove it, clear its data, add it as a learner, start it and promote it."
@@ -176,6 +183,19 @@ def check_member_health(observed: ObservedCluster, node: str, forecast: QuorumFo
             "Only a member that is unreachable, has no leader or is corrupt can be replaced. To move a healthy one, "
             "stop its etcd first.",
         )
+
+
+def check_staying_members(observed: ObservedCluster, node: str, cluster_id: str) -> Iterator[Finding]:
+    """The new member copies the leader's data, so the members that stay have to agree."""
+    outgoing = next((member for member, name in observed.nodes.items() if name == node), "")
+    if has_unequal_members(observed.etcd, without=outgoing):
+        yield refuse(
+            _UNEQUAL,
+            f"the members that would stay have different data, and {node} may have writes that they lack",
+            f"Save every member, and rebuild etcd from one: {advised_restore(cluster_id, allow=['cluster_healthy'])}",
+        )
+    elif has_uncompared_members(observed.etcd, without=outgoing):
+        yield warn(_UNEQUAL, "the hashes of the members that stay could not be compared", COMPARE_MANUALLY)
 
 
 def joining_members(forecast: QuorumForecast | None, hint: str) -> Iterator[Finding]:
