@@ -282,3 +282,20 @@ def test_a_replacement_warns_before_it_discards_data_against_which_there_is_no_e
     )
     plan = " ".join(site.run("member", "replace", "prod-1", "n3", "--dry-run").stdout.split())
     assert mentions(plan, "writes that the cluster has lost", "restore run prod-1 --allow") == (data == "sound")
+
+
+def test_no_member_is_replaced_while_the_others_differ(site: Site) -> None:
+    site.nodes.health = {f"n{each}": {"digest": {"revision": 5, "hash": each}} for each in (1, 2)}
+    site.break_nodes({"n3"}, data="damaged")
+    verdict = site.verdict
+    assert (verdict.cause, verdict.data, "restore run" in verdict.commands[-1].line) == ("etcd_split", "unknown", True)
+    with pytest.raises(RefusedError) as refused:
+        run_started_state(site.services, replace="n3")
+    assert refused.value.code == "members_unequal"
+
+
+def test_a_replacement_warns_if_the_others_could_not_be_compared(site: Site) -> None:
+    site.nodes.health = {"n1": {"digest": {"revision": 5, "hash": 1}}, "n2": {"digest": {}}}
+    site.break_nodes({"n3"}, data="damaged")
+    assert "endpoint hashkv" in site.verdict.advice
+    assert "members_unequal" in [each.code for each in run_started_state(site.services, replace="n3").findings]

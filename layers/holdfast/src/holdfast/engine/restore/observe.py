@@ -30,7 +30,7 @@ from holdfast.planning.outages.controls import peer_variables, probe_variables
 from holdfast.planning.outages.node_state import has_responded
 from holdfast.planning.restores.host_moves import map_hosts
 from holdfast.planning.restores.lost_data import live_sample
-from holdfast.planning.restores.membership import listed_by_peers, peers_in
+from holdfast.planning.restores.membership import digests_in, listed_by_peers, peers_in
 from holdfast.planning.restores.observed_cluster import ChosenBackup, ObservedCluster
 from holdfast.planning.restores.restore_transport import require_restore_transport
 from holdfast.planning.waiting import next_wait
@@ -212,7 +212,7 @@ def _observed_cluster(
     reports = NodeReports(surveyed.surveys, etcds, failures, ())
     etcd = reports.etcd if reports.etcds else None
     members = (etcd.members if etcd else ()) or listed_by_peers(etcd, peers_in(facts))
-    etcd = etcd.model_copy(update={"members": members}) if etcd else None
+    etcd = etcd.model_copy(update={"members": members, "digests": digests_in(facts, reports.nodes)}) if etcd else None
     return ObservedCluster(
         surveys=_surveys_with_layout(surveyed, backup),
         reported=surveyed.surveys,

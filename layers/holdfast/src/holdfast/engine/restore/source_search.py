@@ -32,6 +32,7 @@ from holdfast.models.restore import ChangeRequest, ChangeRun, StartedPoll
 from holdfast.models.restore_source import NodeCopy, RestoreSource, SourceSearch
 from holdfast.models.run import BackupRequest, Progress
 from holdfast.planning.backups.backup_plan import raise_if_refused
+from holdfast.planning.backups.corruption import has_unequal_members
 from holdfast.planning.lifecycle.standing import choose_latest
 from holdfast.planning.naming import backup_id, run_id
 from holdfast.planning.node_facts import stray_failures
@@ -225,7 +226,7 @@ def _new_search(services: Services, spec: ClusterSpec, observed: ObservedCluster
     ranked = read_standings(services.reader, spec.id, services.clock(), drills=False)
     stored = best_stored(services, spec, ranked, observed, reads_log=True)
     history = own_history(services, spec.id, ranked, stored.revision if stored else 0, observed.surveys)
-    is_split = bool(stray_failures(observed.etcds))
+    is_split = bool(stray_failures(observed.etcds)) or has_unequal_members(observed.etcd)
     return SourceSearch(
         history=history,
         stored=stored,
