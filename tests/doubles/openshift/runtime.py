@@ -20,6 +20,7 @@ from doubles.openshift.processes import PATH, is_alive
 RECORDS = Path("/run/containers")
 KNOBS = Path("/run/kubelet")
 LOGS = Path("/var/log/containers")
+_POD_LOGS = Path("/var/log/pods")
 _SLEEP = "exec sleep infinity"
 _START = Path(__file__).with_name("scripts") / "container.sh"
 
@@ -54,7 +55,12 @@ def start_container(container: Container) -> tuple[Container, "subprocess.Popen[
     mounts = [path for pair in container.mounts for path in pair]
     root = f"/run/rootfs/{container.id}"
     LOGS.mkdir(parents=True, exist_ok=True)
-    with (LOGS / f"{container.pod}_{container.namespace}_{container.name}.log").open("ab") as log:
+    file = LOGS / f"{container.pod}_{container.namespace}_{container.name}.log"
+    folder = _POD_LOGS / f"{container.namespace}_{container.pod}_{container.uid}" / container.name
+    if not folder.exists():
+        folder.mkdir(parents=True)
+        (folder / "0.log").symlink_to(file)
+    with file.open("ab") as log:
         command = ["unshare", "--mount", "--propagation", "private", "/bin/sh", "-eu", str(_START)]
         command += [root, container.namespace, *mounts, "--", f"PATH={PATH}", *env, *argv]
         if argv[-1].startswith(_SLEEP) and container.name != "etcdctl":

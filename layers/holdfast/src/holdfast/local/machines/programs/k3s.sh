@@ -85,7 +85,8 @@ on_sqlite() { # runs a server on server/db/state.db, with local/machines/kine.py
 	kine="env PYTHONHOME=/opt/python LD_LIBRARY_PATH=/opt/python/lib /opt/k3s-stand-in/on-sqlite/k3s-server -BPS /opt/holdfast/holdfast/local/machines/kine.py"
 	[ -n "$token" ] || token=$(cat "$server/token" 2>/dev/null || cat /proc/sys/kernel/random/uuid)
 	keys=$({ date +%s && cat "$server/cred/encryption-config.json" 2>/dev/null; } |
-		$kine bootstrap "$server/db/state.db" "/bootstrap/$(hash_of "$token")") || fatal "starting kubernetes: creating storage endpoint"
+		$kine bootstrap "$server/db/state.db" "/bootstrap/$(hash_of "$token")" 2>/run/kine.error) ||
+		fatal "starting kubernetes: creating storage endpoint: $(sed -n '$s/^[^ ]* //p' /run/kine.error)"
 	[ -n "$keys" ] || fatal "starting kubernetes: preparing server: bootstrap data already found and encrypted with different token"
 	reconcile "$keys"
 	mkdir -p "$server/tls"
@@ -105,6 +106,20 @@ kill_pods() { # NAME: kills the running pod, as the kubelet does when it replace
 		kill -KILL "${each%/comm}"
 	done
 }
+
+open_copy() ( # RKE2 runs a temporary etcd on a copy of the data before it starts any pod, and crashes with it
+	log info "Starting temporary etcd to reconcile with datastore"
+	rm -rf "$etcd-tmp" && cp -R --sparse=always "$etcd" "$etcd-tmp" && cd "$etcd-tmp" || exit
+	trap 'cat log >&2; rm -rf "$etcd-tmp"' EXIT
+	/opt/etcd/etcd --data-dir=. --force-new-cluster --heartbeat-interval=10 --election-timeout=50 \
+		--listen-peer-urls=unix://localhost:2400 --listen-client-urls=unix://localhost:2399 \
+		--advertise-client-urls=unix://localhost:2399 >log 2>&1 &
+	until grep -qs 'ready to serve client requests' log; do
+		kill -0 $! 2>/dev/null || exit
+		sleep 0.1
+	done
+	kill -KILL $!
+)
 
 need_named_files() {
 	file=$(setting agent-token-file)
@@ -150,10 +165,13 @@ run() {
 	cp "$server/token" /run/server.token
 	shared_settings >/run/server.settings
 	kill_pods etcd
+	[ "$product" = k3s ] || [ ! -d "$etcd/member/wal" ] || open_copy || exit 2
 	share_settings &
 	export GOMAXPROCS=1 GOGC=400 # saves CPU time, since all servers share one host
 	if [ "$product" = k3s ]; then exec /opt/k3s-stand-in/k3s-server --config-file="$etcd/config"; fi
-	/opt/etcd/etcd --config-file="$etcd/config" &
+	logs=/var/log/pods/kube-system_etcd-$(uname -n)_0f2c7c16/etcd
+	mkdir -p "$logs"
+	/opt/etcd/etcd --config-file="$etcd/config" >>"$logs/0.log" 2>&1 &
 	# The kubelet does not restart this pod while its manifest is unchanged.
 	grep -qsx kube-apiserver /proc/[0-9]*/comm || /opt/k3s-stand-in/kube-apiserver -f "$server/token" &
 	wait
@@ -193,7 +211,8 @@ reset() {
 	[ "$(cat /run/server.fault 2>/dev/null)" != reset ] || fatal "starting kubernetes: preparing server: context deadline exceeded"
 	configure "$own" new
 	setting node-ip >"$etcd/node-ip" # the address at which other members reach this one
-	/opt/etcd/etcd --config-file="$etcd/config" >/dev/null 2>&1 &
+	echo "force-new-cluster: true" >>"$etcd/config"
+	/opt/etcd/etcd --config-file "$etcd/config" >/dev/null 2>&1 &
 	until local_etcdctl endpoint health >/dev/null 2>&1; do sleep 0.1; done
 	keys=$(read_bootstrap_keys "$(etcd_setting listen-client-urls)" "$token")
 	[ "$product" = rke2 ] || { kill $! && wait $!; } # RKE2's etcd is a static pod, so it keeps running
