@@ -299,3 +299,9 @@ def test_a_replacement_warns_if_the_others_could_not_be_compared(site: Site) -> 
     site.break_nodes({"n3"}, data="damaged")
     assert "endpoint hashkv" in site.verdict.advice
     assert "members_unequal" in [each.code for each in run_started_state(site.services, replace="n3").findings]
+
+
+@pytest.mark.parametrize("data", [SOUND, {}], ids=["read", "unread"])
+def test_a_restore_is_ruled_out_only_if_the_data_was_read(site: Site, data: dict[str, Any]) -> None:
+    site.break_nodes(ALL, service="down", **data)
+    assert ("restore will not help" in site.verdict.advice) == bool(data)

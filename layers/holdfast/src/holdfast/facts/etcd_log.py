@@ -1,4 +1,4 @@
-"""Recognize the log lines with which etcd 3.4 to 3.6 refuses to start."""
+"""Recognize the log lines with which etcd 3.4 to 3.6 refuses to start, and SQLite's errors for a damaged file."""
 
 import re
 
@@ -7,7 +7,7 @@ _DAMAGE = re.compile(
     r"invalid database|checksum error|file size too small|freepages: |invalid page type|invalid freelist page"
     r"|page \d+ already freed|assertion failed|failed to recover v3 backend|failed to find database snapshot file"
     r"|snapshot file doesn't exist|database file .* (is )?missing|crc mismatch|wal: |failed to read WAL"
-    r"|tocommit\(\d+\) is out of range|is out of range \[|failed to unmarshal",
+    r"|tocommit\(\d+\) is out of range|is out of range \[|failed to unmarshal|^panic: failed to open database$",
     re.IGNORECASE,
 )
 # Sources: Go's flag, net, os and crypto/tls packages; etcd's `etcdmain` and `embed`.
@@ -15,12 +15,18 @@ _SETTINGS = re.compile(
     r"flag provided but not defined|invalid (boolean )?value|failed to verify flags|--[a-z]+-[a-z]|tls: |x509: "
     r"|listen tcp|permission denied|\.(crt|key|pem)\b|couldn't find local name"
 )
+# SQLITE_CORRUPT, SQLITE_NOTADB, and the findings of PRAGMA quick_check.
+_SQLITE_DAMAGE = re.compile(r"database disk image is malformed|file is not a database|^quick_check: ")
 _ADDRESS = "cannot assign requested address"
 _DISK = "no space left on device"
 
 
 def shows_damaged_data(line: str) -> bool:
     return _DAMAGE.search(line) is not None and not shows_full_disk(line)
+
+
+def shows_damaged_sqlite(error: str) -> bool:
+    return _SQLITE_DAMAGE.search(error) is not None
 
 
 def shows_wrong_settings(line: str) -> bool:

@@ -6,7 +6,8 @@
 # (1 or empty), etcd_log and api_log ("pod NAME", "docker NAME", "unit NAME", or empty). The API server is reached with
 # kubectl (a command line) or else with api_url, api_ca, api_cert and api_key.
 # Optional: runtime_unit, etcd_service (a unit besides `service`), clients_config (a kubeconfig), node_name,
-# scheduler_namespace, has_no_leader (1 or empty), and lines of ports (HOST:PORT), images and recorded_files.
+# scheduler_namespace, has_no_leader and service_is_etcd (1 or empty), and lines of ports (HOST:PORT), images and
+# recorded_files.
 PROBE_S=4
 # A process that is younger may be about to crash again.
 SETTLED_S=30
@@ -161,6 +162,10 @@ probe_host() {
 
 probe_etcd() {
 	probe_program etcd "${etcd_log% *}" "${etcd_log#* }"
+	if [ "$state $is_fatal ${service_is_etcd:-}" = "stopped false 1" ]; then # RKE2 opens the data before it starts the pod
+		line=$(read_log unit "$service" | telling_line)
+		case $line in fatal*) record_program etcd "$line" ;; esac
+	fi
 	[ -n "$etcd_responds" ] || printf '"etcd_log":"%s"\n' "$said" >"$probes/field.etcd"
 	[ "$state $etcd_log" != "running pod etcd" ] || start_index >"$probes/field.index"
 }

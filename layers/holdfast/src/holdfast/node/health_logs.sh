@@ -43,6 +43,8 @@ telling_line() {
 		/"level":"warn"/ && !/"error":/ || /^E.*( pod="|MountVolume|UnmountVolume| for pod |projected\.go)/ { next }
 		# A busy etcd logs the first two, and port_state causes the third.
 		/request took too long|"msg":"slow fdatasync|does not look like a TLS handshake/ { next }
+		# The line before this panic has the reason, which may be only a permission.
+		/^panic: failed to open database/ && fatal ~ /^failed to open database: / { next }
 		/^panic: |^fatal error: |^[Ee]rror: |^F[0-9][0-9][0-9][0-9] |"level":"(fatal|panic)"|level=fatal|"command failed"/ ||
 		/^E.*"Failed to (start ContainerManager|start cAdvisor|initialize internal modules|listen and serve)"/ ||
 		/^flag provided but not defined|^invalid (boolean )?value .* for |failed to verify flags|^containerd: / {

@@ -1,10 +1,11 @@
 """K3s on SQLite. The server is treated as a cluster of one member, whose endpoint is the database file."""
 
 import re
-from collections.abc import Iterator
+from collections.abc import Iterator, Mapping
 
 from holdfast import node
 from holdfast.errors import PermanentError
+from holdfast.facts.etcd_log import shows_damaged_sqlite
 from holdfast.facts.sections import pairs, sections
 from holdfast.facts.unreadable import build_model
 from holdfast.models.command import Command, CommandResult
@@ -56,7 +57,7 @@ def read_facts(node_name: str, result: CommandResult, layout: EtcdLayout) -> Nod
             f"{node_name}: {layout.data_dir}/state.db does not exist",
             hint="Restore it: holdfast restore plan ID",
         )
-    size, error = _number(about["size"]), about.get("error", "")[:300]
+    size, error = _number(about["size"]), _error(about)[:300]
     status = MemberStatus(
         endpoint=layout.client_urls[0],
         member_id=_ID,
@@ -72,7 +73,15 @@ def read_facts(node_name: str, result: CommandResult, layout: EtcdLayout) -> Nod
         errors=(error,) if error else (),
     )
     members, contents = (Member(member_id=_ID, name=layout.name),), _contents(about.get("contents", ""))
-    return NodeEtcd(node=node_name, cluster_id=_ID, status=status, members=members, contents=contents)
+    notes = () if error or about.get("check") else ("the database's integrity could not be checked",)
+    return NodeEtcd(node=node_name, cluster_id=_ID, status=status, members=members, contents=contents, notes=notes)
+
+
+def _error(about: Mapping[str, str]) -> str:
+    """A query reads only a few pages, so it may succeed on a damaged file."""
+    if about.get("check", "") not in ("", "ok"):
+        return f"quick_check: {about['check']}"
+    return about["check-error"] if shows_damaged_sqlite(about.get("check-error", "")) else about.get("error", "")
 
 
 def _contents(row: str) -> MemberContents | None:

@@ -29,7 +29,9 @@ IN_CONFIG_FILES = "token-in-files"  # "set" if config.yaml or config.yaml.d has 
 JOINS = "joins"  # whether the server joins another one, "yes" or "no"
 JOIN_URL = "joined"  # the URL of the server that it joins; in older surveys that lack this key, JOINS may be wrong
 CLUSTER_INIT = "cluster-init"  # "true" on the server that is configured to initialize the cluster
-DATASTORE = "datastore"  # "etcd", "sqlite", "other" for an external database, or "elsewhere" on an API-only server
+# "etcd", "sqlite", "other" for an external database, "elsewhere" on an API-only server, or "none" if a running server
+# has no data, as while it tries to join.
+DATASTORE = "datastore"
 SNAPSHOT_DIR = "folder"  # where the server keeps its snapshots
 # The server's own snapshots: the cron schedule or "off", how many exist, and the newest one's Unix time.
 SCHEDULE, SNAPSHOT_COUNT, NEWEST = "schedule", "kept", "newest"

@@ -256,6 +256,8 @@ def _data(node: NodeState) -> Iterator[Fault]:
     if node.has_diverged:
         text = "etcd's data on {nodes} differs from the other members'"
         yield Fault(cause="data_damaged", text=text, detail=describe_revisions(node.observed))
+    elif node.sqlite_damage:
+        yield Fault(cause="data_damaged", text="the SQLite database is damaged on {nodes}", detail=node.sqlite_damage)
     elif node.is_damaged and node.data == "intact":
         text = "etcd cannot start from its files on {nodes}, although the database is sound"
         yield Fault(cause="data_damaged", text=text, detail=detail)

@@ -91,6 +91,7 @@ def probe_variables(
     return dict(zip(("api_url", "api_ca", "api_cert", "api_key"), access, strict=True)) | {
         "probes_health": "1",
         "service": controls.service,
+        "service_is_etcd": "1" if controls.service_is_etcd else "",
         "uses_runtime": "1" if controls.runtime else "",
         "etcd_responds": "1" if etcd_responds else "",
         "etcd_log": controls.etcd_log,

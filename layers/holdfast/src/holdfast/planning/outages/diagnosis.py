@@ -40,6 +40,7 @@ __all__ = ["OutageFacts", "diagnose_outage"]
 
 
 _MAX_EVIDENCE = 4
+_REPAIR_FIRST = "The data is not known to be sound, but try this before a restore."
 
 
 def diagnose_outage(facts: OutageFacts) -> Diagnosis:
@@ -98,10 +99,10 @@ def _repair_nodes(facts: OutageFacts, cause: Cause) -> Verdict | None:
         if facts.voters.has_quorum:
             advice += " If the others may have started from older data, keep a copy of this member's data folder."
         repair = replace(repair, advice=advice)
-    elif (
-        cause not in ("files_missing", "data_misplaced", "address_changed") and judge_reachable_data(facts)[0] != "lost"
-    ):
-        repair = replace(repair, advice=f"{NO_RESTORE} {repair.advice}")
+    elif cause not in ("files_missing", "data_misplaced", "address_changed"):
+        data = judge_reachable_data(facts)[0]
+        if data != "lost":
+            repair = replace(repair, advice=f"{NO_RESTORE if data == 'intact' else _REPAIR_FIRST} {repair.advice}")
     return repair_verdict(facts, cause, describe_with_error(nodes), repair, nodes)
 
 

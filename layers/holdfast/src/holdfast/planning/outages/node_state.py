@@ -7,7 +7,7 @@ from ipaddress import ip_address
 from typing import Literal
 from urllib.parse import urlsplit
 
-from holdfast.facts.etcd_log import shows_damaged_data, shows_full_disk, shows_lost_address
+from holdfast.facts.etcd_log import shows_damaged_data, shows_damaged_sqlite, shows_full_disk, shows_lost_address
 from holdfast.facts.inventory import flag_mark
 from holdfast.models.etcd import EndpointFailure, Member, MemberStatus
 from holdfast.models.health import HealthProbe
@@ -375,11 +375,13 @@ class NodeState:
     @cached_property
     def data(self) -> _NodeData:
         probe, status = self.probe, self.status
-        if "CORRUPT" in self.alarms or self.has_diverged:
+        if "CORRUPT" in self.alarms or self.has_diverged or self.sqlite_damage:
             return "damaged"
         if status and self.observed.lost_data:
             return "empty"
         if status and (has_unattributed_corruption(self.observed.etcd) or has_unequal_members(self.observed.etcd)):
+            return "unchecked"
+        if status and status.is_sqlite and not status.is_leader and not self._was_read_in_full:
             return "unchecked"
         if status:
             has_kept_up = status.leader_id != "0" and self.name in self.observed.nodes.values()
@@ -398,6 +400,17 @@ class NodeState:
             return "unchecked"
         is_folder_known = self.layout is not None or self.is_blank
         return "none" if is_folder_known and not self.facts.data_exists else "unknown"
+
+    @property
+    def sqlite_damage(self) -> str:
+        """The error that shows an SQLite database to be damaged, or "". The log counts only without a full check."""
+        if not (self.status and self.status.is_sqlite) or self._was_read_in_full:
+            return ""
+        return next(filter(shows_damaged_sqlite, (*self.status.errors, self.probe.service_log)), "")
+
+    @property
+    def _was_read_in_full(self) -> bool:
+        return not any(each.notes or each.status.errors for each in self.observed.etcds if each.node == self.name)
 
     def _data_at(self, revision: int) -> _NodeData:
         if not history_problem(self.name, revision, self.history):

@@ -29,9 +29,9 @@ choose_sqlite() { # set sqlite_program, or set sqlite_problem and fail
 	return 1
 }
 
-query() { # FILE SQL: run one statement read-only, and print its rows with | between the columns
+query() { # FILE SQL [SECONDS]: run one statement read-only, and print its rows with | between the columns
 	case $sqlite_program in
-	sqlite3) sqlite3 -batch -bail -init /dev/null -readonly -list -cmd '.timeout 30000' "$1" "$2" ;;
-	*) python3 -I -c "$_python_query" "$1" "$2" ;;
+	sqlite3) ${3:+timeout "$3"} sqlite3 -batch -bail -init /dev/null -readonly -list -cmd '.timeout 30000' "$1" "$2" ;;
+	*) ${3:+timeout "$3"} python3 -I -c "$_python_query" "$1" "$2" ;;
 	esac </dev/null
 }

@@ -1,6 +1,6 @@
 # shellcheck shell=sh disable=SC2154 # the caller sets the variables
-# Report the size and revision of the SQLite database, and whether a process has it open. Read-only. Needs frames.sh,
-# functions/k3s.sh and k3s_sqlite.sh.
+# Report the size, revision and integrity of the SQLite database, and whether a process has it open. Read-only.
+# Needs frames.sh, functions/k3s.sh and k3s_sqlite.sh.
 # Variables: data. With contents, also count the keys and Secrets, and read the namespace kube-system.
 database=$data/server/db/state.db
 
@@ -13,6 +13,8 @@ about() {
 		FROM pragma_page_count(), pragma_freelist_count(), pragma_page_size()' 2>said); then
 		echo "revision=${row%|*}"
 		echo "size=${row#*|}"
+		echo "check=$(query "$database" 'PRAGMA quick_check(1)' 4 2>said | tail -n 1)"
+		echo "check-error=$(grep -i error said | tail -n 1)"
 		[ -z "${contents:-}" ] || echo "contents=$(query "$database" "SELECT COUNT(*),
 			IFNULL(SUM(name GLOB '/registry/secrets/*'), 0),
 			IFNULL(MAX(CASE name WHEN '/registry/namespaces/kube-system' THEN hex(substr(value, 1, 1024)) END), '')

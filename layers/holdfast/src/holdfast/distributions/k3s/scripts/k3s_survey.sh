@@ -44,7 +44,7 @@ datastore() {
 	elif [ -f "$root$data/server/db/state.db" ]; then
 		echo sqlite
 	elif [ -n "$server" ]; then
-		echo other
+		echo none
 	fi
 }
 
