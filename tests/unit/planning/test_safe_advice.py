@@ -1,6 +1,8 @@
 """What the diagnosis makes of splits, blank machines and workloads, and which cures it withholds."""
 
 import lzma
+import shlex
+import subprocess
 from dataclasses import replace
 from functools import cache
 from pathlib import Path
@@ -11,12 +13,14 @@ import pytest
 from builders.recorded_outages import Recording, read_recordings
 from holdfast.distributions import distribution_of
 from holdfast.facts.etcdctl import last_error_line
+from holdfast.facts.inventory import flag_mark
 from holdfast.models.health import ClusterState, CureCommand, Diagnosis, Effects, HealthProbe, Peer
-from holdfast.models.restore import RestoreFacts
+from holdfast.models.restore import ChangeRequest, RestoreFacts
 from holdfast.models.restore_source import OwnHistory, RestoreSource
 from holdfast.planning.node_facts import main_etcd
 from holdfast.planning.outages.diagnosis import OutageFacts, diagnose_outage
 from holdfast.planning.outages.node_health import InspectedNode
+from holdfast.planning.outages.plan_findings import check_repairs
 from holdfast.planning.outages.safety import safe_cure
 from holdfast.planning.restores.observed_cluster import ObservedCluster
 
@@ -156,3 +160,27 @@ def test_a_transport_without_hosts_is_healthy_and_says_what_it_skips() -> None:
 def test_etcdctls_error_outranks_the_exit_code_that_crictl_reports() -> None:
     error = "Failed to get the status of endpoint https://192.0.2.11:2379 (etcdserver: user name not found)"
     assert last_error_line(f'{error}\nlevel=fatal msg="execing command: terminated with exit code 1"') == error
+
+
+def with_first_survey(**changes: object) -> ObservedCluster:
+    first, *others = healthy().observed.surveys
+    return replace(healthy().observed, surveys=(first.model_copy(update=changes), *others))
+
+
+def test_a_forgotten_force_flag_is_the_verdict_and_its_cure_removes_only_that_flag() -> None:
+    inventory = healthy().observed.surveys[0].inventory
+    assert inventory
+    forced = inventory.model_copy(update={"flags": {"etcd": flag_mark("force-new-cluster", "true")}})
+    verdict = diagnose(with_first_survey(inventory=forced))
+    assert (verdict.cause, verdict.commands[0].nodes) == ("manifest_broken", ("n1",))
+    manifest = '  - etcd\n  - --force-new-cluster\n  - "--force-new-cluster=true" # rescue\n  - --name=n1\n'
+    script = shlex.split(verdict.commands[0].line)[2]
+    assert subprocess.check_output(["sed", "-E", script], input=manifest, text=True) == "  - etcd\n  - --name=n1\n"
+
+
+@pytest.mark.parametrize(("replaced", "level"), [(None, "refuse"), ("n1", "refuse"), ("n2", "warn")])
+def test_a_data_folder_that_cannot_be_renamed_is_noted_and_blocks_runs(replaced: str | None, level: str) -> None:
+    observed = with_first_survey(pinned_data_dir="/data/etcd")
+    (finding,) = check_repairs(observed, ChangeRequest(cluster="prod", replace=replaced))
+    verdict = diagnose(observed)
+    assert (finding.level, verdict.cause, finding.text in verdict.notes[-1]) == (level, "healthy", True)

@@ -84,6 +84,7 @@ def read_survey(node: str, result: CommandResult, *, asked_at: datetime, read_at
         apiserver=_apiserver(data, paths) if etcd else None,
         kubernetes_version=release,
         bundle_paths=paths.existing(_bundle_paths(data, paths)) if datastore else (),
+        pinned_data_dir=f"{data}{ETCD_SUBDIR}" if about.get("pinned") else None,
         own=own,
         host_settings=pairs(output.get("host-settings", "")),
     )

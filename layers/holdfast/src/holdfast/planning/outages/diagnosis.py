@@ -11,6 +11,7 @@ from holdfast.models.health import Cause, CureCommand, Diagnosis
 from holdfast.planning.backups.corruption import alarmed_members, has_uncompared_members
 from holdfast.planning.outages import data_verdicts, kubernetes_verdicts, member_verdicts, repairs
 from holdfast.planning.outages.evidence import describe, describe_with_error, details, notes, related_changes
+from holdfast.planning.outages.latent_faults import latent_faults
 from holdfast.planning.outages.node_state import ETCD
 from holdfast.planning.outages.outage_facts import OutageFacts, judge_data, judge_reachable_data
 from holdfast.planning.outages.proof import combined_proof, unproved
@@ -51,6 +52,7 @@ def diagnose_outage(facts: OutageFacts) -> Diagnosis:
     summary = verdict.problem if verdict.is_whole_sentence else f"{verdict.problem}; {_impact(facts)}, and {data_text}"
     evidence = (*verdict.evidence, *details(verdict.nodes), *related_changes(verdict.nodes))[:_MAX_EVIDENCE]
     remarks = [*notes(facts.nodes, is_healthy=verdict.cause == "healthy")]
+    remarks += (f"{each.text}. {each.hint}" for each in latent_faults(facts.observed) if each.text not in summary)
     if data == "intact" and has_uncompared_members(facts.observed.etcd):
         remarks.append("the members' hashes could not be compared, only their revisions")
     diagnosis = Diagnosis(
@@ -88,6 +90,15 @@ def _unfinished(facts: OutageFacts) -> Verdict | None:
     )
 
 
+def _unsafe_restart(facts: OutageFacts) -> Verdict | None:
+    fault = next((each for each in latent_faults(facts.observed) if each.breaks_restart), None)
+    if fault is None or not facts.nodes:
+        return None
+    advice = f"{fault.hint} This restarts its etcd. Then check again."
+    command = CureCommand(line=fault.command, nodes=(fault.node,))
+    return Verdict("manifest_broken", fault.text, "repair", advice, (command,))
+
+
 def _repair_nodes(facts: OutageFacts, cause: Cause) -> Verdict | None:
     nodes = [node for node in facts.with_first_fault(cause) if needs_repair(node)]
     if not nodes:
@@ -109,6 +120,7 @@ def _repair_nodes(facts: OutageFacts, cause: Cause) -> Verdict | None:
 # A cause stands for the repair of the nodes whose first fault it is. A function judges the cluster as a whole.
 _PRECEDENCE: tuple[Cause | Callable[[OutageFacts], Verdict | None], ...] = (
     _unfinished,
+    _unsafe_restart,  # it would undo any other cure
     "data_misplaced",  # looks like a split or a loss, but the data may be safe
     data_verdicts.split_etcd,
     data_verdicts.unseen_split,

@@ -2,10 +2,10 @@
 
 from collections.abc import Iterator, Sequence
 
-from holdfast.facts.inventory import flag_mark
 from holdfast.models.health import Diagnosis, Fault, NodeHealth
 from holdfast.models.plan import Finding, info, refuse, warn
 from holdfast.models.restore import ChangeRequest
+from holdfast.planning.outages.latent_faults import latent_faults
 from holdfast.planning.restores.advised_restore import advised_restore
 from holdfast.planning.restores.host_identity import is_blank
 from holdfast.planning.restores.observed_cluster import ObservedCluster
@@ -18,9 +18,6 @@ OUTAGE_CAUSE = "outage_cause"
 # With these causes, a running etcd may lack writes, and every cure gives some up.
 TWO_HISTORIES = ("etcd_split", "data_behind")
 _GENTLER = ("repair", "restore_objects", "replace_member")
-_FORCED = {
-    flag_mark("force-new-cluster", value) for value in ("1", "t", "T", "true", "True", "TRUE")
-}  # as Go parses it
 
 
 def with_outage_cause(
@@ -62,7 +59,7 @@ def cure_hint(diagnosis: Diagnosis, cluster_id: str) -> str:
 
 def check_repairs(observed: ObservedCluster, request: ChangeRequest) -> Iterator[Finding]:
     """Refuse a restore or replacement that would stop the control plane, and then wait in vain for it to start."""
-    yield from _check_forced_members(observed, request)
+    yield from _check_latent_faults(observed, request)
     if request.replace:
         yield from check_staying_members(observed, request.replace, request.cluster)
     diagnosis = observed.diagnosis
@@ -93,16 +90,13 @@ def _check_images(observed: ObservedCluster, request: ChangeRequest) -> Iterator
             yield warn("node_needs_repair", text, "Pull or import it before you approve the run.")
 
 
-def _check_forced_members(observed: ObservedCluster, request: ChangeRequest) -> Iterator[Finding]:
-    """etcd obeys the flag at every start, and it is easily forgotten after a manual rescue."""
-    if len(observed.surveys) < 2 or request.mode in FILE_RESTORING_MODES:
-        return
-    finding = warn if request.replace else refuse  # a replacement does not restart the other members
-    for survey in observed.surveys:
-        inventory = survey.inventory
-        if inventory and _FORCED.intersection(inventory.flags.get("etcd", "").split()):
-            text = f"etcd on {survey.node} has --force-new-cluster, so it drops all other members whenever it starts"
-            yield finding("node_needs_repair", text, f"Remove the flag from {inventory.manifests['etcd']}.")
+def _check_latent_faults(observed: ObservedCluster, request: ChangeRequest) -> Iterator[Finding]:
+    """A replacement restarts no other member, and a restore of the files replaces the settings."""
+    for fault in latent_faults(observed):
+        if fault.breaks_restart and request.mode in FILE_RESTORING_MODES:
+            continue
+        is_in_the_way = not request.replace or (request.replace == fault.node and not fault.breaks_restart)
+        yield (refuse if is_in_the_way else warn)("node_needs_repair", fault.text, fault.hint)
 
 
 def _check_unexplained_member(diagnosis: Diagnosis, request: ChangeRequest) -> Iterator[Finding]:

@@ -64,11 +64,16 @@ snapshot_times() { # print the creation times of the server's own snapshots, tak
 	done | sort -n
 }
 
+is_pinned() { # FOLDER: whether it is a link or a mount point
+	[ -L "$1" ] || { [ -d "$1" ] && cut -d ' ' -f 5 /proc/self/mountinfo | grep -qxF "$(readlink -f "$1")"; }
+}
+
 about() {
 	about_host
 	echo "release=$(within 10 "$product" --version 2>/dev/null | head -n 1)"
 	echo "server=${server:+runs}"
 	echo "data=$data"
+	! is_pinned "$root$data/server/db/etcd" || echo pinned=yes
 	store=$(datastore)
 	echo "datastore=$store"
 	[ "$store" != sqlite ] || choose_sqlite || echo "sqlite-problem=$sqlite_problem"

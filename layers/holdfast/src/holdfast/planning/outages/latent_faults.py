@@ -1,0 +1,57 @@
+"""The faults that do no harm until etcd restarts or is restored.
+
+A survey shows them, so this one list serves a backup's rehearsal, every plan and the diagnosis.
+"""
+
+import shlex
+from collections.abc import Iterator
+from dataclasses import dataclass
+
+from holdfast.facts.inventory import flag_mark
+from holdfast.models.node import NodeSurvey
+from holdfast.planning.restores.observed_cluster import ObservedCluster
+
+# The values that Go parses as true.
+_FORCED = {flag_mark("force-new-cluster", value) for value in ("1", "t", "T", "true", "True", "TRUE")}
+_DELETE_FLAG = r"/^ *- *.?--force-new-cluster[^ ]* *(#.*)?$/d"
+
+
+@dataclass(frozen=True)
+class LatentFault:
+    """`command` cures it on the node. One that `breaks_restart` is in the settings; any other only blocks a restore."""
+
+    node: str
+    text: str
+    hint: str
+    command: str = ""
+    breaks_restart: bool = False
+
+
+def latent_faults(observed: ObservedCluster) -> Iterator[LatentFault]:
+    has_peers = len(observed.surveys) > 1 or len(observed.member_list()) > 1
+    for survey in observed.surveys:
+        if has_peers:
+            yield from _forced_member(survey)
+        yield from _pinned_data(survey)
+
+
+def _forced_member(survey: NodeSurvey) -> Iterator[LatentFault]:
+    """etcd obeys the flag at every start, and it is easily forgotten after a manual rescue."""
+    inventory = survey.inventory
+    if inventory and _FORCED.intersection(inventory.flags.get("etcd", "").split()):
+        yield LatentFault(
+            survey.node,
+            f"etcd on {survey.node} has --force-new-cluster, so it drops all other members whenever it starts",
+            f"Remove the flag from {inventory.manifests['etcd']}.",
+            shlex.join(("sed", "-Ei", _DELETE_FLAG, inventory.manifests["etcd"])),
+            breaks_restart=True,
+        )
+
+
+def _pinned_data(survey: NodeSurvey) -> Iterator[LatentFault]:
+    if folder := survey.pinned_data_dir:
+        yield LatentFault(
+            survey.node,
+            f"{folder} on {survey.node} is a mount point or a link, and a restore has to rename it",
+            "Stop the server, make it a plain folder with the same content, and mount or link its parent instead.",
+        )
