@@ -4,6 +4,7 @@ import lzma
 import shlex
 import subprocess
 from dataclasses import replace
+from datetime import timedelta
 from functools import cache
 from pathlib import Path
 from typing import Any
@@ -15,6 +16,7 @@ from holdfast.distributions import distribution_of
 from holdfast.facts.etcdctl import last_error_line
 from holdfast.facts.inventory import flag_mark
 from holdfast.models.health import ClusterState, CureCommand, Diagnosis, Effects, HealthProbe, Peer
+from holdfast.models.node import OwnSnapshot
 from holdfast.models.restore import ChangeRequest, RestoreFacts
 from holdfast.models.restore_source import OwnHistory, RestoreSource
 from holdfast.planning.node_facts import main_etcd
@@ -22,6 +24,9 @@ from holdfast.planning.outages.diagnosis import OutageFacts, diagnose_outage
 from holdfast.planning.outages.node_health import InspectedNode
 from holdfast.planning.outages.plan_findings import check_repairs
 from holdfast.planning.outages.safety import safe_cure
+from holdfast.planning.restores.copy_snapshots import (
+    own_snapshot_findings,
+)
 from holdfast.planning.restores.observed_cluster import ObservedCluster
 
 
@@ -184,3 +189,15 @@ def test_a_data_folder_that_cannot_be_renamed_is_noted_and_blocks_runs(replaced:
     (finding,) = check_repairs(observed, ChangeRequest(cluster="prod", replace=replaced))
     verdict = diagnose(observed)
     assert (finding.level, verdict.cause, finding.text in verdict.notes[-1]) == (level, "healthy", True)
+
+
+@pytest.mark.parametrize("days", [-9, 9], ids=["older", "newer"])
+def test_a_servers_own_snapshot_is_adopted_first_if_it_is_newer_than_the_backup(days: int) -> None:
+    at = healthy().now + timedelta(days=days)
+    snapshot = OwnSnapshot(name="nightly", node="n1", path="/snapshots/nightly", size=1, taken_at=at)
+    surveys = with_first_survey(own_snapshots=(snapshot,)).surveys
+    observed = ObservedCluster(surveys, only("n1", "n2", "n3", data="damaged", api="down").facts)
+    lines = [each.line for each in diagnose(observed).commands]
+    assert lines[:-1] == ["holdfast backup adopt prod nightly --wait"] * (days > 0)
+    assert "restore run" in lines[-1]
+    assert any(own_snapshot_findings("prod", observed, healthy().backup)) == (days > 0)

@@ -4,12 +4,14 @@ from collections.abc import Sequence
 from dataclasses import dataclass, replace
 
 from holdfast.models.health import Cause, Cure, CureCommand, Effects
+from holdfast.models.node import OwnSnapshot
 from holdfast.planning.naming import parse_backup_id
 from holdfast.planning.outages.evidence import names
 from holdfast.planning.outages.node_health import InspectedNode
 from holdfast.planning.outages.outage_facts import OutageFacts, are_all_blank, highest_revision, with_only_a_log
 from holdfast.planning.outages.repairs import Nodes, Repair
 from holdfast.planning.restores.advised_restore import advised_restore
+from holdfast.planning.restores.copy_snapshots import adoption_command, describe_own_snapshot, newest_own_snapshot
 from holdfast.planning.restores.membership import UnseenMember
 from holdfast.planning.text.figures import minute
 from holdfast.planning.text.name_lists import join_all
@@ -67,6 +69,7 @@ def restore_verdict(facts: OutageFacts, cause: Cause, problem: str, nodes: Nodes
         facts.stored,
         restore_command(facts, new_hosts=has_new_hosts and facts.restores_new_hosts),
     )
+    snapshot = _snapshot_to_adopt(facts)
     cure: Cure = "restore_backup"
     if with_only_a_log(facts):
         cure = "restore_own_data"
@@ -77,6 +80,8 @@ def restore_verdict(facts: OutageFacts, cause: Cause, problem: str, nodes: Nodes
             advice += f" It survives on {names(survivors)}."
     elif stored and stored.target:
         cure, advice = "restore_log", "A restore would use the continuous log, up to its last point."
+    elif snapshot:
+        advice = "A restore would use the newest backup."
     elif stored and stored.backup:
         advice = f"A restore would use the backup of {minute(parse_backup_id(stored.backup)[0])}."
         if facts.observed.lost_data and 0 < facts.stored_revision < highest_revision(facts):
@@ -86,7 +91,19 @@ def restore_verdict(facts: OutageFacts, cause: Cause, problem: str, nodes: Nodes
         command = CureCommand(line=f"holdfast backup import {facts.spec.id} FILE", effects=command.effects)
     if not facts.spec.transport.can_restore:
         advice += " It needs transport ssh or ssm in the cluster file."
-    return Verdict(cause, problem, cure, f"{first} {advice}".strip(), (command,), nodes)
+    commands = [command]
+    if snapshot:
+        advice += f" {describe_own_snapshot(snapshot)}, which is newer than any backup, so adopt it first."
+        commands.insert(0, CureCommand(line=adoption_command(facts.spec.id, snapshot), needs_stack=True))
+    return Verdict(cause, problem, cure, f"{first} {advice}".strip(), tuple(commands), nodes)
+
+
+def _snapshot_to_adopt(facts: OutageFacts) -> OwnSnapshot | None:
+    """A cluster that has started again empty goes on to take snapshots, so only a plan mentions those."""
+    stored = facts.stored
+    if facts.observed.lost_data or (stored and stored.target) or any(node.data == "intact" for node in facts.nodes):
+        return None
+    return newest_own_snapshot(facts.observed, parse_backup_id(stored.backup)[0] if stored and stored.backup else None)
 
 
 def restore_command(facts: OutageFacts, *allow: str, new_hosts: bool = False) -> CureCommand:

@@ -7,6 +7,7 @@ from datetime import datetime, timedelta
 
 from holdfast.models.command import THIS_MACHINE
 from holdfast.models.health import CureCommand, Diagnosis, Effects
+from holdfast.models.node import OwnSnapshot
 from holdfast.planning.backups.corruption import has_unequal_members
 from holdfast.planning.outages.manual_steps import ManualSteps
 from holdfast.planning.outages.node_health import InspectedNode
@@ -15,6 +16,10 @@ from holdfast.planning.outages.safety import safe_cure
 from holdfast.planning.outages.unseen import without_host
 from holdfast.planning.restores.copy_choice import choose_copy
 from holdfast.planning.restores.copy_list import reported_copies
+from holdfast.planning.restores.copy_snapshots import (
+    describe_own_snapshot,
+    newest_own_snapshot,
+)
 from holdfast.planning.restores.observed_cluster import ObservedCluster
 from holdfast.planning.restores.source_choice import disagrees_with_peers
 from holdfast.planning.text.figures import age, minute
@@ -159,13 +164,18 @@ def _restore(nodes: Nodes, steps: ManualSteps, workstation: Workstation) -> Repa
     members = [node for node in reachable if node.layout and not node.layout.is_sqlite]
     if others := [each.name for each in without_host(nodes) if each.member]:
         return Repair(f"Name all members after --ssh, even those that are gone. etcd also lists {join_all(others)}.")
+    own = newest_own_snapshot(nodes[0].observed)
+    sources = [node for node in members if node.facts and (node.facts.db_size or node.facts.wal_size)]
+    if own and not sources:
+        advice = [f"No member's data is left, but {describe_own_snapshot(own)}. Unreachable members must stay off."]
+        return Repair(" ".join((*advice, steps.restoring.format(file=own.path, first=own.node))))
     if not members:
         return Repair("No reachable host has the settings of an etcd member. Restore a copy of the server's files.")
     folder = _salvage_folder(nodes[0])
     snapshot, on_node = f"{folder}/snapshot.db", f"/var/lib/{folder}.db"
-    sources = [node for node in members if node.facts and (node.facts.db_size or node.facts.wal_size)]
     chosen = _chosen_member(nodes[0].observed)
-    commands = [*steps.stop(reachable), *_salvage(sources, folder, snapshot, workstation, only=chosen)]
+    base = None if chosen or any(node.data == "intact" for node in sources) else own
+    commands = [*steps.stop(reachable), *_salvage(sources, folder, snapshot, workstation, only=chosen, base=base)]
     receive = ("sh", "-c", f"umask 077; cat >{on_node}")
     for node in steps.needing_snapshot(members):
         line = workstation.as_root(node.name, *receive, reading=snapshot)
@@ -181,7 +191,10 @@ def _restore(nodes: Nodes, steps: ManualSteps, workstation: Workstation) -> Repa
         )
     elif sources:
         advice.append("Rebuild a snapshot from the members' own files, and read what the salvage says is lost.")
-        advice.append("If you have an older snapshot, pass it with --base.")
+        if base:
+            advice.append(f"{describe_own_snapshot(base)}, which stands in for a damaged database.")
+        else:
+            advice.append("If you have an older snapshot, pass it with --base.")
     else:
         advice.append(f"No data is left on the hosts, so you need a snapshot from elsewhere, as {snapshot}.")
     advice += [
@@ -198,7 +211,13 @@ def _chosen_member(observed: ObservedCluster) -> str:
 
 
 def _salvage(
-    sources: Nodes, folder: str, snapshot: str, workstation: Workstation, *, only: str = ""
+    sources: Nodes,
+    folder: str,
+    snapshot: str,
+    workstation: Workstation,
+    *,
+    only: str = "",
+    base: OwnSnapshot | None = None,
 ) -> Iterator[CureCommand]:
     """Save all sources, and make a snapshot of them all or `only` of one."""
     if any(each.needs_password for each in workstation.logins.values()):
@@ -213,5 +232,10 @@ def _salvage(
             yield CureCommand(line=line, effects=Effects(saves=(node.name,)))
     if only:
         archives = [f"{folder}/{only}.tar.gz"]
+    if base:
+        yield CureCommand(
+            line=f"{workstation.as_root(base.node, 'cat', base.path, reading='/dev/null')} >{folder}/base"
+        )
+        archives += ["--base", f"{folder}/base"]
     if archives:
         yield CureCommand(line=f"holdfast snapshot salvage {' '.join(archives)} --out {snapshot}")
