@@ -31,6 +31,7 @@ from holdfast.planning.restores.copy_list import (
     searched_copies,
     uploaded_copy,
 )
+from holdfast.planning.restores.copy_snapshots import own_snapshot_findings
 from holdfast.planning.restores.observed_cluster import ChosenBackup, ObservedCluster
 from holdfast.planning.restores.planner import Planner
 from holdfast.planning.text.figures import minute
@@ -255,6 +256,7 @@ def without_own_data(request: ChangeRequest, stored: RestoreSource | None, rejec
 
 def newer_data_findings(cluster_id: str, observed: ObservedCluster, backup: ChosenBackup) -> Iterator[Finding]:
     """Point out that the nodes of a cluster without a quorum have, or may have, more than the backup that was named."""
+    yield from own_snapshot_findings(cluster_id, observed, backup)
     if backup.source is None and (observed.lost_data or not observed.voters().has_quorum):
         readable = {each.node for each in (*data_on_nodes(observed), *logs_on_nodes(observed))}
         copies = (each for each in reported_copies(observed) if each.name in readable)
