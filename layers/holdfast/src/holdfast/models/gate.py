@@ -27,6 +27,8 @@ class Assumptions(Model):
     encryption_keys: tuple[str, ...] = Field(default=(), exclude_if=lambda value: not value)
     # If no member responded: the checksum of each node's newest write-ahead log file.
     wal_sums: dict[str, str] = Field(default_factory=dict, exclude_if=lambda value: not value)
+    # If no member responded: the nodes that had no write-ahead log, with the size of their database file.
+    without_log: dict[str, int] = Field(default_factory=dict, exclude_if=lambda value: not value)
 
 
 class GatePoll(Model):

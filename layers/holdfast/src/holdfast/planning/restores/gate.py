@@ -5,13 +5,14 @@ up and the run continues. Any other change needs a new plan. engine/restore/gate
 verdict.
 """
 
+from collections.abc import Mapping
 from dataclasses import dataclass
 from datetime import datetime, timedelta
 from typing import Literal
 
 from holdfast.models.data_copy import DataCopy
 from holdfast.models.gate import Assumptions, Datastore
-from holdfast.models.restore import RestorePlan
+from holdfast.models.restore import RestoreFacts, RestorePlan
 from holdfast.objects.key_names import key_name, missing_keys
 from holdfast.planning.lifecycle.data_loss import CLUSTER_LOST_DATA
 from holdfast.planning.restores.history import PastRestore
@@ -35,6 +36,8 @@ _MAX_RESEND_DELAY = timedelta(minutes=15)
 _REVISION_HEADROOM = MIN_REVISION_BUMP // 100
 # A wiped datastore that has gained more revisions than this, and overtaken the backup, probably has its old data again.
 _MAX_WIPED_WRITES = 10_000
+# An etcd that fails to start without its data leaves an empty database, which is smaller than this.
+_EMPTY_DB_BYTES = 64 * 1024
 
 # How far a run has got:
 #   new           no step has started
@@ -55,7 +58,8 @@ class Inspection:
     is still in the store. `lost_keys` are the plan's encryption keys that a node no longer has, or None if unknown.
     `changed_logs` are the nodes whose write-ahead log differs from the one that the plan saw. `returned` are the
     member nodes that the plan leaves out as unreachable, but that respond again. `working_peers` are the addresses of
-    members that have a leader, although no member has reported through its node.
+    members that have a leader, although no member has reported through its node. `refilled` are the nodes that have
+    a database or a log which they lacked when the plan was made.
     """
 
     assumed: Datastore | None
@@ -68,6 +72,7 @@ class Inspection:
     changed_logs: tuple[str, ...] = ()
     returned: tuple[str, ...] = ()
     working_peers: tuple[str, ...] = ()
+    refilled: tuple[str, ...] = ()
 
 
 @dataclass(frozen=True)
@@ -144,7 +149,18 @@ def assumptions_of(observed: ObservedCluster, plan: RestorePlan, backup: ChosenB
         last_restore=observed.last_restore,
         encryption_keys=keys,
         wal_sums={node: facts.wal_sum for node, facts in observed.facts.items() if facts.wal_sum},
+        without_log=_without_log(observed) if rewinds_data(plan) and not observed.etcds else {},
     )
+
+
+def _without_log(observed: ObservedCluster) -> dict[str, int]:
+    members = {each.node for each in observed.surveys if each.etcd}
+    return {node: facts.db_size for node, facts in observed.facts.items() if node in members and not facts.wal_size}
+
+
+def has_data_again(without_log: Mapping[str, int], node: str, facts: RestoreFacts) -> bool:
+    """Compare a node with the plan's `Assumptions.without_log`."""
+    return node in without_log and (facts.wal_size > 0 or facts.db_size > max(without_log[node], _EMPTY_DB_BYTES))
 
 
 def _assumed_keys(observed: ObservedCluster, backup: ChosenBackup) -> tuple[str, ...]:
@@ -252,6 +268,8 @@ def _while_down(plan: RestorePlan, facts: GateFacts, seen: Inspection) -> Verdic
         return Verdict("proceed", "was stopped by this run")
     if seen.working_peers and rewinds_data(plan) and "cluster_healthy" not in plan.allowed:
         return Verdict("refuse", f"has a quorum again, with the members at {', '.join(seen.working_peers)}")
+    if seen.refilled:
+        return Verdict("refuse", f"has data on {', '.join(seen.refilled)} again, which the plan has not read or saved")
     if _may_have_had_quorum(plan, seen):
         nodes = ", ".join(seen.changed_logs)
         return Verdict("refuse", f"may have taken writes since the plan was made: etcd has run again on {nodes}")
@@ -270,7 +288,9 @@ def _while_down(plan: RestorePlan, facts: GateFacts, seen: Inspection) -> Verdic
 
 def _may_have_had_quorum(plan: RestorePlan, seen: Inspection) -> bool:
     """A minority acknowledges no write, but may well write to its logs each time that it is restarted."""
-    if not (seen.changed_logs and plan.source and plan.assumes and _promises_own_data(plan)):
+    if not (seen.changed_logs and plan.source and plan.assumes and promises_newest_state(plan)):
+        return False
+    if _was_emptied(plan) and not plan.source.is_own_data:
         return False
     unseen = len(plan.source.left_out)
     return 2 * (len(seen.changed_logs) + unseen) > len(plan.assumes.wal_sums) + unseen
