@@ -164,6 +164,7 @@ class Gate:
             lost_keys=differences.lost_keys,
             changed_logs=differences.changed_logs,
             working_peers=differences.working_peers,
+            refilled=differences.refilled,
         )
         resuming = past_no_return(self._plan, self._journal)  # any other run was judged when it was resumed
         facts = gather_facts(services, self._plan, self._journal, self._record, resuming=resuming, inspection=seen)
@@ -185,11 +186,11 @@ class Gate:
             reports = inspect_unless_down(self._nodes, driver, query, pending, clock)
             if isinstance(reports, Pending):
                 return reports
-            if not (assumes.encryption_keys or (assumes.wal_sums and not reports.etcds)):
+            if not (assumes.encryption_keys or ((assumes.wal_sums or assumes.without_log) and not reports.etcds)):
                 return reports, gate_keys.Differences()
             pending = gate_keys.begin_key_query(reports, query, clock())
         answer = gate_keys.poll_key_query(
-            self._nodes, driver, assumes.encryption_keys, pending, clock, assumes.wal_sums
+            self._nodes, driver, assumes.encryption_keys, pending, clock, assumes.wal_sums, assumes.without_log
         )
         if isinstance(answer, Pending):
             return answer

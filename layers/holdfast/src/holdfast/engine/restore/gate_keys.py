@@ -17,6 +17,7 @@ from holdfast.models.restore import RestoreFacts
 from holdfast.models.run import Pending
 from holdfast.objects.key_names import missing_keys
 from holdfast.planning.outages.controls import peer_variables
+from holdfast.planning.restores.gate import has_data_again
 from holdfast.planning.restores.membership import host_of, peers_in
 from holdfast.planning.waiting import next_wait
 from holdfast.transports.base import Transport
@@ -27,7 +28,9 @@ _UNREAD = "?"
 _CHANGED_LOG = "/"
 # This precedes the address of a member that has a leader, although none on the nodes responds.
 _WORKING_PEER = "@"
-_MARKS = (_CHANGED_LOG, _WORKING_PEER)
+# This precedes the name of a node that has data again.
+_REFILLED = "^"
+_MARKS = (_CHANGED_LOG, _WORKING_PEER, _REFILLED)
 
 
 @dataclass(frozen=True)
@@ -37,6 +40,7 @@ class Differences:
     lost_keys: tuple[str, ...] | None = ()
     changed_logs: tuple[str, ...] = ()
     working_peers: tuple[str, ...] = ()
+    refilled: tuple[str, ...] = ()
 
     @classmethod
     def of(cls, answer: tuple[str, ...] | None) -> "Differences":
@@ -45,7 +49,8 @@ class Differences:
         logs = tuple(each.removeprefix(_CHANGED_LOG) for each in notes if each.startswith(_CHANGED_LOG))
         keys = tuple(each for each in notes if not each.startswith(_MARKS))
         peers = tuple(each.removeprefix(_WORKING_PEER) for each in notes if each.startswith(_WORKING_PEER))
-        return cls(None if keys == (_UNREAD,) else keys, logs, peers)
+        refilled = tuple(each.removeprefix(_REFILLED) for each in notes if each.startswith(_REFILLED))
+        return cls(None if keys == (_UNREAD,) else keys, logs, peers, refilled)
 
 
 def begin_key_query(reports: NodeReports, query: str, now: datetime) -> Pending:
@@ -63,6 +68,7 @@ def poll_key_query(
     pending: Pending,
     clock: Callable[[], datetime],
     wal_sums: Mapping[str, str] | None = None,
+    without_log: Mapping[str, int] | None = None,
 ) -> Pending | tuple[str, ...] | None:
     """Poll once. Return the keys that some node lacks, and a mark for each log that differs from `wal_sums`.
 
@@ -90,6 +96,8 @@ def poll_key_query(
             notes.update(missing_keys(keys, facts.encryption_keys))
         if facts.wal_sum and facts.wal_sum != sums.get(node):
             notes.add(f"{_CHANGED_LOG}{node}")
+        if has_data_again(without_log or {}, node, facts):
+            notes.add(f"{_REFILLED}{node}")
         notes.update(f"{_WORKING_PEER}{host_of(each.url)}" for each in peers_in({node: facts}) if each.has_leader)
     if keys and any(surveys[node].apiserver for node in unread):
         notes.add(_UNREAD)
