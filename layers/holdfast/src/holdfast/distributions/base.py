@@ -181,6 +181,8 @@ class Distribution(ABC):
     # Whether a backup is useless without the bundle of the node that took the snapshot. If not, a missing bundle is
     # only a warning.
     bundle_needed: bool = False
+    # Whether the bundles' records name every encryption key that a restore needs. Mode `full` implies it.
+    bundles_all_keys: bool = False
     # What accompanies an imported snapshot file, and becomes its secrets bundle (engine/backups/companions.py).
     companion: Literal["pki", "token", "archive", "state"] | None = None
 

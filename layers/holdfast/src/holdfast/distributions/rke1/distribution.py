@@ -46,6 +46,7 @@ _CERTIFICATES = (
 
 class Rke1(Distribution):
     name = "rke1"
+    bundles_all_keys = True
     failures = FAILURES
     reports = REPORTS
     runbook = Rke1RunbookText()

@@ -25,10 +25,10 @@ def content_warnings(manifest: Manifest, database: DatabaseSummary) -> Iterator[
 
 
 def _should_have_keys(manifest: Manifest) -> bool:
-    """Only a driver with mode `full` takes the keys from the bundles' files."""
     if manifest.merge or manifest.imported or manifest.nodes_without_bundle:
         return False
     from holdfast.distributions import ALL  # this loads every driver
 
-    has_mode = any(each.name == manifest.source.driver and "full" in each.planner.modes for each in ALL)
-    return has_mode and bool(manifest.bundles) and all(each.lists_all_keys for each in manifest.bundles)
+    drivers = (each for each in ALL if each.name == manifest.source.driver)
+    has_keys = any(each.bundles_all_keys or "full" in each.planner.modes for each in drivers)
+    return has_keys and bool(manifest.bundles) and all(each.lists_all_keys for each in manifest.bundles)

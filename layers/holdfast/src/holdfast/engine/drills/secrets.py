@@ -2,22 +2,19 @@
 
 import base64
 import json
-from collections.abc import Collection, Iterable, Iterator
-from contextlib import suppress
+from collections.abc import Collection, Iterable
 from dataclasses import dataclass
 from functools import cached_property
 
 from holdfast.engine.drills.checks import kubernetes_prefix
 from holdfast.engine.drills.values import KMS, Problems, ValueScan, describe_labels
-from holdfast.engine.objects.encryption_keys import keyrings_by_node, merge_keyrings
-from holdfast.errors import PermanentError, none_on
+from holdfast.engine.objects.encryption_keys import keyring_from_secrets, keyrings_by_node, merge_keyrings
+from holdfast.errors import none_on
 from holdfast.models.backup import Manifest
 from holdfast.models.database import DatabaseSummary
 from holdfast.models.drill import DrillCheck
-from holdfast.objects.encryption import Keyring, parse_encryption_config
-from holdfast.objects.etcd_key import parse_etcd_key
+from holdfast.objects.encryption import Keyring
 from holdfast.objects.kinds import kind_of
-from holdfast.objects.stored import StoredObject
 from holdfast.planning.drills.tools import version_order
 from holdfast.planning.drills.verdict import skipped
 from holdfast.storage.base import ObjectReader
@@ -25,8 +22,6 @@ from holdfast.testbed.base import RestoredEtcd
 
 _CHECK_NAME, _EXPECTED = "decryption", "readable values"
 _WILDCARDS_SINCE = (1, 27)
-# OpenShift's own API servers have their own keys, which its operators keep in Secrets with this name and data key.
-_CONFIG_SECRET = "encryption-config"  # noqa: S105 - a name
 
 
 @dataclass(frozen=True)
@@ -112,16 +107,10 @@ class _BackupKeys:
         return keyring if keyring and keyring.keys else None
 
     @cached_property
-    def _in_secrets(self) -> Keyring:
-        return Keyring((key for config in self._stored_configs() for key in config.keys), "the backup's Secrets")
-
-    def _stored_configs(self) -> Iterator[Keyring]:
-        for key, value in self._etcd.items(f"{self._prefix}/secrets/".encode()):
-            if self.bundled and (parsed := parse_etcd_key(key)) and parsed.name.startswith(_CONFIG_SECRET):
-                with suppress(PermanentError):  # the scan reports a Secret that cannot be read
-                    secret, _ = StoredObject(key, 0, self.bundled.decrypt(key, value)).decoded()
-                    config = base64.b64decode((secret.get("data") or {}).get(_CONFIG_SECRET, ""))
-                    yield parse_encryption_config(config, parsed.name)
+    def _in_secrets(self) -> Keyring | None:
+        if self.bundled is None:
+            return None
+        return keyring_from_secrets(self._etcd.items(f"{self._prefix}/secrets/".encode()), self.bundled)
 
 
 def _check_rules(scan: ValueScan, keys: _BackupKeys, keyring: Keyring, problems: Problems) -> Problems:

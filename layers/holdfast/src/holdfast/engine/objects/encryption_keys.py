@@ -1,18 +1,23 @@
-"""Load encryption keys from a backup's secrets bundles or from a file. Keys stay in memory."""
+"""Load encryption keys from a backup's secrets bundles, from its Secrets or from a file. Keys stay in memory."""
 
 import base64
 import hashlib
 import re
 import tarfile
-from collections.abc import Collection, Iterator
+from collections.abc import Collection, Iterable, Iterator
+from contextlib import suppress
 from pathlib import Path
 
 from holdfast.engine.backups.unpacking import buffered, decompress
 from holdfast.errors import DamagedError, InvalidInputError, PermanentError, RefusedError
 from holdfast.models.backup import Manifest, SecretsBundle
 from holdfast.objects.encryption import MAX_CONFIG_BYTES, EncryptionKey, Keyring, parse_encryption_config
+from holdfast.objects.etcd_key import parse_etcd_key
+from holdfast.objects.stored import StoredObject
 from holdfast.storage.base import ObjectReader
 
+# OpenShift's own API servers have their own keys, which its operators keep in Secrets with this name and data key.
+_CONFIG_SECRET = "encryption-config"  # noqa: S105 - a name
 _MAX_FILE_BYTES = 32 * 1024 * 1024
 _SECRET_VALUE = re.compile(rb": ((?:[A-Za-z0-9+/]{4}){25,}+(?:[A-Za-z0-9+/]{2}[A-Za-z0-9+/=]=)?)$", re.MULTILINE)
 
@@ -52,6 +57,23 @@ def keyrings_by_node(secrets: ObjectReader, manifest: Manifest) -> dict[str, Key
         if configs := list(_configs_in_bundle(bundle, data)):
             found[bundle.node] = merge_keyrings(configs, manifest)
     return found
+
+
+def holds_keys(etcd_key: bytes) -> bool:
+    """Return whether this is a Secret with the keys of another API server, such as the one that stores Routes."""
+    parsed = parse_etcd_key(etcd_key)
+    return parsed is not None and parsed.resource == "secrets" and parsed.name.startswith(_CONFIG_SECRET)
+
+
+def keyring_from_secrets(items: Iterable[tuple[bytes, bytes]], keyring: Keyring) -> Keyring:
+    """Return the keys in those of etcd's keys and values that hold any. `keyring` has the keys of kube-apiserver."""
+    keys: list[EncryptionKey] = []
+    for key, value in (each for each in items if holds_keys(each[0])):
+        with suppress(PermanentError):  # whatever needs an unreadable Secret's keys is reported as lacking them
+            secret, _ = StoredObject(key, 0, keyring.decrypt(key, value)).decoded()
+            config = base64.b64decode((secret.get("data") or {}).get(_CONFIG_SECRET, ""))
+            keys += parse_encryption_config(config, _CONFIG_SECRET).keys
+    return Keyring(keys, "the backup's Secrets")
 
 
 def merge_keyrings(found: Collection[Keyring], manifest: Manifest) -> Keyring:
