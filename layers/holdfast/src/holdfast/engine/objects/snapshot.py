@@ -265,10 +265,27 @@ class Snapshot:
         keyring = self._keyring if encryption_of(value) else None
         normalized = self.normalize(key)
         try:
-            plaintext = keyring.decrypt(key, value) if keyring else value
+            plaintext = self._decrypt(keyring, key, value) if keyring else value
         except PermanentError as error:
             return StoredObject(key, revision, value, decryption_error=error, normalized_key=normalized)
         return StoredObject(key, revision, plaintext, normalized_key=normalized)
+
+    def _decrypt(self, keyring: "Keyring", key: bytes, value: bytes) -> bytes:
+        try:
+            return keyring.decrypt(key, value)
+        except PermanentError:
+            stored = self._stored_keyring
+            if stored and any(value.startswith(each.prefix) for each in stored.keys):
+                return stored.decrypt(key, value)
+            raise
+
+    @cached_property
+    def _stored_keyring(self) -> "Keyring | None":
+        from holdfast.engine.objects.encryption_keys import holds_keys, keyring_from_secrets  # it loads cryptography
+
+        secrets = self.entries(Filter(kind=KindName("secrets", frozenset(["secrets"]))))
+        items = ((each.key, self.value(each)) for each in secrets if holds_keys(each.key))
+        return keyring_from_secrets(items, self._keyring) if self._keyring else None
 
     def get(self, kind: str, name: str, namespace: str | Sequence[str] | None) -> StoredObject:
         """Return the only object of that kind and name. As in kubectl, a cluster-scoped object ignores `namespace`.
