@@ -1,16 +1,18 @@
 """What a K3s or RKE2 restore changes if servers are lost, or have other names or addresses than in the backup."""
 
-from collections.abc import Iterator, Mapping
+from collections.abc import Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass
 from ipaddress import ip_address
 from urllib.parse import urlsplit
 
 from holdfast.distributions.k3s.survey import JOIN_URL
 from holdfast.models.differences import DifferenceKind
+from holdfast.models.hosts import LOCAL_HOSTS, url_host
 from holdfast.models.node import NodeSurvey
 from holdfast.models.plan import Finding, info, refuse, warn
 from holdfast.models.restore import RestorePlan
 from holdfast.planning.restores.differences import kubernetes_name
+from holdfast.planning.restores.host_identity import host_of
 from holdfast.planning.restores.host_pairs import HostPair, advertised_addresses, short_name
 
 STALE_JOIN_URL = "join_url_stale"
@@ -123,3 +125,18 @@ def cleanup_hints(plan: RestorePlan) -> Iterator[str]:
     if moved := plan.comparison.of_kind("address", "stale-address"):
         changes = ", ".join(f"{each.before} is now {each.now}" for each in moved)
         yield f"update the server's address in agents, kubeconfigs and load balancers: {changes}"
+
+
+def outside_urls(recorded: Iterable[NodeSurvey], listed: Sequence[NodeSurvey]) -> tuple[str, ...]:
+    """Return the URLs of the recorded servers' etcd and API, unless a listed machine has or may have that address."""
+    own = {host for each in listed for host in (*each.addresses, *map(host_of, _etcd_urls(each)))} | LOCAL_HOSTS
+    unknown = {each.node for each in listed if each.topology != "none" and not each.addresses}
+    urls: set[str] = set()
+    for server in (each for each in recorded if each.topology != "none" and each.node not in unknown):
+        hosts = [*map(host_of, _etcd_urls(server))] or server.addresses
+        urls.update(_etcd_urls(server), (f"https://{url_host(host)}:6443" for host in hosts))
+    return tuple(sorted(url for url in urls if host_of(url) not in own))
+
+
+def _etcd_urls(server: NodeSurvey) -> tuple[str, ...]:
+    return server.etcd.client_urls if server.etcd and not server.uses_sqlite else ()

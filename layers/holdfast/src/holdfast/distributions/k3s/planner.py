@@ -6,7 +6,7 @@ from datetime import datetime
 from typing import Unpack
 
 from holdfast.distributions.k3s.host_needs import check_hardening, check_public_addresses
-from holdfast.distributions.k3s.moved_servers import ON_NEW_HOSTS, MovedServers
+from holdfast.distributions.k3s.moved_servers import ON_NEW_HOSTS, MovedServers, outside_urls
 from holdfast.distributions.k3s.replacement import SUPERVISOR_PORTS, Replacement, listed_member, task_node
 from holdfast.distributions.k3s.restore import ServerTask, restore_steps
 from holdfast.distributions.k3s.roles import Roles, settings_after_restore
@@ -207,6 +207,7 @@ class K3sPlanner(RestoreOnlyPlanner):
             without_etcd=without_etcd,
             replacements=moved.replacements() if new_hosts else {},
             detours=detours,
+            outside_urls=outside_urls(recorded, observed.reported_surveys),
             join_url=f"https://{moved.first_host}:{SUPERVISOR_PORTS[self.product]}",
             addresses={pair.now.node: pair.now.addresses for pair in pairs if new_hosts or pair.moved_addresses},
         )

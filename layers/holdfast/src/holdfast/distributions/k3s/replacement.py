@@ -6,7 +6,7 @@ from functools import cached_property
 from typing import Unpack
 
 from holdfast.distributions.k3s.host_needs import check_hardening, check_public_addresses
-from holdfast.distributions.k3s.moved_servers import STALE_JOIN_URL, MovedServers, split_url
+from holdfast.distributions.k3s.moved_servers import STALE_JOIN_URL, MovedServers, outside_urls, split_url
 from holdfast.distributions.k3s.restore import ServerTask, replace_steps
 from holdfast.distributions.k3s.survey import (
     CONFIG_FILE,
@@ -148,6 +148,7 @@ class Replacement:
             release=helper.kubernetes_version,
             first=server,
             others=(),
+            outside_urls=outside_urls([pair.before], observed.reported_surveys) if pair else (),
             new_hosts=pair is not None,
             replacements=pair.moved_addresses if pair else {},
             addresses={self.node: layout.addresses} if pair else {},

@@ -11,6 +11,7 @@ from holdfast.models.restore import NodeCommand, RestoreStep
 from holdfast.planning.restores import data_steps
 from holdfast.planning.restores.data_steps import data_paths, node_command, unless_empty
 from holdfast.planning.restores.restore_task import RestoreTask, TaskNode, report_step
+from holdfast.planning.restores.second_copy import check_alone_step
 from holdfast.planning.timeouts import API_READY_S, ETCD_READY_S, TIMEOUT_MARGIN_S, UNIT_S, snapshot_timeout_s
 
 # The timeout for k3s-killall.sh or rke2-killall.sh, which kills pods one by one and unmounts their volumes.
@@ -26,6 +27,7 @@ class ServerTask:
     means that the servers are new hosts with only the binary installed. `replacements` maps old addresses in the
     backup's configuration to new ones. `addresses` has the IP addresses of each server whose configuration may name
     others. `detours` has the configuration file of each server that must join `join_url` instead of its own `server:`.
+    `outside_urls` are where servers of this cluster may still run, on machines that the run does not stop.
     """
 
     restore: RestoreTask
@@ -40,6 +42,7 @@ class ServerTask:
     addresses: Mapping[str, tuple[str, ...]] = field(default_factory=dict)
     detours: Mapping[str, str] = field(default_factory=dict)
     join_url: str = ""
+    outside_urls: tuple[str, ...] = ()
 
     @property
     def servers(self) -> tuple[TaskNode, ...]:
@@ -59,6 +62,7 @@ def restore_steps(task: ServerTask) -> tuple[RestoreStep, ...]:
         data_steps.fetch(task.restore, (task.first,), phase="Shutdown"),
         data_steps.fetch_bundle(run_id, task.servers if task.new_hosts else (task.first,), phase="Shutdown"),
         readdress(task),
+        check_alone(task),
         check_servers(task),
         stop_servers(task.servers),
         _wait_for_etcd_exit(task),
@@ -95,6 +99,7 @@ def replace_steps(
     steps = [
         data_steps.fetch_bundle(run_id, (server,), phase="Shutdown"),
         readdress(task),
+        check_alone(task),
         check,
         stop_servers((server,)),
         _wait_for_etcd_exit(task),
@@ -163,6 +168,19 @@ def readdress(task: ServerTask) -> RestoreStep | None:
         timeout_s=2 * TIMEOUT_MARGIN_S,
         done_when="the files no longer have the old addresses",
     )
+
+
+def check_alone(task: ServerTask) -> RestoreStep | None:
+    tls = f"{task.data}/server/tls"
+    values = {
+        "urls": " ".join(task.outside_urls),
+        "authorities": f"{tls}/server-ca.crt {tls}/etcd/server-ca.crt",
+        "cert": f"{tls}/etcd/client.crt",
+        "key_file": f"{tls}/etcd/client.key",
+        "checks_endpoint": "",
+    }
+    servers = task.servers if task.new_hosts and task.outside_urls else ()
+    return check_alone_step((task.command(each, **values) for each in servers), "Shutdown")
 
 
 def check_servers(task: ServerTask, **more: str) -> RestoreStep:

@@ -2,7 +2,15 @@
 
 from collections.abc import Iterator
 
-from holdfast.distributions.k3s.restore import ServerTask, api_ready, check_servers, put_files, readdress, stop_servers
+from holdfast.distributions.k3s.restore import (
+    ServerTask,
+    api_ready,
+    check_alone,
+    check_servers,
+    put_files,
+    readdress,
+    stop_servers,
+)
 from holdfast.distributions.k3s.survey import CLUSTER_INIT, DATASTORE, JOINS
 from holdfast.models.node import NodeSurvey
 from holdfast.models.plan import Finding, refuse, warn
@@ -73,6 +81,7 @@ def sqlite_steps(task: ServerTask) -> tuple[RestoreStep, ...]:
         data_steps.fetch(task.restore, (server,), phase="Shutdown"),
         data_steps.fetch_bundle(run_id, (server,), phase="Shutdown"),
         readdress(task),
+        check_alone(task),
         check_servers(task, sqlite="1").model_copy(
             update={"title": "Check the installed release, and that the server token matches the database"}
         ),

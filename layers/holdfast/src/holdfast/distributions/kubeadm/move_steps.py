@@ -19,6 +19,7 @@ from holdfast.planning.restores.host_identity import (
 from holdfast.planning.restores.host_moves import Relocation
 from holdfast.planning.restores.member_steps import api_variables
 from holdfast.planning.restores.restore_task import TaskNode
+from holdfast.planning.restores.second_copy import check_alone_step
 from holdfast.planning.timeouts import TIMEOUT_MARGIN_S
 
 
@@ -36,18 +37,7 @@ def check_alone(run_id: str, relocation: Relocation | None, nodes: Nodes, *, pha
         files = {"cert": member.cert if member else "", "key_file": member.key if member else ""}
         files["authorities"] = " ".join(authorities_of(_move_of(relocation, node).template))
         commands.append(node_command(node, data_paths(run_id, node), shared, files))
-    return unless_empty(
-        RestoreStep(
-            name="check-alone",
-            phase=phase,
-            title="Check that the old machines no longer serve this cluster",
-            script="check_alone",
-            commands=tuple(commands),
-            timeout_s=TIMEOUT_MARGIN_S,
-            done_when="no server with a certificate of this cluster responds at the old addresses",
-            undo="forget_new",
-        )
-    )
+    return check_alone_step(commands, phase)
 
 
 def adapt_files(
