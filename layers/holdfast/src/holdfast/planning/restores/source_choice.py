@@ -7,7 +7,7 @@ from collections.abc import Iterator, Sequence
 from dataclasses import dataclass
 
 from holdfast.errors import PermanentError, RefusedError
-from holdfast.facts.etcd_log import shows_other_data
+from holdfast.facts.etcd_log import shows_damaged_sqlite, shows_other_data
 from holdfast.models.data_copy import DataCopy
 from holdfast.models.etcd import MemberStatus
 from holdfast.models.plan import Finding, info, warn
@@ -134,6 +134,8 @@ def predict_source(planner: Planner, observed: ObservedCluster, history: OwnHist
 
 def reported_state(observed: ObservedCluster, data: NodeData) -> tuple[int, str]:
     """Return a database's revision, or 0 if it is unknown, and the damage that its node has noticed."""
+    if data.status and any(map(shows_damaged_sqlite, data.status.errors)):
+        return 0, "has a damaged database"
     if data.status:
         return data.status.revision, ""
     file = file_copy(data.node, observed.facts[data.node])
