@@ -3,8 +3,8 @@
 #
 # Variables: peers (lines of "PEER_URL [CLIENT_URL]"), seen_peers (peer URLs that need no query), etcd_ca, etcd_cert and
 # etcd_key. With finds_peers, the member list is unknown or in doubt, so the node's own files name further members.
-# With only_peers, restore/facts.sh runs no other probe. With digest_at, hash_s and etcd_url, the node's own member
-# is hashed. etcd_config is a file that may name another URL for etcd's HTTP API.
+# With only_peers, restore/facts.sh runs no other probe. With digest_at, the node's own member is hashed, which
+# needs hash_s, etcd_url, own_peer_url, peer_ca, peer_cert, peer_key and etcd_config (it may name the HTTP API's URL).
 PEER_S=2
 MAX_PEERS=12
 
@@ -17,8 +17,12 @@ post_etcd() { # CLIENT_URL PATH [BODY]
 probe_digest() { # the read makes the member catch up, so it has to come first
 	url=$(sed -n 's|^listen-client-http-urls:[^h]*\(https://[][0-9A-Za-z.:-]*\).*|\1|p' "$etcd_config" 2>/dev/null)
 	reached=$(post_etcd "${url:=${etcd_url%/}}" kv/range '{"key":"AA=="}' | number revision)
-	PEER_S=$hash_s
-	response=$(post_etcd "$url" maintenance/hashkv "{\"revision\":\"$digest_at\"}")
+	PEER_S=$hash_s request="{\"revision\":$digest_at}" last_s=$(($(uptime_s) + hash_s))
+	response=$(post_etcd "$url" maintenance/hashkv "$request")
+	# The HTTP API of 3.4 and early 3.5 lacks this call, but their peer port has it.
+	[ -n "$response" ] || [ "$(uptime_s)" -ge $last_s ] ||
+		response=$(curl -q -sf -g -m "$hash_s" --noproxy '*' --cacert "$peer_ca" --cert "$peer_cert" --key "$peer_key" \
+			-X GET -d "$request" --url "${own_peer_url%/}/members/hashkv" 2>/dev/null </dev/null)
 	case $response in *'"hash":'*) ;; *) digest_at=0 ;; esac
 	printf '"digest":{"reached":%s,"revision":%s,"compact_revision":%s,"hash":%s}\n' "$reached" "$digest_at" \
 		"$(printf '%s' "$response" | number compact_revision)" "$(printf '%s' "$response" | number hash)"

@@ -131,6 +131,7 @@ class K3s(Distribution):
         """A server renews its certificates whenever it starts, and RKE2's static pods have their own logs."""
         is_embedded, restart = self.name == "k3s", f"systemctl restart --no-block {self.unit}"
         data = product_data_dir(survey.etcd) if survey.etcd else f"/var/lib/rancher/{self.name}"
+        peer = f"{data}/server/tls/etcd/peer"
         return NodeControls(
             service=self.unit,
             service_is_etcd=True,
@@ -141,6 +142,7 @@ class K3s(Distribution):
             etcdctl="" if is_embedded else etcdctl_line(ETCDCTL_OF_CONTAINER, survey.etcd),
             stop_etcd=f"systemctl stop {self.unit}" if is_embedded else f"{self.name}-killall.sh",
             etcd_config=f"{data}{ETCD_SUBDIR}/config",
+            etcd_peer=(f"{peer}-ca.crt", f"{peer}-server-client.crt", f"{peer}-server-client.key"),
             restart=restart,
             renewal=(restart,),
             renewal_hint=f"Restart the servers one at a time, which renews them: systemctl restart {self.unit}",

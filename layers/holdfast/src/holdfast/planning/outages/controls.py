@@ -43,6 +43,7 @@ class NodeControls:
             secrets bundle is the vendor's archive, from which no single file can be put back.
         etcd_client: The usual authority, certificate and key of a client of etcd, for a node whose member is unknown.
         etcd_config: etcd's configuration file, if it may give the HTTP API a port of its own.
+        etcd_peer: The authority, certificate and key for etcd's peer port, if it does not accept a client's.
     """
 
     service: str = ""
@@ -64,6 +65,7 @@ class NodeControls:
     manifest_copies: str = ""
     etcd_client: tuple[str, str, str] = ("", "", "")
     etcd_config: str = ""
+    etcd_peer: tuple[str, str, str] | None = None
 
 
 def etcdctl_line(program: str, layout: EtcdLayout | None) -> str:
@@ -142,7 +144,10 @@ def _digest_variables(controls: NodeControls, survey: NodeSurvey, surveyed: Pend
         return {}
     etcd = merge_etcd_reports((), main_etcd(surveyed.etcds), ())
     may_replace = len(statuses) < max(len(etcd.members), len(surveyed.etcds)) or corrupt_members(etcd)
-    return {
+    own = (url for each in etcd.members if each.member_id == statuses[survey.node].member_id for url in each.peer_urls)
+    peer = controls.etcd_peer or (survey.etcd.ca, survey.etcd.cert, survey.etcd.key)
+    return dict(zip(("peer_ca", "peer_cert", "peer_key"), peer, strict=True)) | {
+        "own_peer_url": next(own, ""),
         "digest_at": str(revision),
         "hash_s": str(_THOROUGH_HASH_S if may_replace else _HASH_S),
         "etcd_url": survey.etcd.client_urls[0],
