@@ -22,7 +22,7 @@ probe_digest() { # the read makes the member catch up, so it has to come first
 	# The HTTP API of 3.4 and early 3.5 lacks this call, but their peer port has it.
 	[ -n "$response" ] || [ "$(uptime_s)" -ge $last_s ] ||
 		response=$(curl -q -sf -g -m "$hash_s" --noproxy '*' --cacert "$peer_ca" --cert "$peer_cert" --key "$peer_key" \
-			-X GET -d "$request" --url "${own_peer_url%/}/members/hashkv" 2>/dev/null </dev/null)
+			--http1.1 -X GET -d "$request" --url "${own_peer_url%/}/members/hashkv" 2>/dev/null </dev/null)
 	case $response in *'"hash":'*) ;; *) digest_at=0 ;; esac
 	printf '"digest":{"reached":%s,"revision":%s,"compact_revision":%s,"hash":%s}\n' "$reached" "$digest_at" \
 		"$(printf '%s' "$response" | number compact_revision)" "$(printf '%s' "$response" | number hash)"

@@ -114,8 +114,8 @@ class Server(Machine):
         K3s's installer enables the service at boot; RKE2's does not.
         """
         server, client = authority.issue_member(self.name, address=self.address), authority.issue_client()
-        files = {f"{_INSTALLATION}/tls/server-ca.crt": authority.certificate}
-        for name, pair in {"server-client": server, "client": client}.items():
+        files = {f"{_INSTALLATION}/tls/{side}-ca.crt": authority.certificate for side in ("server", "peer")}
+        for name, pair in {"server-client": server, "peer-server-client": server, "client": client}.items():
             files |= {
                 f"{_INSTALLATION}/tls/{name}.crt": pair.certificate,
                 f"{_INSTALLATION}/tls/{name}.key": pair.key,
