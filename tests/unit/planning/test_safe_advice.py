@@ -24,6 +24,7 @@ from holdfast.planning.outages.diagnosis import OutageFacts, diagnose_outage
 from holdfast.planning.outages.node_health import InspectedNode
 from holdfast.planning.outages.plan_findings import check_repairs
 from holdfast.planning.outages.safety import safe_cure
+from holdfast.planning.outages.without_stack import Login, Workstation, without_stack
 from holdfast.planning.restores.copy_snapshots import (
     own_snapshot_findings,
 )
@@ -198,6 +199,28 @@ def test_a_servers_own_snapshot_is_adopted_first_if_it_is_newer_than_the_backup(
     surveys = with_first_survey(own_snapshots=(snapshot,)).surveys
     observed = ObservedCluster(surveys, only("n1", "n2", "n3", data="damaged", api="down").facts)
     lines = [each.line for each in diagnose(observed).commands]
-    assert lines[:-1] == ["holdfast backup adopt prod nightly --wait"] * (days > 0)
+    assert lines[:-1] == ["holdfast backup adopt nodes nightly --wait"] * (days > 0)
     assert "restore run" in lines[-1]
     assert any(own_snapshot_findings("prod", observed, healthy().backup)) == (days > 0)
+
+
+def advice_without_layout(facts: RestoreFacts, **survey: object) -> Diagnosis:
+    """Diagnose without a stack or a backup, while n3's member is down and its settings are unusable."""
+    rest, driver = only("n1", "n2", peers=(peer("n3", "refused"),)), distribution_of("kubeadm")
+    host = healthy().observed.surveys[2].model_copy(update={"etcd": None, "inventory": None, **survey})
+    observed = replace(rest, surveys=(*rest.surveys, host), facts={**rest.facts, "n3": facts})
+    nodes = tuple(replace(each, files=None) for each in nodes_of(observed))
+    verdict = diagnose_outage(OutageFacts(healthy().spec, observed, nodes))
+    logins = {each.name: Login(each.name) for each in nodes}
+    return without_stack(verdict, nodes, driver.manual_steps, Workstation(logins))
+
+
+def test_the_stale_member_of_a_reinstalled_machine_is_removed() -> None:
+    assert "member remove" in advice_without_layout(RestoreFacts()).commands[0].line
+    assert "member remove" not in str(advice_without_layout(RestoreFacts(data_exists=True)).commands)
+
+
+def test_a_member_that_starts_outside_its_volume_is_not_removed() -> None:
+    facts = RestoreFacts(data_exists=True, health=HealthProbe(etcd_log="panic: tocommit(9) is out of range"))
+    verdict = advice_without_layout(facts, etcd_problem="not on the host", data_outside_volumes=True)
+    assert (verdict.cause, verdict.cure, "--data-dir" in verdict.summary) == ("data_misplaced", "repair", True)

@@ -85,6 +85,7 @@ class MemberLookup:
     files: tuple[str, ...] = ()
     unit: EtcdUnit | None = None
     events_unit: EtcdUnit | None = None
+    data_outside_volumes: bool = False
 
 
 def find_member(
@@ -223,7 +224,11 @@ class _MemberBuilder:
         if not urls:
             return MemberLookup(problem=f"it advertises no https client URL ({advertised[:200]})", files=files)
         if host_data is None:
-            return MemberLookup(problem=f"its data directory {self.data_dir[:200]} is not on the host", files=files)
+            return MemberLookup(
+                problem=f"its data directory {self.data_dir[:200]} is not on the host",
+                files=files,
+                data_outside_volumes=True,
+            )
         if not ca or not pair:
             missing = "client certificate" if ca else "CA (--trusted-ca-file)"
             return MemberLookup(problem=f"no {missing} found for connecting to it", files=files)

@@ -79,6 +79,7 @@ def read_survey(node: str, result: CommandResult, *, asked_at: datetime, read_at
         topology=topology(has_member=bool(member.layout or member.problem), has_apiserver=apiserver is not None),
         etcd=member.layout,
         etcd_problem=member.problem,
+        data_outside_volumes=member.data_outside_volumes,
         etcd_unit=member.unit,
         events_unit=member.events_unit,
         apiserver=layout,

@@ -64,6 +64,9 @@ def _data_location(node: NodeState) -> Iterator[Fault]:
     elif not (node.status and node.data == "intact") and not _was_restored_alone(node) and (move := _data_move(node)):
         text = "etcd looks for its data in another place on {nodes}"
         yield Fault(cause="data_misplaced", text=text, detail=move, blocks_restore="with_own_files")
+    elif node.survey and node.survey.data_outside_volumes and node.api != "up":
+        text = "etcd's --data-dir is outside its pod's volumes on {nodes}"
+        yield Fault(cause="data_misplaced", text=text, detail=node.survey.etcd_problem, blocks_restore="with_own_files")
     elif _has_other_prefix(node):
         text = "the API server looks for its data under another --etcd-prefix on {nodes}"
         yield Fault(cause="data_misplaced", text=text, component=API, blocks_restore="with_own_files")

@@ -80,6 +80,14 @@ def _manual_cure(verdict: Diagnosis, nodes: Nodes, steps: ManualSteps, workstati
     disagreeing = [node for node in nodes if disagrees_with_peers(node.observed, node.name)]
     if verdict.cause == "etcd_split" and verdict.cure == "repair" and disagreeing:
         return _save_and_replace(disagreeing[0], nodes, steps, workstation)
+    stale = next(filter(_has_stale_member, nodes), None)
+    if stale and (verdict.cause, verdict.cure) == ("files_missing", "repair"):
+        cure = steps.replace(stale, nodes)
+        advice = (
+            f"etcd still lists a member for {stale.name}, which keeps it from joining again. Holdfast found neither "
+            f"its settings nor its data. If they were only moved, put them back. Otherwise: {cure.advice}"
+        )
+        return Repair(advice, cure.commands)
     if verdict.cure == "repair":
         advice = f"{verdict.advice} {steps.recreating_files}" if verdict.cause == "files_missing" else verdict.advice
         return Repair(advice.strip(), tuple(each for each in verdict.commands if not each.needs_stack))
@@ -91,6 +99,13 @@ def _manual_cure(verdict: Diagnosis, nodes: Nodes, steps: ManualSteps, workstati
         if verdict.cause == "etcd_split"
         else _replace(lost, nodes, steps)
     )
+
+
+def _has_stale_member(node: InspectedNode) -> bool:
+    """A reinstalled machine is left like this when its join fails."""
+    is_empty = node.layout is None and node.facts is not None and not node.facts.data_exists
+    is_listed = node.member is not None and node.health.has("files_missing")
+    return is_empty and is_listed and node.observed.seen_voters().has_quorum
 
 
 def _with_age(verdict: Diagnosis, nodes: Nodes) -> Diagnosis:
