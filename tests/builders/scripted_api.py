@@ -21,7 +21,7 @@ def api_server(respond: Responder) -> Iterator[str]:
             self.end_headers()
             self.wfile.write(body.encode())
 
-        do_POST = do_DELETE = do_GET  # noqa: N815 - names required by http.server
+        do_POST = do_PATCH = do_DELETE = do_GET  # noqa: N815 - names required by http.server
 
         def log_message(self, format: str, *args: object) -> None:  # noqa: A002 - http.server's parameter name
             pass
