@@ -1,7 +1,10 @@
 """What the diagnosis makes of splits, blank machines and workloads, and which cures it withholds."""
 
 import lzma
+import shlex
+import subprocess
 from dataclasses import replace
+from datetime import timedelta
 from functools import cache
 from pathlib import Path
 from typing import Any
@@ -11,13 +14,20 @@ import pytest
 from builders.recorded_outages import Recording, read_recordings
 from holdfast.distributions import distribution_of
 from holdfast.facts.etcdctl import last_error_line
+from holdfast.facts.inventory import flag_mark
 from holdfast.models.health import ClusterState, CureCommand, Diagnosis, Effects, HealthProbe, Peer
-from holdfast.models.restore import RestoreFacts
+from holdfast.models.node import OwnSnapshot
+from holdfast.models.restore import ChangeRequest, RestoreFacts
 from holdfast.models.restore_source import OwnHistory, RestoreSource
 from holdfast.planning.node_facts import main_etcd
 from holdfast.planning.outages.diagnosis import OutageFacts, diagnose_outage
 from holdfast.planning.outages.node_health import InspectedNode
+from holdfast.planning.outages.plan_findings import check_repairs
 from holdfast.planning.outages.safety import safe_cure
+from holdfast.planning.outages.without_stack import Login, Workstation, without_stack
+from holdfast.planning.restores.copy_snapshots import (
+    own_snapshot_findings,
+)
 from holdfast.planning.restores.observed_cluster import ObservedCluster
 
 
@@ -156,3 +166,61 @@ def test_a_transport_without_hosts_is_healthy_and_says_what_it_skips() -> None:
 def test_etcdctls_error_outranks_the_exit_code_that_crictl_reports() -> None:
     error = "Failed to get the status of endpoint https://192.0.2.11:2379 (etcdserver: user name not found)"
     assert last_error_line(f'{error}\nlevel=fatal msg="execing command: terminated with exit code 1"') == error
+
+
+def with_first_survey(**changes: object) -> ObservedCluster:
+    first, *others = healthy().observed.surveys
+    return replace(healthy().observed, surveys=(first.model_copy(update=changes), *others))
+
+
+def test_a_forgotten_force_flag_is_the_verdict_and_its_cure_removes_only_that_flag() -> None:
+    inventory = healthy().observed.surveys[0].inventory
+    assert inventory
+    forced = inventory.model_copy(update={"flags": {"etcd": flag_mark("force-new-cluster", "true")}})
+    verdict = diagnose(with_first_survey(inventory=forced))
+    assert (verdict.cause, verdict.commands[0].nodes) == ("manifest_broken", ("n1",))
+    manifest = '  - etcd\n  - --force-new-cluster\n  - "--force-new-cluster=true" # rescue\n  - --name=n1\n'
+    script = shlex.split(verdict.commands[0].line)[2]
+    assert subprocess.check_output(["sed", "-E", script], input=manifest, text=True) == "  - etcd\n  - --name=n1\n"
+
+
+@pytest.mark.parametrize(("replaced", "level"), [(None, "refuse"), ("n1", "refuse"), ("n2", "warn")])
+def test_a_data_folder_that_cannot_be_renamed_is_noted_and_blocks_runs(replaced: str | None, level: str) -> None:
+    observed = with_first_survey(pinned_data_dir="/data/etcd")
+    (finding,) = check_repairs(observed, ChangeRequest(cluster="prod", replace=replaced))
+    verdict = diagnose(observed)
+    assert (finding.level, verdict.cause, finding.text in verdict.notes[-1]) == (level, "healthy", True)
+
+
+@pytest.mark.parametrize("days", [-9, 9], ids=["older", "newer"])
+def test_a_servers_own_snapshot_is_adopted_first_if_it_is_newer_than_the_backup(days: int) -> None:
+    at = healthy().now + timedelta(days=days)
+    snapshot = OwnSnapshot(name="nightly", node="n1", path="/snapshots/nightly", size=1, taken_at=at)
+    surveys = with_first_survey(own_snapshots=(snapshot,)).surveys
+    observed = ObservedCluster(surveys, only("n1", "n2", "n3", data="damaged", api="down").facts)
+    lines = [each.line for each in diagnose(observed).commands]
+    assert lines[:-1] == ["holdfast backup adopt nodes nightly --wait"] * (days > 0)
+    assert "restore run" in lines[-1]
+    assert any(own_snapshot_findings("prod", observed, healthy().backup)) == (days > 0)
+
+
+def advice_without_layout(facts: RestoreFacts, **survey: object) -> Diagnosis:
+    """Diagnose without a stack or a backup, while n3's member is down and its settings are unusable."""
+    rest, driver = only("n1", "n2", peers=(peer("n3", "refused"),)), distribution_of("kubeadm")
+    host = healthy().observed.surveys[2].model_copy(update={"etcd": None, "inventory": None, **survey})
+    observed = replace(rest, surveys=(*rest.surveys, host), facts={**rest.facts, "n3": facts})
+    nodes = tuple(replace(each, files=None) for each in nodes_of(observed))
+    verdict = diagnose_outage(OutageFacts(healthy().spec, observed, nodes))
+    logins = {each.name: Login(each.name) for each in nodes}
+    return without_stack(verdict, nodes, driver.manual_steps, Workstation(logins))
+
+
+def test_the_stale_member_of_a_reinstalled_machine_is_removed() -> None:
+    assert "member remove" in advice_without_layout(RestoreFacts()).commands[0].line
+    assert "member remove" not in str(advice_without_layout(RestoreFacts(data_exists=True)).commands)
+
+
+def test_a_member_that_starts_outside_its_volume_is_not_removed() -> None:
+    facts = RestoreFacts(data_exists=True, health=HealthProbe(etcd_log="panic: tocommit(9) is out of range"))
+    verdict = advice_without_layout(facts, etcd_problem="not on the host", data_outside_volumes=True)
+    assert (verdict.cause, verdict.cure, "--data-dir" in verdict.summary) == ("data_misplaced", "repair", True)

@@ -64,6 +64,9 @@ def _data_location(node: NodeState) -> Iterator[Fault]:
     elif not (node.status and node.data == "intact") and not _was_restored_alone(node) and (move := _data_move(node)):
         text = "etcd looks for its data in another place on {nodes}"
         yield Fault(cause="data_misplaced", text=text, detail=move, blocks_restore="with_own_files")
+    elif node.survey and node.survey.data_outside_volumes and node.api != "up":
+        text = "etcd's --data-dir is outside its pod's volumes on {nodes}"
+        yield Fault(cause="data_misplaced", text=text, detail=node.survey.etcd_problem, blocks_restore="with_own_files")
     elif _has_other_prefix(node):
         text = "the API server looks for its data under another --etcd-prefix on {nodes}"
         yield Fault(cause="data_misplaced", text=text, component=API, blocks_restore="with_own_files")
@@ -256,6 +259,8 @@ def _data(node: NodeState) -> Iterator[Fault]:
     if node.has_diverged:
         text = "etcd's data on {nodes} differs from the other members'"
         yield Fault(cause="data_damaged", text=text, detail=describe_revisions(node.observed))
+    elif node.sqlite_damage:
+        yield Fault(cause="data_damaged", text="the SQLite database is damaged on {nodes}", detail=node.sqlite_damage)
     elif node.is_damaged and node.data == "intact":
         text = "etcd cannot start from its files on {nodes}, although the database is sound"
         yield Fault(cause="data_damaged", text=text, detail=detail)

@@ -7,11 +7,20 @@ from datetime import datetime, timedelta
 
 from holdfast.models.command import THIS_MACHINE
 from holdfast.models.health import CureCommand, Diagnosis, Effects
+from holdfast.models.node import OwnSnapshot
+from holdfast.planning.backups.corruption import has_unequal_members
 from holdfast.planning.outages.manual_steps import ManualSteps
 from holdfast.planning.outages.node_health import InspectedNode
 from holdfast.planning.outages.repairs import Nodes, Repair
 from holdfast.planning.outages.safety import safe_cure
 from holdfast.planning.outages.unseen import without_host
+from holdfast.planning.restores.copy_choice import choose_copy
+from holdfast.planning.restores.copy_list import reported_copies
+from holdfast.planning.restores.copy_snapshots import (
+    describe_own_snapshot,
+    newest_own_snapshot,
+)
+from holdfast.planning.restores.observed_cluster import ObservedCluster
 from holdfast.planning.restores.source_choice import disagrees_with_peers
 from holdfast.planning.text.figures import age, minute
 from holdfast.planning.text.name_lists import join_all
@@ -71,6 +80,14 @@ def _manual_cure(verdict: Diagnosis, nodes: Nodes, steps: ManualSteps, workstati
     disagreeing = [node for node in nodes if disagrees_with_peers(node.observed, node.name)]
     if verdict.cause == "etcd_split" and verdict.cure == "repair" and disagreeing:
         return _save_and_replace(disagreeing[0], nodes, steps, workstation)
+    stale = next(filter(_has_stale_member, nodes), None)
+    if stale and (verdict.cause, verdict.cure) == ("files_missing", "repair"):
+        cure = steps.replace(stale, nodes)
+        advice = (
+            f"etcd still lists a member for {stale.name}, which keeps it from joining again. Holdfast found neither "
+            f"its settings nor its data. If they were only moved, put them back. Otherwise: {cure.advice}"
+        )
+        return Repair(advice, cure.commands)
     if verdict.cure == "repair":
         advice = f"{verdict.advice} {steps.recreating_files}" if verdict.cause == "files_missing" else verdict.advice
         return Repair(advice.strip(), tuple(each for each in verdict.commands if not each.needs_stack))
@@ -82,6 +99,13 @@ def _manual_cure(verdict: Diagnosis, nodes: Nodes, steps: ManualSteps, workstati
         if verdict.cause == "etcd_split"
         else _replace(lost, nodes, steps)
     )
+
+
+def _has_stale_member(node: InspectedNode) -> bool:
+    """A reinstalled machine is left like this when its join fails."""
+    is_empty = node.layout is None and node.facts is not None and not node.facts.data_exists
+    is_listed = node.member is not None and node.health.has("files_missing")
+    return is_empty and is_listed and node.observed.seen_voters().has_quorum
 
 
 def _with_age(verdict: Diagnosis, nodes: Nodes) -> Diagnosis:
@@ -155,12 +179,18 @@ def _restore(nodes: Nodes, steps: ManualSteps, workstation: Workstation) -> Repa
     members = [node for node in reachable if node.layout and not node.layout.is_sqlite]
     if others := [each.name for each in without_host(nodes) if each.member]:
         return Repair(f"Name all members after --ssh, even those that are gone. etcd also lists {join_all(others)}.")
+    own = newest_own_snapshot(nodes[0].observed)
+    sources = [node for node in members if node.facts and (node.facts.db_size or node.facts.wal_size)]
+    if own and not sources:
+        advice = [f"No member's data is left, but {describe_own_snapshot(own)}. Unreachable members must stay off."]
+        return Repair(" ".join((*advice, steps.restoring.format(file=own.path, first=own.node))))
     if not members:
         return Repair("No reachable host has the settings of an etcd member. Restore a copy of the server's files.")
     folder = _salvage_folder(nodes[0])
     snapshot, on_node = f"{folder}/snapshot.db", f"/var/lib/{folder}.db"
-    sources = [node for node in members if node.facts and (node.facts.db_size or node.facts.wal_size)]
-    commands = [*steps.stop(reachable), *_salvage(sources, folder, snapshot, workstation)]
+    chosen = _chosen_member(nodes[0].observed)
+    base = None if chosen or any(node.data == "intact" for node in sources) else own
+    commands = [*steps.stop(reachable), *_salvage(sources, folder, snapshot, workstation, only=chosen, base=base)]
     receive = ("sh", "-c", f"umask 077; cat >{on_node}")
     for node in steps.needing_snapshot(members):
         line = workstation.as_root(node.name, *receive, reading=snapshot)
@@ -169,9 +199,17 @@ def _restore(nodes: Nodes, steps: ManualSteps, workstation: Workstation) -> Repa
     advice = [f"Continue only if the cluster has no other etcd hosts than {join_all([node.name for node in nodes])}."]
     if away := [*(node.name for node in nodes if not node.survey), *(each.name for each in without_host(nodes))]:
         advice.append(f"First try to bring back {join_all(away)}: unreachable members must stay off after a restore.")
-    if sources:
+    if chosen:
+        advice.append(
+            f"Save every member, and rebuild etcd from {chosen}, which has the highest revision. For what was written "
+            "only on another, salvage its archive alone, and compare the results with holdfast snapshot diff."
+        )
+    elif sources:
         advice.append("Rebuild a snapshot from the members' own files, and read what the salvage says is lost.")
-        advice.append("If you have an older snapshot, pass it with --base.")
+        if base:
+            advice.append(f"{describe_own_snapshot(base)}, which stands in for a damaged database.")
+        else:
+            advice.append("If you have an older snapshot, pass it with --base.")
     else:
         advice.append(f"No data is left on the hosts, so you need a snapshot from elsewhere, as {snapshot}.")
     advice += [
@@ -181,7 +219,22 @@ def _restore(nodes: Nodes, steps: ManualSteps, workstation: Workstation) -> Repa
     return Repair(" ".join(advice), (*commands, *restore.commands))
 
 
-def _salvage(sources: Nodes, folder: str, snapshot: str, workstation: Workstation) -> Iterator[CureCommand]:
+def _chosen_member(observed: ObservedCluster) -> str:
+    """Return the node whose data is restored if the members differ, or "" if their files can be combined."""
+    source = choose_copy(each for each in reported_copies(observed) if each.kind == "member").source
+    return source.name if source and has_unequal_members(observed.etcd) else ""
+
+
+def _salvage(
+    sources: Nodes,
+    folder: str,
+    snapshot: str,
+    workstation: Workstation,
+    *,
+    only: str = "",
+    base: OwnSnapshot | None = None,
+) -> Iterator[CureCommand]:
+    """Save all sources, and make a snapshot of them all or `only` of one."""
     if any(each.needs_password for each in workstation.logins.values()):
         yield CureCommand(line="printf 'sudo password: '; stty -echo; IFS= read -r password; stty echo")
     yield CureCommand(line=f"mkdir -m 700 {folder}")
@@ -192,5 +245,12 @@ def _salvage(sources: Nodes, folder: str, snapshot: str, workstation: Workstatio
             pack = ("tar", "-czf", "-", "-C", node.layout.host_data_dir, "member")
             line = f"{workstation.as_root(node.name, *pack, reading='/dev/null')} >{archives[-1]}"
             yield CureCommand(line=line, effects=Effects(saves=(node.name,)))
+    if only:
+        archives = [f"{folder}/{only}.tar.gz"]
+    if base:
+        yield CureCommand(
+            line=f"{workstation.as_root(base.node, 'cat', base.path, reading='/dev/null')} >{folder}/base"
+        )
+        archives += ["--base", f"{folder}/base"]
     if archives:
         yield CureCommand(line=f"holdfast snapshot salvage {' '.join(archives)} --out {snapshot}")

@@ -7,7 +7,7 @@ from collections.abc import Iterator, Sequence
 from dataclasses import dataclass
 
 from holdfast.errors import PermanentError, RefusedError
-from holdfast.facts.etcd_log import shows_other_data
+from holdfast.facts.etcd_log import shows_damaged_sqlite, shows_other_data
 from holdfast.models.data_copy import DataCopy
 from holdfast.models.etcd import MemberStatus
 from holdfast.models.plan import Finding, info, warn
@@ -31,6 +31,7 @@ from holdfast.planning.restores.copy_list import (
     searched_copies,
     uploaded_copy,
 )
+from holdfast.planning.restores.copy_snapshots import own_snapshot_findings
 from holdfast.planning.restores.observed_cluster import ChosenBackup, ObservedCluster
 from holdfast.planning.restores.planner import Planner
 from holdfast.planning.text.figures import minute
@@ -133,6 +134,8 @@ def predict_source(planner: Planner, observed: ObservedCluster, history: OwnHist
 
 def reported_state(observed: ObservedCluster, data: NodeData) -> tuple[int, str]:
     """Return a database's revision, or 0 if it is unknown, and the damage that its node has noticed."""
+    if data.status and any(map(shows_damaged_sqlite, data.status.errors)):
+        return 0, "has a damaged database"
     if data.status:
         return data.status.revision, ""
     file = file_copy(data.node, observed.facts[data.node])
@@ -255,6 +258,7 @@ def without_own_data(request: ChangeRequest, stored: RestoreSource | None, rejec
 
 def newer_data_findings(cluster_id: str, observed: ObservedCluster, backup: ChosenBackup) -> Iterator[Finding]:
     """Point out that the nodes of a cluster without a quorum have, or may have, more than the backup that was named."""
+    yield from own_snapshot_findings(cluster_id, observed, backup)
     if backup.source is None and (observed.lost_data or not observed.voters().has_quorum):
         readable = {each.node for each in (*data_on_nodes(observed), *logs_on_nodes(observed))}
         copies = (each for each in reported_copies(observed) if each.name in readable)
