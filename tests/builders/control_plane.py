@@ -102,7 +102,7 @@ class ControlPlane:
 
 @contextmanager
 def control_plane(
-    folder: Path, *flags: str, controllers: Sequence[str] = (), etcd_tls: bool = False
+    folder: Path, *flags: str, controllers: Sequence[str] = (), etcd_tls: bool = False, port: int = 0
 ) -> Iterator[ControlPlane]:
     """Run an API server with extra `flags`, and these controllers (`*` for all), until the block ends.
 
@@ -114,7 +114,7 @@ def control_plane(
     tls_flags, client = _etcd_over_tls(folder) if etcd_tls else ((), None)
     also_at = client.endpoints[0] if client else ""
     with running_etcd(folder / "etcd", *tls_flags, also_at=also_at) as etcd, ExitStack() as stack:
-        port, _ = two_free_ports()
+        port = port or two_free_ports()[0]
         plane = ControlPlane(folder, etcd, f"https://127.0.0.1:{port}", client)
         _write_credentials(plane)
         server = _start(stack, folder, "kube-apiserver", *_server_flags(etcd, port), *flags)

@@ -14,6 +14,7 @@ from cryptography.hazmat.primitives.asymmetric import ec
 
 from builders.control_plane import ControlPlane, control_plane
 from builders.restore_node import RestoreNode
+from builders.shell import Shell
 from builders.undoes import obj, pod_template
 from holdfast.local.pki import issue_ca
 from holdfast.models.applications import ServingFaults
@@ -30,7 +31,7 @@ class Restored:
     plane: ControlPlane
     since: str
 
-    def check(self, folder: Path, shell: str = "dash", limit_s: int = 12) -> ServingFaults:
+    def check(self, folder: Path, shell: Shell = "dash", limit_s: int = 12) -> ServingFaults:
         self.plane.kubectl("annotate", "-n=kube-node-lease", "lease/heard", "--overwrite", f"renewed={folder}")
         files = {"api_ca": "apiserver.crt", "api_cert": "admin.crt", "api_key": "admin.key"}
         values = {name: str(self.plane.folder / file) for name, file in files.items()}
@@ -92,7 +93,7 @@ def restored(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Restored]:
 
 
 @pytest.mark.parametrize("shell", ["dash", "busybox"])
-def test_a_status_from_the_backup_is_no_evidence(restored: Restored, tmp_path: Path, shell: str) -> None:
+def test_a_status_from_the_backup_is_no_evidence(restored: Restored, tmp_path: Path, shell: Shell) -> None:
     faults = restored.check(tmp_path, shell)
     assert faults.idle.first == ("default/deployment/crashing", "default/deployment/stranded")
     assert faults.unconfirmed.first == ("default/deployment/old",)
@@ -101,7 +102,7 @@ def test_a_status_from_the_backup_is_no_evidence(restored: Restored, tmp_path: P
 
 
 def test_kubectl_accepts_the_advice_and_the_faults_are_gone(restored: Restored, tmp_path: Path) -> None:
-    advice = list(serving_advice(restored.check(tmp_path / "before"), {"default/deployment/crashing"}))
+    advice = list(serving_advice(restored.check(tmp_path / "before"), "restart", {"default/deployment/crashing"}))
     assert advice[0].startswith("not serving: default/deployment/stranded.")
     restored.plane.create(obj("Node", "later"))
     for each in advice:

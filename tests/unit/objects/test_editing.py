@@ -27,13 +27,13 @@ def objects_of(resource: str) -> list[StoredObject]:
 @pytest.mark.parametrize("resource", EDITED)
 def test_a_field_that_is_removed_and_written_again_decodes_as_before(resource: str) -> None:
     for stored in objects_of(resource):
-        original = stored.decoded()[0]
+        original = StoredObject(b"", 0, stored.value).decoded()[0]
         edits = {path: value for path in EDITED[resource] if (value := dig(original, *path.split(".")))}
-        emptied = StoredObject(b"", stored.mod_revision, edit_value(stored.value, dict.fromkeys(edits)))
+        emptied = StoredObject(b"", 0, edit_value(stored.value, dict.fromkeys(edits)))
         assert not any(dig(emptied.decoded()[0], *path.split(".")) for path in edits)
         value = edit_value(emptied.value, edits)
         check_value(resource, value)
-        assert StoredObject(b"", stored.mod_revision, value).decoded()[0] == original
+        assert StoredObject(b"", 0, value).decoded()[0] == original
 
 
 def test_all_other_fields_keep_their_bytes() -> None:

@@ -323,3 +323,14 @@ def test_any_two_states_give_a_consistent_cluster_with_the_backups_settings() ->
             phase, _, on = state.partition(" ")
             assert (phase == "Running") == (uid in running), seed
             assert not on or f"Node-{on}" in running, seed
+
+
+@pytest.mark.parametrize(("labels", "is_kept"), [({}, True), ({"node-role.kubernetes.io/etcd": "true"}, False)])
+def test_a_reinstalled_agent_keeps_its_encrypted_node_password(labels: dict[str, str], is_kept: bool) -> None:
+    old, new = (
+        named("Secret", "kube-system/w1.node-password.rke2", stored=b"k8s:enc:aescbc:v1:key:" + each)
+        for each in (b"old", b"new")
+    )
+    agent = node("w1", {"labels": labels})
+    changes = select_running(records([agent, old]), records([agent, new])).changes
+    assert [version and version.value(key) for key, version in changes.items()] == [new["stored"]] * is_kept

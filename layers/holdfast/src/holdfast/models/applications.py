@@ -35,7 +35,9 @@ class Applications(Model):
     basis: SafeText = Field(default="", description="The newest known state.")
     pods: PodCounts | None = Field(default=None, description="Null unless the backup was compared with that state.")
     not_kept: dict[SafeText, int] = Field(default_factory=dict, description="The newer pods that stop, by reason.")
-    mixture: Mixture | None = Field(default=None, description="Null in a dry run, and if no record differs.")
+    mixture: Mixture | None = Field(
+        default=None, description="Null in a dry run, and if the backup's own file is restored."
+    )
 
 
 class Names(StoredModel):

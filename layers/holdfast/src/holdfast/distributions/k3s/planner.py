@@ -11,7 +11,7 @@ from holdfast.distributions.k3s.replacement import SUPERVISOR_PORTS, Replacement
 from holdfast.distributions.k3s.restore import ServerTask, restore_steps
 from holdfast.distributions.k3s.roles import Roles, settings_after_restore
 from holdfast.distributions.k3s.sqlite import DB_SUBDIR
-from holdfast.distributions.k3s.sqlite_restore import check_datastore, sqlite_steps
+from holdfast.distributions.k3s.sqlite_restore import check_datastore, restores_sqlite, sqlite_steps
 from holdfast.distributions.k3s.survey import (
     CONFIG_FILE,
     DATASTORE,
@@ -26,7 +26,7 @@ from holdfast.models.cluster import ClusterSpec
 from holdfast.models.differences import Difference
 from holdfast.models.node import NodeSurvey
 from holdfast.models.plan import Finding, info, refuse, warn
-from holdfast.models.restore import ChangeRequest, RestoreMode, RestorePlan
+from holdfast.models.restore import ChangeRequest, NodeCommand, RestoreMode, RestorePlan
 from holdfast.planning.backups.node_requirements import tools_problem
 from holdfast.planning.etcd_versions import is_newer, same_minor
 from holdfast.planning.naming import TOKEN_BUNDLE
@@ -55,6 +55,26 @@ class K3sPlanner(RestoreOnlyPlanner):
     unit: str
     modes = ("etcd", "new-hosts")
     restores_own_data = True
+    needs_raised_snapshot = True
+
+    def why_unmodified(self, plan: RestorePlan) -> str:
+        if plan.rancher:
+            return super().why_unmodified(plan)
+        return "the datastore is SQLite" if restores_sqlite(plan) else ""
+
+    def api_access(self, plan: RestorePlan) -> NodeCommand | None:
+        command = plan.step("api-ready").commands[0]
+        files = {
+            "api_config": "cred/admin.kubeconfig",
+            "api_ca": "tls/server-ca.crt",
+            "api_cert": "tls/client-admin.crt",
+            "api_key": "tls/client-admin.key",
+        }
+        values = {name: f"{command.values['data']}/server/{file}" for name, file in files.items()}
+        return NodeCommand(node=command.node, values=values)
+
+    def kubelet_restart(self) -> str:
+        return f"systemctl restart {self.product}-agent"
 
     def handling(self, difference: Difference, backup: ChosenBackup, mode: RestoreMode) -> str:
         """A server issues its own certificates, and `--cluster-reset` forgets the old members and their addresses."""

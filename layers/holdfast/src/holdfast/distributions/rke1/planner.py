@@ -37,6 +37,9 @@ class Rke1Planner(RestoreOnlyPlanner):
     restores_own_data = True
     reclaims_space = True
 
+    def kubelet_restart(self) -> str:
+        return "docker restart kubelet"
+
     def handling(self, difference: Difference, backup: ChosenBackup, mode: RestoreMode) -> str:
         del backup, mode
         return WITH_OWN_FILES.get(difference.kind, "")

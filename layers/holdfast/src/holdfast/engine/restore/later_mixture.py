@@ -19,7 +19,7 @@ from holdfast.models.applications import Applications
 from holdfast.models.base import BackupId, StoredModel
 from holdfast.models.restore import ChangeRun, RestorePlan, StepRecord
 from holdfast.models.run import RunRecord
-from holdfast.planning.running.plans import describe_applications, loading_steps, why_exact, with_applications
+from holdfast.planning.running.plans import describe_applications, loading_steps, with_applications
 
 
 class _Attempt(StoredModel):
@@ -65,7 +65,9 @@ def mix_again(
 ) -> bool:
     """Return whether the nodes have to load a new mixture. A plan that was approved as exact stays so."""
     approved, started_at = plan.applications, services.clock()
-    if not (approved and plan.backup_id) or approved.exact_requested or approved.exact_because or why_exact(plan):
+    if not (approved and plan.backup_id) or approved.exact_requested or approved.exact_because:
+        return False
+    if plan.source and plan.source.is_own_data:
         return False
     states = Moment.of_backup(plan.backup_id), Moment.of_backup(backup, is_emergency=True)
     applications = mix(services, plan, *states, until, stores=True).applications

@@ -34,7 +34,7 @@ from holdfast.etcd.format.record import TOMBSTONE_KEY_BYTES
 from holdfast.etcd.format.source import PageSource
 from holdfast.etcd.format.trailer import TRAILER_BYTES
 from holdfast.etcd.format.writer import Record, write_snapshot
-from holdfast.models.applications import Applications, Mixture
+from holdfast.models.applications import Applications, Mixture, PodCounts
 from holdfast.models.restore import RestorePlan
 from holdfast.objects.etcd_key import ParsedKey, is_volatile
 from holdfast.objects.key_names import key_label
@@ -43,7 +43,7 @@ from holdfast.planning.continuous.merges import MAX_BASE_BYTES, merge_overrides
 from holdfast.planning.naming import mixture_key
 from holdfast.planning.restores.node_objects import is_lost_machine
 from holdfast.planning.restores.restore_plan import mixture_of
-from holdfast.planning.running.plans import mixture_revision
+from holdfast.planning.running.plans import mixture_revision, with_applications
 from holdfast.planning.running.records import DoubtError, Records
 from holdfast.planning.running.selection import Selection, select_running
 from holdfast.planning.text.figures import human_bytes
@@ -58,7 +58,7 @@ _LOG = logging.getLogger(__name__)
 
 @dataclass(frozen=True)
 class MixResult:
-    """`added` are the objects that are kept although the backup lacks them."""
+    """`added` are the objects that are kept although the backup lacks them, or has another machine's."""
 
     applications: Applications
     added: frozenset[ParsedKey] = frozenset()
@@ -74,10 +74,26 @@ def mix(
     except DoubtError as error:
         reason = str(error)
     except Exception as error:  # noqa: BLE001 - a fault in the selection must not block a restore
-        cause = error.code if isinstance(error, HoldfastError) else type(error).__name__
+        cause = _cause(error)
         _LOG.warning("warning: could not combine the backup with %s: %s", newest, cause)
         reason = f"the backup could not be combined with {newest} ({cause})"
     return MixResult(Applications(exact_because=reason, basis=str(newest)))
+
+
+def with_raised_snapshot(services: Services, plan: RestorePlan, restored: StoredState, until: datetime) -> RestorePlan:
+    """Have an exact restore load a mixture without changes. After any failure, the plan keeps its warning."""
+    try:
+        with ExitStack() as stack:
+            mixture = _Mixer(services, plan, until, stack).raise_revision(restored)
+    except Exception as error:  # noqa: BLE001 - as in `mix`
+        _LOG.warning("warning: could not raise the revision of %s: %s", restored, _cause(error))
+        return plan
+    return with_applications(plan, (plan.applications or Applications()).model_copy(update={"mixture": mixture}))
+
+
+def _cause(error: Exception) -> str:
+    """Another error's message might quote a value."""
+    return error.code if isinstance(error, HoldfastError) else type(error).__name__
 
 
 class _Database:
@@ -120,7 +136,14 @@ class _Mixer:
             not_kept=dict(selection.not_kept),
             mixture=self._store(backup, present, selection) if stores and is_needed else None,
         )
-        return MixResult(applications, frozenset(key for key in selection.changes if key not in backup.records))
+        return MixResult(
+            applications,
+            frozenset(key for key in selection.changes if key not in backup.records or key.resource == "secrets"),
+        )
+
+    def raise_revision(self, restored: StoredState) -> Mixture:
+        backup = self._open(restored)
+        return self._store(backup, backup, Selection({}, PodCounts(), {}))
 
     def _check_time(self, _done: int = 0) -> None:
         if self._services.clock() > self._until:
@@ -150,6 +173,7 @@ class _Mixer:
         services, plan = self._services, self._plan
         known = [
             read_head(present.source).revision,
+            plan.assumes.datastore.revision if plan.assumes and plan.assumes.datastore else 0,
             *(each.revision for each in read_history(services.reader, plan.cluster_id)),
         ]
         revision = mixture_revision(plan, max(known), services.clock())

@@ -176,7 +176,7 @@ def finish(services: Services, run: ChangeRun) -> Outcome:
         started_at=run.started_at,
         finished_at=services.clock(),
         warnings=(
-            *serving_warnings(records),
+            *serving_warnings(plan, records),
             *follow_up_tasks(services, run, plan),
             *plan_warnings,
             *later_backup_notes(services, run),

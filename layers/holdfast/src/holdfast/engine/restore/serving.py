@@ -8,6 +8,7 @@ from contextlib import closing
 from dataclasses import replace
 
 from holdfast import node
+from holdfast.distributions import planner_of
 from holdfast.engine.nodes.host_query import query_host
 from holdfast.engine.nodes.node_steps import new_step, parse_step_report, poll_short_steps
 from holdfast.engine.objects.changed_objects import State
@@ -20,7 +21,7 @@ from holdfast.errors import HoldfastError
 from holdfast.models.applications import ServingFaults
 from holdfast.models.cluster import ClusterSpec
 from holdfast.models.command import Command
-from holdfast.models.restore import ChangePending, NodeCommand, RestorePlan, StepRecord
+from holdfast.models.restore import ChangePending, RestorePlan, StepRecord
 from holdfast.models.run import Pending
 from holdfast.planning.object_restore.manifest import dig
 from holdfast.planning.outages.workloads import cluster_state
@@ -43,7 +44,8 @@ def poll_serving_check(
     services: Services, transport: Transport, plan: RestorePlan, journal: Journal, pending: ChangePending | None
 ) -> ChangePending | None:
     """Poll once. Return None when the result is in the journal, or if the plan has no such check."""
-    if not _may_have_workloads(plan) or (access := _api_access(plan)) is None:
+    planner = planner_of(plan.driver)
+    if not _may_have_workloads(plan) or (access := planner.api_access(plan)) is None:
         return None
     now = services.clock()
     attempt = sum(mark.node == ALL_NODES for mark in journal) + 1  # nodes keep the result of an earlier attempt
@@ -57,7 +59,7 @@ def poll_serving_check(
         if polled.failed:
             raise polled.failed[access.node]
         faults = parse_step_report(access.node, polled.done[access.node], ServingFaults)
-        warnings = list(serving_advice(faults, _never_ready(services, plan, faults)))
+        warnings = list(serving_advice(faults, planner.kubelet_restart(), _never_ready(services, plan, faults)))
     except HoldfastError as error:
         warnings = [_not_checked(error.message)]
     record = StepRecord(
@@ -73,10 +75,12 @@ def poll_serving_check(
     return None
 
 
-def serving_warnings(records: Sequence[StepRecord]) -> tuple[str, ...]:
+def serving_warnings(plan: RestorePlan, records: Sequence[StepRecord]) -> tuple[str, ...]:
     """Return the first warnings of an outcome. `records` are oldest first."""
     if reports := [record.report for record in records if record.step == SERVING_CHECK]:
         return tuple(reports[-1].get("warnings", ()))
+    if plan.applications and any(map(plan.counts.get, _WORKLOADS)):
+        return (_not_checked("the vendor's procedure has no such step"),)
     return ()
 
 
@@ -97,7 +101,8 @@ def with_applications_checked(
             result = query_host(
                 transport, survey.node, command, look_id=query_id, name="facts", clock=services.clock, wait=wait
             )
-        diagnosis = with_serving_advice(diagnosis, parse_step_report(survey.node, result, ServingFaults))
+        faults = parse_step_report(survey.node, result, ServingFaults)
+        diagnosis = with_serving_advice(diagnosis, faults, planner_of(spec.driver).kubelet_restart())
     except HoldfastError as error:
         diagnosis = diagnosis.model_copy(update={"notes": (*diagnosis.notes, _not_checked(error.message))})
     return replace(observed, diagnosis=diagnosis)
@@ -119,11 +124,6 @@ def _command(access: dict[str, str], since: int, limit_s: int) -> Command:
 def _may_have_workloads(plan: RestorePlan) -> bool:
     """A backup that is unverified, or has another --etcd-prefix, has no counts by resource."""
     return plan.applications is not None and (len(plan.counts) < 2 or any(map(plan.counts.get, _WORKLOADS)))
-
-
-def _api_access(plan: RestorePlan) -> NodeCommand | None:
-    commands = (each for step in plan.steps_of("Finished") for each in step.commands)
-    return next((each for each in commands if each.values.get("api_url")), None)
 
 
 def _not_checked(reason: str) -> str:

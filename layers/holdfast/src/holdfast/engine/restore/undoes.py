@@ -14,6 +14,7 @@ from functools import cache, partial
 
 from pydantic import ValidationError
 
+from holdfast.distributions import planner_of
 from holdfast.engine.catalogue.signing import load_signed
 from holdfast.engine.catalogue.standing import find_latest
 from holdfast.engine.continuous.log import open_log
@@ -25,7 +26,7 @@ from holdfast.engine.objects.stored_backup import open_backup
 from holdfast.engine.restore.emergency import later_backups
 from holdfast.engine.restore.history import backup_revision, read_history
 from holdfast.engine.restore.journal import Journal
-from holdfast.engine.restore.mixture import TIME_LIMIT, MixResult, mix
+from holdfast.engine.restore.mixture import TIME_LIMIT, MixResult, mix, with_raised_snapshot
 from holdfast.engine.restore.observe import newest_backup_for_node
 from holdfast.engine.restore.run_state import PLAN
 from holdfast.engine.services import Services
@@ -41,7 +42,13 @@ from holdfast.planning.lifecycle.data_loss import CLUSTER_LOST_DATA
 from holdfast.planning.lifecycle.standing import Standing
 from holdfast.planning.naming import parse_backup_id, run_key
 from holdfast.planning.restores.node_objects import KnownNodes, Nodes, may_lack_node, with_nodes
-from holdfast.planning.running.plans import NO_NEWER_STATE, why_exact, with_applications
+from holdfast.planning.running.plans import (
+    NO_NEWER_STATE,
+    can_raise_snapshot,
+    why_exact,
+    with_applications,
+    without_revision_warning,
+)
 from holdfast.planning.text.figures import age, minute
 from holdfast.planning.undoes.changes import Changes, ObjectChange, Present
 from holdfast.planning.undoes.earlier_restores import restores_between, with_unrecorded_restores
@@ -131,7 +138,8 @@ def add_undoes(
         return with_nodes(plan, nodes)[0]
     if plan.job != "restore":
         return plan
-    kept = MixResult(Applications(exact_requested=request.exact, exact_because=why_exact(plan)))
+    planner = planner_of(spec.driver)
+    kept = MixResult(Applications(exact_requested=request.exact, exact_because=why_exact(planner, plan)))
     if plan.source and plan.source.is_own_data:
         kept = MixResult(Applications(exact_requested=request.exact, basis="the nodes' own data"))
         nodes = _nodes_in(services, spec, plan.backup_id if plan.hosts and reads_snapshots else None)
@@ -144,7 +152,7 @@ def add_undoes(
         restored = Moment.of_point(plan.point) if plan.unmerged and plan.point else Moment.of_backup(plan.backup_id)
         emergency = _emergency_backup(plan)
         found = assess(services, spec, restored, None if is_preview else emergency, plan.made_at, plan.allowed)
-        may_keep = not (request.exact or why_exact(plan))
+        may_keep = not (request.exact or kept.applications.exact_because)
         if may_keep and found.present:
             kept = mix(services, plan, restored, found.present, until, stores=not is_preview)
         elif may_keep and not (is_preview and emergency):
@@ -152,6 +160,11 @@ def add_undoes(
         if is_preview and emergency:
             found = replace(found, basis=f"{found.basis} A run compares with its emergency backup.")
     plan = with_applications(plan, kept.applications)
+    if can_raise_snapshot(planner, plan) and not plan.mixture:
+        if is_preview:
+            plan = without_revision_warning(plan)
+        elif plan.backup_id:
+            plan = with_raised_snapshot(services, plan, Moment.of_backup(plan.backup_id), until)
     return with_undoes(plan, without_kept(found, kept.added), prevent=request.prevent_dangers)
 
 

@@ -13,7 +13,7 @@ from holdfast.errors import RefusedError
 from holdfast.models.cluster import ClusterSpec
 from holdfast.models.differences import ClusterComparison, Difference
 from holdfast.models.plan import Finding, refuse
-from holdfast.models.restore import ChangeRequest, RestoreMode, RestorePlan
+from holdfast.models.restore import ChangeRequest, NodeCommand, RestoreMode, RestorePlan
 from holdfast.planning.restores.differences import compare_releases, host_differences
 from holdfast.planning.restores.observed_cluster import ChosenBackup, ObservedCluster
 
@@ -66,6 +66,23 @@ class Planner(ABC):
     moves_hosts: bool = False
     # Its own refusals that depend on the disaster, so that a backup does not report them (rehearsal.py).
     disaster_codes: tuple[str, ...] = ()
+    # Whether its steps cannot raise the revision, so that even an exact restore needs a mixture (planning/running).
+    needs_raised_snapshot: bool = False
+
+    def why_unmodified(self, plan: RestorePlan) -> str:
+        """Return why the plan must restore the backup's own file, or "" if it can restore a mixture."""
+        if any(step.script == "rebuild" for step in plan.steps):
+            return ""
+        return f"the procedure of {'Rancher' if plan.rancher else plan.driver} restores the snapshot as it is"
+
+    def api_access(self, plan: RestorePlan) -> NodeCommand | None:
+        """Return a node that reaches the restored API server, with the variables of node/restore/serving.sh."""
+        commands = (each for step in plan.steps_of("Finished") for each in step.commands)
+        return next((each for each in commands if each.values.get("api_url")), None)
+
+    def kubelet_restart(self) -> str:
+        """Return the command that makes a worker register its Node."""
+        return "systemctl restart kubelet"
 
     @abstractmethod
     def findings(

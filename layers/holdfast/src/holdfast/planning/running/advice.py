@@ -12,10 +12,10 @@ from holdfast.planning.text.figures import plural
 _MAX_NAMES = 10
 
 
-def serving_advice(faults: ServingFaults, never_ready: Collection[str] = ()) -> Iterator[str]:
+def serving_advice(faults: ServingFaults, restart: str, never_ready: Collection[str] = ()) -> Iterator[str]:
     """Yield sentences in the order in which to act on them. A command ends its sentence, so that it can be pasted.
 
-    `never_ready` are the workloads that had no ready pod in the backup either.
+    `restart` restarts kubelet. `never_ready` are the workloads that had no ready pod in the backup either.
     """
     idle, unconfirmed = (_without(each, never_ready) for each in (faults.idle, faults.unconfirmed))
     if idle.first:
@@ -24,7 +24,7 @@ def serving_advice(faults: ServingFaults, never_ready: Collection[str] = ()) -> 
             f"not serving: {_listed(idle)}. No pod of theirs is ready, though some may be starting. "
             f"To see them: kubectl get pods -o wide -n {namespace}"
         )
-    yield from _unregistered(faults, is_suspected=bool(idle.count and faults.silent.count))
+    yield from _unregistered(faults, restart, is_suspected=bool(idle.count and faults.silent.count))
     if faults.silent.count:
         command = shlex.join(("kubectl", "delete", "node", *faults.silent.first[:_MAX_NAMES]))
         yield (
@@ -46,7 +46,7 @@ def serving_advice(faults: ServingFaults, never_ready: Collection[str] = ()) -> 
         )
 
 
-def _unregistered(faults: ServingFaults, *, is_suspected: bool) -> Iterator[str]:
+def _unregistered(faults: ServingFaults, restart: str, *, is_suspected: bool) -> Iterator[str]:
     """Such a kubelet shows itself only in Events, and may post none for a minute."""
     if faults.unregistered.count:
         subject = f"kubelets without a Node: {_listed(faults.unregistered)}. On each such machine that should stay"
@@ -54,7 +54,7 @@ def _unregistered(faults: ServingFaults, *, is_suspected: bool) -> Iterator[str]
         subject = "a worker that joined after the backup has no Node. On each one that `kubectl get nodes` lacks"
     else:
         return
-    yield f"{subject}, run as root: systemctl restart kubelet"
+    yield f"{subject}, run as root: {restart}"
     labels = [f"{name}={value}" for name, value in chosen_labels(faults.labels).items()]
     if labels and "node-role.kubernetes.io/control-plane" not in faults.labels:
         target = faults.unregistered.first[0] if faults.unregistered.count == 1 else "NAME"
@@ -64,10 +64,10 @@ def _unregistered(faults: ServingFaults, *, is_suspected: bool) -> Iterator[str]
         )
 
 
-def with_serving_advice(diagnosis: Diagnosis, faults: ServingFaults) -> Diagnosis:
+def with_serving_advice(diagnosis: Diagnosis, faults: ServingFaults, restart: str) -> Diagnosis:
     """Add the advice if a Node or kubelet is at fault. A workload may be down for reasons of its own."""
     has_lost_nodes = bool(faults.silent.count or faults.unregistered.count)
-    advice = tuple(serving_advice(faults if has_lost_nodes else ServingFaults(requests=faults.requests)))
+    advice = tuple(serving_advice(faults if has_lost_nodes else ServingFaults(requests=faults.requests), restart))
     if diagnosis.cause != "webhook_down" or not has_lost_nodes:
         return diagnosis.model_copy(update={"notes": (*advice, *diagnosis.notes)})
     first = "Repair the Nodes first, as shown above: the webhook's pods may be waiting for them."

@@ -41,6 +41,8 @@ KINDS: dict[str, Role] = {
     "nodeslicepools.whereabouts.cni.cncf.io": Role.ALLOCATION,
     "overlappingrangeipreservations.whereabouts.cni.cncf.io": Role.ALLOCATION,
 }
+# A Secret in kube-system named NODE.node-password.PRODUCT has the hash of the password that an agent logs in with.
+NODE_PASSWORD = ".node-password."  # noqa: S105 - part of a name
 # The ranges from which those allocators take addresses. People define them, so they are restored.
 POOLS = (*(f"ippools.{group}" for group in _CALICO), "ciliumpodippools.cilium.io")
 

@@ -4,15 +4,16 @@ from collections.abc import Callable
 from dataclasses import dataclass
 
 from holdfast.objects.editing import Edits
-from holdfast.objects.etcd_key import ParsedKey
+from holdfast.objects.etcd_key import SYSTEM_NAMESPACE, ParsedKey
 from holdfast.planning.object_restore.manifest import Object, dig
 from holdfast.planning.object_restore.workloads import entries
 from holdfast.planning.restores.node_objects import chosen_labels, is_transient_taint
-from holdfast.planning.running.kinds import Role, kinds_with
+from holdfast.planning.running.kinds import NODE_PASSWORD, Role, kinds_with
 from holdfast.planning.running.records import METADATA, Mix, Records, condition_of, effective_edits, labels_of, uid_of
 from holdfast.planning.undoes.changes import is_terminating
 
 _WANTED = {**METADATA, "NodeStatus": {"conditions", "nodeInfo", "addresses", "volumesInUse", "volumesAttached"}}
+_SERVER_ROLES = frozenset(f"node-role.kubernetes.io/{role}" for role in ("control-plane", "etcd"))
 # What the node controller gives a silent Node. It removes the taint when kubelet has replaced the condition.
 _UNREACHABLE = {"key": "node.kubernetes.io/unreachable", "effect": "NoSchedule"}
 _UNKNOWN = {"type": "Ready", "status": "Unknown", "reason": "NodeStatusUnknown"}
@@ -56,6 +57,7 @@ def select_nodes(mix: Mix, is_lost: Callable[[str, Object], bool]) -> NodeNames:
     for resource in kinds_with(Role.OF_NODE):
         _select_companions(mix, resource, names)
     _select_attachments(mix)
+    _keep_passwords(mix, now)
     return names
 
 
@@ -128,6 +130,14 @@ def _select_companions(mix: Mix, resource: str, names: NodeNames) -> None:
         for key in left:
             if _pod_ranges(mix.backup.read(key)) & used:
                 mix.drop(key)
+
+
+def _keep_passwords(mix: Mix, nodes: dict[str, Object]) -> None:
+    """An agent that was reinstalled has a new password. A server's may come back with the backup's files."""
+    for key in mix.newest.keys_of("secrets"):
+        node = nodes.get(key.name.rpartition(NODE_PASSWORD)[0])
+        if key.namespace == SYSTEM_NAMESPACE and node and _SERVER_ROLES.isdisjoint(labels_of(node)):
+            mix.keep(key)
 
 
 def _select_attachments(mix: Mix) -> None:

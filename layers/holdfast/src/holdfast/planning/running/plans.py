@@ -4,7 +4,9 @@ from datetime import datetime
 
 from holdfast.models.applications import Applications, Mixture
 from holdfast.models.restore import NodeCommand, RestorePlan, RestoreStep
+from holdfast.planning.continuous.merges import MAX_BASE_BYTES
 from holdfast.planning.restores.gate import restored_revision
+from holdfast.planning.restores.planner import Planner
 from holdfast.planning.restores.restore_plan import revision_bump
 from holdfast.planning.text.figures import plural
 from holdfast.planning.text.name_lists import join_all
@@ -13,10 +15,10 @@ NO_NEWER_STATE = "no newer state is known"
 _NEWER_PODS_STOP = "pods that are newer than the backup will stop"
 
 
-def why_exact(plan: RestorePlan) -> str:
-    """Return why the plan's steps cannot restore a mixture, or ""."""
-    if not any(step.script == "rebuild" for step in plan.steps):
-        return f"the procedure of {'Rancher' if plan.rancher else plan.driver} restores the snapshot as it is"
+def why_exact(planner: Planner, plan: RestorePlan) -> str:
+    """Return why the plan cannot keep newer records, whatever they are, or ""."""
+    if reason := planner.why_unmodified(plan):
+        return reason
     releases = plan.comparison
     if releases and releases.in_backup and (other := set(releases.before) - set(releases.in_backup)):
         return f"the cluster has Kubernetes {max(other)}, and the backup {releases.in_backup[-1]}"
@@ -35,7 +37,7 @@ def with_applications(plan: RestorePlan, applications: Applications) -> RestoreP
     plan, mixture = plan.model_copy(update={"applications": applications}), applications.mixture
     if mixture is None:
         return plan
-    return plan.model_copy(
+    return without_revision_warning(plan).model_copy(
         update={
             "snapshot_key": mixture.snapshot.key,
             "raised": mixture.hash_kv,
@@ -43,6 +45,19 @@ def with_applications(plan: RestorePlan, applications: Applications) -> RestoreP
             "steps": tuple(_step_for(each, mixture) for each in plan.steps),
             "preparation": plan.preparation and _step_for(plan.preparation, mixture),
         }
+    )
+
+
+def can_raise_snapshot(planner: Planner, plan: RestorePlan) -> bool:
+    """Return whether a run writes a mixture for the sake of the revision, even if it keeps no record."""
+    if not planner.needs_raised_snapshot or planner.why_unmodified(plan):
+        return False
+    return int(plan.step("fetch").commands[0].values["raw_size"]) <= MAX_BASE_BYTES
+
+
+def without_revision_warning(plan: RestorePlan) -> RestorePlan:
+    return plan.model_copy(
+        update={"findings": tuple(each for each in plan.findings if each.code != "revisions_repeat")}
     )
 
 

@@ -9,7 +9,7 @@ from holdfast.errors import DamagedError
 from holdfast.objects.decoder import Wanted
 from holdfast.objects.editing import Edits, edit_value
 from holdfast.objects.etcd_key import ParsedKey
-from holdfast.objects.stored import StoredObject
+from holdfast.objects.stored import StoredObject, encryption_of
 from holdfast.objects.well_formed import check_value
 from holdfast.planning.object_restore.manifest import Object, dig
 from holdfast.planning.object_restore.workloads import entries
@@ -77,7 +77,8 @@ class Version(NamedTuple):
         """Raises DoubtError if an API server could not decode it: one such record fails every list of its kind."""
         try:
             value = edit_value(self.source.value(key), self.edits)
-            check_value(key.resource, value)
+            if key.resource != "secrets" or not encryption_of(value):
+                check_value(key.resource, value)
         except DamagedError as error:
             raise _undecodable(key) from error
         return value

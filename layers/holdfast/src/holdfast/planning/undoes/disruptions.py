@@ -26,7 +26,7 @@ def secret_reverts(change: ObjectChange, changes: Changes) -> Iterator[Effect]:
         verb = "expired" if expiry and expiry <= changes.now else "expires"
         subject = f"{change.name} (its certificate {verb} {expiry:%Y-%m-%d})" if expiry else change.name
         to_do = f"To get the new value back: {change.restore_command(changes.present, '--overwrite')}"
-        yield Effect("secret_reverts", subject, to_do)
+        yield Effect("secret_reverts", subject, to_do, missing=change.key)
 
 
 def image_reverts(change: ObjectChange, _: Changes) -> Iterator[Effect]:
