@@ -5,66 +5,66 @@ from dataclasses import replace
 from datetime import datetime
 from functools import partial
 
-from holdfast.distributions import distribution_of, planner_of
-from holdfast.engine.catalogue.last_plan import shared_nodes
+from holdfast.distributions import planner_of
 from holdfast.engine.catalogue.listed_once import with_catalog_listed_once
-from holdfast.engine.catalogue.standing import read_standings
 from holdfast.engine.leases import lease_cluster, take_lease
 from holdfast.engine.nodes.machines import machines_to_change
 from holdfast.engine.object_restore.plan import plan_objects, poll_object_plan
-from holdfast.engine.restore import emergency
-from holdfast.engine.restore.acceptance import require_etcd_backup, require_spec_allows
+from holdfast.engine.restore.acceptance import require_spec_allows
+from holdfast.engine.restore.before_approval import (
+    back_up_first,
+    poll_emergency_backup,
+    poll_stopped_data,
+    ready_for_approval,
+    with_machines,
+)
 from holdfast.engine.restore.console import resolved_request
 from holdfast.engine.restore.divergence import preview_divergence
-from holdfast.engine.restore.emergency import EmergencyPlans
 from holdfast.engine.restore.history import backup_revision, with_history
 from holdfast.engine.restore.lost_record import rebuilt_record
 from holdfast.engine.restore.node_copies import (
     begin_copies,
-    waiting_plans,
 )
-from holdfast.engine.restore.node_data import is_reading, poll_reading, with_saved_copies
 from holdfast.engine.restore.observe import (
-    load_backup_for_plan,
-    newest_backup_for_node,
-    observe_for_restore,
     observed_in,
 )
-from holdfast.engine.restore.outage import with_outage
-from holdfast.engine.restore.plan_signature import sign_plan
+from holdfast.engine.restore.plan_inputs import (
+    backup_for,
+    changes_etcd,
+    observe_for_plan,
+    plan_emergency_backup,
+    with_remainder,
+    with_scope,
+    with_stored_facts,
+)
 from holdfast.engine.restore.point import MERGING, poll_merge, preview_point, with_log_facts
-from holdfast.engine.restore.preparation import poll_preparation, start_preparation
+from holdfast.engine.restore.preparation import poll_preparation
 from holdfast.engine.restore.rancher_planner import poll_rancher_plan
 from holdfast.engine.restore.run_state import (
     LEASE_DURATION,
-    PLAN,
-    RUNBOOK,
-    put_with_hash,
     record_of,
     require_ownership,
     resume_or_abort,
 )
-from holdfast.engine.restore.source_search import newest_with_files, observe_for_source, poll_source, preview_source
+from holdfast.engine.restore.source_search import observe_for_source, poll_source, preview_source
 from holdfast.engine.restore.started_stage import BACKING_UP_FIRST, PLANNING, Stage, stage_of
 from holdfast.engine.restore.stored_bundles import check_stored_bundles
-from holdfast.engine.restore.stored_copies import list_stored_copies
 from holdfast.engine.restore.undoes import add_undoes
 from holdfast.engine.restore.wal_point import NO_POINT, WalPointJob, dry_run_error, needs_wal, prefers_wal
 from holdfast.engine.run_spec import keep_spec, spec_of_run
 from holdfast.engine.services import Services
-from holdfast.errors import HoldfastError, PermanentError, RefusedError
-from holdfast.models.change_tasks import AbortRun, ApproveCsrs, ReplaceMember, RestoreBackup, RestoreObjects, ResumeRun
+from holdfast.errors import PermanentError, RefusedError
+from holdfast.models.change_tasks import AbortRun, RestoreBackup, RestoreObjects, ResumeRun
 from holdfast.models.cluster import ClusterSpec
 from holdfast.models.continuous import MergedPoint
 from holdfast.models.data_copy import Remainder
 from holdfast.models.differences import ClusterComparison
 from holdfast.models.etcd import EndpointFailure
-from holdfast.models.plan import BackupPlan, Finding, warn
+from holdfast.models.plan import BackupPlan, Finding
 from holdfast.models.restore import ChangeRequest, ChangeRun, ChangeState, RestorePlan, StartedPoll
-from holdfast.models.restore_source import NodeCopy, RestoreSource, SourceSearch
+from holdfast.models.restore_source import RestoreSource
 from holdfast.models.run import BackupState, Progress
 from holdfast.planning.backups.backup_plan import raise_if_refused
-from holdfast.planning.naming import run_key
 from holdfast.planning.outages.plan_findings import check_repairs, with_outage_cause
 from holdfast.planning.restores.advised_restore import advised_restore
 from holdfast.planning.restores.backup_doubts import corruption_warnings
@@ -74,20 +74,16 @@ from holdfast.planning.restores.kept_answers import answers_to_keep, can_plan_wi
 from holdfast.planning.restores.lost_data import with_lost_data
 from holdfast.planning.restores.observed_cluster import ChosenBackup, ObservedCluster, node_names
 from holdfast.planning.restores.preparation import with_preparation
-from holdfast.planning.restores.remainder import data_to_save, remainder_of, settle_imports
+from holdfast.planning.restores.remainder import data_to_save
 from holdfast.planning.restores.restore_advice import PLAN_OUTDATED
-from holdfast.planning.restores.restore_findings import emergency_backup_failed, emergency_findings, override_and_sort
+from holdfast.planning.restores.restore_findings import emergency_findings, override_and_sort
 from holdfast.planning.restores.restore_loss import written_since
 from holdfast.planning.restores.restore_nodes import FILE_RESTORING_MODES
 from holdfast.planning.restores.restore_quota import check_quota
 from holdfast.planning.restores.restore_scope import (
-    choose_mode,
     gone_nodes,
     left_out_findings,
-    nodes_to_leave_out,
     returned_nodes,
-    with_files_of,
-    without_nodes,
 )
 from holdfast.planning.restores.rivals import divergence_findings
 from holdfast.planning.restores.source_choice import (
@@ -96,11 +92,9 @@ from holdfast.planning.restores.source_choice import (
     needs_source,
     newer_data_findings,
     request_for,
-    with_overrides,
     with_saved_data,
 )
 from holdfast.planning.restores.wal_points import continued, not_continued
-from holdfast.planning.runbooks.runbook import runbook
 
 
 def start(
@@ -185,8 +179,8 @@ class _Started:
         services, answers = self._services, self.answers
         self.answers = None  # no later stage needs them
         if answers and self.source and can_plan_with(answers, self.source, services.clock()):
-            return _with_stored_facts(services, spec, observed_in(answers, backup))
-        return _observe(services, spec, self._request, self._run.run_id, poll, backup)
+            return with_stored_facts(services, spec, observed_in(answers, backup))
+        return observe_for_plan(services, spec, self._request, self._run.run_id, poll, backup)
 
     def _await_merge(self, poll: StartedPoll | None) -> ChangeState | None:
         """Return the state while a point is being merged. Later stages call this to learn the resulting backup."""
@@ -243,8 +237,8 @@ class _Started:
             if isinstance(by_rancher, StartedPoll):
                 return ChangeState(run=run, look=by_rancher)
             raise_if_refused(by_rancher.plan.findings)
-            return _back_up_first(services, spec, request, run, by_rancher.plan, by_rancher.emergency)
-        backup = _choose_backup(services, spec, request)
+            return back_up_first(services, spec, request, run, by_rancher.plan, by_rancher.emergency)
+        backup = backup_for(services, spec, request)
         if backup and self._merged:
             # The notes and next changes belong to this target, not to the first one with this revision.
             backup = replace(backup, point=self._merged.point)
@@ -255,7 +249,7 @@ class _Started:
             if isinstance(planned, StartedPoll):
                 return ChangeState(run=run, look=planned)
             raise_if_refused(planned.findings)
-            return _ready_for_approval(services, run, _with_point(planned, backup, request))
+            return ready_for_approval(services, run, _with_point(planned, backup, request))
         observed = self._observe(spec, poll, backup)
         if isinstance(observed, StartedPoll):
             return ChangeState(run=run, look=observed)
@@ -263,11 +257,11 @@ class _Started:
 
     def _copy_files(self, poll: StartedPoll) -> ChangeState:
         spec = _open_run(self._services, self._request, self._run, poll, BACKING_UP_FIRST)
-        return _poll_stopped_data(self._services, spec, self._request, self._run, poll.copies, poll.saving)
+        return poll_stopped_data(self._services, spec, self._request, self._run, poll.copies, poll.saving)
 
     def _back_up(self, poll: StartedPoll, backup: BackupState) -> ChangeState:
         spec = _open_run(self._services, self._request, self._run, poll, BACKING_UP_FIRST)
-        return _poll_emergency_backup(self._services, spec, self._request, self._run, poll, backup)
+        return poll_emergency_backup(self._services, spec, self._request, self._run, poll, backup)
 
 
 def _open_run(
@@ -315,97 +309,20 @@ def _plan_on_nodes(
             f"{', '.join(returned)} came back while the source was being chosen, and may have newer data",
             hint=f"Start the restore again: {advised_restore(spec.id)}",
         )
-    lost, source = _with_remainder(services, spec, request, observed, backup, source)
-    scope, request, backup = _with_scope(services, spec, request, observed, backup, source)
-    emergency_backup = _emergency_plan(services, spec, request, observed, run)
+    lost, source = with_remainder(services, spec, request, observed, backup, source)
+    scope, request, backup = with_scope(services, spec, request, observed, backup, source)
+    emergency_backup = plan_emergency_backup(services, spec, request, observed, run)
     findings = findings_of(scope, observed, backup, request, emergency_backup, now, lost)
     raise_if_refused(findings)
     plan = plan_of(scope, observed, backup, request, run, emergency_backup, findings, now)
     plan = plan.model_copy(update={"source": backup.source if backup else source, "lost": lost})
     if source and source.saved and all(is_saved_in(source, each.status.revision) for each in observed.etcds):
-        return _back_up_first(services, spec, request, run, with_saved_data(plan, source.saved), None, now)
+        return back_up_first(services, spec, request, run, with_saved_data(plan, source.saved), None, now)
     if rewinds_data(plan) and (stopped := data_to_save(planner_of(spec.driver), observed, plan)):
         next_backup = emergency_backup if isinstance(emergency_backup, BackupPlan) else None
         copies = begin_copies(services, spec, run, observed, stopped, plan, next_backup)
-        return _poll_stopped_data(services, spec, request, run, copies, None)
-    return _back_up_first(services, spec, request, run, plan, emergency_backup, now)
-
-
-def _with_remainder(
-    services: Services,
-    spec: ClusterSpec,
-    request: ChangeRequest,
-    observed: ObservedCluster,
-    backup: ChosenBackup | None,
-    source: RestoreSource | None,
-) -> tuple[Remainder | None, RestoreSource | None]:
-    """Return what a restore loses, and its source for the plan. Raises the same error as `settle_imports`."""
-    if source is None and not isinstance(request.task, RestoreBackup):
-        return None, None
-    ranked = read_standings(services.reader, spec.id, services.clock(), drills=False)
-    lost = remainder_of(list_stored_copies(services, spec, ranked, observed.lost_data), observed, backup, source)
-    return lost, settle_imports(source, lost, request).model_copy(update={"copies": ()}) if source else None
-
-
-def _with_scope(
-    services: Services,
-    spec: ClusterSpec,
-    request: ChangeRequest,
-    observed: ObservedCluster,
-    backup: ChosenBackup | None,
-    source: RestoreSource | None,
-) -> tuple[ClusterSpec, ChangeRequest, ChosenBackup | None]:
-    """Return what to plan with. If Holdfast chose the source, it also chooses the mode and the nodes."""
-    if backup is None or not isinstance(request.task, RestoreBackup):
-        return spec, request, backup
-    files = (backup.manifest.emergency and newest_with_files(services, spec)) or backup
-    needs_bundle = distribution_of(spec.driver).snapshot_includes_bundle and bool(source and source.is_own_data)
-    if source:
-        source = with_overrides(source, request)
-        mode = choose_mode(planner_of(spec.driver), observed, backup, files, request)
-        source = source.model_copy(update={"keeps_files": source.is_own_data and mode != request.mode})
-        request = request.model_copy(update={"mode": mode})
-        files_from = files.manifest.backup_id if request.mode in FILE_RESTORING_MODES else None
-        source = source.model_copy(update={"files_from": files_from, "left_out": nodes_to_leave_out(observed, files)})
-        spec = without_nodes(spec, source.left_out)
-        backup = replace(backup, source=source, notes=() if source.is_own_data else backup.notes)
-    return spec, request, with_files_of(backup, files, request.mode, needs_bundle=needs_bundle)
-
-
-def _poll_stopped_data(
-    services: Services,
-    spec: ClusterSpec,
-    request: ChangeRequest,
-    run: ChangeRun,
-    copies: tuple[NodeCopy, ...],
-    saving: SourceSearch | None,
-) -> ChangeState:
-    """Save the stopped members' data, and then go on to the emergency backup of a running member, if there is one."""
-    if saving is None:
-        files, logs = (each for each in copies if not each.is_log), (each for each in copies if each.is_log)
-        saving = SourceSearch(copies=tuple(files), logs=tuple(logs))
-    if is_reading(saving):  # the state is saved before any copy is sealed, so that no retry uploads it again
-        saving, wait_s = poll_reading(services, spec, run, saving)
-        return ChangeState(run=run, look=StartedPoll(wait_s=wait_s, since=run.started_at, copies=copies, saving=saving))
-    plan, next_backup = waiting_plans(services, run, copies[0])
-    return _back_up_first(services, spec, request, run, with_saved_copies(services, run, plan, saving), next_backup)
-
-
-def _back_up_first(
-    services: Services,
-    spec: ClusterSpec,
-    request: ChangeRequest,
-    run: ChangeRun,
-    plan: RestorePlan,
-    emergency_backup: BackupPlan | EndpointFailure | None,
-    began_at: datetime | None = None,
-) -> ChangeState:
-    """`began_at` is when this call began to wait for the nodes, which leaves less time for the rest."""
-    if not isinstance(emergency_backup, BackupPlan):
-        return _ready_for_approval(services, run, add_undoes(services, spec, request, plan, began_at=began_at))
-    backup_state = emergency.begin(services, run, EmergencyPlans(backup=emergency_backup, plan=plan))
-    first_poll = StartedPoll(wait_s=1, since=plan.made_at)
-    return _poll_emergency_backup(services, spec, request, run, first_poll, backup_state, began_at)
+        return poll_stopped_data(services, spec, request, run, copies, None)
+    return back_up_first(services, spec, request, run, plan, emergency_backup, now)
 
 
 def findings_of(
@@ -430,7 +347,7 @@ def findings_of(
         else ()
     )
     emergency_notes = (
-        emergency_findings(observed, emergency_id, failure, request.allow) if _changes_etcd(request) else ()
+        emergency_findings(observed, emergency_id, failure, request.allow) if changes_etcd(request) else ()
     )
     if backup and isinstance(request.task, RestoreBackup):
         data_loss += (*left_out_findings(backup.source), *newer_data_findings(spec.id, observed, backup))
@@ -480,7 +397,7 @@ def plan_of(
             f"{spec.id} is restored from its vendor's own archive, which cannot hold a point in time",
             hint=f"Restore a backup, and then the point's objects: holdfast object restore {spec.id} --at TIME -A",
         )
-    assumes = assumptions_of(observed, plan, backup) if _changes_etcd(request) else None
+    assumes = assumptions_of(observed, plan, backup) if changes_etcd(request) else None
     comparison = _comparison(spec, observed, backup, request)
     plan = plan.model_copy(update={"requested_by": request.requested_by, "assumes": assumes, "comparison": comparison})
     return _with_point(with_preparation(plan), backup, request) if isinstance(request.task, RestoreBackup) else plan
@@ -522,25 +439,7 @@ def preview(
     plan = _preview(
         services, spec, request, run_id, wait=wait, allow_parts=allow_parts, reads_snapshots=reads_snapshots
     )
-    return _with_machines(services, spec, plan)
-
-
-def _with_machines(services: Services, spec: ClusterSpec, plan: RestorePlan) -> RestorePlan:
-    """Name the machines that were found by their tags, and warn if other ids lead to the same ones."""
-    if spec.transport.machine_tags:
-        # Nothing but the approval vouches for a blank machine, so it must not download the snapshot before.
-        preparation = plan.preparation if plan.mode == "etcd" else None
-        plan = plan.model_copy(update={"instances": spec.transport.instances, "preparation": preparation})
-    return _with_other_ids(services, spec, plan)
-
-
-def _with_other_ids(services: Services, spec: ClusterSpec, plan: RestorePlan) -> RestorePlan:
-    hint = f"Check that its file names the right nodes: holdfast cluster show {spec.id}"
-    shared = (
-        warn("nodes_shared", text, hint)
-        for text in shared_nodes(services, services.clusters.readable()[0]).warnings(spec)
-    )
-    return plan.model_copy(update={"findings": (*plan.findings, *shared)})
+    return with_machines(services, spec, plan)
 
 
 def _preview(
@@ -575,7 +474,7 @@ def _preview(
         backup = with_log_facts(services, spec, preview_point(services, request, request.target, sleep))
         request, now = request.model_copy(update={"backup": backup.manifest.backup_id}), services.clock()
     else:
-        backup = _choose_backup(services, spec, request)
+        backup = backup_for(services, spec, request)
     task = request.task
     if isinstance(task, RestoreObjects):
         plan = plan_objects(
@@ -587,12 +486,12 @@ def _preview(
     else:
         gone = gone_nodes(seen) if seen else ()
         observed = _poll_to_end(
-            partial(_observe, services, spec, request, run_id, backup=backup, unreachable=gone), wait
+            partial(observe_for_plan, services, spec, request, run_id, backup=backup, unreachable=gone), wait
         )
-    lost, source = _with_remainder(services, spec, request, observed, backup, source)
-    spec, request, backup = _with_scope(services, spec, request, observed, backup, source)
+    lost, source = with_remainder(services, spec, request, observed, backup, source)
+    spec, request, backup = with_scope(services, spec, request, observed, backup, source)
     run = _new_run(request, run_id, now)
-    emergency_backup = _emergency_plan(services, spec, request, observed, run)
+    emergency_backup = plan_emergency_backup(services, spec, request, observed, run)
     findings = findings_of(spec, observed, backup, request, emergency_backup, now, lost)
     if backup and isinstance(task, RestoreBackup) and request.mode in FILE_RESTORING_MODES:
         stored = check_stored_bundles(services, backup.manifest, node_names(spec, observed))
@@ -612,55 +511,6 @@ def _poll_to_end[T](
     return result
 
 
-def _choose_backup(services: Services, spec: ClusterSpec, request: ChangeRequest) -> ChosenBackup | None:
-    """Return the backup to restore. For a replacement, return the newest backup that has the node's files."""
-    match request.task:
-        case RestoreBackup(backup=backup):
-            chosen = require_etcd_backup(load_backup_for_plan(services, request.cluster, backup))
-            return with_log_facts(services, spec, chosen)
-        case RestoreObjects(backup=backup, objects=objects) if not objects.undo:
-            source = objects.from_cluster or request.cluster
-            return with_log_facts(services, spec, load_backup_for_plan(services, source, backup))
-        case ReplaceMember(node=node):
-            own = newest_backup_for_node(services, request.cluster, node)
-            return own or (newest_with_files(services, spec) if planner_of(spec.driver).moves_hosts else None)
-        case _:
-            return None
-
-
-def _observe(
-    services: Services,
-    spec: ClusterSpec,
-    request: ChangeRequest,
-    run_id: str,
-    poll: StartedPoll | None,
-    backup: ChosenBackup | None,
-    unreachable: tuple[EndpointFailure, ...] = (),
-) -> StartedPoll | ObservedCluster:
-    restores_backup = isinstance(request.task, RestoreBackup)
-    observed = observe_for_restore(
-        services, spec, run_id, poll, backup, omit_backup_layout=not restores_backup, unreachable=unreachable
-    )
-    if isinstance(observed, StartedPoll) or not _changes_etcd(request):
-        return observed
-    return _with_stored_facts(services, spec, observed)
-
-
-def _with_stored_facts(services: Services, spec: ClusterSpec, observed: ObservedCluster) -> ObservedCluster:
-    return with_history(services.reader, spec.id, with_outage(services, spec, observed))
-
-
-def _changes_etcd(request: ChangeRequest) -> bool:
-    """Return whether a job on the nodes changes etcd's data or members, and so needs an emergency backup."""
-    return not isinstance(request.task, ApproveCsrs)
-
-
-def _emergency_plan(
-    services: Services, spec: ClusterSpec, request: ChangeRequest, observed: ObservedCluster, run: ChangeRun
-) -> BackupPlan | EndpointFailure | None:
-    return emergency.emergency_plan(services, spec, observed, run) if _changes_etcd(request) else None
-
-
 def _new_run(request: ChangeRequest, execution: str, started_at: datetime) -> ChangeRun:
     return ChangeRun.model_validate(
         {
@@ -672,55 +522,3 @@ def _new_run(request: ChangeRequest, execution: str, started_at: datetime) -> Ch
             "started_at": started_at,
         }
     )
-
-
-def _store_plan(services: Services, run: ChangeRun, plan: RestorePlan) -> None:
-    body = plan.model_dump_json(indent=None if plan.objects and plan.objects.parts else 2).encode()
-    put_with_hash(services, run, PLAN, body)
-    if plan.objects:
-        return  # the manual equivalent is `holdfast object extract`
-    sign_plan(services, run.cluster_id, run.run_id, body)
-    if plan.rancher:
-        return  # the manual equivalent is `holdfast rancher restore --rancher URL`
-    text = runbook(plan, distribution_of(plan.driver).runbook, services.buckets(run.cluster_id)).encode()
-    services.writer.put(run_key(run.cluster_id, run.run_id, RUNBOOK), text, content_type="text/markdown")
-
-
-def _poll_emergency_backup(
-    services: Services,
-    spec: ClusterSpec,
-    request: ChangeRequest,
-    run: ChangeRun,
-    poll: StartedPoll,
-    backup_state: BackupState,
-    began_at: datetime | None = None,
-) -> ChangeState:
-    began_at = began_at or services.clock()
-    plans = emergency.load(services, run)
-    try:
-        state = emergency.poll(services, spec, run, plans.backup, backup_state)
-    except HoldfastError as error:
-        if not emergency.is_final(error):
-            raise
-        emergency.abandon(services, run, plans.backup)
-        plan = _without_emergency(plans.plan, error)
-        return _ready_for_approval(services, run, add_undoes(services, spec, request, plan, began_at=began_at))
-    if state.pending is not None:
-        waiting = poll.model_copy(update={"emergency": state, "wait_s": state.pending.wait_s})
-        return ChangeState(run=run, look=waiting)
-    return _ready_for_approval(services, run, add_undoes(services, spec, request, plans.plan, began_at=began_at))
-
-
-def _without_emergency(plan: RestorePlan, error: HoldfastError) -> RestorePlan:
-    """Drop the emergency backup from the plan. Raises RefusedError `no_emergency_snapshot` unless overridden."""
-    findings = override_and_sort(plan.allowed, (*plan.findings, emergency_backup_failed(EndpointFailure.of("", error))))
-    raise_if_refused(findings)
-    return plan.model_copy(update={"emergency": None, "findings": findings})
-
-
-def _ready_for_approval(services: Services, run: ChangeRun, plan: RestorePlan) -> ChangeState:
-    """Store the plan and release the lease, so that backups can run while the plan awaits approval."""
-    plan = _with_machines(services, spec_of_run(services, run), plan)
-    _store_plan(services, run, plan)
-    services.leases.release(run.cluster_id, run.run_id)
-    return ChangeState(run=run, look=start_preparation(services, run, plan))
