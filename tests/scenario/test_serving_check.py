@@ -35,7 +35,9 @@ class Restored:
         self.plane.kubectl("annotate", "-n=kube-node-lease", "lease/heard", "--overwrite", f"renewed={folder}")
         files = {"api_ca": "apiserver.crt", "api_cert": "admin.crt", "api_key": "admin.key"}
         values = {name: str(self.plane.folder / file) for name, file in files.items()}
-        values |= {"api_url": self.plane.server, "since": self.since, "limit_s": str(limit_s)}
+        kubeconfig = self.plane.folder / "admin.kubeconfig"  # as on K3s
+        kubeconfig.write_text(f"clusters:\n- cluster:\n    server: {self.plane.server}\n")
+        values |= {"api_url": "", "api_config": str(kubeconfig), "since": self.since, "limit_s": str(limit_s)}
         return ServingFaults.model_validate(RestoreNode(folder, shell).run_ok("serving", **values))
 
 

@@ -4,7 +4,7 @@
 # Variables: api_url, api_ca, api_cert, api_key, limit_s, since. Unless that is 0, it is the revision of a restore: the
 # script then waits for the applications, and accepts no older status or Lease without asking kubelet.
 # Without api_url, the kubeconfig in api_config has the URL.
-[ -n "${api_url:-}" ] || api_url=$(kubeconfig_field "$api_config" server)
+[ -n "${api_url:-}" ] || api_url=$(kubeconfig_field "$api_config" server) || give_up api_not_ready "cannot read $api_config"
 last_s=$(($(uptime_s) + limit_s))
 # The node controller's grace period, and how many kubelets are asked for their pods.
 SILENCE_S=50 MAX_ASKED=50
