@@ -71,7 +71,7 @@ def test_close_revisions_are_no_majority() -> None:
 )
 def test_at_equal_revisions_the_hashes_decide(hashes: tuple[int, ...], corrupt: set[str], is_split: bool) -> None:
     facts = compared(*((100, MemberDigest(reached=140, revision=100, hash=each)) for each in hashes))
-    assert (corrupt_members(facts), has_unequal_members(facts)) == (corrupt, is_split)
+    assert (corrupt_members(facts), has_unequal_members(facts)) == (frozenset(corrupt), is_split)
     assert not has_uncompared_members(facts)
 
 

@@ -16,7 +16,8 @@ post_etcd() { # CLIENT_URL PATH [BODY]
 
 probe_digest() { # the read makes the member catch up, so it has to come first
 	url=$(sed -n 's|^listen-client-http-urls:[^h]*\(https://[][0-9A-Za-z.:-]*\).*|\1|p' "$etcd_config" 2>/dev/null)
-	reached=$(post_etcd "${url:=${etcd_url%/}}" kv/range '{"key":"AA=="}' | number revision)
+	url=${url:-${etcd_url%/}}
+	reached=$(post_etcd "$url" kv/range '{"key":"AA=="}' | number revision)
 	PEER_S=$hash_s request="{\"revision\":$digest_at}" last_s=$(($(uptime_s) + hash_s))
 	response=$(post_etcd "$url" maintenance/hashkv "$request")
 	# The HTTP API of 3.4 and early 3.5 lacks this call, but their peer port has it.

@@ -18,10 +18,10 @@ def safe_cure(verdict: Diagnosis, nodes: Nodes, recheck: CureCommand) -> Diagnos
         advice = f"Do not touch etcd's data yet: {reason}. Let Holdfast log in on every member's host, and check again."
         changes = {"cure": "repair", "advice": advice, "manual_advice": "", "commands": (recheck,)}
         return verdict.model_copy(update=changes)
-    advice = [verdict.advice, *_places(verdict.commands)]
+    sentences = [verdict.advice, *_places(verdict.commands)]
     if verdict.cure == "replace_member" and nodes and has_uncompared_members(nodes[0].observed.etcd):
-        advice.append(f"The hashes of the members that stay could not be compared. {COMPARE_MANUALLY}")
-    return verdict.model_copy(update={"advice": " ".join(advice)})
+        sentences.append(f"The hashes of the members that stay could not be compared. {COMPARE_MANUALLY}")
+    return verdict.model_copy(update={"advice": " ".join(sentences)})
 
 
 def kept_nodes(nodes: Nodes) -> list[InspectedNode]:
