@@ -35,6 +35,7 @@ from holdfast.planning.object_restore.manifest import (
     SEALED_SECRET,
     dig,
     manifest_of,
+    with_node_ports,
 )
 from holdfast.planning.object_restore.opaque import is_wire_compatible, with_metadata
 from holdfast.planning.object_restore.rejections import CONVERSION_UNAVAILABLE, awaited_in, rejection_reason
@@ -316,7 +317,12 @@ class LiveWriter:
         created = _with_note(result_of(item, "created"), *notes, *candidate.notes)
         verbatim = candidate.verbatim if is_wire_compatible(candidate.api_version, resource.api_version) else b""
         body, manager = self._labelled(candidate, with_marks(manifest, candidate)), creating_manager(candidate.stored)
-        response = self._post(resource, body, candidate.opaque or verbatim, manager=manager)
+        as_before = None if candidate.is_copy else with_node_ports(body, candidate.stored)
+        response = self._post(resource, as_before or body, candidate.opaque or verbatim, manager=manager)
+        if as_before and response.status == HTTPStatus.UNPROCESSABLE_ENTITY:
+            response = self._post(resource, body, b"", manager=manager)
+            if response.ok:
+                created = _with_note(created, "with new node ports, because its own are not all free")
         if response.ok:
             self.lookup.remember(resource, response.body)
             return created

@@ -124,6 +124,18 @@ def _clean_service(spec: Object, user_set: set[str]) -> None:
             _remove(port, "nodePort")
 
 
+def with_node_ports(manifest: Object, stored: Object) -> Object | None:
+    """Return a Service's manifest with the node ports that it was assigned, or None if that adds nothing."""
+    if group_kind(manifest["apiVersion"], manifest["kind"]) != "Service":
+        return None
+    assigned = {_node_port(port): port.get("nodePort") for port in dig(stored, "spec", "ports") or ()}
+    result: Object = clone(manifest)
+    for port in dig(result, "spec", "ports") or ():
+        if number := assigned.get(_node_port(port)):
+            port["nodePort"] = number
+    return None if result == manifest else result
+
+
 def _user_set_fields(metadata: Object) -> Iterator[str]:
     """Yield the fields of a Service's spec that a client set, as opposed to the API server."""
     for entry in metadata.get("managedFields", ()):
