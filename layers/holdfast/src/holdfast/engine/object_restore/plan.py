@@ -13,6 +13,7 @@ from holdfast.engine.continuous.merged import open_point
 from holdfast.engine.live.cluster import LiveCluster
 from holdfast.engine.live.connection import connect
 from holdfast.engine.object_restore.concurrent import in_order
+from holdfast.engine.object_restore.lookup import LiveLookup
 from holdfast.engine.object_restore.parts import PartedSelection, repeated_dependencies, select_any, without_repeated
 from holdfast.engine.object_restore.saved import select_copies
 from holdfast.engine.object_restore.selection import MAX_OBJECTS, Selection, cluster_uid, indexed, unmatched_in
@@ -46,6 +47,7 @@ from holdfast.planning.object_restore.summary import (
     storage_classes,
     unmatched_warnings,
 )
+from holdfast.planning.object_restore.terminating import TERMINATING, volumes_at_risk
 from holdfast.planning.restores.observed_cluster import ChosenBackup
 from holdfast.planning.restores.restore_backup_checks import check_backup_state, check_signature
 from holdfast.planning.restores.restore_findings import override_and_sort
@@ -235,11 +237,13 @@ class _Planner:
         spec, request, objects, backup = self.spec, self.request, self.objects, self.backup
         items, parts = tuple(item for each in self.parts for item in each.items), [each.part for each in self.parts]
         is_parted = isinstance(self.source.selected, PartedSelection)
+        terminating = [each for each in items if each.code == TERMINATING]
+        volumes = volumes_at_risk(terminating, LiveLookup(self.cluster).neighbours)
         findings = (
             *self.source.findings,
             *self.identity,
             *request_notes(objects, (), {name for each in self.parts for name in each.storage_classes}),
-            *item_findings(spec.id, items, preview=preview),
+            *item_findings(spec.id, items, preview=preview, volumes=volumes),
             *outside_warnings(objects, items),
             *_undo_limit(items),
             *merge_findings([each.findings for each in self.parts]),

@@ -32,6 +32,7 @@ from holdfast.planning.object_restore.readiness import was_ready
 from holdfast.planning.object_restore.rejections import CONVERSION_UNAVAILABLE, awaited_in
 from holdfast.planning.object_restore.safeguards import SafeWrite, safeguard, unreserved_volume
 from holdfast.planning.object_restore.stored_version import hidden_fields_obstacle
+from holdfast.planning.object_restore.terminating import TERMINATING
 from holdfast.planning.object_restore.versions import convert
 from holdfast.planning.object_restore.workloads import runs_to_completion
 
@@ -211,8 +212,7 @@ class _Decider:
             return self._item(candidate, "unchecked", "skip", reason="stays with the original")
         live = self._cluster.current(candidate)
         if live and live["metadata"].get("deletionTimestamp") and not self._is_implied_volume(candidate):
-            reason = "is being deleted; restore it when it is gone"
-            return self._item(candidate, "present", "blocked", code="object_terminating", reason=reason)
+            return self._item(candidate, "present", "blocked", code=TERMINATING, reason="is being deleted")
         if candidate.key.resource == _VOLUMES and (volume := self._decide_volume(candidate, live)):
             return volume
         if live is None or _is_placeholder(candidate, live):

@@ -14,6 +14,7 @@ from holdfast.planning.object_restore.helm_history import OTHER_HISTORY
 from holdfast.planning.object_restore.outside import HELD_BACK
 from holdfast.planning.object_restore.provider import PROVIDER_MANAGED
 from holdfast.planning.object_restore.side_effects import labels, side_effects
+from holdfast.planning.object_restore.terminating import TERMINATING, finish_deletion_hint
 from holdfast.planning.object_restore.workloads import claim_specs
 from holdfast.planning.text.name_lists import join_first, summarize
 
@@ -155,13 +156,16 @@ def findings(
     yield from content_warnings(list(zip(candidates, items, strict=True)))
 
 
-def item_findings(cluster_id: str, items: Sequence[PlannedObject], *, preview: bool) -> Iterator[Finding]:
-    """Yield the findings that need only the plan's items."""
-    yield from _refusals(cluster_id, items, preview=preview)
+def item_findings(
+    cluster_id: str, items: Sequence[PlannedObject], *, preview: bool, volumes: Sequence[str] | None = None
+) -> Iterator[Finding]:
+    """Yield the findings that need only the plan's items. `volumes` are those at risk, or None if that is unknown."""
+    finish = finish_deletion_hint([each for each in items if each.code == TERMINATING], volumes)
+    yield from _refusals(cluster_id, items, finish, preview=preview)
     if recreated := [each for each in items if each.code == "claim_recreated"]:
         yield warn("claim_recreated", f"keeps {format_reasons(recreated)}", _RECREATED_HINT)
     if blocked := [each for each in items if each.action == "blocked"]:
-        yield warn("objects_blocked", f"cannot restore {format_reasons(blocked)}")
+        yield warn("objects_blocked", f"cannot restore {format_reasons(blocked)}", finish)
     if rejected := [each for each in items if each.dry_run == "rejected"]:
         yield warn(
             "objects_rejected", f"the dry run rejected {format_reasons(rejected)}", "Fix the cause before you approve."
@@ -201,19 +205,13 @@ def content_warnings(
     yield from side_effects(decisions, other_claims)
 
 
-def _refusals(cluster_id: str, items: Sequence[PlannedObject], *, preview: bool) -> Iterator[Finding]:
-    if terminating := next(
-        (each for each in items if (each.kind, each.code) == ("Namespace", "object_terminating")), None
-    ):
-        hint = (
-            f"If it is stuck, see why: kubectl describe namespace/{terminating.name}. "
-            f"Wait until it is gone: kubectl wait --for=delete namespace/{terminating.name}"
-        )
-        yield refuse("namespace_terminating", f"namespace {terminating.name} is still being deleted", hint)
+def _refusals(cluster_id: str, items: Sequence[PlannedObject], finish: str, *, preview: bool) -> Iterator[Finding]:
+    if terminating := next((each for each in items if (each.kind, each.code) == ("Namespace", TERMINATING)), None):
+        yield refuse("namespace_terminating", f"namespace {terminating.name} is still being deleted", finish)
     elif not any(each.writes for each in items):
         text, hint = "no object is missing from the cluster", "" if preview else "Add --dry-run to see each object."
         if blocked := [each for each in items if each.action == "blocked"]:
-            text = f"cannot restore {format_reasons(blocked)}"
+            text, hint = f"cannot restore {format_reasons(blocked)}", finish or hint
         elif recreated := [each for each in items if each.code == "claim_recreated"]:
             text, hint = f"{text}, but {format_names(recreated)} no longer has its data", _RECREATED_HINT
         elif left_out := [each for each in items if each.code == "dependency_missing"]:
@@ -233,6 +231,9 @@ def _refusals(cluster_id: str, items: Sequence[PlannedObject], *, preview: bool)
                 f"{text}; changed since the backup: {format_names(changed)}",
                 "Add --overwrite to revert changes.",
             )
+        elif unread := [each for each in items if (each.action, each.state, each.needed_by) == ("keep", "present", "")]:
+            text += f"; not compared, because encrypted or unreadable: {format_names(unread)}"
+            hint = f"If they were recreated or changed, add --overwrite --decrypt. {_EARLIER_HINT.format(cluster_id)}"
         elif items and all(each.action == "skip" for each in items):
             text = f"none of the selected objects is restored: {format_reasons(items)}"
         else:
