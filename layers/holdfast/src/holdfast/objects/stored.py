@@ -29,6 +29,7 @@ _PROTOBUF = b"k8s\0"
 PLAINTEXT_PREFIXES = (_PROTOBUF, b'{"', SELF_DESCRIBED)
 # The metadata fields that a listing shows: name, namespace, uid, creation and deletion timestamps, labels.
 _LISTING_FIELDS = frozenset((1, 3, 5, 8, 9, 11))
+_BRIEF_FIELDS = _LISTING_FIELDS | {7, 12, 13}  # generation, annotations, owner references
 
 
 @dataclass(frozen=True, slots=True)
@@ -132,6 +133,10 @@ class StoredObject:
             encryption=self.encryption,
         )
 
+    def brief_metadata(self) -> dict[str, Any]:
+        """Return the metadata of a value that is not encrypted. It may lack managedFields, which are slow to decode."""
+        return self._identity(_BRIEF_FIELDS)[2]
+
     def defined_kind(self) -> str:
         """Return the kind that this CustomResourceDefinition defines."""
         match self._document:
@@ -164,7 +169,7 @@ class StoredObject:
         obj["metadata"] = obj.get("metadata", {}) | {"resourceVersion": str(self._revision)}
         return obj, unknown
 
-    def _identity(self) -> tuple[str, str, dict[str, Any]]:
+    def _identity(self, only: frozenset[int] = _LISTING_FIELDS) -> tuple[str, str, dict[str, Any]]:
         if not self._value.startswith(_PROTOBUF):
             document = self._document
             return document["apiVersion"], document["kind"], document["metadata"]
@@ -172,7 +177,7 @@ class StoredObject:
         meta = next((value for number, value in fields(raw) if number == 1), b"")
         if isinstance(meta, int):
             raise damaged("the metadata is a number, but should be a message")
-        return api_version, kind, Decoder(messages_of("meta/v1")).decode("ObjectMeta", meta, only=_LISTING_FIELDS)
+        return api_version, kind, Decoder(messages_of("meta/v1")).decode("ObjectMeta", meta, only=only)
 
     @cached_property
     def _envelope(self) -> tuple[str, str, bytes]:
