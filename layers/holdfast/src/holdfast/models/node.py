@@ -184,6 +184,9 @@ class MemberContents(Model):
     created_at: Utc | None = Field(default=None, exclude_if=lambda value: value is None)  # of that namespace
     # The names in each folder that was listed in full (objects/landmarks.py). Only in a diagnosis.
     landmarks: tuple[tuple[str, tuple[str, ...]], ...] = Field(default=(), exclude_if=lambda value: not value)
+    # The newest of them, each with its folder and the revision that created it, and the Terminating namespaces.
+    created: tuple[tuple[str, str, int], ...] = Field(default=(), exclude_if=lambda value: not value)
+    terminating: tuple[str, ...] = Field(default=(), exclude_if=lambda value: not value)
 
 
 class NodeEtcd(Model):
