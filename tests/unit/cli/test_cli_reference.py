@@ -161,7 +161,7 @@ KEYS = {
         "damaged_backups",
     },
     "object history": {"kind", "namespace", "name", "versions", "truncated", "notes"},
-    "timeline": {"cluster_id", "ranges", "gaps", "enabled", "captured_until", "lag_s", "findings"},
+    "timeline": {"changes", "cluster_id", "ranges", "gaps", "enabled", "captured_until", "lag_s", "findings"},
     "object get": {"apiVersion", "kind", "metadata"},
     "object extract": {"directory", "objects", "warnings"},
     "object restore": {"started"},

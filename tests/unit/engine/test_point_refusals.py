@@ -72,12 +72,12 @@ def test_a_refused_time_is_shown_as_it_was_typed(tokyo: ZoneInfo) -> None:
 @pytest.mark.parametrize(
     ("options", "ending"),
     [
-        ("--before-deletion ns/shop", "add: -n shop"),
-        ("--before-deletion deploy/shop/web", "add: deploy/web -n shop"),
+        ("--before-deletion ns/shop --into other", "add: -n shop"),
+        ("--before-deletion deploy/shop/web --into other", "add: deploy/web -n shop"),
         ("--before-deletion ns/shop -n shop --storage-class a=b", "--help"),
     ],
 )
-def test_a_deletion_without_a_selection_suggests_the_deleted_object(command: str, options: str, ending: str) -> None:
+def test_a_copy_without_a_selection_suggests_the_deleted_object(command: str, options: str, ending: str) -> None:
     name, *rest = command.split()
     result = holdfast("object", name, CLUSTER, *rest, *shlex.split(options), services=services_with())
     assert (result.code, result.stderr.rstrip().endswith(ending)) == (2, True), result.stderr

@@ -54,20 +54,46 @@ def split_arguments(
 
 
 def readable_backup(
-    session: Session, cluster: str, source: "str | RecoveryTarget", allow: Sequence[str] | None = None
+    session: Session,
+    cluster: str,
+    source: "str | RecoveryTarget",
+    allow: Sequence[str] | None = None,
+    *,
+    reads_wal: bool = True,
 ) -> "tuple[str, RecoveryPoint | None]":
     """Return the backup to read. For a point that has no backup yet, return its base and the point."""
     if isinstance(source, str):
         return resolve_backup(session, cluster, source), None
-    from holdfast.engine.continuous.merged import await_point, backup_of_point
+    return backup_to_read(session, find_and_show(session, cluster, source, allow, reads_wal=reads_wal), allow)
+
+
+def find_and_show(
+    session: Session, cluster: str, target: "RecoveryTarget", allow: Sequence[str] | None, *, reads_wal: bool = True
+) -> "RecoveryPoint":
+    """Find a point in the continuous log or a member's write-ahead log, and describe it on stderr."""
+    from holdfast.engine.continuous.merged import await_point
     from holdfast.engine.continuous.points import SAME_COMMAND
+    from holdfast.engine.restore.wal_reading import find_wal_point
     from holdfast.planning.continuous.merges import merge_overrides
 
-    allowed = merge_overrides(map(str, allow or ()))
+    services, allowed = session.services, merge_overrides(map(str, allow or ()))
     with spinner("finding the point in the log"):
-        point = await_point(session.services, cluster, source, sleep=session.sleep, allow=allowed, command=SAME_COMMAND)
+        replayed = find_wal_point(services, cluster, target, session.sleep, allowed) if reads_wal else None
+        point = replayed or await_point(
+            services, cluster, target, sleep=session.sleep, allow=allowed, command=SAME_COMMAND
+        )
     _show(point)
-    backup, exists = backup_of_point(session.services.reader, point, allowed)
+    return point
+
+
+def backup_to_read(
+    session: Session, point: "RecoveryPoint", allow: Sequence[str] | None
+) -> "tuple[str, RecoveryPoint | None]":
+    """Return the point's backup, or else its base and the point."""
+    from holdfast.engine.continuous.merged import backup_of_point
+    from holdfast.planning.continuous.merges import merge_overrides
+
+    backup, exists = backup_of_point(session.services.reader, point, merge_overrides(map(str, allow or ())))
     return (backup, None) if exists else (point.base, point)
 
 

@@ -258,6 +258,24 @@ class NextChange(StoredModel):
     manager: str = ""
 
 
+class EarlierDeletions(StoredModel):
+    """Deletions of related objects shortly before an incident, which its point therefore lacks."""
+
+    at: Utc
+    revision: int  # the one before them
+    summary: str
+    selection: str  # the arguments of an object restore that select them together with the incident's objects
+
+
+class DeletedObjects(StoredModel):
+    """What the incident after a point deleted."""
+
+    keys: tuple[str, ...]  # as in planning/object_restore/key_patterns.py
+    is_widened: bool = False  # there were too many to list, so `keys` match other objects too
+    too_young: str = ""  # names those that were created after the point
+    earlier: EarlierDeletions | None = None
+
+
 class RecoveryPoint(StoredModel):
     """A target, resolved to one revision and the backup from which it is reached."""
 
@@ -270,6 +288,7 @@ class RecoveryPoint(StoredModel):
     next_changes: tuple[NextChange, ...] = ()
     notes: tuple[str, ...] = ()
     node: str = Field(default="", exclude_if=lambda value: not value)  # if it is from this node's write-ahead log
+    deleted: DeletedObjects | None = Field(default=None, exclude_if=lambda value: value is None)  # for before_deletion
 
     @property
     def log_name(self) -> str:

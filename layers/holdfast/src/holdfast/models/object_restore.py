@@ -70,6 +70,10 @@ class ObjectRequest(Model):
         "Always on for a backup that has objects only.",
     )
     undo: RunId | None = _omitted(None, description="Instead of a selection: put back what this run overwrote.")
+    deleted_with: _Text = _omitted(
+        "", description="Instead of a selection and a point: all that was deleted together with KIND/[NAMESPACE/]NAME."
+    )
+    deleted_keys: tuple[str, ...] = _omitted((), description="Set in the plan: the objects that deleted_with selects.")
 
     @property
     def is_copy(self) -> bool:
@@ -81,6 +85,9 @@ class ObjectRequest(Model):
         if self.undo:
             if self.model_dump(exclude_defaults=True).keys() - {"undo", "ready_timeout_s"}:
                 raise ValueError("undo cannot be combined with a selection or its options")
+        elif self.deleted_with:
+            if self.namespace or self.names or self.all_namespaces or self.kind or self.selector or self.is_copy:
+                raise ValueError("deleted_with cannot be combined with a selection or a copy")
         elif not (self.namespace or self.names or self.all_namespaces or self.into_namespace):
             raise ValueError("specify a namespace, all namespaces, or objects as KIND/NAME")
         if not all(all(each.partition("/")) for each in self.names):

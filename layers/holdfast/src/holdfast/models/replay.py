@@ -3,7 +3,7 @@
 from pydantic import Field
 
 from holdfast.models.backup import SnapshotObject
-from holdfast.models.base import Model
+from holdfast.models.base import ClusterId, Model
 from holdfast.models.continuous import RecoveryPoint, RecoveryTarget
 from holdfast.models.salvage import RestoredCluster
 
@@ -32,3 +32,23 @@ class ReplayRequest(Model):
     @property
     def keys(self) -> list[str]:
         return [each.key for each in (*self.logs.values(), *(base.snapshot for base in self.bases))]
+
+
+class CopyLogEvent(Model):
+    """The event of the function copy_log."""
+
+    cluster: ClusterId
+
+
+class CopiedLog(Model):
+    """A member's write-ahead log in the cluster's store."""
+
+    node: str
+    archive: SnapshotObject
+
+
+class ReplayedPoint(RecoveryPoint):
+    """A point that has no backup, with the copied log and the snapshot that rebuild it on the caller's machine."""
+
+    log: SnapshotObject = Field(exclude=True)
+    onto: SnapshotObject = Field(exclude=True)

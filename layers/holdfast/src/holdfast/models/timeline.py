@@ -40,3 +40,25 @@ class ObjectHistory(Model):
     versions: tuple[LoggedVersion, ...]
     truncated: bool = Field(description="Whether the log has older revisions that were not searched.")
     notes: tuple[str, ...] = ()
+
+
+class ListedIncident(Model):
+    """What one command deleted, with its consequences, or what it overwrote."""
+
+    at: Utc | None = Field(description="When it began, or slightly earlier; null if no Lease dates the writes.")
+    revision: int = Field(description="Its first write.")
+    action: Literal["deleted", "overwritten"]
+    count: int
+    summary: str = Field(description="The names of the first few objects.")
+    terminating: int = Field(description="How many of the objects are still being deleted.")
+    recreated: int = Field(description="How many were recreated or restored afterwards.")
+    command: str = Field(description="The command that undoes it.")
+
+
+class IncidentReport(Model):
+    """The recent incidents, newest first."""
+
+    searched: str = Field(default="", description="Which part of which log was read; empty if none was.")
+    incidents: tuple[ListedIncident, ...] = ()
+    truncated: bool = False
+    notes: tuple[str, ...] = ()

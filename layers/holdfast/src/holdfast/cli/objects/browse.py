@@ -6,7 +6,7 @@ from typing import Annotated
 
 import typer
 
-from holdfast.cli.context import session_of
+from holdfast.cli.context import Session, session_of
 from holdfast.cli.ids import resolve_backup, resolve_cluster
 from holdfast.cli.objects.options import (
     AllNamespacesOption,
@@ -109,10 +109,11 @@ def get_object(
     session = session_of(context)
     cluster = resolve_cluster(session, cluster)
     decrypt = decrypt or reveal
-    if isinstance(source, str):
-        backup, version = resolve_backup(session, cluster, source), ""
+    if isinstance(source, str) or _reads_wal(session, cluster):
+        backup, replayed = readable_backup(session, cluster, source, allow)
+        version = f" at revision {replayed.revision}" if replayed else ""
         with open_backup_snapshot(
-            session, cluster, backup, decrypt=decrypt, encryption_config=encryption_config
+            session, cluster, backup, decrypt=decrypt, encryption_config=encryption_config, point=replayed, allow=allow
         ) as snapshot:
             found = [snapshot.get(*each, namespace) for each in objects]
     else:
@@ -213,3 +214,9 @@ def diff(
         with open_backup(backup, point=point, allow=allow) as old, open_backup(other) as new:
             comparison = compare(old, new, selection(kind_resolver(old, new)), everything=everything)
     print_comparison(comparison, as_json=session.as_json)
+
+
+def _reads_wal(session: Session, cluster: str) -> bool:
+    from holdfast.engine.restore.wal_point import reads_wal  # reading a backup need not load it
+
+    return reads_wal(session.services, cluster)

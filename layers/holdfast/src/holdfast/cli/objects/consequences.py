@@ -32,7 +32,7 @@ def show_consequences(
     """Compare with `other`: a backup, `revision=N`, `live`, or "" for the newest good backup or point."""
     services, cluster = session.services, resolve_cluster(session, cluster)
     spec = services.clusters.get(cluster)
-    backup, point = readable_backup(session, cluster, source, allow)
+    backup, point = readable_backup(session, cluster, source, allow, reads_wal=False)
     restored = Moment.of_point(point) if point else Moment.of_backup(backup)
     with ExitStack() as stack:
 

@@ -1,17 +1,20 @@
 """`holdfast object history`."""
 
 import shlex
-from collections.abc import Iterator
+from collections.abc import Callable, Iterator
+from functools import partial
+from pathlib import Path
 from typing import TYPE_CHECKING, Annotated
 
 import typer
 
-from holdfast.cli.context import session_of
+from holdfast.cli.context import Session, session_of
 from holdfast.cli.ids import resolve_cluster
 from holdfast.cli.objects.options import (
     ClusterArgument,
     DecryptOption,
     EncryptionConfigOption,
+    open_backup_snapshot,
     open_past_objects,
 )
 from holdfast.cli.objects.views import describe_fields
@@ -21,6 +24,7 @@ from holdfast.cli.target_options import AllowUnsignedOption
 if TYPE_CHECKING:
     from rich.console import RenderableType
 
+    from holdfast.engine.continuous.past_objects import PastObjects
     from holdfast.models.timeline import ObjectHistory
 
 
@@ -34,19 +38,60 @@ def history(
     encryption_config: EncryptionConfigOption = None,
     allow: AllowUnsignedOption = None,
 ) -> None:
-    """Show every version of an object in the continuous log: when, by which manager, and which fields."""
+    """Show every version of an object in the log: when, by which manager, and which fields."""
     from holdfast.engine.continuous.history import object_history
+    from holdfast.engine.restore.wal_point import reads_wal
     from holdfast.planning.continuous.targets import split_object
 
     kind, own_namespace, object_name = split_object(" ".join(name))
     session = session_of(context)
     cluster = resolve_cluster(session, cluster)
-    with (
-        open_past_objects(session, cluster, allow, decrypt=decrypt, encryption_config=encryption_config) as objects,
-        spinner("searching the log"),
-    ):
-        result, _ = object_history(objects, kind, object_name, own_namespace or namespace.strip(), limit=limit)
+    search = partial(
+        object_history, kind=kind, name=object_name, namespace=own_namespace or namespace.strip(), limit=limit
+    )
+    result = None
+    with spinner("searching the log"):
+        if reads_wal(session.services, cluster):
+            result = _in_member_log(session, cluster, search, decrypt=decrypt, encryption_config=encryption_config)
+        if result is None:
+            with open_past_objects(
+                session, cluster, allow, decrypt=decrypt, encryption_config=encryption_config
+            ) as past:
+                result, _ = search(past)
     print_result(dict(result), lambda: _view(cluster, result), as_json=session.as_json)
+
+
+def _in_member_log(
+    session: Session,
+    cluster: str,
+    search: "Callable[[PastObjects], tuple[ObjectHistory, object]]",
+    *,
+    decrypt: bool,
+    encryption_config: Path | None,
+) -> "ObjectHistory | None":
+    """Return None if that fails, but a continuous log is left from before it was turned off."""
+    from holdfast.engine.continuous.history_points import history_objects
+    from holdfast.engine.continuous.timeline import read_timeline
+    from holdfast.engine.restore.wal_reading import open_member_history
+    from holdfast.errors import HoldfastError
+
+    try:
+        with (
+            open_member_history(session.services, cluster, session.sleep) as member,
+            open_backup_snapshot(
+                session, cluster, member.backup, decrypt=decrypt, encryption_config=encryption_config
+            ) as base,
+            history_objects(member.history, member.clock, cluster, base) as past,
+        ):
+            result, _ = search(past)
+    except HoldfastError:
+        if read_timeline(session.services.reader, cluster).ranges:
+            return None
+        raise
+    source = f"This is from the write-ahead log of {member.node}, since backup {member.backup}."
+    if member.history.ending:
+        source += f" It ends at revision {member.history.last}: {member.history.ending}."
+    return result.model_copy(update={"notes": (*result.notes, source)})
 
 
 def _view(cluster: str, result: "ObjectHistory") -> "Iterator[RenderableType]":

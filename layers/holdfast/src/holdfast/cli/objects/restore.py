@@ -24,7 +24,15 @@ from holdfast.cli.objects.options import (
     open_backup_snapshot,
 )
 from holdfast.cli.output.render import print_result, table
-from holdfast.cli.point_backup import BackupOrPoint, readable_backup, split_arguments, stored_backup, target_of
+from holdfast.cli.point_backup import (
+    BackupOrPoint,
+    backup_to_read,
+    find_and_show,
+    readable_backup,
+    split_arguments,
+    stored_backup,
+    target_of,
+)
 from holdfast.cli.target_options import AllowUnsignedOption, AtOption, BeforeDeletionOption, RevisionOption
 from holdfast.planning.text.figures import plural
 
@@ -126,6 +134,7 @@ def extract(
     from holdfast.engine.objects.reveal import record_reveal
     from holdfast.planning.object_restore.export import DEPENDENCIES_FOLDER, export, export_warnings
     from holdfast.planning.object_restore.summary import cli_arguments
+    from holdfast.planning.object_restore.undelete import with_deleted_keys
     from holdfast.planning.text.listing import gap_warnings
 
     point_target = target_of(context, at, revision, before_deletion, namespace)
@@ -136,20 +145,26 @@ def extract(
     fields |= {"source_gone": source_gone}
     require_empty(folder)
     session, cluster, _, request = _resolve(context, cluster, into, fields, point_target, mutating=False)
-    backup, point = readable_backup(session, cluster, origin, allow)
+    found = find_and_show(session, cluster, point_target, allow) if point_target else None
+    backup, point = backup_to_read(session, found, allow) if found else readable_backup(session, cluster, origin)
+    request, omitted = with_deleted_keys(request, found), []
     if reveal:
         record_reveal(session.services, cluster, backup, f"the Secrets of {cli_arguments(request)}")
     with open_backup_snapshot(
         session, cluster, backup, decrypt=decrypt, encryption_config=encryption_config, point=point, allow=allow
     ) as snapshot:
         selected, unmatched, gaps = select(snapshot, request), unmatched_in(snapshot, request), snapshot.gaps
+        if found and point_target and request.deleted_with:
+            from holdfast.engine.object_restore.plan import omissions
+
+            omitted = omissions(session.services, found, point_target, request, selected, snapshot)
     unmatched += selected.unmatched_labels
     exported = list(export(selected.candidates, request, include_secrets=reveal))
     files = ((each.file, yaml_text(each.manifest)) for each in exported if each.file)
     subfolders = [DEPENDENCIES_FOLDER] if any(each.is_dependency for each in exported) else []
     write_files(folder, files, private=reveal or request.decrypt, subfolders=subfolders)
     warnings = list(export_warnings(cluster, request, selected.candidates, exported, selected.hidden, unmatched))
-    warnings += gap_warnings(cluster, gaps)
+    warnings += (*gap_warnings(cluster, gaps), *omitted)
     print_result(
         {"directory": str(folder), "objects": [each.entry for each in exported], "warnings": warnings},
         lambda: _extract_summary(folder, exported, warnings, subfolders),
@@ -174,6 +189,11 @@ def _resolve(
     """
     from holdfast.engine.object_restore.request import object_request
 
+    selection = ("names", "namespace", "all_namespaces", "kind", "selector", "into_namespace")
+    if point and point.before_deletion and not into and not any(fields[name] for name in selection):
+        from holdfast.planning.object_restore.undelete import deleted_name
+
+        fields = fields | {"deleted_with": deleted_name(point)}
     _require_valid(fields | {"from_cluster": "another" if into else None}, point)
     session = session_of(context)
     source = cluster if mutating and not into else resolve_cluster(session, cluster)
@@ -199,7 +219,9 @@ def _require_valid(fields: dict[str, Any], point: "RecoveryTarget | None") -> No
         if none_on(error.code, lambda: object_request(**fields | selection)) is None:
             raise
         options = shlex.join((*names, *(("-n", namespace) if namespace else ())))
-        hint = f"--before-deletion only chooses the point. To select what was deleted, add: {options}"
+        hint = (
+            f"With these options, --before-deletion only chooses the point. To select what was deleted, add: {options}"
+        )
         raise InvalidInputError(error.code, error.message, hint=hint) from None
 
 
@@ -255,6 +277,7 @@ def restore(
     """Restore namespaces or individual objects into a running cluster.
 
     Changes nothing until the plan is approved with `holdfast restore approve`, and never deletes anything.
+    Without a selection, --before-deletion restores everything that was deleted together with its object.
     """
     from holdfast.engine.object_restore.request import parse_timeout, selection_fields
 

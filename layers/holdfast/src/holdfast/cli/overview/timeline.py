@@ -1,4 +1,4 @@
-"""`holdfast timeline`: what a cluster's continuous log can recover."""
+"""`holdfast timeline`: a cluster's recent incidents, and what its log can recover."""
 
 from collections.abc import Iterator
 from typing import TYPE_CHECKING, Annotated
@@ -7,32 +7,54 @@ import typer
 
 from holdfast.cli.context import session_of
 from holdfast.cli.ids import resolve_cluster
-from holdfast.cli.output.render import age, print_result, table
+from holdfast.cli.output.render import age, print_result, spinner, table
 
 if TYPE_CHECKING:
     from rich.console import RenderableType
 
-    from holdfast.models.timeline import TimelineReport
+    from holdfast.models.timeline import IncidentReport, TimelineReport
 
 
-def timeline(context: typer.Context, cluster: Annotated[str, typer.Argument(metavar="ID", help="Cluster id.")]) -> None:
-    """Show which points in time can be recovered."""
+def timeline(
+    context: typer.Context,
+    cluster: Annotated[str, typer.Argument(metavar="ID", help="Cluster id.")],
+    since: Annotated[
+        str | None,
+        typer.Option(
+            metavar="TIME",
+            help="Search from this time (default: 6 hours of a continuous log, or the whole write-ahead log).",
+        ),
+    ] = None,
+    limit: Annotated[
+        int, typer.Option(metavar="N", min=0, max=1000, help="Show at most N incidents; 0 skips the search.")
+    ] = 20,
+) -> None:
+    """Show what was deleted or overwritten, and which points in time can be recovered."""
     from holdfast.engine.continuous.timeline import report_timeline
+    from holdfast.engine.overview.incidents import report_incidents
+    from holdfast.models.timeline import IncidentReport
+    from holdfast.planning.continuous.times import parse_time
 
     session = session_of(context)
-    report = report_timeline(session.services, resolve_cluster(session, cluster))
-    print_result(dict(report), lambda: _view(report), as_json=session.as_json)
+    start = parse_time(since, now=session.services.clock(), zone=None) if since else None
+    report, changes = report_timeline(session.services, resolve_cluster(session, cluster)), IncidentReport()
+    if limit:
+        with spinner("searching the log"):
+            changes = report_incidents(session.services, report.cluster_id, session.sleep, limit=limit, since=start)
+    print_result(dict(report) | {"changes": changes}, lambda: _view(report, changes), as_json=session.as_json)
 
 
-def _view(report: "TimelineReport") -> "Iterator[RenderableType]":
+def _view(report: "TimelineReport", changes: "IncidentReport") -> "Iterator[RenderableType]":
+    from holdfast.cli.overview.incident_view import incident_lines
     from holdfast.planning.continuous.timeline_text import timeline_rows
     from holdfast.planning.continuous.times import format_time
 
     if report.ranges:
         yield table(("FROM", "TO", "STATE", "DETAILS"), timeline_rows(report, None))
         yield ""
-    else:
-        yield f"no point in time can be recovered; to list the backups: holdfast backup list {report.cluster_id}"
+    elif not changes.searched:
+        backups = f"holdfast backup list {report.cluster_id}"
+        yield f"no point in time can be recovered from a continuous log; to list the backups: {backups}"
     if report.captured_until:
         yield f"Last capture: {format_time(report.captured_until, None)}, {age(report.lag_s)} ago"
     if report.ranges:
@@ -40,3 +62,7 @@ def _view(report: "TimelineReport") -> "Iterator[RenderableType]":
     for finding in report.findings:
         yield f"{'note' if finding.level == 'info' else 'warning'}: {finding.text} ({finding.code})"
         yield f"hint: {finding.hint}"
+    if changes.searched or changes.notes:
+        yield from ("", *incident_lines(changes))
+    if changes.notes and not changes.searched:
+        yield f"To compare the cluster with its last backup: holdfast object diff {report.cluster_id} latest live"

@@ -3,12 +3,14 @@
 import shlex
 from collections.abc import Callable, Iterator
 from datetime import UTC, datetime
+from functools import partial
 from pathlib import Path
 from typing import TYPE_CHECKING, Annotated
 
 import typer
 
 from holdfast.cli.context import session_of
+from holdfast.cli.objects.options import EncryptionConfigOption, load_keyring
 from holdfast.cli.output.render import console, echo, key_value_table, print_result
 from holdfast.cli.target_options import AtOption, BeforeDeletionOption, RevisionOption, recovery_target
 from holdfast.cli.usage.windows import require_posix
@@ -17,6 +19,7 @@ from holdfast.errors import RefusedError
 if TYPE_CHECKING:
     from rich.console import RenderableType
 
+    from holdfast.cli.snapshots.salvage_manifests import Manifests
     from holdfast.engine.continuous.history_points import HistoryPoint
     from holdfast.models.continuous import RecoveryTarget
     from holdfast.models.salvage import SalvageReport
@@ -28,7 +31,9 @@ def salvage(
         list[Path],
         typer.Argument(metavar="FOLDER...", help="Data folders of stopped members, or tar or zip archives of them."),
     ],
-    out: Annotated[Path, typer.Option(metavar="FILE", help="Snapshot file to write.")],
+    out: Annotated[
+        Path | None, typer.Option(metavar="FILE", help="Snapshot file to write; required without --list.")
+    ] = None,
     base: Annotated[
         Path | None,
         typer.Option(metavar="SNAPSHOT", help="Newest snapshot of the cluster, in case no member's database is sound."),
@@ -43,44 +48,84 @@ def salvage(
     at: AtOption = None,
     revision: RevisionOption = None,
     before_deletion: BeforeDeletionOption = None,
+    list_only: Annotated[bool, typer.Option("--list", help="Only list what was deleted or overwritten.")] = False,
+    limit: Annotated[
+        int, typer.Option(metavar="N", min=1, max=1000, help="With --list, show at most N incidents.")
+    ] = 20,
+    overwrite: Annotated[
+        bool, typer.Option("--overwrite", help="With a point, also revert the existing objects of the next incident.")
+    ] = False,
+    encryption_config: EncryptionConfigOption = None,
 ) -> None:
     """Rebuild etcd's last state from its write-ahead log, and write it as a snapshot.
 
     Needs no AWS account, and never changes the folders. Without --best-effort, only an exact state is written.
     For an earlier point, pass a copy of member/wal and --base, or a snapshot from before etcd's next compaction.
+    A point comes with manifests of the deleted objects.
     """
     require_posix("a salvage")
     from holdfast.engine.backups.data_folders import salvage_folders
     from holdfast.engine.backups.download import write_database
 
+    target, as_json = recovery_target(at, revision, before_deletion, now=datetime.now(UTC)), session_of(context).as_json
+    if list_only:
+        if out or target or best_effort or overwrite:
+            context.fail("--list cannot be combined with --out, --best-effort, --overwrite or a point")
+        _list_incidents(folders, base, encryption_config, limit, as_json=as_json)
+        return
+    if out is None:
+        context.fail("Missing option '--out'.")
     if out.exists() or out.is_symlink():
         raise RefusedError("file_exists", f"{out} already exists", hint="Name a new file with --out.")
-    target = recovery_target(at, revision, before_deletion, now=datetime.now(UTC))
     if target and not target.newest:
         if best_effort:
             context.fail("a point is always exact, so it cannot be combined with --best-effort")
-        _salvage_point(folders, base, out, target, as_json=session_of(context).as_json)
+        _salvage_point(folders, base, out, target, encryption_config, overwrite=overwrite, as_json=as_json)
         return
+    if overwrite or encryption_config:
+        context.fail("--overwrite and --encryption-config need --at, --revision or --before-deletion")
     with salvage_folders(folders, base, best_effort=best_effort, on_progress=_progress_printer()) as salvaged:
         write_database(out, salvaged.pages)
     result = {"file": str(out), "salvage": salvaged.report}
-    print_result(
-        result, lambda: _report(out, salvaged.report, best_effort=best_effort), as_json=session_of(context).as_json
-    )
+    print_result(result, lambda: _report(out, salvaged.report, best_effort=best_effort), as_json=as_json)
 
 
-def _salvage_point(paths: list[Path], base: Path | None, out: Path, target: "RecoveryTarget", *, as_json: bool) -> None:
+def _list_incidents(paths: list[Path], base: Path | None, keys: Path | None, limit: int, *, as_json: bool) -> None:
+    from holdfast.cli.overview.incident_view import incident_lines
+    from holdfast.engine.continuous.salvaged_points import salvage_incidents
+    from holdfast.planning.continuous.incident_text import salvage_command
+
+    options = (*(("--base", base) if base else ()), *(("--encryption-config", keys) if keys else ()))
+    command = partial(salvage_command, shlex.join(map(str, (*paths, *options))))
+    report = salvage_incidents(paths, base, command, limit=limit)
+    print_result({"changes": report}, lambda: incident_lines(report), as_json=as_json)
+
+
+def _salvage_point(
+    paths: list[Path],
+    base: Path | None,
+    out: Path,
+    target: "RecoveryTarget",
+    keys: Path | None,
+    *,
+    overwrite: bool,
+    as_json: bool,
+) -> None:
+    from holdfast.cli.snapshots.salvage_manifests import write_manifests
     from holdfast.engine.backups.download import write_database
-    from holdfast.engine.continuous.salvaged_points import salvage_point
+    from holdfast.engine.continuous.salvaged_points import salvage_history
 
-    with salvage_point(paths, base, target) as (point, pages):
-        write_database(out, pages)
+    keyring = load_keyring(keys)
+    with salvage_history(paths, base, target) as (point, history):
+        write_database(out, history.pages(point.revision))
+        manifests = write_manifests(out, point, history, keyring, overwrite=overwrite)
     at = f"{point.at:%Y-%m-%dT%H:%M:%SZ}" if point.at else None
     result = {"file": str(out), "point": {"revision": point.revision, "at": at, "notes": point.notes}}
-    print_result(result, lambda: _point_report(out, point, target), as_json=as_json)
+    print_result({**result, "manifests": manifests}, lambda: _point_report(out, point, manifests), as_json=as_json)
 
 
-def _point_report(out: Path, point: "HistoryPoint", target: "RecoveryTarget") -> "Iterator[RenderableType]":
+def _point_report(out: Path, point: "HistoryPoint", manifests: "Manifests") -> "Iterator[RenderableType]":
+    from holdfast.cli.snapshots.salvage_manifests import manifest_lines
     from holdfast.planning.continuous.times import format_time
     from holdfast.planning.restores.restore_plan import MIN_REVISION_BUMP
     from holdfast.planning.text.safe_text import one_line
@@ -89,13 +134,8 @@ def _point_report(out: Path, point: "HistoryPoint", target: "RecoveryTarget") ->
     avoided = (("avoids", f"revision {each.revision}  {each.action} {each.subject}") for each in point.next_changes)
     lines = (*avoided, *(("note", each) for each in point.notes))
     yield key_value_table([(label, one_line(text)) for label, text in lines])
-    file, name = shlex.quote(str(out)), shlex.quote(target.before_deletion or "KIND/NAME")
-    where = f" -n {target.namespace}" if target.namespace else ""
-    yield "To put an object back (if it is encrypted, add --encryption-config FILE):"
-    yield f"   holdfast snapshot get {file} {name}{where} --reveal -o yaml | kubectl create -f -"
-    yield "Do the same for the objects that went with it, owners first. To list them:"
-    yield f"   holdfast snapshot list {file}{where or ' -n NAMESPACE'}"
-    yield "Or, to take the whole cluster back to this point:"
+    yield from manifest_lines(manifests)
+    yield "To take the whole cluster back to this point instead:"
     yield from _restore_steps(out, MIN_REVISION_BUMP)
 
 

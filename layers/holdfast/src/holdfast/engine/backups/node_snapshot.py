@@ -6,7 +6,7 @@ the node's report of the upload is checked against the store.
 
 from contextlib import suppress
 from datetime import datetime, timedelta
-from typing import Final
+from typing import Final, NamedTuple
 
 from holdfast.distributions.base import Distribution
 from holdfast.engine.backups.urls import script_variables
@@ -49,6 +49,13 @@ POLL_WAIT_S = 2
 PAUSE_S = 10
 
 
+class ScratchKeys(NamedTuple):
+    """Where to store an upload that belongs to no backup and no run, and its presigned URLs."""
+
+    upload: str
+    urls: str
+
+
 def poll_node_snapshot(
     services: Services,
     transport: Transport,
@@ -57,13 +64,14 @@ def poll_node_snapshot(
     state: BackupState,
     *,
     step_owner: str = "",
+    scratch: ScratchKeys | None = None,
 ) -> BackupState:
     """Poll the snapshot on its node, starting it if `state.pending` is None.
 
     The keys of its steps start with `step_owner` (default: the backup's run).
     """
     now = services.clock()
-    job = _NodeSnapshot(services, transport, driver, plan, state, step_owner or state.run.run_id)
+    job = _NodeSnapshot(services, transport, driver, plan, state, step_owner or state.run.run_id, scratch)
     pending = state.pending or job.begin(now, compression=job.expected_compression)
     command_of = with_blocking_polls(job.command, POLL_WAIT_S) if state.pending else job.command
     polled = poll_steps(transport, pending.steps, command_of, now)
@@ -77,7 +85,7 @@ def poll_node_snapshot(
                 transport.cancel(node, pending.steps[0].key)
         return job.retry(pending, error, now)
     if report is None:
-        if node in polled.running:
+        if node in polled.running and not scratch:
             job.record_progress(polled.running[node])
         pending = job.renew_urls(pending, now)
         wait = pending.wait_s if state.pending is None else next_wait((now - pending.since).total_seconds())
@@ -97,9 +105,9 @@ def poll_node_snapshot(
     return state.model_copy(update={"pending": None, **changes})
 
 
-def _cluster_url_prefix(url: str) -> str:
+def _cluster_url_prefix(url: str, key: str) -> str:
     """Return the URL prefix that uploads are limited to, so that a tampered URL list cannot redirect the snapshot."""
-    return url.partition("?")[0].rpartition("/runs/")[0] + "/"
+    return url.partition("?")[0].rsplit("/", key.count("/"))[0] + "/"
 
 
 def _report(node: str, polled: PollResult) -> SnapshotReport | None:
@@ -120,15 +128,19 @@ class _NodeSnapshot:
         plan: BackupPlan,
         state: BackupState,
         step_owner: str,
+        scratch: ScratchKeys | None,
     ) -> None:
         self._services, self._transport, self._driver = services, transport, driver
         self._plan, self._state, self._step_owner = plan, state, step_owner
         self._survey = survey_of(plan, plan.member.node)
         self.expected_compression: Compression = "zstd" if "zstd" in self._survey.tools else "gzip"
-        self._urls_key = run_key(state.run.cluster_id, state.run.run_id, URLS)
+        self._scratch = scratch
+        self._urls_key = scratch.urls if scratch else run_key(state.run.cluster_id, state.run.run_id, URLS)
 
     def _key(self, compression: Compression) -> str:
         run = self._state.run
+        if self._scratch:
+            return self._scratch.upload
         return backup_key(run.cluster_id, run.backup_id, snapshot_name(compression))
 
     def retry(
@@ -152,8 +164,8 @@ class _NodeSnapshot:
     def begin(self, now: datetime, *, attempt: int = 1, compression: Compression) -> Pending:
         """Abort earlier uploads, then start a new one and store its URLs."""
         run, plan, grants = self._state.run, self._plan, self._services.grants
-        self._services.writer.abort_uploads(backup_prefix(run.cluster_id, run.backup_id))
         key = self._key(compression)
+        self._services.writer.abort_uploads(key if self._scratch else backup_prefix(run.cluster_id, run.backup_id))
         upload_id = grants.begin_upload(key, content_type=f"application/{compression}")
         step = new_step(plan.member.node, self._step_owner, PHASE, "snapshot", now, attempt=attempt)
         if "exec" in self._transport.capabilities and not plan.adopted:
@@ -202,7 +214,11 @@ class _NodeSnapshot:
             command = self._driver.snapshot(self._survey, member_id=plan.member.member_id, **sizes)
         url = self._services.grants.read_url(self._urls_key, expires_s=URL_LIFETIME_S)
         store_variables = script_variables(self._services.grants.url_use(self._urls_key))
-        values = {**command.values, **store_variables, "only_below": _cluster_url_prefix(url.get_secret_value())}
+        values = {
+            **command.values,
+            **store_variables,
+            "only_below": _cluster_url_prefix(url.get_secret_value(), self._urls_key),
+        }
         if plan.pair:
             values |= {"force": "1" if plan.force else "", "keep_at": plan.keep_at or ""}
         return Command(command.script, values, {"plan_url": url}, command.timeout_s)

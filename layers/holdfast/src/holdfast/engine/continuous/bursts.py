@@ -1,16 +1,17 @@
 """Read the deletions around one that the operator named, and describe the burst that it was part of."""
 
 from collections import Counter
-from dataclasses import dataclass, field
-from datetime import datetime
+from datetime import UTC, timedelta
+from itertools import islice
 from typing import Any
 
-from holdfast.engine.continuous.clock import LogClock
-from holdfast.engine.continuous.next_changes import describe_key, is_creation
+from holdfast.engine.continuous.changes import MAX_OBJECTS, ChangeScan, is_notable, scan_changes
+from holdfast.engine.continuous.cluster_log import UNREADABLE
+from holdfast.engine.continuous.next_changes import describe_key
 from holdfast.engine.continuous.past_objects import PastObjects, stored_object
 from holdfast.errors import DamagedError, PermanentError
 from holdfast.etcd.format.events import Event
-from holdfast.models.continuous import LogRange
+from holdfast.models.continuous import DeletedObjects, EarlierDeletions, LogRange
 from holdfast.objects.etcd_key import ParsedKey
 from holdfast.objects.stored import ListingEntry
 from holdfast.planning.continuous.bursts import (
@@ -18,51 +19,119 @@ from holdfast.planning.continuous.bursts import (
     MAX_REACH,
     PAUSE,
     Burst,
-    Folder,
     Removal,
     count_by_kind,
-    find_burst,
 )
-from holdfast.planning.object_restore.generated import ROUTINE_RESOURCES
+from holdfast.planning.continuous.changes import traits_of
+from holdfast.planning.continuous.incident_text import name_objects, options_for_all
+from holdfast.planning.continuous.incidents import Incident, Incidents, containers_of, is_generated_name
+from holdfast.planning.object_restore.dependencies import DEFINITIONS
+from holdfast.planning.object_restore.key_patterns import key_patterns
 from holdfast.planning.text.figures import plural
 from holdfast.planning.text.name_lists import join_first, summarize
 
-# Before it deletes anything, `helm uninstall` sets the label `status` of the release's record to `uninstalling`.
-_HELM_RECORD = "sh.helm.release.v1."
-_MAX_OBJECTS, _MAX_NAMES = 100_000, 12
+_MAX_NAMES = 12
+# How far before an incident, and for how many of them, to search for the earlier steps of the same accident.
+_EARLIER_STEPS, _MAX_STEPS = timedelta(hours=1), 20
+# People create these too, but their deletions are too frequent to show where a burst starts or ends.
+_BYSTANDERS = ("endpoints", "endpointslices", "jobs", "pods", "replicasets", "replicationcontrollers")
 
 
 def start_of_burst(
     objects: PastObjects, found: LogRange, key: ParsedKey, revision: int, metadata: dict[str, Any]
 ) -> tuple[int, list[str]]:
-    """Return the first revision of the burst in which an object's deletion was requested at `revision`, and notes.
+    """Return the first revision of the burst in which an object's deletion was requested at `revision`, and notes."""
+    return read_incident(objects, found, key, revision, metadata)[:2]
+
+
+def read_incident(
+    objects: PastObjects, found: LogRange, key: ParsedKey, revision: int, metadata: dict[str, Any]
+) -> tuple[int, list[str], DeletedObjects]:
+    """Return the same as `start_of_burst`, and what the incident deleted.
 
     `metadata` is that of the object's last version. Raises the errors of the log, but only for the part before it.
     """
-    clock = objects.log.clock(found.timeline, revision)
-    scan = _Scan(objects, found, clock, key)
-    target = scan.dated(revision, key)
-    since = target.earliest - LOOK_BACK
-    after = clock.interval_at(since).opening.revision if since > found.start else 0
-    scan.read(max(after, found.first_revision), revision - 1)
-    scan.add(target)
-    floor, release, helm_records = scan.born.get(target, 0), scan.uninstall_of(metadata), {*scan.helm_records.values()}
-    notes = scan.read_on(target)
-    removals = sorted((*scan.removals, *helm_records))
-    burst = find_burst(removals, target, created_in=scan.created_in, floor=floor, known_start=release)
-    first = burst.removals[0]
-    # Objects that were created during the burst are not at the point, and a namespace's contents go without saying.
-    others = [
-        each.key
-        for each in burst.removals
-        if each.key != key
-        and each not in helm_records
-        and scan.born.get(each, 0) < first.revision
-        and ("namespaces", each.key.namespace) != (key.resource, key.name)
-    ]
+
+    def is_wanted(each: ParsedKey) -> bool:
+        return is_notable(each) or each == key or each.resource == key.resource == "nodes"
+
+    with scan_changes(objects, found, is_wanted) as scan:
+        scan.read(scan.revision_at(scan.dated(revision, key).earliest - LOOK_BACK), revision - 1)
+        target = scan.add_deletion(revision, key)
+        target.traits = traits_of(key, {"metadata": metadata})
+        notes = _read_on(scan, found, target.write)
+        if len(scan.changes.deletions) > 1:
+            scan.finish()  # an object whose owners stay unknown is selected, and the plan judges it
+    incident = Incidents(scan.changes).around(target)
+    first, keys = incident.start, [each.key for each in incident.changes]
+    # A namespace's contents go without saying.
+    others = [each for each in keys if key not in (each, containers_of(each)[0])]
     if first.earliest - found.start < PAUSE and any(gap.end == found.start for gap in objects.log.timeline.gaps):
         notes.append("The log has a gap just before this point, in which other objects may have been deleted.")
-    return first.revision, [*_describe(burst, target, others), *notes]
+    if incident.burst and incident.burst.removals[-1].earliest + PAUSE > target.write.earliest + MAX_REACH:
+        notes.append("The deletions continued for five minutes, and any later ones are not counted.")
+    earlier = None
+    try:
+        earlier = _earlier_steps(objects, found, incident)
+        keys += _bystanders(objects, found, incident)
+    except PermanentError as error:
+        if error.code not in UNREADABLE:
+            raise
+        notes.append(f"The log could not be searched for related deletions: {error.message}")
+    patterns, is_widened = key_patterns(keys)
+    young = sorted({each.key for each in incident.too_young if not is_generated_name(each.key)}.difference(keys))
+    deleted = DeletedObjects(keys=patterns, is_widened=is_widened, too_young=name_objects(young), earlier=earlier)
+    described = _describe(incident.burst, target.write, others) if incident.burst else []
+    return first.revision, [*described, *notes], deleted
+
+
+def _read_on(scan: ChangeScan, found: LogRange, target: Removal) -> list[str]:
+    """Read what follows the target, and return notes on what was left out. The point does not depend on it."""
+    is_start_known = not scan.is_full
+    try:
+        end = scan.clock.interval_at(target.earliest + MAX_REACH).closing.revision
+        scan.read(target.revision - 1, min(end, found.last_revision))
+    except PermanentError as error:
+        return [f"The deletions after this one could not all be read: {error.message}"]
+    if not scan.is_full:
+        return []
+    consequence = "so the burst may be larger" if is_start_known else "so some may already be gone at this point"
+    return [f"Over {MAX_OBJECTS:,} objects were created or deleted within minutes, {consequence}."]
+
+
+def _bystanders(objects: PastObjects, found: LogRange, incident: Incident) -> list[ParsedKey]:
+    """Return the Jobs, pods and the like that had no owner, and were deleted in the same namespaces at that time."""
+    last = incident.burst.removals[-1] if incident.burst else incident.start
+    namespaces = incident.namespaces - {each.key.name for each in incident.changes if each.key.resource == "namespaces"}
+    if not namespaces:
+        return []
+    with scan_changes(objects, found, lambda key: key.resource in _BYSTANDERS and key.namespace in namespaces) as scan:
+        end = scan.clock.interval_at(last.earliest + PAUSE).closing.revision
+        scan.read(incident.start.revision - 1, min(end, found.last_revision))
+        scan.finish()
+    near = (each for each in scan.changes.deletions if each.write.earliest <= last.latest + PAUSE)
+    return [each.key for each in near if each.traits.uid and not (each.traits.owners or each.born)]
+
+
+def _earlier_steps(objects: PastObjects, found: LogRange, incident: Incident) -> EarlierDeletions | None:
+    """Return the recent incidents in the same namespaces, or among a deleted definition's resources."""
+    related = incident.namespaces | {each.key.name for each in incident.changes if each.key.resource == DEFINITIONS}
+    related = related or {each.key.resource for each in incident.changes}
+
+    def is_wanted(key: ParsedKey) -> bool:
+        return is_notable(key) and (not key.namespace or key.namespace in related or key.resource in related)
+
+    with scan_changes(objects, found, is_wanted) as scan:
+        scan.read(scan.revision_at(incident.start.earliest - _EARLIER_STEPS), incident.start.revision - 1)
+        scan.finish()
+    steps = islice(Incidents(scan.changes).deletions(related), _MAX_STEPS)
+    lasting = [step for step in steps if any(each.fate in ("", "terminating") for each in step.changes)]
+    if not lasting:
+        return None
+    keys = [each.key for step in lasting for each in step.changes if each.fate in ("", "terminating")]
+    revision, selection = options_for_all([incident, *lasting], scan.changes.created)
+    at = lasting[-1].start.earliest.astimezone(UTC)
+    return EarlierDeletions(at=at, revision=revision, summary=name_objects(keys), selection=selection)
 
 
 def _describe(burst: Burst, target: Removal, others: list[ParsedKey]) -> list[str]:
@@ -84,94 +153,6 @@ def _describe(burst: Burst, target: Removal, others: list[ParsedKey]) -> list[st
             "To go back further, use --at."
         )
     return notes
-
-
-@dataclass
-class _Scan:
-    """The deletions and creations in a few minutes of a range, without the kinds that clusters delete all the time."""
-
-    objects: PastObjects
-    found: LogRange
-    clock: LogClock
-    target: ParsedKey
-    removals: list[Removal] = field(default_factory=list)
-    # The last write to any record of each release, which may have begun an uninstall.
-    helm_records: dict[tuple[str, str], Removal] = field(default_factory=dict)
-    created: dict[ParsedKey, int] = field(default_factory=dict)
-    born: dict[Removal, int] = field(default_factory=dict)  # when each of those was created, if in this part
-    created_in: set[Folder] = field(default_factory=set)
-    _going: set[ParsedKey] = field(default_factory=set)
-    _uninstalling: dict[tuple[str, str], int] = field(default_factory=dict)  # by a release's namespace and name
-    _is_full: bool = False
-    _times: tuple[range, datetime, datetime] | None = None
-
-    def read(self, after: int, last: int) -> None:
-        self.objects.log.on_progress()
-        for event in self.objects.log.log(self.found.timeline).events(after, last, self._is_wanted):
-            if len(self.removals) + len(self.created) >= _MAX_OBJECTS:
-                self._is_full = True
-                return
-            if key := self.objects.parse_key(event.key):
-                self._record(event, key)
-
-    def read_on(self, target: Removal) -> list[str]:
-        """Read what follows the target, and return notes on what was left out. The point does not depend on it."""
-        is_start_known = not self._is_full
-        try:
-            end = self.clock.interval_at(target.earliest + MAX_REACH).closing.revision
-            self.read(target.revision - 1, min(end, self.found.last_revision))
-        except PermanentError as error:
-            return [f"The deletions after this one could not all be read: {error.message}"]
-        if not self._is_full:
-            return []
-        consequence = "so the burst may be larger" if is_start_known else "so some may already be gone at this point"
-        return [f"Over {_MAX_OBJECTS:,} objects were created or deleted within minutes, {consequence}."]
-
-    def add(self, removal: Removal) -> None:
-        self.removals.append(removal)
-        self._going.add(removal.key)
-        if removal.key in self.created:
-            self.born[removal] = self.created.pop(removal.key)
-
-    def uninstall_of(self, metadata: dict[str, Any]) -> int:
-        """Return the revision at which Helm began to uninstall an object's release, or 0. Hooks can take minutes."""
-        match metadata.get("annotations"):
-            case {"meta.helm.sh/release-namespace": str(namespace), "meta.helm.sh/release-name": str(name)}:
-                return self._uninstalling.get((namespace, name), 0)
-        return 0
-
-    def dated(self, revision: int, key: ParsedKey) -> Removal:
-        if self._times is None or revision not in self._times[0]:
-            interval = self.clock.interval_of(revision)
-            later = ((each.revision, each.at) for each in interval.renewals if each.revision > revision)
-            end, latest = next(later, (interval.closing.revision + 1, interval.closing.finished_at))
-            self._times = range(revision, end), interval.time_of(revision), latest
-        return Removal(revision, key, *self._times[1:])
-
-    def _is_wanted(self, key: bytes) -> bool:
-        parsed = self.objects.parse_key(key)
-        if parsed is None:
-            return False
-        is_fellow_node = parsed.resource == self.target.resource == "nodes"
-        return parsed.resource not in ROUTINE_RESOURCES or parsed == self.target or is_fellow_node
-
-    def _record(self, event: Event, key: ParsedKey) -> None:
-        if not event.deleted and is_creation(event):
-            self.created[key] = event.revision
-            self.created_in.add(key[:2])
-            self._going.discard(key)
-            return
-        if key in self._going:
-            return
-        entry = None if event.deleted else listing_entry(event)
-        if event.deleted or (entry and entry.deleted_at):
-            self.add(self.dated(event.revision, key))
-        elif entry and key.name.startswith(_HELM_RECORD):
-            if entry.labels.get("status") == "uninstalling":
-                self._uninstalling[key.namespace, entry.labels.get("name", "")] = event.revision
-            elif not entry.encryption:
-                return
-            self.helm_records[key.namespace, key.name.rpartition(".")[0]] = self.dated(event.revision, key)
 
 
 def listing_entry(put: Event) -> ListingEntry | None:

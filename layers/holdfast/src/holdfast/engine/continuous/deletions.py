@@ -10,17 +10,19 @@ from datetime import UTC, timedelta
 from itertools import takewhile
 from typing import NamedTuple
 
-from holdfast.engine.continuous.bursts import listing_entry, start_of_burst
+from holdfast.engine.continuous.bursts import listing_entry, read_incident
 from holdfast.engine.continuous.cluster_log import UNREADABLE, ClusterLog
 from holdfast.engine.continuous.next_changes import describe_key, is_creation
 from holdfast.engine.continuous.past_objects import ObjectName, PastObjects, metadata_of, stored_object
 from holdfast.errors import InvalidInputError, PermanentError, RefusedError
 from holdfast.etcd.format.events import Event
+from holdfast.models.continuous import DeletedObjects
 from holdfast.objects.etcd_key import ParsedKey
 from holdfast.objects.kinds import KindName, kind_of
 from holdfast.objects.stored import StoredObject
 from holdfast.planning.continuous.ranges import Span
 from holdfast.planning.continuous.times import format_time
+from holdfast.planning.object_restore.key_patterns import key_patterns
 from holdfast.planning.text.figures import plural
 from holdfast.planning.text.name_lists import summarize
 
@@ -54,6 +56,7 @@ class Deletion:
     timeline: str
     revision: int
     notes: tuple[str, ...]
+    deleted: DeletedObjects | None = None
 
 
 def find_deletion(objects: PastObjects, name: ObjectName) -> Deletion:
@@ -90,10 +93,13 @@ def find_deletion(objects: PastObjects, name: ObjectName) -> Deletion:
             f"{describe_key(key)} was deleted at least {len(earlier) + 1} times. This is the newest deletion; the one "
             f"before ended at {when}. To list them: holdfast object history {objects.log.cluster_id} {_argument(key)}"
         )
+    deleted = DeletedObjects(keys=key_patterns([key])[0])
     if last_version:
         try:
             if inside := objects.log.range_of(span.timeline, revision - 1):
-                revision, about_burst = start_of_burst(objects, inside, key, revision, metadata_of(last_version))
+                revision, about_burst, deleted = read_incident(
+                    objects, inside, key, revision, metadata_of(last_version)
+                )
                 notes += about_burst
             notes += _earlier_causes(objects, span, key, last_version, revision)
         except PermanentError as error:
@@ -102,7 +108,7 @@ def find_deletion(objects: PastObjects, name: ObjectName) -> Deletion:
             unreadable = error.message
     if unreadable:
         notes.append(f"The log before this deletion could not be searched for earlier ones: {unreadable}")
-    return Deletion(describe_key(key), span.timeline, revision, tuple(notes))
+    return Deletion(describe_key(key), span.timeline, revision, tuple(notes), deleted)
 
 
 def _no_deletion(log: ClusterLog, name: ObjectName) -> PermanentError:

@@ -1,5 +1,6 @@
 """Resolve a target in a replayed write-ahead log, with the searches that the continuous log uses."""
 
+from collections import deque
 from collections.abc import Callable, Iterator
 from contextlib import nullcontext
 from datetime import UTC, datetime
@@ -7,7 +8,7 @@ from itertools import islice
 from typing import NamedTuple, cast
 
 from holdfast.engine.continuous.clock import LeaseClock
-from holdfast.engine.continuous.cluster_log import ClusterLog, Part
+from holdfast.engine.continuous.cluster_log import Batch, ClusterLog, Part
 from holdfast.engine.continuous.deletions import find_deletion
 from holdfast.engine.continuous.emptying import find_emptying
 from holdfast.engine.continuous.next_changes import next_changes
@@ -15,7 +16,7 @@ from holdfast.engine.continuous.past_objects import PastObjects
 from holdfast.engine.objects.snapshot import Snapshot
 from holdfast.errors import RefusedError, none_on
 from holdfast.etcd.wal.history import History
-from holdfast.models.continuous import LogBase, LogRange, NextChange, RecoveryTarget, Timeline
+from holdfast.models.continuous import DeletedObjects, LogBase, LogRange, NextChange, RecoveryTarget, Timeline
 from holdfast.objects.etcd_key import SYSTEM_NAMESPACE
 from holdfast.planning.continuous.bursts import MAX_REACH, PAUSE
 from holdfast.planning.continuous.keys import timeline_id
@@ -36,6 +37,13 @@ class HistoryPoint(NamedTuple):
     next_changes: tuple[NextChange, ...]
     notes: tuple[str, ...]
     may_be_late: bool
+    deleted: DeletedObjects | None = None
+
+
+def history_objects(history: History, clock: LeaseClock, cluster_id: str, base: Snapshot | None = None) -> PastObjects:
+    """Present a history like a continuous log with one range. `base` is its base, with an index or encryption keys."""
+    log = cast("ClusterLog", _HistoryLog(history, clock, cluster_id))
+    return PastObjects(log, lambda _: nullcontext(base or Snapshot(history.base)))
 
 
 def find_history_point(
@@ -50,11 +58,11 @@ def find_history_point(
     Raises RefusedError `point_unrecoverable` if no older base would help, and InvalidInputError `object_ambiguous`.
     """
     clock = LeaseClock(history, start, end)
-    log = _HistoryLog(history, clock, cluster_id)
-    with PastObjects(cast("ClusterLog", log), lambda _: nullcontext(Snapshot(history.base))) as objects:
+    with history_objects(history, clock, cluster_id) as objects:
+        (found,), deleted = objects.log.timeline.ranges, None
         notes: tuple[str, ...] = ()
         if target.before_deletion:
-            revision, notes = _before_deletion(objects, log, target, has_clock=clock.is_running)
+            revision, notes, deleted = _before_deletion(objects, found, target, has_clock=clock.is_running)
         elif target.at:
             revision, notes = _at_time(clock, target.at)
         else:
@@ -65,33 +73,32 @@ def find_history_point(
             reason = f": {history.ending}" if history.ending else ""
             text = f"revision {revision} is after {history.certain}, the last one that can be recovered exactly{reason}"
             raise RefusedError("point_unrecoverable", text, hint=f"Use that one: --revision {history.certain}")
-        changes = tuple(islice(next_changes(objects, log.range, revision), _MAX_NEXT_CHANGES))
+        changes = tuple(islice(next_changes(objects, found, revision), _MAX_NEXT_CHANGES))
     at = clock.time_of(revision).astimezone(UTC)
     if history.ending and not target.revision:
         notes += (f"The writes after revision {history.last} were not searched: {history.ending}.",)
     if target.before_deletion and clock.is_running and at - clock.start < PAUSE:
         notes += ("The search starts just before this point, so other objects may have been deleted earlier.",)
     may_be_late = bool(target.before_deletion) and clock.is_running and at - clock.start < MAX_REACH
-    return HistoryPoint(revision, at if clock.is_running else None, changes, notes, may_be_late)
+    return HistoryPoint(revision, at if clock.is_running else None, changes, notes, may_be_late, deleted)
 
 
 def _before_deletion(
-    objects: PastObjects, log: "_HistoryLog", target: RecoveryTarget, *, has_clock: bool
-) -> tuple[int, tuple[str, ...]]:
-    """Return the revision, or 0 if the history lacks the start of the deletion, and notes."""
+    objects: PastObjects, found: LogRange, target: RecoveryTarget, *, has_clock: bool
+) -> tuple[int, tuple[str, ...], DeletedObjects | None]:
+    """Return the revision, or 0 if the history lacks the start of the deletion, notes, and what was deleted."""
     kind, namespace, name = split_object(target.before_deletion or "")
     wanted = none_on("kind_unknown", lambda: objects.name(kind, name, namespace or target.namespace))
     if wanted is None:  # its definition may have been deleted before the base too
-        return 0, ()
+        return 0, (), None
     if name == SYSTEM_NAMESPACE and wanted.kind.matches_key("namespaces"):
-        found = log.range
         lost_at = find_emptying(objects, found, found.first_revision, found.last_revision, has_clock=has_clock)
-        return (lost_at - 1, (f"The cluster lost its data at revision {lost_at}.",)) if lost_at else (0, ())
+        return (lost_at - 1, (f"The cluster lost its data at revision {lost_at}.",), None) if lost_at else (0, (), None)
     deletion = none_on("deletion_unknown", lambda: find_deletion(objects, wanted))
     if deletion is None:
-        return 0, ()
+        return 0, (), None
     undated = () if has_clock else (f"All deletions count as one burst, because {_NO_CLOCK}.",)
-    return deletion.revision - 1, (*deletion.notes, *undated)
+    return deletion.revision - 1, (*deletion.notes, *undated), deletion.deleted
 
 
 def _at_time(clock: LeaseClock, moment: datetime) -> tuple[int, tuple[str, ...]]:
@@ -145,6 +152,11 @@ class _HistoryLog:
 
     def base(self, found: LogRange, _revision: int) -> LogBase:
         return found.bases[0]
+
+    def search(
+        self, _timeline: str, after: int, last: int, wanted: Callable[[bytes], bool], _on_skip: object, limit: int
+    ) -> Iterator[Batch]:
+        yield Batch(after, self._clock.end, list(reversed(deque(self._history.events(after, last, wanted), limit))))
 
     def scan(self, _timeline: str, after: int, last: int, wanted: Callable[[bytes], bool]) -> Iterator[Part]:
         yield Part(self._clock.end, self._history.events(after, last, wanted))

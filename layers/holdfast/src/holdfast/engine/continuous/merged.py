@@ -23,6 +23,7 @@ from holdfast.errors import DamagedError, RefusedError, none_on
 from holdfast.etcd.format.writer import DatabasePages, write_pages
 from holdfast.models.backup import Manifest, SecretsBundle, SnapshotObject
 from holdfast.models.continuous import RecoveryPoint, RecoveryTarget
+from holdfast.models.replay import ReplayedPoint
 from holdfast.planning.continuous.merges import awaits_capture, has_other_keys, has_same_nodes, merged_ids
 from holdfast.planning.lifecycle.standing import is_verified
 from holdfast.storage.base import ObjectReader
@@ -108,6 +109,12 @@ def merging(
 ) -> Iterator[DatabasePages]:
     """Download the base, and yield the point's pages for the block to write to `work_dir`. Raises as `merged_file`."""
     require_disk_space(work_dir, 2 * base.raw_size)
+    if isinstance(point, ReplayedPoint):
+        from holdfast.engine.continuous.stored_wal import replayed_pages  # other merges need not load its code
+
+        with replayed_pages(services.reader, point, work_dir) as pages:
+            yield pages
+        return
     log = open_log(services, point.cluster_id, point.timeline, allow)
     try:
         with download_snapshot(services.reader, base, work_dir) as source:

@@ -1,6 +1,6 @@
 """Read single objects as they were at a revision, without merging the database."""
 
-from collections.abc import Callable, Iterator, Sequence
+from collections.abc import Callable, Collection, Iterator, Sequence
 from contextlib import AbstractContextManager, ExitStack
 from dataclasses import dataclass
 from functools import cached_property, partial
@@ -11,6 +11,7 @@ from holdfast.engine.objects.snapshot import Filter, Snapshot
 from holdfast.engine.objects.stored_backup import open_backup
 from holdfast.errors import DamagedError, InvalidInputError, PermanentError
 from holdfast.etcd.format.events import Event
+from holdfast.etcd.format.live import live_keys
 from holdfast.models.continuous import LogRange, RecoveryPoint
 from holdfast.objects.etcd_key import SYSTEM_NAMESPACE, KeyNormalizer, ParsedKey, parse_etcd_key
 from holdfast.objects.kinds import KindName, KnownKind, resolve_kind
@@ -89,6 +90,22 @@ class PastObjects(AbstractContextManager["PastObjects"]):
             if namespace and len(namespace) == 1:
                 hint += f" -n {namespace[0]}"
             raise PermanentError("object_unknown", text, hint=hint) from error
+
+    def values(self, found: LogRange, revision: int, keys: Collection[bytes]) -> Iterator[tuple[bytes, bytes]]:
+        """Yield those of the keys that exist at a revision, each with its value as it is stored."""
+        base = self.log.base(found, revision)
+        events = self.log.log(found.timeline).events(base.revision, revision, keys.__contains__)
+        newest = {event.key: event for event in events}
+        yield from ((key, each.value) for key, each in newest.items() if not each.deleted)
+        if not (older := set(keys) - newest.keys()):
+            return
+        snapshot = self.base(base.backup_id)
+        if snapshot.index is None:
+            yield from ((each.key, each.value) for each in live_keys(snapshot.source) if each.key in older)
+            return
+        places = Filter(namespaces=tuple({key.namespace for key in map(self.parse_key, older) if key}))
+        entries = sorted((each for each in snapshot.entries(places) if each.key in older), key=lambda each: each.offset)
+        yield from ((each.key, snapshot.value(each)) for each in entries)
 
     def base(self, backup: str) -> Snapshot:
         if backup not in self._bases:

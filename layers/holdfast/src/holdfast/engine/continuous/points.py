@@ -18,7 +18,7 @@ from holdfast.engine.continuous.past_objects import PastObjects
 from holdfast.engine.services import Services
 from holdfast.errors import PermanentError, RefusedError
 from holdfast.models.base import is_merged
-from holdfast.models.continuous import LogRange, NextChange, RecoveryPoint, RecoveryTarget, Timeline
+from holdfast.models.continuous import DeletedObjects, LogRange, NextChange, RecoveryPoint, RecoveryTarget, Timeline
 from holdfast.planning.continuous.merges import target_options
 from holdfast.planning.continuous.newest import NewestPoint, history_changes, newest_good_point
 from holdfast.planning.continuous.recoverable import find_recoverable
@@ -43,6 +43,7 @@ class _Choice(NamedTuple):
     revision: int
     at: datetime
     notes: tuple[str, ...] = ()
+    deleted: DeletedObjects | None = None
 
 
 def resolve_point(
@@ -84,6 +85,7 @@ def find_point(objects: PastObjects, target: RecoveryTarget, command: str) -> Re
         base_revision=base.revision,
         next_changes=tuple(changes),
         notes=tuple(notes),
+        deleted=choice.deleted,
     )
 
 
@@ -236,7 +238,7 @@ def _before_deletion(objects: PastObjects, target: RecoveryTarget, command: str)
         notes += (
             f"The log ends at {format_time(end, UTC)}. If the object was deleted again since, it cannot show that.",
         )
-    return _Choice(found, revision, _time_of(log, found, deletion.revision), notes)
+    return _Choice(found, revision, _time_of(log, found, deletion.revision), notes, deletion.deleted)
 
 
 def _time_of(log: ClusterLog, found: LogRange, revision: int) -> datetime:

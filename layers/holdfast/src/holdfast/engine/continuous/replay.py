@@ -12,15 +12,14 @@ from pathlib import Path
 from tempfile import TemporaryFile
 
 from holdfast.engine.backups.backup import refuse_sealed
-from holdfast.engine.backups.data_folders import unpack_log
 from holdfast.engine.backups.packed_database import PackedDatabase
 from holdfast.engine.backups.readback import database_in, open_database
 from holdfast.engine.backups.stored_head import open_stored
 from holdfast.engine.backups.transfer import transfer_packed
-from holdfast.engine.backups.unpacking import READ_BYTES
 from holdfast.engine.continuous.history_points import HistoryPoint, describe_miss, find_history_point
 from holdfast.engine.continuous.log import open_log
 from holdfast.engine.continuous.merged import merged_file
+from holdfast.engine.continuous.stored_wal import read_stored_wal
 from holdfast.engine.optional_services import pin_storage
 from holdfast.engine.services import Services
 from holdfast.errors import PermanentError, RefusedError
@@ -32,7 +31,7 @@ from holdfast.etcd.wal.log import MemberLog
 from holdfast.etcd.wal.salvage import Base, NothingExactError, salvage
 from holdfast.models.backup import SnapshotObject
 from holdfast.models.continuous import MergedPoint, RecoveryPoint, RecoveryTarget
-from holdfast.models.replay import ReplayBase, ReplayRequest
+from holdfast.models.replay import ReplayBase, ReplayedPoint, ReplayRequest
 from holdfast.models.run import BackupRun, BackupState, ErrorInfo
 from holdfast.models.salvage import SalvageReport
 from holdfast.planning.backups.parts import part_size
@@ -66,7 +65,7 @@ def _replay(services: Services, state: BackupState, request: ReplayRequest, work
         seen: dict[str, dict[str, Position]] = {node: {} for node in request.logs}
         for node, archive in request.logs.items():
             try:
-                logs[node] = _read_log(services, archive, stack, work_dir, seen[node])
+                logs[node] = read_stored_wal(services.reader, archive, stack, work_dir, seen[node])
             except PermanentError as error:
                 unused.append(f"the log of {node}: {error.message}")
         diverged = tuple(node for history in split_histories(logs)[1:] for node in history)
@@ -105,21 +104,10 @@ def _replay_to_point(
     """Upload the point under the id of a merged backup."""
     ((node, archive),) = request.logs.items()
     with ExitStack() as stack:
-        log = _read_log(services, archive, stack, work_dir, {})
-        history, found = _search_bases(services, state.run, request, target, log, stack, work_dir)
-        base = next(each for each in request.bases if each.revision <= found.revision)
-        taken_at = parse_backup_id(base.backup)[0]
-        point = RecoveryPoint(
-            cluster_id=state.run.cluster_id,
-            timeline=timeline_id(taken_at, "start", base.revision),
-            revision=found.revision,
-            at=found.at or taken_at,
-            base=base.backup,
-            base_revision=base.revision,
-            next_changes=found.next_changes,
-            notes=found.notes if found.at else (*found.notes, "The times are unknown, and shown as that of the base."),
-            node=node,
-        )
+        log = read_stored_wal(services.reader, archive, stack, work_dir)
+        history, found = _search_bases(services, state.run.cluster_id, request, target, log, stack, work_dir)
+        point = _point_of(state.run.cluster_id, request, node, found)
+        taken_at = parse_backup_id(point.base)[0]
         # A restore undoes the backups whose ids follow its source's.
         backup = merged_backup_id(max(point.at, taken_at + timedelta(seconds=1)), state.run.run_id)
         run = state.run.model_copy(update={"backup_id": backup})
@@ -128,9 +116,69 @@ def _replay_to_point(
     return state.model_copy(update={"merged": MergedPoint(point=point, backup_id=backup), "snapshot": snapshot})
 
 
+def _point_of(cluster_id: str, request: ReplayRequest, node: str, found: HistoryPoint) -> RecoveryPoint:
+    base = next(each for each in request.bases if each.revision <= found.revision)
+    taken_at = parse_backup_id(base.backup)[0]
+    return RecoveryPoint(
+        cluster_id=cluster_id,
+        timeline=timeline_id(taken_at, "start", base.revision),
+        revision=found.revision,
+        at=found.at or taken_at,
+        base=base.backup,
+        base_revision=base.revision,
+        next_changes=found.next_changes,
+        notes=found.notes if found.at else (*found.notes, "The times are unknown, and shown as that of the base."),
+        node=node,
+        deleted=found.deleted,
+    )
+
+
+def find_replayed_point(
+    services: Services, cluster_id: str, request: ReplayRequest, target: RecoveryTarget, work_dir: Path
+) -> ReplayedPoint:
+    """Find a point as a run would, but store nothing. Raises RefusedError `point_unrecoverable`."""
+    ((node, archive),) = request.logs.items()
+    with ExitStack() as stack:
+        log = read_stored_wal(services.reader, archive, stack, work_dir)
+        history, found = _search_bases(services, cluster_id, request, target, log, stack, work_dir)
+    onto = next(each.snapshot for each in request.bases if each.revision <= history.first)
+    return ReplayedPoint(**dict(_point_of(cluster_id, request, node, found)), log=archive, onto=onto)
+
+
+@contextmanager
+def longest_history(services: Services, request: ReplayRequest, work_dir: Path) -> Iterator[tuple[ReplayBase, History]]:
+    """Replay the only log onto the oldest base that it continues. Raises RefusedError `point_unrecoverable`."""
+    ((node, archive),) = request.logs.items()
+    with ExitStack() as stack:
+        log, problem = read_stored_wal(services.reader, archive, stack, work_dir), ""
+        for base in reversed(request.bases):
+            with ExitStack() as attempt:
+                history = _replay_onto(services, base, node, log, attempt, work_dir)
+                if isinstance(history, str):
+                    problem = history
+                elif history.last >= request.bases[0].revision:  # otherwise a newer base gets further
+                    yield base, history
+                    return
+    raise RefusedError("point_unrecoverable", problem)
+
+
+def _replay_onto(
+    services: Services, base: ReplayBase, node: str, log: MemberLog, stack: ExitStack, work_dir: Path
+) -> History | str:
+    """Return the history since a backup, or why there is none."""
+    try:
+        require_reach(open_stored(services.reader, base.snapshot), log)  # before the download
+        source = stack.enter_context(open_database(services.reader, base.snapshot, work_dir))
+        return stack.enter_context(replayed_history(source, log, work_dir))
+    except UnprovenError as error:
+        return f"the write-ahead log of {node} does not reach back to {base.name}: it {error}"
+    except PermanentError as error:
+        return f"{base.name} cannot be read: {error.message}"
+
+
 def _search_bases(
     services: Services,
-    run: BackupRun,
+    cluster_id: str,
     request: ReplayRequest,
     target: RecoveryTarget,
     log: MemberLog,
@@ -142,18 +190,12 @@ def _search_bases(
     kept, best, miss, problem = stack.enter_context(ExitStack()), None, "", ""
     for base in request.bases:
         with ExitStack() as attempt:
-            try:
-                require_reach(open_stored(services.reader, base.snapshot), log)  # before the download
-                source = attempt.enter_context(open_database(services.reader, base.snapshot, work_dir))
-                history = attempt.enter_context(replayed_history(source, log, work_dir))
-            except UnprovenError as error:
-                problem = problem or f"the write-ahead log of {node} does not reach back to {base.name}: it {error}"
-                continue
-            except PermanentError as error:
-                problem = problem or f"{base.name} cannot be read: {error.message}"
+            history = _replay_onto(services, base, node, log, attempt, work_dir)
+            if isinstance(history, str):
+                problem = problem or history
                 continue
             start = parse_backup_id(base.backup)[0]
-            found = find_history_point(history, target, run.cluster_id, start, archive.finished_at)
+            found = find_history_point(history, target, cluster_id, start, archive.finished_at)
             if found is None:
                 miss, problem = f"{describe_miss(target, history)}, since {base.name}", ""
                 continue
@@ -172,14 +214,6 @@ def _contradicted(services: Services, request: ReplayRequest, log: MemberLog) ->
         with suppress(PermanentError):  # the restore reports a backup that it cannot compare
             if base.backup and is_contradicted(open_stored(services.reader, base.snapshot), log):
                 yield base.backup
-
-
-def _read_log(
-    services: Services, archive: SnapshotObject, stack: ExitStack, work_dir: Path, sightings: dict[str, Position]
-) -> MemberLog:
-    with open_database(services.reader, archive, work_dir) as tar:
-        chunks = (tar.read(start, min(READ_BYTES, tar.size - start)) for start in range(0, tar.size, READ_BYTES))
-        return unpack_log(chunks, stack, work_dir, sightings)
 
 
 @contextmanager

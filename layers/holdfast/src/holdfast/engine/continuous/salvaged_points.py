@@ -1,13 +1,15 @@
 """Rebuild an earlier state from files alone: a snapshot, its own history, and copies of write-ahead logs."""
 
-from collections.abc import Iterator, Mapping, Sequence
+from collections.abc import Callable, Iterator, Mapping, Sequence
 from contextlib import ExitStack, contextmanager
 from dataclasses import replace
 from pathlib import Path
 
 from holdfast.engine.backups.data_folders import has_log, read_member_logs
 from holdfast.engine.backups.inspect import open_file
+from holdfast.engine.continuous.clock import LeaseClock
 from holdfast.engine.continuous.history_points import HistoryPoint, describe_miss, find_history_point
+from holdfast.engine.continuous.incidents import history_incidents
 from holdfast.errors import InvalidInputError, RefusedError
 from holdfast.etcd.format.head import read_head
 from holdfast.etcd.format.source import PageSource
@@ -16,6 +18,8 @@ from holdfast.etcd.wal.alignment import UnprovenError
 from holdfast.etcd.wal.history import History, back_to_compaction, replayed_history
 from holdfast.etcd.wal.log import MemberLog
 from holdfast.models.continuous import RecoveryTarget
+from holdfast.models.timeline import IncidentReport
+from holdfast.planning.continuous.incidents import Incident
 
 _HINT = (
     "Check the name. Pass a snapshot from before that point with --base, and a copy of member/wal that reaches back to "
@@ -31,6 +35,39 @@ def salvage_point(
 
     Raises RefusedError `point_unrecoverable`, InvalidInputError `usage`, or as `salvage_folders`.
     """
+    with salvage_history(paths, base, target, work_dir) as (point, history):
+        yield point, history.pages(point.revision)
+
+
+@contextmanager
+def salvage_history(
+    paths: Sequence[Path], base: Path | None, target: RecoveryTarget, work_dir: Path | None = None
+) -> Iterator[tuple[HistoryPoint, History]]:
+    """Like `salvage_point`, but yield all the states around the point."""
+    with ExitStack() as stack:
+        history = _open_history(paths, base, stack, work_dir)
+        point = find_history_point(history, target, "cluster")
+        if point is None or point.may_be_late:
+            history = stack.enter_context(back_to_compaction(history, work_dir))
+            point = find_history_point(history, target, "cluster")
+        if point is None:
+            raise RefusedError("point_unrecoverable", describe_miss(target, history), hint=_HINT)
+        yield point, history
+
+
+def salvage_incidents(
+    paths: Sequence[Path], base: Path | None, command: Callable[[Incident], str], *, limit: int
+) -> IncidentReport:
+    """List the incidents since the snapshot, or those in its own history if no log continues it."""
+    with ExitStack() as stack:
+        history, source = _open_history(paths, base, stack, None), "the write-ahead log"
+        if not history.count:
+            history, source = stack.enter_context(back_to_compaction(history, None)), "the snapshot's own history"
+        report = history_incidents(history, LeaseClock(history, None, None), command, limit=limit)
+    return report.model_copy(update={"searched": f"{source} {report.searched}"})
+
+
+def _open_history(paths: Sequence[Path], base: Path | None, stack: ExitStack, work_dir: Path | None) -> History:
     folders = [each for each in paths if each.is_dir() or each.suffix == ".wal" or has_log(each)]
     snapshots = {each for each in (*paths, base) if each and each not in folders}
     if len(snapshots) != 1:
@@ -38,18 +75,10 @@ def salvage_point(
             "Pass the last one from before the point with --base. If there is none, at once: etcdctl snapshot save FILE"
         )
         raise InvalidInputError("usage", f"a point needs exactly one snapshot, not {len(snapshots)}", hint=hint)
-    with ExitStack() as stack:
-        source = stack.enter_context(open_file(snapshots.pop(), work_dir=work_dir)).source
-        if read_head(source).is_inexact:
-            raise RefusedError("point_unrecoverable", "the snapshot was rescued with --best-effort", hint=_HINT)
-        history = _replayed(source, read_member_logs(folders, stack, work_dir), stack, work_dir)
-        point = find_history_point(history, target, "cluster")
-        if point is None or point.may_be_late:
-            history = stack.enter_context(back_to_compaction(history, work_dir))
-            point = find_history_point(history, target, "cluster")
-        if point is None:
-            raise RefusedError("point_unrecoverable", describe_miss(target, history), hint=_HINT)
-        yield point, history.pages(point.revision)
+    source = stack.enter_context(open_file(snapshots.pop(), work_dir=work_dir)).source
+    if read_head(source).is_inexact:
+        raise RefusedError("point_unrecoverable", "the snapshot was rescued with --best-effort", hint=_HINT)
+    return _replayed(source, read_member_logs(folders, stack, work_dir), stack, work_dir)
 
 
 def _replayed(base: PageSource, logs: Mapping[str, MemberLog], stack: ExitStack, work_dir: Path | None) -> History:

@@ -36,6 +36,9 @@ class PartedSelection:
     def __len__(self) -> int:
         return len(self._ordered)
 
+    def __iter__(self) -> Iterator[ParsedKey]:
+        return iter(self._ordered)
+
     def ranges(self) -> list[range]:
         return split(self._entries[key].size for key in self._ordered)
 

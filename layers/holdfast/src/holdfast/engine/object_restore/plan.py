@@ -4,9 +4,9 @@ import hashlib
 from collections import Counter
 from collections.abc import Collection, Iterable, Iterator, Sequence
 from contextlib import ExitStack, contextmanager
-from dataclasses import dataclass, field
+from dataclasses import dataclass, field, replace
 from datetime import datetime, timedelta
-from functools import cached_property
+from functools import cached_property, partial
 
 from holdfast.engine.catalogue.standing import find_newest
 from holdfast.engine.continuous.merged import open_point
@@ -23,11 +23,12 @@ from holdfast.engine.objects.snapshot import Snapshot
 from holdfast.engine.objects.stored_backup import open_backup
 from holdfast.engine.restore.run_state import load_and_check_hash, load_plan, put_with_hash, run_of
 from holdfast.engine.services import Services
-from holdfast.errors import RefusedError
+from holdfast.errors import PermanentError, RefusedError
 from holdfast.models.base import StoredModel
 from holdfast.models.cluster import ClusterSpec
+from holdfast.models.continuous import RecoveryPoint, RecoveryTarget
 from holdfast.models.object_restore import ObjectPart, ObjectPlan, ObjectRequest, PlannedObject
-from holdfast.models.plan import Finding, refuse
+from holdfast.models.plan import Finding, refuse, warn
 from holdfast.models.restore import ChangeRequest, ChangeRun, RestorePlan, StartedPoll
 from holdfast.objects.etcd_key import ParsedKey
 from holdfast.objects.masking import holds_secrets
@@ -48,6 +49,12 @@ from holdfast.planning.object_restore.summary import (
     unmatched_warnings,
 )
 from holdfast.planning.object_restore.terminating import TERMINATING, volumes_at_risk
+from holdfast.planning.object_restore.undelete import (
+    omission_warnings,
+    recreation_warnings,
+    uses_encryption,
+    with_deleted_keys,
+)
 from holdfast.planning.restores.observed_cluster import ChosenBackup
 from holdfast.planning.restores.restore_backup_checks import check_backup_state, check_signature
 from holdfast.planning.restores.restore_findings import override_and_sort
@@ -156,14 +163,19 @@ def _planner(
         require_source_access(services, request, run_id)
     with ExitStack() as stack:
         if backup:
-            manifest = backup.manifest
+            manifest, objects = backup.manifest, with_deleted_keys(objects, backup.point if request.target else None)
             if manifest.source.transport == "api" and objects.all_namespaces and not objects.names:
                 objects = objects.model_copy(update={"whole_cluster": True})
             if backup.point and backup.unmerged:
                 snapshot = stack.enter_context(open_point(services, backup.point, allow=request.allow))
             else:
                 snapshot = stack.enter_context(open_backup(services, manifest.cluster_id, manifest.backup_id))
-            source = _from_backup(services, spec, objects, backup, indexed(snapshot))
+            snapshot = indexed(snapshot)
+            source = _from_backup(services, spec, objects, backup, snapshot)
+            if request.target and backup.point and backup.point.deleted and not objects.is_copy:
+                advised = objects.model_copy(update={"decrypt": objects.decrypt or uses_encryption(backup)})
+                omitted = omissions(services, backup.point, request.target, advised, source.selected, snapshot)
+                source = replace(source, findings=(*source.findings, *omitted))
         else:
             source = _from_run(services, spec, objects.undo or "")
         cluster = stack.enter_context(connect(services, spec))
@@ -244,6 +256,7 @@ class _Planner:
             *self.identity,
             *request_notes(objects, (), {name for each in self.parts for name in each.storage_classes}),
             *item_findings(spec.id, items, preview=preview, volumes=volumes),
+            *recreation_warnings(objects, items),
             *outside_warnings(objects, items),
             *_undo_limit(items),
             *merge_findings([each.findings for each in self.parts]),
@@ -330,6 +343,25 @@ def _from_backup(
         None if manifest.bundles and not keys else keys,
         (*check_backup_state(backup), *check_signature(backup), *unmatched_warnings(unmatched_in(snapshot, objects))),
     )
+
+
+def omissions(
+    services: Services,
+    point: RecoveryPoint,
+    target: RecoveryTarget,
+    objects: ObjectRequest,
+    selected: Selection | PartedSelection,
+    snapshot: Snapshot,
+) -> list[Finding]:
+    """Compare a selection from the point before a deletion with what was deleted, and with the last backup."""
+    keys = set(selected if isinstance(selected, PartedSelection) else (each.key for each in selected.candidates))
+    compare = partial(omission_warnings, point, target, objects, keys, set(snapshot.parsed_keys()))
+    try:
+        with open_backup(services, point.cluster_id, point.base) as base:
+            return list(compare(base.parsed_keys()))
+    except PermanentError as error:
+        text = f"backup {point.base} may have more objects than this point, but cannot be read: {error.message}"
+        return [*compare(()), warn("backup_has_more", text, error.hint)]
 
 
 def _from_run(services: Services, spec: ClusterSpec, run_id: str) -> _Source:

@@ -33,6 +33,7 @@ from holdfast.planning.object_restore.dependencies import (
 )
 from holdfast.planning.object_restore.generated import SYSTEM_NAMESPACES, TRANSIENT_RESOURCES, GeneratedObjects
 from holdfast.planning.object_restore.identity import IDENTITY_NAMESPACE
+from holdfast.planning.object_restore.key_patterns import matches_key
 from holdfast.planning.object_restore.outside import why_held_back
 from holdfast.planning.object_restore.parts import SelectedKeys
 from holdfast.planning.object_restore.provider import why_left_out
@@ -124,14 +125,16 @@ class _SelectionBuilder:
         self._accounts: set[Account] = set()  # for a part: those of the whole selection
         keyed = ((self._snapshot.parse_key(each.key), each) for each in read_entries(index, folder=_CLUSTER_FOLDERS))
         self._cluster_wide = {key: entry for key, entry in keyed if key and not key.namespace}
-        self._exclusions = self._filter()
+        self._exclusions, self._deleted_keys = self._filter(), frozenset(request.deleted_keys)
         self._labels = UnmatchedLabels(Filter.parse(selector=request.selector))
 
     def result(self) -> Selection:
         request = self._request
         names = [(self._snapshot.kind_name(kind), name) for kind, name in (n.split("/", 1) for n in request.names)]
         namespaces = self._patterns()
-        if names:
+        if request.deleted_with:
+            self._add(self._read(self._entries(self._exclusions, self._was_deleted)))
+        elif names:
             if whole := [name for kind, name in names if kind.may_match(_NAMESPACES)]:
                 self._add_namespaces(whole)
             self._add_named([each for each in names if not each[0].may_match(_NAMESPACES)], namespaces)
@@ -143,6 +146,10 @@ class _SelectionBuilder:
         return self._selection(set(), self._sha256())
 
     def matching(self) -> Iterator[tuple[ParsedKey, Entry]]:
+        if self._request.deleted_with:
+            keyed = ((self._snapshot.parse_key(each.key), each) for each in self._snapshot.entries(self._exclusions))
+            yield from ((key, entry) for key, entry in keyed if key and self._was_deleted(key))
+            return
         wanted, seen = self._namespace_filter(self._patterns()), set()
         for entry in self._snapshot.entries(wanted):
             if (key := self._snapshot.parse_key(entry.key)) and key.resource not in TRANSIENT_RESOURCES:
@@ -173,6 +180,9 @@ class _SelectionBuilder:
             added = list(self._read((key, self._whole[key]) for key in pending))
             self._add(added)
             pending = {key for each in map(view, added) if each.owners for key in keys.related(each)}
+
+    def _was_deleted(self, key: ParsedKey) -> bool:
+        return key.resource not in TRANSIENT_RESOURCES and matches_key(self._deleted_keys, key)
 
     def _patterns(self) -> list[str]:
         return ["*"] if self._request.all_namespaces else split_list([self._request.namespace])
@@ -270,7 +280,8 @@ class _SelectionBuilder:
         for workload in self._chosen.values():
             for key in part_keys(workload):
                 workloads.setdefault(key, []).append(workload)
-        if not workloads or not (self._request.names or self._request.kind or self._request.selector):
+        request = self._request
+        if not workloads or not (request.names or request.kind or request.selector or request.deleted_with):
             return
 
         def users(key: ParsedKey) -> list[Candidate]:

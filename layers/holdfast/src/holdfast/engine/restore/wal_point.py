@@ -4,6 +4,8 @@ The result is a merged backup like any other. The run holds the lease, and lends
 """
 
 import hashlib
+import shlex
+from collections.abc import Collection
 from contextlib import suppress
 from itertools import islice
 
@@ -25,7 +27,7 @@ from holdfast.engine.restore.run_state import LEASE_DURATION, PLAN
 from holdfast.engine.restore.source_search import LEASE_RETRY_S, start_verification
 from holdfast.engine.runs import none_if_run_unknown
 from holdfast.engine.services import Services
-from holdfast.errors import PermanentError, RefusedError
+from holdfast.errors import PermanentError, RefusedError, none_on
 from holdfast.models.backup import BackupEntry, MergeOrigin, SnapshotObject
 from holdfast.models.cluster import ClusterSpec
 from holdfast.models.continuous import MergedPoint, RecoveryTarget
@@ -34,7 +36,7 @@ from holdfast.models.restore import ChangeRequest, ChangeRun, StartedPoll
 from holdfast.models.restore_source import WalPoint
 from holdfast.models.run import BackupRequest, BackupState
 from holdfast.planning.continuous.keys import log_prefix
-from holdfast.planning.continuous.merges import merge_overrides
+from holdfast.planning.continuous.merges import merge_overrides, mergeable_bases
 from holdfast.planning.continuous.targets import split_object
 from holdfast.planning.lifecycle.standing import is_verified
 from holdfast.planning.naming import backup_id, run_id, run_key
@@ -74,8 +76,13 @@ def prefers_wal(services: Services, request: ChangeRequest) -> bool:
 def _can_use_wal(services: Services, request: ChangeRequest) -> bool:
     if request.target is None or request.target.newest or (request.objects and request.objects.from_cluster):
         return False
-    spec = services.clusters.get(request.cluster)
-    if spec.continuous or spec.objects_only or not spec.transport.can_restore:
+    return reads_wal(services, request.cluster)
+
+
+def reads_wal(services: Services, cluster_id: str) -> bool:
+    """Return whether the cluster's recent history is in its members' logs, and Holdfast can copy those."""
+    spec = none_on("cluster_unknown", lambda: services.clusters.get(cluster_id))
+    if spec is None or spec.continuous or spec.objects_only or not spec.transport.can_restore:
         return False
     return planner_of(spec.driver).nodes_are_hosts
 
@@ -83,7 +90,7 @@ def _can_use_wal(services: Services, request: ChangeRequest) -> bool:
 def dry_run_error(cluster_id: str) -> RefusedError:
     return RefusedError(
         "point_unrecoverable",
-        f"{cluster_id} has no continuous log, and a dry run does not read the members' write-ahead logs",
+        f"{cluster_id} has no continuous log, and a preview over HTTP does not read the members' write-ahead logs",
         hint="Start the run with the same options. It finds the point, and shows its plan for approval.",
     )
 
@@ -115,6 +122,7 @@ class WalPointJob:
                 raise PermanentError("point_not_merged", text, hint="Fix the cause, and try again.")
             if data is None:
                 raise self._refusal(f"{spec.id} has no continuous log, and no reachable node has a write-ahead log")
+            self._bases()  # refuses before anything is copied
             (log,) = begin_copies(services, spec, run, observed, [data], purpose="point")
         if log.is_uploading:
             (log,) = poll_copies(services, spec, run, [log])
@@ -144,26 +152,10 @@ class WalPointJob:
         return self._wait(WalPoint(merged=result.merged), 0)
 
     def _bases(self) -> tuple[ReplayBase, ...]:
-        """Skip backups without a signature, because that of the point would vouch for them."""
-        services, allows_unsigned = self._services, "manifest_unsigned" in self._allowed
-        ranked = read_standings(services.reader, self._spec.id, services.clock(), drills=False)
-        loaded = (
-            load_first_usable(services, [each], lambda backup: allows_unsigned or backup.signature != "missing")
-            for each in bases_for(self._target, ranked)
+        """Raises RefusedError `point_too_large` if the function has no room for the replay."""
+        return mergeable_bases(
+            self._spec.id, replay_bases(self._services, self._spec.id, self._target, self._allowed), self._target
         )
-        bases = tuple(
-            ReplayBase(
-                name=f"backup {each.backup_id}",
-                revision=each.database.revision,
-                snapshot=each.snapshot,
-                backup=each.backup_id,
-            )
-            for each in (backup.manifest for backup in loaded if backup)
-            if not (each.snapshot.sqlite or each.listing)
-        )
-        if not bases:
-            raise self._refusal(f"{self._spec.id} has no verified and signed backup from before that point")
-        return bases
 
     def _seal(self, result: BackupState, merged: MergedPoint, snapshot: SnapshotObject) -> None:
         """Safe to repeat."""
@@ -190,11 +182,7 @@ class WalPointJob:
         raise _failure(f"the point's backup {merged.backup_id} could not be verified", name)
 
     def _refusal(self, text: str) -> RefusedError:
-        hint = f"Check the point, or use a backup in its place: holdfast backup list {self._spec.id}"
-        if found := _newest_backup_with_object(self._services, self._spec.id, self._target):
-            name, backup = self._target.before_deletion, found.backup_id
-            hint = f"If it is really gone, replace --before-deletion with the newest backup that has {name}: {backup}"
-        return RefusedError("point_unrecoverable", text, hint=hint)
+        return point_refusal(self._services, self._spec.id, self._target, text)
 
     def _name(self, purpose: str) -> str:
         run = self._run
@@ -202,6 +190,48 @@ class WalPointJob:
 
     def _wait(self, state: WalPoint, seconds: int) -> StartedPoll:
         return StartedPoll(wait_s=seconds, since=self._run.started_at, merging=True, wal_point=state)
+
+
+def replay_bases(
+    services: Services, cluster_id: str, target: RecoveryTarget, allow: Collection[str]
+) -> tuple[ReplayBase, ...]:
+    """Return the backups to replay onto, newest first. Raises RefusedError `point_unrecoverable` if there is none.
+
+    Backups without a signature are skipped, because that of the point would vouch for them.
+    """
+    ranked = read_standings(services.reader, cluster_id, services.clock(), drills=False)
+    loaded = (
+        load_first_usable(
+            services, [each], lambda backup: "manifest_unsigned" in allow or backup.signature != "missing"
+        )
+        for each in bases_for(target, ranked)
+    )
+    bases = tuple(
+        ReplayBase(
+            name=f"backup {each.backup_id}",
+            revision=each.database.revision,
+            snapshot=each.snapshot,
+            backup=each.backup_id,
+        )
+        for each in (backup.manifest for backup in loaded if backup)
+        if not (each.snapshot.sqlite or each.listing)
+    )
+    if not bases:
+        text = f"{cluster_id} has no verified and signed backup from before that point"
+        raise point_refusal(services, cluster_id, target, text)
+    return bases
+
+
+def point_refusal(services: Services, cluster_id: str, target: RecoveryTarget, text: str) -> RefusedError:
+    """Return the error for a point that the log lacks. Its hint names a backup to use instead."""
+    hint = f"Check the point, or use a backup in its place: holdfast backup list {cluster_id}"
+    if found := _newest_backup_with_object(services, cluster_id, target):
+        selection = shlex.join((target.before_deletion or "", *(("-n", target.namespace) if target.namespace else ())))
+        hint = (
+            "If it is really gone, use the newest backup that has it: "
+            f"holdfast object restore {cluster_id} {found.backup_id} {selection}"
+        )
+    return RefusedError("point_unrecoverable", text, hint=hint)
 
 
 def _newest_backup_with_object(services: Services, cluster_id: str, target: RecoveryTarget) -> BackupEntry | None:

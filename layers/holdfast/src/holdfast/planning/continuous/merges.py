@@ -7,6 +7,7 @@ from itertools import count
 from holdfast.errors import RefusedError
 from holdfast.models.backup import Manifest, SecretsBundle
 from holdfast.models.continuous import CaptureState, RecoveryPoint, RecoveryTarget
+from holdfast.models.replay import ReplayBase
 from holdfast.objects.key_names import key_name, missing_keys
 from holdfast.planning.naming import merged_backup_id
 from holdfast.planning.text.figures import human_bytes
@@ -53,6 +54,21 @@ def require_mergeable_size(base: Manifest) -> None:
             hint=f"Restore that backup, or extract the point's objects on this machine: holdfast object extract "
             f"{base.cluster_id} --at TIME -n NAMESPACE -o DIR",
         )
+
+
+def mergeable_bases(cluster_id: str, bases: Sequence[ReplayBase], target: RecoveryTarget) -> tuple[ReplayBase, ...]:
+    """Return the bases that the function has room for. Raises RefusedError `point_too_large` if not the newest."""
+    newest = bases[0]
+    if newest.snapshot.raw_size > MAX_BASE_BYTES:
+        raise RefusedError(
+            "point_too_large",
+            f"the database of {newest.name} has {human_bytes(newest.snapshot.raw_size)}, and a run can replay a "
+            f"write-ahead log only up to {human_bytes(MAX_BASE_BYTES)}",
+            hint="Replay it on this machine. Copy member/wal from a node's etcd data folder to ./wal, and download a "
+            f"backup from before the point: holdfast backup download {cluster_id} {newest.backup} base\n"
+            f"Then: holdfast snapshot salvage wal --base base/snapshot.db {target_options(target)} --out before.db",
+        )
+    return tuple(each for each in bases if each.snapshot.raw_size <= MAX_BASE_BYTES)
 
 
 def has_other_keys(bundles: Sequence[SecretsBundle], later: Sequence[SecretsBundle]) -> bool:

@@ -9,9 +9,9 @@ from holdfast.models.object_restore import ExtractedObject, ObjectRequest, Plann
 from holdfast.models.plan import Finding
 from holdfast.objects.masking import holds_secrets
 from holdfast.planning.object_restore.candidates import Candidate, restore_order, undecodable_obstacle
-from holdfast.planning.object_restore.decisions import decide, desired_manifest
+from holdfast.planning.object_restore.decisions import ClusterView, decide, desired_manifest
 from holdfast.planning.object_restore.generated import GeneratedObjects
-from holdfast.planning.object_restore.manifest import Object
+from holdfast.planning.object_restore.manifest import Object, manifest_of
 from holdfast.planning.object_restore.outside import outside_warnings
 from holdfast.planning.object_restore.safeguards import safeguard
 from holdfast.planning.object_restore.side_effects import export_limits
@@ -41,14 +41,20 @@ class ExportedObject:
 
 
 def export(
-    candidates: Sequence[Candidate], request: ObjectRequest, *, include_secrets: bool
+    candidates: Sequence[Candidate],
+    request: ObjectRequest,
+    *,
+    include_secrets: bool,
+    known: ClusterView | None = None,
+    context: Sequence[Candidate] = (),
 ) -> Iterator[ExportedObject]:
-    """Yield the objects that a restore into an empty, up-to-date cluster would create.
+    """Yield the objects that a restore into an empty, up-to-date cluster would create, or write into a `known` one.
 
-    Objects that hold secrets are skipped unless `include_secrets` is true.
+    Objects that hold secrets are skipped unless `include_secrets` is true. `context` is as for `decide`.
     """
-    cluster, generated = _EmptyCluster(), GeneratedObjects(candidates)
-    for candidate, item in zip(candidates, decide(candidates, cluster, request, None), strict=True):
+    cluster: ClusterView = known or _EmptyCluster()
+    generated = GeneratedObjects((*candidates, *context))
+    for candidate, item in zip(candidates, decide(candidates, cluster, request, None, context=context), strict=True):
         if (owner := generated.rollout_owner(candidate)) and not candidate.requested_by_name:
             reason = f"managed by {owner.kind}/{owner.key.name}"
             yield ExportedObject(item.model_copy(update={"action": "skip", "reason": reason}))
@@ -64,11 +70,25 @@ def export(
             yield ExportedObject(
                 item.model_copy(update={"action": "blocked", **undecodable_obstacle(candidate)._asdict()})
             )
+        elif item.action == "rebind":
+            yield ExportedObject(item, _file_name(candidate), _unbound(cluster.current(candidate) or candidate.stored))
         elif item.writes:
             manifest = desired_manifest(candidate, item, item.api_version)
-            yield ExportedObject(item, _file_name(candidate), safeguard(manifest, None, cluster.neighbours).manifest)
+            yield ExportedObject(
+                item,
+                _file_name(candidate),
+                safeguard(manifest, cluster.current(candidate), cluster.neighbours).manifest,
+            )
         else:
             yield ExportedObject(item)
+
+
+def _unbound(volume: Object) -> Object:
+    """Return a manifest that frees a released volume for its claim, and that is rejected if the volume has changed."""
+    manifest = manifest_of(volume)
+    manifest["metadata"]["resourceVersion"] = volume["metadata"]["resourceVersion"]
+    manifest["spec"]["claimRef"] |= {"uid": None, "resourceVersion": None}  # kubectl apply removes a null
+    return manifest
 
 
 def export_warnings(

@@ -284,6 +284,7 @@ def cli_arguments(request: ObjectRequest) -> str:
     """Return the request as arguments of `holdfast object restore`, without --into, or of `holdfast object undo`."""
     words = [request.undo] if request.undo else [*request.names, *(["-A"] if request.all_namespaces else [])]
     options = {
+        "--before-deletion": request.deleted_with,
         "-n": request.namespace,
         "--kind": request.kind,
         "-l": request.selector,

@@ -1,0 +1,38 @@
+"""Read a write-ahead log that a node has uploaded."""
+
+from collections.abc import Iterator
+from contextlib import ExitStack, contextmanager
+from pathlib import Path
+
+from holdfast.engine.backups.data_folders import unpack_log
+from holdfast.engine.backups.readback import open_database
+from holdfast.engine.backups.unpacking import READ_BYTES
+from holdfast.etcd.format.writer import DatabasePages
+from holdfast.etcd.wal.history import replayed_history
+from holdfast.etcd.wal.log import MemberLog
+from holdfast.models.backup import SnapshotObject
+from holdfast.models.replay import ReplayedPoint
+from holdfast.planning.restores.source_rank import Position
+from holdfast.storage.base import ObjectReader
+
+
+def read_stored_wal(
+    reader: ObjectReader,
+    archive: SnapshotObject,
+    stack: ExitStack,
+    work_dir: Path,
+    sightings: dict[str, Position] | None = None,
+) -> MemberLog:
+    """Download and check the archive. The other arguments are as for `unpack_log`."""
+    with open_database(reader, archive, work_dir) as tar:
+        chunks = (tar.read(start, min(READ_BYTES, tar.size - start)) for start in range(0, tar.size, READ_BYTES))
+        return unpack_log(chunks, stack, work_dir, sightings)
+
+
+@contextmanager
+def replayed_pages(reader: ObjectReader, point: ReplayedPoint, work_dir: Path) -> Iterator[DatabasePages]:
+    """Repeat the replay that found a point, and yield the point's database."""
+    with ExitStack() as stack:
+        log = read_stored_wal(reader, point.log, stack, work_dir)
+        base = stack.enter_context(open_database(reader, point.onto, work_dir))
+        yield stack.enter_context(replayed_history(base, log, work_dir)).pages(point.revision)

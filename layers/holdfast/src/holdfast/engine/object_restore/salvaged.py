@@ -1,0 +1,165 @@
+"""Prepare the manifests that undo what followed a salvaged point, with the decisions of an object restore.
+
+No cluster is contacted. The last state in the log stands in for it.
+"""
+
+from collections import defaultdict
+from collections.abc import Iterator
+from itertools import islice
+from typing import NamedTuple
+
+from holdfast.engine.continuous.changes import scan_changes
+from holdfast.engine.continuous.clock import LeaseClock
+from holdfast.engine.continuous.history_points import HistoryPoint, history_objects
+from holdfast.engine.object_restore.parts import PartedSelection, select_any
+from holdfast.engine.object_restore.selection import indexed
+from holdfast.engine.objects.index import Entry
+from holdfast.engine.objects.snapshot import Filter, Snapshot
+from holdfast.errors import PermanentError
+from holdfast.etcd.wal.history import History
+from holdfast.models.object_restore import ObjectRequest
+from holdfast.models.plan import Finding, warn
+from holdfast.objects.etcd_key import ParsedKey
+from holdfast.objects.kinds import kind_of
+from holdfast.planning.continuous.incidents import Incidents
+from holdfast.planning.object_restore.candidates import Candidate
+from holdfast.planning.object_restore.export import ExportedObject, export
+from holdfast.planning.object_restore.manifest import Object
+from holdfast.planning.object_restore.side_effects import export_limits
+from holdfast.planning.object_restore.summary import content_warnings, format_names, format_reasons
+from holdfast.planning.object_restore.terminating import TERMINATING, finish_deletion_hint, volumes_at_risk
+from holdfast.planning.object_restore.undelete import keys_to_restore
+from holdfast.planning.object_restore.versions import writable_versions
+
+_MAX_INCIDENTS = 1000
+
+
+class SalvagedObjects(NamedTuple):
+    exported: list[ExportedObject]
+    warnings: list[Finding]
+
+
+def export_salvaged(snapshot: Snapshot, point: HistoryPoint, history: History, *, overwrite: bool) -> SalvagedObjects:
+    """Export from the point's `snapshot`. Raises the same errors as `select_any`."""
+    if point.deleted:
+        keys = keys_to_restore(point.deleted, overwrite=overwrite)
+    else:
+        keys = _changed_after(history, point.revision, overwrite=overwrite)
+    if not keys:
+        return SalvagedObjects([], [])
+    request = ObjectRequest(
+        deleted_with=f"revision {point.revision + 1}",
+        deleted_keys=keys,
+        overwrite=overwrite,
+        decrypt=bool(snapshot.load_keys),
+    )
+    snapshot = indexed(snapshot)
+    selected, cluster = select_any(snapshot, request), _LastState(snapshot, history, point.revision)
+    found: dict[ParsedKey, tuple[Candidate, ExportedObject]] = {}
+    for part in map(selected.read, selected.ranges()) if isinstance(selected, PartedSelection) else [selected]:
+        exported = export(part.candidates, request, include_secrets=True, known=cluster, context=part.context)
+        for candidate, each in zip(part.candidates, exported, strict=True):
+            found.setdefault(candidate.key, (candidate, each))
+    return SalvagedObjects([each for _, each in found.values()], list(_warnings(list(found.values()), cluster)))
+
+
+def _changed_after(history: History, revision: int, *, overwrite: bool) -> tuple[str, ...]:
+    """Return the objects of all later deletions. With `overwrite`, return those of the very next incident instead."""
+    with history_objects(history, LeaseClock(history, None, None), "cluster") as objects:
+        (whole,) = objects.log.timeline.ranges
+        with scan_changes(objects, whole, overwrites=overwrite) as scan:
+            scan.read(history.first, history.last)
+            scan.finish()
+    incidents = Incidents(scan.changes)
+    found = (*islice(incidents.deletions(), _MAX_INCIDENTS), *incidents.overwrites())
+    later = [each for each in found if each.changes[-1].revision > revision]
+    if overwrite:
+        later = sorted(later, key=lambda each: each.start.revision)[:1]
+    changes = (each for incident in later for each in incident.changes)
+    return tuple("/".join(each.key) for each in changes if each.born <= revision < each.revision)
+
+
+def _warnings(found: list[tuple[Candidate, ExportedObject]], cluster: "_LastState") -> Iterator[Finding]:
+    decisions, items = [(candidate, each.item) for candidate, each in found], [each.item for _, each in found]
+    if terminating := [each for each in items if each.code == TERMINATING]:
+        is_readable = all(each["spec"] for each in cluster.neighbours("v1", "PersistentVolume", "", ""))
+        hint = finish_deletion_hint(
+            terminating, volumes_at_risk(terminating, cluster.neighbours) if is_readable else None
+        )
+        text = f"still being deleted at the end of the log: {format_names(terminating)}"
+        yield warn(TERMINATING, text, f"{hint}\nFor that, repeat this command with a new copy of the log or snapshot.")
+    if encrypted := [each for each in items if each.code == "object_encrypted"]:
+        text = f"left out, because encrypted: {format_names(encrypted)}"
+        yield warn("objects_blocked", text, "Repeat this command with --encryption-config FILE.")
+    if blocked := [
+        each for each in items if each.action == "blocked" and each.code not in (TERMINATING, "object_encrypted")
+    ]:
+        yield warn("objects_blocked", f"cannot restore {format_reasons(blocked)}")
+    kept = (item for candidate, item in decisions if item.action == "keep" and not candidate.is_dependency)
+    if taken := [each for each in kept if each.state != "unchanged" and not each.code]:
+        text = f"left out, because they exist at the end of the log: {format_names(taken)}"
+        yield warn("objects_recreated", text, "To put back their former contents, add --overwrite.")
+    if claims := [each for each in items if each.code == "claim_recreated"]:
+        yield warn("claim_recreated", f"keeps {format_reasons(claims)}")
+    yield from content_warnings(decisions)
+    yield from export_limits(decisions)
+
+
+class _LastState:
+    """A `ClusterView` of the end of a history: a point's snapshot, and the events after it."""
+
+    def __init__(self, snapshot: Snapshot, history: History, revision: int) -> None:
+        self._snapshot, self._history = snapshot, history
+        # By resource and namespace, and then by name: the entry in the snapshot, or the number of the newest event.
+        self._places: defaultdict[tuple[str, str], dict[str, Entry | int]] = defaultdict(dict)
+        for entry in snapshot.entries(Filter()):
+            if key := snapshot.parse_key(entry.key):
+                self._places[key[:2]][key.name] = entry
+        for number in history.numbers(revision, history.last):
+            if key := snapshot.parse_key(history.event(number).key):
+                self._places[key[:2]][key.name] = number
+        self._resources: defaultdict[str, set[str]] = defaultdict(set)
+        for resource, _ in self._places:
+            self._resources[snapshot.custom_kinds.get(resource) or kind_of(resource)].add(resource)
+
+    def served_version(self, candidate: Candidate) -> str:
+        return writable_versions(candidate.api_version, candidate.kind)[-1]
+
+    def current(self, candidate: Candidate) -> Object | None:
+        return self._read(candidate.key)
+
+    def as_stored(self, candidate: Candidate) -> None:
+        del candidate
+
+    def owner(self, namespace: str, reference: Object) -> Object | None:
+        found = (
+            each
+            for place in (namespace, "")
+            for each in self.neighbours("", reference["kind"], place, reference["name"])
+        )
+        return next((each for each in found if not each["metadata"].get("deletionTimestamp")), None)
+
+    def neighbours(self, api_version: str, kind: str, namespace: str, name: str) -> list[Object]:
+        del api_version
+        keys = (
+            ParsedKey(resource, namespace, each)
+            for resource in sorted(self._resources[kind])
+            for each in ([name] if name else self._places[resource, namespace])
+        )
+        return list(filter(None, map(self._read, keys)))
+
+    def _read(self, key: ParsedKey) -> Object | None:
+        place = self._places[key[:2]].get(key.name)
+        if place is None:
+            return None
+        if isinstance(place, Entry):
+            stored = self._snapshot.to_object(place.key, place.revision, self._snapshot.value(place))
+        elif (event := self._history.event(place)).deleted:
+            return None
+        else:
+            stored = self._snapshot.to_object(event.key, event.revision, event.value)
+        try:
+            return stored.decoded()[0]
+        except PermanentError:  # it is encrypted or damaged, so only its existence is known
+            metadata = {"name": key.name, "namespace": key.namespace, "resourceVersion": ""}
+            return {"apiVersion": "", "kind": kind_of(key.resource), "metadata": metadata, "spec": {}}

@@ -1,0 +1,58 @@
+"""Report a cluster's recent incidents, from whichever log it has."""
+
+from collections.abc import Callable
+from datetime import UTC, datetime, timedelta
+from functools import partial
+
+from holdfast.engine.continuous.cluster_log import ClusterLog
+from holdfast.engine.continuous.incidents import history_incidents, range_incidents
+from holdfast.engine.continuous.past_objects import PastObjects
+from holdfast.engine.restore.observe import load_chosen_backup
+from holdfast.engine.restore.wal_point import reads_wal
+from holdfast.engine.restore.wal_reading import open_member_history
+from holdfast.engine.services import Services
+from holdfast.errors import HoldfastError
+from holdfast.models.timeline import IncidentReport
+from holdfast.planning.continuous.incident_text import undo_command
+from holdfast.planning.continuous.incidents import Incident
+from holdfast.planning.continuous.times import format_time
+from holdfast.planning.object_restore.undelete import uses_encryption
+
+# How much of a continuous log is searched by default. It can hold weeks.
+_RECENT = timedelta(hours=6)
+
+
+def report_incidents(
+    services: Services, cluster_id: str, sleep: Callable[[float], None], *, limit: int, since: datetime | None = None
+) -> IncidentReport:
+    """Return the newest incidents. If no log can be read, nothing is `searched`, and a note says why."""
+    try:
+        if reads_wal(services, cluster_id):
+            with open_member_history(services, cluster_id, sleep) as member:
+                command = _command(services, cluster_id, member.backup)
+                report = history_incidents(member.history, member.clock, command, limit=limit, since=since)
+            return report.model_copy(update={"searched": f"the write-ahead log of {member.node} {report.searched}"})
+        return _in_continuous_log(services, cluster_id, limit, since)
+    except HoldfastError as error:
+        hint = "Reading a log needs ObjectReaderPolicy." if error.code == "storage_access_denied" else error.hint
+        return IncidentReport(notes=(f"Incidents are unknown: {error.message} ({error.code}). {hint}".strip(),))
+
+
+def _in_continuous_log(services: Services, cluster_id: str, limit: int, since: datetime | None) -> IncidentReport:
+    """Only the newest range is searched: before a restore, the same revisions and names may mean other things."""
+    with PastObjects(ClusterLog(services, cluster_id)) as objects:
+        if not objects.log.timeline.ranges:
+            return IncidentReport(notes=("Incidents are unknown, because there is no log to search.",))
+        *older, found = objects.log.timeline.ranges
+        command, since = _command(services, cluster_id, found.bases[-1].backup_id), since or found.end - _RECENT
+        report = range_incidents(objects, found, command, limit=limit, since=since)
+    notes = report.notes
+    if older and older[-1].end > since:
+        notes += (f"The ranges before {format_time(found.start, UTC)} were not searched.",)
+    return report.model_copy(update={"searched": f"the continuous log {report.searched}", "notes": notes})
+
+
+def _command(services: Services, cluster_id: str, backup: str) -> Callable[[Incident], str]:
+    return partial(
+        undo_command, cluster_id, is_encrypted=uses_encryption(load_chosen_backup(services, cluster_id, backup))
+    )
