@@ -109,6 +109,11 @@ def request_for(cluster: str, body: RestoreWish, key: str = "") -> ChangeRequest
     backup = body.backup
     if body.objects and body.objects.undo:
         backup = backup_of_run(current_request().services, cluster, body.objects.undo)
+    if body.objects and body.objects.deleted_with:
+        if body.before_deletion not in (None, body.objects.deleted_with):
+            text = "`before_deletion` and `objects.deleted_with` name different objects"
+            raise InvalidInputError("input_invalid", text, hint="Omit `before_deletion`.")
+        body = body.model_copy(update={"before_deletion": body.objects.deleted_with})
     if target := body.target(body.objects.namespace if body.objects else ""):
         earlier = earlier_input(restore_executions(current_request().services), cluster, key) if key else {}
         if backup:

@@ -50,13 +50,23 @@ def poll_merge(
 
 
 def preview_point(
-    services: Services, request: ChangeRequest, target: RecoveryTarget, sleep: Callable[[float], None]
+    services: Services,
+    request: ChangeRequest,
+    target: RecoveryTarget,
+    sleep: Callable[[float], None],
+    *,
+    reads_wal: bool = False,
 ) -> ChosenBackup:
     """Return the point's backup for a dry run. If the point is not merged yet, its base stands in for it."""
     source, allowed = _source_of(request), merge_overrides(request.allow)
     command = SAME_COMMAND if request.objects else ""
     try:
-        point = await_point(services, source, target, sleep=sleep, allow=allowed, command=command)
+        replayed = None
+        if reads_wal and source == request.cluster:
+            from holdfast.engine.restore.wal_reading import find_wal_point  # a run need not load the replay's code
+
+            replayed = find_wal_point(services, source, target, sleep, allowed)
+        point = replayed or await_point(services, source, target, sleep=sleep, allow=allowed, command=command)
     except PermanentError as error:
         if error.code != "storage_access_denied":
             raise
@@ -65,7 +75,7 @@ def preview_point(
     backup, exists = backup_of_point(services.reader, point, allowed)
     if exists:
         return replace(load_chosen_backup(services, source, backup), point=point)
-    base = load_chosen_backup(services, source, point.base)
+    base = replace(load_chosen_backup(services, source, point.base), on_current_timeline=replayed is not None)
     database = base.manifest.database.model_copy(update={"revision": point.revision})
     manifest = base.manifest.model_copy(update={"backup_id": backup, "database": database})
     return replace(base, manifest=manifest, manifest_sha256="", failed_drill="", point=point, unmerged=True)

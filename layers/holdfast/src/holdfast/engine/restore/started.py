@@ -566,11 +566,12 @@ def _preview(
         source = preview_source(services, spec, request, seen)
         source = preview_divergence(services, spec, source, seen, reads_snapshots=reads_snapshots)
         request = request_for(request, source)
-    if needs_wal(services, request):
+    if needs_wal(services, request) and not reads_snapshots:
         raise dry_run_error(spec.id)
     backup: ChosenBackup | None
     if request.target:
-        backup = with_log_facts(services, spec, preview_point(services, request, request.target, sleep))
+        backup = preview_point(services, request, request.target, sleep, reads_wal=reads_snapshots)
+        backup = with_log_facts(services, spec, backup)
         request, now = request.model_copy(update={"backup": backup.manifest.backup_id}), services.clock()
     else:
         backup = _choose_backup(services, spec, request)

@@ -124,6 +124,8 @@ def add_undoes(
         found = Assessment("Not compared: Holdfast cannot read Rancher's snapshots.")
     elif not reads_snapshots:
         found = Assessment("Not compared: this preview may not read backups. A run compares them.")
+    elif plan.unmerged and plan.point and plan.point.node:
+        found = Assessment("Not compared: only a run compares a point from a write-ahead log.")
     else:
         restored = Moment.of_point(plan.point) if plan.unmerged and plan.point else Moment.of_backup(plan.backup_id)
         emergency = _emergency_backup(plan)

@@ -130,6 +130,8 @@ def rerun_command(plan: RestorePlan) -> str:
             (request.from_cluster, f" --into {plan.cluster_id}") if request.from_cluster else (plan.cluster_id, "")
         )
         verb = "undo" if request.undo else f"restore {source} {backup}"
+        if request.deleted_with:  # which names the point too
+            verb = f"restore {source}"
         command = f"holdfast object {verb} {cli_arguments(request)}{into}"
     if plan.hosts and plan.hosts.api_address:
         command += f" --api-address {shlex.quote(plan.hosts.api_address)}"
