@@ -549,6 +549,7 @@ Resources:
       - BackupStoppedFunction
       - CaptureFunction
       - CheckFreshnessFunction
+      - CopyLogFunction
       - DiagnoseFunction
       - Dashboard
       - EvidenceFunction
@@ -3073,6 +3074,60 @@ Resources:
                   - !Sub ${SnapshotsBucket.Arn}/*/*.json
                   - !Sub ${SnapshotsBucket.Arn}/*/manifest.sig
 
+  CopyLogFunction:
+    Type: AWS::Serverless::Function
+    Properties:
+      FunctionName: !Sub ${AWS::StackName}-copy-log
+      Description: Copies a member's write-ahead log to the store, for commands that only read
+      CodeUri: functions/copy_log
+      Role: !GetAtt CopyLogRole.Arn
+      Timeout: 300
+      VpcConfig:
+        !If [InVpc, {SubnetIds: !Ref SubnetIds, SecurityGroupIds: !Ref SecurityGroupIds}, !Ref AWS::NoValue]
+
+  CopyLogRole:
+    Type: AWS::IAM::Role
+    Properties:
+      PermissionsBoundary: !If [HasBoundary, !Ref PermissionsBoundary, !Ref AWS::NoValue]
+      AssumeRolePolicyDocument:
+        Version: "2012-10-17"
+        Statement: [{Effect: Allow, Principal: {Service: lambda.amazonaws.com}, Action: sts:AssumeRole}]
+      ManagedPolicyArns:
+        - !Ref TelemetryPolicy
+        - !Ref SnapshotsKeyUsePolicy
+        - !Ref ClusterAccessPolicy
+        - !Ref NoRestoreTokenPolicy
+        - !If [InVpc, !Ref VpcPolicy, !Ref AWS::NoValue]
+        - !If [HasStoreCredentials, !Ref StoreCredentialsPolicy, !Ref AWS::NoValue]
+        - !If [HasStoreRoles, !Ref StoreRolesPolicy, !Ref AWS::NoValue]
+      Policies:
+        - PolicyName: work
+          PolicyDocument:
+            Version: "2012-10-17"
+            Statement:
+              - Effect: Allow
+                Action: dynamodb:GetItem
+                Resource: !GetAtt Table.Arn
+                Condition: {"ForAllValues:StringEquals": {dynamodb:LeadingKeys: [CLUSTERS]}}
+              - Effect: Allow
+                Action: s3:ListBucket
+                Resource: !GetAtt SnapshotsBucket.Arn
+              - Effect: Allow
+                Action: s3:GetObject
+                Resource: !Sub ${SnapshotsBucket.Arn}/*/*.json
+              # The copy, and the presigned URLs with which the node uploads it. Neither can become a backup.
+              - Effect: Allow
+                Action: [s3:GetObject, s3:PutObject]
+                Resource:
+                  - !Sub ${SnapshotsBucket.Arn}/*/imports/*.urls.import
+                  - !Sub ${SnapshotsBucket.Arn}/*/imports/*.wal.import
+              - Effect: Allow
+                Action: s3:ListBucketMultipartUploads
+                Resource: !GetAtt SnapshotsBucket.Arn
+              - Effect: Allow
+                Action: [s3:AbortMultipartUpload, s3:ListMultipartUploadParts]
+                Resource: !Sub ${SnapshotsBucket.Arn}/*/imports/*.wal.import
+
   # ---------------------------------------------------------------- evidence
   EvidenceFunction:
     Type: AWS::Serverless::Function
@@ -4720,9 +4775,14 @@ Resources:
       PolicyDocument:
         Version: "2012-10-17"
         Statement:
+          # To read a cluster's past without continuous backup.
+          - Effect: Allow
+            Action: lambda:InvokeFunction
+            Resource: !GetAtt CopyLogFunction.Arn
           - Effect: Allow
             Action: s3:GetObject
             Resource:
+              - !Sub ${SnapshotsBucket.Arn}/*/imports/*.wal.import
               - !Sub ${SnapshotsBucket.Arn}/*/log/*
               - !Sub ${SnapshotsBucket.Arn}/*/objects.index
               - !Sub ${SnapshotsBucket.Arn}/*/runs/*/overwritten/*.objects

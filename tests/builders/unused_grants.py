@@ -246,6 +246,7 @@ UNUSED: tuple[UnusedGrant, ...] = (
         "for a diagnosis (tests/unit/engine/test_remote_diagnosis.py, and the tutorial's test)",
         timing_dependent=True,
     ),
+    UnusedGrant("CopyLogRole", ".*", ".*", "partly only for tags and for failed uploads", timing_dependent=True),
     # Continuous backup.
     UnusedGrant(
         "(AmazonQAnswer|ChatWorker)Role",

@@ -15,12 +15,13 @@ from urllib.parse import urljoin
 
 import pytest
 
+from builders.command_line import holdfast
 from builders.http_api import HttpResponse
 from builders.http_client import HttpClient
 from builders.kubeadm_node import DATA
 from builders.nodes_on_stack import SECRET_MARKERS, Site, logged_and_stored_text
 from builders.specs import cluster_spec
-from builders.stack_roles import make_role, physical_id, session_as
+from builders.stack_roles import make_role, physical_id, services_as, session_as
 from builders.waiting import wait_for
 from holdfast.engine.catalogue.catalog import list_backups
 from holdfast.engine.catalogue.damage import record_damage
@@ -440,3 +441,14 @@ def _corrupt_database(restores: Restores, name: str) -> None:
     node.stop_etcd()
     node.path(f"{DATA}/member/snap/db").write_bytes(b"damaged" * 1000)
     node.start_etcd()
+
+
+@pytest.mark.exhaustive
+def test_an_object_reader_finds_a_deletion_in_a_members_log(site: Site) -> None:
+    site.manifest(site.backup("ssh"), "ssh")
+    site.cluster.writer().put_many([(b"/registry/configmaps/brief/notes", b"{}")])
+    site.cluster.writer().delete_prefix(b"/registry/configmaps/brief/")
+    policies = (physical_id(site, each) for each in ("AuditorPolicy", "ObjectReaderPolicy"))
+    reader = session_as(site, make_role(site.client("iam"), "log-reader", *policies), "anna")
+    result = holdfast("timeline", CLUSTER, services=services_as(site, reader))
+    assert "configmap/notes in brief" in result.stdout, result

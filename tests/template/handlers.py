@@ -95,6 +95,7 @@ USES = {
     "backup_finished": {"buckets", "clusters", "leases", "runs", "reader", "writer", "notifier"},
     "backup_failed": CLEAN_UP,
     "backup_stopped": CLEAN_UP,
+    "copy_log": {"clusters", "credentials", "grants", "reader", "writer"},
     "diagnose": {"captures", "clusters", "credentials", "reader", "signing"},
     "chat_endpoint": set(),
     "chat_worker": {

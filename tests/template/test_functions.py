@@ -17,6 +17,7 @@ MAX_LINES = 40
 # Functions that are not a state of a state machine.
 OUTSIDE = {"evidence", "amazon_q_answer", "chat_worker", "check_freshness", "start_backup"} | {
     "capture",
+    "copy_log",
     "diagnose",
     "rollup",
     "notify_amazon_q",

@@ -87,6 +87,7 @@ REACHING = {"BackupCompareRole", "BackupStartedRole", "BackupSnapshotRole", "Bac
     "RestoreFailedRole",
     "RestoreStoppedRole",
     "ApiReachRole",
+    "CopyLogRole",
     "DiagnoseRole",
     "CaptureRole",
 }
@@ -299,6 +300,15 @@ GRANTED["ApiRole"] = {
     *NOTIFY_ACTIONS,
 }
 GRANTED["ApiObjectsRole"] = {"dynamodb:GetItem", "s3:GetObject", "s3:ListBucket", "s3:PutObject"}
+GRANTED["CopyLogRole"] = {
+    "dynamodb:GetItem",
+    "s3:AbortMultipartUpload",
+    "s3:GetObject",
+    "s3:ListBucket",
+    "s3:ListBucketMultipartUploads",
+    "s3:ListMultipartUploadParts",
+    "s3:PutObject",
+}
 GRANTED["DiagnoseRole"] = {"dynamodb:GetItem", "dynamodb:Query", "s3:GetObject", "s3:ListBucket"}
 GRANTED["ApiReachRole"] = {
     "dynamodb:GetItem",
@@ -361,7 +371,7 @@ PEOPLE: dict[str, set[str]] = {
     },
     "ReviewerPolicy": {"s3:PutObject"},
     "ApproverPolicy": {"states:SendTaskSuccess"},
-    "ObjectReaderPolicy": {"s3:GetObject"},
+    "ObjectReaderPolicy": {"lambda:InvokeFunction", "s3:GetObject"},
     "SecretRevealPolicy": {"s3:PutObject"},
     "ApiCallerPolicy": {"execute-api:Invoke"},
     "BreakGlassRole": {

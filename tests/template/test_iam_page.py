@@ -44,5 +44,6 @@ def test_the_recommended_denial_covers_every_function_except_those_that_people_i
     denied = json.loads(statement)["Resource"]
     assert [name for name, arn in arns.items() if not any(fnmatchcase(arn, each) for each in denied)] == [
         "diagnose",
+        "copy_log",
         "evidence",
     ]

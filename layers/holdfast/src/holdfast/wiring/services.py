@@ -378,6 +378,15 @@ class AwsServices:
         return LambdaFunction(client, f"{self._settings.stack_name}-diagnose")
 
     @cached_property
+    def copy_log_function(self) -> Function:
+        from holdfast.aws import client_config
+        from holdfast.executions.function import LambdaFunction
+
+        config = client_config(attempts=1, read_timeout=310)  # longer than the function's own timeout
+        client = self._session.client("lambda", endpoint_url=self._endpoint_url, config=config)
+        return LambdaFunction(client, f"{self._settings.stack_name}-copy-log")
+
+    @cached_property
     def audit_trail(self) -> Bucket:
         return self._stores.installation_bucket()
 
