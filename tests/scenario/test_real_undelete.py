@@ -136,7 +136,8 @@ def test_deleted_objects_come_back_at_their_last_version_after_a_compaction_and_
     scene.operator.holdfast(f"backup run {CLUSTER} --wait")
 
     others = (f"--before-deletion {TARGETS[each]} -n {each} --decrypt" for each in ("pruned", "release"))
-    for options in dict.fromkeys((*advised, *others)):
+    # The namespace and the definition went in one incident, so the first command restores both.
+    for options in (advised[0], *others):
         scene.operator.restore(options, command="object restore")
 
     assert scene.objects() == before

@@ -3,8 +3,9 @@
 from builders.bolt_writer import etcd_database, put
 from holdfast.etcd.format.inventory import read_summary
 from holdfast.etcd.format.source import BytesSource
+from holdfast.models.node import MemberContents
 from holdfast.objects.landmarks import FOLDERS
-from holdfast.planning.outages.deleted_objects import deletion_notes
+from holdfast.planning.outages.deleted_objects import deletion_notes, landmark_notes
 
 KEYS = ("namespaces/default", "namespaces/shop", "deployments/shop/web", "daemonsets/kube-system/kube-proxy")
 
@@ -17,10 +18,23 @@ def notes(live: dict[str, tuple[str, ...]]) -> list[str]:
 
 def test_each_kind_gets_its_command() -> None:
     namespace, workload = notes({**dict.fromkeys(FOLDERS, ()), "namespaces": ("default", "new")})
-    assert namespace.endswith("holdfast object restore prod-1 --before-deletion ns/shop -n shop --wait")
-    assert workload.endswith("--before-deletion daemonset/kube-proxy daemonset/kube-proxy -n kube-system --wait")
+    assert namespace.endswith("holdfast object restore prod-1 --before-deletion ns/shop --wait")
+    assert workload.endswith("--before-deletion daemonset/kube-system/kube-proxy --wait")
 
 
 def test_list_that_was_not_read_is_unknown() -> None:
     (note,) = notes({"namespaces": ("default", "shop")})
     assert note.startswith("not checked")
+
+
+def test_terminating_and_recreated_namespaces_are_noted_but_new_ones_are_not() -> None:
+    database = etcd_database([put(number, f"/registry/{key}".encode()) for number, key in enumerate(KEYS[:2], 2)])
+    created = {"default": 2, "shop": 9, "fresh": 10, "stuck": 11}
+    live = MemberContents(
+        keys=4,
+        landmarks=(("namespaces", tuple(created)),),
+        created=tuple(("namespaces", *each) for each in created.items()),
+        terminating=("stuck",),
+    )
+    found = landmark_notes("prod-1", read_summary(BytesSource(database), "0" * 64, len(database)), [live])
+    assert [[name for name in created if f"ns/{name}" in note] for note in found] == [["stuck"], ["shop"]]

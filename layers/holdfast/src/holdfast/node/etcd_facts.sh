@@ -18,17 +18,28 @@ ask() { # NAME ARGUMENTS
 	rm -f "said.$question"
 }
 
-list_landmarks() { # print "FOLDER NAME... ." for each folder that can be read
+list_folder() { # FOLDER: print its names, the newest of them with their first revisions, and the Terminating ones
+	keys_only=true
+	[ "$1" != namespaces ] || keys_only=false
+	found=$(run_etcdctl --command-timeout 5s get "$prefix/$1/" --prefix --limit 1000 --keys-only=$keys_only -w fields \
+		--consistency s 2>/dev/null </dev/null) || return
+	rows=$(printf '%s\n' "$found" | awk '
+		$1 == "\"Key\"" { name = $0; sub(/.*\//, "", name); sub(/"$/, "", name) }
+		$1 == "\"CreateRevision\"" { created = $3 }
+		$1 == "\"Value\"" && name !~ / / { print name, created, (index($0, "\\n\\vTerminating") > 0) }')
+	echo "$1 $(printf '%s\n' "$rows" | cut -d ' ' -f 1 | tr '\n' ' ')."
+	echo "created $1 $(printf '%s\n' "$rows" | sort -k 2,2nr | head -n 10 | cut -d ' ' -f 1,2 | tr ' \n' '= ')."
+	$keys_only || echo "terminating $(printf '%s\n' "$rows" | awk '$3 { printf "%s ", $1 }')."
+}
+
+list_landmarks() { # list each folder that can be read. A complete line ends with a full stop
 	own_id=$(printf '%s' "$answer" | sed -n 's/.*"member_id":\([0-9]*\).*/\1/p')
 	case $answer in *"\"leader\":$own_id,"*) ;; *) return ;; esac
 	number=0
 	for folder in daemonsets/kube-system deployments/kube-system statefulsets/kube-system namespaces \
 		apiextensions.k8s.io/customresourcedefinitions minions clusterrolebindings; do
 		number=$((number + 1))
-		{
-			keys=$(run_etcdctl --command-timeout 5s get "$prefix/$folder/" --prefix --limit 1000 --keys-only -w simple \
-				--consistency s 2>/dev/null </dev/null) && echo "$folder $(printf '%s\n' "$keys" | sed -n 's|.*/||p' | tr '\n' ' ')."
-		} >listed.$number &
+		list_folder $folder >listed.$number &
 	done
 	wait
 	cat listed.* | head -c 20000 | section landmarks # Systems Manager limits the output

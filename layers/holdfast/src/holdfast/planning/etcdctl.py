@@ -1,6 +1,6 @@
 """Query an etcd member with its node's etcdctl, on any distribution."""
 
-from collections.abc import Callable, Mapping
+from collections.abc import Callable, Iterator, Mapping
 from typing import NamedTuple
 
 from holdfast import node
@@ -10,7 +10,7 @@ from holdfast.facts.sections import sections
 from holdfast.models.command import Command, CommandResult
 from holdfast.models.node import EtcdLayout, MemberContents, NodeEtcd
 from holdfast.objects.cluster_uid import cluster_uid, created_at
-from holdfast.objects.landmarks import MAX_PER_FOLDER
+from holdfast.objects.landmarks import FOLDERS, MAX_PER_FOLDER
 from holdfast.planning.backups.wal_reach import wal_reach_s
 from holdfast.planning.timeouts import ETCD_FACTS_S
 
@@ -150,20 +150,31 @@ def _contents(node_name: str, output: Mapping[str, str]) -> MemberContents | Non
     if keys is None:
         return None
     uid = cluster_uid(namespace[1]) if namespace else ""
+    lines = _complete_lines(output.get("landmarks", "")) if uid else []
     # Without the namespace, the API server may use another prefix, so finding no Secret means nothing.
     return MemberContents(
         keys=keys[0],
         secrets=secrets[0] if secrets and uid else None,
         cluster_uid=uid,
         created_at=created_at(namespace[1]) if namespace else None,
-        landmarks=tuple(_landmarks(output.get("landmarks", "")).items()) if uid else (),
+        landmarks=tuple(
+            (first, tuple(names)) for first, *names in lines if first in FOLDERS and len(names) < MAX_PER_FOLDER
+        ),
+        created=tuple(_creations(lines)),
+        terminating=tuple(name for first, *names in lines if first == "terminating" for name in names),
     )
 
 
-def _landmarks(text: str) -> dict[str, tuple[str, ...]]:
-    """Each line has a folder, its names and a full stop, unless it was cut off."""
-    lines = (line.split() for line in text.splitlines())
-    return {words[0]: tuple(words[1:-1]) for words in lines if words[-1:] == ["."] and len(words) <= MAX_PER_FOLDER + 1}
+def _complete_lines(text: str) -> list[list[str]]:
+    """Return the words of each line that ends with a full stop. The others were cut off."""
+    return [words[:-1] for words in map(str.split, text.splitlines()) if len(words) > 1 and words[-1] == "."]
+
+
+def _creations(lines: list[list[str]]) -> Iterator[tuple[str, str, int]]:
+    for words in (each for each in lines if each[0] == "created"):
+        for name, _, revision in (each.rpartition("=") for each in words[2:]):
+            if revision.isdecimal():
+                yield words[1], name, int(revision)
 
 
 def read_query_results(node_name: str, answers: dict[str, CommandResult], layout: EtcdLayout) -> NodeEtcd:

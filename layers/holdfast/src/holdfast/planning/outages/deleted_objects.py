@@ -1,13 +1,39 @@
 """Note what the last backup has and the cluster lacks. A deletion may be intended, so this is never an outage."""
 
-from collections.abc import Iterator, Mapping, Sequence
+from collections.abc import Iterable, Iterator, Mapping, Sequence
 
-from holdfast.objects.landmarks import FOLDERS
+from holdfast.models.database import DatabaseSummary
+from holdfast.models.node import MemberContents
+from holdfast.objects.landmarks import FOLDERS, KEY
 from holdfast.planning.text.name_lists import join_first
 
 _MAX_NAMES = 5
 
 type _Names = Mapping[str, Sequence[str]]
+
+
+def landmark_notes(cluster_id: str, backup: DatabaseSummary, members: Iterable[MemberContents]) -> Iterator[str]:
+    """Note what is gone, is being deleted or was recreated, according to the member that has listed its objects."""
+    live = next((each for each in members if each.landmarks), None)
+    if live is None:
+        return
+    is_encrypted = bool(backup.encryption_keys)
+    yield from deletion_notes(cluster_id, backup.landmarks, dict(live.landmarks), is_encrypted=is_encrypted)
+    timeline = f"holdfast timeline {cluster_id}"
+    if names := [each for each in live.terminating if KEY.fullmatch(f"/registry/namespaces/{each}".encode())]:
+        yield (
+            f"being deleted (Terminating): {join_first([f'ns/{each}' for each in names], _MAX_NAMES)}. If that is a "
+            "mistake, remove no finalizer yet, because disks can go with a namespace. For the command that names "
+            f"them and then restores it: {timeline}"
+        )
+    recreated = [
+        f"{FOLDERS[folder]}/{name}"
+        for folder, name, revision in sorted(live.created)
+        if revision > backup.head.revision and name in backup.landmarks.get(folder, ()) and FOLDERS[folder] != "node"
+    ]
+    if recreated:
+        listed = join_first(recreated, _MAX_NAMES)
+        yield f"recreated or restored since the last backup, with a new UID: {listed}. For what was lost: {timeline}"
 
 
 def deletion_notes(cluster_id: str, backed_up: _Names, live: _Names, *, is_encrypted: bool) -> Iterator[str]:
@@ -27,6 +53,7 @@ def _cure(cluster_id: str, kind: str, name: str, is_encrypted: bool) -> str:
             "If such a machine still runs, restart its kubelet, and set the labels and taints that this shows: "
             f"holdfast object get {cluster_id} latest {subject}"
         )
-    selections = {"ns": f"-n {name}", "crd": f"{name} -A", "clusterrolebinding": "clusterrolebindings -A"}
-    options = selections.get(kind, f"{subject} -n kube-system") + (" --decrypt" if is_encrypted else "")
-    return f"To bring {name} back: holdfast object restore {cluster_id} --before-deletion {subject} {options} --wait"
+    if kind in ("daemonset", "deployment", "statefulset"):
+        subject = f"{kind}/kube-system/{name}"
+    command = f"holdfast object restore {cluster_id} --before-deletion {subject}{' --decrypt' if is_encrypted else ''}"
+    return f"To bring back {name}, and all that was deleted with it: {command} --wait"

@@ -22,6 +22,16 @@ list_landmarks() {
 		found=$(etcd_http kv/range "{$range,\"limit\":1000,\"keys_only\":true,\"serializable\":true}" 2>/dev/null </dev/null) || return
 		keys=$(printf '%s\n' "$found" | tr '{,' '\n' | sed -n 's/^ *"key": *"\([^"]*\)".*/\1/p' | base64 -d) || return
 		printf '%s\n' "$folder $keys ." | sed "s|/registry/$folder/| |g"
+		newest=$(printf '%s\n' "$found" | tr '{,' '\n' | awk -F '"' '$2 == "key" { key = $4 } $2 == "create_revision" { print $4, key }' |
+			sort -nr | head -n 10 | while read -r created key; do printf '%s=%s ' "$(printf '%s' "$key" | base64 -d)" "$created"; done)
+		printf '%s\n' "created $folder $newest." | sed "s|/registry/$folder/||g"
+		[ $folder = namespaces ] || continue
+		found=$(etcd_http kv/range "{$range,\"limit\":1000,\"serializable\":true}" 2>/dev/null </dev/null) || continue
+		# Cg== is a line break. In protobuf, the phase follows the bytes 10 and 11.
+		names=$(printf '%s\n' "$found" | tr '{,' '\n' | awk -F '"' '$2 == "key" || $2 == "value" { print $4; print "Cg==" }' |
+			base64 -d | tr '\013' '#' | LC_ALL=C tr -cd '[:print:]\n' |
+			awk -F / '/^\/registry\/namespaces\// { name = $4 } /^#Terminating/ { printf "%s ", name }')
+		echo "terminating $names."
 	done
 }
 
