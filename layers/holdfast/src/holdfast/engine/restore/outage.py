@@ -22,7 +22,7 @@ from holdfast.planning.lifecycle.falls import backup_before_fall
 from holdfast.planning.lifecycle.standing import Standing
 from holdfast.planning.outages.changes import was_healthy
 from holdfast.planning.outages.controls import NodeControls
-from holdfast.planning.outages.deleted_objects import deletion_notes
+from holdfast.planning.outages.deleted_objects import landmark_notes
 from holdfast.planning.outages.diagnosis import OutageFacts, diagnose_outage
 from holdfast.planning.outages.node_health import InspectedNode
 from holdfast.planning.restores.lost_data import live_sample
@@ -68,11 +68,7 @@ def _with_deletions(observed: ObservedCluster, backup: ChosenBackup | None) -> O
     """A cluster that has lost its data or its quorum needs another cure than a restore of objects."""
     if not (backup and backup.verified and observed.voters().has_quorum) or observed.lost_data:
         return observed
-    database = backup.verified.database
-    live = next((dict(each.landmarks) for each in observed.contents.values() if each.landmarks), {})
-    notes = deletion_notes(
-        backup.manifest.cluster_id, database.landmarks, live, is_encrypted=bool(database.encryption_keys)
-    )
+    notes = landmark_notes(backup.manifest.cluster_id, backup.verified.database, observed.contents.values())
     return with_notes(observed, notes)
 
 
