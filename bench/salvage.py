@@ -13,6 +13,7 @@ import tempfile
 import time
 from concurrent.futures import ProcessPoolExecutor
 from datetime import UTC, datetime, timedelta
+from functools import partial
 from itertools import islice
 from pathlib import Path
 
@@ -24,12 +25,13 @@ from builders.wal_writer import WalWriter, delete_request, put_request
 from holdfast.engine.backups.data_folders import salvage_folders
 from holdfast.engine.backups.download import write_database
 from holdfast.engine.backups.inspect import open_file
-from holdfast.engine.continuous.salvaged_points import salvage_point
+from holdfast.engine.continuous.salvaged_points import salvage_incidents, salvage_point
 from holdfast.etcd.format.bolt import BoltFile
 from holdfast.etcd.format.events import Event, put_event
 from holdfast.etcd.format.head import read_head
 from holdfast.etcd.format.writer import write_snapshot
 from holdfast.models.continuous import RecoveryTarget
+from holdfast.planning.continuous.incident_text import salvage_command
 
 FILES = 5
 _OVERLAP = 8  # the log starts with the base's last revisions
@@ -44,6 +46,7 @@ def measure(megabytes: int, log_bytes: int) -> dict[str, Figures]:
         database.write_snapshot(folder / "base.db", megabytes * 10**6)
         figures = {"base_alone": _run(folder, 0), "five_files": _run(folder, log_bytes)}
         figures["point"] = _run(folder, log_bytes, has_point=True)
+        figures["list"] = _run(folder, log_bytes, is_listed=True)
         figures["scan"] = _run(folder, log_bytes, is_damaged=True)
         _write_small_keys(folder / "base.db", 10 * int(figures["five_files"]["keys"]), megabytes * 10**6)
         figures["ten_times_the_keys"] = _run(folder, log_bytes)
@@ -60,7 +63,9 @@ def _write_small_keys(path: Path, count: int, size: int) -> None:
         write_snapshot(file, (each.record for each in events), revision=count + 1)
 
 
-def _run(folder: Path, log_bytes: int, *, is_damaged: bool = False, has_point: bool = False) -> Figures:
+def _run(
+    folder: Path, log_bytes: int, *, is_damaged: bool = False, has_point: bool = False, is_listed: bool = False
+) -> Figures:
     with open_file(folder / "base.db") as snapshot:
         head, leaves = read_head(snapshot.source), BoltFile(snapshot.source).leaves(b"key")
         records = (data[start:end] for data, elements in leaves for _, start, end in reversed(elements))
@@ -75,7 +80,9 @@ def _run(folder: Path, log_bytes: int, *, is_damaged: bool = False, has_point: b
             with (folder / "base.db").rename(Path(wal, "db")).open("r+b") as file:
                 file.write(bytes(2 * head.page_size))
         with ProcessPoolExecutor(1, multiprocessing.get_context("spawn")) as pool:
-            if has_point:
+            if is_listed:
+                figures = pool.submit(_list_incidents, Path(wal), folder / "base.db").result()
+            elif has_point:
                 figures = pool.submit(_salvage_point, Path(wal), folder / "base.db", revision).result()
             else:
                 base = None if is_damaged else folder / "base.db"
@@ -106,7 +113,12 @@ def _fill(log: WalWriter, after: int, file_bytes: int) -> int:
 
 def _renewal(revision: int, first: int) -> Event:
     at = datetime(2026, 1, 1, tzinfo=UTC) + timedelta(minutes=(revision - first) / BUSY_EVENTS_PER_MINUTE)
-    lease = {"apiVersion": "coordination.k8s.io/v1", "kind": "Lease", "metadata": {}, "spec": {"renewTime": str(at)}}
+    lease = {
+        "apiVersion": "coordination.k8s.io/v1",
+        "kind": "Lease",
+        "metadata": {"name": "kube-scheduler"},
+        "spec": {"renewTime": str(at)},
+    }
     return put_event(b"/registry/leases/kube-system/kube-scheduler", json.dumps(lease).encode(), revision)
 
 
@@ -117,6 +129,14 @@ def _salvage_point(wal: Path, base: Path, revision: int) -> Figures:
         write_database(wal / "out.db", pages)
     if point.revision != revision - 1:
         raise BenchError(f"the point is not at revision {revision - 1}: {point}")
+    return {"cpu_seconds": round(time.process_time() - started, 1), "peak_mb": peak_mb()}
+
+
+def _list_incidents(wal: Path, base: Path) -> Figures:
+    started = time.process_time()
+    report = salvage_incidents([wal], base, partial(salvage_command, "wal"), limit=20)
+    if not any("configmap/deleted" in each.summary for each in report.incidents):
+        raise BenchError(f"the list lacks the log's last deletion: {report}")
     return {"cpu_seconds": round(time.process_time() - started, 1), "peak_mb": peak_mb()}
 
 

@@ -53,7 +53,10 @@ def run_seed(seed: int) -> Result:
     bumps, slow, group = (rng.random() < chance for chance in (0.9, 0.4, 0.5))
     setup = Setup(clusters, hosts, keep, bumps, slow, group and len(clusters) > 1, log=seed < 0, uids=seed % 5 != 0)
     if seed % 8 == 0:
-        return _play(Setup(hosts=3, keep=keep, bumps=bumps, slow=slow, log=seed < 0), partial(_short_life, rng))
+        return _play(
+            Setup(hosts=3, keep=keep, bumps=bumps, slow=slow, log=seed < 0),
+            partial(_short_life, rng, undeletes=seed % 16 == 8),
+        )
     topics, share = sorted({each.topic for each in EVENTS.values()} - {"always"}), rng.choice((0.2, 0.5, 0.8))
     log_topics = [each for each in topics if each.startswith("log")]
     topics = [each for each in topics if each not in log_topics]
@@ -86,9 +89,10 @@ def run_seed(seed: int) -> Result:
     return _play(setup, invent)
 
 
-def _short_life(rng: random.Random, world: World) -> Iterator[Step]:
+def _short_life(rng: random.Random, world: World, *, undeletes: bool = False) -> Iterator[Step]:
     cluster = world.reached_by("ssh")
-    for names in ({"days-pass"}, HARMLESS, HARMLESS, FINALES - {"approve-late"}, {"days-pass"}):
+    finales = {"deletion-is-undone"} if undeletes and not world.setup.log else FINALES - {"approve-late"}
+    for names in ({"days-pass"}, HARMLESS, HARMLESS, finales, {"days-pass"}):
         possible = [EVENTS[name] for name in sorted(names) if EVENTS[name].when(world, cluster)]
         possible = [each for each in possible if world.setup.log or not each.topic.startswith("log")]
         for event in rng.choices(possible, [each.weight for each in possible]) if possible else ():

@@ -134,3 +134,10 @@ def test_the_model_shares_no_code_with_holdfast(file: str) -> None:
         "builders.bolt_writer",
         "builders.wal_writer",
     }
+
+
+@pytest.mark.parametrize("seed", [8, *(pytest.param(each, marks=pytest.mark.exhaustive) for each in (24, 40))])
+def test_every_sixteenth_seed_finds_and_undoes_a_deletion(seed: int) -> None:
+    result = run_seed(seed)
+    _assert_no_violations(result)
+    assert any("--before-deletion" in line for line in result.log)

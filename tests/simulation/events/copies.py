@@ -205,6 +205,8 @@ def deletion_is_undone(world: World, cluster: Cluster, backups: int) -> None:
     for _ in range(backups):
         _back_up(world, cluster)
     point = ("--before-deletion", keys[-1].removeprefix("/registry/"), "--allow", "cluster_healthy")
+    changes = world.terminal.run("timeline", cluster.id).value["changes"]
+    world.observe("incidents listed", changes=changes, revision=wanted.revision + 1, count=len(keys))
     world.terminal.run("restore", "approve", _request(world, ("restore", "run", cluster.id, *point)))
     world.scheduler.settle()
     world.observe("deletion undone", cluster=cluster, wanted=wanted)

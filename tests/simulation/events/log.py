@@ -219,7 +219,7 @@ def _lose(world: World, cluster: Cluster, keys: list[str]) -> None:
 @event("log-restores", 4, _with_log(lambda _, cluster: cluster.access == "ssh"), percent=(100, 100, 80, 50, 10))
 def restore_to_point(world: World, cluster: Cluster, percent: int) -> None:
     """Restore `--at latest`, or a revision that is this far into the newest range."""
-    ranges = world.terminal.observe("timeline", cluster.id).value.get("ranges")
+    ranges = world.terminal.observe("timeline", cluster.id, "--limit=0").value.get("ranges")
     point = ("--at", "latest")
     if ranges and percent < 100:
         first, last = ranges[-1]["first_revision"], ranges[-1]["last_revision"]

@@ -142,7 +142,9 @@ def _state_at(model: ClusterModel, base: Backup, revision: int) -> State | None:
 def _newest_stored(world: World, model: ClusterModel, backup: Backup) -> State:
     """Return the end of the log that continues a backup, if that is wanted too. Rule 8 checks what the log offers."""
     assert backup.state
-    ranges = world.terminal.observe("timeline", model.id).value.get("ranges", ()) if model.log.polls else ()
+    ranges = (
+        world.terminal.observe("timeline", model.id, "--limit=0").value.get("ranges", ()) if model.log.polls else ()
+    )
     for each in (each for each in ranges if each["bases"][-1]["backup_id"] == backup.id):
         end = _state_at(model, backup, each["last_revision"])
         if end and not any(model.replaced_by[backup.situation :]):

@@ -31,7 +31,7 @@ _LONGEST_RETRY = timedelta(hours=5)
 
 def _timelines(world: World) -> Iterator[tuple[ClusterModel, Json]]:
     for model in world.model.clusters.values():
-        if model.log.polls and (timeline := world.terminal.observe("timeline", model.id).value):
+        if model.log.polls and (timeline := world.terminal.observe("timeline", model.id, "--limit=0").value):
             yield model, timeline
 
 
@@ -211,7 +211,7 @@ def a_broken_log_sets_off_an_alarm(world: World) -> Violations:
             continue
         if world.now - max(model.log.polls[-1].at, model.log.resumed_at) > _LAG_NOTICED_WITHIN:
             yield "no-alarm-for-lag", f"{model.id} was last captured at {model.log.polls[-1].at:%m-%d %H:%M}"
-        gaps = world.terminal.observe("timeline", model.id).value.get("gaps", ())
+        gaps = world.terminal.observe("timeline", model.id, "--limit=0").value.get("gaps", ())
         for gap in (each for each in gaps if each["reason"] in _LOSSES and not each.get("noticed_at")):
             if world.now - _period(world, gap)[1] < DAY:
                 yield "no-alarm-for-lost-log", f"{model.id} has the gap {gap}"

@@ -89,6 +89,12 @@ def a_backup_has_the_acknowledged_writes(world: World, model: ClusterModel, etcd
         yield "backup-lacks-writes", f"{backup.id} is of a member that has skipped writes"
 
 
+@rule(12, "incidents listed")
+def the_timeline_shows_a_deletion(world: World, changes: dict[str, Any], revision: int, count: int) -> Violations:
+    if (revision, count) not in ((each["revision"], each["count"]) for each in changes["incidents"]):
+        yield "incident-not-listed", f"{count} objects were deleted from revision {revision}, but found: {changes}"
+
+
 @rule(12, "deletion undone")
 def a_point_has_every_write_before_it(world: World, cluster: Cluster, wanted: Etcd) -> Violations:
     if cluster.etcd is None or cluster.etcd.keys != wanted.keys:

@@ -3,10 +3,24 @@
 import json
 from collections.abc import Iterator
 from pathlib import Path
+from typing import Any
 
 import pytest
 
+from builders.bolt_writer import etcd_database, put
 from builders.cluster_life import CLUSTER, ClusterLife, cluster_life
+from builders.object_restores import stored_object
+from builders.role_checks import RoleServices
+from builders.wal_writer import WalWriter, put_request
+from holdfast.engine.restore.wal_copy import copy_log
+from holdfast.engine.restore.wal_point import replay_bases
+from holdfast.errors import RefusedError
+from holdfast.etcd.format.source import BytesSource
+from holdfast.etcd.wal.history import replayed_history
+from holdfast.etcd.wal.log import read_log
+from holdfast.executions.memory import MemoryFunction
+from holdfast.models.continuous import RecoveryTarget
+from holdfast.planning.continuous.merges import mergeable_bases
 
 BEFORE_DELETION = ("--before-deletion", "cm/orders/item-1", "--allow", "cluster_healthy")
 
@@ -62,8 +76,60 @@ def test_a_time_is_refused_if_no_lease_dates_the_writes(life: ClusterLife) -> No
     assert "no Lease" in str(error)
 
 
-def test_a_dry_run_says_that_only_a_run_finds_the_point(life: ClusterLife) -> None:
-    assert "Start the run" in life.text("restore", "plan", CLUSTER, *BEFORE_DELETION)
+def test_commands_that_only_read_use_the_log_and_leave_nothing_behind(life: ClusterLife, tmp_path: Path) -> None:
+    services = life.world.services
+    role: Any = RoleServices(services, "CopyLogFunction")
+    function = MemoryFunction(lambda _: copy_log(role, CLUSTER, life.world.sleep).model_dump_json())
+    vars(services)["copy_log_function"] = function
+    life.delete(life.create("configmaps/orders", 3))
+    life.back_up()
+    backups, life.world.nodes.full_disks = life.backups(), {"n1"}
+    (incident,) = life.run("timeline", CLUSTER, "-o", "json").value["changes"]["incidents"]
+    life.world.nodes.full_disks = set()
+    plan = life.run("restore", "plan", CLUSTER, *BEFORE_DELETION, "-o", "json").value["plan"]
+    assert (incident["count"], plan["point"]["revision"]) == (3, incident["revision"] - 1)
+    versions = life.run("object", "history", CLUSTER, "cm/orders/item-1", "-o", "json").value["versions"]
+    assert [each["change"] for each in versions] == ["removed", "added"]
+    assert life.run("object", "get", CLUSTER, "cm/item-1", "--revision", str(versions[1]["revision"])).code == 0
+    assert "wrote 3 of" in life.text("object", "extract", CLUSTER, *BEFORE_DELETION[:2], "-o", f"{tmp_path}/out")
+    assert (len(life.backups()), role.denied) == (len(backups), set())
+    life.wait(days=2)
+    assert not list(services.reader.list(f"{CLUSTER}/imports/"))
+
+
+def test_the_timeline_says_that_incidents_are_unknown_if_no_log_can_be_copied(life: ClusterLife) -> None:
+    life.world.nodes.full_disks = {*life.cluster.hosts}
+    assert "Incidents are unknown" in life.text("timeline", CLUSTER)
+
+
+def test_an_unsigned_backup_is_passed_over_as_a_base(life: ClusterLife) -> None:
+    services, signed, unsigned = life.world.services, life.latest(), life.back_up()
+    services.remover.remove([f"{CLUSTER}/{unsigned}/manifest.sig"])
+    assert [each.backup for each in replay_bases(services, CLUSTER, RecoveryTarget(newest=True), ())] == [signed]
+
+
+def test_a_database_above_the_limit_is_refused_with_a_salvage(life: ClusterLife) -> None:
+    target = RecoveryTarget(before_deletion="ns/shop")
+    (base,) = replay_bases(life.world.services, CLUSTER, target, ())
+    large = base.model_copy(update={"snapshot": base.snapshot.model_copy(update={"raw_size": 5 << 30})})
+    with pytest.raises(RefusedError) as refusal:
+        mergeable_bases(CLUSTER, [large], target)
+    assert (refusal.value.code, "snapshot salvage" in refusal.value.hint) == ("point_too_large", True)
+    assert mergeable_bases(CLUSTER, [base, large], target) == (base,)
+
+
+def test_a_deletion_that_a_backup_interrupted_is_found_from_an_older_base(life: ClusterLife) -> None:
+    etcd, keys = life.cluster.etcd, life.create("configmaps/orders", 2)
+    assert etcd
+    before = etcd.revision
+    life.delete(keys[:1])
+    life.back_up()
+    life.delete(keys[1:])
+    lease = stored_object("v1", "Lease", "scheduler", spec={"renewTime": life.world.now.isoformat()})
+    etcd.write("/registry/leases/kube-system/scheduler", json.dumps(lease).encode(), life.world.now)
+    life.cluster.churn()
+    plan = life.run("restore", "plan", CLUSTER, *BEFORE_DELETION, "-o", "json").value["plan"]
+    assert plan["point"]["revision"] == before
 
 
 @pytest.mark.parametrize("then", ["nothing", "backup", "outage"])
@@ -130,3 +196,15 @@ def test_a_deletion_is_found_after_continuous_backup_was_turned_off(tmp_path: Pa
             life.delete(keys)
         life.restore(*BEFORE_DELETION)
         assert life.has(keys)
+
+
+def test_a_history_ends_where_a_client_knew_more_than_the_replay() -> None:
+    log = WalWriter(index=13)  # the base has applied entry 17
+    keys = [b"a", b"b", b"c", b"d"]
+    log.append(*(put_request(key, b"v") for key in (*keys, b"certain")))
+    log.append(put_request(b"a", b"w", if_modified=99), put_request(b"doubtful", b"v"))
+    base = BytesSource(etcd_database([put(revision, key) for revision, key in enumerate(keys, 2)]))
+    with replayed_history(
+        base, read_log({name: BytesSource(data) for name, data in log.files().items()}), None
+    ) as history:
+        assert (history.last, history.certain, "knew a revision" in history.ending) == (6, 6, True)
