@@ -100,7 +100,7 @@ applications in the account, give them a separate role for Holdfast.
   `OperatorPolicy`, or `restorer` to anyone with `ApproverPolicy`.
 
 This statement, in a service control policy or permissions boundary, limits invocations to the stack's roles and one
-administrator role. It omits `holdfast-evidence`, which auditors invoke:
+administrator role. It omits `holdfast-evidence`, `holdfast-diagnose` and `holdfast-copy-log`, which people invoke:
 
 ```json
 {
