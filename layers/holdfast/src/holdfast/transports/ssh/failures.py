@@ -10,6 +10,9 @@ _SUDO_ERRORS = (
     ("is not in the sudoers", "has no sudoers entry"),
     ("not allowed to execute", "does not allow this command"),
     ("may not run sudo", "has no sudoers entry"),
+    # sudo-rs
+    ("interactive authentication is required", "requires a password"),
+    ("I'm afraid I can't do that", "does not allow this command"),
 )
 
 
@@ -94,7 +97,7 @@ def sudo_refused(where: str, user: str, stderr: str) -> PermanentError | None:
             return PermanentError(
                 "node_sudo_refused",
                 f"{where}: sudo {meaning} for user {user}",
-                hint=f"Add to /etc/sudoers.d/holdfast on the node: `Defaults:{user} !requiretty` and `{user} "
-                "ALL=(root) NOPASSWD: /bin/sh`",
+                hint=f"Add to /etc/sudoers.d/holdfast on the node: `{user} ALL=(root) NOPASSWD: /bin/sh` and, "
+                f"unless it has sudo-rs, `Defaults:{user} !requiretty`",
             )
     return None
