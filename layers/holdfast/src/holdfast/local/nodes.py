@@ -25,11 +25,13 @@ def register(
     online: bool = True,
     tags: Mapping[str, str] = TAGS,
     hostname: str = "",
+    place: str = "",
 ) -> Path:
     """Register or replace a node.
 
     `enter` is an argv prefix: `<enter> PROGRAM ARGUMENTS` must run as root on the node, and fail while the node is off.
-    `online=False` simulates an unresponsive agent. Raises InvalidInputError `instance_invalid`.
+    `online=False` simulates an unresponsive agent. With a `place` (REGION:ACCOUNT), only callers there find the node.
+    Raises InvalidInputError `instance_invalid`.
     """
     if not enter:
         raise InvalidInputError(
@@ -37,7 +39,9 @@ def register(
         )
     path = _path(home, instance_id)
     home.nodes.mkdir(mode=0o700, parents=True, exist_ok=True)
-    text = json.dumps({"enter": list(enter), "online": online, "tags": dict(tags), "hostname": hostname})
+    text = json.dumps(
+        {"enter": list(enter), "online": online, "tags": dict(tags), "hostname": hostname, "place": place}
+    )
     # Replace atomically, since another process reads the file.
     new = path.with_suffix(".new")
     new.touch(mode=0o600)

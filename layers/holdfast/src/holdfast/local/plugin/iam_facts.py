@@ -40,11 +40,7 @@ def session_of(context: Any) -> Session | None:
 
 def role_statements(role: Principal) -> list[Mapping[str, Any]]:
     """Return all statements of the role's inline and attached policies. Empty if the role does not exist."""
-    from moto.iam.models import iam_backends
-
-    backend = iam_backends[role.account]["aws"]
-    name = role.arn.rpartition("/")[2]
-    iam_role = next((each for each in list(backend.roles.values()) if each.name == name), None)
+    iam_role = _role(role)
     if iam_role is None:
         LOG.warning("role %s does not exist", role.arn)
         return []
@@ -53,6 +49,18 @@ def role_statements(role: Principal) -> list[Mapping[str, Any]]:
     ]
     documents = [*iam_role.policies.values(), *(version.document for version in attached)]
     return [statement for document in documents for statement in _statements(document)]
+
+
+def trust_statements(role: Principal) -> list[Mapping[str, Any]]:
+    iam_role = _role(role)
+    return _statements(iam_role.assume_role_policy_document) if iam_role else []
+
+
+def _role(role: Principal) -> Any:
+    from moto.iam.models import iam_backends
+
+    roles, name = iam_backends[role.account]["aws"].roles, role.arn.rpartition("/")[2]
+    return next((each for each in list(roles.values()) if each.name == name), None)
 
 
 def bucket_owner(bucket: str) -> str | None:

@@ -54,6 +54,8 @@ class IamGate:
         session = session or _cross_account_session(context, call)
         if session is None:
             return
+        if call.operation == "AssumeRole":
+            self._check_other_account(session, call)
         needed = checks(call)
         needed += key_checks(call, iam_facts.key_use(call)) if needed else []
         secure = PLAIN_HTTP_HEADER not in context.request.headers
@@ -66,6 +68,20 @@ class IamGate:
         decision = _decision(session.role, check, secure=secure)
         self._write(session, check, decision)
         return decision == "allowed" or not self._enforce
+
+    def _check_other_account(self, session: Session, call: Call) -> None:
+        """Another account's role needs both the caller's permission and its own trust."""
+        check = Check("sts:AssumeRole", call.parameters["RoleArn"])
+        role, caller = Principal(check.resource, check.resource.split(":")[4]), session.role
+        if role.account == caller.account:
+            return
+        root = Principal(f"arn:aws:iam::{caller.account}:root", caller.account)
+        trust = iam_facts.trust_statements(role)
+        statements = [{**each, "Resource": "*"} for one in (caller, root) for each in statements_for(trust, one)]
+        context = {"aws:PrincipalArn": caller.arn, "sts:ExternalId": call.parameters.get("ExternalId", "")}
+        is_trusted = decide(statements, check.action, check.resource, context) == "allowed"
+        if not self.allows(session, check) or (self._enforce and not is_trusted):
+            raise _denied(call.service, session, check)
 
     def _tags(self, instance: str) -> Mapping[str, str]:
         node = managed_node(self._nodes, instance)
@@ -119,7 +135,9 @@ def _decision(principal: Principal, check: Check, *, secure: bool) -> Decision:
 def _denied(service: str, session: Session, check: Check) -> Exception:
     from localstack.aws.api import CommonServiceException
 
-    code = {"s3": "AccessDenied", "sns": "AuthorizationError"}.get(service, "AccessDeniedException")
+    code = {"s3": "AccessDenied", "sts": "AccessDenied", "sns": "AuthorizationError"}.get(
+        service, "AccessDeniedException"
+    )
     user = session.role.arn.replace(":iam:", ":sts:").replace(":role/", ":assumed-role/")
     text = f"User: {user} is not authorized to perform: {check.action} on resource: {check.resource}"
     error: Exception = CommonServiceException(code, text, status_code=403, sender_fault=True)

@@ -9,12 +9,16 @@ from localstack.services.plugins import Service, aws_provider
 
 from holdfast.local.plugin import settings
 from holdfast.local.plugin.ssm_commands import RunCommands, SsmApiError
-from holdfast.local.plugin.ssm_nodes import instance_information
+from holdfast.local.plugin.ssm_nodes import instance_information, managed_node
 
 
 @cache
 def run_commands() -> RunCommands:
     return RunCommands(settings.from_environment().nodes)
+
+
+def _place(context: Any) -> str:
+    return f"{context.region}:{context.account_id}"
 
 
 @contextmanager
@@ -37,8 +41,12 @@ def ssm_on_nodes() -> Any:
         """Implements Run Command, and leaves Parameter Store to LocalStack."""
 
         @handler("SendCommand", expand=False)  # type: ignore[untyped-decorator]
-        def send_command(self, _context: Any, request: Any, **_: Any) -> Any:
+        def send_command(self, context: Any, request: Any, **_: Any) -> Any:
             with _service_errors():
+                for instance in request.get("InstanceIds") or ():
+                    node = managed_node(settings.from_environment().nodes, instance)
+                    if node and node.place not in ("", _place(context)):
+                        raise SsmApiError("InvalidInstanceId", f"Instances [[{instance}]] not in a valid state")
                 return {"Command": run_commands().send(request)}
 
         @handler("GetCommandInvocation", expand=False)  # type: ignore[untyped-decorator]
@@ -53,8 +61,8 @@ def ssm_on_nodes() -> Any:
             return {"CommandInvocations": invocations}
 
         @handler("DescribeInstanceInformation", expand=False)  # type: ignore[untyped-decorator]
-        def describe_instance_information(self, _context: Any, request: Any, **_: Any) -> Any:
-            return instance_information(settings.from_environment().nodes, request)
+        def describe_instance_information(self, context: Any, request: Any, **_: Any) -> Any:
+            return instance_information(settings.from_environment().nodes, request, _place(context))
 
         @handler("CancelCommand", expand=False)  # type: ignore[untyped-decorator]
         def cancel_command(self, _context: Any, request: Any, **_: Any) -> Any:

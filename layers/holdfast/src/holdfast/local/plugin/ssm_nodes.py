@@ -25,6 +25,7 @@ class ManagedNode:
     online: bool = True
     tags: Mapping[str, str] = field(default_factory=dict)
     hostname: str = ""
+    place: str = ""  # REGION:ACCOUNT, or "" for everywhere
 
 
 def managed_node(folder: Path, instance: str) -> ManagedNode | None:
@@ -35,15 +36,23 @@ def managed_node(folder: Path, instance: str) -> ManagedNode | None:
         fields = json.loads((folder / f"{instance}.json").read_text())
     except FileNotFoundError:
         return None
-    return ManagedNode(instance, tuple(fields["enter"]), fields["online"], fields["tags"], fields.get("hostname", ""))
+    return ManagedNode(
+        instance,
+        tuple(fields["enter"]),
+        fields["online"],
+        fields["tags"],
+        fields.get("hostname", ""),
+        fields.get("place", ""),
+    )
 
 
-def instance_information(folder: Path, request: Mapping[str, Any]) -> dict[str, Any]:
+def instance_information(folder: Path, request: Mapping[str, Any], place: str = "") -> dict[str, Any]:
     """Answer DescribeInstanceInformation. Only tag filters are emulated, and any other matches nothing."""
     after = request.get("NextToken", "")
     nodes = filter(None, (managed_node(folder, each.stem) for each in sorted(folder.glob("*.json"))))
     filters = request.get("Filters", ())
     found = [node for node in nodes if node.instance > after and all(_matches(node, each) for each in filters)]
+    found = [node for node in found if node.place in ("", place)]
     page = [
         {"InstanceId": each.instance, "PingStatus": "Online" if each.online else "ConnectionLost"}
         | ({"ComputerName": each.hostname} if each.hostname else {})
