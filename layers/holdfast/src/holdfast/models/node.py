@@ -154,6 +154,10 @@ class NodeSurvey(Model):
     # The installed kubelet's release, and the host's own IP addresses. Empty if unknown, as in older backups.
     kubelet_version: str = Field(default="", exclude_if=lambda value: not value)
     addresses: tuple[str, ...] = Field(default=(), exclude_if=lambda value: not value)
+    # On EC2, over Systems Manager: the machine's instance id and region.
+    instance: str = Field(default="", exclude_if=lambda value: not value)
+    region: str = Field(default="", exclude_if=lambda value: not value)
+    has_cloud_provider: bool = Field(default=False, exclude_if=lambda value: not value)  # an external one
     # Certificates with their expiry in Unix time, the earliest first. A backup's plan keeps only that one.
     expiries: tuple[tuple[SafeText, int], ...] = Field(default=(), exclude_if=lambda value: not value)
     bundle_paths: tuple[NodePath, ...] = ()  # the existing files that belong in the secrets bundle

@@ -37,7 +37,7 @@ tools() {
 }
 
 kubelet_flags() { # print only these flags, because others may contain a token
-	for name in pod-manifest-path config config-dir hostname-override; do
+	for name in pod-manifest-path config config-dir hostname-override cloud-provider; do
 		value=$(echo "$kubelet" | flag $name)
 		[ -z "$value" ] || echo "--$name=$value"
 	done

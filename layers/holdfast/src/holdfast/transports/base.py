@@ -107,6 +107,12 @@ def runs_in_parallel(transport: Transport) -> bool:
     return getattr(transport, "is_parallel", False) is True
 
 
+def placement_of(transport: Transport, node: str) -> dict[str, str]:
+    """Return the `instance` and `region` of a node's machine, if the transport knows them."""
+    method = getattr(transport, "placement", None)
+    return method(node) if method else {}
+
+
 def expedite(transport: Transport) -> Transport:
     """Have a transport that sends commands through a service wait for them, side by side, and return it.
 

@@ -90,6 +90,7 @@ def read_survey(node: str, result: CommandResult, *, asked_at: datetime, read_at
         bundle_paths=paths.existing((*_bundle_paths(about, certificates_dir, apiserver, member, paths), *other_files)),
         missing=tuple(sorted({path for path in needed if path not in paths.files})),
         kubelet_files=kubelet_files,
+        has_cloud_provider=flags(output.get("kubelet", "").splitlines()).get("cloud-provider") == "external",
         boot_units=tuple(about.get("boot_units", "").split()),
         own=dict(pairs(output.get("more", ""))),
     )

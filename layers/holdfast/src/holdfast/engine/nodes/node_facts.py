@@ -13,7 +13,7 @@ from holdfast.models.node import EtcdLayout, NodeEtcd, NodeStep, NodeSurvey
 from holdfast.models.run import Pending
 from holdfast.planning.node_facts import main_etcd, merge_etcd_reports, without_stray_sqlite
 from holdfast.planning.waiting import next_wait
-from holdfast.transports.base import Transport
+from holdfast.transports.base import Transport, placement_of
 
 PHASE = "Started"
 # Error codes that indicate that etcd is not running on a node.
@@ -155,6 +155,7 @@ def _survey(
 
     def read(node: str, result: CommandResult) -> NodeSurvey:
         survey = driver.read_survey(node, result, asked_at=started[node], read_at=clock())
+        survey = survey.model_copy(update=placement_of(transport, node))
         used = driver.expiring_certificates(survey)
         return survey.model_copy(update={"expiries": tuple(each for each in survey.expiries if each[0] in used)[:1]})
 

@@ -7,6 +7,7 @@ from ipaddress import ip_address
 
 from holdfast.models.hosts import LOCAL_HOSTS, url_host
 from holdfast.models.node import NodeSurvey
+from holdfast.planning.restores.cloud_names import is_private_dns_name, substituted_name
 from holdfast.planning.restores.differences import kubernetes_name
 from holdfast.planning.restores.host_pairs import HostPair, advertised_addresses, short_name, successor_address
 
@@ -117,9 +118,13 @@ def with_identity(survey: NodeSurvey, name: str, member: str, hosts: Mapping[str
 
 
 def _node_name(pair: HostPair, *, is_successor: bool) -> str:
-    """Derive the node name from the host name, in the way that the old machine did."""
+    """Derive the node name in the way that the old machine did."""
     before, now = pair.before, pair.now
     old = kubernetes_name(before)
+    is_host_name = old == before.hostname.lower() and not (before.has_cloud_provider and is_private_dns_name(old))
+    has_own_domain = "." in now.hostname and old.startswith(f"{short_name(before)}.") and not is_private_dns_name(old)
+    if not (now.node_name or is_host_name or has_own_domain) and (name := substituted_name(pair)):
+        return name
     if is_successor and (short_name(before) == short_name(now) or _is_named_apart(pair)):
         return old
     if now.node_name not in ("", old):

@@ -7,9 +7,11 @@ from collections.abc import Iterator
 from holdfast.models.node import NodeSurvey
 from holdfast.models.plan import Finding, info, refuse, warn
 from holdfast.objects.key_names import missing_keys
+from holdfast.planning.restores.cloud_names import substituted_name
 from holdfast.planning.restores.differences import kubernetes_name
 from holdfast.planning.restores.host_identity import HostMove, authorities_of, host_of, missing_ca_keys, url_hosts
 from holdfast.planning.restores.host_moves import Relocation
+from holdfast.planning.restores.host_pairs import HostPair
 from holdfast.planning.restores.observed_cluster import ChosenBackup, ObservedCluster
 from holdfast.planning.restores.restore_failures import FAILURES
 from holdfast.planning.text.name_lists import join_all
@@ -29,10 +31,23 @@ def check_relocation(relocation: Relocation, observed: ObservedCluster, backup: 
         yield refuse("layout_unknown", "; ".join(problems), hint)
     yield from _check_signing(relocation, observed)
     yield from _check_events(relocation)
+    yield from _check_cloud_names(relocation)
     if relocation.moved and (addresses := [each.apiserver.url for each in relocation.layouts if each.apiserver]):
         servers = join_all([url.removeprefix("https://") for url in addresses])
         hint = "If a load balancer or DNS name leads to them, update it before you approve the run."
         yield info(HOSTS_REPLACED, f"the API servers will be at {servers}", hint)
+
+
+def _check_cloud_names(relocation: Relocation) -> Iterator[Finding]:
+    for move in relocation.moved:
+        old = move.before or move.template
+        if old.has_cloud_provider and not substituted_name(HostPair(old, move.now)):
+            yield warn(
+                HOSTS_REPLACED,
+                f"the Node name for {move.now.node} cannot be derived from {old.node_name}, so the cloud controller "
+                f"may find no instance for {move.after.node_name}, and taint or delete that Node",
+                "If it does, set kubelet's --provider-id on that machine, delete the Node, and restart kubelet.",
+            )
 
 
 def _check_old_machines(relocation: Relocation, observed: ObservedCluster, backup: ChosenBackup) -> Iterator[Finding]:

@@ -72,13 +72,18 @@ class SsmNodes:
         self.is_parallel, self._may_block = False, may_block
         self._instances = {node.name: node.instance for node in transport.nodes}
         self._commands = RunCommand(client)
-        self._steps = steps
+        self._client, self._steps = client, steps
         self._clock = clock
         self._last_command_ids: dict[tuple[str, str], str] = {}
 
     @property
     def nodes(self) -> tuple[str, ...]:
         return tuple(self._instances)
+
+    def placement(self, node: str) -> dict[str, str]:
+        """Return a survey's fields for a machine on EC2."""
+        instance = self._instances[node]
+        return {"instance": instance, "region": self._client.meta.region_name} if instance.startswith("i-") else {}
 
     def expedite(self) -> None:
         """Implement `expedite` (transports/base.py)."""
