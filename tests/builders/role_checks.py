@@ -103,7 +103,14 @@ _TRANSLATORS: Mapping[str, _Translator] = {
         ("secrets_reader", "secrets_writer", "secrets_remover", "secrets_locks", "secrets_grants"),
         _bucket("SecretsBucket"),
     ),
-    "clusters": _table("CLUSTERS", GetItem="get", Query="list readable", PutItem="put", DeleteItem="remove"),
+    "clusters": _table(
+        "CLUSTERS",
+        GetItem="get",
+        Query="list readable instances",
+        UpdateItem="put_instances",
+        PutItem="put",
+        DeleteItem="remove",
+    ),
     "captures": _table("CAPTURES", GetItem="get", Query="all", PutItem="advance", DeleteItem="remove"),
     "leases": _table("CLUSTER#id", PutItem="acquire", UpdateItem="renew", DeleteItem="release"),
     "runs": _table(

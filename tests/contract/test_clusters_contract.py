@@ -54,3 +54,13 @@ def test_readable_returns_all_specs_if_none_is_broken(state: State) -> None:
         state.clusters.put(cluster_spec(cluster_id), replace=False)
     specs, unreadable = state.clusters.readable()
     assert ([spec.id for spec in specs], unreadable) == (["alpha", "prod-2"], {})
+
+
+def test_machines_are_recorded_only_for_as_long_as_their_cluster_exists(state: State) -> None:
+    state.clusters.put(cluster_spec(), replace=False, instances={"n1": "i-00000001"})
+    assert state.clusters.instances() == {"prod-1": {"n1": "i-00000001"}}
+    state.clusters.put_instances("prod-1", {"n2": "i-00000002"})
+    assert (state.clusters.instances(), state.clusters.list()) == ({"prod-1": {"n2": "i-00000002"}}, [cluster_spec()])
+    state.clusters.remove("prod-1")
+    state.clusters.put_instances("prod-1", {"n2": "i-00000002"})
+    assert (state.clusters.instances(), state.clusters.list()) == ({}, [])

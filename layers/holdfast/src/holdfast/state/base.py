@@ -4,6 +4,7 @@ All methods may raise `state_unavailable` (transient), or `state_access_denied`,
 `state_refused` (permanent).
 """
 
+from collections.abc import Mapping
 from datetime import datetime
 from typing import Protocol
 
@@ -18,11 +19,17 @@ from holdfast.models.run import Direction, Outcome, Progress, RunRecord
 
 
 class ClusterRegistry(Protocol):
-    def put(self, spec: ClusterSpec, *, replace: bool) -> bool:
-        """Store the spec and return whether it is new.
+    def put(self, spec: ClusterSpec, *, replace: bool, instances: Mapping[str, str] | None = None) -> bool:
+        """Store the spec and return whether it is new. `instances` replace those of `put_instances`.
 
         Raises RefusedError `cluster_exists` for an existing id unless `replace` is set.
         """
+
+    def put_instances(self, cluster_id: str, instances: Mapping[str, str]) -> None:
+        """Record the machines that a cluster's tags stand for, by node. Does nothing for an unknown cluster."""
+
+    def instances(self) -> dict[str, dict[str, str]]:
+        """Return the recorded machines of each cluster that has any."""
 
     def get(self, cluster_id: str) -> ClusterSpec:
         """Return the spec. Raises PermanentError `cluster_unknown`."""

@@ -2,7 +2,8 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterator
+import json
+from collections.abc import Iterator, Mapping
 from contextlib import AbstractContextManager, contextmanager, suppress
 from datetime import datetime
 from itertools import islice
@@ -72,12 +73,14 @@ class _Table:
 class DynamoClusters(_Table):
     """A ClusterRegistry on DynamoDB."""
 
-    def put(self, spec: ClusterSpec, *, replace: bool) -> bool:
+    def put(self, spec: ClusterSpec, *, replace: bool, instances: Mapping[str, str] | None = None) -> bool:
         request: dict[str, Any] = {
             "TableName": self._table,
             "Item": items.key(items.SPECS, spec.id) | {"spec": {"S": stored_text(spec)}},
             "ReturnValues": "ALL_OLD",
         }
+        if instances:
+            request["Item"]["instances"] = {"S": json.dumps(dict(instances))}
         if not replace:
             request["ConditionExpression"] = "attribute_not_exists(pk)"
         with self._call(f"store the spec of {spec.id}"):
@@ -86,6 +89,21 @@ class DynamoClusters(_Table):
             except self._client.exceptions.ConditionalCheckFailedException:
                 raise failures.cluster_exists(spec.id) from None
         return not response.get("Attributes")
+
+    def put_instances(self, cluster_id: str, instances: Mapping[str, str]) -> None:
+        is_unknown = self._client.exceptions.ConditionalCheckFailedException
+        with self._call(f"record the machines of {cluster_id}"), suppress(is_unknown):
+            self._client.update_item(
+                TableName=self._table,
+                Key=items.key(items.SPECS, cluster_id),
+                UpdateExpression="SET #instances = :instances",
+                ConditionExpression="attribute_exists(pk)",
+                ExpressionAttributeNames={"#instances": "instances"},
+                ExpressionAttributeValues={":instances": {"S": json.dumps(dict(instances))}},
+            )
+
+    def instances(self) -> dict[str, dict[str, str]]:
+        return {item["sk"]["S"]: json.loads(item["instances"]["S"]) for item in self._items() if "instances" in item}
 
     def get(self, cluster_id: str) -> ClusterSpec:
         with self._call(f"read the spec of {cluster_id}"):

@@ -2,7 +2,7 @@
 
 | item      | pk             | sk              | attributes                                                        |
 |-----------|----------------|-----------------|-------------------------------------------------------------------|
-| spec      | `CLUSTERS`     | `<id>`          | spec (JSON)                                                       |
+| spec      | `CLUSTERS`     | `<id>`          | spec, instances (JSON: the machines that its tags last stood for) |
 | lease     | `CLUSTER#<id>` | `LEASE`         | owner, expires_at (epoch seconds)                                 |
 | findings  | `FRESHNESS`    | `<id>`          | codes (JSON list of findings reported), announcements (JSON)      |
 | capture   | `CAPTURES`     | `<id>`          | state (JSON), serial                                              |

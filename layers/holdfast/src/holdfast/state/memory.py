@@ -1,5 +1,6 @@
 """In-memory state, for tests and for use without AWS. Each class supports fault injection."""
 
+from collections.abc import Mapping
 from datetime import datetime
 from threading import Lock
 
@@ -22,16 +23,25 @@ class MemoryClusters(FaultInjector):
         super().__init__()
         self._lock = Lock()
         self._specs: dict[str, ClusterSpec] = {}
+        self._instances: dict[str, dict[str, str]] = {}
         self.unreadable: dict[str, PermanentError] = {}
 
-    def put(self, spec: ClusterSpec, *, replace: bool) -> bool:
+    def put(self, spec: ClusterSpec, *, replace: bool, instances: Mapping[str, str] | None = None) -> bool:
         self._raise_injected("put")
         with self._lock:
             new = spec.id not in self._specs
             if not new and not replace:
                 raise failures.cluster_exists(spec.id)
-            self._specs[spec.id] = spec
+            self._specs[spec.id], self._instances[spec.id] = spec, dict(instances or {})
         return new
+
+    def put_instances(self, cluster_id: str, instances: Mapping[str, str]) -> None:
+        self._raise_injected("put_instances")
+        self._instances[cluster_id] = dict(instances)
+
+    def instances(self) -> dict[str, dict[str, str]]:
+        self._raise_injected("list")
+        return {name: each for name, each in self._instances.items() if each and name in self._specs}
 
     def get(self, cluster_id: str) -> ClusterSpec:
         self._raise_injected("get")
