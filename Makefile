@@ -110,9 +110,9 @@ lint-quick: setup system
 lint-template: .build/template-linted
 
 # This linter has no cache of its own.
-.build/template-linted: $(SAM) template.yaml $(wildcard statemachine/*) docs/examples/proof-cluster.yaml
+.build/template-linted: $(SAM) template.yaml $(wildcard statemachine/*) docs/examples/proof-cluster.yaml docs/examples/node-role.yaml
 	SAM_CLI_TELEMETRY=0 AWS_DEFAULT_REGION=eu-west-1 $(SAM) validate --lint
-	$(dir $(SAM))cfn-lint --regions eu-west-1 --template docs/examples/proof-cluster.yaml
+	$(dir $(SAM))cfn-lint --regions eu-west-1 --template docs/examples/proof-cluster.yaml docs/examples/node-role.yaml
 	@mkdir -p $(@D) && touch $@
 
 check: lint ## lint, and run the template and unit tests that start no program or server (3 minutes; needs no root)

@@ -94,6 +94,10 @@ Parameters:
     Type: CommaDelimitedList
     Default: ""
     Description: Roles that the functions may assume to access secrets bundles. Must not overlap with StoreRoleArns.
+  NodeRoleArns:
+    Type: CommaDelimitedList
+    Default: ""
+    Description: Roles that the functions may assume to reach machines in other accounts or regions. Empty for none.
   SigningKeyArn:
     Type: String
     Default: stack
@@ -326,6 +330,7 @@ Conditions:
   ReservesForRestores: !Not [!Equals [!Ref RestoreConcurrency, 0]]
   HasStoreCredentials: !Equals [!Ref StoreCredentials, "yes"]
   HasStoreRoles: !Not [!Equals [!Join ["", !Ref StoreRoleArns], ""]]
+  HasNodeRoles: !Not [!Equals [!Join ["", !Ref NodeRoleArns], ""]]
   HasSecretsStoreRoles: !Not [!Equals [!Join ["", !Ref SecretsStoreRoleArns], ""]]
 
 Globals:
@@ -1271,6 +1276,10 @@ Resources:
           - Effect: Allow
             Action: [ssm:CancelCommand, ssm:DescribeInstanceInformation, ssm:GetCommandInvocation]
             Resource: "*"
+          - !If
+            - HasNodeRoles
+            - {Effect: Allow, Action: sts:AssumeRole, Resource: !Ref NodeRoleArns}
+            - !Ref AWS::NoValue
 
   # For the functions with ClusterAccessPolicy that take no part in restores. Secrets Manager adds six characters to ARNs.
   NoRestoreTokenPolicy:

@@ -32,7 +32,7 @@ from holdfast.models.evidence import EvidenceEvent, InstallationFacts
 from holdfast.models.node import EtcdLayout
 from holdfast.models.own_snapshots import OwnSnapshotsSpec
 from holdfast.models.retain import RetainEvent
-from holdfast.models.storage import StorageSpec
+from holdfast.models.storage import RoleSpec, StorageSpec
 from holdfast.models.tags import TaggedInstance, Tags
 from holdfast.notify.memory import MemoryNotifier, MemoryWebhookSender
 from holdfast.planning.runbooks.runbook import Buckets
@@ -239,8 +239,10 @@ class MemoryServices:
 
         return transport
 
-    def tagged_instances(self, tags: Tags) -> tuple[TaggedInstance, ...]:
-        raise AssertionError(f"the test has no machines tagged {tags}")
+    def tagged_instances(
+        self, tags: Tags, region: str | None = None, role: RoleSpec | None = None
+    ) -> tuple[TaggedInstance, ...]:
+        raise AssertionError(f"the test has no machines tagged {tags} in {region}, as {role}")
 
     @property
     def capture_nodes(self) -> Callable[[NodeTransport], Transport]:

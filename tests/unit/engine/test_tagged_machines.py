@@ -22,6 +22,7 @@ from holdfast.models.cluster import NodeTransport
 from holdfast.models.command import Command, CommandResult
 from holdfast.models.node import MemberContents
 from holdfast.models.run import Outcome
+from holdfast.models.storage import RoleSpec
 from holdfast.models.tags import TaggedInstance, Tags
 from holdfast.planning.installation.tagged_machines import KnownCluster, sort_machines
 from holdfast.planning.lifecycle.catalog_key import identity_digest
@@ -45,8 +46,10 @@ class Account(MemoryServices):
     uploaders: set[str] = field(default_factory=set)
     lookups: int = 0
 
-    def tagged_instances(self, tags: Tags) -> tuple[TaggedInstance, ...]:
-        assert tags == TAGGED["tags"]
+    def tagged_instances(
+        self, tags: Tags, region: str | None = None, role: RoleSpec | None = None
+    ) -> tuple[TaggedInstance, ...]:
+        assert (tags, region, role) == (TAGGED["tags"], None, None)
         self.lookups += 1
         return tuple(TaggedInstance(instance(each), f"N{each}.site.example") for each in self.running)
 

@@ -21,6 +21,11 @@ def access_of(services: Services) -> AccessSpec | None:
     return services.access.get() if hasattr(services, "access") else None
 
 
+def records_machines(services: Services) -> bool:
+    """Return whether the cluster registry keeps the machines that tags stand for."""
+    return hasattr(services.clusters, "instances")
+
+
 def restore_executions(services: Services) -> Executions:
     executions: Executions = _get(services, "restore_executions", former_name="changes")
     return executions

@@ -6,9 +6,12 @@ from holdfast.engine.recovery.losses import access_unless_lost
 from holdfast.engine.services import Services
 from holdfast.errors import PermanentError, RefusedError, none_on
 from holdfast.models.access import AccessSpec, Action, Caller, Decision
+from holdfast.models.cluster import ClusterSpec
 from holdfast.planning.access import decide, limited_roles
 from holdfast.planning.installation.shared_nodes import SharedNodes
 from holdfast.planning.naming import is_named_after
+
+_RUNS_READ = 5
 
 
 def authorize(services: Services, caller: Caller, *actions: Action, cluster: str = "", run: str = "") -> Decision:
@@ -34,9 +37,10 @@ def authorize_change(services: Services, caller: Caller, action: Action, cluster
     access = _access(services, caller)
     if decide(access, caller, action).allowed:
         return decision
-    from holdfast.engine.catalogue.last_plan import with_known_machines
+    from holdfast.engine.catalogue.last_plan import with_recorded_machines
 
-    specs = {each.id: with_known_machines(services, each) for each in services.clusters.readable()[0]}
+    fleet = with_recorded_machines(services, services.clusters.readable()[0])
+    specs = {each.id: _with_machines_of_runs(services, each) for each in fleet}
     for other in SharedNodes(specs.values()).others(specs[cluster]) if cluster in specs else ():
         denial = decide(access, caller, action, other, specs[other].group or "")
         if not denial.allowed:
@@ -44,6 +48,14 @@ def authorize_change(services: Services, caller: Caller, action: Action, cluster
                 denial.model_copy(update={"reason": f"{denial.reason}, which has the same nodes as {cluster}"})
             )
     return decision
+
+
+def _with_machines_of_runs(services: Services, spec: ClusterSpec) -> ClusterSpec:
+    """Earlier releases recorded a cluster's machines only in its runs."""
+    for record in services.runs.list(spec.id, _RUNS_READ) if spec.transport.open_tags else ():
+        if record.spec and (instances := ClusterSpec.model_validate_json(record.spec).transport.instances):
+            return spec.with_instances(instances)
+    return spec
 
 
 def cluster_filter(services: Services, caller: Caller) -> Callable[[str], bool] | None:

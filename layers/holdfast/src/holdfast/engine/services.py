@@ -19,7 +19,7 @@ if TYPE_CHECKING:
     from holdfast.models.eks import EksCluster
     from holdfast.models.node import EtcdLayout
     from holdfast.models.own_snapshots import OwnSnapshotsSpec
-    from holdfast.models.storage import StorageSpec
+    from holdfast.models.storage import RoleSpec, StorageSpec
     from holdfast.models.tags import TaggedInstance, Tags
     from holdfast.notify.base import Notifier, WebhookSender
     from holdfast.planning.runbooks.runbook import Buckets
@@ -214,7 +214,9 @@ class Services(Protocol):
     def nodes(self) -> Callable[[NodeTransport], Transport]:
         """Open a transport to the nodes. The caller closes it."""
 
-    def tagged_instances(self, tags: Tags) -> tuple[TaggedInstance, ...]:
+    def tagged_instances(
+        self, tags: Tags, region: str | None = None, role: RoleSpec | None = None
+    ) -> tuple[TaggedInstance, ...]:
         """List the running managed nodes that have all the tags."""
 
     @property

@@ -21,7 +21,7 @@ from holdfast.models.host_key import as_fingerprint
 from holdfast.models.numbers import WholeNumber
 from holdfast.models.own_snapshots import OwnSnapshotsSpec
 from holdfast.models.retention import RetentionSpec
-from holdfast.models.storage import StorageSpec
+from holdfast.models.storage import RoleSpec, StorageSpec
 from holdfast.models.tags import MAX_MACHINES, Tags, describe_tags
 
 WINDOW_MINUTES = 15
@@ -132,6 +132,17 @@ class _Transport(Model):
     def node_names(self) -> tuple[str, ...]:
         """The nodes that the cluster file lists, in the order of `addresses`."""
         return ()
+
+    @property
+    def aws_route(self) -> tuple[str | None, RoleSpec | None]:
+        """The region and the role through which it reaches its machines. None stands for the stack's own."""
+        return None, None
+
+    @property
+    def aws_place(self) -> tuple[str | None, str | None]:
+        """The region and the account of its machines, as in `aws_route`."""
+        region, role = self.aws_route
+        return region, role.arn.split(":")[4] if role else None
 
     @property
     def machine_tags(self) -> Tags:
@@ -327,9 +338,15 @@ class SsmTransport(_Transport):
         default=(), min_length=1, max_length=MAX_MACHINES, exclude_if=lambda value: not value
     )
     tags: Tags = Field(default={}, exclude_if=lambda value: not value)
+    region: str | None = Field(default=None, pattern=r"^[a-z]{2,4}(-[a-z]+)+-\d+$", exclude_if=lambda value: not value)
+    role: RoleSpec | None = Field(default=None, exclude_if=lambda value: not value)
 
     def __hash__(self) -> int:
-        return hash((self.nodes, describe_tags(self.tags)))
+        return hash((self.nodes, describe_tags(self.tags), self.aws_route))
+
+    @property
+    def aws_route(self) -> tuple[str | None, RoleSpec | None]:
+        return self.region, self.role
 
     @model_validator(mode="after")
     def _require_nodes_or_tags(self, info: ValidationInfo) -> Self:
@@ -605,6 +622,12 @@ class ClusterSpec(Model):
             return self
         nodes = tuple(SsmNode(name=name, instance=instance) for name, instance in instances.items())
         return self.model_copy(update={"transport": self.transport.model_copy(update={"nodes": nodes})})
+
+    def without_instances(self) -> Self:
+        """Undo `with_instances`."""
+        if not self.transport.machine_tags:
+            return self
+        return self.model_copy(update={"transport": self.transport.model_copy(update={"nodes": ()})})
 
     @property
     def captures_by_script(self) -> bool:

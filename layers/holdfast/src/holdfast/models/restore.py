@@ -384,6 +384,8 @@ class StartedPoll(Model):
     wait_s: int = Field(ge=0, le=300)
     since: Utc
     nodes: Pending | None = None
+    # With tags: the survey of the candidates, and then its verdict (engine/nodes/machines.py).
+    machines: Pending | None = Field(default=None, exclude_if=lambda value: value is None)
     told: Pending | None = None  # the results of the `nodes` stage
     steps: tuple[NodeStep, ...] = ()
     facts: dict[str, RestoreFacts] = Field(default_factory=dict)

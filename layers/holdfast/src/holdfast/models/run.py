@@ -139,6 +139,8 @@ class Pending(Model):
     # With tags: the instance ids of the machines that the run has found and of those that it leaves out, by node.
     machines: dict[str, str] = Field(default_factory=dict, exclude_if=lambda value: not value)
     unproved: dict[str, str] = Field(default_factory=dict, exclude_if=lambda value: not value)
+    # While they are being surveyed, `machines` has all candidates, and this names those that have the tags.
+    tagged: tuple[str, ...] = Field(default=(), exclude_if=lambda value: not value)
     # Each node's RestoreFacts, in the last stage of a backup's preflight.
     facts: dict[str, dict[str, Any]] = Field(default_factory=dict, exclude_if=lambda value: not value)
 

@@ -119,7 +119,7 @@ SessionName = Annotated[str, StringConstraints(pattern=r"^[A-Za-z0-9+=,.@_-]{2,6
 
 
 class RoleSpec(Model):
-    """A role to assume for one bucket. Set `external_id` if its trust policy requires one."""
+    """A role to assume for a bucket or for machines. Set `external_id` if its trust policy requires one."""
 
     arn: RoleArn
     external_id: ExternalId | None = None

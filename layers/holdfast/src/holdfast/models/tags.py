@@ -2,6 +2,7 @@
 
 import re
 from dataclasses import dataclass
+from datetime import datetime
 from typing import Annotated
 
 from pydantic import BeforeValidator, Field, StringConstraints
@@ -36,6 +37,8 @@ class TaggedInstance:
 
     instance: str
     hostname: str
+    is_online: bool = True
+    last_ping: datetime | None = None
 
 
 def describe_tags(tags: Tags) -> str:

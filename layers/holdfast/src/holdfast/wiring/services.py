@@ -6,7 +6,7 @@ Each adapter is imported on first use, so a Lambda function that only starts an 
 from __future__ import annotations
 
 from datetime import UTC, datetime
-from functools import cached_property
+from functools import cache, cached_property, partial
 from typing import TYPE_CHECKING, Any
 
 if TYPE_CHECKING:
@@ -24,7 +24,7 @@ if TYPE_CHECKING:
     from holdfast.models.eks import EksCluster
     from holdfast.models.node import EtcdLayout
     from holdfast.models.own_snapshots import OwnSnapshotsSpec
-    from holdfast.models.storage import StorageSpec
+    from holdfast.models.storage import RoleSpec, StorageSpec
     from holdfast.models.tags import TaggedInstance, Tags
     from holdfast.notify.base import Notifier, WebhookSender
     from holdfast.planning.runbooks.runbook import Buckets
@@ -137,7 +137,9 @@ class AwsServices:
         if isinstance(transport, SsmTransport):
             from holdfast.transports.ssm.transport import SsmNodes
 
-            return SsmNodes(transport, self._client("ssm"), may_block=self._settings.short_timeouts != "yes")
+            return SsmNodes(
+                transport, self._ssm(*transport.aws_route), may_block=self._settings.short_timeouts != "yes"
+            )
         if isinstance(transport, SshTransport):
             from holdfast.transports.ssh.transport import SshNodes
 
@@ -149,10 +151,25 @@ class AwsServices:
 
         return KubernetesNodes(transport, self.credentials.kubernetes(transport.credentials))
 
-    def tagged_instances(self, tags: Tags) -> tuple[TaggedInstance, ...]:
+    def tagged_instances(
+        self, tags: Tags, region: str | None = None, role: RoleSpec | None = None
+    ) -> tuple[TaggedInstance, ...]:
         from holdfast.transports.ssm.tags import tagged_instances
 
-        return tagged_instances(self._client("ssm"), tags)
+        return tagged_instances(self._ssm(region, role), tags)
+
+    def _ssm(self, region: str | None, role: RoleSpec | None) -> Any:
+        from holdfast.aws import client_config
+
+        session, config = self._role_session(role) if role else self._session, client_config(connections=16)
+        place = {"region_name": region} if region else {}
+        return session.client("ssm", endpoint_url=self._endpoint_url, config=config, **place)
+
+    @cached_property
+    def _role_session(self) -> Callable[[RoleSpec], AwsSession]:
+        from holdfast.storage.s3_sessions import assumed_session
+
+        return cache(partial(assumed_session, self._session, endpoint_url=self._endpoint_url))
 
     @property
     def capture_nodes(self) -> Callable[[NodeTransport], Transport]:

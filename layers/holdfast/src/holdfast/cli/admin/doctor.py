@@ -32,6 +32,7 @@ def doctor(context: typer.Context) -> None:
     """
     from holdfast.cli.connection import account_of
     from holdfast.engine.catalogue.last_plan import with_known_machines
+    from holdfast.engine.nodes.roles import role_findings
     from holdfast.engine.overview.doctor import inspect_installation
     from holdfast.engine.recovery.losses import lost_clusters
 
@@ -45,6 +46,7 @@ def doctor(context: typer.Context) -> None:
             stack,
             release=release(),
             with_machines=lambda spec: with_known_machines(session.services, spec),
+            check_roles=lambda specs: role_findings(session.services, specs) if specs else (),
             clock=lambda: datetime.now(UTC),
             find_lost=lambda registered: lost_clusters(session.services, registered),
         )

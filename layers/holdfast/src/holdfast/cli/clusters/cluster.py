@@ -226,11 +226,13 @@ def check(context: typer.Context, cluster: ClusterArgument) -> None:
     from holdfast.cli.clusters.check_view import check_view, wait_indicator
     from holdfast.distributions import distribution_of
     from holdfast.engine.nodes.check import check_cluster
+    from holdfast.engine.nodes.roles import role_findings
 
     session = session_of(context)
     spec = session.services.clusters.get(resolve_cluster(session, cluster))
     with wait_indicator() as wait:
         report = check_cluster(session.services, spec, f"check-{secrets.token_hex(6)}", wait=wait)
+        report = report.model_copy(update={"findings": (*role_findings(session.services, [spec]), *report.findings)})
     rows = distribution_of(spec.driver).extra_rows(report.nodes) if report.nodes else ()
     print_result({"check": report}, lambda: check_view(report, rows), as_json=session.as_json)
     if report.refused:

@@ -23,7 +23,7 @@ from holdfast.engine.nodes.machines import machines_of_poll
 from holdfast.engine.optional_services import pin_storage
 from holdfast.engine.runs import none_if_run_unknown
 from holdfast.engine.services import Services
-from holdfast.errors import PermanentError, RefusedError
+from holdfast.errors import PermanentError, RefusedError, TransientError
 from holdfast.models.cluster import ClusterSpec
 from holdfast.models.imports import Upload
 from holdfast.models.node import OwnSnapshot
@@ -55,7 +55,9 @@ def start_adoption(
         return _start_import(services, spec, run, request.upload)
     require_known_location(spec)
     pin_storage(services, spec)
-    spec, pending = _with_machines(services, spec, pending)
+    spec, pending = _with_machines(services, spec, run_id, pending)
+    if pending and pending.tagged:
+        return BackupState(run=run, pending=pending)
     observed = find_own_snapshots(services, spec, run_id, pending)
     if isinstance(observed, Pending):
         return BackupState(run=run, pending=observed)
@@ -94,12 +96,12 @@ def start_adoption(
 
 
 def _with_machines(
-    services: Services, spec: ClusterSpec, pending: Pending | None
+    services: Services, spec: ClusterSpec, run_id: str, pending: Pending | None
 ) -> tuple[ClusterSpec, Pending | None]:
     """The snapshots in a bucket can be adopted even if no machine is left."""
     try:
-        return machines_of_poll(services, spec, pending)
-    except PermanentError:
+        return machines_of_poll(services, spec, pending, run_id)
+    except (PermanentError, TransientError):
         if spec.own_snapshots is None:
             raise
         return with_known_machines(services, spec), Pending(stage="etcd", wait_s=1, since=services.clock())

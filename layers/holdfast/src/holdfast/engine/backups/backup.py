@@ -22,10 +22,10 @@ from holdfast.engine.catalogue.catalog_index import mark_sealed
 from holdfast.engine.catalogue.last_plan import last_plan, with_known_machines
 from holdfast.engine.catalogue.signing import put_signature
 from holdfast.engine.leases import lease_cluster
-from holdfast.engine.nodes.machines import find_machines
+from holdfast.engine.nodes.machines import FOR_BACKUP
 from holdfast.engine.nodes.observe import ClusterObservation, etcd_of, node_transport
 from holdfast.engine.nodes.rehearsal import observe_and_rehearse
-from holdfast.engine.optional_services import pin_storage
+from holdfast.engine.optional_services import pin_storage, records_machines
 from holdfast.engine.progress import ProgressReporter, enter_phase
 from holdfast.engine.run_spec import keep_spec, spec_of_run
 from holdfast.engine.services import Services
@@ -73,12 +73,14 @@ def start(
         if request.force:
             _refuse_force(spec)
         open_run(services, run, spec)
-        spec, pending = find_machines(services, spec)
-        if pending:
-            keep_spec(services, run, spec)
     else:
         enter_phase(services, run, "Started")
         spec = spec_of_run(services, run)
+    if spec.transport.machine_tags and (pending is None or pending.tagged):
+        spec, pending = FOR_BACKUP.poll(services, spec.without_instances(), run_id, pending)
+        if pending and pending.tagged:
+            return BackupState(run=run, pending=pending)
+        keep_spec(services, run, spec)
     try:
         observed = observe_and_rehearse(services, spec, run_id, pending)
     except HoldfastError as error:
@@ -151,6 +153,8 @@ def plan_and_save(
 def save_plan(services: Services, spec: ClusterSpec, run: BackupRun, plan: BackupPlan) -> BackupState:
     body = plan.model_dump_json(indent=2).encode()
     services.writer.put(run_key(spec.id, run.run_id, PLAN), body)
+    if spec.transport.machine_tags and spec.transport.instances and records_machines(services):
+        services.clusters.put_instances(spec.id, spec.transport.instances)
     return BackupState(
         run=run,
         bundled=_has_secrets(plan),

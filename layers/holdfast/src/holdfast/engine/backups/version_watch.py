@@ -43,7 +43,9 @@ def start_if_changed(
             return start(services, request, run_id, started_at, pending)
         registered = services.clusters.get(request.cluster)
         pin_storage(services, registered)
-        spec, pending = machines_of_poll(services, registered, pending)
+        spec, pending = machines_of_poll(services, registered, pending, run_id)
+        if pending and pending.tagged:
+            return BackupState(run=run, pending=pending)
         releases, last = distribution_of(spec.driver).releases, cache(partial(last_backup, services, spec.id))
         observed = observe_and_rehearse(
             services, spec, run_id, pending, is_due=lambda seen: check_version(releases(seen.surveys), last()).due

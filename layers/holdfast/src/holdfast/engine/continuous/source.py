@@ -76,11 +76,11 @@ class Source:
     def _with_machines(self, spec: ClusterSpec, member: str) -> ClusterSpec:
         """Find the tagged machines. That takes commands, unless the last backup vouches for `member`."""
         from holdfast.engine.catalogue.last_plan import with_known_machines
-        from holdfast.engine.nodes.machines import find_machines
+        from holdfast.engine.nodes.machines import find_machines, list_tagged
 
         if member:
             known = with_known_machines(self._services, spec)
-            tagged = self._services.tagged_instances(spec.transport.open_tags)
+            tagged = list_tagged(self._services, spec)
             if known.transport.instances.get(member) in {each.instance for each in tagged}:
                 return known
         spec, _ = find_machines(

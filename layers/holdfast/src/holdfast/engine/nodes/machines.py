@@ -1,18 +1,24 @@
-"""Turn the tags of transport `ssm` into a list of machines. From then on, they are treated like listed ones."""
+"""Turn the tags of transport `ssm` into a list of machines. From then on, they are treated like listed ones.
+
+The tags only supply candidates. These take part in the caller's own survey, and are sorted when it ends.
+"""
 
 import secrets
 import time
-from collections.abc import Callable, Collection, Iterable
+from collections.abc import Callable, Collection, Iterable, Iterator
 from contextlib import closing
-from datetime import timedelta
+from dataclasses import dataclass
+from datetime import datetime
+from functools import cache, partial
 
 from holdfast.distributions import distribution_of
 from holdfast.engine.catalogue.last_plan import known_cluster
 from holdfast.engine.nodes.node_facts import NodeReports, inspect_nodes
 from holdfast.engine.services import Services
-from holdfast.errors import PermanentError, RefusedError
+from holdfast.errors import PermanentError, RefusedError, TransientError
 from holdfast.models.cluster import ClusterSpec
 from holdfast.models.etcd import EndpointFailure
+from holdfast.models.plan import Finding
 from holdfast.models.restore import ChangeRequest
 from holdfast.models.run import Pending
 from holdfast.models.tags import MAX_MACHINES, TaggedInstance, describe_tags
@@ -23,12 +29,13 @@ from holdfast.planning.installation.tagged_machines import (
     name_machines,
     sort_machines,
     unproved_findings,
+    without_retired,
 )
 from holdfast.planning.node_facts import ETCD_CLUSTERS_DIFFER
+from holdfast.planning.outages.node_state import has_responded
 from holdfast.planning.restores.restore_transport import require_restore_transport
+from holdfast.transports.base import expedite
 
-# For each of the two stages of the survey. Together they fit into the shortest timeout of a function that calls it.
-_STAGE_LIMIT = timedelta(seconds=60)
 _LIST_THEM = (
     "If they are the cluster's, use transport.nodes until the next backup: holdfast cluster apply --replace -f FILE"
 )
@@ -46,63 +53,141 @@ def _own(machines: SortedMachines) -> Collection[str]:
     return machines.own | machines.away
 
 
+@dataclass(frozen=True)
+class MachineSurvey:
+    """Which machines a caller wants, and how it would survey listed ones (see `inspect_nodes`)."""
+
+    choose: _Choice = _own
+    is_urgent: bool = False
+    needs_etcd: bool = False
+    is_for_restore: bool = False  # or for a diagnosis
+    landmarks: bool = False
+
+    def poll(
+        self, services: Services, spec: ClusterSpec, query_id: str, pending: Pending | None
+    ) -> tuple[ClusterSpec, Pending | None]:
+        """Poll once, and return the same as `find_machines`. While the state has `tagged`, the caller must wait."""
+        if not spec.transport.open_tags or (pending and not pending.tagged):
+            return spec.with_instances(pending.machines if pending else {}), pending
+        known = cache(partial(known_cluster, services, spec.id))
+        candidates, tagged = (pending.machines, pending.tagged) if pending else _candidates(services, spec, known())
+        with closing(services.nodes(require_restore_transport(spec.with_instances(candidates)))) as transport:
+            reports = inspect_nodes(
+                expedite(transport) if self.is_for_restore else transport,
+                distribution_of(spec.driver).for_cluster(spec),
+                f"{query_id}.machines",
+                pending,
+                services.clock,
+                contents=True,
+                is_urgent=self.is_urgent,
+                expiries=not self.is_for_restore,
+                landmarks=self.landmarks,
+            )
+        if isinstance(reports, Pending):
+            return spec, reports.model_copy(update={"machines": candidates, "tagged": tagged})
+        if not known().etcd_cluster_id and not known().identity:
+            _require_one_cluster(spec, reports)
+        machines = sort_machines(tagged, known(), reports.surveys, reports.etcds)
+        answers = self._answers(spec, candidates, machines, reports, services.clock())
+        return spec.with_instances(answers.machines), answers
+
+    def run(self, services: Services, spec: ClusterSpec, wait: _Wait) -> tuple[ClusterSpec, Pending | None]:
+        """Poll to the end."""
+        query_id = f"tags-{secrets.token_hex(6)}"
+        spec, pending = self.poll(services, spec, query_id, None)
+        while pending and pending.tagged:
+            wait(pending)
+            spec, pending = self.poll(services, spec, query_id, pending)
+        return spec, pending
+
+    def _answers(
+        self,
+        spec: ClusterSpec,
+        candidates: dict[str, str],
+        machines: SortedMachines,
+        reports: NodeReports,
+        now: datetime,
+    ) -> Pending:
+        chosen = self.choose(machines)
+        own = NodeReports(
+            tuple(each for each in reports.surveys if each.node in chosen),
+            tuple(each for each in reports.etcds if each.node in chosen),
+            tuple(each for each in reports.failures if each.endpoint in chosen or each.endpoint in machines.silent),
+            reports.errors,
+        )
+        may_return = machines.away and any(isinstance(each, TransientError) for each in reports.errors)
+        if not own.surveys and reports.surveys and (machines.blank or not may_return):
+            raise _none_is_own(spec, machines, reports)
+        if not own.surveys and not (self.is_for_restore and any(map(has_responded, own.failures))):
+            raise (own if own.failures else reports).no_response_error(spec.id)
+        if self.needs_etcd and not own.etcds and any(each.etcd for each in own.surveys):
+            raise own.no_response_error(spec.id)
+        return Pending(
+            stage="etcd",
+            wait_s=1,
+            since=now,
+            surveys=own.surveys,
+            etcds=own.etcds,
+            failures=own.failures,
+            machines={node: instance for node, instance in candidates.items() if node in chosen},
+            unproved={node: candidates[node] for node in sorted(machines.unproved | machines.silent)},
+        )
+
+
+FOR_BACKUP = MachineSurvey(needs_etcd=True)
+
+
 def find_machines(
     services: Services, spec: ClusterSpec, wait: _Wait = _sleep, choose: _Choice = _own
 ) -> tuple[ClusterSpec, Pending | None]:
     """Return the spec with its machines, and a state in which `inspect_nodes` returns their reports at once.
 
     A spec that already has machines is returned as it is, with None. Raises PermanentError `ssm_tags_match_nothing` or
-    `ssm_tags_match_too_many`, and RefusedError `etcd_clusters_differ`.
+    `ssm_tags_match_too_many`, RefusedError `etcd_clusters_differ`, and the machines' errors if none responds.
     """
-    if not spec.transport.open_tags:
-        return spec, None
-    known = known_cluster(services, spec.id)
-    tagged = _tagged(services, spec, known)
-    candidates = name_machines(tagged, known)
-    reports = _inspect(services, spec.with_instances(candidates), wait)
-    if not known.etcd_cluster_id and not known.identity:
-        _require_one_cluster(spec, reports)
-    names = [node for node, instance in candidates.items() if instance in {each.instance for each in tagged}]
-    machines = sort_machines(names, known, reports.surveys, reports.etcds)
-    chosen = choose(machines)
-    if not any(each.node in chosen for each in reports.surveys):
-        if reports.surveys:
-            raise _none_is_own(spec, machines, reports)
-        if not chosen:
-            raise reports.no_response_error(spec.id)
-    answers = Pending(
-        stage="etcd",
-        wait_s=1,
-        since=services.clock(),
-        surveys=tuple(each for each in reports.surveys if each.node in chosen),
-        etcds=tuple(each for each in reports.etcds if each.node in chosen),
-        failures=tuple(each for each in reports.failures if each.endpoint in chosen),
-        machines={node: instance for node, instance in candidates.items() if node in chosen},
-        unproved={node: candidates[node] for node in sorted(machines.unproved)},
-    )
-    return spec.with_instances(answers.machines), answers
+    return MachineSurvey(choose, is_urgent=True).run(services, spec, wait)
 
 
 def machines_of_poll(
-    services: Services, spec: ClusterSpec, pending: Pending | None
+    services: Services, spec: ClusterSpec, pending: Pending | None, query_id: str = ""
 ) -> tuple[ClusterSpec, Pending | None]:
-    """Like `find_machines`, for a run that has no record yet, and keeps its machines in its polling state."""
-    if pending is None:
+    """For a run that has no record yet, and keeps its machines in its polling state. With `query_id`, poll once."""
+    if pending is None and not query_id:
         return find_machines(services, spec)
-    return spec.with_instances(pending.machines), pending
+    return MachineSurvey().poll(services, spec, query_id, pending)
+
+
+def _worth_diagnosing(machines: SortedMachines) -> Collection[str]:
+    """A blank machine matters only while it could take a member's place."""
+    return {*_own(machines), *machines.silent, *machines.learners, *(() if machines.is_whole else machines.blank)}
+
+
+FOR_DIAGNOSIS = MachineSurvey(_worth_diagnosing, is_urgent=True, is_for_restore=True, landmarks=True)
 
 
 def machines_to_diagnose(services: Services, spec: ClusterSpec, wait: _Wait) -> tuple[ClusterSpec, tuple[str, ...]]:
-    """Also return notes on those left out. A blank machine matters only while it could take a member's place."""
-    spec, answers = find_machines(
-        services, spec, wait, lambda each: {*_own(each), *each.learners, *(() if each.is_whole else each.blank)}
-    )
-    return spec, tuple(f"{each.text}. {each.hint}" for each in unproved_findings(answers.unproved if answers else {}))
+    """Also return notes on those left out."""
+    spec, answers = FOR_DIAGNOSIS.run(services, spec, wait)
+    return spec, left_out_notes(answers)
 
 
-def machines_to_change(
-    services: Services, spec: ClusterSpec, request: ChangeRequest, wait: _Wait = _sleep
-) -> ClusterSpec:
+def left_out_notes(answers: Pending | None) -> tuple[str, ...]:
+    return tuple(f"{each.text}. {each.hint}" for each in left_out_machines(answers))
+
+
+def left_out_machines(answers: Pending | None) -> Iterator[Finding]:
+    if answers:
+        yield from unproved_findings(
+            {node: each for node, each in answers.unproved.items() if node not in answers.machines}
+        )
+
+
+def untrusted_failures(answers: Pending | None) -> tuple[EndpointFailure, ...]:
+    """A candidate that was silent counts as unreachable to the end of the run, because nothing has vouched for it."""
+    return tuple(each for each in answers.failures if each.endpoint in answers.unproved) if answers else ()
+
+
+def survey_for_change(request: ChangeRequest) -> MachineSurvey:
     """Blank machines take part only if the request asks for them. They then take the place of the unreachable ones."""
 
     def choose(machines: SortedMachines) -> Collection[str]:
@@ -110,20 +195,42 @@ def machines_to_change(
             raise RefusedError(
                 "hosts_differ",
                 f"{_names(machines.with_unread_data)} may have the newest data, but without their etcd, nothing "
-                f"proves that they belong to {spec.id}",
+                f"proves that they belong to {request.cluster}",
                 hint="List the right machines under transport.nodes, then: holdfast cluster apply --replace -f FILE",
             )
         if request.mode == "new-hosts":
-            return machines.own | machines.blank
-        if request.replace is None or request.replace in machines.unproved:
+            return machines.own | machines.blank | machines.silent
+        if request.replace is None:
+            return {*_own(machines), *machines.silent}
+        if request.replace in machines.unproved:
             return _own(machines)
         return {*(machines.own if request.replace in machines.blank else _own(machines)), request.replace}
 
-    return spec if request.objects else find_machines(services, spec, wait, choose)[0]
+    return MachineSurvey(choose, is_urgent=True, is_for_restore=True)
 
 
-def _tagged(services: Services, spec: ClusterSpec, known: KnownCluster) -> tuple[TaggedInstance, ...]:
-    tagged, tags = services.tagged_instances(spec.transport.open_tags), describe_tags(spec.transport.open_tags)
+def machines_to_change(
+    services: Services, spec: ClusterSpec, request: ChangeRequest, wait: _Wait = _sleep
+) -> ClusterSpec:
+    return spec if request.objects else survey_for_change(request).run(services, spec, wait)[0]
+
+
+def list_tagged(services: Services, spec: ClusterSpec) -> tuple[TaggedInstance, ...]:
+    """Services that predate `region` and `role` take only the tags."""
+    tags, route = spec.transport.open_tags, spec.transport.aws_route
+    return services.tagged_instances(tags, *route) if any(route) else services.tagged_instances(tags)
+
+
+def _candidates(services: Services, spec: ClusterSpec, known: KnownCluster) -> tuple[dict[str, str], tuple[str, ...]]:
+    """Return the tagged and the known machines by node, and the names of the former."""
+    tagged = _tagged(services, spec, known)
+    candidates, listed = name_machines(tagged, known), {each.instance for each in tagged}
+    return candidates, tuple(node for node, instance in candidates.items() if instance in listed)
+
+
+def _tagged(services: Services, spec: ClusterSpec, known: KnownCluster) -> list[TaggedInstance]:
+    tagged = without_retired(list_tagged(services, spec), known, services.clock())
+    tags = describe_tags(spec.transport.open_tags)
     if not tagged:
         last = describe_instances(known.instances)
         raise PermanentError(
@@ -142,29 +249,6 @@ def _tagged(services: Services, spec: ClusterSpec, known: KnownCluster) -> tuple
     return tagged
 
 
-def _inspect(services: Services, spec: ClusterSpec, wait: _Wait) -> NodeReports:
-    driver, query_id = distribution_of(spec.driver).for_cluster(spec), f"machines-{secrets.token_hex(6)}"
-    pending = None
-    with closing(services.nodes(require_restore_transport(spec))) as transport:
-        while True:
-            polled = inspect_nodes(
-                transport, driver, query_id, pending, services.clock, contents=True, is_urgent=True, expiries=True
-            )
-            if isinstance(polled, NodeReports):
-                return polled
-            pending = _give_up(polled) if services.clock() - polled.since > _STAGE_LIMIT else polled
-            wait(pending)
-
-
-def _give_up(pending: Pending) -> Pending:
-    text = f"did not respond within {_STAGE_LIMIT.seconds} s"
-    late = (
-        EndpointFailure(endpoint=each.node, code="node_step_timeout", message=f"{each.node} {text}")
-        for each in pending.steps
-    )
-    return pending.model_copy(update={"steps": (), "failures": (*pending.failures, *late)})
-
-
 def _require_one_cluster(spec: ClusterSpec, reports: NodeReports) -> None:
     uids = {each.contents.cluster_uid for each in reports.etcds if each.contents} - {""}
     if len(uids) > 1 or len({each.cluster_id for each in reports.etcds}) > 1:
@@ -179,6 +263,7 @@ def _require_one_cluster(spec: ClusterSpec, reports: NodeReports) -> None:
 def _none_is_own(spec: ClusterSpec, machines: SortedMachines, reports: NodeReports) -> PermanentError:
     text = f"nothing shows that the tagged {_names(each.node for each in reports.surveys)} belong to {spec.id}"
     text += f"; its own machines are unreachable: {_names(machines.away)}" if machines.away else ""
+    text += f"; no response from {_names(machines.silent)}" if machines.silent else ""
     hint = _LIST_THEM
     if machines.blank and machines.away and not machines.with_unread_data:
         hint = f"To restore onto the blank {_names(machines.blank)}: holdfast restore plan {spec.id} --new-hosts"

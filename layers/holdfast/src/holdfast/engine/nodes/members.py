@@ -5,10 +5,9 @@ from collections.abc import Callable
 from contextlib import suppress
 
 from holdfast.distributions import planner_of
-from holdfast.engine.nodes.machines import machines_to_diagnose
 from holdfast.engine.nodes.observe import observe_cluster
 from holdfast.engine.remote_diagnosis import diagnose_in_stack
-from holdfast.engine.restore.outage import inspect_hosts, with_notes, with_outage
+from holdfast.engine.restore.outage import inspect_hosts, with_outage
 from holdfast.engine.services import Services
 from holdfast.engine.short_ids import resolve_cluster_id
 from holdfast.errors import HoldfastError
@@ -57,9 +56,8 @@ def inspect_members(
     if spec.objects_only:
         raise objects_only_error(f"Holdfast knows no members of {spec.id}, because it reaches only", spec.id)
     if spec.transport.can_restore:
-        spec, notes = machines_to_diagnose(services, spec, wait)
         observed, files = inspect_hosts(services, spec, look_id, wait, skips_tool=True)
-        observed = with_notes(observed, notes)
+        spec = spec.with_instances(observed.answers.surveyed.machines if observed.answers else {})
         return member_report(planner_of(spec.driver), spec, observed, services.clock(), files)
     observed = with_outage(services, spec, _observe_directly(services, spec, look_id, wait))
     return member_report(planner_of(spec.driver) if observed.surveys else None, spec, observed, services.clock())

@@ -1,6 +1,6 @@
 """`holdfast doctor`: inspect the installation with the caller's own permissions."""
 
-from collections.abc import Callable, Collection, Mapping
+from collections.abc import Callable, Collection, Iterable, Mapping
 from datetime import datetime
 
 from holdfast.errors import HoldfastError
@@ -42,12 +42,13 @@ def inspect_installation(
     clock: Callable[[], datetime],
     find_lost: Callable[[Collection[str]], Mapping[str, HoldfastError]] = lambda _: {},
     with_machines: Callable[[ClusterSpec], ClusterSpec] = lambda spec: spec,
+    check_roles: Callable[[Collection[ClusterSpec]], Iterable[Finding]] = lambda _: (),
 ) -> DoctorReport:
     """Inspect an installation without changing it. Raises the same errors as the probe.
 
     `clusters` is None if the stack has no table. `release` is the version of the command line. `find_lost` takes
     the registered ids, and returns an error for each cluster that the table has lost. `with_machines` adds the
-    machines to a spec that has tags.
+    machines to a spec that has tags. `check_roles` tries the clusters' routes to other accounts.
     """
     facts = probe.look(stack)
     specs, broken, facts = _read_registry(clusters, facts)
@@ -68,7 +69,7 @@ def inspect_installation(
         status=facts.stack.status if facts.stack else "",
         release=facts.stack.outputs.get("Release", "") if facts.stack else "",
         clusters=None if specs is None else len(specs) + len(broken),
-        findings=(*unreadable, *findings),
+        findings=(*unreadable, *check_roles(specs or ()), *findings),
     )
 
 

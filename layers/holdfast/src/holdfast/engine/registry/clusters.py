@@ -11,6 +11,7 @@ from holdfast.engine.catalogue.catalog import UNUSABLE_MANIFEST, load_manifest, 
 from holdfast.engine.catalogue.last_plan import shared_nodes, with_known_machines
 from holdfast.engine.continuous.pauses import note_resume
 from holdfast.engine.evidence.recording import record_configuration, record_if_unrecorded
+from holdfast.engine.optional_services import records_machines
 from holdfast.engine.registry.lookup import look_up_clusters, recorded_spec
 from holdfast.engine.registry.unfinished import refuse_unfinished, registration_lease
 from holdfast.engine.services import Services
@@ -76,8 +77,10 @@ def apply_cluster(
         note_resume(services, before, spec)
         if recovering:  # pause first: after an interruption, the next recovery skips a cluster that is registered
             _apply_schedules(services, before, spec, result)
+        instances = with_known_machines(services, spec).transport.instances if spec.transport.open_tags else {}
+        machines = {"instances": instances} if instances and records_machines(services) else {}
         # If the same id is registered concurrently, the first spec wins.
-        services.clusters.put(spec, replace=replace or before is not None)
+        services.clusters.put(spec, replace=replace or before is not None, **machines)
         try:
             if not recovering:
                 _apply_schedules(services, before, spec, result)
@@ -322,6 +325,8 @@ def _changed_identity(before: ClusterSpec, spec: ClusterSpec) -> str:
     """Return the field which shows that `spec` describes another cluster, or ""."""
     if before.driver != spec.driver:
         return "driver"
+    if spec.transport.open_tags and before.transport.aws_place != spec.transport.aws_place:
+        return "region or account"
     return "" if set(before.transport.addresses) & set(spec.transport.addresses) else "endpoints"
 
 

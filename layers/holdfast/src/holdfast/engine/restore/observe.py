@@ -3,6 +3,7 @@
 from collections.abc import Callable, Iterable, Sequence
 from contextlib import closing
 from dataclasses import replace
+from datetime import datetime
 
 from holdfast.distributions import distribution_of
 from holdfast.distributions.base import Distribution
@@ -10,6 +11,7 @@ from holdfast.engine.catalogue.plans import describe_backup, describe_unchecked,
 from holdfast.engine.catalogue.signing import load_signed
 from holdfast.engine.catalogue.standing import read_standings, standing_findings
 from holdfast.engine.drills.history import failed_drill_of
+from holdfast.engine.nodes.machines import untrusted_failures
 from holdfast.engine.nodes.node_facts import NodeReports, begin_survey, inspect_nodes
 from holdfast.engine.nodes.node_steps import MAX_ATTEMPTS, new_step, parse_step_report, poll_short_steps
 from holdfast.engine.restore.diagnosis import diagnose_cluster, log_end
@@ -34,7 +36,7 @@ from holdfast.planning.restores.membership import digests_in, listed_by_peers, p
 from holdfast.planning.restores.observed_cluster import ChosenBackup, ObservedCluster
 from holdfast.planning.restores.restore_transport import require_restore_transport
 from holdfast.planning.waiting import next_wait
-from holdfast.transports.base import expedite
+from holdfast.transports.base import Transport, expedite
 
 PHASE = "Started"
 # Errors that rule out one backup, but not the others.
@@ -65,6 +67,7 @@ def observe_for_restore(
     skips_tool: bool = False,
     unreachable: tuple[EndpointFailure, ...] = (),
     lists_landmarks: bool = False,
+    found: Pending | None = None,
 ) -> StartedPoll | ObservedCluster:
     """Poll the nodes once. Unreachable nodes are listed in `failures`; this raises only if all are unreachable.
 
@@ -74,7 +77,8 @@ def observe_for_restore(
 
     If the caller `only_diagnoses`, neither several etcd clusters nor nodes that respond without a survey are an error.
     `skips_tool` saves opening etcd's image where etcd responds, and leaves `etcd_tool` and `tool_bumps` unset there.
-    `unreachable` has the failures of the nodes that the same command has already given up on.
+    `unreachable` has the failures of the nodes that the same command has already given up on. `found` is the
+    result of a `MachineSurvey`. If it has reports, they take the place of the survey.
     """
     driver = distribution_of(spec.driver).for_cluster(spec)
     transport_spec = transport_of(spec)
@@ -82,7 +86,7 @@ def observe_for_restore(
     with closing(expedite(services.nodes(transport_spec))) as transport:
         surveyed = poll.told if poll else None
         if poll is None or surveyed is None:
-            pending = poll.nodes if poll else begin_survey(transport, run_id, now, unreachable)
+            pending = poll.nodes if poll else _first_poll(transport, run_id, now, unreachable, found)
             reports = inspect_nodes(
                 transport,
                 driver,
@@ -104,6 +108,7 @@ def observe_for_restore(
                 surveys=reports.surveys,
                 etcds=reports.etcds,
                 failures=reports.failures,
+                machines=found.machines if found else {},
             )
             steps = tuple(new_step(survey.node, run_id, PHASE, "facts", now) for survey in reports.surveys)
             poll = StartedPoll(wait_s=1, since=now, told=surveyed, steps=steps)
@@ -137,6 +142,14 @@ def observe_for_restore(
         return poll.model_copy(update=changes)
     answers = NodeAnswers(at=services.clock(), surveyed=surveyed, facts=facts, failures=tuple(failures))
     return observed_in(answers, None if omit_backup_layout else backup, tolerates_split=only_diagnoses)
+
+
+def _first_poll(
+    transport: Transport, run_id: str, now: datetime, unreachable: tuple[EndpointFailure, ...], found: Pending | None
+) -> Pending:
+    if found and found.surveys:
+        return found
+    return begin_survey(transport, run_id, now, tuple(dict.fromkeys((*unreachable, *untrusted_failures(found)))))
 
 
 def observed_in(answers: NodeAnswers, backup: ChosenBackup | None, *, tolerates_split: bool = False) -> ObservedCluster:

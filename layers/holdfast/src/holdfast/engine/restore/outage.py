@@ -5,6 +5,7 @@ from dataclasses import replace
 
 from holdfast.distributions import distribution_of
 from holdfast.engine.catalogue.standing import read_standings
+from holdfast.engine.nodes.machines import FOR_DIAGNOSIS, left_out_notes
 from holdfast.engine.restore.observe import (
     load_first_usable,
     newest_backup_for_node,
@@ -41,6 +42,7 @@ def inspect_hosts(
     """Poll the nodes to the end, and diagnose the cluster. Also return a backup for each node that lost its files."""
     # Read them first: a backup that finishes during the survey would seem to be ahead of the cluster.
     ranked = read_standings(services.reader, spec.id, services.clock(), drills=False)
+    spec, found = FOR_DIAGNOSIS.run(services, spec, wait)
     files = _files(services, spec, ranked)
 
     def poll(state: StartedPoll | None) -> StartedPoll | ObservedCluster:
@@ -54,6 +56,7 @@ def inspect_hosts(
             only_diagnoses=True,
             skips_tool=skips_tool,
             lists_landmarks=files is not None,
+            found=found,
         )
 
     observed = poll(None)
@@ -62,7 +65,7 @@ def inspect_hosts(
         observed = poll(observed)
     newest = {node: newest_backup_for_node(services, spec.id, node) for node in nodes_without_files(spec, observed)}
     observed = _with_deletions(_diagnose(services, spec, observed, ranked, files), files)
-    observed = with_applications_checked(services, spec, observed, query_id, wait)
+    observed = with_applications_checked(services, spec, with_notes(observed, left_out_notes(found)), query_id, wait)
     return observed, {node: backup for node, backup in newest.items() if backup}
 
 

@@ -24,6 +24,7 @@ from holdfast.models.etcd import EndpointFailure
 from holdfast.models.plan import BackupPlan
 from holdfast.models.restore import ChangeRequest, ChangeRun, StartedPoll
 from holdfast.models.restore_source import RestoreSource
+from holdfast.models.run import Pending
 from holdfast.planning.restores.observed_cluster import ChosenBackup, ObservedCluster
 from holdfast.planning.restores.remainder import remainder_of, settle_imports
 from holdfast.planning.restores.restore_nodes import FILE_RESTORING_MODES
@@ -62,10 +63,18 @@ def observe_for_plan(
     poll: StartedPoll | None,
     backup: ChosenBackup | None,
     unreachable: tuple[EndpointFailure, ...] = (),
+    found: Pending | None = None,
 ) -> StartedPoll | ObservedCluster:
     restores_backup = isinstance(request.task, RestoreBackup)
     observed = observe_for_restore(
-        services, spec, run_id, poll, backup, omit_backup_layout=not restores_backup, unreachable=unreachable
+        services,
+        spec,
+        run_id,
+        poll,
+        backup,
+        omit_backup_layout=not restores_backup,
+        unreachable=unreachable,
+        found=found,
     )
     if isinstance(observed, StartedPoll) or not changes_etcd(request):
         return observed

@@ -30,7 +30,7 @@ from holdfast.models.data_copy import DataCopy
 from holdfast.models.plan import Finding
 from holdfast.models.restore import ChangeRequest, ChangeRun, StartedPoll
 from holdfast.models.restore_source import NodeCopy, RestoreSource, SourceSearch
-from holdfast.models.run import BackupRequest, Progress
+from holdfast.models.run import BackupRequest, Pending, Progress
 from holdfast.planning.backups.backup_plan import raise_if_refused
 from holdfast.planning.backups.corruption import has_unequal_members
 from holdfast.planning.lifecycle.standing import choose_latest
@@ -71,10 +71,12 @@ _MAX_VERIFICATIONS = 3
 
 
 def observe_for_source(
-    services: Services, spec: ClusterSpec, run: str, poll: StartedPoll | None
+    services: Services, spec: ClusterSpec, run: str, poll: StartedPoll | None, found: Pending | None = None
 ) -> StartedPoll | ObservedCluster:
     """Poll the nodes once. A node that has lost its manifests is searched where it had its data at the last backup."""
-    observed = observe_for_restore(services, spec, f"{run}.source", poll, newest_with_files(services, spec))
+    observed = observe_for_restore(
+        services, spec, f"{run}.source", poll, newest_with_files(services, spec), found=found
+    )
     return observed if isinstance(observed, StartedPoll) else with_outage(services, spec, observed)
 
 
@@ -85,6 +87,7 @@ def poll_source(
     run: ChangeRun,
     poll: StartedPoll | None,
     on_observed: Callable[[ObservedCluster], None] = lambda _: None,
+    machines: Pending | None = None,
 ) -> RestoreSource | StartedPoll:
     """Poll once. Raises RefusedError `cluster_healthy` or `no_emergency_snapshot`, or as `without_own_data`."""
     search = poll.search if poll else None
@@ -93,7 +96,7 @@ def poll_source(
             return _wait(services, run, verifying, VERIFYING, 2)
         search, poll = None, None
     if search is None:
-        observed = observe_for_source(services, spec, run.run_id, poll)
+        observed = observe_for_source(services, spec, run.run_id, poll, machines)
         if isinstance(observed, StartedPoll):
             return observed
         on_observed(observed)

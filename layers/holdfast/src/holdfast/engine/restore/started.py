@@ -8,7 +8,7 @@ from functools import partial
 from holdfast.distributions import planner_of
 from holdfast.engine.catalogue.listed_once import with_catalog_listed_once
 from holdfast.engine.leases import lease_cluster, take_lease
-from holdfast.engine.nodes.machines import machines_to_change
+from holdfast.engine.nodes.machines import left_out_machines, survey_for_change, untrusted_failures
 from holdfast.engine.object_restore.plan import plan_objects, poll_object_plan
 from holdfast.engine.restore.acceptance import require_spec_allows
 from holdfast.engine.restore.before_approval import (
@@ -63,7 +63,7 @@ from holdfast.models.etcd import EndpointFailure
 from holdfast.models.plan import BackupPlan, Finding
 from holdfast.models.restore import ChangeRequest, ChangeRun, ChangeState, RestorePlan, StartedPoll
 from holdfast.models.restore_source import RestoreSource
-from holdfast.models.run import BackupState, Progress
+from holdfast.models.run import BackupState, Pending, Progress
 from holdfast.planning.backups.backup_plan import raise_if_refused
 from holdfast.planning.outages.plan_findings import check_repairs, with_outage_cause
 from holdfast.planning.restores.advised_restore import advised_restore
@@ -84,6 +84,7 @@ from holdfast.planning.restores.restore_scope import (
     gone_nodes,
     left_out_findings,
     returned_nodes,
+    without_nodes,
 )
 from holdfast.planning.restores.rivals import divergence_findings
 from holdfast.planning.restores.source_choice import (
@@ -106,16 +107,20 @@ def start(
     """
     if isinstance(request.task, ResumeRun | AbortRun):
         return resume_or_abort(services, request, execution, rebuilt_record(services, request, execution))
-    stage = stage_of(request, poll)
+    # The survey of tagged machines comes before a stage's own first poll.
+    own_poll = None if poll and poll.machines and poll.machines.tagged and not poll.merging else poll
+    stage = stage_of(request, own_poll)
     if stage is not Stage.PREPARING:
         request = resolved_request(services, request, execution, poll)
     started = _Started(with_catalog_listed_once(services, request.cluster), request, execution, started_at, poll)
-    state = started.advance(stage, poll)
+    state = started.advance(stage, own_poll)
     if state.look is None or stage is Stage.PREPARING:
         return state
     signer = request.requested_by if request.proof else ""  # the proof may expire before the last poll
     carried = {"source": started.source, "answers": started.answers, "requested_by": signer, "merged": started.replayed}
-    return state.model_copy(update={"look": state.look.model_copy(update=carried)})
+    return state.model_copy(
+        update={"look": state.look.model_copy(update=carried | {"machines": started.machines_to_carry()})}
+    )
 
 
 class _Started:
@@ -134,6 +139,31 @@ class _Started:
         self._request = request_for(request, source) if source else request
         self._merged: MergedPoint | None = None
         self.source, self.replayed = source, poll.merged if poll else None
+        self._poll, self._machines = poll, poll.machines if poll else None
+
+    def machines_to_carry(self) -> Pending | None:
+        """A finished survey's reports would be outdated by the next call."""
+        machines = self._machines
+        if machines is None or machines.tagged:
+            return machines
+        return machines.model_copy(update={"surveys": (), "etcds": ()})
+
+    def _open(self, poll: StartedPoll | None, step: str = PLANNING) -> ClusterSpec | StartedPoll:
+        """Open the run, and return its spec, or the state while its tagged machines are being surveyed."""
+        services, run = self._services, self._run
+        spec = _open_run(services, self._request, run, poll, step)
+        # A retried call may find machines in the record, but has lost the verdict on them.
+        is_first = self._poll is None or (self._poll.merging and not self._poll.wal_point)
+        is_unsorted = bool(self._machines.tagged) if self._machines else is_first
+        if self._request.objects or not (spec.transport.machine_tags and is_unsorted):
+            return spec
+        survey = survey_for_change(self._request)
+        spec, self._machines = survey.poll(services, spec.without_instances(), run.run_id, self._machines)
+        if self._machines and self._machines.tagged:
+            waiting = self._poll or StartedPoll(wait_s=1, since=run.started_at)
+            return waiting.model_copy(update={"wait_s": self._machines.wait_s})
+        keep_spec(services, run, spec)
+        return spec
 
     @property
     def _run(self) -> ChangeRun:
@@ -157,10 +187,12 @@ class _Started:
 
     def _choose_source(self, poll: StartedPoll | None) -> ChangeState:
         services, request, run = self._services, self._request, self._run
-        spec = _open_run(services, request, run, poll)
+        spec = self._open(poll)
+        if isinstance(spec, StartedPoll):
+            return ChangeState(run=run, look=spec)
         if not needs_source(planner_of(spec.driver), request):
             return self._plan(poll)
-        found = poll_source(services, spec, request, run, poll, self._keep_answers)
+        found = poll_source(services, spec, request, run, poll, self._keep_answers, self._machines)
         if isinstance(found, StartedPoll):
             return ChangeState(run=run, look=found)
         if poll and poll.search:
@@ -180,7 +212,7 @@ class _Started:
         self.answers = None  # no later stage needs them
         if answers and self.source and can_plan_with(answers, self.source, services.clock()):
             return with_stored_facts(services, spec, observed_in(answers, backup))
-        return observe_for_plan(services, spec, self._request, self._run.run_id, poll, backup)
+        return observe_for_plan(services, spec, self._request, self._run.run_id, poll, backup, found=self._machines)
 
     def _await_merge(self, poll: StartedPoll | None) -> ChangeState | None:
         """Return the state while a point is being merged. Later stages call this to learn the resulting backup."""
@@ -207,7 +239,11 @@ class _Started:
         return None
 
     def _poll_wal_point(self, poll: StartedPoll | None) -> MergedPoint | StartedPoll:
-        spec = _open_run(self._services, self._request, self._run, poll, MERGING)
+        spec = self._open(poll, MERGING)
+        if isinstance(spec, StartedPoll):
+            return spec
+        if silent := tuple(each.endpoint for each in untrusted_failures(self._machines)):
+            spec = without_nodes(spec, silent)
         merged = WalPointJob(self._services, spec, self._request, self._run).poll(poll)
         self.replayed = merged if isinstance(merged, MergedPoint) else None
         return merged
@@ -231,7 +267,9 @@ class _Started:
     def _plan(self, poll: StartedPoll | None) -> ChangeState:
         services, request, run = self._services, self._request, self._run
         now = services.clock()
-        spec = _open_run(services, request, run, poll)
+        spec = self._open(poll)
+        if isinstance(spec, StartedPoll):
+            return ChangeState(run=run, look=spec)
         if request.rancher:
             by_rancher = poll_rancher_plan(services, spec, request, request.rancher, run, poll)
             if isinstance(by_rancher, StartedPoll):
@@ -253,7 +291,7 @@ class _Started:
         observed = self._observe(spec, poll, backup)
         if isinstance(observed, StartedPoll):
             return ChangeState(run=run, look=observed)
-        return _plan_on_nodes(services, spec, request, run, observed, backup, self.source, now)
+        return _plan_on_nodes(services, spec, request, run, observed, backup, self.source, now, self._machines)
 
     def _copy_files(self, poll: StartedPoll) -> ChangeState:
         spec = _open_run(self._services, self._request, self._run, poll, BACKING_UP_FIRST)
@@ -286,10 +324,7 @@ def _open_run(
     if poll is None or poll.search is None:  # the search reports its own steps
         services.runs.progress(spec.id, run.run_id, Progress(phase="Started", step=step))
     require_spec_allows(spec, request)
-    found = machines_to_change(services, spec, request)
-    if found != spec:
-        keep_spec(services, run, found)
-    return found
+    return spec
 
 
 def _plan_on_nodes(
@@ -301,6 +336,7 @@ def _plan_on_nodes(
     backup: ChosenBackup | None,
     source: RestoreSource | None,
     now: datetime,
+    machines: Pending | None,
 ) -> ChangeState:
     """Check and plan a job that runs on the nodes, and begin its emergency backup."""
     if returned := returned_nodes(source, observed.reported_surveys):
@@ -313,6 +349,7 @@ def _plan_on_nodes(
     scope, request, backup = with_scope(services, spec, request, observed, backup, source)
     emergency_backup = plan_emergency_backup(services, spec, request, observed, run)
     findings = findings_of(scope, observed, backup, request, emergency_backup, now, lost)
+    findings += tuple(left_out_machines(machines))
     raise_if_refused(findings)
     plan = plan_of(scope, observed, backup, request, run, emergency_backup, findings, now)
     plan = plan.model_copy(update={"source": backup.source if backup else source, "lost": lost})
@@ -433,11 +470,13 @@ def preview(
     require_spec_allows(spec, request)
     if request.target is None:  # which may wait for a capture or a merge
         services = with_catalog_listed_once(services, spec.id)
-    spec = machines_to_change(
-        services, spec, request, lambda nodes: wait(StartedPoll(wait_s=nodes.wait_s, since=nodes.since, nodes=nodes))
-    )
+    found = None
+    if not request.objects:
+        spec, found = survey_for_change(request).run(
+            services, spec, lambda nodes: wait(StartedPoll(wait_s=nodes.wait_s, since=nodes.since, nodes=nodes))
+        )
     plan = _preview(
-        services, spec, request, run_id, wait=wait, allow_parts=allow_parts, reads_snapshots=reads_snapshots
+        services, spec, request, run_id, found, wait=wait, allow_parts=allow_parts, reads_snapshots=reads_snapshots
     )
     return with_machines(services, spec, plan)
 
@@ -447,6 +486,7 @@ def _preview(
     spec: ClusterSpec,
     request: ChangeRequest,
     run_id: str,
+    found: Pending | None,
     *,
     wait: Callable[[StartedPoll], None],
     allow_parts: bool,
@@ -463,7 +503,7 @@ def _preview(
 
     source, seen = None, None
     if not request.objects and needs_source(planner_of(spec.driver), request):
-        seen = _poll_to_end(partial(observe_for_source, services, spec, run_id), wait)
+        seen = _poll_to_end(partial(observe_for_source, services, spec, run_id, found=found), wait)
         source = preview_source(services, spec, request, seen)
         source = preview_divergence(services, spec, source, seen, reads_snapshots=reads_snapshots)
         request = request_for(request, source)
@@ -486,13 +526,15 @@ def _preview(
     else:
         gone = gone_nodes(seen) if seen else ()
         observed = _poll_to_end(
-            partial(observe_for_plan, services, spec, request, run_id, backup=backup, unreachable=gone), wait
+            partial(observe_for_plan, services, spec, request, run_id, backup=backup, unreachable=gone, found=found),
+            wait,
         )
     lost, source = with_remainder(services, spec, request, observed, backup, source)
     spec, request, backup = with_scope(services, spec, request, observed, backup, source)
     run = _new_run(request, run_id, now)
     emergency_backup = plan_emergency_backup(services, spec, request, observed, run)
     findings = findings_of(spec, observed, backup, request, emergency_backup, now, lost)
+    findings += tuple(left_out_machines(found))
     if backup and isinstance(task, RestoreBackup) and request.mode in FILE_RESTORING_MODES:
         stored = check_stored_bundles(services, backup.manifest, node_names(spec, observed))
         findings = override_and_sort((), (*findings, *stored))

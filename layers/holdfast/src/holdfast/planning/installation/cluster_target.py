@@ -16,7 +16,7 @@ def same_target(one: ClusterSpec, other: ClusterSpec) -> bool:
 
 
 def _target(spec: ClusterSpec) -> Hashable:
-    return spec.driver, spec.transport.kind, spec.transport.method, storage_locations(spec)
+    return spec.driver, spec.transport.kind, spec.transport.method, spec.transport.aws_place, storage_locations(spec)
 
 
 def _same_nodes(one: Transport, other: Transport) -> bool:

@@ -3,7 +3,7 @@
 from collections import defaultdict
 from collections.abc import Hashable, Iterable
 
-from holdfast.models.cluster import ClusterSpec, SshTransport
+from holdfast.models.cluster import ClusterSpec, SshTransport, Transport
 from holdfast.models.tags import describe_tags
 from holdfast.planning.text.name_lists import summarize
 
@@ -13,19 +13,30 @@ class SharedNodes:
 
     def __init__(self, fleet: Iterable[ClusterSpec]) -> None:
         self._ids: dict[Hashable, set[str]] = defaultdict(set)
-        for spec in fleet:
+        self._specs = {spec.id: spec for spec in fleet}
+        for spec in self._specs.values():
             for place in _places(spec):
                 self._ids[place].add(spec.id)
 
     def others(self, spec: ClusterSpec) -> list[str]:
         """Return the other ids that have one of this cluster's nodes."""
-        return sorted({name for place in _places(spec) for name in self._ids.get(place, ())} - {spec.id})
+        names = {name for place in _places(spec) for name in self._ids.get(place, ())} - {spec.id}
+        return sorted(name for name in names if not _are_apart(spec.transport, self._specs[name].transport))
 
     def warnings(self, spec: ClusterSpec) -> tuple[str, ...]:
         others = summarize(self.others(spec))
         return (
             (f"{spec.id} has the same nodes as {others}, so a restore of one changes the other too",) if others else ()
         )
+
+
+def _are_apart(one: Transport, other: Transport) -> bool:
+    """Accounts and regions may reuse tags. But a role or region may also be the stack's own, under its name."""
+    if one.aws_place == other.aws_place:
+        return False
+    if one.instances and other.instances:
+        return set(one.instances.values()).isdisjoint(other.instances.values())
+    return any(ours and theirs and ours != theirs for ours, theirs in zip(one.aws_place, other.aws_place, strict=True))
 
 
 def _places(spec: ClusterSpec) -> list[Hashable]:

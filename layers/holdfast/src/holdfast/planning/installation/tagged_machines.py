@@ -8,15 +8,17 @@ import re
 from collections import Counter
 from collections.abc import Collection, Iterator, Mapping, Sequence
 from dataclasses import dataclass, field
+from datetime import datetime, timedelta
 
 from holdfast.models.etcd import Member
 from holdfast.models.hosts import LOCAL_HOSTS
 from holdfast.models.node import NodeEtcd, NodeSurvey
 from holdfast.models.plan import Finding, warn
-from holdfast.models.tags import TaggedInstance
+from holdfast.models.tags import MAX_MACHINES, TaggedInstance
 from holdfast.planning.lifecycle.catalog_key import identity_digest
 from holdfast.planning.restores.host_identity import host_of, is_blank
 
+_RETIRED_AFTER = timedelta(days=7)
 _LABEL = re.compile(r"[a-z0-9](?:[a-z0-9-]{0,61}[a-z0-9])?")
 
 
@@ -42,6 +44,16 @@ class SortedMachines:
     with_unread_data: frozenset[str]  # the unproved ones whose etcd is down
     learners: frozenset[str]
     is_whole: bool  # etcd has a leader, and every voter has reported
+    silent: frozenset[str] = frozenset()  # unknown and unreachable, while etcd is not whole
+
+
+def without_retired(tagged: Sequence[TaggedInstance], known: KnownCluster, now: datetime) -> list[TaggedInstance]:
+    """Systems Manager lists a hybrid node until it is deregistered, however long its agent has been away."""
+    offline = {each for each in tagged if not each.is_online and each.instance not in known.instances.values()}
+    retired = {each for each in offline if each.last_ping and now - each.last_ping > _RETIRED_AFTER}
+    if len(tagged) - len(retired) > MAX_MACHINES:
+        retired = offline
+    return [each for each in tagged if each not in retired]
 
 
 def name_machines(tagged: Sequence[TaggedInstance], known: KnownCluster) -> dict[str, str]:
@@ -74,7 +86,7 @@ def sort_machines(
         elif not etcd.members or (survey and (_etcd_hosts(survey) or (survey.etcd and etcd.is_rebuilt))):
             unproved.add(node)
     learners = frozenset(each.node for each in etcd.reports if each.status.is_learner and etcd.members)
-    away = own - etcd.surveys.keys()
+    away, is_whole = own - etcd.surveys.keys(), bool(etcd.members) and not etcd.missing
     return SortedMachines(
         own=frozenset(own - away - learners),
         away=frozenset(away),
@@ -83,7 +95,8 @@ def sort_machines(
         with_unread_data=frozenset(each.node for each in surveys if each.etcd and each.node in unproved)
         - {each.node for each in etcds},
         learners=learners,
-        is_whole=bool(etcd.members) and not etcd.missing,
+        is_whole=is_whole,
+        silent=frozenset(() if is_whole else tagged).difference(etcd.surveys, known.instances),
     )
 
 

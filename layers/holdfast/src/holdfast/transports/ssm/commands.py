@@ -13,8 +13,9 @@ from typing import Any, Literal
 
 from botocore.exceptions import ClientError
 
-from holdfast.aws import AwsErrors, error_code, error_text
+from holdfast.aws import error_code, error_text
 from holdfast.errors import HoldfastError, PermanentError
+from holdfast.transports.ssm.failures import translate_errors
 
 DOCUMENT = "AWS-RunShellScript"
 # The time allowed for an agent to fetch a command. Systems Manager's minimum is 30 s.
@@ -44,12 +45,9 @@ _STATES: dict[str, State] = {
     "AccessDenied": "denied",
     "RateExceeded": "busy",
 }
-_ERRORS = AwsErrors(
-    unavailable="ssm_unavailable",
-    denied="node_access_denied",
-    refused="ssm_refused",
-    denied_hint="Grant the role ssm:SendCommand (on the document and the node), ssm:GetCommandInvocation and "
-    "ssm:CancelCommand. Holdfast's own roles can reach only nodes tagged holdfast=node or holdfast=STACK.",
+_DENIED_HINT = (
+    "Grant the role ssm:SendCommand (on the document and the node), ssm:GetCommandInvocation and "
+    "ssm:CancelCommand. Holdfast's own roles can reach only nodes tagged holdfast=node or holdfast=STACK."
 )
 
 
@@ -80,7 +78,7 @@ class RunCommand:
                 f"{where}: the compressed command has {len(text)} characters; Systems Manager's limit is 64 KB",
                 hint="Use transport ssh or kubernetes for this cluster.",
             )
-        with _ERRORS.translate(f"send a command to {where}"):
+        with translate_errors(f"send a command to {where}", _DENIED_HINT):
             try:
                 response = self._client.send_command(
                     InstanceIds=[instance],
@@ -96,7 +94,7 @@ class RunCommand:
         return str(response["Command"]["CommandId"])
 
     def poll(self, where: str, instance: str, command_id: str) -> Invocation:
-        with _ERRORS.translate(f"poll a command on {where}"):
+        with translate_errors(f"poll a command on {where}", _DENIED_HINT):
             try:
                 response = self._client.get_command_invocation(CommandId=command_id, InstanceId=instance)
             except ClientError as error:
@@ -115,7 +113,7 @@ class RunCommand:
         )
 
     def cancel(self, where: str, instance: str, command_id: str) -> None:
-        with _ERRORS.translate(f"cancel a command on {where}"):
+        with translate_errors(f"cancel a command on {where}", _DENIED_HINT):
             self._client.cancel_command(CommandId=command_id, InstanceIds=[instance])
 
     def _unknown_instance(self, where: str, instance: str, error: ClientError) -> HoldfastError:

@@ -1,0 +1,48 @@
+# Deploy this in each account whose machines a Holdfast stack backs up (docs/reference/transports.md).
+AWSTemplateFormatVersion: "2010-09-09"
+Description: Lets a Holdfast stack run commands on this account's tagged machines
+
+Parameters:
+  HoldfastAccount:
+    Type: String
+    AllowedPattern: "[0-9]{12}"
+    Description: The account of the Holdfast stack
+  HoldfastStack:
+    Type: String
+    Default: holdfast
+    Description: The stack's name. Roles in that account whose names start with it and a hyphen may assume this role
+
+Resources:
+  Role:
+    Type: AWS::IAM::Role
+    Properties:
+      AssumeRolePolicyDocument:
+        Version: "2012-10-17"
+        Statement:
+          - Effect: Allow
+            Principal: {AWS: !Sub "arn:${AWS::Partition}:iam::${HoldfastAccount}:root"}
+            Action: sts:AssumeRole
+            Condition:
+              ArnLike: {aws:PrincipalArn: !Sub "arn:${AWS::Partition}:iam::${HoldfastAccount}:role/${HoldfastStack}-*"}
+      Policies:
+        - PolicyName: nodes
+          PolicyDocument:
+            Version: "2012-10-17"
+            Statement:
+              - Effect: Allow
+                Action: ssm:SendCommand
+                Resource: !Sub arn:${AWS::Partition}:ssm:${AWS::Region}::document/AWS-RunShellScript
+              - Effect: Allow
+                Action: ssm:SendCommand
+                Resource:
+                  - !Sub arn:${AWS::Partition}:ec2:${AWS::Region}:${AWS::AccountId}:instance/*
+                  - !Sub arn:${AWS::Partition}:ssm:${AWS::Region}:${AWS::AccountId}:managed-instance/*
+                Condition: {StringEquals: {ssm:resourceTag/holdfast: [node, !Ref HoldfastStack]}}
+              - Effect: Allow
+                Action: [ssm:CancelCommand, ssm:DescribeInstanceInformation, ssm:GetCommandInvocation]
+                Resource: "*"
+
+Outputs:
+  RoleArn:
+    Description: For transport.role.arn in the cluster file, and the Holdfast stack's parameter NodeRoleArns
+    Value: !GetAtt Role.Arn
