@@ -27,6 +27,7 @@ from holdfast.planning.outages.controls import NodeControls
 from holdfast.planning.outages.deleted_objects import landmark_notes
 from holdfast.planning.outages.diagnosis import OutageFacts, diagnose_outage
 from holdfast.planning.outages.node_health import InspectedNode
+from holdfast.planning.restores.differences import kubernetes_name
 from holdfast.planning.restores.lost_data import live_sample
 from holdfast.planning.restores.members import nodes_without_files
 from holdfast.planning.restores.observed_cluster import ChosenBackup, ObservedCluster, node_names
@@ -73,7 +74,8 @@ def _with_deletions(observed: ObservedCluster, backup: ChosenBackup | None) -> O
     """A cluster that has lost its data or its quorum needs another cure than a restore of objects."""
     if not (backup and backup.verified and observed.voters().has_quorum) or observed.lost_data:
         return observed
-    notes = landmark_notes(backup.manifest.cluster_id, backup.verified.database, observed.contents.values())
+    retired = set(map(kubernetes_name, backup.surveys)).difference(map(kubernetes_name, observed.surveys))
+    notes = landmark_notes(backup.manifest.cluster_id, backup.verified.database, observed.contents.values(), retired)
     return with_notes(observed, notes)
 
 

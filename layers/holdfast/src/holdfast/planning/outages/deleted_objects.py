@@ -1,6 +1,6 @@
 """Note what the last backup has and the cluster lacks. A deletion may be intended, so this is never an outage."""
 
-from collections.abc import Iterable, Iterator, Mapping, Sequence
+from collections.abc import Collection, Iterable, Iterator, Mapping, Sequence
 
 from holdfast.models.database import DatabaseSummary
 from holdfast.models.node import MemberContents
@@ -12,13 +12,21 @@ _MAX_NAMES = 5
 type _Names = Mapping[str, Sequence[str]]
 
 
-def landmark_notes(cluster_id: str, backup: DatabaseSummary, members: Iterable[MemberContents]) -> Iterator[str]:
-    """Note what is gone, is being deleted or was recreated, according to the member that has listed its objects."""
+def landmark_notes(
+    cluster_id: str, backup: DatabaseSummary, members: Iterable[MemberContents], retired: Collection[str] = ()
+) -> Iterator[str]:
+    """Note what is gone, is being deleted or was recreated, according to the member that has listed its objects.
+
+    `retired` are the Nodes of the backup's machines that are gone. Their kubelets must not be restarted.
+    """
     live = next((each for each in members if each.landmarks), None)
     if live is None:
         return
     is_encrypted = bool(backup.encryption_keys)
-    yield from deletion_notes(cluster_id, backup.landmarks, dict(live.landmarks), is_encrypted=is_encrypted)
+    names_now = {
+        folder: (*names, *(retired if FOLDERS.get(folder) == "node" else ())) for folder, names in live.landmarks
+    }
+    yield from deletion_notes(cluster_id, backup.landmarks, names_now, is_encrypted=is_encrypted)
     timeline = f"holdfast timeline {cluster_id}"
     if names := [each for each in live.terminating if KEY.fullmatch(f"/registry/namespaces/{each}".encode())]:
         yield (
