@@ -336,6 +336,15 @@ def test_connection_lost_while_sending_a_step_leaves_at_most_one_step(node: Node
             again.close()
 
 
+def test_connection_lost_during_the_login_is_no_rejected_key(node: Node) -> None:
+    with tcp_proxy(node.ssh_port) as proxy:
+        for sent in range(1000, 2500, 150):
+            transport, proxy.cut_after = over_ssh(with_fields(ssh_spec(node), port=proxy.port)), sent
+            with pytest.raises(TransientError):
+                transport.run("n1", "login", TRUE)
+            transport.close()
+
+
 def test_connection_lost_during_an_upload_keeps_the_old_file(node: Node) -> None:
     with tcp_proxy(node.ssh_port) as proxy:
         direct = over_ssh(ssh_spec(node))

@@ -89,8 +89,9 @@ def connect(
             raise key_rejected(where, user)
         transport.set_keepalive(deadlines.keepalive_s)
     except paramiko.AuthenticationException as error:
+        is_refusal = _was_refused(transport)
         transport.close()
-        raise key_rejected(where, user) from error
+        raise (key_rejected(where, user) if is_refusal else unreachable(where, error)) from error
     except (paramiko.SSHException, EOFError, OSError) as error:
         transport.close()
         raise unreachable(where, error) from error
@@ -98,6 +99,11 @@ def connect(
         transport.close()
         raise
     return transport
+
+
+def _was_refused(transport: paramiko.Transport) -> bool:
+    """Paramiko raises the same error for a timeout or a lost connection, but forgets the user only after a refusal."""
+    return transport.auth_handler is not None and transport.auth_handler.get_username() is None
 
 
 def _handshake(
@@ -124,7 +130,7 @@ def _handshake(
         except (paramiko.SSHException, EOFError, OSError) as error:
             if transport is not None:
                 transport.close()
-            if seen and isinstance(error, paramiko.SSHException):
+            if seen and isinstance(error, paramiko.ssh_exception.IncompatiblePeer):
                 raise host_key_refused(where, seen, pinned=True) from error
             if transport is not None and (mismatch := transport.mismatch()):
                 raise no_common_algorithm(where, mismatch) from error
