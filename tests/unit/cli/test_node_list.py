@@ -1,6 +1,8 @@
 """Updating the nodes of a cluster file keeps everything else."""
 
 import json
+import re
+from textwrap import indent
 
 import pytest
 import yaml
@@ -42,3 +44,24 @@ def test_json_stays_json() -> None:
 def test_several_documents_are_refused() -> None:
     with pytest.raises(InvalidInputError, match="single document"):
         with_node_list(f"{HEAD} []\n---\n{HEAD} []", "file", NODES)
+
+
+@pytest.mark.parametrize("is_shown", [False, True], ids=["plain", "from cluster show"])
+def test_a_node_that_stays_keeps_its_comments_and_gets_its_new_values(is_shown: bool) -> None:
+    kept = {"name": "kept", "host": "b.example", "host_keys": [f"SHA256:{'b' * 43}"]}
+    old = f"""
+    - name: gone  # retired
+      host: a.example
+    # one
+    - port: 2222
+      name: kept  # two
+      # three
+      host: b.example
+      host_keys:  # four
+        - SHA256:{"a" * 43}  # five
+"""
+    text = f"schedule: null\nwatch: null\ncluster:\n{indent(HEAD + old, '  ')}" if is_shown else HEAD + old
+    text = with_node_list(text, "file", [kept, *NODES])
+    value = yaml.safe_load(text)
+    assert value.get("cluster", value)["transport"]["nodes"] == [kept, *NODES]
+    assert re.findall(r"# (\w+)", text.partition("nodes:")[2]) == ["one", "two", "three", "four", "five"]

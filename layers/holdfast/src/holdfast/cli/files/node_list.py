@@ -3,6 +3,7 @@
 import json
 import re
 from collections.abc import Mapping, Sequence
+from itertools import pairwise
 from pathlib import Path
 
 import yaml
@@ -15,7 +16,8 @@ from holdfast.errors import InvalidInputError, PermanentError
 def with_node_list(text: str, name: str, nodes: Sequence[Mapping[str, object]]) -> str:
     """Return the text with other `transport.nodes`. Raises the same errors as `parse_cluster_spec`."""
     try:
-        old = _value(_value(yaml.compose(text, yaml.SafeLoader), "transport"), "nodes")
+        root = yaml.compose(text, yaml.SafeLoader)
+        old = _value(_value(_value(root, "cluster") or root, "transport"), "nodes")  # `cluster show` wraps the fields
     except yaml.YAMLError:
         old = None
     if not isinstance(old, yaml.SequenceNode):
@@ -24,14 +26,56 @@ def with_node_list(text: str, name: str, nodes: Sequence[Mapping[str, object]]) 
             f"{name}: transport.nodes is not a plain list in a single document, so it cannot be updated",
             hint="Move the file away and run the command again, which then starts from the registered cluster.",
         )
-    indent = ("\r\n" if "\r\n" in text else "\n") + " " * old.start_mark.column
-    lines = [json.dumps(nodes)] if old.flow_style else yaml.safe_dump(list(nodes), sort_keys=False).splitlines()
-    rest = text[len(text[: _end(old)].rstrip()) :]
-    if not old.flow_style:
-        rest = re.sub(r"\A[ \t]+#[^\r\n]*", "", rest)  # a comment about the last of the old nodes
-    updated = text[: old.start_mark.index] + indent.join(lines) + rest
+    if old.flow_style:
+        updated = text[: old.start_mark.index] + json.dumps(nodes) + text[old.end_mark.index :]
+    else:
+        updated = _with_block_list(text, old, nodes)
     parse_cluster_spec(updated, name)
     return updated
+
+
+def _with_block_list(text: str, old: yaml.SequenceNode, nodes: Sequence[Mapping[str, object]]) -> str:
+    """A node's text begins with the line break after its predecessor, so it has the comments above it."""
+    newline = "\r\n" if "\r\n" in text else "\n"
+    indent = newline + " " * old.start_mark.column
+    start = len(text[: text.rfind("\n", 0, old.start_mark.index)].removesuffix("\r"))
+    bounds = [start, *(_line_end(text, _end(each)) for each in old.value)]
+    former = {
+        name.value: (each, begin, end)
+        for each, (begin, end) in zip(old.value, pairwise(bounds), strict=True)
+        if (name := _value(each, "name"))
+    }
+    parts = []
+    for node in nodes:
+        if node["name"] in former:
+            parts.append(_updated_node(text, *former[node["name"]], node, newline))
+        else:
+            parts += [indent + line for line in yaml.safe_dump([node], sort_keys=False).splitlines()]
+    return text[:start] + "".join(parts) + text[bounds[-1] :]
+
+
+def _updated_node(
+    text: str, old: yaml.MappingNode, begin: int, end: int, node: Mapping[str, object], newline: str
+) -> str:
+    """Return a node's text with the new values. A field that is rewritten keeps its comments, above it."""
+    if old.flow_style:
+        return text[begin : old.start_mark.index] + json.dumps(node) + text[old.end_mark.index : end]
+    indent, result, done = newline + " " * old.start_mark.column, "", begin
+    for key, value in old.value:
+        if yaml.safe_load(yaml.serialize(value)) == node.get(key.value):
+            continue
+        stop = len(text[: _end(value)].rstrip())
+        lines = re.findall(r"(?<=\s)#[^\r\n]*", text[key.start_mark.index : stop])
+        lines += [f"{key.value}: {json.dumps(node[key.value])}"] if key.value in node else []
+        result, done = result + text[done : key.start_mark.index] + indent.join(lines), stop
+    added = (f"{indent}{name}: {json.dumps(value)}" for name, value in node.items() if not _value(old, name))
+    return result + text[done:end] + "".join(added)
+
+
+def _line_end(text: str, index: int) -> int:
+    """A block scalar ends after its line break."""
+    index = len(text[:index].rstrip())
+    return index + len(re.split(r"[\r\n]", text[index:], maxsplit=1)[0])
 
 
 def replace_file(path: Path, text: str) -> None:
