@@ -400,5 +400,5 @@ def test_temporary_manifest_is_written_in_the_target_directory(node: RestoreNode
 def test_missing_or_unparsable_manifest_is_reported(dash: RestoreNode) -> None:
     assert dash.run("join_files").code == "restore_manifest_missing"
     dash.aside.mkdir()
-    (dash.aside / "etcd.yaml").write_text('{"command": ["etcd", "--initial-advertise-peer-urls=https://a:1"]}')
+    (dash.aside / "etcd.yaml").write_text('{"command": ["sh", "-c", "etcd --initial-advertise-peer-urls=$URL"]}')
     assert dash.run("join_files").code == "restore_manifest_unreadable"

@@ -9,15 +9,11 @@ import yaml
 from holdfast.facts.unreadable import unreadable
 
 MAX_YAML_CHARS = 65_536
+_MAX_DEPTH = 100
 
 
-class _TextLoader(yaml.SafeLoader):
-    """Load scalars as strings and reject aliases, which can expand a few hundred bytes to gigabytes."""
-
-    def compose_node(self, parent: Any, index: Any) -> Any:
-        if self.check_event(yaml.AliasEvent):
-            raise yaml.YAMLError("an alias")
-        return super().compose_node(parent, index)
+class _TextLoader(yaml.CSafeLoader):
+    """Load scalars as strings. Kubernetes uses a port of libyaml, which accepts more than PyYAML's own scanner."""
 
 
 _TextLoader.yaml_implicit_resolvers = {}
@@ -38,11 +34,21 @@ def read_yaml(source: str, text: str) -> dict[str, Any]:
 
 @lru_cache(maxsize=16)  # a node reports the same files in every survey
 def _load(text: str) -> Any:
+    _check_structure(text)
     loader = _TextLoader(text)  # the constructor can also raise an error, on characters that YAML forbids
     try:
         return loader.get_single_data()
     finally:
         loader.dispose()
+
+
+def _check_structure(text: str) -> None:
+    """Aliases can expand a few hundred bytes to gigabytes, and deep nesting would overflow the stack of the C code."""
+    depth = 0
+    for event in yaml.parse(text, _TextLoader):
+        depth += isinstance(event, yaml.CollectionStartEvent) - isinstance(event, yaml.CollectionEndEvent)
+        if isinstance(event, yaml.AliasEvent) or depth > _MAX_DEPTH:
+            raise yaml.YAMLError("an alias, or too many levels")
 
 
 def mapping(value: Any) -> dict[str, Any]:

@@ -36,7 +36,7 @@ rewrite() { # FILE COMMAND...: filter the file through the command, atomically a
 		give_up restore_tool_failed "cannot rewrite $rewritten"
 }
 set_server() { # KUBECONFIG OLD NEW
-	rewrite "$1" sed -E "s|^([-[:space:]]*\"?server\"?:[[:space:]]*[\"']?)$(as_pattern "$2")|\\1$3|"
+	rewrite "$1" sed -E "/^[[:space:]]*#/!s|(server[\"']?:[[:space:]]*[\"']?)$(as_pattern "$2")|\\1$3|g"
 }
 # An awk function: return the first former name or address in the text. Encoded data and comments do not count.
 FIND_FORMER='

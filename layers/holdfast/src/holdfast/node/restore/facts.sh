@@ -11,6 +11,7 @@ manifests=${manifests:-/etc/kubernetes/manifests} # if empty, we would read ever
 true # library: authorities
 containers() { # FILE: print the container names in a pod's YAML; fails if one cannot be parsed
 	awk '
+		{ sub(/[ \t\r]+(#.*)?$/, "") }
 		/^ *containers:[ \r]*(#.*)?$/ { match($0, /^ */); outer = RLENGTH; inside = 1; next }
 		!inside || /^ *(#.*)?$/ { next }
 		{ match($0, /^ */); column = RLENGTH }
