@@ -8,7 +8,7 @@ import shutil
 import time
 from collections.abc import Callable, Iterable, Iterator, Sequence
 from contextlib import contextmanager
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from datetime import UTC, datetime, timedelta
 from pathlib import Path
 from typing import Any
@@ -47,11 +47,13 @@ class RestoreNodes(SshNodes):
     """Shares SSH connections between hundreds of polls, whereas a real function closes them after each one."""
 
     fault: Fault | None = None
+    short_periods: tuple[str, ...] = ()  # the variables that become one second
 
     def run(self, node: str, key: str, command: Command, handle: str = "") -> Running | CommandResult:
         def run(changed: Command) -> Running | CommandResult:
             return SshNodes.run(self, node, key, changed, handle)
 
+        command = replace(command, values={**command.values, **dict.fromkeys(self.short_periods, "1")})
         return self.fault.run(node, command, run) if self.fault and self.fault.matches(key) else run(command)
 
     def close(self) -> None:

@@ -1,70 +1,82 @@
 """Disasters on test nodes, where only the printed advice is followed. A real etcd judges each cure."""
 
 from collections.abc import Callable
+from contextlib import ExitStack
 from functools import partial
+from itertools import product
 from pathlib import Path
 from typing import Any
 
 import pytest
 
 from builders.disasters import DISASTERS, LAST_WRITE, advice_for, follow, write_last
+from builders.embedded import PROJECT
 from builders.k3s_restore_scene import server_scene
 from builders.k3s_sqlite import DB, sqlite_scene
 from builders.node import require_nodes
+from builders.openshift_scene import openshift_scene
+from builders.restore_scene import BACKED_UP_PREFIX, restore_scene
 from builders.rke1_restore_scene import rke_scene
-from holdfast.local.machines.k3s import Product, Server
 
-pytestmark = [pytest.mark.exhaustive, pytest.mark.timeout(900)]
+pytestmark = pytest.mark.timeout(900)
 
 SCENES: dict[str, Callable[[Path], Any]] = {
+    "kubeadm": restore_scene,
     "K3s": partial(server_scene, form="file"),
     "RKE2": partial(server_scene, form="file", product="rke2"),
     "RKE1": rke_scene,
+    "OpenShift": openshift_scene,
 }
+IN_EVERY_RUN = {("K3s", "unequal members"), ("RKE1", "lost quorum")}
 
 
-@pytest.fixture(autouse=True)
-def _nodes() -> None:
-    require_nodes()
+def documented_cures() -> dict[tuple[str, str], str]:
+    """Return the cells of the manual's table, by distribution and disaster."""
+    page = (PROJECT / "docs/tested.md").read_text()
+    lines = page[page.index("| disaster |") :].partition("\n\n")[0].splitlines()
+    (_, *distributions), _, *rows = (line.strip("| ").split(" | ") for line in lines)
+    return {(name, row[0]): cell for row in rows for name, cell in zip(distributions, row[1:], strict=True)}
+
+
+def test_the_manual_has_a_cell_for_each_distribution_and_disaster() -> None:
+    assert set(documented_cures()) == set(product(SCENES, DISASTERS))
 
 
 @pytest.mark.parametrize(
-    ("distribution", "disaster"), [("K3s", "unequal members"), ("RKE2", "power cut"), ("RKE1", "power cut")]
+    ("distribution", "disaster", "cure"),
+    [
+        pytest.param(*cell, cure, marks=() if cell in IN_EVERY_RUN else pytest.mark.exhaustive)
+        for cell, cure in documented_cures().items()
+        if not cure.startswith("[")  # a link to the vendor's reason
+    ],
 )
-def test_the_advice_alone_cures_it(tmp_path: Path, distribution: str, disaster: str) -> None:
-    with SCENES[distribution](tmp_path) as scene:
+def test_the_advice_alone_cures_it(tmp_path: Path, distribution: str, disaster: str, cure: str) -> None:
+    require_nodes()
+    with SCENES[distribution](tmp_path) as scene, ExitStack() as stack:
+        original = scene.cluster
+        if distribution == "OpenShift":
+            scene.services.ssh_nodes.short_periods = ("stable_s", "every_s")
         write_last(scene)
-        DISASTERS[disaster](scene.cluster.nodes)
+        DISASTERS[disaster](scene, stack)
         verdict = advice_for(scene)
         outcome = follow(scene, verdict)
-        assert (verdict.cure, outcome.error) == ("restore_own_data", None), (verdict.summary, outcome.error)
+        if cure == "refused":
+            assert outcome.error
+            assert outcome.error.code == "cluster_still_runs"
+            scene.cluster = original
+        else:
+            assert outcome.error is None, (verdict.summary, outcome.error)
+            assert (outcome.job == "replace-member") == (cure == "replaced")
         scene.cluster.wait_until_healthy()
-        assert scene.counts(LAST_WRITE) == {1}
+        assert (scene.counts(BACKED_UP_PREFIX), scene.counts(LAST_WRITE)) == ({3}, {cure != "from a backup"})
         revision = scene.cluster.writer().put(b"/disaster/over", b"")
         assert scene.counts("/disaster/over") == {1}
         assert len({scene.cluster.client().hash_kv(each, revision).hash for each in scene.cluster.endpoints}) == 1
 
 
-@pytest.mark.parametrize("product", ["k3s", "rke2"])
-def test_new_servers_take_over_only_once_the_old_ones_are_off(tmp_path: Path, product: Product) -> None:
-    with server_scene(tmp_path, 1, product=product, form="file") as scene:
-        cluster = scene.cluster
-        (old,) = cluster.nodes
-        request = scene.request(mode="new-hosts", allow=())
-        try:
-            cluster.nodes = (Server(tmp_path / "new", "new", f"{old.address}0", product, old.data, cluster.public_key),)
-            cluster.replace()
-            scene.connect()
-            error = scene.machine().execute(scene.next_run_name(), request).error
-        finally:
-            old.stop()
-        assert error
-        assert error.code == "cluster_still_runs"
-        assert scene.machine().execute(scene.next_run_name(), request).error is None
-        scene.assert_restored()
-
-
+@pytest.mark.exhaustive
 def test_one_malformed_page_of_sqlite_is_found_and_not_given_up_unasked(tmp_path: Path) -> None:
+    require_nodes()
     with sqlite_scene(tmp_path, {}) as scene:
         scene.cluster.stop()
         with scene.kine() as kine:

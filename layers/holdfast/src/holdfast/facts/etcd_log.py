@@ -39,6 +39,11 @@ def shows_other_data(line: str) -> bool:
     return "found data inconsistency with peers" in line
 
 
+def shows_other_cluster(line: str) -> bool:
+    """Return whether the member and its peers reject each other's cluster id. (Source: `rafthttp`.)"""
+    return "cluster ID mismatch" in line
+
+
 def shows_lost_address(line: str) -> bool:
     return _ADDRESS in line
 

@@ -37,6 +37,8 @@ telling_line() {
 			fatal = error = ""
 			next
 		}
+		# Its timeouts only follow from this.
+		error ~ /cluster ID mismatch/ && /"level":"warn"/ { next }
 		# What a controller was denied while the API server started is over by now.
 		/Caches are synced|[Ss]uccessfully acquired lease/ { error = "" }
 		# A warning without an error, or an error about one pod or volume, does not explain why a program fails.

@@ -151,6 +151,7 @@ _PRECEDENCE: tuple[Cause | Callable[[OutageFacts], Verdict | None], ...] = (
     member_verdicts.unlisted_quorum,
     data_verdicts.disagreeing_member,
     member_verdicts.lost_member,
+    member_verdicts.foreign_member,
     data_verdicts.unattributed_corruption,
     "unknown",
     member_verdicts.unhealthy_voters,

@@ -2,6 +2,7 @@
 
 from dataclasses import replace
 
+from holdfast.facts.etcd_log import shows_other_cluster
 from holdfast.planning.outages import repairs
 from holdfast.planning.outages.evidence import describe, names
 from holdfast.planning.outages.node_state import ETCD
@@ -165,6 +166,19 @@ def lost_member(facts: OutageFacts) -> Verdict | None:
             "could form a second cluster. Give it a new machine or an empty disk, and replace its member."
         )
     return Verdict(cause, describe(lost), "replace_member", advice, (replace_command(facts, first),), lost)
+
+
+def foreign_member(facts: OutageFacts) -> Verdict | None:
+    """A member that starts without data founds a new cluster from its flags, and then waits for peers forever."""
+    silent = (node for node in facts.with_first_fault("unknown") if node.is_etcd_silent)
+    node = next((each for each in silent if shows_other_cluster(each.probe.etcd_log)), None)
+    if node is None or not facts.voters.has_quorum:
+        return None
+    problem = f"etcd on {node.name} has another cluster id than its peers, as after the loss of its data folder"
+    advice = (
+        "Replace its member. If the others were restored without it, its data may be newer: the run keeps that folder."
+    )
+    return Verdict("etcd_split", problem, "replace_member", advice, (replace_command(facts, node),), [node])
 
 
 def unhealthy_voters(facts: OutageFacts) -> Verdict | None:
