@@ -156,9 +156,8 @@ class RestoreNode:
             "events_files": "",
             "compression": "zstd",
             "api_url": "http://127.0.0.1:1",
-            "api_ca": "",
-            "api_cert": "",
-            "api_key": "",
+            # Unused over HTTP, but newer releases of curl reject an empty name.
+            **dict.fromkeys(("api_ca", "api_cert", "api_key"), "/dev/null"),
             "node_name": "n1",
             "run": RUN,
             "member_id": "1",

@@ -413,14 +413,14 @@ def test_etcd_is_started_on_other_ports_if_one_is_taken(
     assert len((tmp_path / "starts").read_text().splitlines()) == 3
 
 
-@pytest.mark.skipif(os.geteuid() != 0, reason="mounting a small disk needs root")
 @pytest.mark.parametrize("step", ["prepare", "fetch", "restore"])
 def test_a_full_disk_is_not_blamed_on_the_backup(scene: DrillScene, work: Path, step: str) -> None:
     def shrink() -> None:
         size = "1m" if step == "restore" else "4k"
         subprocess.run(["mount", "-o", f"remount,size={size}", work], check=True)
 
-    subprocess.run(["mount", "-t", "tmpfs", "-o", "size=1g", "tmpfs", work], check=True)
+    if subprocess.run(["mount", "-t", "tmpfs", "-o", "size=1g", "tmpfs", work], check=False).returncode:
+        pytest.skip("NOT TESTED: mounting a small disk needs CAP_SYS_ADMIN")
     try:
         record = scene.run(on_step=before(step, shrink))
         assert (verdict(record)[::2], list(work.iterdir())) == (("inconclusive", "drill_disk_full"), [])
