@@ -17,6 +17,7 @@ from holdfast.models.object_restore import ExtractedObject
 from holdfast.models.plan import Finding, warn
 from holdfast.objects.encryption import Keyring
 from holdfast.planning.object_restore.export import ExportedObject
+from holdfast.planning.object_restore.summary import format_names
 from holdfast.planning.object_restore.undelete import incident_limits
 from holdfast.planning.text.figures import plural
 
@@ -31,6 +32,7 @@ class Manifests(Model):
     command: str
     objects: tuple[ExtractedObject, ...]
     warnings: tuple[Finding, ...]
+    summary: str
 
 
 def write_manifests(
@@ -58,7 +60,17 @@ def write_manifests(
         command=" && ".join(steps),
         objects=tuple(each.entry.model_copy(update={"file": _path(each)}) for each in found.exported),
         warnings=(*found.warnings, *_omissions(point)),
+        summary="; ".join(_effects(found.exported)),
     )
+
+
+def _effects(exported: list[ExportedObject]) -> Iterator[str]:
+    """A salvage has no plan to approve, so its report names what the command changes."""
+    written = [each.item for each in exported if each.file]
+    if overwritten := [each for each in written if each.action == "overwrite"]:
+        yield f"overwrites {format_names(overwritten)}"
+    if others := [each for each in written if each.action != "overwrite"]:
+        yield f"restores {format_names(others)}"
 
 
 def _new_folder(file: Path) -> Path:
@@ -92,5 +104,6 @@ def manifest_lines(manifests: Manifests) -> Iterator[str]:
         return
     count = plural(sum(bool(each.file) for each in manifests.objects), "manifest")
     yield f"wrote {count} to {manifests.directory}, with the values of Secrets, and without owner references"
+    yield f"Applying them {manifests.summary}"
     yield "To put these objects back:"
     yield f"   {manifests.command}"

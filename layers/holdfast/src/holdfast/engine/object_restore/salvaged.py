@@ -3,6 +3,7 @@
 No cluster is contacted. The last state in the log stands in for it.
 """
 
+import shlex
 from collections import defaultdict
 from collections.abc import Iterator
 from itertools import islice
@@ -17,11 +18,11 @@ from holdfast.engine.objects.index import Entry
 from holdfast.engine.objects.snapshot import Filter, Snapshot
 from holdfast.errors import PermanentError
 from holdfast.etcd.wal.history import History
-from holdfast.models.object_restore import ObjectRequest
+from holdfast.models.object_restore import ObjectRequest, PlannedObject
 from holdfast.models.plan import Finding, warn
 from holdfast.objects.etcd_key import ParsedKey
 from holdfast.objects.kinds import kind_of
-from holdfast.planning.continuous.incidents import Incidents
+from holdfast.planning.continuous.incidents import Incident, Incidents
 from holdfast.planning.object_restore.candidates import Candidate
 from holdfast.planning.object_restore.export import ExportedObject, export
 from holdfast.planning.object_restore.manifest import Object
@@ -30,8 +31,10 @@ from holdfast.planning.object_restore.summary import content_warnings, format_na
 from holdfast.planning.object_restore.terminating import TERMINATING, finish_deletion_hint, volumes_at_risk
 from holdfast.planning.object_restore.undelete import keys_to_restore
 from holdfast.planning.object_restore.versions import writable_versions
+from holdfast.planning.text.name_lists import join_first
 
 _MAX_INCIDENTS = 1000
+_MAX_FIELDS = 5
 
 
 class SalvagedObjects(NamedTuple):
@@ -60,7 +63,8 @@ def export_salvaged(snapshot: Snapshot, point: HistoryPoint, history: History, *
         exported = export(part.candidates, request, include_secrets=True, known=cluster, context=part.context)
         for candidate, each in zip(part.candidates, exported, strict=True):
             found.setdefault(candidate.key, (candidate, each))
-    return SalvagedObjects([each for _, each in found.values()], list(_warnings(list(found.values()), cluster)))
+    warnings = list(_warnings(list(found.values()), cluster, point))
+    return SalvagedObjects([each for _, each in found.values()], warnings)
 
 
 def _changed_after(history: History, revision: int, *, overwrite: bool) -> tuple[str, ...]:
@@ -74,12 +78,20 @@ def _changed_after(history: History, revision: int, *, overwrite: bool) -> tuple
     found = (*islice(incidents.deletions(), _MAX_INCIDENTS), *incidents.overwrites())
     later = [each for each in found if each.changes[-1].revision > revision]
     if overwrite:
-        later = sorted(later, key=lambda each: each.start.revision)[:1]
+        later = sorted(later, key=lambda each: _next_write(each, revision))[:1]
     changes = (each for incident in later for each in incident.changes)
     return tuple("/".join(each.key) for each in changes if each.born <= revision < each.revision)
 
 
-def _warnings(found: list[tuple[Candidate, ExportedObject]], cluster: "_LastState") -> Iterator[Finding]:
+def _next_write(incident: Incident, revision: int) -> int:
+    """Return the incident's first revision after this one. Incidents can overlap, so their starts do not order them."""
+    revisions = (incident.start.revision, *(each.revision for each in incident.changes))
+    return min(each for each in revisions if each > revision)
+
+
+def _warnings(
+    found: list[tuple[Candidate, ExportedObject]], cluster: "_LastState", point: HistoryPoint
+) -> Iterator[Finding]:
     decisions, items = [(candidate, each.item) for candidate, each in found], [each.item for _, each in found]
     if terminating := [each for each in items if each.code == TERMINATING]:
         is_readable = all(each["spec"] for each in cluster.neighbours("v1", "PersistentVolume", "", ""))
@@ -98,11 +110,29 @@ def _warnings(found: list[tuple[Candidate, ExportedObject]], cluster: "_LastStat
     kept = (item for candidate, item in decisions if item.action == "keep" and not candidate.is_dependency)
     if taken := [each for each in kept if each.state != "unchanged" and not each.code]:
         text = f"left out, because they exist at the end of the log: {format_names(taken)}"
-        yield warn("objects_recreated", text, "To put back their former contents, add --overwrite.")
+        hint = "To put back their former contents, add --overwrite."
+        if not point.deleted:  # --overwrite would revert the next incident, which may be another one
+            hint = (
+                "To put back their former contents, replace the point and --out with --list, and run their "
+                "incident's command with --overwrite."
+            )
+        yield warn("objects_recreated", text, hint)
     if claims := [each for each in items if each.code == "claim_recreated"]:
         yield warn("claim_recreated", f"keeps {format_reasons(claims)}")
     yield from content_warnings(decisions)
     yield from export_limits(decisions)
+    yield from _added_fields(items)
+
+
+def _added_fields(items: list[PlannedObject]) -> Iterator[Finding]:
+    """kubectl apply merges: it removes only the fields that an earlier apply has set."""
+    for each in items:
+        if each.action == "overwrite" and each.removed_fields:
+            paths = join_first(each.fields[: each.removed_fields], _MAX_FIELDS)
+            text = f"kubectl apply may not remove what was added to {each.label}: {paths}"
+            namespace = ("-n", each.namespace) if each.namespace else ()
+            command = shlex.join(("kubectl", "edit", each.label, *namespace))
+            yield warn("fields_kept", text, f"Remove it afterwards: {command}")
 
 
 class _LastState:
