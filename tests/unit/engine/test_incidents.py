@@ -164,6 +164,15 @@ def test_edits_do_not_displace_an_older_loss(log: LoggedObjects) -> None:
     assert f"--revision {emptied - 1} secret/login -n shop --overwrite" in loss["command"]
 
 
+def test_the_timeline_leads_to_an_accident_before_its_default_window(log: LoggedObjects) -> None:
+    log.delete("secrets/shop/login")
+    pause(log)
+    log.wait(8 * 3600)
+    assert incidents(log) == []
+    (note,) = holdfast("timeline", CLUSTER, "-o", "json", services=log.cluster.services).value["changes"]["notes"]
+    assert [each["summary"] for each in incidents(log, *shlex.split(note)[-2:])] == ["secret/login in shop"]
+
+
 def test_too_many_names_are_widened_without_losing_an_object() -> None:
     keys = [ParsedKey("secrets", "shop", "one"), *(ParsedKey("configmaps", "shop", f"item-{n}") for n in range(5000))]
     patterns, is_widened = key_patterns(keys)

@@ -44,10 +44,12 @@ def _in_continuous_log(services: Services, cluster_id: str, limit: int, since: d
         if not objects.log.timeline.ranges:
             return IncidentReport(notes=("Incidents are unknown, because there is no log to search.",))
         *older, found = objects.log.timeline.ranges
-        command, since = _command(services, cluster_id, found.bases[-1].backup_id), since or found.end - _RECENT
-        report = range_incidents(objects, found, command, limit=limit, since=since)
+        command, start = _command(services, cluster_id, found.bases[-1].backup_id), since or found.end - _RECENT
+        report = range_incidents(objects, found, command, limit=limit, since=start)
     notes = report.notes
-    if older and older[-1].end > since:
+    if since is None and found.start < start:
+        notes += (f"To search further back: holdfast timeline {cluster_id} --since '{format_time(found.start, UTC)}'",)
+    if older and older[-1].end > start:
         notes += (f"The ranges before {format_time(found.start, UTC)} were not searched.",)
     return report.model_copy(update={"searched": f"the continuous log {report.searched}", "notes": notes})
 
