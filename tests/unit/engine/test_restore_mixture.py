@@ -16,12 +16,15 @@ from builders.http_api import HttpApi
 from builders.restore_machine import Stopped
 from builders.running import named, node, owned_by, pod, revision, workload
 from builders.undoes import UndoScene, obj, undo_scene
+from holdfast.distributions import distribution_of
 from holdfast.engine.backups.readback import open_database
 from holdfast.engine.catalogue.catalog import load_manifest, newest_verified
 from holdfast.engine.restore.impact import estimate_impact
 from holdfast.engine.restore.journal import Journal
 from holdfast.engine.restore.later_mixture import plan_in_effect
+from holdfast.engine.restore.mixture import TIME_LIMIT, with_raised_snapshot
 from holdfast.engine.restore.run_state import run_of
+from holdfast.engine.restore.undoes import Moment
 from holdfast.etcd.format.head import read_head
 from holdfast.etcd.format.live import live_keys
 from holdfast.models.restore import RestorePlan
@@ -29,6 +32,7 @@ from holdfast.models.run import Outcome
 from holdfast.planning.naming import backup_prefix, mixtures_prefix, run_key
 from holdfast.planning.restores.gate import restored_revision
 from holdfast.planning.restores.restore_advice import rerun_command
+from holdfast.planning.runbooks.runbook import runbook
 from holdfast.planning.text.chat_command import parse_command
 from holdfast.state.memory import MemoryRuns
 
@@ -226,3 +230,11 @@ def test_retention_removes_the_snapshot_after_three_days(scene: UndoScene) -> No
         scene.back_up()
         stored.append([each.key for each in scene.services.reader.list(mixtures_prefix(CLUSTER))])
     assert stored == [[key], []]
+
+
+def test_the_runbook_of_an_exact_restore_with_a_raised_revision_promises_no_pods(scene: UndoScene) -> None:
+    plan, services = scene.plan(exact=True), scene.services
+    plan = with_raised_snapshot(services, plan, Moment.of_backup(scene.backup), services.clock() + TIME_LIMIT)
+    text = runbook(plan, distribution_of(plan.driver).runbook, services.buckets(CLUSTER))
+    assert "pods that were running" not in text
+    assert "the backup, with a raised revision" in text

@@ -79,8 +79,9 @@ def _bucket(name: str, variable: str, description: str) -> Iterator[str]:
 def _snapshot(plan: RestorePlan, command: NodeCommand, bucket: str) -> Iterator[str]:
     compressed = shlex.quote(plan.snapshot_key.rpartition("/")[2])
     if plan.mixture:
+        added = "the records of the pods that were running" if plan.mixture.changed else "a raised revision"
         yield (
-            "This run restores its own snapshot: the backup, with the records of the pods that were running. It is "
+            f"This run restores its own snapshot: the backup, with {added}. It is "
             "removed after three days; use the backup's runbook then. If the run has a record `later-mixture` in "
             "`steps/` and has swapped the data, the hash and counts in that record replace those on this page."
         )
