@@ -82,6 +82,7 @@ def list_new_machine(scene: Any, stack: ExitStack) -> None:
         scene.cluster = replace(cluster, nodes=(new,))
         stack.callback(scene.cluster.stop)
         scene.cluster.replace()
+        scene.backup_scene = replace(scene.backup_scene, cluster=scene.cluster)
         scene.connect()
         return
     node = KubeadmNode(folder, Member("new", address), cluster.authorities, CLIENT.public, api=True)

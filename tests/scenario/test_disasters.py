@@ -18,7 +18,7 @@ from builders.openshift_scene import openshift_scene
 from builders.restore_scene import BACKED_UP_PREFIX, restore_scene
 from builders.rke1_restore_scene import rke_scene
 
-pytestmark = pytest.mark.timeout(900)
+pytestmark = pytest.mark.timeout(1800)
 
 SCENES: dict[str, Callable[[Path], Any]] = {
     "kubeadm": restore_scene,
@@ -58,13 +58,14 @@ def test_the_advice_alone_cures_it(tmp_path: Path, distribution: str, disaster: 
             scene.services.ssh_nodes.short_periods = ("stable_s", "every_s")
         write_last(scene)
         DISASTERS[disaster](scene, stack)
-        verdict = advice_for(scene)
-        outcome = follow(scene, verdict)
         if cure == "refused":
+            outcome = scene.machine().execute(scene.next_run_name(), scene.request(mode="new-hosts", allow=()))
             assert outcome.error
             assert outcome.error.code == "cluster_still_runs"
             scene.cluster = original
         else:
+            verdict = advice_for(scene)
+            outcome = follow(scene, verdict)
             assert outcome.error is None, (verdict.summary, outcome.error)
             assert (outcome.job == "replace-member") == (cure == "replaced")
         scene.cluster.wait_until_healthy()

@@ -113,7 +113,7 @@ def test_every_input_on_the_console_page_is_valid() -> None:
         "restore": ChangeRequest,
     }
     rows = re.findall(r"`STACK-([a-z]+)` \| `(\{.*\})` \|", page)
-    assert len(rows) == 16
+    assert len(rows) == 17
     for machine, given in rows:
         models[machine].model_validate_json(given)
 

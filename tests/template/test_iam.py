@@ -626,7 +626,8 @@ def _covers(statement: Statement, name: str) -> bool:
 
 def test_only_functions_that_access_clusters_can_read_holdfasts_credentials() -> None:
     found = {action for each in ALL if each.owner == "ClusterAccessPolicy" for action in each.actions}
-    assert {action for action in found if not action.startswith("kms:")} == REACH
+    assert {action for action in found if not action.startswith("kms:")} == {*REACH, "sts:AssumeRole"}
+    assert resources_of("ClusterAccessPolicy", "sts:AssumeRole") == ["NodeRoleArns"]
     assert roles_with("ClusterAccessPolicy") == REACHING
     assert {each.owner for each in ALL if REACH & set(each.actions)} - {*STORES, *ONE_SECRET} == {"ClusterAccessPolicy"}
     (secret,) = resources_of("ClusterAccessPolicy", "secretsmanager:GetSecretValue")

@@ -77,7 +77,7 @@ def test_scripts_and_arguments_are_shown_on_request() -> None:
     assert "   5 swap  Move the old data aside" in brief
     assert NO_RETURN_BANNER in brief
     assert "data_dir=" not in brief
-    assert len(brief.splitlines()) < 46
+    assert len(brief.splitlines()) < 47
 
 
 def test_a_refusal_in_json_has_the_plan_the_findings_and_exit_code_3() -> None:

@@ -246,7 +246,7 @@ def test_valid_file_of_each_transport_is_parsed(text: str) -> None:
             SSM,
             "ssm\n",
             "ssm\n  credentials: holdfast/a/x\n",
-            "5:3: transport.credentials: ... no such field ... : kind, nodes, tags)",
+            "5:3: transport.credentials: ... no such field ... : kind, nodes, tags, region, role)",
         ),
         (
             SSM,

@@ -6,6 +6,7 @@ from dataclasses import replace
 from datetime import timedelta
 from pathlib import Path
 from tempfile import gettempdir
+from typing import Any
 
 import pytest
 
@@ -22,9 +23,10 @@ from holdfast.engine.catalogue.catalog import load_manifest, newest_verified
 from holdfast.engine.restore.impact import estimate_impact
 from holdfast.engine.restore.journal import Journal
 from holdfast.engine.restore.later_mixture import plan_in_effect
-from holdfast.engine.restore.mixture import TIME_LIMIT, with_raised_snapshot
+from holdfast.engine.restore.mixture import TIME_LIMIT, mix, with_raised_snapshot
 from holdfast.engine.restore.run_state import run_of
 from holdfast.engine.restore.undoes import Moment
+from holdfast.errors import TransientError
 from holdfast.etcd.format.head import read_head
 from holdfast.etcd.format.live import live_keys
 from holdfast.models.restore import RestorePlan
@@ -35,6 +37,7 @@ from holdfast.planning.restores.restore_advice import rerun_command
 from holdfast.planning.runbooks.runbook import runbook
 from holdfast.planning.text.chat_command import parse_command
 from holdfast.state.memory import MemoryRuns
+from holdfast.storage.memory import MemoryBucket
 
 OLD, NEW = workload(), workload(version=2)
 SETTINGS = obj("ConfigMap", "shop/settings")
@@ -74,7 +77,7 @@ def loaded_pods(scene: UndoScene, cluster: GatedCluster, outcome: Outcome) -> li
 
 
 def line_of(plan: RestorePlan) -> str:
-    return dict(estimate_impact(plan))["applications"]
+    return dict(estimate_impact(plan))["pods"]
 
 
 def replace_pod_an_hour_later(scene: UndoScene) -> Callable[[], None]:
@@ -162,6 +165,23 @@ def test_a_newer_state_that_differs_from_its_manifest_is_not_used(scene: UndoSce
     scene.nodes.etcd_down = ALL_NODES
     plan = scene.plan()
     assert (plan.mixture, "will stop, because" in line_of(plan)) == (None, True)
+
+
+def test_a_brief_fault_of_the_store_stops_no_pod(scene: UndoScene) -> None:
+    plan, clock = scene.plan(exact=True), scene.services.clock
+    states = Moment.of_backup(scene.backup), Moment.of_backup(str(plan.emergency), is_emergency=True)
+    faults = [TransientError("storage_unavailable", "slow down")]
+
+    class BusyBucket(MemoryBucket):
+        def read(self, *arguments: Any, **options: Any) -> bytes:
+            if faults:
+                raise faults.pop()
+            return super().read(*arguments, **options)
+
+    scene.services.store = busy = BusyBucket()
+    busy.objects = scene.services.bucket.objects
+    assert mix(scene.services, plan, *states, clock() + TIME_LIMIT, stores=True).applications.mixture
+    assert not faults
 
 
 def test_a_damaged_pod_makes_the_restore_exact(scene: UndoScene) -> None:

@@ -97,6 +97,7 @@ CLUSTER = FileKind(
         "continuous": "for the defaults, write continuous: true; to turn it off, write continuous: false",
         "continuous.notice_deletions": "for the defaults, write notice_deletions: true; for no notices, omit it",
         "storage": "for the installation's storage, omit the section",
+        "transport.role": "to assume no role, omit the section",
         "storage.role": "to assume no role, omit the section",
         "storage.secrets_role": "to assume no role, omit the section",
         "own_snapshots": "to adopt no snapshots from a bucket, omit the section",

@@ -46,7 +46,7 @@ def estimate_impact(plan: RestorePlan, zone: tzinfo | None = UTC) -> Iterator[tu
     if plan.rancher:
         yield from rancher_impact(plan.rancher, plan.made_at)
         if plan.applications:
-            yield "applications", describe_applications(plan.applications)
+            yield "pods", describe_applications(plan.applications)
         yield from _undoes(plan)
         return
     if plan.point:
@@ -80,7 +80,7 @@ def estimate_impact(plan: RestorePlan, zone: tzinfo | None = UTC) -> Iterator[tu
     if plan.job in ("restore", "restore-quorum"):
         yield "downtime", _downtime(plan)
     if plan.applications:
-        yield "applications", describe_applications(plan.applications)
+        yield "pods", describe_applications(plan.applications)
     if plan.preparation:
         yield "meanwhile", describe_preparation(plan.preparation)
     yield from _undoes(plan)

@@ -197,13 +197,17 @@ def _last_restore(services: Services, run: ChangeRun, ranked: Sequence[Standing]
     history = read_history(services.reader, run.cluster_id)
     record = find_record(services, run.cluster_id, history[-1].run_id) if history else None
     plan = plan_if_intact(services, run_of(record)) if record else None
-    if record is None or plan is None or not any(step.script == "rebuild" for step in plan.steps):
+    if record is None or plan is None:
         return
     journal = Journal(services, run_of(record))
     plan = plan_in_effect(plan, journal)
     if not is_vouched_for(journal, record):
         return
     revision = restored_revision(plan)
+    if not any(step.script == "rebuild" for step in plan.steps):
+        if plan.mixture:  # as with any backup, the log must show that it follows
+            yield ReplayBase(name=f"the snapshot of {record.run_id}", revision=revision, snapshot=plan.mixture.snapshot)
+        return
     # A resumed run may have seen a cluster that someone had restored manually in the meantime.
     cluster_id = restored_cluster_id(plan, journal, min_revision=revision)
     for base in _trusted(services, [each for each in ranked if cluster_id and each.backup_id == plan.backup_id]):

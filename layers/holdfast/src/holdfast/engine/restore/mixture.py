@@ -24,7 +24,7 @@ from holdfast.engine.continuous.merging import read_after
 from holdfast.engine.objects.snapshot import Snapshot
 from holdfast.engine.restore.history import read_history
 from holdfast.engine.services import Services
-from holdfast.errors import HoldfastError
+from holdfast.errors import HoldfastError, TransientError
 from holdfast.etcd.format.events import put_event, record_key
 from holdfast.etcd.format.head import read_head
 from holdfast.etcd.format.inventory import read_summary
@@ -52,7 +52,7 @@ from holdfast.planning.undoes.changes import StoredState
 # Counted from the start of a function's call, which times out after five minutes.
 TIME_LIMIT = timedelta(seconds=255)
 _BLOCK_BYTES = 4 << 20
-_ITEMS_PER_CHECK = 256
+_ITEMS_PER_CHECK, _ATTEMPTS = 256, 3
 _LOG = logging.getLogger(__name__)
 
 
@@ -69,8 +69,7 @@ def mix(
 ) -> MixResult:
     """Select the records and, with `stores`, upload the mixture. After any failure, the restore is exact."""
     try:
-        with ExitStack() as stack:
-            return _Mixer(services, plan, until, stack).mix(restored, newest, stores=stores)
+        return _with_retries(services, plan, until, lambda mixer: mixer.mix(restored, newest, stores=stores))
     except DoubtError as error:
         reason = str(error)
     except Exception as error:  # noqa: BLE001 - a fault in the selection must not block a restore
@@ -83,12 +82,23 @@ def mix(
 def with_raised_snapshot(services: Services, plan: RestorePlan, restored: StoredState, until: datetime) -> RestorePlan:
     """Have an exact restore load a mixture without changes. After any failure, the plan keeps its warning."""
     try:
-        with ExitStack() as stack:
-            mixture = _Mixer(services, plan, until, stack).raise_revision(restored)
+        mixture = _with_retries(services, plan, until, lambda mixer: mixer.raise_revision(restored))
     except Exception as error:  # noqa: BLE001 - as in `mix`
         _LOG.warning("warning: could not raise the revision of %s: %s", restored, _cause(error))
         return plan
     return with_applications(plan, (plan.applications or Applications()).model_copy(update={"mixture": mixture}))
+
+
+def _with_retries[T](services: Services, plan: RestorePlan, until: datetime, work: "Callable[[_Mixer], T]") -> T:
+    attempt = 1
+    while True:
+        try:
+            with ExitStack() as stack:
+                return work(_Mixer(services, plan, until, stack))
+        except TransientError:
+            if attempt == _ATTEMPTS or services.clock() > until:
+                raise
+            attempt += 1
 
 
 def _cause(error: Exception) -> str:
