@@ -41,6 +41,7 @@ from holdfast.planning.continuous.merges import target_options
 from holdfast.planning.continuous.targets import parse_target
 from holdfast.planning.naming import parse_backup_id
 from holdfast.planning.object_restore.summary import cli_arguments
+from holdfast.planning.object_restore.undelete import deleted_name
 from holdfast.planning.text.chat_command import ChatCommand, parse_command
 from holdfast.planning.text.figures import age, minute
 from holdfast.planning.text.log_query import log_query
@@ -193,9 +194,13 @@ def _loss_since(backup: str, now: datetime) -> Markup:
 def _object_restore(services: Services, request: ChatRequest, command: ChatCommand) -> RequestResult:
     authorize(services, request.caller, "restore", cluster=command.args[0])
     cluster = require_exact_cluster_id(services, command.args[0], request.caller)
-    objects = object_request(**command.objects)
+    fields = dict(command.objects)
     point = (command.at, command.revision, command.before_deletion)
-    if target := parse_target(*point, objects.namespace, now=services.clock(), zone=UTC):
+    target = parse_target(*point, str(fields.get("namespace", "")), now=services.clock(), zone=UTC)
+    if target and target.before_deletion and not fields.keys() & {"namespace", "all_namespaces"}:
+        fields["deleted_with"] = deleted_name(target)
+    objects = object_request(**fields)
+    if target:
         change = change_request(cluster=cluster, target=target, objects=objects, allow=command.allow)
     else:
         backup = resolve_backup_id(services, cluster, (*command.args[1:], LATEST)[0])

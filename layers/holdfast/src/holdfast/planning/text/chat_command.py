@@ -224,7 +224,8 @@ def parse_command(text: str) -> ChatCommand:
 
 
 def _object_fields(options: Mapping[str, list[str]]) -> dict[str, str | bool]:
-    if not options.keys() & {"namespace", "all-namespaces"}:
+    selects_incident = "before-deletion" in options and "kind" not in options
+    if not (selects_incident or options.keys() & {"namespace", "all-namespaces"}):
         raise _invalid("object restore needs a namespace", "/holdfast object restore CLUSTER -n NAMESPACE")
     fields: dict[str, str | bool] = {}
     for option in (each for each in _OBJECT_OPTIONS if each in options):
