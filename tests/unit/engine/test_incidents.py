@@ -173,6 +173,16 @@ def test_the_timeline_leads_to_an_accident_before_its_default_window(log: Logged
     assert [each["summary"] for each in incidents(log, *shlex.split(note)[-2:])] == ["secret/login in shop"]
 
 
+def test_the_timeline_notes_an_edit_that_the_undo_of_a_deletion_loses(log: LoggedObjects) -> None:
+    log.put("configmaps/shop/prices", "ConfigMap", data={})
+    log.delete("secrets/shop/login")
+    log.put("configmaps/shop/prices", "ConfigMap", data={"key": "wanted"})
+    log.delete("configmaps/shop/prices")
+    pause(log)
+    (note,) = holdfast("timeline", CLUSTER, "-o", "json", services=log.cluster.services).value["changes"]["notes"]
+    assert "loses edits made during that incident to configmap/prices" in note
+
+
 def test_too_many_names_are_widened_without_losing_an_object() -> None:
     keys = [ParsedKey("secrets", "shop", "one"), *(ParsedKey("configmaps", "shop", f"item-{n}") for n in range(5000))]
     patterns, is_widened = key_patterns(keys)

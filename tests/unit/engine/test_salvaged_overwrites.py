@@ -33,6 +33,10 @@ class Member:
     def put(self, path: str, **data: str) -> None:
         self._write("ConfigMap", path, data=data)
 
+    def delete(self, path: str) -> None:
+        self.etcd.write(f"/registry/configmaps/{path}", None, self._now)
+        self.pause()
+
     def pause(self) -> None:
         for _ in range(15):
             self._now += timedelta(seconds=2)
@@ -84,3 +88,31 @@ def test_the_report_names_the_objects_and_the_added_fields_that_may_stay(member:
     assert "overwrites ConfigMap/prices" in text
     assert "data.wrong" in text
     assert "swordfish" not in text
+
+
+def test_the_first_of_two_deletions_of_an_object_is_undone_without_later_ones(member: Member) -> None:
+    point = member.etcd.revision
+    member.delete("shop/prices")
+    member.put("shop/prices", key="new")
+    member.delete("blog/one")
+    member.delete("shop/prices")
+    assert member.exported(member.commands()[-1]) == ["prices"]
+    assert member.exported(f"{SALVAGE} --revision {point} --out all.db") == ["one", "prices"]
+
+
+def test_a_recreated_object_is_no_longer_overwritten_once_it_has_been_edited(member: Member) -> None:
+    member.delete("shop/prices")
+    member.put("shop/prices", key="default")
+    (stale,) = member.commands()
+    member.put("shop/prices", key="default", added="wanted")
+    assert member.exported(member.commands()[-1]) == []
+    assert "changed more than once" in member.run(f"{stale} --out again.db").stdout
+
+
+@pytest.mark.parametrize("is_edited", [False, True])
+def test_an_undo_warns_if_it_reverts_a_later_edit(member: Member, is_edited: bool) -> None:
+    member.put("shop/prices")
+    if is_edited:
+        member.put("shop/prices", key="wanted")
+    assert ("reverts later edits" in member.run(f"{SALVAGE} --list").stdout) == is_edited
+    assert ("changed more than once" in member.run(member.commands()[0]).stdout) == is_edited

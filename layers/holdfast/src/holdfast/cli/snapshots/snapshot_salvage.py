@@ -3,7 +3,6 @@
 import shlex
 from collections.abc import Callable, Iterator
 from datetime import UTC, datetime
-from functools import partial
 from pathlib import Path
 from typing import TYPE_CHECKING, Annotated
 
@@ -55,6 +54,9 @@ def salvage(
     overwrite: Annotated[
         bool, typer.Option("--overwrite", help="With a point, also revert the existing objects of the next incident.")
     ] = False,
+    next_incident: Annotated[
+        bool, typer.Option("--next-incident", help="With a point, leave out the deletions of later incidents.")
+    ] = False,
     encryption_config: EncryptionConfigOption = None,
 ) -> None:
     """Rebuild etcd's last state from its write-ahead log, and write it as a snapshot.
@@ -68,6 +70,8 @@ def salvage(
     from holdfast.engine.backups.download import write_database
 
     target, as_json = recovery_target(at, revision, before_deletion, now=datetime.now(UTC)), session_of(context).as_json
+    if next_incident and (target is None or target.newest):
+        context.fail("--next-incident needs --at, --revision or --before-deletion")
     if list_only:
         if out or target or best_effort or overwrite:
             context.fail("--list cannot be combined with --out, --best-effort, --overwrite or a point")
@@ -80,7 +84,16 @@ def salvage(
     if target and not target.newest:
         if best_effort:
             context.fail("a point is always exact, so it cannot be combined with --best-effort")
-        _salvage_point(folders, base, out, target, encryption_config, overwrite=overwrite, as_json=as_json)
+        _salvage_point(
+            folders,
+            base,
+            out,
+            target,
+            encryption_config,
+            overwrite=overwrite,
+            next_incident=next_incident,
+            as_json=as_json,
+        )
         return
     if overwrite or encryption_config:
         context.fail("--overwrite and --encryption-config need --at, --revision or --before-deletion")
@@ -94,9 +107,15 @@ def _list_incidents(paths: list[Path], base: Path | None, keys: Path | None, lim
     from holdfast.cli.overview.incident_view import incident_lines
     from holdfast.engine.continuous.salvaged_points import salvage_incidents
     from holdfast.planning.continuous.incident_text import salvage_command
+    from holdfast.planning.continuous.incidents import Incident
 
     options = (*(("--base", base) if base else ()), *(("--encryption-config", keys) if keys else ()))
-    command = partial(salvage_command, shlex.join(map(str, (*paths, *options))))
+    inputs = shlex.join(map(str, (*paths, *options)))
+
+    def command(incident: Incident) -> str:
+        # A superseded deletion is named by its revision, which alone would select all later deletions too.
+        return salvage_command(inputs, incident) + (" --next-incident" if incident.is_superseded else "")
+
     report = salvage_incidents(paths, base, command, limit=limit)
     print_result({"changes": report}, lambda: incident_lines(report), as_json=as_json)
 
@@ -109,6 +128,7 @@ def _salvage_point(
     keys: Path | None,
     *,
     overwrite: bool,
+    next_incident: bool,
     as_json: bool,
 ) -> None:
     from holdfast.cli.snapshots.salvage_manifests import write_manifests
@@ -118,7 +138,7 @@ def _salvage_point(
     keyring = load_keyring(keys)
     with salvage_history(paths, base, target) as (point, history):
         write_database(out, history.pages(point.revision))
-        manifests = write_manifests(out, point, history, keyring, overwrite=overwrite)
+        manifests = write_manifests(out, point, history, keyring, overwrite=overwrite, next_incident=next_incident)
     at = f"{point.at:%Y-%m-%dT%H:%M:%SZ}" if point.at else None
     result = {"file": str(out), "point": {"revision": point.revision, "at": at, "notes": point.notes}}
     print_result({**result, "manifests": manifests}, lambda: _point_report(out, point, manifests), as_json=as_json)

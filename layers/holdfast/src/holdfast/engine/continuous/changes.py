@@ -64,6 +64,8 @@ class ChangeScan:
         self._lists_overwrites = overwrites
         self.clock = objects.log.clock(found.timeline, found.last_revision)
         self.changes, self.is_full = ChangeList(), False
+        # With `overwrites`: the revisions that changed each object's contents, even if they only added to them.
+        self.edits: dict[ParsedKey, list[int]] = {}
         self._start: int | None = None
         self._versions: dict[ParsedKey, _Version] = {}
         self._traits: dict[ParsedKey, tuple[Traits, bool]] = {}
@@ -198,11 +200,14 @@ class ChangeScan:
             ):
                 return
             effect = "loss" if len(new) < len(old) else "replaced"
+            self.edits.setdefault(key, []).append(revision)
         elif (generation := _metadata(new).get("generation")) and generation == _metadata(old).get("generation"):
             return
         else:
             before, after = _decoded(old), _decoded(new)
             effect = judge_update(before, after) if before and after else ""
+            if _contents(before) != _contents(after):
+                self.edits.setdefault(key, []).append(revision)
         if effect:
             self.changes.overwrites.append(change := Change(self.dated(revision, key), born, is_loss=effect == "loss"))
             _describe(change, old)
@@ -214,6 +219,10 @@ class ChangeScan:
     def _value(self, version: _Version) -> bytes:
         self._spool.seek(version.offset)
         return self._spool.read(version.size)
+
+
+def _contents(decoded: Object) -> Object:
+    return {name: value for name, value in decoded.items() if name not in ("metadata", "status")}
 
 
 def _describe(change: Change, last: bytes) -> None:

@@ -1,16 +1,19 @@
 """List the incidents in a range of the continuous log, or in a replayed write-ahead log."""
 
-from collections.abc import Callable
+from collections.abc import Callable, Iterator
+from dataclasses import replace
 from datetime import UTC, datetime
 
-from holdfast.engine.continuous.changes import MAX_OBJECTS, scan_changes
+from holdfast.engine.continuous.changes import MAX_OBJECTS, ChangeScan, scan_changes
 from holdfast.engine.continuous.clock import LeaseClock
 from holdfast.engine.continuous.history_points import history_objects
 from holdfast.engine.continuous.past_objects import PastObjects
 from holdfast.etcd.wal.history import History
 from holdfast.models.continuous import LogRange
 from holdfast.models.timeline import IncidentReport
-from holdfast.planning.continuous.incident_text import list_incidents
+from holdfast.planning.continuous.bursts import PAUSE
+from holdfast.planning.continuous.changes import Change
+from holdfast.planning.continuous.incident_text import list_incidents, name_objects
 from holdfast.planning.continuous.incidents import Incident, Incidents
 from holdfast.planning.continuous.times import format_time
 
@@ -26,10 +29,45 @@ def range_incidents(
         notes = scan.finish()
     if scan.is_full:
         notes.append(f"The search stopped after {MAX_OBJECTS:,} objects, so the newest incidents are missing.")
-    incidents, is_truncated = list_incidents(Incidents(scan.changes), limit, command)
+
+    def cautious_command(incident: Incident) -> str:
+        notes.extend(_lost_edit_notes(incident, scan))
+        if any(_is_replacement_edited(each, scan) for each in incident.changes):
+            # It is the fate "recreated" that adds --overwrite to a deletion's command.
+            incident = replace(incident, changes=tuple(replace(each, fate="") for each in incident.changes))
+        return command(incident)
+
+    incidents, is_truncated = list_incidents(Incidents(scan.changes), limit, cautious_command)
     start = min(max(since or found.start, found.start), found.end)
     searched = f"from {format_time(start, UTC)} to {format_time(found.end, UTC)}"
     return IncidentReport(searched=searched, incidents=tuple(incidents), truncated=is_truncated, notes=tuple(notes))
+
+
+def _is_replacement_edited(change: Change, scan: ChangeScan) -> bool:
+    """Edits right after a creation do not count, because controllers complete new objects."""
+    if change.fate != "recreated":
+        return False
+    created, edited = scan.changes.created[change.key], max(scan.edits.get(change.key, [0]))
+    if edited < created:
+        return False
+    return scan.dated(edited, change.key).latest - scan.dated(created, change.key).latest > PAUSE
+
+
+def _lost_edit_notes(incident: Incident, scan: ChangeScan) -> Iterator[str]:
+    """An undo puts back whole objects, as they were before the incident's first write."""
+    start, changes = incident.start.revision, incident.changes
+    subject, advice = f"The command for revision {start}", "Compare the versions first."
+    if during := [each.key for each in changes if any(start < n < each.revision for n in scan.edits.get(each.key, ()))]:
+        yield f"{subject} loses edits made during that incident to {name_objects(during)}. {advice}"
+    if edited := [each.key for each in changes if _is_replacement_edited(each, scan)]:
+        yield f"{subject} keeps what was recreated, because --overwrite would revert edits to {name_objects(edited)}."
+    if incident.burst:
+        return
+    deleted = {each.key for each in scan.changes.deletions if each.revision > start}
+    if later := [
+        each.key for each in changes if each.key in deleted or max(scan.edits.get(each.key, [0])) > each.revision
+    ]:
+        yield f"{subject} also reverts later edits or deletions of {name_objects(later)}. {advice}"
 
 
 def history_incidents(

@@ -4,12 +4,12 @@ No cluster is contacted. The last state in the log stands in for it.
 """
 
 import shlex
-from collections import defaultdict
+from collections import Counter, defaultdict
 from collections.abc import Iterator
 from itertools import islice
 from typing import NamedTuple
 
-from holdfast.engine.continuous.changes import scan_changes
+from holdfast.engine.continuous.changes import ChangeScan, scan_changes
 from holdfast.engine.continuous.clock import LeaseClock
 from holdfast.engine.continuous.history_points import HistoryPoint, history_objects
 from holdfast.engine.object_restore.parts import PartedSelection, select_any
@@ -42,12 +42,16 @@ class SalvagedObjects(NamedTuple):
     warnings: list[Finding]
 
 
-def export_salvaged(snapshot: Snapshot, point: HistoryPoint, history: History, *, overwrite: bool) -> SalvagedObjects:
+def export_salvaged(
+    snapshot: Snapshot, point: HistoryPoint, history: History, *, overwrite: bool, next_incident: bool
+) -> SalvagedObjects:
     """Export from the point's `snapshot`. Raises the same errors as `select_any`."""
+    scan = _scan(history, overwrites=True) if overwrite else None
     if point.deleted:
         keys = keys_to_restore(point.deleted, overwrite=overwrite)
     else:
-        keys = _changed_after(history, point.revision, overwrite=overwrite)
+        scan = scan or _scan(history, overwrites=False)
+        keys = _changed_after(scan, point.revision, only_next=overwrite or next_incident)
     if not keys:
         return SalvagedObjects([], [])
     request = ObjectRequest(
@@ -64,20 +68,38 @@ def export_salvaged(snapshot: Snapshot, point: HistoryPoint, history: History, *
         for candidate, each in zip(part.candidates, exported, strict=True):
             found.setdefault(candidate.key, (candidate, each))
     warnings = list(_warnings(list(found.values()), cluster, point))
+    if scan and overwrite:
+        written = {key: each.item for key, (_, each) in found.items() if each.file}
+        warnings.extend(_later_changes(written, scan, point.revision))
     return SalvagedObjects([each for _, each in found.values()], warnings)
 
 
-def _changed_after(history: History, revision: int, *, overwrite: bool) -> tuple[str, ...]:
-    """Return the objects of all later deletions. With `overwrite`, return those of the very next incident instead."""
+def _scan(history: History, *, overwrites: bool) -> ChangeScan:
     with history_objects(history, LeaseClock(history, None, None), "cluster") as objects:
         (whole,) = objects.log.timeline.ranges
-        with scan_changes(objects, whole, overwrites=overwrite) as scan:
+        with scan_changes(objects, whole, overwrites=overwrites) as scan:
             scan.read(history.first, history.last)
             scan.finish()
+    return scan
+
+
+def _later_changes(written: dict[ParsedKey, PlannedObject], scan: ChangeScan, revision: int) -> Iterator[Finding]:
+    """Only one of an object's changes after the point is the accident."""
+    counts = Counter(each.key for each in scan.changes.deletions if each.revision > revision)
+    counts.update(key for key in written for each in scan.edits.get(key, ()) if each > revision)
+    if changed := [item for key, item in written.items() if counts[key] > 1]:
+        text = f"changed more than once after this point, and all of it is reverted: {format_names(changed)}"
+        yield warn(
+            "objects_overwritten", text, "Review the manifests with kubectl diff, and add what you want to keep."
+        )
+
+
+def _changed_after(scan: ChangeScan, revision: int, *, only_next: bool) -> tuple[str, ...]:
+    """Return the objects of all later incidents, or of only the very next one."""
     incidents = Incidents(scan.changes)
     found = (*islice(incidents.deletions(), _MAX_INCIDENTS), *incidents.overwrites())
     later = [each for each in found if each.changes[-1].revision > revision]
-    if overwrite:
+    if only_next:
         later = sorted(later, key=lambda each: _next_write(each, revision))[:1]
     changes = (each for incident in later for each in incident.changes)
     return tuple("/".join(each.key) for each in changes if each.born <= revision < each.revision)
