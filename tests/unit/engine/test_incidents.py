@@ -189,3 +189,15 @@ def test_too_many_names_are_widened_without_losing_an_object() -> None:
     assert (is_widened, len(json.dumps(patterns)) < 30_000) == (True, True)
     assert all(matches_key(patterns, each) for each in keys)
     assert not matches_key(patterns, ParsedKey("secrets", "shop", "other"))
+
+
+def test_a_command_that_selects_whole_namespaces_says_so(log: LoggedObjects) -> None:
+    paths = ("configmaps/shop/prices", "configmaps/blog/theme")
+    for _ in range(2):
+        for path in paths:
+            log.put(path, "ConfigMap")
+        pause(log)
+        for path in paths:
+            log.delete(path)
+        pause(log)
+    assert "selects whole namespaces" in holdfast("timeline", CLUSTER, services=log.cluster.services).stdout

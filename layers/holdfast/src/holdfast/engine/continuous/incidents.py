@@ -13,7 +13,7 @@ from holdfast.models.continuous import LogRange
 from holdfast.models.timeline import IncidentReport
 from holdfast.planning.continuous.bursts import PAUSE
 from holdfast.planning.continuous.changes import Change
-from holdfast.planning.continuous.incident_text import list_incidents, name_objects
+from holdfast.planning.continuous.incident_text import is_widened, list_incidents, name_objects
 from holdfast.planning.continuous.incidents import Incident, Incidents
 from holdfast.planning.continuous.times import format_time
 
@@ -35,7 +35,15 @@ def range_incidents(
         if any(_is_replacement_edited(each, scan) for each in incident.changes):
             # It is the fate "recreated" that adds --overwrite to a deletion's command.
             incident = replace(incident, changes=tuple(replace(each, fate="") for each in incident.changes))
-        return command(incident)
+        line = command(incident)
+        if (
+            incident.is_superseded
+            and " --next-incident" not in line
+            and is_widened([each.key for each in incident.changes])
+        ):
+            subject = f"The command for revision {incident.start.revision}"
+            notes.append(f"{subject} selects whole namespaces, so it also brings back what was deleted there later.")
+        return line
 
     incidents, is_truncated = list_incidents(Incidents(scan.changes), limit, cautious_command)
     start = min(max(since or found.start, found.start), found.end)

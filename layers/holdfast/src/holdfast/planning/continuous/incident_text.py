@@ -110,12 +110,18 @@ def selection_options(keys: Sequence[ParsedKey]) -> str:
     if not keys:
         return "-A --kind persistentvolumes"
     namespaces = sorted(set(map(home_of, keys)) - {""})
-    if len(keys) <= MAX_NAMED and len(namespaces) <= 1 and all(each.resource != "namespaces" for each in keys):
+    if not is_widened(keys):
         return shlex.join((*map(_name, keys), *(("-n", *namespaces) if namespaces else ())))
     others = [_name(each) for each in keys if not home_of(each)]
     if len(others) + len(namespaces) > MAX_NAMED:
         return shlex.join(("-A", "--kind", ",".join(sorted({each.resource for each in keys}))))
     return shlex.join((*(f"ns/{each}" for each in namespaces), *others) if others else ("-n", ",".join(namespaces)))
+
+
+def is_widened(keys: Sequence[ParsedKey]) -> bool:
+    """Return whether no selection by name has exactly these objects."""
+    namespaces = set(map(home_of, keys)) - {""}
+    return len(keys) > MAX_NAMED or len(namespaces) > 1 or any(each.resource == "namespaces" for each in keys)
 
 
 def options_for_all(incidents: Sequence[Incident], created: Mapping[ParsedKey, int]) -> tuple[int, str]:
