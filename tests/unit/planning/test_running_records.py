@@ -64,6 +64,28 @@ def test_other_changed_workloads_keep_the_revision_of_their_pods(kind: str) -> N
     assert (mixed[old], mixed[revision(new)], mixed.counts) == (old, revision(new), {"roll_back": 1})
 
 
+def _recreated(owner: Object) -> Object:
+    return owner | {"metadata": owner["metadata"] | {"uid": "recreated"}}
+
+
+@pytest.mark.parametrize("kind", ["Deployment", "StatefulSet", "DaemonSet"])
+@pytest.mark.parametrize(("version", "fate"), [(1, "keep_running"), (2, "roll_back")])
+def test_a_recreated_workloads_pods_are_adopted(kind: str, version: int, fate: str) -> None:
+    old, new = workload(kind), _recreated(workload(kind, version))
+    mixed = Mixed([W1, old, revision(old), pod("web-0", old)], [W1, new, revision(new), pod("web-0", new, number=2)])
+    assert (mixed.pods, mixed.counts) == ({"web-0-2": "Running w1"}, {fate: 1})
+    assert "recreated" not in str(mixed.objects)
+
+
+@pytest.mark.parametrize(
+    "spec", [{"selector": {"matchLabels": {"app": "b"}}}, {"volumeClaimTemplates": [{"metadata": {"name": "logs"}}]}]
+)
+def test_a_pod_is_not_adopted_by_a_workload_that_it_does_not_fit(spec: Object) -> None:
+    old, new = workload("StatefulSet", **spec), _recreated(workload("StatefulSet"))
+    mixed = Mixed([W1, old, revision(old), pod("web-0", old)], [W1, new, revision(new), pod("web-0", new, number=2)])
+    assert mixed.pods == {"web-0-1": "Pending w1"}
+
+
 def test_a_later_workload_goes() -> None:
     mixed = Mixed([W1], BACKUP)
     assert (mixed.selection.changes, mixed.counts) == ({}, {"stop": 1})

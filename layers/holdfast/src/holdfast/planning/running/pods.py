@@ -61,7 +61,7 @@ class PodSelection:
             elif pod.is_static:
                 self.running[key] = pod
             elif pod.is_service and (workload := self._workloads.of(pod, self._mix.newest)):
-                groups[workload].now.append(pod)
+                groups[self._workloads.original(workload)].now.append(pod)
             else:
                 self.fates["restart" if old and old.is_active else "stop"] += 1
         for workload, group in groups.items():
@@ -99,10 +99,16 @@ class PodSelection:
             if reason := self._objection(pod, course):
                 self.reasons[reason] += 1
             else:
-                self._mix.keep(pod.key)
-                self.running[pod.key] = pod
+                self._keep_pod(workload, pod)
                 kept.append((pod, course))
         return kept
+
+    def _keep_pod(self, workload: Owner, pod: Pod) -> None:
+        edits: dict[str, object] = {}
+        if pod.owner and pod.owner.kind == workload.kind and pod.owner != workload:
+            edits |= self._workloads.adoption(workload, pod.key)
+        self._mix.keep(pod.key, edits)
+        self.running[pod.key] = pod
 
     def _objection(self, pod: Pod, course: Course) -> str:
         # When a control plane loses touch with a Node, it marks the pods there as not ready, although they may serve.
@@ -167,12 +173,12 @@ class PodSelection:
     ) -> None:
         mix, used = self._mix, set(map(revision_key, newer))
         added = {
-            key
+            key: self._workloads.adoption(workload, key)
             for key in used
             if key in mix.newest and mix.differs(key) and uid_of(mix.backup.read(key)) != uid_of(mix.newest.read(key))
         }
-        for key in added:
-            mix.keep(key)
+        for key, adoption in added.items():
+            mix.keep(key, adoption)
         before, after = Counter(map(revision_key, group.before)), Counter(map(revision_key, (*staying, *returning)))
         if workload.kind != "Deployment" or (after.keys() <= before.keys() and len(before) == 1 and not added):
             return
@@ -182,7 +188,7 @@ class PodSelection:
             edits = dict.fromkeys(("spec.replicas", "status.replicas", "status.fullyLabeledReplicas"), after[key])
             edits |= dict.fromkeys(("status.readyReplicas", "status.availableReplicas"), ready[key])
             if key in added:
-                mix.keep(key, edits)
+                mix.keep(key, {**added[key], **edits})
             else:
                 mix.restore(key, edits)
 

@@ -7,14 +7,17 @@ from collections import defaultdict
 from enum import Enum, auto
 from functools import cache, cached_property, lru_cache
 
+from holdfast.objects.editing import Edits
 from holdfast.objects.etcd_key import ParsedKey
 from holdfast.planning.object_restore.manifest import Object, dig
+from holdfast.planning.object_restore.workloads import entries
 from holdfast.planning.running.pod_facts import Owner, Pod, controller_of
 from holdfast.planning.running.records import METADATA, Mix, Records, labels_of, uid_of
 from holdfast.planning.undoes.changes import is_terminating
 
 _REVISION_WITHOUT_DATA = {**METADATA, "ControllerRevision": {"metadata", "revision"}}
 _ONLY_METADATA = {**METADATA, "ReplicaSet": {"metadata"}}
+_ROLLING_KINDS = ("Deployment", "StatefulSet", "DaemonSet")
 # Pods are judged workload by workload.
 _CACHED_OBJECTS = 64
 
@@ -33,6 +36,7 @@ class Workloads:
         self._mix = mix
         self._read = lru_cache(_CACHED_OBJECTS)(self._read_owner)
         self._top = cache(self._find_top)
+        self.original = cache(self._find_original)
 
     def of(self, pod: Pod, records: Records) -> Owner | None:
         """Return the object that people manage, such as the Deployment of a pod's ReplicaSet."""
@@ -90,6 +94,23 @@ class Workloads:
         replica_set = records.read(ParsedKey("replicasets", owner.namespace, owner.name), _ONLY_METADATA)
         return (uid_of(replica_set) == owner.uid and controller_of(replica_set, owner.namespace)) or owner
 
+    def _find_original(self, workload: Owner) -> Owner:
+        """Return the backup's workload that a recreated one has replaced, if that can adopt its pods."""
+        key = ParsedKey(f"{workload.kind.lower()}s", workload.namespace, workload.name)
+        if workload.group != "apps" or workload.kind not in _ROLLING_KINDS:
+            return workload
+        old = self._mix.backup.read(key)
+        if not old or uid_of(old) == workload.uid:
+            return workload
+        new = self._read(self._mix.newest, workload)
+        return workload._replace(uid=uid_of(old)) if new and _identity(old) == _identity(new) else workload
+
+    def adoption(self, workload: Owner, key: ParsedKey) -> Edits:
+        """Return the edits that hand a recreated workload's pod or revision over to the backup's."""
+        references = entries(self._mix.newest.read(key, _REVISION_WITHOUT_DATA), "metadata", "ownerReferences")
+        adopted = [each | {"uid": workload.uid} if each.get("controller") else each for each in references]
+        return {} if adopted == references else {"metadata.ownerReferences": adopted}
+
     @staticmethod
     def _read_owner(records: Records, owner: Owner) -> Object:
         """A reference has the kind, and a key the plural, so this tries each custom resource of the group."""
@@ -110,6 +131,12 @@ def revision_key(pod: Pod) -> ParsedKey:
     if pod.owner and pod.owner.kind == "DaemonSet":
         name = f"{pod.owner.name}-{name}"
     return ParsedKey("controllerrevisions", pod.key.namespace, name)
+
+
+def _identity(workload: Object) -> tuple[object, ...]:
+    """A StatefulSet never gets past an adopted pod that lacks one of its claims (kubernetes/kubernetes#141876)."""
+    claims = {dig(each, "metadata", "name") for each in entries(workload, "spec", "volumeClaimTemplates")}
+    return dig(workload, "spec", "selector"), dig(workload, "spec", "serviceName"), claims
 
 
 def _generation(obj: Object) -> object:
