@@ -64,6 +64,14 @@ def test_other_changed_workloads_keep_the_revision_of_their_pods(kind: str) -> N
     assert (mixed[old], mixed[revision(new)], mixed.counts) == (old, revision(new), {"roll_back": 1})
 
 
+@pytest.mark.parametrize(("selector", "label"), [("renamed", "a"), ("other", "renamed")])
+def test_a_pod_stays_in_a_service_whose_selector_goes_back_but_joins_no_other(selector: str, label: str) -> None:
+    newer = NEWER | {"metadata": NEWER["metadata"] | {"labels": {"app": "renamed"}}}
+    mixed = Mixed([*BACKUP, *service(OLD)], [*AFTER_ROLLOUT, newer, *service(newer, selector=selector)])
+    assert mixed[newer]["metadata"]["labels"] == {"app": label}
+    assert bool(mixed[service()[1]]["endpoints"]) == (label == "a")
+
+
 def _recreated(owner: Object) -> Object:
     return owner | {"metadata": owner["metadata"] | {"uid": "recreated"}}
 

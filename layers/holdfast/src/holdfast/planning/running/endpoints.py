@@ -8,7 +8,7 @@ from holdfast.objects.etcd_key import ParsedKey
 from holdfast.planning.object_restore.manifest import Object, dig
 from holdfast.planning.object_restore.workloads import entries
 from holdfast.planning.running.kinds import Role, kinds_with
-from holdfast.planning.running.pod_facts import Pods
+from holdfast.planning.running.pod_facts import Pod, Pods
 from holdfast.planning.running.records import METADATA, Mix, Records, effective_edits, labels_of, uid_of
 
 _ONLY_METADATA = {**METADATA, "EndpointSlice": {"metadata"}}
@@ -21,6 +21,25 @@ class _Targets:
 
     edits: dict[ParsedKey, Edits] = field(default_factory=dict)
     count: int = 0
+
+
+class ChangedSelectors:
+    """The Services whose selector goes back, as after an upgrade of a chart that renamed its labels."""
+
+    def __init__(self, mix: Mix) -> None:
+        self._by_namespace = defaultdict[str, list[tuple[Object, Object]]](list)
+        for key in filter(mix.differs, mix.backup.keys_of("services")):
+            old, new = (dig(each.read(key), "spec", "selector") for each in (mix.backup, mix.newest))
+            if old and new and old != new:
+                self._by_namespace[key.namespace].append((old, new))
+
+    def labels_for(self, pod: Pod, workload: Object) -> dict[str, str]:
+        """Return the labels that keep a pod in each Service that selects it now, and will select its successor."""
+        labels, successors = dict(pod.labels), labels_of(dig(workload, "spec", "template") or {})
+        for old, new in self._by_namespace[pod.key.namespace]:
+            if new.items() <= pod.labels.items() and old.items() <= successors.items():
+                labels |= old
+        return labels
 
 
 def select_endpoints(mix: Mix, running: Pods) -> None:

@@ -4,12 +4,13 @@ The latter cannot be left to their controllers: a webhook whose own pods are gon
 """
 
 from collections import Counter, defaultdict
-from dataclasses import dataclass, field
+from dataclasses import dataclass, field, replace
 from functools import cache
 
 from holdfast.objects.etcd_key import ParsedKey
 from holdfast.objects.stored import encryption_of
 from holdfast.planning.object_restore.manifest import dig
+from holdfast.planning.running.endpoints import ChangedSelectors
 from holdfast.planning.running.nodes import NodeNames
 from holdfast.planning.running.pod_facts import Owner, Pod, Pods
 from holdfast.planning.running.records import METADATA, Mix, Records, uid_of
@@ -44,6 +45,7 @@ class PodSelection:
         self._mix, self._nodes, self._before, self._workloads = mix, nodes, before, Workloads(mix)
         self._now = {key: pod for key, pod in now.items() if pod.is_active and pod.node in nodes.present}
         self._is_rewound = cache(self._differs_in_backup)
+        self._selectors = ChangedSelectors(mix)
         self.running: Pods = {}
         self.fates, self.reasons = Counter[str](), Counter[str]()
 
@@ -107,8 +109,11 @@ class PodSelection:
         edits: dict[str, object] = {}
         if pod.owner and pod.owner.kind == workload.kind and pod.owner != workload:
             edits |= self._workloads.adoption(workload, pod.key)
+        labels = self._selectors.labels_for(pod, self._workloads.in_backup(workload))
+        if labels != pod.labels:
+            edits["metadata.labels"] = labels
         self._mix.keep(pod.key, edits)
-        self.running[pod.key] = pod
+        self.running[pod.key] = replace(pod, labels=labels)
 
     def _objection(self, pod: Pod, course: Course) -> str:
         # When a control plane loses touch with a Node, it marks the pods there as not ready, although they may serve.
