@@ -5,7 +5,7 @@ from copy import deepcopy
 from functools import cached_property, partial
 from typing import Any, Protocol
 
-from holdfast.errors import PermanentError, TransientError
+from holdfast.errors import PermanentError, TransientError, none_on
 from holdfast.models.object_restore import ObjectAction, ObjectLack, ObjectRequest, ObjectState, PlannedObject
 from holdfast.objects.etcd_key import ParsedKey
 from holdfast.objects.key_names import is_plain_name, missing_keys
@@ -320,7 +320,9 @@ class _Decider:
         claim = self._claims.get(volume.key.name)
         if claim is None:
             reason = "" if live else _why_lost(volume, None, None)
-            return self._item(volume, "missing", "lost", code="volume_lost", reason=reason) if reason else None
+            if not reason or none_on("kubernetes_forbidden", lambda: self._is_still_claimed(volume)):
+                return None
+            return self._item(volume, "missing", "lost", code="volume_lost", reason=reason)
         if self._generated.skip_reason(claim) or not _needs_volume(self._cluster.current(claim), volume, live):
             reason = "its claim is not recreated"
             return self._item(volume, "unchecked", "skip", reason=reason) if volume.is_dependency else None
@@ -330,6 +332,15 @@ class _Decider:
             details = {"reason": f"released; reserved again for {claim.key.name}", "live_version": version_of(live)}
             return self._decide_write(volume, "different", "rebind", SafeWrite({}), **details)
         return None
+
+    def _is_still_claimed(self, volume: Candidate) -> bool:
+        """Kubernetes deletes a disk only after its claim, whatever happens to the PersistentVolume."""
+        reference = volume.spec["claimRef"]
+        claims = self._cluster.neighbours(
+            "v1", "PersistentVolumeClaim", reference.get("namespace", ""), reference.get("name", "")
+        )
+        staying = (each["metadata"] for each in claims if not each["metadata"].get("deletionTimestamp"))
+        return any(each.get("uid") == reference["uid"] for each in staying)
 
     def _claim_details(self, claim: Candidate) -> dict[str, Any]:
         if claim.original_volume:

@@ -12,6 +12,7 @@ from holdfast.planning.text.name_lists import summarize
 
 TERMINATING = "object_terminating"
 _RETAIN = json.dumps({"spec": {"persistentVolumeReclaimPolicy": "Retain"}}, separators=(",", ":"))
+_NO_FINALIZERS = json.dumps({"metadata": {"finalizers": None}}, separators=(",", ":"))
 
 
 def volumes_at_risk(terminating: Sequence[ObjectEntry], neighbours: Neighbours) -> list[str] | None:
@@ -54,6 +55,12 @@ def finish_deletion_hint(terminating: Sequence[ObjectEntry], volumes: Sequence[s
         f"If the deletion is stuck, see why: kubectl describe {subject}. "
         f"Wait until it has finished, and then restore again: kubectl wait --for=delete {subject}"
     )
+    if all(each.kind == "PersistentVolume" for each in terminating):
+        finish = (
+            "A bound volume stays Terminating while its claim exists. Keep the claim, remove the volume's finalizers, "
+            "and restore again at once, because no new pod can mount it meanwhile: "
+            + shlex.join(("kubectl", "patch", "pv", *(each.name for each in terminating), "-p", _NO_FINALIZERS))
+        )
     if volumes is None:
         risk = "Retain the volumes of any deleted claims first, which Holdfast could not check (kubectl get pv)"
         return f"{risk}: kubectl patch pv NAME -p '{_RETAIN}'\n{finish}"
