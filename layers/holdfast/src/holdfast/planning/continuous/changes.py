@@ -107,6 +107,8 @@ def judge_update(old: Object, new: Object) -> Literal["", "replaced", "loss"]:
     contents = {name: value for name, value in old.items() if name not in ("metadata", "status")}
     if _has_lost(contents, new) or (dig(old, "spec", "replicas") and dig(new, "spec", "replicas") == 0):
         return "loss"
+    if old.get("roleRef") and any(each not in entries(new, "subjects") for each in entries(old, "subjects")):
+        return "loss"
     return "replaced" if any(before.values()) and before != after else ""
 
 
