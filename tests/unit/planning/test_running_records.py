@@ -94,6 +94,12 @@ def test_a_pod_is_not_adopted_by_a_workload_that_it_does_not_fit(spec: Object) -
     assert mixed.pods == {"web-0-1": "Pending w1"}
 
 
+def test_a_pod_that_has_outlived_its_workload_keeps_its_new_address() -> None:
+    old, new = workload("StatefulSet"), _recreated(workload("StatefulSet"))
+    before, status = pod("web-0", old), {"status": MOVED["status"]}
+    assert Mixed([W1, old, before], [W1, new, pod("web-0", new) | status])[before] == before | status
+
+
 def test_a_later_workload_goes() -> None:
     mixed = Mixed([W1], BACKUP)
     assert (mixed.selection.changes, mixed.counts) == ({}, {"stop": 1})

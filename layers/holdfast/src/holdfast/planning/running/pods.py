@@ -76,8 +76,11 @@ class PodSelection:
             return
         self.fates["keep_running" if old.images == pod.images else "restart"] += 1
         is_outdated = (old.node, old.address, old.is_ready) != (pod.node, pod.address, pod.is_ready)
-        if pod.is_service and is_outdated and (old.owner, old.images) == (pod.owner, pod.images):
-            self._mix.keep(pod.key, {"metadata.labels": old.labels} if old.labels != pod.labels else None)
+        if not (pod.owner and pod.is_service and is_outdated and old.images == pod.images):
+            return
+        if (owner := self._workloads.original(pod.owner)) == old.owner:
+            labels = {"metadata.labels": old.labels} if old.labels != pod.labels else {}
+            self._mix.keep(pod.key, {**labels, **self._workloads.adoption(owner, pod.key)})
             self.running[pod.key] = pod
 
     def _select_group(self, workload: Owner, group: _Group) -> None:

@@ -16,7 +16,7 @@ from holdfast.planning.running.records import METADATA, Mix, Records, labels_of,
 from holdfast.planning.undoes.changes import is_terminating
 
 _REVISION_WITHOUT_DATA = {**METADATA, "ControllerRevision": {"metadata", "revision"}}
-_ONLY_METADATA = {**METADATA, "ReplicaSet": {"metadata"}}
+_ONLY_METADATA = {**METADATA, "ControllerRevision": {"metadata"}, "Pod": {"metadata"}, "ReplicaSet": {"metadata"}}
 _ROLLING_KINDS = ("Deployment", "StatefulSet", "DaemonSet")
 # Pods are judged workload by workload.
 _CACHED_OBJECTS = 64
@@ -107,7 +107,7 @@ class Workloads:
 
     def adoption(self, workload: Owner, key: ParsedKey) -> Edits:
         """Return the edits that hand a recreated workload's pod or revision over to the backup's."""
-        references = entries(self._mix.newest.read(key, _REVISION_WITHOUT_DATA), "metadata", "ownerReferences")
+        references = entries(self._mix.newest.read(key, _ONLY_METADATA), "metadata", "ownerReferences")
         adopted = [each | {"uid": workload.uid} if each.get("controller") else each for each in references]
         return {} if adopted == references else {"metadata.ownerReferences": adopted}
 
