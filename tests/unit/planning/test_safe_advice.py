@@ -224,3 +224,21 @@ def test_a_member_that_starts_outside_its_volume_is_not_removed() -> None:
     facts = RestoreFacts(data_exists=True, health=HealthProbe(etcd_log="panic: tocommit(9) is out of range"))
     verdict = advice_without_layout(facts, etcd_problem="not on the host", data_outside_volumes=True)
     assert (verdict.cause, verdict.cure, "--data-dir" in verdict.summary) == ("data_misplaced", "repair", True)
+
+
+@pytest.mark.parametrize(("removed", "cause"), [("n3", "member_missing"), ("", "service_down")])
+def test_a_server_whose_member_was_removed_is_not_just_restarted(removed: str, cause: str) -> None:
+    base, others = healthy(), only("n1", "n2")
+    assert others.etcd
+    members = tuple(each for each in others.etcd.members if each.name != removed)
+    observed = replace(
+        others,
+        surveys=base.observed.surveys,
+        facts={
+            **others.facts,
+            "n3": RestoreFacts(data_exists=True, data_free=2**40, health=HealthProbe(service="down")),
+        },
+        etcd=others.etcd.model_copy(update={"members": members}),
+    )
+    controls = replace(nodes_of(observed)[0].controls, service_is_etcd=True)
+    assert InspectedNode("n3", observed, base.backup, controls, OwnHistory(), base.now).fault.cause == cause

@@ -160,7 +160,7 @@ def _service(node: NodeState) -> Iterator[Fault]:
     probe, controls = node.probe, node.controls
     yield from _frozen(node, "service", controls.service)
     has_no_data = node.is_damaged or node.data in ("none", "empty")
-    if probe.service == "down" and not (controls.service_is_etcd and has_no_data):
+    if probe.service == "down" and not (controls.service_is_etcd and (has_no_data or _was_removed(node))):
         yield Fault(
             cause="service_down",
             text=f"{controls.service} is not running on {{nodes}}",
@@ -171,6 +171,13 @@ def _service(node: NodeState) -> Iterator[Fault]:
     if probe.etcd_service == "down" and node.status is None and not node.has_bad_data:
         text = f"{controls.etcd_service} is not running on {{nodes}}"
         yield Fault(cause="service_down", text=text, detail=_quoted(ETCD, probe.etcd_log), component=ETCD)
+
+
+def _was_removed(node: NodeState) -> bool:
+    """A removed member exits at each start. K3s and RKE2 remove a server's member when its Node is deleted."""
+    observed = node.observed
+    are_all_elsewhere = len(observed.member_list()) == len(observed.etcds)
+    return node.is_etcd_silent and node.is_unlisted and are_all_elsewhere and observed.seen_voters().has_quorum
 
 
 def _why_service_stopped(node: NodeState) -> str:
