@@ -4,12 +4,13 @@ The latter cannot be left to their controllers: a webhook whose own pods are gon
 """
 
 from collections import Counter, defaultdict
-from dataclasses import dataclass, field
+from dataclasses import dataclass, field, replace
 from functools import cache
 
 from holdfast.objects.etcd_key import ParsedKey
 from holdfast.objects.stored import encryption_of
 from holdfast.planning.object_restore.manifest import dig
+from holdfast.planning.running.endpoints import ChangedSelectors
 from holdfast.planning.running.nodes import NodeNames
 from holdfast.planning.running.pod_facts import Owner, Pod, Pods
 from holdfast.planning.running.records import METADATA, Mix, Records, uid_of
@@ -44,6 +45,7 @@ class PodSelection:
         self._mix, self._nodes, self._before, self._workloads = mix, nodes, before, Workloads(mix)
         self._now = {key: pod for key, pod in now.items() if pod.is_active and pod.node in nodes.present}
         self._is_rewound = cache(self._differs_in_backup)
+        self._selectors = ChangedSelectors(mix)
         self.running: Pods = {}
         self.fates, self.reasons = Counter[str](), Counter[str]()
 
@@ -61,7 +63,7 @@ class PodSelection:
             elif pod.is_static:
                 self.running[key] = pod
             elif pod.is_service and (workload := self._workloads.of(pod, self._mix.newest)):
-                groups[workload].now.append(pod)
+                groups[self._workloads.original(workload)].now.append(pod)
             else:
                 self.fates["restart" if old and old.is_active else "stop"] += 1
         for workload, group in groups.items():
@@ -74,8 +76,11 @@ class PodSelection:
             return
         self.fates["keep_running" if old.images == pod.images else "restart"] += 1
         is_outdated = (old.node, old.address, old.is_ready) != (pod.node, pod.address, pod.is_ready)
-        if pod.is_service and is_outdated and (old.owner, old.images) == (pod.owner, pod.images):
-            self._mix.keep(pod.key, {"metadata.labels": old.labels} if old.labels != pod.labels else None)
+        if not (pod.owner and pod.is_service and is_outdated and old.images == pod.images):
+            return
+        if (owner := self._workloads.original(pod.owner)) == old.owner:
+            labels = {"metadata.labels": old.labels} if old.labels != pod.labels else {}
+            self._mix.keep(pod.key, {**labels, **self._workloads.adoption(owner, pod.key)})
             self.running[pod.key] = pod
 
     def _select_group(self, workload: Owner, group: _Group) -> None:
@@ -99,10 +104,19 @@ class PodSelection:
             if reason := self._objection(pod, course):
                 self.reasons[reason] += 1
             else:
-                self._mix.keep(pod.key)
-                self.running[pod.key] = pod
+                self._keep_pod(workload, pod)
                 kept.append((pod, course))
         return kept
+
+    def _keep_pod(self, workload: Owner, pod: Pod) -> None:
+        edits: dict[str, object] = {}
+        if pod.owner and pod.owner.kind == workload.kind and pod.owner != workload:
+            edits |= self._workloads.adoption(workload, pod.key)
+        labels = self._selectors.labels_for(pod, self._workloads.in_backup(workload))
+        if labels != pod.labels:
+            edits["metadata.labels"] = labels
+        self._mix.keep(pod.key, edits)
+        self.running[pod.key] = replace(pod, labels=labels)
 
     def _objection(self, pod: Pod, course: Course) -> str:
         # When a control plane loses touch with a Node, it marks the pods there as not ready, although they may serve.
@@ -167,12 +181,12 @@ class PodSelection:
     ) -> None:
         mix, used = self._mix, set(map(revision_key, newer))
         added = {
-            key
+            key: self._workloads.adoption(workload, key)
             for key in used
             if key in mix.newest and mix.differs(key) and uid_of(mix.backup.read(key)) != uid_of(mix.newest.read(key))
         }
-        for key in added:
-            mix.keep(key)
+        for key, adoption in added.items():
+            mix.keep(key, adoption)
         before, after = Counter(map(revision_key, group.before)), Counter(map(revision_key, (*staying, *returning)))
         if workload.kind != "Deployment" or (after.keys() <= before.keys() and len(before) == 1 and not added):
             return
@@ -182,7 +196,7 @@ class PodSelection:
             edits = dict.fromkeys(("spec.replicas", "status.replicas", "status.fullyLabeledReplicas"), after[key])
             edits |= dict.fromkeys(("status.readyReplicas", "status.availableReplicas"), ready[key])
             if key in added:
-                mix.keep(key, edits)
+                mix.keep(key, {**added[key], **edits})
             else:
                 mix.restore(key, edits)
 
