@@ -216,6 +216,8 @@ def _refusals(cluster_id: str, items: Sequence[PlannedObject], finish: str, *, p
             text, hint = f"{text}, but {format_names(recreated)} no longer has its data", _RECREATED_HINT
         elif left_out := [each for each in items if each.code == "dependency_missing"]:
             text = f"cannot restore {format_reasons(left_out)}"
+        elif lost := [each for each in items if each.action == "lost"]:
+            text = f"cannot restore {format_reasons(lost)}"
         elif held := [each for each in items if each.code == HELD_BACK]:
             text = f"nothing is left to copy but what is held back: {format_reasons(held)}"
             hint = "Select them as KIND/NAME, or if the original no longer runs, add --source-gone."

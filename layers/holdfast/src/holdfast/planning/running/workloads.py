@@ -97,7 +97,7 @@ class Workloads:
     def _find_original(self, workload: Owner) -> Owner:
         """Return the backup's workload that a recreated one has replaced, if that can adopt its pods."""
         key = ParsedKey(f"{workload.kind.lower()}s", workload.namespace, workload.name)
-        if workload.group != "apps" or workload.kind not in _ROLLING_KINDS:
+        if workload.group != "apps" or workload.kind not in _ROLLING_KINDS or not self._mix.differs(key):
             return workload
         old = self._mix.backup.read(key)
         if not old or uid_of(old) == workload.uid:
@@ -134,7 +134,7 @@ def revision_key(pod: Pod) -> ParsedKey:
 
 
 def _identity(workload: Object) -> tuple[object, ...]:
-    """A StatefulSet never gets past an adopted pod that lacks one of its claims (kubernetes/kubernetes#141876)."""
+    """A StatefulSet never gets past an adopted pod that lacks one of its claims."""
     claims = {dig(each, "metadata", "name") for each in entries(workload, "spec", "volumeClaimTemplates")}
     return dig(workload, "spec", "selector"), dig(workload, "spec", "serviceName"), claims
 

@@ -185,7 +185,8 @@ class SsmNodes:
                 "ssm_command_failed",
                 f"{node}: the command ended with status {invocation.details}, exit code {invocation.exit_code} "
                 "and no output",
-                hint="See the agent's log on the node, /var/log/amazon/ssm/amazon-ssm-agent.log.",
+                hint="Check that the root disk is neither full nor read-only, and see the agent's log on the node, "
+                "/var/log/amazon/ssm/amazon-ssm-agent.log.",
             )
         return self._start_or_poll(node, key, command, failures=previous.failures + 1)
 
