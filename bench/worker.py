@@ -178,8 +178,10 @@ class BenchServices:
     def nodes(self) -> Callable[[NodeTransport], Transport]:
         raise BenchError("this benchmark connects to etcd directly; bench.node_path measures backups through nodes")
 
-    def tagged_instances(self, tags: Tags) -> tuple[TaggedInstance, ...]:
-        raise BenchError(f"this benchmark has no machines tagged {tags}")
+    def tagged_instances(
+        self, tags: Tags, region: str | None = None, role: object = None
+    ) -> tuple[TaggedInstance, ...]:
+        raise BenchError(f"this benchmark has no machines tagged {tags} in {region}, as {role}")
 
     @property
     def capture_nodes(self) -> Callable[[NodeTransport], Transport]:

@@ -129,4 +129,7 @@ def follow(scene: Any, verdict: Diagnosis) -> Outcome:
         "mode": "new-hosts" if "--new-hosts" in words else "etcd",
     }
     outcome: Outcome = scene.machine().execute(scene.next_run_name(), ChangeRequest.model_validate(request))
+    if outcome.error and outcome.error.code == "member_may_return":  # its hint: wait, or else override
+        request["allow"] = [outcome.error.code]
+        outcome = scene.machine().execute(scene.next_run_name(), ChangeRequest.model_validate(request))
     return outcome

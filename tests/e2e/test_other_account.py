@@ -9,8 +9,9 @@ import pytest
 from builders import embedded
 from builders.kubeadm_node import kubeadm_cluster
 from builders.nodes_on_stack import ACCOUNT, Site
-from builders.product import TEMPLATE, new_session, session_of
+from builders.product import TEMPLATE, session_of
 from builders.restore_machine import approve_plan
+from builders.sessions import new_session
 from builders.waiting import wait_for
 from holdfast.engine.nodes.roles import role_findings
 from holdfast.engine.registry.clusters import apply_cluster
@@ -36,7 +37,7 @@ def site(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Site]:
         info = stack.up(home, lambda _line: None, iam="enforce", parameters=parameters)
         try:
             services = AwsServices(Settings.from_outputs(info.outputs), session_of(info), info.endpoint)
-            yield Site(home, info, services, cluster, node)
+            yield Site(home, info, services, cluster, node)  # type: ignore[arg-type] # no jump host is used
         finally:
             stack.down(home)
 

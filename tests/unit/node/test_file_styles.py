@@ -16,7 +16,11 @@ from builders.restore_node import RestoreNode
 from holdfast import node
 from holdfast.facts.yaml_text import read_yaml
 
-_dump = partial(yaml.safe_dump, sort_keys=False)
+
+def _dump(value: Any, **style: Any) -> str:
+    return str(yaml.safe_dump(value, sort_keys=False, **style))
+
+
 STYLES: dict[str, Callable[[Any], str]] = {
     "block": _dump,
     "indented": partial(_dump, indent=4, explicit_start=True),

@@ -55,7 +55,7 @@ def start_adoption(
         return _start_import(services, spec, run, request.upload)
     require_known_location(spec)
     pin_storage(services, spec)
-    spec, pending = _with_machines(services, spec, run_id, pending)
+    spec, pending = _with_machines(services, spec, pending, run_id)
     if pending and pending.tagged:
         return BackupState(run=run, pending=pending)
     observed = find_own_snapshots(services, spec, run_id, pending)
@@ -96,7 +96,7 @@ def start_adoption(
 
 
 def _with_machines(
-    services: Services, spec: ClusterSpec, run_id: str, pending: Pending | None
+    services: Services, spec: ClusterSpec, pending: Pending | None, run_id: str = ""
 ) -> tuple[ClusterSpec, Pending | None]:
     """The snapshots in a bucket can be adopted even if no machine is left."""
     try:

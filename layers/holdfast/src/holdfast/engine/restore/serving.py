@@ -75,11 +75,11 @@ def poll_serving_check(
     return None
 
 
-def serving_warnings(plan: RestorePlan, records: Sequence[StepRecord]) -> tuple[str, ...]:
+def serving_warnings(plan: RestorePlan | None, records: Sequence[StepRecord]) -> tuple[str, ...]:
     """Return the first warnings of an outcome. `records` are oldest first."""
     if reports := [record.report for record in records if record.step == SERVING_CHECK]:
         return tuple(reports[-1].get("warnings", ()))
-    if plan.applications and any(map(plan.counts.get, _WORKLOADS)):
+    if plan and plan.applications and any(map(plan.counts.get, _WORKLOADS)):
         return (_not_checked("the vendor's procedure has no such step"),)
     return ()
 
