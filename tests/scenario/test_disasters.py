@@ -14,6 +14,7 @@ from builders.embedded import PROJECT
 from builders.k3s_restore_scene import server_scene
 from builders.k3s_sqlite import DB, sqlite_scene
 from builders.node import require_nodes
+from builders.openshift_scene import BACKED_UP_PREFIX as OPENSHIFT_PREFIX
 from builders.openshift_scene import openshift_scene
 from builders.restore_scene import BACKED_UP_PREFIX, restore_scene
 from builders.rke1_restore_scene import rke_scene
@@ -53,8 +54,9 @@ def test_the_manual_has_a_cell_for_each_distribution_and_disaster() -> None:
 def test_the_advice_alone_cures_it(tmp_path: Path, distribution: str, disaster: str, cure: str) -> None:
     require_nodes()
     with SCENES[distribution](tmp_path) as scene, ExitStack() as stack:
-        original = scene.cluster
+        original, backed_up = scene.cluster, BACKED_UP_PREFIX
         if distribution == "OpenShift":
+            backed_up = OPENSHIFT_PREFIX
             scene.services.ssh_nodes.short_periods = ("stable_s", "every_s")
         write_last(scene)
         DISASTERS[disaster](scene, stack)
@@ -69,7 +71,7 @@ def test_the_advice_alone_cures_it(tmp_path: Path, distribution: str, disaster: 
             assert outcome.error is None, (verdict.summary, outcome.error)
             assert (outcome.job == "replace-member") == (cure == "replaced")
         scene.cluster.wait_until_healthy()
-        assert (scene.counts(BACKED_UP_PREFIX), scene.counts(LAST_WRITE)) == ({3}, {cure != "from a backup"})
+        assert (scene.counts(backed_up), scene.counts(LAST_WRITE)) == ({3}, {cure != "from a backup"})
         revision = scene.cluster.writer().put(b"/disaster/over", b"")
         assert scene.counts("/disaster/over") == {1}
         assert len({scene.cluster.client().hash_kv(each, revision).hash for each in scene.cluster.endpoints}) == 1
