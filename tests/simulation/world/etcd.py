@@ -80,7 +80,9 @@ class Etcd:
     def restored(cls, snapshot: bytes, members: tuple[str, ...], token: str, bump: int = 0) -> Self:
         """Do what `etcdutl snapshot restore` does."""
         keys, revision = read_snapshot(snapshot)
-        return cls(members, token, keys, revision + bump, revision + bump, revision + bump if bump else 0)
+        return cls(
+            members, token, keys, revision + bump, revision + bump, revision + bump if bump else _last_bump(snapshot)
+        )
 
     def fork(self) -> Self:
         """Return the data of a member that goes its own way from here."""
@@ -171,8 +173,7 @@ def read_snapshot(snapshot: bytes) -> tuple[dict[str, Value], int]:
     database = snapshot[:-32]
     if hashlib.sha256(database).digest() != snapshot[-32:]:
         raise ValueError("the snapshot's checksum is wrong")
-    newest_meta = max((0, _PAGE_BYTES), key=lambda start: struct.unpack_from("<Q", database, start + 64))
-    buckets = dict(_bucket(database, database[newest_meta + 32 : newest_meta + 48]))
+    buckets = _buckets(database)
     keys: dict[str, Value] = {}
     revision = int.from_bytes(dict(_bucket(database, buckets[b"meta"])).get(b"finishedCompactRev", b"")[:8])
     for name, record in _bucket(database, buckets[b"key"]):
@@ -184,6 +185,17 @@ def read_snapshot(snapshot: bytes) -> tuple[dict[str, Value], int]:
             created, version = (int(fields.get(number, b"0")) for number in (2, 4))
             keys[fields[1].decode()] = Value(main, fields.get(5, b""), (name, record), created, version)
     return keys, revision
+
+
+def _last_bump(snapshot: bytes) -> int:
+    """The empty record of an earlier bump stays, and counts in HashKV, until another one replaces it."""
+    records = _bucket(snapshot, _buckets(snapshot)[b"key"])
+    return max((int.from_bytes(name[:8]) for name, record in records if not record), default=0)
+
+
+def _buckets(database: bytes) -> dict[bytes, bytes]:
+    newest_meta = max((0, _PAGE_BYTES), key=lambda start: struct.unpack_from("<Q", database, start + 64))
+    return dict(_bucket(database, database[newest_meta + 32 : newest_meta + 48]))
 
 
 def _bucket(database: bytes, header: bytes) -> Iterator[tuple[bytes, bytes]]:

@@ -100,7 +100,7 @@ _HOST = "host port host_keys"
 NEUTRAL = {
     "": "id description schedule.timezone schedule.flexible_minutes drill.hour gkectl.kubeconfig gkectl.etcd_image",
     "transport.": "credentials server_name user etcd_credentials image namespace etcd_namespace restore_credentials"
-    " tags",
+    f" tags region {_ROLE}",
     "transport.nodes.": f"name instance {_HOST}",
     "transport.jump.": f"user credentials {_HOST}",
     "transport.eks.": "arn endpoint ca",
