@@ -49,7 +49,7 @@ from holdfast.errors import HoldfastError
 from holdfast.models.object_restore import ObjectRequest
 from holdfast.models.restore import ChangeRequest
 from holdfast.planning.lifecycle.catalog_key import catalog_key
-from holdfast.planning.naming import INDEX_FILES, backup_key
+from holdfast.planning.naming import INDEX_FILES, backup_key, mixtures_prefix
 from holdfast.signing.base import Signing
 from holdfast.storage.memory import MemoryBucket
 from holdfast.storage.s3 import S3Bucket
@@ -134,9 +134,7 @@ def _keep_pods(backup: str, emergency: str, services: MemoryServices) -> None:
     plan = scene.plan().model_copy(update={"backup_id": backup, "emergency": emergency})
     began, now = time.monotonic(), services.clock()
     vars(services)["clock"] = lambda: now + timedelta(seconds=time.monotonic() - began)
-    plan = add_undoes(services, services.clusters.get(CLUSTER), scene.request(), plan)
-    if not plan.mixture:
-        raise BenchError(f"the restore would be exact: {plan.applications}")
+    add_undoes(services, services.clusters.get(CLUSTER), scene.request(), plan)
 
 
 def _back_up(services: MemoryServices, path: Path) -> str:
@@ -209,7 +207,7 @@ def measure_undoes(target: Target, megabytes: int, folder: Path) -> Figures:
 
 
 def measure_mixture(target: Target, nodes: int, folder: Path) -> Figures:
-    """Plan a restore after half of the Nodes and pods have been replaced."""
+    """Plan a restore after half of the Nodes and pods have been replaced. Without `mixtures`, it would be exact."""
     services, path, backups = _services(target, target.client()), folder / "snapshot.db", []
     for replaced in (0, nodes // 2):
         write_cluster(path, nodes, replaced=replaced)
@@ -217,7 +215,8 @@ def measure_mixture(target: Target, nodes: int, folder: Path) -> Figures:
         backups.append(_back_up(services, path))
     older, newer = backups
     services.remover.remove([backup_key(CLUSTER, newer, each) for each in INDEX_FILES])
-    return size | _measure(target, partial(_keep_pods, older, newer))
+    figures = size | _measure(target, partial(_keep_pods, older, newer))
+    return figures | {"mixtures": len(list(services.reader.list(mixtures_prefix(CLUSTER))))}
 
 
 def main() -> int:
