@@ -13,6 +13,14 @@ from builders.waiting import wait_for
 from holdfast.local.machines.machine import Machine
 from holdfast.models.health import Diagnosis
 
+WORKS = "the control plane works"
+# A power cut leaves a page that was never written: here both meta pages.
+POWER_CUT = """systemctl stop kubelet
+for id in $(ctr -n k8s.io tasks list -q); do ctr -n k8s.io tasks kill --signal SIGKILL $id; done
+while pgrep -x etcd; do sleep 1; done
+dd if=/dev/zero of=/var/lib/etcd/member/snap/db bs=4096 count=2 conv=notrunc
+systemctl start kubelet"""
+
 
 class Stranger:
     """`programs` is the folder with `holdfast`. Any lookup of AWS credentials would fail on the unknown profile."""

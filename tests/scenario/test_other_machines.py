@@ -13,7 +13,9 @@ from bench.restore_lab import CLUSTER
 from bench.restore_operator import operator_of
 
 from builders.embedded import PROJECT
+from builders.file_styles import restyle
 from builders.moving_cluster import InProcess, MovingCluster, moving_cluster
+from builders.stranger import POWER_CUT, WORKS, Stranger
 from holdfast.errors import HoldfastError
 from lab.cluster import Site, why_no_kubernetes
 from lab.external_etcd import external_etcd
@@ -184,3 +186,36 @@ def test_hardened_node_with_an_etcd_for_events_comes_back_on_a_blank_machine(sce
     assert "Scheduled" in cluster.kubectl("get", "events")
     assert new.path(AUDIT_LOG).stat().st_size
     holdfast.back_up()
+
+
+def test_restyled_files_are_edited_by_a_printed_cure_a_replacement_and_a_move(scene: Scene, tmp_path: Path) -> None:
+    cluster, holdfast = scene
+    n1, n2, n3, *blank = cluster.site.machines("n1", "n2", "n3", "m4", "m5", "m6")
+    cluster.create(n1, n2, n3)
+    for node, style in ((n1, "Ansible"), (n2, "compact JSON"), (n3, "Windows"), (cluster.worker, "single quotes")):
+        restyle(node.path("/"), style)
+    stranger = Stranger(tmp_path / "laptop", cluster.nodes)
+
+    n1.run("sh", "-c", POWER_CUT)
+    stranger.follow(stranger.wait_for("damaged on n1"))
+    stranger.wait_for(WORKS, 300)
+
+    holdfast.register(n1, n2, n3)
+    n2.run("sh", "-c", POWER_CUT)
+    stranger.wait_for("damaged on n2")
+    holdfast.succeed(replace="n2")
+    cluster.wait_for_members()
+
+    holdfast.back_up()
+    cluster.site.lose(n1, n2, n3)
+    holdfast.register(*blank, cluster.worker)
+    address = cluster.site.load_balancer(f"{SUBNET}.2")
+    assert "etcd.yaml: name: n2 → m5" in holdfast.output("restore plan ID --new-hosts --verbose")
+    holdfast.succeed(mode="new-hosts", api_address=address)
+
+    cluster.nodes = tuple(blank)
+    cluster.assert_works()
+    assert cluster.endpoint.split() == ["dev.example", f"https://{address}"]
+    assert address in cluster.worker.path("/etc/kubernetes/kubelet.conf").read_text()
+    for namespace, name in (("kube-public", "cluster-info"), ("kube-system", "kubeadm-config")):
+        assert address in cluster.kubectl("get", "configmap", name, f"-n={namespace}", "-o=yaml")

@@ -10,16 +10,8 @@ import pytest
 from builders.embedded import PROJECT
 from builders.kubeadm_node import kubeadm_cluster
 from builders.node import why_no_nodes
-from builders.stranger import Stranger
+from builders.stranger import POWER_CUT, WORKS, Stranger
 from lab.cluster import kubernetes_cluster, why_no_kubernetes
-
-WORKS = "the control plane works"
-# A power cut leaves a page that was never written: here both meta pages.
-POWER_CUT = """systemctl stop kubelet
-for id in $(ctr -n k8s.io tasks list -q); do ctr -n k8s.io tasks kill --signal SIGKILL $id; done
-while pgrep -x etcd; do sleep 1; done
-dd if=/dev/zero of=/var/lib/etcd/member/snap/db bs=4096 count=2 conv=notrunc
-systemctl start kubelet"""
 
 
 def test_hosts_are_diagnosed_without_manifests_or_a_login_and_nothing_is_left_on_them(tmp_path: Path) -> None:

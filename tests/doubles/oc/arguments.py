@@ -36,6 +36,7 @@ def _parser() -> _Parser:
     for name in ("--kubeconfig", "--field-selector", "--raw", "--type"):
         parser.add_argument(name, default="")
     parser.add_argument("-A", "--all-namespaces", action="store_true")
+    parser.add_argument("--local", action="store_true")
     parser.add_argument("--all", action="store_true")
     parser.add_argument("-h", "--help", action="store_true")
     parser.add_argument("--no-headers", action="store_true")

@@ -12,6 +12,7 @@ from doubles.oc.client import Api, Object
 from doubles.oc.failures import ApiStatusError, OcError
 from doubles.oc.printing import as_json, as_list, as_name, as_table
 from holdfast.local.machines.apiserver.kinds import Kind
+from holdfast.local.machines.apiserver.objects import merge_patch
 from holdfast.local.machines.jsonpath import TemplateError, render
 
 _APPLIED = "kubectl.kubernetes.io/last-applied-configuration"
@@ -99,6 +100,9 @@ def _print_table(api: Api, kind: Kind, namespace: str, names: list[str], options
 
 
 def patch(api: Api, options: argparse.Namespace) -> None:
+    if options.local and (options.type, options.output) == ("merge", "json"):
+        _print("".join(as_json(merge_patch(each, json.loads(options.patch))) for each in _read_objects(options)))
+        return
     kind, names = parse_resources(options.words[1:])
     if options.type != "merge":
         raise OcError("error: this stand-in patches with --type=merge only")

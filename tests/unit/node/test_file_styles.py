@@ -1,38 +1,21 @@
-"""Kubeconfigs and manifests as other programs save them. kubectl judges what they mean."""
+"""Kubeconfigs and manifests as other programs save them, in the scripts that read them on the node."""
 
 import json
 import random
 import subprocess
-from collections.abc import Callable
-from functools import partial
 from pathlib import Path
 from typing import Any
 
 import pytest
-import yaml
 
 from builders.control_plane import PROGRAMS, require_programs
+from builders.file_styles import STYLES
 from builders.restore_node import RestoreNode
 from holdfast import node
 from holdfast.facts.yaml_text import read_yaml
 
-
-def _dump(value: Any, **style: Any) -> str:
-    return str(yaml.safe_dump(value, sort_keys=False, **style))
-
-
-STYLES: dict[str, Callable[[Any], str]] = {
-    "block": _dump,
-    "indented": partial(_dump, indent=4, explicit_start=True),
-    "Ansible": partial(_dump, default_flow_style=None),
-    "flow": lambda value: "---\n" + _dump(value, default_flow_style=True),
-    "double quotes": partial(_dump, default_style='"', width=1000),
-    "single quotes": partial(_dump, default_style="'"),
-    "Windows": lambda value: "\ufeff" + _dump(value).replace("\n", "\r\n"),
-    "comments": lambda value: _dump(value).replace("\n", "\t# server: it's {old\n"),
-    "JSON": partial(json.dumps, indent=2),
-    "compact JSON": partial(json.dumps, separators=(",", ":")),
-}
+# The scripts in node/legacy edit only the values that stand on the line of their key.
+ON_ONE_LINE = sorted(STYLES.keys() - {"folded"})
 
 
 def shuffled(value: Any, generator: random.Random) -> Any:
@@ -62,10 +45,10 @@ def kubeconfig() -> dict[str, Any]:
     return {"apiVersion": "v1", "kind": "Config", "current-context": "n1@prod", "preferences": {}, **lists}
 
 
-@pytest.mark.parametrize("style", STYLES)
+@pytest.mark.parametrize("style", ON_ONE_LINE)
 def test_a_kubeconfig_is_read_and_edited_in_its_current_context(tmp_path: Path, style: str) -> None:
     file, new = tmp_path / "admin.conf", "https://192.0.2.7:6443"
-    script = node.script("api") + node.script("addresses")
+    script = node.script("credentials") + node.script("addresses")
     script += f'set_server "$0" "$(kubeconfig_field "$0" server)" {new}\n'
     script += 'for name in server client-key client-key-data; do kubeconfig_field "$0" $name; done'
     for seed, awk in enumerate(("", 'awk() { busybox awk "$@"; }\n') * 3):
@@ -75,7 +58,7 @@ def test_a_kubeconfig_is_read_and_edited_in_its_current_context(tmp_path: Path, 
     assert servers == ["https://dev.example", new]
 
 
-@pytest.mark.parametrize("style", STYLES)
+@pytest.mark.parametrize("style", ON_ONE_LINE)
 def test_a_manifest_gets_the_flags_to_join(tmp_path: Path, style: str) -> None:
     machine, urls = RestoreNode(tmp_path, "dash"), "n1=https://192.0.2.1:2380,n2=https://192.0.2.2:2380"
     machine.aside.mkdir()

@@ -14,24 +14,28 @@ from holdfast.distributions import REPORTS
 from holdfast.transports.steps import assignments
 
 PACKAGE = Path(scripts.__file__).parents[1]
+LEGACY = PACKAGE / "node/legacy"
 NAMES = sorted(
     [path.stem for path in PACKAGE.glob("node/restore/*.sh")]
     + [f"{path.parents[2].name}/{path.stem}" for path in PACKAGE.glob("distributions/*/scripts/restore/*.sh")]
+    + [str(path.relative_to(LEGACY).with_suffix("")).replace("restore/", "") for path in LEGACY.rglob("restore/*.sh")]
 )
 # These scripts download files, are not part of a manual restore, or have a separate manual version. They call functions
 # from common.sh.
 NOT_MANUAL = {"fetch", "fetch_bundle", "facts", "openshift/fetch", "openshift/fetch_bundle", "openshift/csr_round"}
-NOT_MANUAL |= {"gke/fetch_archive", "prepare", "serving"}
+NOT_MANUAL |= {"gke/fetch_archive", "prepare", "serving", "edit_configmaps"}
 MANUAL = sorted(set(NAMES) - NOT_MANUAL)
 MAX_LINES = 60
 # These exceed the limit even without their libraries, and must not grow.
-TOO_LONG = {"adapt_files": 118, "publish_address": 80}
+TOO_LONG = {"adapt_files": 110, "publish_address": 65}
 
 
 def library_lines(script: str) -> int:
     """Count the lines that a step takes from libraries: functions that too few steps need for all to carry them."""
     owner, slash, name = script.rpartition("/")
-    libraries = re.findall(r"# library: (\w+)", scripts.script(f"{owner}{slash}restore/{name}"))
+    folders = (PACKAGE / f"distributions/{owner}/scripts" if slash else PACKAGE / "node", LEGACY / owner)
+    (file,) = (each for folder in folders for each in folder.glob(f"restore/{name}.sh"))
+    libraries = re.findall(r"# library: (\w+)", file.read_text())
     return sum(not line.lstrip().startswith("#") for each in libraries for line in scripts.script(each).splitlines())
 
 

@@ -3,13 +3,17 @@
 import shutil
 import subprocess
 import uuid
+from dataclasses import replace
 from datetime import UTC, datetime
 from pathlib import Path
 
 import pytest
 
+from builders.node_queries import NodeShell, node_root
 from builders.real_etcd import supports_revision_bump
 from builders.restore_node import RestoreNode
+from builders.surveyed_files import survey_of
+from holdfast.distributions.kubeadm.values import facts_command
 from holdfast.local.etcd_binaries import etcd_version
 from holdfast.local.machines import kubeadm_files
 from holdfast.models.restore import PodFile, RestoreFacts
@@ -48,6 +52,17 @@ def facts(node: RestoreNode, **changes: str) -> RestoreFacts:
     return report
 
 
+def surveyed_facts(node: RestoreNode) -> RestoreFacts:
+    """Run the survey first, which finds the pods."""
+    root = node_root(node.folder.with_name("root"), exposed=node.folder)
+    (root / "var/lib/kubelet").mkdir(parents=True)
+    (root / "var/lib/kubelet/config.yaml").write_text(f"staticPodPath: {node.manifests}")
+    values = facts_command(survey_of(NodeShell(node.folder.with_name("shell"), node.shell), root)).values
+    program = node.program("facts")
+    result = replace(program, values={**program.values, "pods": values["pods"], "unread": values["unread"]}).run()
+    return RestoreFacts.model_validate(result.report)
+
+
 def test_pods_are_identified_by_their_container_names(node: RestoreNode) -> None:
     for file in node.manifests.iterdir():
         file.unlink()
@@ -56,11 +71,7 @@ def test_pods_are_identified_by_their_container_names(node: RestoreNode) -> None
     (node.manifests / "vip.yaml").write_text(SIDECAR_POD)
     (node.manifests / "notes.txt").write_text("no pod\n")
     (node.manifests / ".hidden.yaml").write_text(SIDECAR_POD)
-    assert facts(node).pods == (
-        PodFile(container="etcd", path=f"{node.manifests}/etcd.yaml"),
-        PodFile(container="kube-vip", path=f"{node.manifests}/vip.yaml"),
-        PodFile(container="other", path=f"{node.manifests}/vip.yaml"),
-    )
+    assert surveyed_facts(node).pods == (PodFile(container="etcd", path=f"{node.manifests}/etcd.yaml"),)
 
 
 POD_HEADER = "kind: Pod\nspec:\n"
@@ -83,11 +94,11 @@ API_SERVER_AS_SECOND_CONTAINER = (
 @pytest.mark.parametrize(
     ("text", "containers", "unread"),
     [
-        (API_SERVER_AS_SECOND_CONTAINER, ("proxy", "kube-apiserver"), False),
-        (API_SERVER_AS_SECOND_CONTAINER.replace("\n", "\r\n"), ("proxy", "kube-apiserver"), False),
-        ('{"kind": "Pod", "spec": {"containers": [{"name": "kube-apiserver"}]}}', (), True),
-        (POD_HEADER + "  containers: [{name: kube-apiserver, image: x}]\n", (), True),
-        (POD_HEADER + "  containers:\n  - image: x\n    name: proxy\n  - {name: kube-apiserver}\n", ("proxy",), True),
+        (API_SERVER_AS_SECOND_CONTAINER, ("kube-apiserver",), False),
+        (API_SERVER_AS_SECOND_CONTAINER.replace("\n", "\r\n"), ("kube-apiserver",), False),
+        ('{"kind": "Pod", "spec": {"containers": [{"name": "kube-apiserver"}]}}', ("kube-apiserver",), False),
+        (POD_HEADER + "  containers: [{name: kube-apiserver, image: x}]\n", ("kube-apiserver",), False),
+        (POD_HEADER + "  containers:\n  - image: x\n    name: proxy\n  - {name: kube-apiserver\n", (), True),
         ('{"kind": "Pod", "spec": {"containers": [{"name": "kube-vip"}]}}', (), False),
     ],
 )
@@ -97,7 +108,7 @@ def test_control_plane_manifest_with_unparsable_containers_is_reported(
     for file in node.manifests.iterdir():
         file.unlink()
     (node.manifests / "api.yaml").write_bytes(text.encode())
-    report = facts(node)
+    report = surveyed_facts(node)
     assert tuple(pod.container for pod in report.pods) == containers
     assert report.unread == ((f"{node.manifests}/api.yaml",) if unread else ())
 

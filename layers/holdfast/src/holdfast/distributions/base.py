@@ -34,6 +34,7 @@ from holdfast.models.restore import RestoreFacts, RestorePlan, RestoreStep, Step
 from holdfast.planning import etcdctl
 from holdfast.planning.backups import node_requirements
 from holdfast.planning.backups.version_watch import Release
+from holdfast.planning.edits.splices import FileEdit, edits_variable
 from holdfast.planning.node_failures import FailureInfo
 from holdfast.planning.outages.controls import NodeControls, etcdctl_line
 from holdfast.planning.outages.manual_steps import ManualSteps
@@ -244,6 +245,8 @@ class Distribution(ABC):
         """Return the bundle command. The caller adds the secret PUT URLs `bundle_url` and `certificates_url`."""
         encryption = survey.apiserver.encryption_config if survey.apiserver else None
         values = {"paths": "\n".join(survey.bundle_paths), "encryption_config": encryption or ""}
+        if survey.settings and survey.settings.is_complete:
+            values["edits"] = edits_variable(FileEdit(each, {}) for each in survey.settings.files if each.settings)
         return Command(node.program("bundle"), values, timeout_s=BUNDLE_S)
 
     def capture(self, layout: EtcdLayout) -> Command:
@@ -289,6 +292,10 @@ class Distribution(ABC):
         return RestoreFacts(
             data_exists=survey.etcd is not None, data_free=survey.data_free, etcd_tool=etcd_version, kubelet=False
         )
+
+    def round_values(self, values: Mapping[str, str]) -> dict[str, str]:
+        """Return the variables of a repeating step's script, given the plan's and the last round's."""
+        return dict(values)
 
     def after_round(self, name: str, values: Mapping[str, str], report: BaseModel) -> Round:
         """Decide whether a repeating step runs its script again, and with which variables.

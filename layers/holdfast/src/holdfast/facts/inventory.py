@@ -7,6 +7,7 @@ from zlib import crc32
 from holdfast.facts.process import flags
 from holdfast.facts.static_pod import StaticPod
 from holdfast.models.node import Inventory
+from holdfast.models.settings import HIDDEN
 
 # Surveys are part of a run's state, whose size Step Functions limits.
 _MAX_FILES, _MAX_FLAGS = 64, 100
@@ -34,7 +35,7 @@ def read_inventory(files: str, data_mount: str, pods: Sequence[StaticPod] = ()) 
 def flag_mark(name: str, value: str) -> str:
     """Return "NAME=CHECKSUM", without the checksum if the value may be or contain a secret."""
     is_plain = value.startswith("/") or value in ("true", "false")
-    if (_SECRET_NAME.search(name) and not is_plain) or "@" in value or "?" in value:
+    if (_SECRET_NAME.search(name) and not is_plain) or any(each in value for each in ("@", "?", HIDDEN)):
         return f"{name}="
     return f"{name}={crc32(value.encode(errors='replace')) & 0xFFF:03x}"
 

@@ -87,6 +87,8 @@ class SecretsBundle(StoredModel):
     # "provider:name" from the encryption-at-rest configuration; never key material.
     encryption_keys: tuple[str, ...] = ()
     lists_all_keys: bool = False  # older releases omitted unusual names from `encryption_keys`
+    # Its files are known to have the settings in the node's survey, so their edits can be planned.
+    is_as_surveyed: bool = Field(default=False, exclude_if=lambda value: not value)
 
 
 class MergeOrigin(StoredModel):

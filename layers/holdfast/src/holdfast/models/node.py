@@ -8,6 +8,7 @@ from holdfast.models.base import Model, Sha256Hex, StoredModel, Utc
 from holdfast.models.database import SqliteDatabase
 from holdfast.models.etcd import SQLITE_SCHEME, Alarm, Member, MemberStatus
 from holdfast.models.openshift import OpenShiftView
+from holdfast.models.settings import NodeSettings
 from holdfast.models.text import Lines, SafeText, sanitize
 
 # The name of a step's directory on a node (`step_key` in planning/naming.py).
@@ -177,10 +178,15 @@ class NodeSurvey(Model):
     # Kernel parameters and users, for distributions whose settings demand them. Empty in older backups.
     host_settings: dict[str, str] = Field(default_factory=dict, exclude_if=lambda value: not value)
     inventory: Inventory | None = Field(default=None, exclude_if=lambda value: value is None)  # None in older backups
+    # None in older backups, and for distributions whose files Holdfast does not edit.
+    settings: NodeSettings | None = Field(default=None, exclude_if=lambda value: value is None)
 
     @property
     def uses_sqlite(self) -> bool:
         return self.etcd is not None and self.etcd.is_sqlite
+
+    def is_bundled(self, path: str) -> bool:
+        return any(f"{path}/".startswith(f"{each}/") for each in self.bundle_paths)
 
 
 class MemberContents(Model):
@@ -248,6 +254,7 @@ class BundleReport(StoredModel):
     files: int = Field(ge=1)
     encryption_keys: Lines = ()  # "provider:name", never key material
     missing: Lines = ()  # requested paths that do not exist
+    is_as_surveyed: bool | None = None  # None if the files were not compared with the survey
     warnings: Lines = ()
 
 

@@ -215,7 +215,7 @@ class RestoreFacts(StoredModel):
     certificates: tuple[tuple[SafeText, int], ...] = ()  # (path, expiry time)
     encryption_keys: tuple[SafeText, ...] = ()  # as "provider:name"
     unfinished: tuple[SafeText, ...] = ()  # ids of unfinished runs that left manifests moved aside on the node
-    # Control-plane manifests that the shell script cannot parse, so their containers are unknown.
+    # Control-plane manifests that cannot be parsed, so their containers are unknown.
     unread: tuple[SafeText, ...] = ()
     wal_size: int = 0  # of the files member/wal/*.wal
     wal_sum: SafeText = ""  # a checksum of the newest of them; only on request
@@ -232,6 +232,7 @@ class NodeCommand(Model):
     node: str
     # The script's variables. Presigned URLs are added when the step runs (see RestoreStep.grant).
     values: dict[str, str] = Field(default_factory=dict)
+    changes: tuple[str, ...] = Field(default=(), exclude_if=lambda value: not value)  # what `values["edits"]` means
 
 
 class RestoreStep(Model):
@@ -253,7 +254,7 @@ class RestoreStep(Model):
     agree: tuple[str, ...] = ()  # checks that compare the nodes' reports (planning/restores/agreement.py)
     # If set, the script runs in rounds. The value names the logic that derives each round's variables from the previous
     # round's report (planning/restores/rounds.py).
-    rounds: Literal["", "csrs"] = ""
+    rounds: Literal["", "csrs", "configmaps"] = ""
     by_hand: str = ""  # what a runbook shows instead of the script; "" to show the script itself
 
 

@@ -174,10 +174,17 @@ class ApiWritesReport(StoredModel):
 
 
 class WarningsReport(StoredModel):
-    """Report of adapt_files, point_to_api, publish_address and update_nodes: what is left for the operator."""
+    """Report of the scripts that edit files and objects: what is left for the operator."""
 
     # Longer than other texts, because they list files or end with a command.
     warnings: tuple[Annotated[str, AfterValidator(lambda text: sanitize(text, 600))], ...] = ()
+
+
+class ConfigMapsReport(WarningsReport):
+    """Report of edit_configmaps. `configmaps` has packed sections (node/frames.sh), with commas for line feeds."""
+
+    configmaps: str = ""
+    has_failed: bool = False
 
 
 class RemovedMember(StoredModel):
@@ -223,6 +230,10 @@ SHARED_REPORTS: dict[str, type[StoredModel]] = {
     "fetch_bundle": BundleFilesReport,
     "renew_certificates": BundleFilesReport,
     "check_alone": ReadyReport,
+    "edit_files": WarningsReport,
+    "edit_kubeconfigs": WarningsReport,
+    "edit_configmaps": ConfigMapsReport,
+    "issue_keys": WarningsReport,
     "adapt_files": WarningsReport,
     "point_to_api": WarningsReport,
     "publish_address": WarningsReport,

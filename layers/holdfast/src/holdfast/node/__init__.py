@@ -1,7 +1,8 @@
 """Load and assemble the POSIX sh scripts that run on nodes.
 
 A distribution's own scripts are in its scripts/ folder, and are named "<distribution>/<name>". The files in its
-scripts/functions/ are prepended, in name order, to every script in its scripts/restore/.
+scripts/functions/ are prepended, in name order, to every script in its scripts/restore/. The scripts in legacy/ are
+found under their former names.
 """
 
 import re
@@ -18,10 +19,16 @@ _FUNCTION_COMMENT = re.compile(r"^(\w+\(\) [{(]) #.*", re.MULTILINE)
 
 @cache
 def script(name: str) -> str:
-    """Return the text of a script such as "common", "restore/swap" or "<distribution>/<name>"."""
+    """Return the text of a script such as "common", "restore/swap" or "<distribution>/<name>".
+
+    A line `true # library: NAME` stands for that file's functions.
+    """
     owner, _, basename = name.partition("/")
     file = f"distributions/{owner}/scripts/{basename}.sh" if basename and owner != "restore" else f"node/{name}.sh"
-    return _PACKAGE.joinpath(file).read_text(encoding="utf-8")
+    if not _PACKAGE.joinpath(file).is_file():
+        file = f"node/legacy/{name}.sh"
+    text = _PACKAGE.joinpath(file).read_text(encoding="utf-8")
+    return _LIBRARY.sub(lambda line: _without_comments(script(line[1])), text)
 
 
 @cache
@@ -48,7 +55,9 @@ def function_files(distribution: str) -> tuple[str, ...]:
 _EXTRA_FUNCTIONS = {
     "snapshot": ("sending",),
     "bundle": ("certificates",),
-    "survey": ("units", "api"),
+    "survey": ("units", "api", "redact"),
+    "k3s/k3s_survey": ("redact",),
+    "openshift/openshift_survey": ("redact",),
     "facts": ("health_logs", "health_api", "health_cluster", "health_peers", "health"),
 }
 
@@ -69,9 +78,8 @@ def query_script(name: str) -> str:
 @cache
 def survey(name: str, *functions: str) -> str:
     """Return a complete host survey, preceded by the shared survey functions and by `functions`."""
-    return "".join(
-        script(each) for each in ("frames", "authorities", "host", *_EXTRA_FUNCTIONS.get(name, ()), *functions, name)
-    )
+    shared = ("frames", "authorities", "credentials", "host", *_EXTRA_FUNCTIONS.get(name, ()), *functions)
+    return "".join(script(each) for each in (*shared, name))
 
 
 @cache
@@ -107,16 +115,18 @@ def runbook_script(name: str) -> str:
 def step_script(name: str) -> str:
     """Return a step's script without the shared functions.
 
-    A line `true # include: NAME` stands for that step's script, and `true # library: NAME` for that file's functions.
+    A line `true # include: NAME` stands for that step's script.
     """
     owner, slash, basename = name.rpartition("/")
-    text = _LIBRARY.sub(lambda line: _without_comments(script(line[1])), script(f"{owner}{slash}restore/{basename}"))
+    text = script(f"{owner}{slash}restore/{basename}")
     return _INCLUDE.sub(lambda line: step_script(line[1]), text)
 
 
 def _functions(distribution: str) -> str:
     """Return the functions that step scripts share."""
-    return "".join(script(each) for each in ("containers", "api", "restore", *function_files(distribution)))
+    return "".join(
+        script(each) for each in ("containers", "credentials", "api", "restore", *function_files(distribution))
+    )
 
 
 def _for_terminals(text: str) -> str:

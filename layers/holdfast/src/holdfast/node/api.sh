@@ -1,44 +1,8 @@
 # shellcheck shell=sh disable=SC2154 # the caller sets the variables
 # Call the API server as an administrator. The identity is chosen here rather than in a plan, because a restore may
-# replace or renew the node's files. No key leaves the node.
+# replace or renew the node's files. No key leaves the node. Needs credentials.sh.
 #
 # Variables: api_url, api_ca, and api_cert and api_key (a client certificate to fall back on).
-
-# A kubeconfig has private keys, so it is read here. A key's level is its column, or its depth in braces. In each list,
-# the nth name belongs to the nth body, whichever of the two comes first.
-kubeconfig_field() { # FILE NAME: print the field of the current context's cluster or user; without one, the first
-	awk -v wanted="$2" '
-		function read_key(level) {
-			if (top == "") top = level
-			if (level == top) { list = key; entry = ""; names = bodies = 0 } else if (entry == "") entry = level
-			is_name = level == entry && key == "name"
-			if (level == entry && key "s" == list) bodies++
-		}
-		function read_value() {
-			if (is_name) number[list, word] = ++names
-			else if (!((list, bodies, key) in value)) value[list, bodies, key] = word
-			if (key == wanted && first == "") first = word
-			key = ""
-		}
-		NR == 1 { sub(/^[^ -~]+/, "") }
-		{
-			for (rest = $0; match(rest, /"[^"]*" *:?|\047[^\047]*\047:?|#.*|[{}]|[^][ \t\r{},"\047][^ \t\r{},]*/); ) {
-				word = substr(rest, RSTART, RLENGTH); column = length($0) - length(rest) + RSTART
-				rest = substr(rest, RSTART + RLENGTH)
-				depth += (word == "{") - (word == "}")
-				if (word ~ /^([-{}]$|[#&!>|])/) continue
-				is_key = sub(/:$/, "", word)
-				gsub(/^["\047]|["\047] *$/, "", word)
-				if (is_key) { key = word; read_key(depth ? -depth : column) } else if (key != "") read_value()
-			}
-		}
-		END {
-			context = number["contexts", value["current-context", 0, "current-context"]]
-			kind = wanted ~ /^client-/ ? "user" : "cluster"
-			found = context ? value[kind "s", number[kind "s", value["contexts", context, kind]], wanted] : first
-			if (found != "") print found
-		}' "$1"
-}
 
 decode_base64() {
 	if command -v base64 >/dev/null; then base64 -d; else openssl base64 -d -A; fi

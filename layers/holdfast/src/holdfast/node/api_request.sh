@@ -2,24 +2,20 @@
 # Send one request to the API server. Read the body from stdin; print the response, then a line with the HTTP status.
 #
 # Arguments: kubeconfig, method, path, content type. Exits with 110 if the kubeconfig is unusable, otherwise with curl's
-# exit code.
+# exit code. Needs credentials.sh.
 set -u
 umask 077
 kubeconfig=$1 method=$2 path=$3 type=$4
-
-field() { # NAME: print the field's first value in the kubeconfig
-	sed -n "/^ *$1: */{s///;s/[\"']//g;p;q;}" "$kubeconfig"
-}
 
 [ -r "$kubeconfig" ] || exit 110
 keys=$(mktemp -d /run/holdfast-api.XXXXXX 2>/dev/null || mktemp -d) || exit 1
 trap 'rm -rf "$keys"' EXIT
 trap 'exit 1' HUP INT PIPE TERM
 for name in certificate-authority client-certificate client-key; do
-	field "$name-data" | base64 -d >"$keys/$name"
+	kubeconfig_field "$kubeconfig" "$name-data" | base64 -d >"$keys/$name"
 	[ -s "$keys/$name" ] || exit 110
 done
-server=$(field server)
+server=$(kubeconfig_field "$kubeconfig" server)
 
 set --
 [ "$method" = GET ] || set -- --header "Content-Type: $type" --data-binary @-

@@ -3,10 +3,12 @@
 # certificates to another. Needs common.sh and certificates.sh. Changes nothing on the node, not even file modes.
 #
 # Variables: paths (absolute, one per line), encryption_config (a path, or empty); secrets: bundle_url, certificates_url.
-# With manifests (a folder) and pod_files.sh, the bundle also has what those static pods need.
+# With manifests (a folder) and pod_files.sh, the bundle also has what those static pods need. edits (see edits.sh)
+# has the digests of the files that a restore may edit, as the survey found them.
 #
 # A distribution may define make_files. Files that it writes under work/made are archived as if they were under /. Their
 # names must not contain spaces.
+true # library: edits
 MAX_PUT_BYTES=5000000000
 LINE='
 '
@@ -101,6 +103,10 @@ pack() { # PATHS: archive them as work/bundle
 	fi
 }
 
+compare_with_survey() {
+	has_digest "$path" "$before" || is_as_surveyed=false
+}
+
 trap clean EXIT
 trap 'exit 143' TERM INT HUP
 need curl sha256sum awk sed find sort du df readlink
@@ -114,6 +120,8 @@ with_list enough_space
 files=$(with_list count)
 [ "$((files))" -ge 1 ] || give_up node_bundle_empty "the bundle's paths contain no files"
 with_list pack
+is_as_surveyed=${edits+true}
+[ -z "$is_as_surveyed" ] || each_edit compare_with_survey
 files=$((files + $(printf '%s' "$made" | grep -c .)))
 with_list certificates >work/certificates.pem || give_up node_disk_full "cannot write to $PWD"
 keys=""
@@ -123,5 +131,5 @@ object_sha256=$(sha256 <work/bundle)
 send work/bundle "$bundle_url" "the bundle" "$put_headers"
 send work/certificates.pem "$certificates_url" "the certificates" "$put_headers"
 result "$(printf '{"compression":"%s","size":%s,"object_sha256":"%s","files":%s,"encryption_keys":[%s],' \
-	"$compression" "$size" "$object_sha256" "$((files))" "$keys")$(printf '"missing":[%s],"warnings":[%s]}' \
-	"$missing" "$warnings")"
+	"$compression" "$size" "$object_sha256" "$((files))" "$keys")$(printf '"missing":[%s],"warnings":[%s]%s}' \
+	"$missing" "$warnings" "${is_as_surveyed:+,\"is_as_surveyed\":$is_as_surveyed}")"

@@ -1,5 +1,6 @@
 # shellcheck shell=sh
 # Extract public certificates, and nothing else, from files. Load after common.sh and before a bundle script.
+true # library: credentials
 
 only_certificates() { # print only complete blocks that contain nothing but base64
 	awk '
@@ -11,16 +12,10 @@ only_certificates() { # print only complete blocks that contain nothing but base
 	'
 }
 
-kubeconfig_certificates() { # FILE
-	sed -n -e 's/^[-[:space:]]*client-certificate-data:[[:space:]]*//p' "$1" | tr -d "\"'\r\t " | while IFS= read -r data; do
-		printf '%s\n' "$data" | from_base64 2>/dev/null | only_certificates
-	done
-}
-
 certificates() { # PATHS
 	find "$@" -type f \( -name '*.crt' -o -name '*.pem' -o -name '*.conf' \) | sort -u | while IFS= read -r path; do
 		case $path in
-		*.conf) kubeconfig_certificates "$path" >work/found ;;
+		*.conf) kubeconfig_field "$path" client-certificate-data | from_base64 2>/dev/null | only_certificates >work/found ;;
 		*) only_certificates <"$path" >work/found ;;
 		esac
 		[ ! -s work/found ] || { printf '# %s\n' "$path" && cat work/found; }

@@ -44,7 +44,7 @@ kubelet_flags() { # print only these flags, because others may contain a token
 }
 
 kubelet_client() { # print the certificate and key paths in kubelet's kubeconfig, and their symlink targets
-	sed -nE "s/^[[:space:]]*client-(certificate|key):[[:space:]]*[\"']?(\/[^\"'[:space:]]+).*/\2/p" "$root$kubeconfig" | sort -u |
+	for field in client-certificate client-key; do kubeconfig_field "$root$kubeconfig" $field; done | grep ^/ | sort -u |
 		while IFS= read -r path; do
 			echo "$path"
 			target=$(readlink "$root$path") || continue
@@ -55,24 +55,13 @@ kubelet_client() { # print the certificate and key paths in kubelet's kubeconfig
 kubelet_certificate() { # print kubelet's first complete certificate, which contains the node name
 	{
 		printf '%s\n' "$client_files" | while IFS= read -r path; do [ ! -f "$root$path" ] || cat "$root$path"; done
-		sed -n 's/^[[:space:]]*client-certificate-data:[[:space:]]*//p' "$root$kubeconfig" | head -n 1 | base64 -d
+		kubeconfig_field "$root$kubeconfig" client-certificate-data | base64 -d
 	} 2>/dev/null | awk '
 		/^-----BEGIN CERTIFICATE-----$/ { block = $0 "\n"; next }
 		block != "" && /^-----END CERTIFICATE-----$/ { printf "%s%s\n", block, $0; exit }
 		block != "" && /^[A-Za-z0-9+\/=]+$/ { block = block $0 "\n"; next }
 		{ block = "" }
 	'
-}
-
-without_values() { # hide a manifest's environment values (even multi-line ones), which may contain passwords
-	awk '
-		{ match($0, /^ */) }
-		hiding && ($0 ~ /^ *$/ || RLENGTH > column) { next }
-		{ hiding = 0 }
-		match($0, /^[ -]*value:/) { column = index($0, "value:") - 1; hiding = 1 }
-		{ print }
-	' | sed -E -e 's/^([[:space:]-]*value:[[:space:]]).*/\1hidden/' -e 's/([{,][[:space:]]*value:[[:space:]]*)[^,}]*/\1hidden/g' \
-		-e 's/("value"[[:space:]]*:[[:space:]]*")([^"\\]|\\.)*"/\1hidden"/g'
 }
 
 kind_of() { # PATH: print "f PATH" or "d PATH", with " -> TARGET" for a link
@@ -103,7 +92,7 @@ expiries() { # print "PATH notAfter=DATE" for the certificates and kubeconfigs a
 		case $kind$path in
 		f*key.pem) continue ;;
 		f*.crt | f*.pem) date=$(deciding_certificate "$root$path" | end_date) ;;
-		f*.conf) date=$(sed -n 's/^ *client-certificate-data: *//p' "$root$path" | head -n 1 | base64 -d | end_date) ;;
+		f*.conf) date=$(kubeconfig_field "$root$path" client-certificate-data | base64 -d | end_date) ;;
 		*) continue ;;
 		esac 2>/dev/null
 		[ -z "$date" ] || echo "$path $date"

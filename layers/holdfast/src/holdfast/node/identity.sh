@@ -1,6 +1,6 @@
 # shellcheck shell=sh disable=SC2015,SC2034,SC2154 # the caller sets the variables
-# Give a machine its own keys and certificates. Needs signing.sh and addresses.sh.
-# Variables: those of restore/adapt_files.sh.
+# Give a machine its own keys and certificates. Needs edits.sh, signing.sh and leftovers.sh.
+# Variables: those of restore/issue_keys.sh.
 issue() { # WHAT SUBJECT ISSUER-HASH: write $work/new.key, of the same type as that of $work/old.pem, and $work/new.pem
 	description=$(openssl x509 -noout -text -in "$work/old.pem" 2>&1)
 	curve=$(printf '%s\n' "$description" | sed -n 's/.*ASN1 OID: *//p')
@@ -42,10 +42,8 @@ reissue() { # CERTIFICATE KEY [HOST]
 	rewrite "$private_key" cat "$work/new.key"
 	rewrite "$certificate" cat "$work/new.pem"
 }
-issue_for_kubelet() { # KUBECONFIG: store the credentials where kubelet rotates them, as kubeadm does
-	file=$1 folder=/var/lib/kubelet/pki
-	named=$(kubeconfig_field "$file" client-certificate)
-	case $named in */kubelet-client-current.pem) folder=${named%/*} ;; esac
+issue_kubelet_pair() { # OLD-CERTIFICATE FOLDER: for the kubeconfig $file. Store it where kubelet rotates it, as kubeadm does
+	named=$1 folder=$2
 	if [ -n "$named" ]; then cat "$(in_tree "$named")"; else embedded client-certificate-data; fi >"$work/old.pem" 2>/dev/null
 	issuer=$(openssl x509 -noout -issuer_hash -in "$work/old.pem" 2>/dev/null) ||
 		issuer=$(embedded certificate-authority-data | openssl x509 -noout -subject_hash)
@@ -56,6 +54,28 @@ issue_for_kubelet() { # KUBECONFIG: store the credentials where kubelet rotates 
 	place=$(in_tree "$folder") dated=kubelet-client-$(date +%Y-%m-%d-%H-%M-%S).pem
 	(umask 022 && mkdir -p "$place") && cat "$work/new.pem" "$work/new.key" >"$place/$dated" &&
 		ln -sf "$folder/$dated" "$place/kubelet-client-current.pem" || give_up restore_disk_full "cannot write to $place"
-	rewrite "$file" sed -E -e "s/system:node:$(as_pattern "$old_name")/system:node:$node_name/g" \
-		-e "s#^([[:space:]]*client-(certificate|key))(-data)?:.*#\\1: $folder/kubelet-client-current.pem#"
+}
+adapt_once() { # run the caller's adapt_bundle on a copy, so that each attempt starts from the same files
+	umask 077
+	keep_dir
+	bundle=$keep/files
+	tree=$bundle/adapted work=$bundle/work days=365 warnings=""
+	export SSL_CERT_FILE=/dev/null # or openssl loads the system's authorities at every start
+	if [ ! -f "$bundle/report" ]; then
+		[ -d "$bundle/tree" ] || give_up restore_bundle_missing "$bundle does not exist"
+		output=$({ rm -rf "$tree" "$work" && mkdir "$work" && cp -a "$bundle/tree" "$tree"; } 2>&1) ||
+			stopped_by restore_tool_failed "copying $bundle/tree" "$output"
+		adapt_bundle
+		for path in $borrowed_keys; do rm -f "$(in_tree "$path")"; done
+		name_leftovers "$tree" "$tree"
+		name_leftovers_on_host
+		printf '{"warnings":[%s]}\n' "$warnings" >"$work/report" || give_up restore_disk_full "cannot write to $work"
+		sync
+		move "$work/report" "$bundle/report"
+	fi
+	if [ -d "$tree" ]; then
+		rm -rf "$bundle/tree" "$work"
+		move "$tree" "$bundle/tree"
+	fi
+	result "$(cat "$bundle/report")"
 }

@@ -1,6 +1,8 @@
 # shellcheck shell=sh disable=SC2154 # the caller sets the variables
-# Find the files that the static pods need to start, for a secrets bundle. Needs common.sh and mounts.sh.
-# Variables: manifests (a folder), paths (lines: what the bundle has anyway).
+# Find the files that the static pods need to start, for a secrets bundle. Needs common.sh.
+# Variables: manifests (a folder), paths (lines: what the bundle has anyway), mounts (lines "TYPE PATH"), audit_log
+# (a file name). Without the last two, it also needs legacy/mounts.sh.
+true # library: logs
 MAX_MOUNTED_KIB=32768 MAX_MOUNTED_FILES=1000
 
 is_the_machines() { # PATH: whether it belongs to the system, which a new machine has, or to this one machine
@@ -54,8 +56,8 @@ is_bundled() { # PATH
 find_pod_files() { # write work/mounted
 	: >work/mounted
 	mounted_kib=0
-	audit_log=$(sed -n 's|^[^#]*--audit-log-path=.*/\([^/"[:space:]]*\).*|\1|p' "$manifests"/* 2>/dev/null | grep -v '\.log$' | head -n 1)
-	for mount in $(host_paths "$manifests"/* | cut -d ' ' -f 2 | sort -u); do
+	audit_log=${audit_log-$(audit_log_name "$manifests"/*)}
+	for mount in $(printf '%s\n' "${mounts-$(host_paths "$manifests"/*)}" | cut -d ' ' -f 2 | sort -u); do
 		if is_bundled "$mount" || is_the_machines "$mount" || is_log "$mount" || [ -d "$mount/member" ]; then continue; fi
 		if [ -L "$mount" ] && [ -d "$mount" ]; then add_mounted "$mount/"; else add_mounted "$mount"; fi
 	done

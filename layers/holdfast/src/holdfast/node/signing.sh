@@ -1,23 +1,12 @@
 # shellcheck shell=sh disable=SC2034,SC2154 # the caller sets the variables
-# Find files in an unpacked bundle, and issue certificates with its authorities.
+# Issue certificates with the authorities in an unpacked bundle.
 # Variables: tree, work (a private folder), authorities (paths), days.
-in_tree() ( # PATH: print its place in $tree. Links are followed inside $tree, since an absolute one would leave it
-	resolved="" rest=${1#/}/ links=0
-	while [ -n "$rest" ]; do
-		part=${rest%%/*} rest=${rest#*/}
-		case $part in '' | .) continue ;; ..) resolved=${resolved%/*} && continue ;; esac
-		[ -L "$tree$resolved/$part" ] || { resolved=$resolved/$part && continue; }
-		[ $((links += 1)) -le 20 ] || { resolved=/.loop && break; }
-		rest=$(readlink "$tree$resolved/$part")/$rest
-		case $rest in /*) resolved="" ;; esac
-	done
-	printf '%s\n' "$tree$resolved"
-)
+true # library: tree
 key_of() { # CERTIFICATE: print the path of its key, as kubeadm or Kubespray names it, or its own if it has the key
 	grep -ls 'PRIVATE KEY' "$(in_tree "${1%.*}.key")" "$(in_tree "${1%.*}-key.pem")" "$(in_tree "$1")" | head -n 1 | grep .
 }
-embedded() { # FIELD: decode the first such field of the kubeconfig $file
-	sed -n "s/^[-[:space:]]*$1:[[:space:]]*//p" "$file" | head -n 1 | tr -d "\"'\r " | openssl base64 -d -A
+embedded() { # FIELD: decode it in the kubeconfig $file
+	kubeconfig_field "$file" "$1" | openssl base64 -d -A
 }
 extensions() { # print those of $work/old.pem as a configuration file, because OpenSSL before 3.0 cannot copy them
 	openssl x509 -noout -text -in "$work/old.pem" | awk '

@@ -1,10 +1,13 @@
-# shellcheck shell=sh disable=SC2154 # frames.sh, host.sh, units.sh and api.sh come before this script
+# shellcheck shell=sh disable=SC2154 # frames.sh, host.sh, units.sh, api.sh and redact.sh come before this script
 # Survey a kubeadm node. Read-only; omits whatever is unreadable. A distribution may define more_facts, which prints
 # extra NAME=VALUE lines.
 #
 # etcd's arguments contain no secrets, but its environment may, such as a root password. Report only these variables.
 etcd_names='NAME|DATA_DIR|CONFIG_FILE|(ADVERTISE|LISTEN)_CLIENT_URLS|(PEER_)?(CERT|KEY|TRUSTED_CA)_FILE|CLIENT_CERT_AUTH'
 etcd_names="$etcd_names|INITIAL_ADVERTISE_PEER_URLS|QUOTA_BACKEND_BYTES"
+KUBELET_FILES='file /var/lib/kubelet/kubeadm-flags.env
+file /etc/default/kubelet
+file /etc/sysconfig/kubelet'
 
 about() {
 	about_host
@@ -25,14 +28,6 @@ static_pod_path() { # FILE...: the last setting wins
 	done 2>/dev/null | tail -n 1
 }
 
-kubelet_configuration() { # print the file; staticPodURLHeader may hold a token, so if set, print only staticPodPath
-	if grep -q staticPodURLHeader "$root$kubelet_config"; then
-		grep staticPodPath "$root$kubelet_config"
-	else
-		head -c 65536 "$root$kubelet_config"
-	fi
-}
-
 pod_files() { # like kubelet, skip hidden files and ignore extensions
 	for file in "$root$manifests"/*; do
 		[ -f "$file" ] && [ "$(($(wc -c <"$file")))" -le 65536 ] &&
@@ -40,9 +35,19 @@ pod_files() { # like kubelet, skip hidden files and ignore extensions
 	done 2>/dev/null | head -n 10
 }
 
-pods() {
-	pod_files | while IFS= read -r file; do without_values <"$file" | section "manifest ${file#"$root"}"; done
-}
+settings() ( # print the manifests, and the other files that a restore may edit
+	IFS=$LINE
+	set --
+	for file in "$root$manifests"/*; do
+		case $LINE$pods$LINE in *"$LINE$file$LINE"*) ;; *) set -- "$@" "$file" ;; esac
+	done
+	set -- label=pod "$@" label=kubeconfig "$root"/etc/kubernetes/*.conf label=kubelet "$root${drop_ins:-/nowhere}"/*.conf label=options
+	set -f
+	for file in $(printf '%s\n' "$members" "$KUBELET_FILES" | sed -n 's/^file \//\//p' | sort -u); do set -- "$@" "$root$file"; done
+	# shellcheck disable=SC2086 # split into paths on purpose
+	redact label=kubelet "$root$kubelet_config" shows=flags label=manifest $pods
+	report_settings "$@"
+)
 
 members() { # report all processes named etcd: static pods, host processes and unrelated workloads
 	number=0
@@ -111,7 +116,7 @@ api_flag() { # NAME: print its value in $pod_text
 
 api_rejection() { # print why the node's API server does not accept an administrator, if it is up and does not
 	[ -n "$(processes kube-apiserver)" ] && [ -z "$is_down" ] || return 0
-	pod_text=$(pod_files | while IFS= read -r file; do ! grep -q -e --etcd-servers "$file" || cat "$file"; done)
+	pod_text=$(printf '%s\n' "$pods" | while IFS= read -r file; do ! grep -q -e --etcd-servers "$file" || cat "$file"; done)
 	address=$(api_flag advertise-address) port=$(api_flag secure-port)
 	case $address in '') return ;; *:*) address="[$address]" ;; esac
 	# shellcheck disable=SC2034 # used by api.sh
@@ -128,13 +133,13 @@ api_rejection() { # print why the node's API server does not accept an administr
 }
 
 referenced_paths() { # print every path that appears in flags, environments and configuration files
-	grep -ohE '(^|[[:space:]"=,])/[^][[:space:]",}\\]+' "$@" | sed 's|^[^/]*||'
+	grep -ohE "(^|[[:space:]\"'=,])/[^][[:space:]\"',}\\]+" "$@" | sed 's|^[^/]*||'
 }
 
 paths() { # print the referenced paths that exist, directly or under a hostPath mount
 	set --
 	while IFS= read -r file; do set -- "$@" "$file"; done <<-END
-		$(pod_files)
+		$pods
 	END
 	named=$(
 		[ $# -eq 0 ] || referenced_paths "$@"
@@ -176,6 +181,7 @@ drop_ins=$(echo "$kubelet" | flag config-dir)
 [ -n "$manifests" ] || manifests=$(static_pod_path "$root$kubelet_config" "$root${drop_ins:-/nowhere}"/*.conf)
 [ -n "$manifests" ] || manifests=/etc/kubernetes/manifests
 manifests=${manifests%/}
+pods=$(pod_files)
 is_down=""
 ! etcd_is_down || is_down=1
 
@@ -183,19 +189,18 @@ local_sections() {
 	about 2>/dev/null | section about
 	tools | section tools
 	kubelet_flags | section kubelet
-	[ ! -r "$root$kubelet_config" ] || kubelet_configuration | section kubelet-config
 	printf '%s\n' "$client_files" | section kubelet-client
 	kubelet_certificate | section kubelet-certificate
-	pods
 }
 
 {
 	local_sections & # while the API server is asked; nothing else prints until it has ended
 	cluster=$(kubeadm_config)
 	members=$(members && services && echo .)
+	files=$(settings && echo .)
 	wait
-	printf '%s' "${members%.}"
-	printf '%s\n' "$cluster" | section kubeadm-config
+	printf '%s' "${members%.}" "${files%.}"
+	printf '%s\n' "$cluster" | redact label=kubeadm-config -
 	api_rejection 2>/dev/null | section api-rejection
 	! command -v more_facts >/dev/null || more_facts | section more
 	there=$(paths 2>/dev/null)

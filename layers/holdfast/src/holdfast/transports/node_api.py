@@ -31,7 +31,8 @@ class NodeApi:
     kubeconfig: str
 
     def request(self, method: Method, path: str, body: Body | None = None) -> ApiResponse:
-        argv = ("/bin/sh", "-c", script("api_request"), "sh", self.kubeconfig, method, path, content_type(method, body))
+        text = script("credentials") + script("api_request")
+        argv = ("/bin/sh", "-c", text, "sh", self.kubeconfig, method, path, content_type(method, body))
         data = encode_body(body) or b""
         exit_code, stdout, stderr = self.runner.communicate(self.node, argv, data, limit=_MAX_RESPONSE_BYTES)
         if exit_code:

@@ -12,6 +12,7 @@ from holdfast.cli.output.render import key_value_table, moment, table
 from holdfast.cli.restores.object_view import planned_objects
 from holdfast.cli.restores.verdict import is_in_summary
 from holdfast.models.restore import CHANGE_PHASES
+from holdfast.models.text import sanitize
 from holdfast.planning.restores.restore_advice import rerun_command
 from holdfast.planning.restores.source_choice import NEWER_ON_NODES
 
@@ -157,7 +158,7 @@ def _conditions(step: "RestoreStep", *, past_no_return: bool) -> Iterator[str]:
 def short_commands(step: "RestoreStep") -> Iterator[str]:
     """Yield the script's name with the variables that all nodes share, then each node's own variables.
 
-    Values are shell-quoted, with newlines shown as \\n.
+    Values are shell-quoted, with newlines shown as \\n. Edits are shown as the settings that they change.
     """
     if not (step.commands and step.script):
         yield "run by Holdfast itself, not on a node"
@@ -172,10 +173,11 @@ def short_commands(step: "RestoreStep") -> Iterator[str]:
         node_specific = _assignments({name: value for name, value in each.values.items() if name not in shared})
         if node_specific:
             yield f"  {each.node}: {' '.join(node_specific)}"
+        yield from (f"  {each.node}: {sanitize(line, 2000)}" for line in each.changes)
 
 
 def _assignments(values: "Mapping[str, str]") -> list[str]:
-    return [f"{name}={shlex.quote(value)}".replace("\n", "\\n") for name, value in values.items()]
+    return [f"{name}={shlex.quote(value)}".replace("\n", "\\n") for name, value in values.items() if name != "edits"]
 
 
 def _shared_functions(plan: "RestorePlan") -> "Iterator[RenderableType]":

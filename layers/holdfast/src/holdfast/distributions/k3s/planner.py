@@ -39,7 +39,7 @@ from holdfast.planning.restores.planner import RunDetails, no_plan_error
 from holdfast.planning.restores.restore_findings import override_and_sort
 from holdfast.planning.restores.restore_only_planner import RestoreOnlyPlanner, describe_request
 from holdfast.planning.restores.restore_plan import plan_from_backup
-from holdfast.planning.restores.restore_task import RestoreTask, TaskNode
+from holdfast.planning.restores.restore_task import RestoreTask, TaskNode, settings_of
 
 _FORM_EMPTY_CLUSTER = (
     "Install the new servers with the backup's token (`token:` in their configuration), let them form an empty "
@@ -246,7 +246,9 @@ class K3sPlanner(RestoreOnlyPlanner):
         return plan.model_copy(update={"hash_kv": None, "compact_revision": None}) if manifest.snapshot.sqlite else plan
 
     def _node(self, survey: NodeSurvey, backup: ChosenBackup, request: ChangeRequest) -> TaskNode:
-        return replace(task_node(survey, self.unit), bundle=_bundle(backup, survey, request))
+        bundle = _bundle(backup, survey, request)
+        settings = settings_of(backup.survey_of(bundle.node), bundle) if bundle else None
+        return replace(task_node(survey, self.unit), bundle=bundle, settings=settings)
 
 
 def _pairs(

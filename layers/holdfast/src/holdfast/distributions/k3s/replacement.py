@@ -27,7 +27,7 @@ from holdfast.planning.restores.planner import RunDetails, no_plan_error
 from holdfast.planning.restores.quorum import healthy_voters
 from holdfast.planning.restores.restore_backup_checks import check_signature
 from holdfast.planning.restores.restore_node_checks import check_root_access, check_unfinished_restores
-from holdfast.planning.restores.restore_task import RestoreTask, TaskNode
+from holdfast.planning.restores.restore_task import RestoreTask, TaskNode, settings_of
 
 SUPERVISOR_PORTS = {"k3s": 6443, "rke2": 9345}
 
@@ -130,6 +130,8 @@ class Replacement:
             raise no_plan_error(run["findings"], "node_unreachable", text)
         backup = self.backup if pair else None
         server = replace(task_node(layout, self.unit), bundle=backup.bundle_of(self.node) if backup else None)
+        if backup:
+            server = replace(server, settings=settings_of(backup.survey_of(self.node), server.bundle))
         size = max((each.db_size for each in observed.etcd.statuses), default=0)
         task = ServerTask(
             restore=RestoreTask(

@@ -8,9 +8,12 @@ from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, field
 
 from holdfast.models.restore import NodeCommand, RestoreStep
+from holdfast.planning.edits.addresses import readdressed
+from holdfast.planning.edits.splices import combined
+from holdfast.planning.edits.steps import edit_on, edit_step
 from holdfast.planning.restores import data_steps
 from holdfast.planning.restores.data_steps import data_paths, node_command, unless_empty
-from holdfast.planning.restores.restore_task import RestoreTask, TaskNode, report_step
+from holdfast.planning.restores.restore_task import RestoreTask, TaskNode, have_settings, report_step
 from holdfast.planning.restores.second_copy import check_alone_step
 from holdfast.planning.timeouts import API_READY_S, ETCD_READY_S, TIMEOUT_MARGIN_S, UNIT_S, snapshot_timeout_s
 
@@ -158,11 +161,17 @@ def readdress(task: ServerTask) -> RestoreStep | None:
     """Edit the downloaded bundles. The rollback of `fetch-bundle` removes them."""
     if not task.replacements:
         return None
+    title = "Put the new addresses into the downloaded configuration and service files"
+    if have_settings(task.servers):
+        edits = ((each, combined(readdressed(each.known_settings, task.replacements))) for each in task.servers)
+        return edit_step(
+            "readdress", "Shutdown", title, (edit_on(task.restore.run_id, *each, "bundle") for each in edits)
+        )
     lines = "\n".join(f"{old} {new}" for old, new in task.replacements.items())
     return RestoreStep(
         name="readdress",
         phase="Shutdown",
-        title="Put the new addresses into the downloaded configuration and service files",
+        title=title,
         script="k3s/readdress",
         commands=tuple(task.command(node, replacements=lines) for node in task.servers),
         timeout_s=2 * TIMEOUT_MARGIN_S,

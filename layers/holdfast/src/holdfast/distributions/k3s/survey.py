@@ -12,6 +12,7 @@ from holdfast.facts.etcd_config import quota_bytes, read_etcd_config
 from holdfast.facts.host_files import NodeFiles, read_disks, read_paths, reported_node_name
 from holdfast.facts.host_survey import host_fields
 from holdfast.facts.sections import pairs, sections
+from holdfast.facts.settings_files import read_settings
 from holdfast.facts.unreadable import build_model
 from holdfast.models.command import CommandResult
 from holdfast.models.etcd import EtcdFacts
@@ -72,7 +73,7 @@ def read_survey(node: str, result: CommandResult, *, asked_at: datetime, read_at
     if TOOL_PROBLEM in about:
         own[TOOL_PROBLEM] = about[TOOL_PROBLEM][:200]
     data_disk = disks.of(f"{data}{ETCD_SUBDIR}")
-    return build_model(
+    survey = build_model(
         context,
         NodeSurvey,
         node=node,
@@ -88,6 +89,8 @@ def read_survey(node: str, result: CommandResult, *, asked_at: datetime, read_at
         own=own,
         host_settings=pairs(output.get("host-settings", "")),
     )
+    settings = read_settings(output, lambda label, path: label if survey.is_bundled(path) else "")
+    return survey.model_copy(update={"settings": settings})
 
 
 def _why_no_backup(datastore: str, release: str) -> str:

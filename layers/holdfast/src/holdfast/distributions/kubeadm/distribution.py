@@ -1,7 +1,10 @@
 """The kubeadm distribution."""
 
+from collections.abc import Mapping
 from dataclasses import replace
 from datetime import datetime
+
+from pydantic import BaseModel
 
 from holdfast import node
 from holdfast.distributions.base import Distribution, new_kubeconfig_hint
@@ -9,18 +12,21 @@ from holdfast.distributions.kubeadm.controls import node_controls
 from holdfast.distributions.kubeadm.manual_steps import MANUAL_STEPS
 from holdfast.distributions.kubeadm.restore import replace_steps, restore_steps
 from holdfast.distributions.kubeadm.survey import node_findings, read_survey
-from holdfast.distributions.kubeadm.values import assumed_facts, certificates, facts_command
+from holdfast.distributions.kubeadm.values import assumed_facts, certificates, facts_command, mounts
 from holdfast.models.command import Command, CommandResult
 from holdfast.models.etcd import EtcdFacts
 from holdfast.models.node import TOOLS, NodeSurvey
 from holdfast.models.plan import Finding
 from holdfast.models.restore import RestoreFacts, RestorePlan, RestoreStep
+from holdfast.models.restore_reports import ConfigMapsReport
+from holdfast.planning.edits import configmaps
 from holdfast.planning.outages.controls import NodeControls
 from holdfast.planning.outages.manual_steps import ManualSteps
 from holdfast.planning.restores.host_plan import keep_off_warning
 from holdfast.planning.restores.member_planner import MemberPlanner
 from holdfast.planning.restores.restore_nodes import FILE_RESTORING_MODES
 from holdfast.planning.restores.restore_task import ReplaceTask, RestoreTask
+from holdfast.planning.restores.rounds import Round
 from holdfast.planning.timeouts import SURVEY_S
 
 
@@ -51,7 +57,19 @@ class Kubeadm(Distribution):
         if survey.topology == "none" or survey.static_pod_path is None:
             return command
         values = {**command.values, "manifests": survey.static_pod_path}
-        return replace(command, script=node.program("bundle", "mounts", "pod_files"), values=values)
+        if survey.settings is None or not survey.settings.is_complete:
+            return replace(command, script=node.program("bundle", "mounts", "pod_files"), values=values)
+        logs = (file.value("audit-log-path") for file in survey.settings.files)
+        audit_log = next((each.rpartition("/")[2] for each in logs if "/" in each), "")
+        values |= {"mounts": mounts(survey.settings), "audit_log": audit_log}
+        return replace(command, script=node.program("bundle", "pod_files"), values=values)
+
+    def round_values(self, values: Mapping[str, str]) -> dict[str, str]:
+        return configmaps.round_values(values)
+
+    def after_round(self, name: str, values: Mapping[str, str], report: BaseModel) -> Round:
+        del name  # only one step has rounds
+        return configmaps.after_round(values, ConfigMapsReport.model_validate(report))
 
     def findings(self, surveys: tuple[NodeSurvey, ...], facts: EtcdFacts, now: datetime) -> tuple[Finding, ...]:
         del now  # nothing here depends on a cluster's age

@@ -4,6 +4,8 @@ import shlex
 from collections.abc import Callable, Iterable, Iterator
 
 from holdfast.models.health import CureCommand, Effects
+from holdfast.planning.edits.members import joining, member_files
+from holdfast.planning.edits.splices import combined, edit_command
 from holdfast.planning.outages.manual_steps import ManualSteps
 from holdfast.planning.outages.node_health import InspectedNode
 from holdfast.planning.outages.node_state import COMPONENTS, ETCD
@@ -50,20 +52,20 @@ class _KubeadmSteps(ManualSteps):
         etcdctl = helper.controls.etcdctl
         remove = [f"{etcdctl} member remove {lost.member.member_id} >/dev/null"] if lost.member else []
         removal = with_effects(on_nodes([helper], lambda _: remove), Effects(removes=(lost.name,)))
-        if layout is None or len(manifests) != 1:
+        files = member_files(lost.survey.settings, layout, None) if lost.survey and lost.survey.settings else ()
+        if layout is None or len(manifests) != 1 or not files:
             return Repair(
                 super().replace(lost, nodes).advice, removal or on_nodes([helper], lambda _: [f"{etcdctl} member list"])
             )
         staying = [each for each in lost.observed.member_list() if each != lost.member]
         peers = [*((each.name, each.peer_urls) for each in staying), (layout.name, layout.peer_urls)]
         cluster = ",".join(f"{name}={url}" for name, urls in peers for url in urls)
-        edit = rf"s|^\( *- \)--initial-cluster=.*|\1--initial-cluster={cluster}\n\1--initial-cluster-state=existing|"
-        obsolete = "/--initial-cluster-state=/d;/--force-new-cluster/d"
+        edits = combined(joining(files, cluster))
         add = f"{etcdctl} member add {shlex.quote(layout.name)} --peer-urls {shlex.quote(','.join(layout.peer_urls))}"
         commands = (
             *self.stop([lost]),
+            *on_nodes([lost], lambda _: map(edit_command, edits)),
             *_replacing_data([lost], lambda node: [_put_aside(node)]),
-            *on_nodes([lost], lambda _: [shlex.join(("sed", "-i", "-e", obsolete, "-e", edit, manifests[0]))]),
             *removal,
             *on_nodes([helper], lambda _: [f"{add} >/dev/null"]),
             *on_nodes([lost], lambda node: [node.controls.restart]),

@@ -3,9 +3,14 @@
 The files are adapted while they are still in the run's folder, so a failure leaves the machine as it was.
 """
 
+import shlex
 from collections.abc import Iterable, Mapping
 
-from holdfast.models.restore import ChangePhase, RestoreStep
+from holdfast.models.restore import ChangePhase, NodeCommand, RestoreStep
+from holdfast.planning.edits import configmaps
+from holdfast.planning.edits.addresses import current_server
+from holdfast.planning.edits.moves import MovedFiles, is_control_plane, pointing_to_api
+from holdfast.planning.edits.steps import with_edits
 from holdfast.planning.restores.data_steps import Nodes, data_paths, node_command, unless_empty
 from holdfast.planning.restores.differences import kubernetes_name
 from holdfast.planning.restores.host_identity import (
@@ -18,7 +23,7 @@ from holdfast.planning.restores.host_identity import (
 )
 from holdfast.planning.restores.host_moves import Relocation
 from holdfast.planning.restores.member_steps import api_variables
-from holdfast.planning.restores.restore_task import TaskNode
+from holdfast.planning.restores.restore_task import TaskNode, have_settings
 from holdfast.planning.restores.second_copy import check_alone_step
 from holdfast.planning.timeouts import TIMEOUT_MARGIN_S
 
@@ -36,6 +41,8 @@ def check_alone(run_id: str, relocation: Relocation | None, nodes: Nodes, *, pha
         member = node.member
         files = {"cert": member.cert if member else "", "key_file": member.key if member else ""}
         files["authorities"] = " ".join(authorities_of(_move_of(relocation, node).template))
+        if node.settings:
+            files["old_endpoint"] = _endpoint(node)
         commands.append(node_command(node, data_paths(run_id, node), shared, files))
     return check_alone_step(commands, phase)
 
@@ -45,6 +52,8 @@ def adapt_files(
 ) -> RestoreStep | None:
     if relocation is None or not relocation.changes_files:
         return None
+    if have_settings(nodes):
+        return _issue_keys(run_id, relocation, nodes, phase)
     shared = _address_values(relocation) | {"initial_cluster": initial_cluster}
     return unless_empty(
         RestoreStep(
@@ -61,6 +70,49 @@ def adapt_files(
             undo="forget_new",
         )
     )
+
+
+def _issue_keys(run_id: str, relocation: Relocation, nodes: Nodes, phase: ChangePhase) -> RestoreStep | None:
+    return unless_empty(
+        RestoreStep(
+            name="adapt-files",
+            phase=phase,
+            title="Issue each machine's keys and certificates, among the downloaded files",
+            script="issue_keys",
+            commands=tuple(
+                node_command(each, data_paths(run_id, each), _key_values(relocation, each)) for each in nodes
+            ),
+            timeout_s=3 * TIMEOUT_MARGIN_S,
+            done_when="the machine's certificates verify against the cluster's authorities",
+            undo="forget_new",
+        )
+    )
+
+
+def _key_values(relocation: Relocation, node: TaskNode) -> dict[str, str]:
+    files, known = moved_files(relocation, node), _address_values(relocation) | _identity_values(relocation, node)
+    names = ("own", "former", "old_name", "node_name", "authorities", "borrowed_keys", "kubelet_files")
+    other_pods = (
+        (file.path, *(each.partition(" ")[2] for each in file.mounts if " /etc/" in each))
+        for file in files.settings.of_kind("pod")
+        if not is_control_plane(file)
+    )
+    return {name: known[name] for name in names} | {
+        "pairs": "\n".join(" ".join(each).rstrip() for each in dict.fromkeys(files.certificates())),
+        "kubelet_folder": files.kubelet_folder,
+        "kubelet_certificate": files.kubelet_certificate,
+        "other_pods": "\n".join(map(" ".join, other_pods)),
+    }
+
+
+def moved_files(relocation: Relocation, node: TaskNode, initial_cluster: str = "") -> MovedFiles:
+    return MovedFiles(relocation, _move_of(relocation, node), node.known_settings, initial_cluster)
+
+
+def _endpoint(node: TaskNode) -> str:
+    """Return the server in admin.conf before the run, or ""."""
+    admin = node.known_settings.kubeconfig("admin.conf")
+    return admin.value("server") if admin else ""
 
 
 def _move_of(relocation: Relocation, node: TaskNode) -> HostMove:
@@ -108,14 +160,22 @@ def point_to_api(relocation: Relocation | None, nodes: Iterable[TaskNode]) -> Re
     """Return the step for the listed machines that keep their files."""
     if relocation is None or not (relocation.successors or relocation.api_address):
         return None
-    values = _address_values(relocation)
+    values, staying = _address_values(relocation), [each for each in nodes if not each.bundle]
+
+    def command(node: TaskNode) -> NodeCommand:
+        if not have_settings(staying):
+            return node_command(node, values)
+        edits = pointing_to_api(node.known_settings, relocation)
+        servers = _pairs({each.file.path: url for each in edits for url in each.values.values()})
+        return with_edits(node, edits, {"servers": servers, "former": values["former"]})
+
     return unless_empty(
         RestoreStep(
             name="point-to-api",
             phase="RestartCluster",
             title="If the API's address has changed, update the kubeconfigs on the other listed machines",
-            script="point_to_api",
-            commands=tuple(node_command(each, values) for each in nodes if not each.bundle),
+            script="edit_kubeconfigs" if have_settings(staying) else "point_to_api",
+            commands=tuple(map(command, staying)),
             timeout_s=2 * TIMEOUT_MARGIN_S,
             done_when="their kubeconfigs have the API's current address",
         )
@@ -132,17 +192,35 @@ def publish_address(
     if not any(values.values()) and not (relocation and relocation.moved):
         return None
     values["etcd_servers"] = " ".join(each.member.client_urls[0] for each in nodes if each.member)
-    writers = [each for each in nodes if each.apiserver][:1]
-    return unless_empty(
-        RestoreStep(
-            name="publish-address",
-            phase="RestartCluster",
-            title="If they have changed, update the addresses in cluster-info, kube-proxy and kubeadm-config",
-            script="publish_address",
-            commands=tuple(
-                node_command(each, data_paths(run_id, each), api_variables(each), values) for each in writers
-            ),
-            timeout_s=4 * TIMEOUT_MARGIN_S,
-            done_when="the ConfigMaps have the current addresses, or are named for the outcome",
-        )
+    writer = next((each for each in nodes if each.apiserver), None)
+    if writer is None:
+        return None
+    step = RestoreStep(
+        name="publish-address",
+        phase="RestartCluster",
+        title="If they have changed, update the addresses in cluster-info, kube-proxy and kubeadm-config",
+        script="publish_address",
+        commands=(node_command(writer, data_paths(run_id, writer), api_variables(writer), values),),
+        timeout_s=4 * TIMEOUT_MARGIN_S,
+        done_when="the ConfigMaps have the current addresses, or are named for the outcome",
     )
+    return _in_rounds(step, relocation, writer, api_variables(writer) | values) if writer.settings else step
+
+
+def _in_rounds(
+    step: RestoreStep, relocation: Relocation | None, writer: TaskNode, values: dict[str, str]
+) -> RestoreStep:
+    endpoint = current_server(_endpoint(writer), relocation.successors if relocation else {}) or values["api_url"]
+    if values["api_address"]:
+        endpoint = f"https://{values['api_address']}"
+    command = node_command(writer, values, {"names": " ".join(configmaps.ENTRIES), "endpoint": endpoint})
+    kubectl = "kubectl --kubeconfig /etc/kubernetes/admin.conf -n"
+    lines = (
+        f"The API is at {endpoint}, and etcd at {values['etcd_servers']}. If that has changed, run:",
+        *(f"{kubectl} {name.replace('/', ' edit configmap ')}" for name in configmaps.ENTRIES),
+        f"{kubectl} kube-system delete pods -l k8s-app=kube-proxy",
+        configmaps.worker_advice(endpoint),
+    )
+    by_hand = "".join(f"say {shlex.quote(each)}\n" for each in lines) + "result '{}'\n"
+    changes = {"script": "edit_configmaps", "rounds": "configmaps", "commands": (command,), "by_hand": by_hand}
+    return step.model_copy(update=changes)

@@ -10,7 +10,7 @@ first checks that enough voters are healthy.
 
 from collections.abc import Iterable, Sequence
 
-from holdfast.distributions.kubeadm import move_steps, steps, values
+from holdfast.distributions.kubeadm import file_steps, move_steps, steps, values
 from holdfast.models.node import EtcdUnit
 from holdfast.models.restore import ChangePhase, RestoreStep
 from holdfast.planning.restores import data_steps, member_steps
@@ -49,13 +49,17 @@ def restore_steps(task: RestoreTask) -> tuple[RestoreStep, ...]:
 
 def _restore_data(task: RestoreTask, members: Sequence[TaskNode]) -> OptionalSteps:
     bundle_nodes = [node for node in task.nodes if node.bundle] if task.mode in ("full", "new-hosts") else []
+    joiners = [node for node in task.nodes if node.member] if task.mode == "one-first" else []
+    joins = {node.node: initial_cluster(joiners[:number]) for number, node in enumerate(joiners[1:], start=2)}
     return [
         data_steps.fetch(task, members, phase="Shutdown"),
         member_steps.rebuild(task, members, members),
         data_steps.fetch_bundle(task.run_id, bundle_nodes, phase="Shutdown"),
+        file_steps.edit_bundles(task.run_id, task.relocation, bundle_nodes, initial_cluster(members), joins=False),
         renew_certificates(task.run_id, bundle_nodes, phase="Shutdown"),
         move_steps.adapt_files(task.run_id, task.relocation, bundle_nodes, initial_cluster(members), phase="Shutdown"),
         move_steps.check_alone(task.run_id, task.relocation, bundle_nodes, phase="Shutdown"),
+        file_steps.check_files(task.run_id, task.nodes, task.relocation, joins),
         steps.stop_api(task.run_id, task.nodes, drain=False),
         *steps.stop_etcd(task.run_id, task.nodes),
         steps.swap_files(task.run_id, bundle_nodes, only_missing=task.keeps_files),
@@ -76,7 +80,7 @@ def _join_others(task: RestoreTask, members: Sequence[TaskNode]) -> OptionalStep
         voters = number - 1
         join_steps += [
             add_learner(first, new, f"voters: still {voters}", name=f"add-learner-{number}"),
-            join_files(task.run_id, new, initial_cluster(members[:number]), name=f"join-files-{number}"),
+            _join(task.run_id, new, initial_cluster(members[:number]), f"join-files-{number}"),
             *steps.start_etcd(task.run_id, [new], name=f"start-etcd-{number}"),
             promote(first, new, task.raw_size, f"voters afterwards: {number}", name=f"promote-{number}"),
             _ready(task, members[:number], name=f"etcd-ready-{number}"),
@@ -114,9 +118,13 @@ def replace_steps(task: ReplaceTask) -> tuple[RestoreStep, ...]:
     stop_etcd_title = f"Stop etcd on {name}; the other members keep running"
     return _without_none(
         [
+            file_steps.check_files(
+                task.run_id, [*target, *task.bystanders], task.relocation, {name: task.initial_cluster}
+            ),
             _titled(steps.stop_api(task.run_id, target), f"Stop the API server, controllers and scheduler on {name}"),
             *(_titled(step, stop_etcd_title) for step in steps.stop_etcd(task.run_id, target)),
             data_steps.fetch_bundle(task.run_id, bundle_nodes),
+            file_steps.edit_bundles(task.run_id, task.relocation, bundle_nodes, task.initial_cluster, joins=True),
             renew_certificates(task.run_id, bundle_nodes),
             move_steps.adapt_files(task.run_id, task.relocation, bundle_nodes, task.initial_cluster, phase="Restore"),
             move_steps.check_alone(task.run_id, task.relocation, bundle_nodes, phase="Restore"),
@@ -126,7 +134,7 @@ def replace_steps(task: ReplaceTask) -> tuple[RestoreStep, ...]:
             steps.start_kubelet(bundle_nodes),
             steps.enable_units(bundle_nodes, with_events=False),
             _with_api(add_learner(task.helper, task.node, quorum_after_removal, name="add-learner"), task.helper),
-            join_files(task.run_id, task.node, task.initial_cluster, name="join-files"),
+            _join(task.run_id, task.node, task.initial_cluster, "join-files"),
             *steps.start_etcd(task.run_id, target),
             promote(task.helper, task.node, task.raw_size, quorum_after_promotion, name="promote"),
             member_steps.etcd_ready([*task.others, task.node], voters=task.voters, revision=0),
@@ -188,7 +196,14 @@ def add_learner(
     )
 
 
+def _join(run_id: str, new: TaskNode, initial_cluster: str, name: str) -> RestoreStep | None:
+    if new.settings:
+        return file_steps.edit_to_join(run_id, new, initial_cluster, name)
+    return join_files(run_id, new, initial_cluster, name=name)
+
+
 def join_files(run_id: str, new: TaskNode, initial_cluster: str, *, name: str) -> RestoreStep:
+    """Return the step for a node whose settings are unknown."""
     if new.etcd_unit:
         return _join_unit(run_id, new, new.etcd_unit, initial_cluster, name)
     paths = data_paths(run_id, new) | values.aside(run_id, new)

@@ -12,7 +12,7 @@ from holdfast.models.restore import NodeCommand, RestoreStep
 from holdfast.planning.etcdctl import CONTAINER
 from holdfast.planning.restores import member_steps
 from holdfast.planning.restores.data_steps import Nodes, data_paths, node_command, unless_empty
-from holdfast.planning.restores.restore_task import TaskNode
+from holdfast.planning.restores.restore_task import TaskNode, have_settings
 from holdfast.planning.timeouts import (
     API_READY_S,
     DRAIN_S,
@@ -91,6 +91,8 @@ def swap_files(run_id: str, nodes: Nodes, *, only_missing: bool = False) -> Rest
     def command(node: TaskNode) -> NodeCommand:
         pod_values = values.pods(run_id, node, {file.container for file in node.desired_pods}, starting=True)
         manifest_values = {"manifests": node.static_pod_dir, "aside": pod_values["aside"], "pods": pod_values["pods"]}
+        if node.settings:
+            manifest_values["strays"] = "\n".join(_stray_manifests(node))
         if only_missing:
             manifest_values["only_missing"] = "1"
         return node_command(node, data_paths(run_id, node), manifest_values)
@@ -110,6 +112,13 @@ def swap_files(run_id: str, nodes: Nodes, *, only_missing: bool = False) -> Rest
             undo="put_files_back",
         )
     )
+
+
+def _stray_manifests(node: TaskNode) -> list[str]:
+    """Return the bundle's second manifests of the control plane's pods."""
+    manifests, wanted = node.known_settings.of_kind("pod"), {each.path for each in node.desired_pods}
+    names = {each.pod for each in manifests if each.path in wanted and each.pod}
+    return [each.path for each in manifests if each.pod in names and each.path not in wanted]
 
 
 def start_etcd(run_id: str, nodes: Nodes, *, name: str = "start-etcd") -> list[RestoreStep | None]:
@@ -191,6 +200,8 @@ def start_kubelet(nodes: Nodes, *, with_events: bool = False) -> RestoreStep | N
     """Restart kubelet with the bundle's files. Must run before any static pod is put in place."""
 
     def pod_values(node: TaskNode) -> dict[str, str]:
+        if node.static_pod_dir and have_settings(nodes):
+            return {"manifests": node.static_pod_dir, "mounts": values.mounts(node.known_settings)}
         return (
             {"manifests": node.static_pod_dir, "starts_events": "1" if with_events else ""}
             if node.static_pod_dir
@@ -218,6 +229,7 @@ def start_kubelet(nodes: Nodes, *, with_events: bool = False) -> RestoreStep | N
 
 def enable_units(nodes: Nodes, *, with_events: bool) -> RestoreStep | None:
     """Prepare etcd's restored units. `with_events` also starts the etcd for events, which needs all of its members."""
+    edited = {"events_files": ""} if have_settings(nodes) else {}
     return unless_empty(
         RestoreStep(
             name="enable-units",
@@ -226,7 +238,7 @@ def enable_units(nodes: Nodes, *, with_events: bool) -> RestoreStep | None:
             + (", and start the etcd for events" if with_events and any(each.events_unit for each in nodes) else ""),
             script="enable_units",
             commands=tuple(
-                node_command(each, values.units_to_enable(each, with_events=with_events))
+                node_command(each, values.units_to_enable(each, with_events=with_events), edited)
                 for each in nodes
                 if each.desired_unit
             ),

@@ -7,12 +7,14 @@ from datetime import datetime
 from pathlib import PurePosixPath
 
 from holdfast.distributions.kubeadm.member import MemberLookup, cluster_pods, find_member, read_processes
+from holdfast.distributions.kubeadm.settings import read_node_settings
 from holdfast.distributions.kubeadm.values import API, CONTROLLERS
 from holdfast.errors import PermanentError
 from holdfast.facts.host_files import NodeFiles, read_disks, read_paths, reported_node_name
 from holdfast.facts.host_survey import host_fields, topology
 from holdfast.facts.kubelet import kubelet_version, static_pod_path
 from holdfast.facts.process import flags
+from holdfast.facts.redacted import RedactedFile
 from holdfast.facts.sections import pairs, sections
 from holdfast.facts.static_pod import StaticPod, read_static_pod
 from holdfast.facts.units import read_services
@@ -58,7 +60,8 @@ def read_survey(node: str, result: CommandResult, *, asked_at: datetime, read_at
     member = find_member(node, etcd_pods, processes, apiserver, paths, services)
     if member == MemberLookup() and any(process.pod for process in processes):
         member = MemberLookup(problem=_unreadable_manifest(output))
-    certificates_dir = read_certificates_dir(f"{node}: the ConfigMap kubeadm-config", output.get("kubeadm-config", ""))
+    configuration = RedactedFile.read(output.get("kubeadm-config", "")).text
+    certificates_dir = read_certificates_dir(f"{node}: the ConfigMap kubeadm-config", configuration)
     layout = api_layout(node, apiserver) if apiserver else None
     data_disk = disks.of(member.layout.host_data_dir) if member.layout else disks.work
     static_pod_folder = _static_pod_folder(node, about, output)
@@ -70,7 +73,7 @@ def read_survey(node: str, result: CommandResult, *, asked_at: datetime, read_at
     )
     pods = [*etcd_pods, *(pod for name in (API, *CONTROLLERS) for pod in _pods(output, name))]
     needed = (*_api_files(layout), *kubelet_files, *(path for pod in pods for path in _key_files(pod)))
-    return build_model(
+    survey = build_model(
         f"{node}: survey",
         NodeSurvey,
         node=node,
@@ -94,6 +97,7 @@ def read_survey(node: str, result: CommandResult, *, asked_at: datetime, read_at
         boot_units=tuple(about.get("boot_units", "").split()),
         own=dict(pairs(output.get("more", ""))),
     )
+    return survey.model_copy(update={"settings": read_node_settings(output, survey, services)})
 
 
 def _static_pod_folder(node: str, about: Mapping[str, str], output: Mapping[str, str]) -> str:
@@ -103,10 +107,9 @@ def _static_pod_folder(node: str, about: Mapping[str, str], output: Mapping[str,
     """
     reported = about.get("static_pod_path", "")
     kubelet_flags = flags(output.get("kubelet", "").splitlines())
+    section = output.get(f"kubelet {about.get('kubelet_config')}", output.get("kubelet-config", ""))
     try:
-        configured = static_pod_path(
-            kubelet_flags, f"{node}: kubelet's configuration", output.get("kubelet-config", "")
-        )
+        configured = static_pod_path(kubelet_flags, f"{node}: kubelet's configuration", RedactedFile.read(section).text)
     except PermanentError:
         if _pods(output, API) or _pods(output, CONTAINER):  # a damaged file must not hide the node from a diagnosis
             return reported
@@ -123,7 +126,7 @@ def _pods(output: Mapping[str, str], container: str) -> tuple[StaticPod, ...]:
         if not name.startswith(_MANIFEST_PREFIX):
             continue
         try:
-            pod = read_static_pod(name.removeprefix(_MANIFEST_PREFIX), text, container)
+            pod = read_static_pod(name.removeprefix(_MANIFEST_PREFIX), RedactedFile.read(text).text, container)
         except PermanentError:
             continue
         pods += [pod] if pod else []
@@ -138,7 +141,7 @@ def _unreadable_manifest(output: Mapping[str, str]) -> str:
     for name, text in output.items():
         if name.startswith(_MANIFEST_PREFIX):
             try:
-                read_static_pod(name, text, "etcd")
+                read_static_pod(name, RedactedFile.read(text).text, "etcd")
             except PermanentError:
                 return f"etcd runs in a pod, but {name} is unreadable"
     return ""

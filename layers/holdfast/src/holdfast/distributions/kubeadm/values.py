@@ -7,6 +7,7 @@ from holdfast import node
 from holdfast.models.command import Command
 from holdfast.models.node import Inventory, NodeSurvey
 from holdfast.models.restore import PodFile, RestoreFacts
+from holdfast.models.settings import NodeSettings
 from holdfast.planning.etcd_versions import can_bump_revision
 from holdfast.planning.etcdctl import CONTAINER
 from holdfast.planning.restores import member_steps
@@ -41,10 +42,32 @@ def facts_command(survey: NodeSurvey) -> Command:
         "etcd_name": CONTAINER,
         "certificates": "\n".join(certificates(survey)),
         "encryption_config": (survey.apiserver.encryption_config if survey.apiserver else None) or "",
+        **_pod_variables(survey),
     }
     if survey.etcd_unit:
         values["etcd_unit"] = survey.etcd_unit.name
     return Command(node.restore_script("facts"), values, timeout_s=RESTORE_FACTS_S)
+
+
+def _pod_variables(survey: NodeSurvey) -> dict[str, str]:
+    """List the control plane's manifests. kubeadm's name for a file stands in for contents that were not read."""
+    names, folder = (CONTAINER, API, *CONTROLLERS), survey.static_pod_path or _MANIFESTS
+    usual = {f"{folder}/{name}.yaml": name for name in names}
+    files = survey.settings.of_kind("pod") if survey.settings else ()
+    found = [(file.path, name) for file in files for name in file.containers if name in names]
+    unread = [file.path for file in files if file.is_unreadable]
+    found += [(path, usual[path]) for path in unread if path in usual]
+    if not files:
+        inventory = survey.inventory or Inventory()
+        found += (usual | {path: name for name, path in inventory.manifests.items()}).items()
+    return {
+        "pods": "\n".join(f"{name} {path}" for path, name in sorted(found)),
+        "unread": "\n".join(path for path in unread if not path.startswith(tuple(usual))),
+    }
+
+
+def mounts(settings: NodeSettings) -> str:
+    return "\n".join(sorted({each for file in settings.files for each in file.mounts}))
 
 
 def certificates(survey: NodeSurvey) -> tuple[str, ...]:

@@ -13,6 +13,7 @@ from holdfast.facts.host_files import NodeFiles, read_disks, read_paths, reporte
 from holdfast.facts.host_survey import host_fields, topology
 from holdfast.facts.kubelet import kubelet_version
 from holdfast.facts.process import etcd_settings
+from holdfast.facts.redacted import RedactedFile
 from holdfast.facts.sections import pairs, sections
 from holdfast.facts.static_pod import StaticPod, read_static_pod
 from holdfast.facts.unreadable import build_model
@@ -95,7 +96,7 @@ def raft_index(text: str) -> int:
 def pod_of(output: Mapping[str, str], component: str) -> StaticPod | None:
     """Return the component's container from its live manifest, or None if that is missing or invalid."""
     path = f"{MANIFESTS}/{component}-pod.yaml"
-    text = output.get(f"manifest {path}", "")
+    text = RedactedFile.read(output.get(f"manifest {path}", "")).text
     try:
         return read_static_pod(path, text, component) if text else None
     except PermanentError:

@@ -133,6 +133,7 @@ class _BundleUploads:
             certificates=read_certificates(certificates)[:MAX_CERTIFICATES],
             encryption_keys=report.encryption_keys,
             lists_all_keys=True,
+            is_as_surveyed=bool(report.is_as_surveyed),
         )
 
     def clean_up(self, transport: Transport, step_key: str) -> list[str]:
@@ -147,6 +148,8 @@ class _BundleUploads:
     @staticmethod
     def notes_of(node: str, report: BundleReport) -> list[str]:
         missing = [f"{node}: {path} does not exist, so it is not in the secrets bundle" for path in report.missing]
+        if report.is_as_surveyed is False:
+            missing.append(f"{node}: its settings changed during the backup; take another one for a reliable move")
         return [*missing, *(f"{node}: {warning}" for warning in report.warnings)]
 
 

@@ -15,6 +15,8 @@ LATER_MIXTURE = "later-mixture"
 PREPARATIONS = (
     "fetch",
     "fetch-bundle",
+    "edit-files",
+    "check-files",
     "renew-certificates",
     "adapt-files",
     "check-alone",

@@ -178,7 +178,10 @@ class StepRunner:
 
     def _values(self, node_name: str) -> dict[str, str]:
         values = next(each.values for each in self.step.commands if each.node == node_name)
-        return values | self.journal.next_values(self.step.name, node_name) if self.step.rounds else values
+        if not self.step.rounds:
+            return values
+        recorded = self.journal.next_values(self.step.name, node_name)
+        return distribution_of(self.plan.driver).round_values(values | recorded)
 
     def _record_result(self, step: NodeStep, result: CommandResult) -> NodeStep | None:
         """Record the script's result. Return the next attempt, if there is one."""

@@ -2,14 +2,15 @@
 # Fail if a member or API server of this cluster responds on a machine that the run does not stop. The authorities in
 # the unpacked bundle decide, so another cluster may have reused an old address. Lists are separated by spaces.
 # Variables: keep, data_dir, urls, authorities, cert, key_file (etcd's client, or empty), checks_endpoint (1 or empty).
-true # library: signing
+# old_endpoint is the server that admin.conf had before its edit.
+true # library: tree
 keep_dir
 tree=$keep/files/tree
 [ -d "$tree" ] || give_up restore_bundle_missing "$keep/files does not exist"
 for authority in $authorities; do cat "$(in_tree "$authority")" && echo; done >"$keep/files/authorities"
 if [ -n "$checks_endpoint" ]; then
 	urls="$urls $(kubeconfig_field "$(in_tree /etc/kubernetes/admin.conf)" server 2>/dev/null)"
-	urls="$urls $(cat "$keep/files/old-endpoint" 2>/dev/null)" # from adapt_files.sh
+	urls="$urls ${old_endpoint:-$(cat "$keep/files/old-endpoint" 2>/dev/null)}" # or from legacy/restore/adapt_files.sh
 fi
 is_this_cluster() { # URL: a verified handshake is enough, because a server without a quorum may never respond
 	set -- --cacert "$keep/files/authorities" --capath "$keep/files" --url "${1%/}/version"

@@ -3,46 +3,17 @@
 # Variables: manifests, data_dir, etcd_image, how (container, host), etcd_name, certificates (lines of paths),
 # encryption_config (a path, or empty). If the survey found etcd's systemd unit, etcd_unit is its name. With
 # probes_health, the report includes that of health.sh, which has further variables. skips_tool leaves etcd's image
-# unopened, which saves most of the time. former_urls (words) are where the machines in a backup were.
+# unopened, which saves most of the time. former_urls (words) are where the machines in a backup were. pods
+# (lines "CONTAINER MANIFEST") and unread (lines of manifests) are from the survey.
 LINE='
 '
 manifests=${manifests:-/etc/kubernetes/manifests} # if empty, we would read every file in /, even a swap file
 [ -z "${is_rehearsal:-}" ] || image_dir=$PWD/image # a backup asks, while a restore may be using the usual folder
 true # library: authorities
-containers() { # FILE: print the container names in a pod's YAML; fails if one cannot be parsed
-	awk '
-		{ sub(/[ \t\r]+(#.*)?$/, "") }
-		/^ *containers:[ \r]*(#.*)?$/ { match($0, /^ */); outer = RLENGTH; inside = 1; next }
-		!inside || /^ *(#.*)?$/ { next }
-		{ match($0, /^ */); column = RLENGTH }
-		column < outer || (column == outer && substr($0, column + 1, 1) != "-") { inside = 0; next }
-		substr($0, column + 1, 2) == "- " && (!keys || column == dash) {
-			dash = column; items++
-			match(substr($0, dash + 2), /^ */); keys = column = dash + 1 + RLENGTH
-			$0 = sprintf("%" keys "s", "") substr($0, keys + 1)
-		}
-		column == keys && match($0, /^ *name: */) {
-			name = substr($0, RLENGTH + 1); sub(/ #.*/, "", name); gsub(/["\047 \r]/, "", name)
-			if (name ~ /^[A-Za-z0-9.-]+$/) { print name; names++ }
-		}
-		END { exit !items || items != names }
-	' "$1"
-}
 pods() {
-	for file in "$manifests"/*; do
-		[ -f "$file" ] || continue
-		for container in $(containers "$file"); do
-			printf '%s{"container":"%s","path":"%s"}' "$comma" "$container" "$(as_json "$file")"
-			comma=,
-		done
-	done
-}
-unparsable_manifests() { # print manifests that look like the control plane's but cannot be parsed
-	for file in "$manifests"/*; do
-		[ -f "$file" ] && ! containers "$file" >/dev/null &&
-			grep -qE "name[\"']?:[[:space:]]*[\"']?(etcd|kube-(apiserver|controller-manager|scheduler))[\"']?([[:space:],}]|\$)" "$file" &&
-			echo "$file"
-	done
+	printf '%s\n' "${pods:-}" | while read -r container file; do
+		[ ! -s "$file" ] || printf '{"container":"%s","path":"%s"},' "$container" "$(as_json "$file")"
+	done | sed 's/,$//'
 }
 as_json_strings() { # print the lines of standard input as JSON strings
 	while IFS= read -r each; do
@@ -65,7 +36,7 @@ expiries() {
 	while IFS= read -r path; do
 		[ -f "$path" ] || continue
 		case $path in
-		*.conf) at=$(sed -n 's/^ *client-certificate-data: *//p' "$path" | head -n 1 | from_base64 2>/dev/null | certificate_expiry) ;;
+		*.conf) at=$(kubeconfig_field "$path" client-certificate-data | from_base64 2>/dev/null | certificate_expiry) ;;
 		*) at=$(deciding_certificate "$path" | certificate_expiry) ;;
 		esac
 		[ -z "$at" ] || printf '%s["%s",%s]' "$comma" "$(as_json "$path")" "$at"
@@ -164,5 +135,5 @@ result "$(printf '{"pods":[%s],"unit":"%s","data_exists":%s,"db_size":%s,"data_f
 	"${tool_version#* }" $tool_bumps $kubelet)$(printf '"tools":[%s],"certificates":[%s],"encryption_keys":[%s],' \
 	"$(tool_names | as_json_strings)" "$(printf '%s\n' "$certificates" | expiries)" "$keys")$(printf \
 	'"unfinished":[%s],"unread":[%s],"wal_dir":"%s","wal_size":%s,"wal_sum":"%s","health":%s%s}' \
-	"$(unfinished | as_json_strings)" "$(unparsable_manifests | as_json_strings)" "$(as_json "$(wal_dir)")" \
+	"$(unfinished | as_json_strings)" "$(printf '%s\n' "${unread:-}" | as_json_strings)" "$(as_json "$(wal_dir)")" \
 	"${wal_size:-0}" "$wal_sum" "$health" "$more")"

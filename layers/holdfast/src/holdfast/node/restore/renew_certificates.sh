@@ -12,14 +12,18 @@ sign_again() { # write $work/new.pem from $work/old.pem, which has the certifica
 	sign_request "$(openssl x509 -noout -issuer_hash -in "$work/old.pem")"
 }
 renewed() { # print $file with the new certificate in place of its first one, which a key and a chain may follow
-	awk -v new="$work/new.pem" -v data="$(openssl base64 -A <"$work/new.pem")" '
-		!is_done && sub(/client-certificate-data:.*/, "client-certificate-data: " data) { is_done = 1 }
+	awk -v new="$work/new.pem" -v old="$old_data" -v data="$(openssl base64 -A <"$work/new.pem")" '
+		old != "" { while (at = index($0, old)) $0 = substr($0, 1, at - 1) data substr($0, at + length(old)) }
 		!is_done && /^-----BEGIN CERTIFICATE/ { is_done = is_old = 1; while ((getline line <new) > 0) print line }
 		!is_old { print }
 		/^-----END CERTIFICATE/ { is_old = 0 }' "$file"
 }
 for path in $paths; do # a survey reports no path with a blank
-	file=$tree$path files=$((files + 1))
+	file=$tree$path old_data=""
+	case $path in *.conf) # in a move, kubelet's no longer embeds a certificate
+		old_data=$(kubeconfig_field "$file" client-certificate-data) && [ -z "$old_data" ] && continue ;;
+	esac
+	files=$((files + 1))
 	case $path in
 	*.conf) embedded client-certificate-data && echo && embedded client-key-data ;;
 	*) cat "$file" && echo && cat "$(key_of "$path" || echo /dev/null)" ;;

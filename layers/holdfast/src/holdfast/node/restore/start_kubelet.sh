@@ -1,9 +1,11 @@
 # shellcheck shell=sh disable=SC2034,SC2154 # the caller sets the variables
 # Start kubelet with the restored files. Enable it at boot, along with the runtimes that were enabled at the time of the
 # backup. Warn about missing kubelet files, which older Holdfast releases did not back up.
-# Variables: boot_units (lines), limit_s. With manifests (the static pod folder), prepare for the pods in it and next to it.
+# Variables: boot_units (lines), limit_s. With manifests (the static pod folder), prepare its mounts (lines "TYPE PATH").
 # With starts_events, a second etcd that has no data starts as a new cluster.
 true # library: mounts
+true # library: events
+true # library: logs
 kubelet_dir=${kubelet_dir:-/var/lib/kubelet} warnings=""
 warn_missing() { # PATH DETAILS
 	text=$(printf '%s' "$(uname -n): the backup has no $1: $2" | tr -c '\40-\176' ' ' | sed 's/["\\]/\\&/g')
@@ -32,19 +34,12 @@ if [ "${minor:-0}" -ge 35 ] && grep -qs -e --pod-infra-container-image= "$kubele
 		stopped_by restore_tool_failed "editing $kubelet_dir/kubeadm-flags.env" "$output"
 fi
 create_unbundled_mounts() { # kubelet starts no pod whose log or socket lacks its folder or file
-	host_paths "$manifests"/* "${manifests%/*}"/holdfast-*/* | while read -r type path; do
+	printf '%s\n' "${mounts-$(host_paths "$manifests"/* "${manifests%/*}"/holdfast-*/*)}" | while read -r type path; do
 		[ ! -e "$path" ] || continue
 		case $type in
 		Directory) (umask 022 && mkdir -p "$path") ;;
 		File*) ! is_log "$path" || { (umask 022 && mkdir -p "${path%/*}") && : >"$path"; } ;;
 		esac
-	done
-}
-start_events_empty() { # the cluster's own etcd is still moved aside
-	grep -ls -e --initial-cluster-state=existing "$manifests"/* | while IFS= read -r file; do
-		host_paths "$file" | while read -r _ path; do [ ! -d "$path/member" ] || exit 1; done || continue
-		sed 's/--initial-cluster-state=existing/--initial-cluster-state=new/' "$file" >"$manifests/.holdfast.new" &&
-			mv -f "$manifests/.holdfast.new" "$file"
 	done
 }
 [ -z "${manifests:-}" ] || create_unbundled_mounts

@@ -2,6 +2,7 @@
 # Install the bundle's files, keeping replaced ones in $keep/old-files. Pod manifests go to $aside, so that kubelet does
 # not start them yet.
 # Variables: keep, data_dir, aside, pods (lines "CONTAINER MANIFEST"). With only_missing, the node keeps its own files.
+# The files in strays (lines) are not installed.
 is_own() { # PLACE: succeed if the file has content, and this run did not put it there
 	[ -f "$1" ] && [ -s "$1" ] && [ ! -e "$keep/old-files$1" ] && ! grep -qsxF -- "$1" "$keep/brought"
 }
@@ -13,17 +14,10 @@ stays() { # PLACE: a certificate and its key stay only together
 	esac
 	is_own "$1" && { [ ! -e "$keep/files/tree$partner" ] || is_own "$partner"; }
 }
-pod_name() { # PATH in the bundle
-	sed -n 's/^  name: *//p' "$keep/files/tree$1" 2>/dev/null | head -n 1
-}
-is_stray_copy() { # PATH, such as etcd.yaml.bak beside etcd.yaml: kubelet would start that pod too early, and then again
-	for manifest in $pods; do [ "$1" != "$manifest" ] || return 1; done
-	for manifest in $pods; do
-		[ "${1%/*}" = "${manifest%/*}" ] || continue
-		name=$(pod_name "$1")
-		[ -z "$name" ] || [ "$name" != "$(pod_name "$manifest")" ] || return 0
-	done
-	return 1
+true # library: stray_copies
+is_stray() { # PATH, such as etcd.yaml.bak beside etcd.yaml: kubelet would start that pod too early, and then again
+	[ -n "${strays+planned}" ] || { is_stray_copy "$1"; return; }
+	[ -n "$strays" ] && printf '%s\n' "$strays" | grep -qxF -- "$1"
 }
 keep_dir
 [ -d "$keep/files/tree" ] || give_up restore_bundle_missing "$keep/files does not exist"
@@ -44,7 +38,7 @@ mkdir -p ${pods:+"$aside"} "$keep/old-files"
 done || exit 1
 (cd "$keep/files/tree" && find . ! -type d) | while IFS= read -r path; do
 	path=${path#.}
-	! is_stray_copy "$path" || continue
+	! is_stray "$path" || continue
 	place=$(place_of "$path")
 	if [ -n "${only_missing:-}" ] && stays "$place"; then continue; fi
 	put_file "$keep/files/tree$path" "$place" "$keep/old-files$place"

@@ -1,7 +1,8 @@
 # shellcheck shell=sh disable=SC2034,SC2154 # the caller sets the variables
 # Remove and create Nodes. A failure is a warning, and does not keep the controllers from starting.
 # Variables: api_url, api_ca, api_cert, api_key, nodes (lines "remove NAME", and "create|recreate|ensure NAME JSON"),
-# limit_s.
+# limit_s. cloud_nodes (lines "NAME JSON") has the Nodes for a cluster with a cloud controller.
+true # library: cloud_taint
 true # library: api_write
 has_role() { # of the Node in $answer
 	case $answer in *'"node-role.kubernetes.io/control-plane":'* | *'"node-role.kubernetes.io/master":'*) ;; *) return 1 ;; esac
@@ -19,8 +20,8 @@ has_cloud_controller() { # kubelet would register with a taint, which has that c
 }
 create_node() { # kubelet may have been faster
 	if [ "$action" != recreate ] && has_cloud_controller; then
-		taint='{"key":"node.cloudprovider.kubernetes.io/uninitialized","value":"true","effect":"NoSchedule"}'
-		node=$(printf '%s\n' "$node" | sed "s|\"taints\":\\[|&$taint,|; s|},]|}]|")
+		tainted=$(printf '%s\n' "${cloud_nodes:-}" | while read -r each body; do [ "$each" != "$name" ] || printf %s "$body"; done)
+		node=${tainted:-$(with_cloud_taint "$node")}
 	fi
 	write_succeeds POST /api/v1/nodes "{\"apiVersion\":\"v1\",\"kind\":\"Node\",${node#?}" || return
 	[ "$status" != 409 ] || write_succeeds PATCH "/api/v1/nodes/$name" "$node"

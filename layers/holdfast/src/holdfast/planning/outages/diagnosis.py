@@ -96,7 +96,7 @@ def _unsafe_restart(facts: OutageFacts) -> Verdict | None:
         return None
     advice = f"{fault.hint} This restarts its etcd. Then check again."
     command = CureCommand(line=fault.command, nodes=(fault.node,))
-    return Verdict("manifest_broken", fault.text, "repair", advice, (command,))
+    return Verdict("manifest_broken", fault.text, "repair", advice, (command,) if fault.command else ())
 
 
 def _repair_nodes(facts: OutageFacts, cause: Cause) -> Verdict | None:

@@ -3,17 +3,16 @@
 A survey shows them, so this one list serves a backup's rehearsal, every plan and the diagnosis.
 """
 
-import shlex
 from collections.abc import Iterator
 from dataclasses import dataclass
 
 from holdfast.facts.inventory import flag_mark
 from holdfast.models.node import NodeSurvey
+from holdfast.planning.edits.members import TRUE_VALUES, member_files, without_force
+from holdfast.planning.edits.splices import combined, edit_command
 from holdfast.planning.restores.observed_cluster import ObservedCluster
 
-# The values that Go parses as true.
-_FORCED = {flag_mark("force-new-cluster", value) for value in ("1", "t", "T", "true", "True", "TRUE")}
-_DELETE_FLAG = r"/^ *- *.?--force-new-cluster[^ ]* *(#.*)?$/d"
+_FORCED = {flag_mark("force-new-cluster", value) for value in TRUE_VALUES}
 
 
 @dataclass(frozen=True)
@@ -39,11 +38,12 @@ def _forced_member(survey: NodeSurvey) -> Iterator[LatentFault]:
     """etcd obeys the flag at every start, and it is easily forgotten after a manual rescue."""
     inventory = survey.inventory
     if inventory and _FORCED.intersection(inventory.flags.get("etcd", "").split()):
+        files = member_files(survey.settings, survey.etcd, None) if survey.settings else ()
         yield LatentFault(
             survey.node,
             f"etcd on {survey.node} has --force-new-cluster, so it drops all other members whenever it starts",
             f"Remove the flag from {inventory.manifests['etcd']}.",
-            shlex.join(("sed", "-Ei", _DELETE_FLAG, inventory.manifests["etcd"])),
+            "; ".join(map(edit_command, combined(without_force(files)))),
             breaks_restart=True,
         )
 

@@ -8,8 +8,10 @@ from holdfast.errors import RefusedError
 from holdfast.models.cluster import ClusterSpec
 from holdfast.models.differences import ClusterComparison, Difference
 from holdfast.models.hosts import HostPlan, PlannedHost
+from holdfast.models.node import NodeSurvey
 from holdfast.models.plan import Finding
 from holdfast.models.restore import ChangeRequest, RestoreMode, RestorePlan
+from holdfast.planning.edits.findings import check_joins, check_moved_files
 from holdfast.planning.naming import initial_cluster_token
 from holdfast.planning.restores.cluster_api import cluster_api_finding
 from holdfast.planning.restores.differences import WITH_OWN_FILES, host_differences, kubernetes_name
@@ -72,6 +74,7 @@ class MemberPlanner(Planner):
         findings = [cluster_api_finding()] if any(each.from_cluster_api for each in observed.facts.values()) else []
         if backup and relocation:
             findings += check_relocation(relocation, observed, backup)
+            findings += check_moved_files(relocation)
             findings += check_moved_member(relocation, observed, backup) if request.replace else ()
             backup = relocation.applied_to(backup)
         if backup and request.backup:
@@ -83,6 +86,7 @@ class MemberPlanner(Planner):
             findings += replacement_findings(
                 self.driver, spec, observed, node, request, now, backup=backup, outgoing=outgoing
             )
+        findings += check_joins(_joining(observed, backup, request))
         return override_and_sort(request.allow, tuple(findings))
 
     def _relocation(
@@ -145,6 +149,13 @@ class MemberPlanner(Planner):
             )
             hosts = hosts or _staying_host(observed, node, backup)
         return plan.model_copy(update={"hosts": hosts})
+
+
+def _joining(observed: ObservedCluster, backup: ChosenBackup | None, request: ChangeRequest) -> list[NodeSurvey]:
+    """Return the layouts of the members that join a running cluster."""
+    if request.mode == "one-first":
+        return [each for each in observed.surveys if each.etcd][1:]
+    return [target_layout(each, backup) for each in observed.surveys if each.node == request.replace]
 
 
 def _staying_host(observed: ObservedCluster, node: str, backup: ChosenBackup | None) -> HostPlan | None:

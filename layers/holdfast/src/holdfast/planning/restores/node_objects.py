@@ -33,6 +33,7 @@ _DEFAULT_NODE: Object = {
 # A starting kubelet kills the pods that do not fit its Node, even etcd, and a Node without a status has no room at all.
 # kubelet replaces these figures when it reports the Node as Ready, so the scheduler never uses them.
 _ROOM = {"cpu": "1k", "memory": "100Ti", "ephemeral-storage": "100Ti", "pods": "10k"}
+_CLOUD_TAINT = {"key": "node.cloudprovider.kubernetes.io/uninitialized", "value": "true", "effect": "NoSchedule"}
 # kubeadm up to 1.33 cannot upgrade a node without this annotation.
 _CRI_SOCKET = "/cri-socket"
 _CSI_DRIVERS = "csi.volume.kubernetes.io/nodeid"
@@ -230,6 +231,8 @@ def _steps(changes: _NodeChanges, writer: NodeCommand) -> Iterator[RestoreStep]:
     access = {name: writer.values[name] for name in ("api_url", "api_ca", "api_cert", "api_key")}
     for number, batch in enumerate(_batches(lines), start=1):
         values = access | {"nodes": "\n".join(" ".join(line).rstrip() for line in batch), "limit_s": str(_LIMIT_S)}
+        new = [(name, body) for verb, name, body in batch if verb in ("create", "ensure")]
+        values["cloud_nodes"] = "\n".join(f"{name} {_with_cloud_taint(body)}" for name, body in new)
         names = {verb: [name for each, name, _ in batch if each == verb] for verb, _, _ in batch}
         summary = "; ".join(f"{verb} {join_first(each, _NAMES_SHOWN)}" for verb, each in names.items())
         yield RestoreStep(
@@ -241,6 +244,12 @@ def _steps(changes: _NodeChanges, writer: NodeCommand) -> Iterator[RestoreStep]:
             timeout_s=_LIMIT_S + TIMEOUT_MARGIN_S,
             done_when="each Node is removed, or has its labels and taints, or is named for the outcome",
         )
+
+
+def _with_cloud_taint(body: str) -> str:
+    node = json.loads(body)
+    node["spec"]["taints"].insert(0, _CLOUD_TAINT)
+    return _compact(node)
 
 
 def _batches(lines: Sequence[tuple[str, str, str]]) -> list[list[tuple[str, str, str]]]:

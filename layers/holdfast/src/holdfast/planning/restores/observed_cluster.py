@@ -168,6 +168,7 @@ def with_restored_layout(survey: NodeSurvey, before: NodeSurvey) -> NodeSurvey:
             "node_name": before.node_name or survey.node_name,
             "kubelet_files": before.kubelet_files,
             "boot_units": before.boot_units,
+            "settings": before.settings,
         }
     )
     return _with_peer_urls(restored, survey)

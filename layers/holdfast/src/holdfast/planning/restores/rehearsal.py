@@ -11,7 +11,9 @@ from holdfast.models.node import NodeSurvey
 from holdfast.models.plan import BackupPlan, Finding, info, warn
 from holdfast.models.restore import ChangeRequest, RestoreFacts, RestoreMode
 from holdfast.planning.backups.cluster_findings import RESTORE_BLOCKED, RESTORE_LIMITED
+from holdfast.planning.edits.findings import rehearse_edits
 from holdfast.planning.outages.plan_findings import check_repairs
+from holdfast.planning.restores.member_planner import MemberPlanner
 from holdfast.planning.restores.observed_cluster import ChosenBackup, ObservedCluster
 from holdfast.planning.restores.planner import Planner
 
@@ -48,6 +50,8 @@ def rehearse(
         refusals = [each for each in found if each.level == "refuse" and each.code not in passing]
         passing |= {each.code for each in refusals}
         yield from (_as_obstacle(each, where) for each in refusals)
+    if isinstance(planner, MemberPlanner):
+        yield from rehearse_edits(observed.surveys)
 
 
 def _as_obstacle(refusal: Finding, where: str) -> Finding:

@@ -4,7 +4,7 @@ from holdfast.models.backup import SecretsBundle
 from holdfast.models.node import NodeSurvey
 from holdfast.models.restore import PodFile, RestoreFacts, RestoreMode
 from holdfast.planning.restores.observed_cluster import ChosenBackup, ObservedCluster, survey_after_restore
-from holdfast.planning.restores.restore_task import MemberRestorer, TaskNode
+from holdfast.planning.restores.restore_task import MemberRestorer, TaskNode, settings_of
 
 # The data directory assumed for a node without an etcd member. The node's downloads are stored next to this directory.
 DATA_DIR = "/var/lib/etcd"
@@ -61,6 +61,7 @@ def task_node(
         boot_units=survey.boot_units,
         etcd_unit=survey.etcd_unit if on_host else None,
         events_unit=survey.events_unit if on_host else None,
+        settings=settings_of(survey, bundle),
     )
 
 

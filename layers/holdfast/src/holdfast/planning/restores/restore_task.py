@@ -4,12 +4,14 @@ The planner describes the work as a task, based on the backup and the members. T
 layout, turns that task into ordered steps with their variables (models/restore.py).
 """
 
+from collections.abc import Iterable
 from dataclasses import dataclass
 from typing import Protocol
 
 from holdfast.models.backup import Compression, SecretsBundle
 from holdfast.models.node import ApiServerLayout, EtcdLayout, EtcdUnit, NodeSurvey
 from holdfast.models.restore import PodFile, RestoreFacts, RestoreMode, RestoreStep
+from holdfast.models.settings import NodeSettings
 from holdfast.planning.restores.host_moves import Relocation
 from holdfast.planning.timeouts import TIMEOUT_MARGIN_S
 
@@ -39,6 +41,7 @@ class TaskNode:
         events_unit: The same for a second etcd that stores events.
         was_crashing: Its control plane's pods have probably been crashing, so kubelet would delay their start.
         renewal: The certificates in its bundle that have to be renewed.
+        settings: Those in the files that it will have. If they are unknown, the scripts in node/legacy edit the files.
     """
 
     node: str
@@ -58,11 +61,27 @@ class TaskNode:
     events_unit: EtcdUnit | None = None
     was_crashing: bool = False
     renewal: Renewal | None = None
+    settings: NodeSettings | None = None
+
+    @property
+    def known_settings(self) -> NodeSettings:
+        return self.settings or NodeSettings()
 
     @property
     def desired_unit(self) -> str:
         """The unit that runs etcd afterwards, which may come from the bundle; "" for a static pod."""
         return self.unit or (self.etcd_unit.name if self.etcd_unit else "")
+
+
+def settings_of(survey: NodeSurvey | None, bundle: SecretsBundle | None) -> NodeSettings | None:
+    """Return the survey's settings if they are complete, and describe the bundle too."""
+    settings = survey.settings if survey and (bundle is None or bundle.is_as_surveyed) else None
+    return settings if settings and settings.is_complete else None
+
+
+def have_settings(nodes: Iterable[TaskNode]) -> bool:
+    """Return whether the edits of all these nodes can be planned. A step has one script for all its nodes."""
+    return all(each.settings is not None for each in nodes)
 
 
 @dataclass(frozen=True)

@@ -9,7 +9,9 @@ from typing import Any
 
 # The variables that a round may set for the next one. The journal is not signed, and nodes run the script as root, so a
 # record must not be able to set any other, such as PATH or one of the plan's.
-ROUND_VARIABLES = frozenset({"approve", "after", "pause_s", "began", "quiet_since", "count"})
+ROUND_VARIABLES = frozenset(
+    {"approve", "after", "pause_s", "began", "quiet_since", "count", "configmaps", "old_server"}
+)
 
 
 @dataclass(frozen=True)

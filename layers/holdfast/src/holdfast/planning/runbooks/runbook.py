@@ -209,7 +209,9 @@ def _step(number: int, step: RestoreStep, plan: RestorePlan) -> Iterator[str]:
 def _lost_files(plan: RestorePlan, secrets: str) -> Iterator[str]:
     """Render the extra steps for nodes that lost their files."""
     steps = [
-        step for step in plan.steps if step.name in ("fetch-bundle", "swap-files", "start-kubelet", "enable-units")
+        step
+        for step in plan.steps
+        if step.name in ("fetch-bundle", "edit-files", "swap-files", "start-kubelet", "enable-units")
     ]
     if not steps:
         return

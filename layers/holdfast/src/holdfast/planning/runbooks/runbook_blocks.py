@@ -57,6 +57,8 @@ def blocks(commands: Iterable[NodeCommand], body: str) -> Iterator[str]:
 
 
 def blocks_of(step: RestoreStep) -> Iterator[str]:
+    if changes := [f"{command.node}: {line}" for command in step.commands for line in command.changes]:
+        yield fenced("\n".join(changes), "text")
     yield from blocks(step.commands, step.by_hand or node.runbook_script(step.script))
 
 

@@ -128,6 +128,18 @@ paths() { # print the files that a new machine needs besides the database
 		while IFS= read -r each; do kind_of "$each"; done
 }
 
+address_settings() ( # print the files in which a restore may replace addresses
+	IFS=$LINE
+	set -f
+	# shellcheck disable=SC2046 # split into paths on purpose
+	set -- $(printf '%s\n' "$there" | while IFS=' ' read -r _ path _; do
+		case $path in '' | "$data"/*) ;; *) echo "$root$path" ;; esac
+	done)
+	# shellcheck disable=SC2046
+	report_settings shows=addresses label=addresses $(find -L /dev/null "$@" -type f -size -128 ! -name registries.yaml \
+		-exec grep -lE '[0-9][.][0-9]+[.][0-9]|:[0-9a-f]*:|https://' {} + 2>/dev/null | sort -u)
+)
+
 server=$(server_process 2>/dev/null)
 database=$(open_database)
 unit=$(service_name 2>/dev/null)
@@ -148,6 +160,7 @@ client_files=$(kubelet_client 2>/dev/null)
 	head -c 65536 "$root$data/server/db/etcd/config" 2>/dev/null | section etcd-config
 	there=$(paths 2>/dev/null)
 	printf '%s\n' "$there" | section paths
+	address_settings
 	disks | section disks
 	inventory | section inventory
 	expiries | section expiries

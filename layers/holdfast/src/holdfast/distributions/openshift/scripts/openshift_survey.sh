@@ -51,12 +51,8 @@ paths() {
 	} 2>/dev/null | sort -u | while IFS= read -r path; do kind_of "$path"; done
 }
 
-pods() { # print the etcd and API manifests for their images, unless implausibly large
-	for name in etcd kube-apiserver; do
-		file=$root$manifests/$name-pod.yaml
-		[ -f "$file" ] || continue
-		[ "$(($(wc -c <"$file")))" -gt 65536 ] || without_values <"$file" | section "manifest $manifests/$name-pod.yaml"
-	done
+pods() { # print the etcd and API manifests for their images
+	redact label=manifest "$root$manifests/etcd-pod.yaml" "$root$manifests/kube-apiserver-pod.yaml"
 }
 
 api() { # NAME ARGUMENTS of oc get: print a section with the result, or a "failed" section with the error

@@ -48,12 +48,6 @@ update() { # NAMESPACE NAME EDITOR: retry, because a controller may write at the
 	done
 	warn "put the address $endpoint into the ConfigMap $1/$2 manually, because the update failed: $output"
 }
-objects_with_old_addresses() { # KIND PATH: networks such as Cilium and Calico keep the API's address too
-	api_curl -m 10 "$api_url$2?pretty=true" | awk -v kind="$1" -v former="$addresses" "$FIND_FORMER"'
-		/^        "name": / && !name { name = $2; gsub(/[",]/, "", name) }
-		/^    [{]/ { name = is_named = "" }
-		!is_named && !/last-applied/ && (found = find_former($0)) != "" { printf ", %s/%s (%s)", kind, name, found; is_named = 1 }'
-}
 update kube-public cluster-info edit_kubeconfig
 published=$(field server)
 update kube-system kube-proxy edit_kubeconfig
@@ -68,15 +62,6 @@ if [ -s "$changes" ]; then
 	warn "on each worker that is not in the cluster file, and still uses the old address, run as root: sed -i 's#server: .*#server: $endpoint#' /etc/kubernetes/kubelet.conf && systemctl restart kubelet"
 fi
 : "${published:=$endpoint}"
-curl -q -s -g -m 3 --noproxy '*' --cacert "$api_ca" -o /dev/null --url "$published/version" </dev/null ||
-	warn "$(uname -n) cannot reach the API at $published, which cluster-info gives to clients. Point that load balancer or DNS name to the current machines"
-addresses=$(printf '%s\n' "$former" | tr ' ' '\n' | grep '[.:]' | tr '\n' ' ')
-leftovers=$(
-	objects_with_old_addresses configmap /api/v1/namespaces/kube-system/configmaps
-	objects_with_old_addresses configmap /api/v1/namespaces/tigera-operator/configmaps
-	objects_with_old_addresses daemonset /apis/apps/v1/daemonsets
-	objects_with_old_addresses deployment /apis/apps/v1/namespaces/kube-system/deployments
-)
-[ -z "$leftovers" ] || warn "review these objects, which still have an old machine's address:${leftovers#,}"
+check_published
 rm -f "$changes" && rmdir "$keep" 2>/dev/null
 result "{\"warnings\":[$warnings]}"

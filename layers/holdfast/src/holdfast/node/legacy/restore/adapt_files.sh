@@ -34,7 +34,7 @@ adapt_control_plane() {
 		file=$(in_tree "${path#"$tree"}")
 		[ -f "$file" ] || continue
 		if [ "$path" != "${path#"$tree"}" ] && ! grep -qE -e '--(etcd-servers|initial-advertise-peer-urls|authentication-kubeconfig)' "$file"; then
-			check_other_pod "$file"
+			check_pod_needs "$file" "$(host_paths "$file" | awk '$2 ~ /^\/etc\// { print $2 }')"
 			continue
 		fi
 		if [ "$path" = "${path#"$tree"}" ] || grep -qF -e "$old_peer_url" "$file"; then
@@ -67,17 +67,6 @@ require_setting() { # NAME VALUE
 	[ -z "$2" ] || settings read "$1" <"$work/settings" | grep -qxF -- "$2" ||
 		give_up restore_layout_unsupported "cannot set $1 to $2: the backup's files do not have it as a literal value"
 }
-check_other_pod() { # MANIFEST: such as kube-vip's or keepalived's, which need a certain network interface
-	for mount in $(host_paths "$1" | awk '$2 ~ /^\/etc\// { print $2 }'); do
-		[ -e "$(in_tree "$mount")" ] || [ -e "${root:-}$mount" ] ||
-			warn "$(uname -n): ${1#"$tree"} mounts $mount, which the backup lacks. Create it, with the new addresses"
-		set -- "$@" "$(in_tree "$mount")"
-	done
-	interface=$(find "$@" -type f -exec cat {} \; 2>/dev/null | tr -d "\"'" |
-		awk '$1 == "interface" || (follows && $1 == "value:") { print $2; exit } { follows = /name: vip_interface/ }')
-	[ -z "$interface" ] || grep -qE "^ *$interface:" /proc/net/dev ||
-		warn "$(uname -n): the pod in ${1#"$tree"} uses the network interface $interface, which this machine lacks"
-}
 adapt_kubelet() {
 	provider_id=$(cat "${root:-}/var/lib/kubelet/kubeadm-flags.env" "${root:-}/etc/default/kubelet" "${root:-}/etc/sysconfig/kubelet" \
 		2>/dev/null | settings read provider-id | tail -n 1)
@@ -98,27 +87,19 @@ adapt_kubelet() {
 	file=$(in_tree /etc/kubernetes/kubelet.conf)
 	[ ! -f "$file" ] || issue_for_kubelet "$file"
 }
-umask 077
-keep_dir
-bundle=$keep/files
-tree=$bundle/adapted work=$bundle/work days=365 endpoint="" warnings=""
-export SSL_CERT_FILE=/dev/null # or openssl loads the system's authorities at every start
-if [ ! -f "$bundle/report" ]; then
-	[ -d "$bundle/tree" ] || give_up restore_bundle_missing "$bundle does not exist"
-	output=$({ rm -rf "$tree" "$work" && mkdir "$work" && : >"$work/settings" && cp -a "$bundle/tree" "$tree"; } 2>&1) ||
-		stopped_by restore_tool_failed "copying $bundle/tree" "$output"
+issue_for_kubelet() { # KUBECONFIG
+	file=$1 folder=/var/lib/kubelet/pki
+	named=$(kubeconfig_field "$file" client-certificate)
+	case $named in */kubelet-client-current.pem) folder=${named%/*} ;; esac
+	issue_kubelet_pair "$named" "$folder"
+	rewrite "$file" sed -E -e "s/system:node:$(as_pattern "$old_name")/system:node:$node_name/g" \
+		-e "s#^([[:space:]]*client-(certificate|key))(-data)?:.*#\\1: $folder/kubelet-client-current.pem#"
+}
+adapt_bundle() {
+	endpoint=""
+	: >"$work/settings"
 	adapt_kubeconfigs
 	adapt_control_plane
 	[ -z "$own" ] || adapt_kubelet
-	for path in $borrowed_keys; do rm -f "$(in_tree "$path")"; done
-	name_leftovers "$tree" "$tree"
-	name_leftovers_on_host
-	printf '{"warnings":[%s]}\n' "$warnings" >"$work/report" || give_up restore_disk_full "cannot write to $work"
-	sync
-	move "$work/report" "$bundle/report"
-fi
-if [ -d "$tree" ]; then
-	rm -rf "$bundle/tree" "$work"
-	move "$tree" "$bundle/tree"
-fi
-result "$(cat "$bundle/report")"
+}
+adapt_once

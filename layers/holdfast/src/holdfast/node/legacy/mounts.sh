@@ -10,6 +10,6 @@ host_paths() { # MANIFEST...: print "TYPE PATH" for each hostPath volume, in any
 		NF { flush() }
 		END { flush() }'
 }
-is_log() { # PATH
-	case $1 in */log | */logs | */log/* | */logs/* | *.log) ;; *) return 1 ;; esac
+audit_log_name() { # MANIFEST...
+	sed -n 's|^[^#]*--audit-log-path=.*/\([^/"[:space:]]*\).*|\1|p' "$@" 2>/dev/null | grep -v '\.log$' | head -n 1
 }

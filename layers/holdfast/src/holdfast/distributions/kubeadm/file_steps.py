@@ -1,0 +1,72 @@
+"""The steps that edit a kubeadm node's files. planning/edits computes the edits."""
+
+from collections.abc import Iterator, Mapping, Sequence
+
+from holdfast.distributions.kubeadm import values
+from holdfast.distributions.kubeadm.move_steps import moved_files
+from holdfast.facts.settings_files import PEER_URLS
+from holdfast.models.restore import ChangePhase, NodeCommand, RestoreStep
+from holdfast.planning.edits.members import joining, member_files, starting_empty, without_force
+from holdfast.planning.edits.moves import pointing_to_api
+from holdfast.planning.edits.splices import FileEdit, combined
+from holdfast.planning.edits.steps import edit_on, edit_step
+from holdfast.planning.restores.data_steps import Nodes
+from holdfast.planning.restores.host_moves import Relocation
+from holdfast.planning.restores.restore_task import TaskNode, have_settings
+
+
+def edit_bundles(
+    run_id: str, relocation: Relocation | None, nodes: Nodes, initial_cluster: str, *, joins: bool
+) -> RestoreStep | None:
+    """Edit the unpacked bundles. The rollback of `fetch-bundle` removes them."""
+    if not have_settings(nodes):
+        return None
+    phase: ChangePhase = "Restore" if joins else "Shutdown"
+    commands = (_edit_bundle(run_id, relocation, each, initial_cluster, joins) for each in nodes)
+    return edit_step("edit-files", phase, "Edit the settings in the downloaded files", commands)
+
+
+def _edit_bundle(
+    run_id: str, relocation: Relocation | None, node: TaskNode, initial_cluster: str, joins: bool
+) -> NodeCommand:
+    files = node.known_settings.files
+    edits = list(combined(without_force(files)))
+    notes = [f"--force-new-cluster was removed from {each.file.path}" for each in edits]
+    if relocation and relocation.changes_files:
+        moved = moved_files(relocation, node, initial_cluster)
+        edits += moved.edits
+        notes += moved.notes()
+    own = member_files(node.known_settings, node.member, node.etcd_unit)
+    if joins:
+        edits += joining(own, initial_cluster)
+    else:  # an etcd for events is not backed up
+        others = (each for each in files if each not in own)
+        edits += starting_empty(tuple(each for each in others if each.kind == "etcd" or each.named(PEER_URLS)))
+    return edit_on(run_id, node, combined(edits), "bundle", notes=notes)
+
+
+def check_files(
+    run_id: str, nodes: Nodes, relocation: Relocation | None, initial_clusters: Mapping[str, str]
+) -> RestoreStep | None:
+    """Check the nodes' own files that later steps edit. `initial_clusters` has that of each node that joins."""
+
+    def edits(node: TaskNode) -> Iterator[FileEdit]:
+        if node.node in initial_clusters:
+            yield from _join_edits(node, initial_clusters[node.node])
+        if relocation:
+            yield from pointing_to_api(node.known_settings, relocation)
+
+    commands = (edit_on(run_id, each, list(edits(each)), "check") for each in nodes if not each.bundle)
+    return edit_step("check-files", "Shutdown", "Check that the files to edit have not changed", commands)
+
+
+def edit_to_join(run_id: str, node: TaskNode, initial_cluster: str, name: str) -> RestoreStep | None:
+    """Return None if the settings are right already, as they are in an edited bundle."""
+    edits = () if node.bundle else _join_edits(node, initial_cluster)
+    command = edit_on(run_id, node, edits, "node", aside="" if node.etcd_unit else values.aside(run_id, node)["aside"])
+    title = f"Edit etcd's settings on {node.name} to join the existing cluster"
+    return edit_step(name, "RestartCluster", title, [command])
+
+
+def _join_edits(node: TaskNode, initial_cluster: str) -> Sequence[FileEdit]:
+    return combined(joining(member_files(node.known_settings, node.member, node.etcd_unit), initial_cluster))
