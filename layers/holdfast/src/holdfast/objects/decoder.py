@@ -18,13 +18,16 @@ _EPOCH = datetime(1970, 1, 1, tzinfo=UTC)
 
 # The fields to decode, by the name of their message. Any other message is decoded in full.
 type Wanted = Mapping[str, Collection[str]]
+# Decoded messages, by their name and bytes. The objects that share them must be of one kind, and must not be changed.
+type SharedParts = dict[tuple[str, bytes], dict[str, Any]]
+_MAX_SHARED_PARTS, _MAX_SHARED_BYTES = 2000, 2000
 
 
 class Decoder:
     """Decodes the messages of one API version. `unknown` collects the paths of fields that are not in any table."""
 
-    def __init__(self, messages: Messages, wanted: Wanted | None = None) -> None:
-        self._messages, self._wanted = messages, wanted or {}
+    def __init__(self, messages: Messages, wanted: Wanted | None = None, shared: SharedParts | None = None) -> None:
+        self._messages, self._wanted, self._shared = messages, wanted or {}, shared
         self.unknown: list[str] = []
 
     def decode_object(self, kind: str, data: bytes) -> dict[str, Any]:
@@ -51,7 +54,7 @@ class Decoder:
             if field is None:
                 self._keep_unknown(decoded, number, value, path)
             elif not field.name:
-                decoded |= self.decode(field.type, _bytes(value, field), path=path, depth=depth)
+                decoded |= self._part(field.type, _bytes(value, field), path, depth)
             elif field.is_wrapped:
                 self._set_wrapped(decoded, field, _bytes(value, field), f"{path}.{field.name}".lstrip("."), depth + 1)
             else:
@@ -109,7 +112,16 @@ class Decoder:
                 return [_text(_bytes(each, field), path) for _, each in fields(data)]
             case "intstr":
                 return _int_or_string(data, path)
-        return self.decode(field.type, data, path=path, depth=depth)
+        return self._part(field.type, data, path, depth)
+
+    def _part(self, name: str, data: bytes, path: str, depth: int) -> dict[str, Any]:
+        if self._shared is None or len(data) > _MAX_SHARED_BYTES:
+            return self.decode(name, data, path=path, depth=depth)
+        if (part := self._shared.get((name, data))) is None:
+            if len(self._shared) > _MAX_SHARED_PARTS:
+                self._shared.clear()
+            part = self._shared[name, data] = self.decode(name, data, path=path, depth=depth)
+        return part
 
     def _keep_unknown(self, decoded: dict[str, Any], number: int, value: int | bytes, path: str) -> None:
         """Record an unknown field under its number. If it is repeated, its values become an array."""

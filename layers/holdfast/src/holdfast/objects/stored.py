@@ -16,7 +16,7 @@ from typing import Any
 
 from holdfast.errors import PermanentError
 from holdfast.objects.cbor import SELF_DESCRIBED, read_cbor
-from holdfast.objects.decoder import Decoder, Wanted, read_json
+from holdfast.objects.decoder import Decoder, SharedParts, Wanted, read_json
 from holdfast.objects.etcd_key import parse_etcd_key
 from holdfast.objects.key_names import ENCRYPTED, key_label, key_name
 from holdfast.objects.kinds import kind_of
@@ -144,7 +144,9 @@ class StoredObject:
                 return kind
         raise damaged("the CustomResourceDefinition names no kind")
 
-    def decoded(self, wanted: Wanted | None = None) -> tuple[dict[str, Any], list[str]]:
+    def decoded(
+        self, wanted: Wanted | None = None, shared: SharedParts | None = None
+    ) -> tuple[dict[str, Any], list[str]]:
         """Return the object as the API serves it, and the paths of unknown fields.
 
         `wanted` may omit fields, which saves time. Raises PermanentError `object_encrypted` if it is encrypted.
@@ -157,7 +159,7 @@ class StoredObject:
         unknown: list[str] = []
         if self._value.startswith(_PROTOBUF):
             api_version, kind, raw = self._envelope
-            decoder = Decoder(messages_of(api_version), wanted)
+            decoder = Decoder(messages_of(api_version), wanted, shared)
             obj = {"apiVersion": api_version, "kind": kind} | decoder.decode_object(kind, raw)
             unknown = decoder.unknown
         else:

@@ -19,6 +19,8 @@ def damaged(reason: str) -> DamagedError:
 
 def read_varint(data: bytes, offset: int) -> tuple[int, int]:
     """Return the varint at `offset`, and the offset after it."""
+    if offset < len(data) and data[offset] < 0x80:
+        return data[offset], offset + 1
     number = 0
     for shift in range(0, 70, 7):
         if offset >= len(data):
@@ -46,6 +48,16 @@ def fields(data: bytes) -> Iterator[tuple[int, int | bytes]]:
     """Yield each field's number and value in wire order: bytes for wire type 2, otherwise an unsigned integer."""
     offset, end = 0, len(data)
     while offset < end:
+        tag = data[offset]
+        if 8 <= tag < 0x80 and offset + 1 < end and (small := data[offset + 1]) < 0x80:  # most fields are this short
+            if tag & 7 == BYTES and (after := offset + 2 + small) <= end:
+                yield tag >> 3, data[offset + 2 : after]
+                offset = after
+                continue
+            if tag & 7 == VARINT:
+                yield tag >> 3, small
+                offset += 2
+                continue
         tag, offset = read_varint(data, offset)
         number, wire_type = tag >> 3, tag & 7
         if not 0 < number < 1 << 29:

@@ -4,6 +4,7 @@ from collections.abc import Iterator
 from dataclasses import dataclass
 from typing import NamedTuple
 
+from holdfast.objects.decoder import SharedParts
 from holdfast.objects.etcd_key import ParsedKey
 from holdfast.planning.object_restore.manifest import Object, dig
 from holdfast.planning.object_restore.workloads import entries
@@ -79,9 +80,11 @@ type Pods = dict[ParsedKey, Pod]
 
 def read_pods(mix: Mix) -> tuple[Pods, Pods]:
     """Return the pods of the backup and of the newest state."""
-    before = {key: _read_pod(mix.backup, key) for key in mix.backup.keys_of("pods")}
+    shared: SharedParts = {}  # replicas have the same owner, environment and volumes
+    before = {key: _read_pod(mix.backup, key, shared) for key in mix.backup.keys_of("pods")}
     return before, {
-        key: _read_pod(mix.newest, key) if mix.differs(key) else before[key] for key in mix.newest.keys_of("pods")
+        key: _read_pod(mix.newest, key, shared) if mix.differs(key) else before[key]
+        for key in mix.newest.keys_of("pods")
     }
 
 
@@ -92,8 +95,8 @@ def controller_of(obj: Object, namespace: str) -> Owner | None:
     return None
 
 
-def _read_pod(records: Records, key: ParsedKey) -> Pod:
-    pod = records.read(key, _WANTED)
+def _read_pod(records: Records, key: ParsedKey, shared: SharedParts) -> Pod:
+    pod = records.read(key, _WANTED, shared)
     spec, status, owner = pod.get("spec") or {}, pod.get("status") or {}, controller_of(pod, key.namespace)
     containers = [*entries(spec, "initContainers"), *entries(spec, "containers")]
     return Pod(

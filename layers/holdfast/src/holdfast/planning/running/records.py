@@ -6,7 +6,7 @@ from dataclasses import dataclass, field
 from typing import NamedTuple
 
 from holdfast.errors import DamagedError
-from holdfast.objects.decoder import Wanted
+from holdfast.objects.decoder import SharedParts, Wanted
 from holdfast.objects.editing import Edits, edit_value
 from holdfast.objects.etcd_key import ParsedKey
 from holdfast.objects.stored import StoredObject, encryption_of
@@ -54,7 +54,7 @@ class Records:
     def differs(self, other: "Records", key: ParsedKey) -> bool:
         return self._digests.get(key) != other._digests.get(key)
 
-    def read(self, key: ParsedKey, wanted: Wanted = METADATA) -> Object:
+    def read(self, key: ParsedKey, wanted: Wanted = METADATA, shared: SharedParts | None = None) -> Object:
         """Return the object, or {} if there is none. Raises DoubtError if it is encrypted or damaged."""
         if key not in self:
             return {}
@@ -62,7 +62,7 @@ class Records:
         if stored.encryption:
             raise DoubtError(f"the cluster encrypts its {key.resource}")
         try:
-            return stored.decoded(wanted)[0]
+            return stored.decoded(wanted, shared)[0]
         except DamagedError as error:
             raise _undecodable(key) from error
 
