@@ -38,6 +38,8 @@ from holdfast.transports.ssh.transport import SshNodes
 
 # A poll costs up to 0.1 s of CPU on each node: shorter pauses only starve what the script is waiting for.
 _SHORT_SLEEP = '#!/bin/sh\ncase $1 in 1) set -- 0.4 ;; 3) set -- 0.05 ;; esac\nexec /usr/bin/sleep "$@"\n'
+# Each round of approving certificate requests seems to take half a minute, so that its quiet period ends sooner.
+_FAST_ROUNDS = "date() { echo $(($(command date +%s) + 30 * ${count:-1})); }\n"
 _DEADLINES = SshDeadlines(connect_s=2.0, handshake_s=5.0, exchange_s=60.0)
 ADDED_PREFIX = "/registry/configmaps/made-since/"
 BACKED_UP_PREFIX = "/registry/configmaps/kept/"
@@ -54,6 +56,8 @@ class RestoreNodes(SshNodes):
             return SshNodes.run(self, node, key, changed, handle)
 
         command = replace(command, values={**command.values, **dict.fromkeys(self.short_periods, "1")})
+        if "pause_s" in self.short_periods and "quiet_s" in command.values:
+            command = replace(command, script=_FAST_ROUNDS + command.script)
         return self.fault.run(node, command, run) if self.fault and self.fault.matches(key) else run(command)
 
     def close(self) -> None:

@@ -57,7 +57,7 @@ def test_the_advice_alone_cures_it(tmp_path: Path, distribution: str, disaster: 
         original, backed_up = scene.cluster, BACKED_UP_PREFIX
         if distribution == "OpenShift":
             backed_up = OPENSHIFT_PREFIX
-            scene.services.ssh_nodes.short_periods = ("stable_s", "every_s")
+            scene.services.ssh_nodes.short_periods = ("stable_s", "every_s", "pause_s")
         write_last(scene)
         DISASTERS[disaster](scene, stack)
         if cure == "refused":
