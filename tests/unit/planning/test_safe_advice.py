@@ -29,6 +29,8 @@ from holdfast.planning.restores.copy_snapshots import (
     own_snapshot_findings,
 )
 from holdfast.planning.restores.observed_cluster import ObservedCluster
+from holdfast.planning.restores.remainder import remainder_of
+from holdfast.planning.restores.restore_loss import describe_remainder
 
 
 @cache
@@ -202,6 +204,8 @@ def test_a_servers_own_snapshot_is_adopted_first_if_it_is_newer_than_the_backup(
     assert lines[:-1] == ["holdfast backup adopt nodes nightly --wait"] * (days > 0)
     assert "restore run" in lines[-1]
     assert any(own_snapshot_findings("prod", observed, healthy().backup)) == (days > 0)
+    lost = describe_remainder(remainder_of((), observed, healthy().backup, None))
+    assert ("own snapshot" in str(lost)) == (days > 0)
 
 
 def advice_without_layout(facts: RestoreFacts, **survey: object) -> Diagnosis:

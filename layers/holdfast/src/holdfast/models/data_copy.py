@@ -7,7 +7,7 @@ from pydantic import Field
 from holdfast.models.base import BackupId, Model, Utc
 from holdfast.models.continuous import RecoveryTarget
 
-type CopyKind = Literal["member", "file", "wal", "backup", "import", "log"]
+type CopyKind = Literal["member", "file", "wal", "backup", "import", "log", "snapshot"]
 # `read` is a node's data that has been uploaded and opened. Only the source among those is verified.
 type Condition = Literal["verified", "read", "unread", "damaged", "unreachable"]
 # Why a copy is restored only if it is named:
@@ -19,7 +19,7 @@ type Objection = Literal["", "emptied", "undone", "unproved", "doubted"]
 
 
 class DataCopy(Model):
-    """A running member, a stopped member's file, a write-ahead log, a backup, an import or a point of the log."""
+    """A running member, a stopped one's file or log, a server's own snapshot, a backup, an import or a point."""
 
     kind: CopyKind
     name: str = Field(description="The node, the backup or the log's timeline.")
@@ -40,6 +40,10 @@ class DataCopy(Model):
     @property
     def is_on_node(self) -> bool:
         return self.kind in ("member", "file", "wal")
+
+    @property
+    def is_stored(self) -> bool:
+        return self.kind in ("backup", "import", "log")
 
 
 class Remainder(Model):

@@ -60,5 +60,5 @@ def record_restore(services: Services, plan: RestorePlan, history: tuple[PastRes
 def record_dropped(services: Services, plan: RestorePlan, stored: Iterable[DataCopy]) -> None:
     """Have retention keep the stored part of the remainder, with what it has gained since the plan. Safe to repeat."""
     lost = (*(plan.lost.copies if plan.lost else ()), *unplanned_losses(plan, stored))
-    for name in sorted({each.name for each in lost if not each.is_on_node and each.condition != "damaged"}):
+    for name in sorted({each.name for each in lost if each.is_stored and each.condition != "damaged"}):
         services.writer.put(dropped_key(plan.cluster_id, plan.run_id, name), b"", content_type="text/plain")

@@ -12,7 +12,7 @@ from holdfast.models.base import is_merged
 from holdfast.models.data_copy import CopyKind, DataCopy, Remainder
 
 # Between equal positions, the last wins. A replay has been checked against the logs, and a backup needs no merge.
-_PREFERENCE: dict[CopyKind, int] = {"log": 0, "import": 1, "backup": 1, "file": 2, "member": 3, "wal": 4}
+_PREFERENCE: dict[CopyKind, int] = {"snapshot": 0, "log": 0, "import": 1, "backup": 1, "file": 2, "member": 3, "wal": 4}
 
 
 def choose_copy(copies: Iterable[DataCopy], named: DataCopy | None = None, *, at_gate: bool = False) -> Remainder:

@@ -4,6 +4,7 @@ import shlex
 from collections.abc import Iterator
 from datetime import datetime
 
+from holdfast.models.data_copy import DataCopy
 from holdfast.models.node import OwnSnapshot
 from holdfast.models.plan import Finding, warn
 from holdfast.planning.naming import parse_backup_id
@@ -26,12 +27,24 @@ def adoption_command(cluster_id: str, snapshot: OwnSnapshot) -> str:
     return f"holdfast backup adopt {cluster_id} {shlex.quote(snapshot.name)} --wait"
 
 
-def own_snapshot_findings(cluster_id: str, observed: ObservedCluster, backup: ChosenBackup) -> Iterator[Finding]:
-    """Name a snapshot that is newer than a restore's source, unless the running cluster has its writes too."""
+def _ahead_of(observed: ObservedCluster, backup: ChosenBackup) -> OwnSnapshot | None:
+    """Return a snapshot that is newer than a restore's source, unless the running cluster has its writes too."""
     if backup.is_own_data or (observed.voters().has_quorum and not observed.lost_data):
-        return
+        return None
     reached = backup.point.at if backup.point else parse_backup_id(backup.manifest.backup_id)[0]
-    if snapshot := newest_own_snapshot(observed, reached):
+    return newest_own_snapshot(observed, reached)
+
+
+def own_snapshot_copies(observed: ObservedCluster, backup: ChosenBackup | None) -> Iterator[DataCopy]:
+    """It becomes a source only once it is adopted and verified."""
+    if backup and (snapshot := _ahead_of(observed, backup)):
+        yield DataCopy(
+            kind="snapshot", name=snapshot.node, condition="unread", objection="unproved", stored_at=snapshot.taken_at
+        )
+
+
+def own_snapshot_findings(cluster_id: str, observed: ObservedCluster, backup: ChosenBackup) -> Iterator[Finding]:
+    if snapshot := _ahead_of(observed, backup):
         yield warn(
             "newer_own_snapshot",
             f"{describe_own_snapshot(snapshot)}, which is newer than this restore's source",

@@ -8,6 +8,7 @@ from holdfast.models.restore import ChangeRequest, RestorePlan
 from holdfast.models.restore_source import RestoreSource
 from holdfast.planning.restores.copy_choice import beyond_running_cluster, choose_copy, undecided_import
 from holdfast.planning.restores.copy_list import named_copy, planned_source, refined, reported_copies
+from holdfast.planning.restores.copy_snapshots import own_snapshot_copies
 from holdfast.planning.restores.observed_cluster import ChosenBackup, ObservedCluster
 from holdfast.planning.restores.planner import Planner
 from holdfast.planning.restores.restore_loss import copy_name
@@ -29,7 +30,7 @@ def remainder_of(
         each for each in reported_copies(observed) if each.condition != "unreachable" or each.name not in without_etcd
     ]
     saved = {each.backup for each in read if each.is_on_node and each.backup}
-    listed = (*reported, *(each for each in stored if each.backup not in saved))
+    listed = (*reported, *own_snapshot_copies(observed, backup), *(each for each in stored if each.backup not in saved))
     copies = refined(listed, read, has_read_logs=any(each.is_on_node for each in read))
     if source and (source.kind == "vendor" or (source.is_own_data and not source.saved)):
         named = next((each for each in reported if (each.kind, each.name) == ("member", source.node)), None)

@@ -26,6 +26,7 @@ _NAMES: dict[CopyKind, str] = {
     "member": "the member on {}",
     "file": "the database on {}",
     "wal": "the write-ahead log on {}",
+    "snapshot": "the server's own snapshot on {}",
     "backup": "backup {}",
     "import": "the imported backup {}",
     "log": "the continuous log",
