@@ -14,7 +14,8 @@ from holdfast.distributions.openshift.hosts import (
 from holdfast.models.cluster import ClusterSpec
 from holdfast.models.plan import Finding, info, refuse
 from holdfast.models.restore import ChangeRequest
-from holdfast.objects.key_names import key_name, missing_keys
+from holdfast.objects.key_names import missing_keys
+from holdfast.planning.backups.encryption_keys import bundled_keys, needed_keys
 from holdfast.planning.restores import restore_backup_checks as backup_checks
 from holdfast.planning.restores import restore_node_checks as node_checks
 from holdfast.planning.restores.observed_cluster import ChosenBackup, ObservedCluster
@@ -137,9 +138,8 @@ def _encryption(observed: ObservedCluster, backup: ChosenBackup) -> Iterator[Fin
     """
     if backup.verified is None or not backup.manifest.bundles:
         return
-    needed = {key_name(label) for label in backup.verified.database.encryption_keys}
-    archived = {key for bundle in backup.manifest.bundles for key in bundle.encryption_keys}
-    available = {"the archive": archived}
+    needed = needed_keys(backup.verified)
+    available = {"the archive": bundled_keys(backup.manifest)}
     if common_generation(hosts(observed)) == "4.18":
         available = {node: {*facts.encryption_keys} for node, facts in observed.facts.items()}
     lacking = {source: missing for source, keys in available.items() if (missing := missing_keys(needed, keys))}

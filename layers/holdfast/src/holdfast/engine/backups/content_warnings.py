@@ -4,8 +4,8 @@ from collections.abc import Iterator
 
 from holdfast.models.backup import ClusterWarning, Manifest
 from holdfast.models.database import DatabaseSummary
-from holdfast.objects.key_names import key_name, missing_keys
 from holdfast.planning.backups.cluster_findings import NO_CLUSTER, RESTORE_BLOCKED
+from holdfast.planning.backups.encryption_keys import unbundled_keys
 
 
 def content_warnings(manifest: Manifest, database: DatabaseSummary) -> Iterator[ClusterWarning]:
@@ -15,8 +15,7 @@ def content_warnings(manifest: Manifest, database: DatabaseSummary) -> Iterator[
             text="the database has no namespace kube-system, so it cannot bring a cluster back",
             hint="Back up the etcd in the API server's --etcd-servers. For any other etcd, set `driver: other`.",
         )
-    bundled = {key for bundle in manifest.bundles for key in bundle.encryption_keys}
-    if (missing := missing_keys(map(key_name, database.encryption_keys), bundled)) and _should_have_keys(manifest):
+    if (missing := unbundled_keys(manifest, database.encryption_keys)) and _should_have_keys(manifest):
         yield ClusterWarning(
             code=RESTORE_BLOCKED,
             text=f"a restore would be refused (encryption_key_missing): no node has the key {', '.join(missing)}",

@@ -15,6 +15,7 @@ from holdfast.models.cluster import ClusterSpec
 from holdfast.models.continuous import LogFile
 from holdfast.models.continuous_spec import ContinuousSpec
 from holdfast.models.timeline_record import LogTrim
+from holdfast.planning.backups.encryption_keys import bundled_keys
 from holdfast.planning.continuous.keys import signature_key
 from holdfast.planning.continuous.ranges import build_timeline
 from holdfast.planning.continuous.retention import LogRetention, leftovers, log_cutoff, next_trim, retain_log
@@ -72,7 +73,7 @@ def _why_irreplaceable(reader: ObjectReader, cluster_id: str, previous: str, bac
 
 
 def _encryption_keys(reader: ObjectReader, cluster_id: str, backup: str) -> set[str]:
-    return {key for bundle in load_manifest(reader, cluster_id, backup)[0].bundles for key in bundle.encryption_keys}
+    return bundled_keys(load_manifest(reader, cluster_id, backup)[0])
 
 
 def record_trim(services: Services, cluster_id: str, trim: LogTrim | None) -> None:

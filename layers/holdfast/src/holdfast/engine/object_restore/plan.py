@@ -33,6 +33,7 @@ from holdfast.models.restore import ChangeRequest, ChangeRun, RestorePlan, Start
 from holdfast.objects.etcd_key import ParsedKey
 from holdfast.objects.masking import holds_secrets
 from holdfast.planning.backups.backup_plan import raise_if_refused
+from holdfast.planning.backups.encryption_keys import bundled_keys
 from holdfast.planning.object_restore.candidates import Candidate
 from holdfast.planning.object_restore.decisions import decide
 from holdfast.planning.object_restore.helm_history import HelmHistories
@@ -334,7 +335,7 @@ def _from_backup(
     services: Services, spec: ClusterSpec, objects: ObjectRequest, backup: ChosenBackup, snapshot: Snapshot
 ) -> _Source:
     manifest, selected, uid = backup.manifest, select_any(snapshot, objects), cluster_uid(snapshot)
-    keys = {key for bundle in manifest.bundles for key in bundle.encryption_keys}
+    keys = bundled_keys(manifest)
     return _Source(
         selected,
         uid,

@@ -9,6 +9,7 @@ from holdfast.models.continuous import DeletedObjects, RecoveryPoint, RecoveryTa
 from holdfast.models.object_restore import ObjectRequest, PlannedObject
 from holdfast.models.plan import Finding, warn
 from holdfast.objects.etcd_key import ParsedKey
+from holdfast.planning.backups.encryption_keys import bundled_keys, needed_keys
 from holdfast.planning.continuous.changes import helm_record
 from holdfast.planning.continuous.incident_text import name_objects, selection_options
 from holdfast.planning.continuous.incidents import home_of, is_generated_name
@@ -27,8 +28,7 @@ def deleted_name(target: RecoveryTarget) -> str:
 
 def uses_encryption(backup: ChosenBackup) -> bool:
     """Return whether the cluster encrypts objects, so that an advised restore needs --decrypt."""
-    has_keys = any(each.encryption_keys for each in backup.manifest.bundles)
-    return has_keys or bool(backup.verified and backup.verified.database.encryption_keys)
+    return bool(bundled_keys(backup.manifest) or needed_keys(backup.verified))
 
 
 def with_deleted_keys(request: ObjectRequest, point: RecoveryPoint | None) -> ObjectRequest:

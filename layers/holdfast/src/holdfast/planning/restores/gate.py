@@ -13,7 +13,8 @@ from typing import Literal
 from holdfast.models.data_copy import DataCopy
 from holdfast.models.gate import Assumptions, Datastore
 from holdfast.models.restore import RestoreFacts, RestorePlan
-from holdfast.objects.key_names import key_name, missing_keys
+from holdfast.objects.key_names import missing_keys
+from holdfast.planning.backups.encryption_keys import needed_keys
 from holdfast.planning.lifecycle.data_loss import CLUSTER_LOST_DATA
 from holdfast.planning.restores.history import PastRestore
 from holdfast.planning.restores.observed_cluster import ChosenBackup, ObservedCluster
@@ -165,7 +166,7 @@ def has_data_again(without_log: Mapping[str, int], node: str, facts: RestoreFact
 
 def _assumed_keys(observed: ObservedCluster, backup: ChosenBackup) -> tuple[str, ...]:
     """Return the backup's keys that every API server has. The plan's findings deal with the others."""
-    needed = {key_name(label) for label in backup.verified.database.encryption_keys} if backup.verified else set()
+    needed = needed_keys(backup.verified)
     servers = [observed.facts.get(survey.node) for survey in observed.surveys if survey.apiserver]
     missing = {key for facts in servers for key in missing_keys(needed, facts.encryption_keys if facts else ())}
     return tuple(sorted(needed - missing)) if servers else ()

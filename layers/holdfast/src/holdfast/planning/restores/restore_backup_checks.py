@@ -7,7 +7,8 @@ from holdfast.models.backup import SecretsBundle
 from holdfast.models.cluster import ClusterSpec
 from holdfast.models.plan import Finding, refuse, warn
 from holdfast.models.restore import ChangeRequest
-from holdfast.objects.key_names import is_plain_name, key_name, missing_keys
+from holdfast.objects.key_names import missing_keys
+from holdfast.planning.backups.encryption_keys import bundled_keys, needed_keys, unconfirmed_keys
 from holdfast.planning.etcd_versions import same_minor
 from holdfast.planning.lifecycle.standing import is_verified
 from holdfast.planning.restores.host_pairs import pair_hosts
@@ -140,7 +141,7 @@ def check_encryption_keys(observed: ObservedCluster, backup: ChosenBackup, reque
     if backup.verified is None:
         yield from _check_unverified_keys(observed, backup)
         return
-    needed = {key_name(label) for label in backup.verified.database.encryption_keys}
+    needed = needed_keys(backup.verified)
     missing_by_node: dict[str, list[str]] = {}
     unconfirmed: set[str] = set()
     for survey in observed.surveys:
@@ -152,9 +153,9 @@ def check_encryption_keys(observed: ObservedCluster, backup: ChosenBackup, reque
             bundle = None
         available = bundle.encryption_keys if bundle else facts.encryption_keys if facts else ()
         missing = missing_keys(needed, available)
-        if bundle and not bundle.lists_all_keys:
-            unconfirmed.update(name for name in missing if not is_plain_name(name))
-            missing = list(filter(is_plain_name, missing))
+        if bundle and (unlisted := unconfirmed_keys(bundle, missing)):
+            unconfirmed |= unlisted
+            missing = [name for name in missing if name not in unlisted]
         if missing:
             missing_by_node[survey.node] = missing
     if unconfirmed and not missing_by_node:
@@ -177,7 +178,7 @@ def check_encryption_keys(observed: ObservedCluster, backup: ChosenBackup, reque
 def _check_unverified_keys(observed: ObservedCluster, backup: ChosenBackup) -> Iterator[Finding]:
     """Warn if the backup may be encrypted. Only a verification finds out with which keys."""
     manifest = backup.manifest
-    then = {key for bundle in manifest.bundles for key in bundle.encryption_keys}
+    then = bundled_keys(manifest)
     now = {key for facts in observed.facts.values() for key in facts.encryption_keys}
     if not (then if manifest.bundles else now):
         return
