@@ -60,7 +60,7 @@ def survey_of(shell: NodeShell, root: Path) -> NodeSurvey:
     return read.model_copy(update={**machine, "addresses": (ADDRESS,)})
 
 
-def backup_with(survey: NodeSurvey) -> ChosenBackup:
-    backup = backup_of(shapes.Shape(1), survey)
+def backup_with(*surveys: NodeSurvey) -> ChosenBackup:
+    backup = backup_of(shapes.Shape(len(surveys)), *surveys)
     bundles = tuple(each.model_copy(update={"is_as_surveyed": True}) for each in backup.manifest.bundles)
     return replace(backup, manifest=backup.manifest.model_copy(update={"bundles": bundles}))

@@ -1,5 +1,7 @@
 """Harden a running node as Kubespray's guide describes, and give its events an etcd of their own."""
 
+from pathlib import Path
+
 import yaml
 
 from holdfast.local.machines.kubeadm_files import MANIFESTS
@@ -39,11 +41,12 @@ _FLAGS = (
 )
 
 
-def harden(node: KubernetesNode) -> None:
-    events = node.path(f"{MANIFESTS}/etcd.yaml").read_text().replace("\n  name: etcd\n", "\n  name: etcd-events\n")
+def hardened_files(root: Path) -> dict[str, str]:
+    """Return the files to write, given the root folder of an ordinary node."""
+    events = Path(f"{root}{MANIFESTS}/etcd.yaml").read_text().replace("\n  name: etcd\n", "\n  name: etcd-events\n")
     for old, new in (("2379", "2383"), ("2380", "2382"), ("2381", "2384"), ("/var/lib/etcd", "/var/lib/etcd-events")):
         events = events.replace(old, new)
-    pod = yaml.safe_load(node.path(f"{MANIFESTS}/kube-apiserver.yaml").read_text())
+    pod = yaml.safe_load(Path(f"{root}{MANIFESTS}/kube-apiserver.yaml").read_text())
     (container,) = pod["spec"]["containers"]
     container["command"] += _FLAGS
     logs = AUDIT_LOG.rpartition("/")[0]
@@ -51,6 +54,10 @@ def harden(node: KubernetesNode) -> None:
         container["volumeMounts"].append({"name": f"added-{number}", "mountPath": inside})
         pod["spec"]["volumes"].append({"name": f"added-{number}", "hostPath": {"path": host, "type": "Directory"}})
     manifests = {f"{MANIFESTS}/etcd-events.yaml": events, f"{MANIFESTS}/kube-apiserver.yaml": yaml.safe_dump(pod)}
-    for path, text in {AUDIT_LOG: "", **_FILES, **manifests}.items():
+    return {AUDIT_LOG: "", **_FILES, **manifests}
+
+
+def harden(node: KubernetesNode) -> None:
+    for path, text in hardened_files(node.path("/")).items():
         node.write(path, text, mode=0o600)
     wait_for(lambda: node.path(AUDIT_LOG).stat().st_size > 0, "the hardened API server", 300)

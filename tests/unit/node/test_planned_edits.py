@@ -1,5 +1,6 @@
 """Files go through the real survey, the planner and the real scripts. kubectl judges what they mean afterwards."""
 
+import gzip
 import json
 import shutil
 import subprocess
@@ -20,10 +21,13 @@ from builders.node_queries import NodeShell
 from builders.restore_node import RestoreNode
 from builders.shell import ScriptResult, Shell
 from builders.surveyed_files import ADDRESS, ETCD, FLAGS, backup_with, run_survey, survey_of, write_node
+from holdfast import node as scripts
 from holdfast.cli.restores.plan_view import short_commands
+from holdfast.distributions import distribution_of
 from holdfast.distributions.kubeadm.survey import FORMAT
 from holdfast.distributions.kubeadm.values import facts_command
 from holdfast.facts.sections import sections
+from holdfast.models.command import STDOUT_LIMIT, Command
 from holdfast.models.node import NodeSurvey
 from holdfast.models.restore import RestorePlan, RestoreStep
 from holdfast.planning.edits.findings import rehearse_edits
@@ -31,6 +35,9 @@ from holdfast.planning.edits.members import joining, member_files
 from holdfast.planning.edits.splices import FileEdit, combined, edit_command
 from holdfast.planning.outages.latent_faults import latent_faults
 from holdfast.planning.restores.observed_cluster import ObservedCluster
+from holdfast.transports.ssm.commands import MAX_COMMAND_BYTES
+from holdfast.transports.steps import start_script
+from lab.hardening import hardened_files
 
 NEW = "192.0.2.4"
 MEMBERS = f"n1=https://{ADDRESS}:2380,n2=https://[2001:db8::2]:2380"
@@ -132,7 +139,7 @@ def test_the_edits_do_what_they_are_for(plain: dict[str, Any]) -> None:
     assert set(plain["joining"]) ^ set(plain["cured"]) == {*added, f"--initial-cluster=n1=https://{ADDRESS}:2380"}
 
 
-@pytest.mark.parametrize(("seed", "style"), enumerate(STYLES, start=1))
+@pytest.mark.parametrize(("seed", "style"), list(enumerate(STYLES, start=1)))
 def test_every_style_gives_the_same_facts_and_edits(
     tmp_path: Path, plain: dict[str, Any], seed: int, style: str
 ) -> None:
@@ -200,3 +207,26 @@ def test_what_cannot_be_edited_is_found_before_the_approval(tmp_path: Path) -> N
     ]
     refusals = {each.code: each.text for each in scene.plan(survey).findings if each.level == "refuse"}
     assert "kubelet.conf cannot be parsed" in refusals["restore_layout_unsupported"]
+
+
+def test_five_hardened_members_fit_the_limits_of_systems_manager_and_step_functions(tmp_path: Path) -> None:
+    scene, kubeadm = Scene.create(tmp_path), distribution_of("kubeadm")
+    for path, text in hardened_files(scene.root).items():
+        scene.file(path).parent.mkdir(parents=True, exist_ok=True)
+        scene.file(path).write_text(text)
+    restyle(scene.root, "comments")
+    first = scene.survey().model_dump_json()
+    texts = [first.replace(ADDRESS, f"192.0.2.1{number}").replace('n1"', f'n{number}"') for number in range(1, 6)]
+    surveys = list(map(NodeSurvey.model_validate_json, texts))
+
+    plan = Move.onto(backup_with(*surveys), *(blank(f"m{number}") for number in range(1, 6))).plan()
+
+    commands = [
+        Command(scripts.restore_script(step.script), each.values) for step in plan.steps for each in step.commands
+    ]
+    commands += (kubeadm.survey(), kubeadm.bundle(surveys[0]), kubeadm.restore_facts(surveys[0]))
+    largest = max(len(gzip.compress(start_script("key", each).encode())) for each in commands)
+    assert len(plan.step("edit-files").commands) == 5
+    assert largest * 4 / 3 < MAX_COMMAND_BYTES * 0.75  # in base64, with room for secrets
+    assert len(run_survey(scene.shell, scene.root).stdout) < STDOUT_LIMIT / 2
+    assert sum(map(len, texts)) < 262_144 / 3

@@ -12,12 +12,12 @@ from hypothesis import strategies as st
 
 from builders.file_styles import STYLES
 from builders.frames import framed_output
+from holdfast.distributions.kubeadm import configmaps
 from holdfast.facts.redacted import RedactedFile
 from holdfast.facts.settings_files import read_settings_file
 from holdfast.models.restore_reports import ConfigMapsReport
 from holdfast.models.settings import HIDDEN, NodeSettings, SettingsFile
 from holdfast.node import script
-from holdfast.planning.edits import configmaps
 from holdfast.planning.edits.addresses import readdressed
 from holdfast.planning.edits.members import joining
 from holdfast.planning.edits.splices import FileEdit, combined, edit_command

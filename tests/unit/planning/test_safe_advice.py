@@ -1,7 +1,6 @@
 """What the diagnosis makes of splits, blank machines and workloads, and which cures it withholds."""
 
 import lzma
-import shlex
 import subprocess
 from dataclasses import replace
 from datetime import timedelta
@@ -15,10 +14,12 @@ from builders.recorded_outages import Recording, read_recordings
 from holdfast.distributions import distribution_of
 from holdfast.facts.etcdctl import last_error_line
 from holdfast.facts.inventory import flag_mark
+from holdfast.facts.settings_files import read_settings_file
 from holdfast.models.health import ClusterState, CureCommand, Diagnosis, Effects, HealthProbe, Peer
 from holdfast.models.node import OwnSnapshot
 from holdfast.models.restore import ChangeRequest, RestoreFacts
 from holdfast.models.restore_source import OwnHistory, RestoreSource
+from holdfast.models.settings import NodeSettings
 from holdfast.planning.node_facts import main_etcd
 from holdfast.planning.outages.diagnosis import OutageFacts, diagnose_outage
 from holdfast.planning.outages.node_health import InspectedNode
@@ -175,15 +176,18 @@ def with_first_survey(**changes: object) -> ObservedCluster:
     return replace(healthy().observed, surveys=(first.model_copy(update=changes), *others))
 
 
-def test_a_forgotten_force_flag_is_the_verdict_and_its_cure_removes_only_that_flag() -> None:
+def test_a_forgotten_force_flag_is_the_verdict_and_its_cure_removes_only_that_flag(tmp_path: Path) -> None:
     inventory = healthy().observed.surveys[0].inventory
     assert inventory
     forced = inventory.model_copy(update={"flags": {"etcd": flag_mark("force-new-cluster", "true")}})
-    verdict = diagnose(with_first_survey(inventory=forced))
+    file, head = tmp_path / "etcd.yaml", "spec:\n containers:\n - command:\n"
+    peer = "   - --initial-advertise-peer-urls=https://192.0.2.1:2380\n"
+    file.write_text(f'{head}   - --force-new-cluster\n   - "--force-new-cluster=true" # rescue\n{peer}')
+    settings = NodeSettings(files=(read_settings_file(str(file), "pod", file.read_text()),))
+    verdict = diagnose(with_first_survey(inventory=forced, settings=settings))
     assert (verdict.cause, verdict.commands[0].nodes) == ("manifest_broken", ("n1",))
-    manifest = '  - etcd\n  - --force-new-cluster\n  - "--force-new-cluster=true" # rescue\n  - --name=n1\n'
-    script = shlex.split(verdict.commands[0].line)[2]
-    assert subprocess.check_output(["sed", "-E", script], input=manifest, text=True) == "  - etcd\n  - --name=n1\n"
+    subprocess.run(["sh", "-c", verdict.commands[0].line], check=True)
+    assert file.read_text() == f"{head}   # rescue\n{peer}"
 
 
 @pytest.mark.parametrize(("replaced", "level"), [(None, "refuse"), ("n1", "refuse"), ("n2", "warn")])

@@ -173,7 +173,7 @@ def _options(text: str, kind: str) -> Iterable[Setting]:
         if name == PEER_URLS:
             places = [_new_option(each, match) for each in (INITIAL_CLUSTER, CLUSTER_STATE)]
     found += (Setting(FORCED_ITEM, each[1] or "true", *each.span()) for each in _FORCED_FLAG.finditer(text))
-    if flags := re.search(r"^KUBELET_KUBEADM_ARGS=[\"']?", text, re.MULTILINE):
+    if flags := re.search(r"^KUBELET_\w+_ARGS=[\"']?", text, re.MULTILINE):
         places = [Setting("hostname-override", None, flags.end(), flags.end(), lead="--hostname-override=", trail=" ")]
     return _with_places(found, places)
 

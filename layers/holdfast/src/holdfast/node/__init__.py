@@ -56,8 +56,6 @@ _EXTRA_FUNCTIONS = {
     "snapshot": ("sending",),
     "bundle": ("certificates",),
     "survey": ("units", "api", "redact"),
-    "k3s/k3s_survey": ("redact",),
-    "openshift/openshift_survey": ("redact",),
     "facts": ("health_logs", "health_api", "health_cluster", "health_peers", "health"),
 }
 

@@ -90,7 +90,9 @@ class K3s(Distribution):
 
     def survey(self) -> Command:
         values = {"product": self.name, "tool_names": " ".join(TOOLS)}
-        return Command(node.survey("k3s/k3s_survey", *_SETTINGS, "k3s/k3s_sqlite"), values, timeout_s=SURVEY_S)
+        return Command(
+            node.survey("k3s/k3s_survey", "redact", *_SETTINGS, "k3s/k3s_sqlite"), values, timeout_s=SURVEY_S
+        )
 
     def read_survey(self, node: str, result: CommandResult, *, asked_at: datetime, read_at: datetime) -> NodeSurvey:
         return read_survey(node, result, asked_at=asked_at, read_at=read_at)

@@ -8,6 +8,7 @@ from pydantic import BaseModel
 
 from holdfast import node
 from holdfast.distributions.base import Distribution, new_kubeconfig_hint
+from holdfast.distributions.kubeadm import configmaps
 from holdfast.distributions.kubeadm.controls import node_controls
 from holdfast.distributions.kubeadm.manual_steps import MANUAL_STEPS
 from holdfast.distributions.kubeadm.restore import replace_steps, restore_steps
@@ -19,7 +20,6 @@ from holdfast.models.node import TOOLS, NodeSurvey
 from holdfast.models.plan import Finding
 from holdfast.models.restore import RestoreFacts, RestorePlan, RestoreStep
 from holdfast.models.restore_reports import ConfigMapsReport
-from holdfast.planning.edits import configmaps
 from holdfast.planning.outages.controls import NodeControls
 from holdfast.planning.outages.manual_steps import ManualSteps
 from holdfast.planning.restores.host_plan import keep_off_warning

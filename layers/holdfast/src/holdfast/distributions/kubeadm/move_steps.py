@@ -6,8 +6,8 @@ The files are adapted while they are still in the run's folder, so a failure lea
 import shlex
 from collections.abc import Iterable, Mapping
 
+from holdfast.distributions.kubeadm import configmaps
 from holdfast.models.restore import ChangePhase, NodeCommand, RestoreStep
-from holdfast.planning.edits import configmaps
 from holdfast.planning.edits.addresses import current_server
 from holdfast.planning.edits.moves import MovedFiles, is_control_plane, pointing_to_api
 from holdfast.planning.edits.steps import with_edits

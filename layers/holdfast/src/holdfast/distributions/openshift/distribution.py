@@ -48,7 +48,7 @@ from holdfast.planning.timeouts import BUNDLE_S, RESTORE_FACTS_S, snapshot_timeo
 
 NAME = "openshift"
 # Each tuple is a script, followed by the function files that it needs.
-SURVEY = ("openshift/openshift_survey", "openshift/functions/openshift")
+SURVEY = ("openshift/openshift_survey", "redact", "openshift/functions/openshift")
 BACKUP = ("openshift/openshift_backup", "openshift/functions/openshift", "sending")
 BUNDLE = ("openshift/openshift_bundle", "certificates", "kept")
 # Refusals that a forced backup overrides, as the vendor's --force does.

@@ -1,5 +1,5 @@
 # shellcheck shell=sh disable=SC2034,SC2154 # the caller sets the variables
-# One round of updating kubeadm's ConfigMaps (planning/edits/configmaps.py): apply the edits, and report the ConfigMaps.
+# One round of updating kubeadm's ConfigMaps (distributions/kubeadm/configmaps.py): apply the edits, and report them.
 # After the first round, also name what else has an old address. The cluster works by now, so a failure is only a warning.
 # Variables: api_url, api_ca, api_cert, api_key, names (words NAMESPACE/NAME), edits, endpoint, published (or empty),
 # former, pause_s.
