@@ -18,14 +18,16 @@ def home(path: Path, template: Path = PROBE_TEMPLATE) -> Home:
 
 
 @contextlib.contextmanager
-def bare_localstack(path: Path, progress: Callable[[str], None] = lambda _: None) -> Iterator[str]:
+def bare_localstack(
+    path: Path, progress: Callable[[str], None] = lambda _: None, data: Path | None = None
+) -> Iterator[str]:
     """Yield the URL of the embedded stack's LocalStack, with nothing deployed and every call allowed."""
     stack_home = home(path)
     path.mkdir(parents=True)
     stack_id = uuid.uuid4().hex
     try:
         _, port = localstack.start(
-            stack_home, environments.ensure(stack_home, progress), stack_id, None, "record", progress
+            stack_home, environments.ensure(stack_home, progress), stack_id, None, "record", progress, data=data
         )
         yield f"http://127.0.0.1:{port}"
     finally:

@@ -35,7 +35,7 @@ class Stranger:
             "".join(f"[{each.address}]:{each.ssh_port} {each.host_keys[0].public}\n" for each in nodes)
         )
 
-    def shell(self, line: str) -> str:
+    def shell(self, line: str, timeout_s: float = 300) -> str:
         result = subprocess.run(
             ["sh", "-c", line],
             cwd=self.folder,
@@ -43,7 +43,7 @@ class Stranger:
             input="",
             capture_output=True,
             text=True,
-            timeout=300,
+            timeout=timeout_s,
             check=False,
         )
         assert result.returncode == 0, f"{line}\n{result.stdout}{result.stderr}"

@@ -8,6 +8,7 @@ import subprocess
 import time
 from collections.abc import Callable
 from dataclasses import dataclass
+from pathlib import Path
 
 from holdfast.errors import PermanentError, RefusedError
 from holdfast.local import processes
@@ -27,6 +28,7 @@ class Launch:
     stack_id: str
     port: int
     iam: str
+    data: Path | None = None
 
 
 def check_port(port: int | None) -> None:
@@ -42,6 +44,8 @@ def start(
     port: int | None,
     iam: str,
     progress: Callable[[str], None],
+    *,
+    data: Path | None = None,
 ) -> tuple[int, int]:
     """Start LocalStack and return (PID, port) once it is ready.
 
@@ -52,7 +56,7 @@ def start(
         if not _is_free(candidate):
             continue
         progress(f"starting LocalStack on port {candidate}")
-        launch = Launch(stack_id, candidate, iam)
+        launch = Launch(stack_id, candidate, iam, data)
         process = _spawn(home, environments, launch)
         if _wait_ready(process, home, launch):
             return process.pid, candidate
@@ -135,6 +139,7 @@ def _environment(home: Home, environments: Environments, launch: Launch) -> dict
         "HOLDFAST_LOCAL_CODE_CACHE": str(home.code_cache),
         "HOLDFAST_LOCAL_SCRATCH": str(home.scratch),
         "HOLDFAST_LOCAL_NODES": str(home.nodes),
+        "HOLDFAST_LOCAL_DATA": str(launch.data or ""),
         "HOLDFAST_LOCAL_IAM": launch.iam,
         "HOLDFAST_LOCAL_IAM_LOG": str(home.iam_log),
         processes.MARKER_VARIABLE: launch.stack_id,

@@ -1,6 +1,6 @@
 """`up`, `down` and `status` of the embedded stack.
 
-Each home (home.py) has one stack. Its state is in memory, so it is redeployed at every start.
+Each home (home.py) has one stack. It is redeployed at every start, and only a data folder outlasts it.
 """
 
 import json
@@ -35,6 +35,7 @@ class StackInfo(BaseModel):
     region: str = deploy.REGION
     account: str = ACCOUNT
     outputs: dict[str, str]
+    data: str | None = None  # the folder that keeps its backups
 
     @property
     def endpoint(self) -> str:
@@ -68,23 +69,32 @@ def up(
     port: int | None = None,
     iam: IamMode | None = None,
     parameters: Mapping[str, str] | None = None,
+    data: Path | None = None,
 ) -> StackInfo:
     """Start LocalStack and deploy the template, or return the stack that is already running.
 
     `iam` selects whether unauthorized calls are denied ("enforce") or only logged ("record"). It defaults to
-    HOLDFAST_LOCAL_IAM, or else "record". After any failure, including Ctrl-C, nothing is left running.
+    HOLDFAST_LOCAL_IAM, or else "record". After any failure, including Ctrl-C, nothing is left running. With `data`,
+    the stack keeps its backups in that folder, and starts with what is there.
 
     Raises `stack_busy`, `port_in_use`, `template_missing`, `python_missing`, `uv_missing`, `environment_failed`,
-    `build_failed`, `iam_mode_invalid`, `stack_start_failed` or `deploy_failed`.
+    `build_failed`, `iam_mode_invalid`, `stack_start_failed` or `deploy_failed`, and the errors of
+    `data_folder.prepare`.
     """
+    from holdfast.local import data_folder  # loads the engine, which `status` does not need
+
+    data = data.expanduser().resolve() if data else None
     with locks.acquire_or_raise(home.lock, _busy_error(home)):
         running = status(home)
         if running is not None:
+            _refuse_other_data(running, data)
             progress(f"already running since {running.started_at:%H:%M:%S} UTC")
             return running
         _stop(home)  # leftovers of a killed `up`
         mode = iam or _iam_mode(os.environ.get("HOLDFAST_LOCAL_IAM", "record"))
         localstack.check_port(port)
+        if data:
+            data_folder.prepare(data, home)
         project.ensure_copied(home.root)
         installed = environments.ensure(home, progress)
         content, files = deploy.build(home.template, home.builds, progress)
@@ -92,16 +102,36 @@ def up(
         _write(home.state, {"stack_id": stack_id})
         try:
             started_at = datetime.now(UTC)
-            pid, bound_port = localstack.start(home, installed, stack_id, port, mode, progress)
-            outputs = deploy.deploy(f"http://127.0.0.1:{bound_port}", content, files, _parameters(parameters), progress)
+            pid, bound_port = localstack.start(home, installed, stack_id, port, mode, progress, data=data)
+            endpoint = f"http://127.0.0.1:{bound_port}"
+            from_folder = data_folder.stack_parameters(data, endpoint) if data else {}
+            outputs = deploy.deploy(endpoint, content, files, _parameters(parameters) | from_folder, progress)
+            if data:
+                data_folder.load(data, endpoint, outputs, progress)
             info = StackInfo(
-                stack_id=stack_id, pid=pid, port=bound_port, started_at=started_at, iam=mode, outputs=outputs
+                stack_id=stack_id,
+                pid=pid,
+                port=bound_port,
+                started_at=started_at,
+                iam=mode,
+                outputs=outputs,
+                data=str(data) if data else None,
             )
             _write(home.state, info.model_dump(mode="json"))
         except BaseException:
             _stop(home)
             raise
         return info
+
+
+def _refuse_other_data(running: StackInfo, data: Path | None) -> None:
+    if data is None or running.data == str(data):
+        return
+    if running.data:
+        text, hint = f"with --data {running.data}", "Stop it first: holdfast local down"
+    else:
+        text, hint = "without --data", "Stop it first, which discards its backups: holdfast local down"
+    raise RefusedError("stack_busy", f"the stack is already running {text}", hint=hint)
 
 
 def _parameters(overrides: Mapping[str, str] | None) -> dict[str, str]:

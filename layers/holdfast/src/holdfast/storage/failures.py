@@ -168,7 +168,8 @@ def _permanent_error(error: ClientError, code: str, status: int, message: str, w
         hint = "restore the object from the archive first, or keep backups out of archive storage classes"
         return PermanentError("object_archived", f"{where} is in an archive storage class", hint=hint)
     if code in _FULL:
-        return PermanentError("storage_full", f"{where}: {message or code}", hint="raise the store's quota")
+        hint = "free up space in the store, or raise its quota"
+        return PermanentError("storage_full", f"{where}: {message or code}", hint=hint)
     return PermanentError("storage_failed", f"{where}: the store returned {status} {code}: {message}".rstrip(": "))
 
 

@@ -2,6 +2,7 @@
 
 from collections.abc import Callable
 from datetime import UTC, datetime
+from pathlib import Path
 from typing import TYPE_CHECKING, Annotated, Any
 
 import typer
@@ -31,21 +32,30 @@ def up(
             metavar="N", min=1, max=65535, help="Port on 127.0.0.1 (default: 4566, or a free port if it is taken)."
         ),
     ] = None,
+    data: Annotated[
+        Path | None,
+        typer.Option(
+            metavar="FOLDER", help="Folder that keeps the backups, clusters and keys (default: keep nothing)."
+        ),
+    ] = None,
 ) -> None:
     """Start the embedded stack: a local AWS emulator with Holdfast deployed on it.
 
-    Needs no AWS account and no Docker. If a stack is already running, shows its addresses.
+    Needs no AWS account and no Docker. If a stack is already running, shows its addresses. With --data, the next
+    start from the same folder has the clusters, credentials, schedules and backups again.
     """
     from holdfast.local import stack
     from holdfast.local.home import find
 
-    running = stack.up(find(), progress_printer(), port=port, parameters={"HttpApi": "yes"})
+    running = stack.up(find(), progress_printer(), port=port, parameters={"HttpApi": "yes"}, data=data)
+    if running.data is None:  # on stderr, because stdout is often filtered for the variables
+        typer.echo("Nothing is kept when this stack stops. To keep backups: holdfast local up --data FOLDER", err=True)
     print_result({"stack": stack_json(running)}, lambda: _view(running), as_json=session_of(context).as_json)
 
 
 @app.command(epilog=GLOBAL_OPTIONS_HELP)
 def down(context: typer.Context) -> None:
-    """Stop the embedded stack and discard its data, including backups."""
+    """Stop the embedded stack. Discards its backups, unless it was started with --data."""
     from holdfast.local import stack
     from holdfast.local.home import find
 
@@ -84,6 +94,7 @@ def _view(running: "StackInfo") -> "list[RenderableType]":
     pairs = (
         ("endpoint", running.endpoint),
         ("HTTP API", running.api or "none"),
+        ("data", running.data or "not kept"),
         ("since", moment(running.started_at)),
         ("process", str(running.pid)),
     )

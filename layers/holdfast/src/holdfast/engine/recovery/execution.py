@@ -27,10 +27,12 @@ def recover(
     source: Source | None = None,
     *,
     on_progress: Callable[[str], None] = lambda _: None,
+    pause: bool = True,
 ) -> tuple[Finding, ...]:
     """Carry out a plan, and return what could not be recovered. `source` is the one that the plan was made from.
 
-    The access file goes first, because the API of a new installation is open to every IAM caller without one.
+    The access file goes first, because the API of a new installation is open to every IAM caller without one. With
+    `pause` off, the clusters get their recorded schedules back: use that for a restart, not after a disaster.
     """
     if plan.access is not None and services.access.get() is None:
         services.access.put(plan.access)
@@ -44,7 +46,8 @@ def recover(
     for cluster in plan.clusters:
         try:
             if cluster.spec is not None:
-                apply_cluster(services, _paused(cluster.spec, specs), check_credentials=False, recovering=True)
+                spec = _paused(cluster.spec, specs) if pause else cluster.spec
+                apply_cluster(services, spec, check_credentials=False, recovering=True)
                 on_progress(f"{cluster.cluster_id}: registered")
         except (InvalidInputError, RefusedError) as error:
             findings.append(refuse(error.code, f"{cluster.cluster_id} was not recovered: {error.message}", error.hint))

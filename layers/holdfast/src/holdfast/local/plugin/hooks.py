@@ -7,6 +7,7 @@ from localstack.runtime import hooks
 
 from holdfast.local.plugin import (
     code_cache,
+    data_requests,
     iam_gate,
     lambda_limits,
     s3_defaults,
@@ -38,6 +39,8 @@ def install() -> None:
     scheduler.start()
     s3_defaults.install()
     s3_folder.install()
+    if config.data:
+        data_requests.install(config.data)
     lambda_limits.install()
     sns_filters.install()
     stack_conditions.install()

@@ -14,9 +14,11 @@ class Settings:
     nodes: Path
     iam_mode: str
     iam_log: Path
+    data: Path | None = None
 
 
 def from_environment() -> Settings:
+    data = os.environ.get("HOLDFAST_LOCAL_DATA")
     return Settings(
         stack_id=os.environ["HOLDFAST_LOCAL_STACK"],
         lambda_python=Path(os.environ["HOLDFAST_LOCAL_LAMBDA_PYTHON"]),
@@ -25,4 +27,5 @@ def from_environment() -> Settings:
         nodes=Path(os.environ["HOLDFAST_LOCAL_NODES"]),
         iam_mode=os.environ["HOLDFAST_LOCAL_IAM"],
         iam_log=Path(os.environ["HOLDFAST_LOCAL_IAM_LOG"]),
+        data=Path(data) if data else None,
     )

@@ -1,0 +1,158 @@
+"""Start the embedded stack from a data folder, whose layout is in plugin/data_files.py.
+
+The plugin serves the buckets from the folder. A new stack is therefore an installation that has lost only its table,
+which is rebuilt as by `holdfast recover`.
+"""
+
+import base64
+import os
+import uuid
+from collections.abc import Callable, Mapping
+from pathlib import Path
+from urllib.parse import unquote
+
+import boto3
+from botocore.exceptions import BotoCoreError, ClientError
+from cryptography.exceptions import UnsupportedAlgorithm
+from cryptography.hazmat.primitives.asymmetric.ec import SECP256R1, EllipticCurvePrivateKey, generate_private_key
+from cryptography.hazmat.primitives.serialization import Encoding, NoEncryption, PrivateFormat, load_pem_private_key
+
+from holdfast.engine.recovery.execution import recover
+from holdfast.engine.recovery.plan import plan_recovery
+from holdfast.engine.services import Services
+from holdfast.errors import InvalidInputError, PermanentError, RefusedError
+from holdfast.local import deploy
+from holdfast.local.home import Home
+from holdfast.local.plugin.data_files import (
+    CREDENTIALS,
+    SECRETS_BUCKET,
+    SIGNING_KEY,
+    SNAPSHOTS_BUCKET,
+    STAGING,
+    DataFiles,
+    create_folder,
+)
+from holdfast.settings import Settings
+from holdfast.wiring import AwsServices
+
+
+def prepare(folder: Path, home: Home) -> None:
+    """Create or check the folder, and make it private.
+
+    Raises `input_invalid`, `directory_not_empty`, `stack_busy`, `signing_key_unusable` or `file_failed`.
+    """
+    if folder.is_relative_to(home.path) or home.path.is_relative_to(folder):
+        text = f"{folder} overlaps {home.path}, where the stack keeps its temporary files"
+        raise InvalidInputError("input_invalid", text, hint="Choose another folder: holdfast local up --data FOLDER")
+    files = DataFiles(folder)
+    try:
+        create_folder(folder)
+        _refuse_other_files(folder)
+        _make_private(folder)
+        claim = files.claim()
+        try:
+            if files.read(SIGNING_KEY) is None:
+                key = generate_private_key(SECP256R1())
+                files.write(SIGNING_KEY, key.private_bytes(Encoding.PEM, PrivateFormat.PKCS8, NoEncryption()))
+            _signing_key(folder)
+        finally:
+            os.close(claim)
+    except BlockingIOError as error:
+        hint = "Stop that stack, in its own clone or with its HOLDFAST_LOCAL_HOME: holdfast local down"
+        raise RefusedError("stack_busy", f"another stack is using {folder}", hint=hint) from error
+    except OSError as error:
+        hint = "Check the path, its permissions and the free disk space."
+        raise PermanentError("file_failed", f"cannot use the folder {folder}: {error.strerror}", hint=hint) from error
+
+
+def _refuse_other_files(folder: Path) -> None:
+    names = {each.name for each in folder.iterdir()} - {STAGING, "lost+found"}
+    if names and SIGNING_KEY not in names:
+        raise InvalidInputError(
+            "directory_not_empty",
+            f"{folder} is not empty, and has no {SIGNING_KEY} from an earlier stack",
+            hint="Choose a new or empty folder. If this one has lost its key: holdfast explain without-aws",
+        )
+
+
+def _make_private(folder: Path) -> None:
+    if folder.stat().st_uid != os.geteuid():  # its owner could read the keys, but not the files that we create
+        hint = "Run this command as the folder's owner, or change the owner with chown -R."
+        raise PermanentError("file_failed", f"{folder} belongs to another user", hint=hint)
+    folder.chmod(0o700)
+    if folder.stat().st_mode & 0o077:
+        hint = "Choose a folder on a file system with Unix permissions."
+        raise PermanentError("file_failed", f"{folder} cannot be made private", hint=hint)
+
+
+def _signing_key(folder: Path) -> EllipticCurvePrivateKey:
+    path = folder / SIGNING_KEY
+    hint = "Restore it from a copy of the folder. If there is none: holdfast explain without-aws"
+    unusable = PermanentError("signing_key_unusable", f"{path} is not an unencrypted P-256 private key", hint=hint)
+    try:
+        key = load_pem_private_key(path.read_bytes(), None)
+    except (ValueError, TypeError, UnsupportedAlgorithm):
+        raise unusable from None
+    if not (isinstance(key, EllipticCurvePrivateKey) and isinstance(key.curve, SECP256R1)):
+        raise unusable
+    return key
+
+
+def stack_parameters(folder: Path, endpoint: str) -> dict[str, str]:
+    """Import the signing key into LocalStack, and return the parameters that make the stack use the folder."""
+    key = _signing_key(folder)
+    material = key.private_bytes(Encoding.DER, PrivateFormat.PKCS8, NoEncryption())
+    key_id = uuid.uuid5(uuid.NAMESPACE_OID, str(key.public_key().public_numbers().x))  # the same ARN at every start
+    tags = {"_custom_key_material_": base64.b64encode(material).decode(), "_custom_id_": str(key_id)}
+    created = deploy.client("kms", endpoint).create_key(
+        KeySpec="ECC_NIST_P256",
+        KeyUsage="SIGN_VERIFY",
+        Tags=[{"TagKey": name, "TagValue": value} for name, value in tags.items()],
+    )
+    return {
+        "SigningKeyArn": created["KeyMetadata"]["Arn"],
+        "SnapshotsBucketName": SNAPSHOTS_BUCKET,
+        "SecretsBucketName": SECRETS_BUCKET,
+    }
+
+
+def load(folder: Path, endpoint: str, outputs: Mapping[str, str], progress: Callable[[str], None]) -> None:
+    """Give a new stack the folder's credentials, access file, clusters and schedules."""
+    _load_credentials(DataFiles(folder), endpoint, outputs["SecretsKeyArn"], progress)
+    session = boto3.Session(
+        aws_access_key_id="test",
+        aws_secret_access_key="test",  # noqa: S106 - LocalStack accepts any
+        region_name=deploy.REGION,
+    )
+    _rebuild_table(AwsServices(Settings.from_outputs(outputs), session, endpoint), progress)
+
+
+def _load_credentials(files: DataFiles, endpoint: str, key: str, progress: Callable[[str], None]) -> None:
+    client = deploy.client("secretsmanager", endpoint)
+    for name in files.names(CREDENTIALS):
+        path = files.path(f"{CREDENTIALS}/{name}")
+        try:
+            client.create_secret(Name=unquote(name), KmsKeyId=key, **_secret_fields(path.read_bytes()))
+        except (OSError, BotoCoreError, ClientError) as error:  # its text could quote the value
+            progress(f"warning: could not load {path} ({type(error).__name__})")
+
+
+def _secret_fields(value: bytes) -> dict[str, str | bytes]:
+    try:
+        return {"SecretString": value.decode()}
+    except UnicodeDecodeError:
+        return {"SecretBinary": value}
+
+
+def _rebuild_table(services: Services, progress: Callable[[str], None]) -> None:
+    """Report problems as warnings, because one cluster's must not keep another from being restored."""
+    plan = plan_recovery(services)
+    for finding in (*plan.findings, *recover(services, plan, pause=False, on_progress=progress)):
+        if finding.level != "info":
+            progress(f"warning: {finding.text}. {finding.hint}".rstrip())
+    for secret in plan.secrets:
+        if secret.error:
+            progress(f"warning: cannot read the secret {secret.name}. To see why: holdfast explain {secret.error}")
+    for cluster in plan.clusters:
+        if run := cluster.interrupted:
+            progress(f"warning: {run.run_id} was interrupted. To see what to do: holdfast status {cluster.cluster_id}")
