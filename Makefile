@@ -13,7 +13,9 @@ PIP_INSTALL = $(UV) pip install --quiet --require-hashes
 COMPILE = ../$(UV) pip compile --quiet --python-version 3.13 --generate-hashes --no-emit-index-url --no-emit-find-links --custom-compile-command 'make requirements'
 
 # Programs that checks and tests need, as program:Debian package.
-SYSTEM = $(NODES) shellcheck:shellcheck sshd:openssh-server sudo:sudo busybox:busybox dash:dash sqlite3:sqlite3
+SYSTEM = $(NODES) shellcheck:shellcheck ssh:openssh-client pgrep:procps busybox:busybox dash:dash sqlite3:sqlite3
+# Without these, the tests that need them are skipped.
+OPTIONAL = sshd:openssh-server sudo:sudo
 # Programs for the test nodes, which run in namespaces. The demo needs them too.
 NODES := nsenter:util-linux curl:curl openssl:openssl zstd:zstd
 # A real S3 server for tests/interop: 67 MB to download, 250 MB on disk, 13 seconds.
@@ -40,7 +42,7 @@ TESTS = $(BIN)/pytest --quiet --numprocesses $(PROCESSES) --no-loadscope-reorder
 # The unit tests, except those that run shells, nodes and stacks.
 QUICK = $(filter-out tests/unit/node tests/unit/transports tests/unit/local %__pycache__,$(wildcard tests/unit/*))
 
-.PHONY: help setup system requirements proto iam-page openapi commands-page lint lint-quick lint-types lint-template check format test test-all suite slow-checks before-tests compile-tests programs page-test newest-etcd simulate e2e demo recording samples picture local bench build clean
+.PHONY: help setup system platform requirements proto iam-page openapi commands-page lint lint-quick lint-types lint-template check format test test-all suite slow-checks before-tests compile-tests programs optional-axe page-test newest-etcd simulate e2e demo recording samples picture local bench build clean
 
 help: ## list the targets
 	@awk -F ':.*## ' '/^[a-z0-9-]+:.*## / {printf "  make %-14s %s\n", $$1, $$2}' Makefile
@@ -71,13 +73,10 @@ $(AWS_CLI): $(UV) requirements/awscli.txt
 	@touch $@
 
 system:
-	@missing=; for each in $(SYSTEM); do \
-		PATH="$$PATH:/usr/sbin" command -v "$${each%%:*}" >/dev/null || missing="$$missing $${each#*:}"; \
-	done; \
-	if [ -z "$$missing" ]; then exit 0; fi; \
-	if [ "$$(id -u)" -eq 0 ] && command -v apt-get >/dev/null; then \
-		echo "installing$$missing"; apt-get update -qq && DEBIAN_FRONTEND=noninteractive apt-get install -qq -y --no-install-recommends $$missing >/dev/null; \
-	else echo "error: missing packages:$$missing; install them (Debian: sudo apt-get install$$missing)" >&2; exit 1; fi
+	@.ci/system.sh '$(SYSTEM)' '$(OPTIONAL)'
+
+platform:
+	@.ci/platform.sh '$(MAKECMDGOALS)'
 
 requirements: $(UV) ## recompile requirements/*.in (needs the registry)
 	cd requirements && for set in runtime development lambda sam awscli uv etcd; do $(COMPILE) $$set.in -o $$set.txt || exit 1; done
@@ -96,7 +95,7 @@ commands-page: setup ## regenerate docs/reference/commands.md from the help (a t
 	$(BIN)/python -m holdfast.cli.usage.reference > docs/reference/commands.md
 
 lint: ## check formatting, lint rules, types, import layers, shell scripts and the template
-	@$(MAKE) $(PARALLEL) lint-quick lint-types lint-template SYSTEM=shellcheck:shellcheck
+	@$(MAKE) $(PARALLEL) lint-quick lint-types lint-template SYSTEM=shellcheck:shellcheck OPTIONAL=
 
 lint-types: setup
 	$(BIN)/mypy --no-error-summary layers/holdfast/src tests bench functions hatch_build.py
@@ -122,12 +121,12 @@ format: setup ## format the code and apply ruff's fixes
 	$(BIN)/ruff format .
 	$(BIN)/ruff check --fix .
 
-test: ## lint, and run the tests that work in a clean checkout
+test: platform ## lint, and run the tests that work in a clean checkout
 	@echo "Installing and linting; the first run takes a few minutes."
 	@$(MAKE) $(PARALLEL) before-tests
 	@$(MAKE) --no-print-directory --jobs 2 suite slow-checks
 
-test-all: ## like test, with every run on stacks and nodes, every shell and the benchmarks (tests/README.md)
+test-all: platform ## like test, with every run on stacks and nodes, every shell and the benchmarks (tests/README.md)
 	@.ci/oc.sh .tools/oc || echo "NOT TESTED with a real oc, for the reason above" >&2
 	@HOLDFAST_TEST_SHELLS=all $(MAKE) --no-print-directory test SELECTION="-m ''"
 	@$(MAKE) --no-print-directory newest-etcd
@@ -139,8 +138,8 @@ suite:
 slow-checks:
 	@nice $(MAKE) --no-print-directory lint-types lint-template
 
-before-tests: SYSTEM += $(CEPH) $(BROWSER) $(NETWORK)
-before-tests: system compile-tests programs lint-quick $(AXE) $(SAM) $(AWS_CLI)
+before-tests: OPTIONAL += $(CEPH) $(BROWSER) $(NETWORK)
+before-tests: system compile-tests programs lint-quick optional-axe $(SAM) $(AWS_CLI)
 
 # Compile the modules once, or all test processes would do so at the same time. The test run reports any errors.
 compile-tests: setup
@@ -158,6 +157,10 @@ $(AXE): tests/page/package.json tests/page/package-lock.json | system
 	@mkdir -p .tools/page && cp $^ .tools/page && cd .tools/page && npm ci --silent --ignore-scripts
 	@touch $@
 
+optional-axe: system
+	@command -v npm >/dev/null && $(MAKE) --silent $(AXE) SYSTEM= OPTIONAL= || echo "NOT TESTED in a browser: npm is missing or failed" >&2
+
+page-test picture samples: OPTIONAL =
 page-test: SYSTEM = $(BROWSER)
 page-test: setup system $(AXE) ## test the fleet page in a real browser: wide, narrow, light, dark and by keyboard
 	$(BIN)/pytest --quiet tests/page
@@ -170,13 +173,14 @@ newest-etcd: setup system ## run the etcd tests against Debian's newest etcd (pa
 simulate: setup ## simulate clusters' lives for MINUTES=5, or replay SEED=N or STORY=FILE (tests/README.md)
 	@PYTHONPATH=tests $(BIN)/python -m simulation $(if $(MINUTES),--minutes $(MINUTES)) $(if $(SEED),--seed $(SEED)) $(if $(STORY),--story $(STORY))
 
-e2e: SYSTEM += $(NETWORK)
+e2e: SYSTEM += $(NETWORK) $(OPTIONAL)
 e2e: setup system ## back up and restore a real cluster, created locally or set by HOLDFAST_E2E_KUBECONFIG (tests/README.md)
 	@[ -n "$$HOLDFAST_E2E_KUBECONFIG" ] || { $(KUBERNETES); }
 	$(BIN)/pytest --quiet tests/cluster
 
-demo: SYSTEM = $(NODES)
-demo: setup system ## run locally: schedule and verify a backup, destroy the cluster, approve its restore, and back it up again
+demo: SYSTEM =
+demo: OPTIONAL = $(NODES)
+demo: platform setup system ## run locally: schedule and verify a backup, destroy the cluster, approve its restore, and back it up again
 	$(BIN)/holdfast demo
 
 recording: setup ## record the demo as docs/demo.svg
@@ -190,7 +194,7 @@ picture: SYSTEM = $(BROWSER)
 picture: setup system $(AXE) ## save a screenshot of the fleet page as docs/fleet.png
 	PYTHONPATH=tests $(BIN)/python -m bench.picture
 
-local: setup ## start the embedded AWS stack and deploy template.yaml into it
+local: platform setup ## start the embedded AWS stack and deploy template.yaml into it
 	$(BIN)/holdfast local up
 
 bench: setup ## benchmark a 400 MB backup

@@ -13,11 +13,24 @@ fail() {
 
 # shellcheck source=/dev/null
 . "$(dirname "$0")/debian.sh"
-if [ ! -x "$folder/ctr" ]; then
+programs=(runc containerd containerd-shim-runc-v2 ctr docker dockerd)
+
+is_complete() {
+	for each in "${programs[@]}"; do [ -x "$folder/$each" ] || return 1; done
+}
+
+if ! is_complete; then
 	fetch_package_lists "$(own_suite)"
-	unpack docker.io containerd runc || fail "cannot download its packages: $(cat "$work/output")"
+	packages=(docker.io containerd runc)
+	# Since Debian 13, the client has a package of its own.
+	[ -z "$(apt-cache "${apt[@]}" madison docker-cli)" ] || packages+=(docker-cli)
+	unpack "${packages[@]}" || fail "cannot download its packages: $(cat "$work/output")"
 	mkdir -p "$folder"
-	cp "$work"/root/usr/{sbin/runc,bin/containerd,bin/containerd-shim-runc-v2,bin/ctr,bin/docker,sbin/dockerd} "$folder/"
+	for each in "${programs[@]}"; do
+		file=$(find "$work"/root/usr/{bin,sbin} -type f -name "$each" -print -quit)
+		[ -n "$file" ] || fail "$each is in none of the packages ${packages[*]}"
+		cp "$file" "$folder/"
+	done
 fi
-for each in dockerd runc; do output=$("$folder/$each" --version 2>&1) || fail "$output"; done
+for each in docker dockerd runc; do output=$("$folder/$each" --version 2>&1) || fail "$output"; done
 echo "$("$folder/dockerd" --version) in $folder"

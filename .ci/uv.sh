@@ -30,5 +30,7 @@ if own=$(command -v uv); then
 	ln -s "$own" "$folder/bin/uv"
 	exit
 fi
-echo "error: found neither uv nor a Python 3 with pip or venv; install one of them (Debian: apt-get install python3-venv)" >&2
+advice=
+! command -v apt-get >/dev/null || advice=": sudo apt-get install python3-venv"
+echo "error: found neither uv nor a Python 3 with pip or venv; install one of them$advice" >&2
 exit 1

@@ -1,0 +1,52 @@
+"""What `make demo` and `make test` do on other systems, and if programs are missing."""
+
+import os
+import subprocess
+from pathlib import Path
+
+import pytest
+
+from builders.embedded import PROJECT
+
+
+def make(folder: Path, *arguments: str, **programs: str) -> subprocess.CompletedProcess[str]:
+    """Run make with stand-ins for `programs`, and with the folder's os-release and dpkg database."""
+    for name, script in {"apt_get": "exit 100", **programs}.items():
+        path = folder / name.replace("_", "-")
+        path.write_text(f"#!/bin/sh\n{script}\n")
+        path.chmod(0o755)
+    environment = {
+        "PATH": f"{folder}:{os.environ['PATH']}",
+        "OS_RELEASE": str(folder / "os-release"),
+        "DPKG_ADMINDIR": str(folder / "dpkg"),
+    }
+    return subprocess.run(
+        ["make", *arguments], cwd=PROJECT, env=environment, capture_output=True, text=True, timeout=30
+    )
+
+
+@pytest.mark.parametrize(("target", "system"), [("demo", "Darwin x86_64"), ("test", "Linux aarch64")])
+def test_another_system_gets_one_container_command_and_nothing_else(tmp_path: Path, target: str, system: str) -> None:
+    result = make(tmp_path, target, "MAKE=false", "BIN=/nowhere", uname=f"echo {system}")
+
+    (command,) = (line for line in result.stderr.splitlines() if "docker run" in line)
+    assert (result.returncode, result.stdout, command.endswith(f"make {target}'")) == (2, "", True)
+
+
+@pytest.mark.parametrize(
+    ("release", "has_packages"), [("ID=debian", True), ('ID=pop\nID_LIKE="ubuntu debian"', True), ("ID=fedora", False)]
+)
+def test_only_debians_relatives_get_its_package_names(tmp_path: Path, release: str, has_packages: bool) -> None:
+    (tmp_path / "os-release").write_text(release)
+    result = make(tmp_path, "system", "SYSTEM=absent:its-package", "OPTIONAL=")
+
+    assert (result.returncode, "absent" in result.stderr, "its-package" in result.stderr) == (2, True, has_packages)
+
+
+def test_an_optional_program_that_cannot_be_installed_is_named_and_stops_nothing(tmp_path: Path) -> None:
+    (tmp_path / "os-release").write_text("ID=debian")
+    (tmp_path / "dpkg").mkdir()
+    apt_get = f'case "$*" in *needed) ln -s /bin/sh {tmp_path}/needed ;; install*) exit 100 ;; esac'
+    result = make(tmp_path, "system", "SYSTEM=needed:needed", "OPTIONAL=extra:extra", apt_get=apt_get)
+
+    assert (result.returncode, "skipping whatever needs these programs: extra;" in result.stderr) == (0, True)
