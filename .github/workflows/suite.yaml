@@ -20,9 +20,9 @@ jobs:
       # The test cluster's container runtime cannot keep its overlays on the container's own overlay.
       volumes: [/tmp]
     env:
-      # Any other skip fails the job. Hosted runners have only cgroup v2, so the real kubeadm node is NOT TESTED here.
+      # Any other skip fails the job. Hosted runners have cgroup v2, where the real kubeadm node is unproven.
       HOLDFAST_EXPECTED_SKIPS: |
-        a real Kubernetes needs cgroup v1
+        a real Kubernetes did not start on cgroup v2
       PYTEST_ADDOPTS: --junitxml=.build/results.xml
       TARGET: ${{ inputs.target }}
     steps:

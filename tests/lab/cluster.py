@@ -4,7 +4,6 @@
 """
 
 import json
-import os
 import re
 import shutil
 import subprocess
@@ -20,7 +19,7 @@ from holdfast.errors import HoldfastError
 from holdfast.local.machines.waiting import wait_for
 from lab.images import write_image
 from lab.network import Namespace, Relay, Switch
-from lab.node import CGROUPS, PAUSE, REGISTRY, SOCKET, KubernetesNode
+from lab.node import HOST_CGROUPS, PAUSE, REGISTRY, SOCKET, KubernetesNode
 
 TOOLS = Path(__file__).resolve().parents[2] / ".tools"
 KUBERNETES, RUNTIME, ETCD = TOOLS / "kubernetes", TOOLS / "docker", TOOLS / "etcd"
@@ -37,13 +36,18 @@ _TIMEOUT_S = 300
 
 def why_no_kubernetes() -> str:
     """Return why a real Kubernetes cannot run here, or "" if it can."""
-    if reason := why_no_nodes():
+    if reason := why_no_nodes() or HOST_CGROUPS.why_unusable() or _why_no_network():
         return reason
-    if not os.access(CGROUPS / "cpu", os.W_OK):
-        return f"a real Kubernetes needs cgroup v1 in {CGROUPS}"
     programs = [folder / name for folder, names in (_NODE_PROGRAMS, _RUNTIME_PROGRAMS) for name in names]
     missing = next((each for each in (*programs, ETCD / "etcd") if not each.exists()), None)
     return f"no real Kubernetes here: {missing} is missing; run `make test` to fetch it" if missing else ""
+
+
+@cache
+def _why_no_network() -> str:
+    script = "ip link add br0 type bridge && ip link add one type veth peer name other"
+    result = subprocess.run(["unshare", "--net", "sh", "-c", script], capture_output=True, text=True, check=False)
+    return f"a real Kubernetes needs a network of its own: {result.stderr.strip()}" if result.returncode else ""
 
 
 class Site:
@@ -77,6 +81,7 @@ class Site:
                 Path("/proc/sys/net/ipv4", name).write_text(str(value))
             self._switch.ip("route", "replace", addresses, "via", node.ip)
 
+    @HOST_CGROUPS.skip_unless_it_starts()
     def machines(self, *names: str) -> tuple[KubernetesNode, ...]:
         """Boot blank machines. The number at the end of a name decides the address, and w1, w2, ... are workers."""
         nodes = tuple(map(self._launch, names))
@@ -117,6 +122,7 @@ class Site:
         with self._switch.entered():
             self._switch.ip("link", "set", f"port{number}", state)
 
+    @HOST_CGROUPS.skip_unless_it_starts(is_last_step=True)
     def create_cluster(self, nodes: Sequence[KubernetesNode], **configuration: Any) -> "KubernetesCluster":
         """Run kubeadm on the machines. `configuration` overrides fields of its ClusterConfiguration."""
         _init(nodes[0], self.endpoint, configuration)

@@ -4,19 +4,19 @@ systemctl is the stand-in from holdfast.local.machines. The kernel is the host's
 that it expects and changes none. Its cgroups are nested under one of ours.
 """
 
-import contextlib
 import os
 import shutil
 import subprocess
-from collections.abc import Iterator
 from pathlib import Path
 
 from builders.ssh_keys import CLIENT
 from holdfast.local.machines.kubeadm import program
 from holdfast.local.machines.machine import Machine
+from lab.cgroups import Cgroups
 from lab.network import Namespace, Relay
 
 CGROUPS = Path("/sys/fs/cgroup")
+HOST_CGROUPS = Cgroups(CGROUPS)
 REGISTRY = "images.example"
 PAUSE = "pause:1"
 SOCKET = "unix:///run/containerd/containerd.sock"
@@ -65,7 +65,7 @@ class KubernetesNode(Machine):
         self.write("/etc/boot.d/kubelet", _KUBELET.format(group=self._group), mode=0o755)
 
     def launch(self) -> None:
-        _make_groups(self._group)
+        HOST_CGROUPS.create(self._group)
         with self.network.entered():
             super().launch()
         port = self.ssh_port
@@ -81,7 +81,7 @@ class KubernetesNode(Machine):
         if self._ssh:
             self._ssh.__exit__()
             self._ssh = None
-        _remove_groups(self._group)
+        HOST_CGROUPS.remove(self._group)
 
     def load(self, image: Path) -> None:
         """Import an image into the runtime, in place of a pull."""
@@ -96,29 +96,3 @@ def _link(file: Path, target: Path) -> None:
         os.link(file, target)
     except OSError:  # another file system
         shutil.copy2(file, target)
-
-
-def _hierarchies() -> Iterator[Path]:
-    return (path for path in CGROUPS.iterdir() if path.is_dir() and not path.is_symlink())
-
-
-def _make_groups(name: str) -> None:
-    for hierarchy in _hierarchies():
-        for leftover in hierarchy.glob("holdfast-*"):
-            if not Path("/proc", leftover.name.split("-")[1]).exists():  # its tests were killed
-                _remove_groups(leftover.name)
-        group = hierarchy / name
-        group.mkdir(exist_ok=True)
-        for setting in ("cpuset.cpus", "cpuset.mems"):
-            if (group / setting).exists():
-                (group / setting).write_text((hierarchy / setting).read_text())
-        if (group / "cpu.shares").exists():
-            (group / "cpu.shares").write_text("4096")  # or the node gets one process's CPU share
-
-
-def _remove_groups(name: str) -> None:
-    """Remove the empty cgroups. One that the kernel has not released yet is harmless and stays."""
-    for hierarchy in _hierarchies():
-        for group, _, _ in os.walk(hierarchy / name, topdown=False):
-            with contextlib.suppress(OSError):
-                Path(group).rmdir()
