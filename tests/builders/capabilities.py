@@ -10,6 +10,8 @@ from pathlib import Path
 
 import pytest
 
+from holdfast.local.machines.machine import namespace_error
+
 NOBODY = 65534
 
 
@@ -29,6 +31,13 @@ def can_read_any_file() -> bool:
     with tempfile.NamedTemporaryFile() as file:
         os.fchmod(file.fileno(), 0)
         return os.access(file.name, os.R_OK)
+
+
+@cache
+def why_no_demo_nodes() -> str:
+    """Unlike the tests, the demo enters a user namespace unless it runs as root."""
+    error = namespace_error(("unshare", "--map-root-user") if os.geteuid() else ())
+    return f"the demo's nodes need Linux namespaces ({error})" if error else ""
 
 
 def require_chown() -> None:

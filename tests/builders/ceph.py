@@ -68,7 +68,8 @@ class CephError(RuntimeError):
 def why_no_ceph() -> str:
     """Return why Ceph cannot be started, or "" if it can."""
     missing = [program for program in PROGRAMS if shutil.which(program) is None]
-    return f"{', '.join(missing)} not found: apt-get install --no-install-recommends {PACKAGES}" if missing else ""
+    advice = f"apt-get install --no-install-recommends {PACKAGES}" if shutil.which("apt-get") else "install Ceph"
+    return f"{', '.join(missing)} not found: {advice}" if missing else ""
 
 
 @dataclass(frozen=True)

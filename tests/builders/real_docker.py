@@ -9,7 +9,7 @@ PROGRAMS = Path(__file__).resolve().parents[2] / ".tools" / "docker"
 
 def docker_skip_reason() -> str:
     """Return why test nodes cannot run a real Docker, or "" if they can."""
-    if not (PROGRAMS / "dockerd").exists():
+    if not all((PROGRAMS / each).exists() for each in ("docker", "dockerd")):
         return "Docker is not installed; download it with: .ci/docker.sh .tools/docker"
     if not os.access("/sys/fs/cgroup", os.W_OK):
         return "Docker needs writable cgroups"

@@ -1,7 +1,4 @@
-"""`holdfast demo` as a user runs it: what it proves, and how it cleans up when interrupted.
-
-The demo runs its nodes in Linux namespaces. These tests fail on a machine that cannot create namespaces.
-"""
+"""`holdfast demo` as a user runs it: what it proves, and how it cleans up when interrupted."""
 
 import json
 import os
@@ -14,6 +11,7 @@ from pathlib import Path
 
 import pytest
 
+from builders.capabilities import why_no_demo_nodes
 from builders.command_line import holdfast
 from builders.messages import mentions
 from builders.proc import scan_processes
@@ -30,6 +28,7 @@ NODES = {"n1", "n2", "n3"}
 # The demo takes about two minutes, and longer on a busy machine.
 DEADLINE_S = 1100
 HAS_MAINTAINED_ETCD = (PROJECT / ".tools" / "etcd" / "etcd").exists()
+needs_nodes = pytest.mark.skipif(bool(why_no_demo_nodes()), reason=why_no_demo_nodes())
 
 
 @pytest.fixture
@@ -67,6 +66,26 @@ def files_of(folder: Path) -> set[str]:
     return {path.name for path in folder.iterdir()} if folder.exists() else set()
 
 
+@pytest.mark.timeout(1200)
+def test_demo_without_namespaces_recovers_the_data_and_says_what_it_left_out(home: Path, tmp_path: Path) -> None:
+    unshare = tmp_path / "unshare"
+    unshare.write_text("#!/bin/sh\necho 'unshare: unshare failed: Operation not permitted' >&2\nexit 1\n")
+    unshare.chmod(0o755)
+    settings = environment(home) | {"PATH": f"{tmp_path}:{os.environ['PATH']}"}
+    result = subprocess.run(PROGRAM, cwd=PROJECT, env=settings, capture_output=True, text=True, timeout=DEADLINE_S)
+
+    assert result.returncode == 0, result.stderr
+    demo = json.loads(result.stdout)["demo"]
+    assert [each["hash"] for each in demo["data_recovery"]["hashes"].values()] == [
+        demo["comparison"]["hash_source"]["hash"]
+    ] * 3
+    (left_out,) = (line for line in result.stderr.splitlines() if "namespaces" in line)
+    assert mentions(left_out, "Operation not permitted", "--privileged")
+    assert "warning" not in result.stderr or not HAS_MAINTAINED_ETCD
+    assert processes_of(home) == []
+
+
+@needs_nodes
 @pytest.mark.timeout(1200)
 def test_demo_restores_a_lost_cluster_and_cleans_up(home: Path) -> None:
     result = subprocess.run(
@@ -129,6 +148,7 @@ def wait_until_half_way(process: subprocess.Popen[str], home: Path, member: str)
     raise AssertionError(f"the demo never got half way; exit code {process.poll()}")
 
 
+@needs_nodes
 @pytest.mark.parametrize(
     ("distribution", "member", "number"),
     [

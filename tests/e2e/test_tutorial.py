@@ -11,6 +11,7 @@ from pathlib import Path
 
 import pytest
 
+from builders.capabilities import why_no_demo_nodes
 from builders.demo_shell import demo_shell
 from builders.embedded import PROJECT
 from builders.manual_samples import PAGES, Shell, follow_manual
@@ -32,6 +33,7 @@ def login_with(run: Shell, policies: set[str]) -> str:
 
 
 @pytest.mark.exhaustive
+@pytest.mark.skipif(bool(why_no_demo_nodes()), reason=why_no_demo_nodes())
 @pytest.mark.timeout(2400)
 def test_the_tutorial_and_the_emergency_page_work_on_the_demos_machines(tmp_path: Path) -> None:
     homes = {"HOLDFAST_LOCAL_HOME": str(tmp_path), "HOLDFAST_LOCAL_ENVS": str(PROJECT / ".local" / "env")}

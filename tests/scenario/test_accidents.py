@@ -1,7 +1,6 @@
 """Ordinary accidents are undone from what `timeline` prints, in at most three commands. Kubernetes and Helm judge."""
 
 import json
-import os
 import re
 import time
 from collections.abc import Iterator
@@ -11,6 +10,7 @@ import pytest
 
 from builders.accident_site import AccidentSite, accident_site
 from builders.control_plane import Object
+from builders.node import why_no_nodes
 from builders.node_services import CLUSTER
 from builders.waiting import wait_for
 from holdfast.engine.restore.run_state import change_status
@@ -20,7 +20,7 @@ from holdfast.planning.continuous.bursts import PAUSE
 pytestmark = [
     pytest.mark.exhaustive,
     pytest.mark.timeout(900),
-    pytest.mark.skipif(os.geteuid() != 0, reason="test nodes need root"),
+    pytest.mark.skipif(bool(why_no_nodes()), reason=why_no_nodes()),
 ]
 _CONTAINERS = [{"name": "app", "image": "registry.example/app"}]
 

@@ -18,6 +18,7 @@ import pytest
 import zstandard
 from nacl.secret import SecretBox
 
+from builders.capabilities import small_disk
 from builders.drill_scene import DrillScene, drill_scene, sha256, snapshot_of
 from builders.object_backups import RestrictedBucket, add_bundles
 from builders.proc import scan_processes
@@ -419,13 +420,9 @@ def test_a_full_disk_is_not_blamed_on_the_backup(scene: DrillScene, work: Path, 
         size = "1m" if step == "restore" else "4k"
         subprocess.run(["mount", "-o", f"remount,size={size}", work], check=True)
 
-    if subprocess.run(["mount", "-t", "tmpfs", "-o", "size=1g", "tmpfs", work], check=False).returncode:
-        pytest.skip("NOT TESTED: mounting a small disk needs CAP_SYS_ADMIN")
-    try:
+    with small_disk(work, "1g"):
         record = scene.run(on_step=before(step, shrink))
         assert (verdict(record)[::2], list(work.iterdir())) == (("inconclusive", "drill_disk_full"), [])
-    finally:
-        subprocess.run(["umount", work], check=True)
 
 
 def test_an_interrupted_drill_is_cleaned_up_and_recorded(scene: DrillScene) -> None:

@@ -15,6 +15,7 @@ from typing import Any
 import pytest
 import yaml
 
+from builders.capabilities import can_read_any_file
 from builders.fault_proxy import HttpFault, fault_proxy
 from builders.node_snapshot import presigned
 from builders.s3_server import client_of
@@ -112,7 +113,7 @@ def test_all_files_are_uploaded_and_the_originals_are_unchanged(
     machine: Machine, client: Any, bucket: str, stored: Callable[[str], bytes], without: tuple[str, ...]
 ) -> None:
     key = machine.write("pki/sa.key", "PRIVATE")
-    mode = 0o000 if os.geteuid() == 0 else 0o400  # only root can read the former
+    mode = 0o000 if can_read_any_file() else 0o400
     key.chmod(mode)
     odd = machine.write("pki/-rf $(touch evil) 'x'.txt", "odd")
     before = [file_state(key), file_state(odd), file_state(key.parent)]

@@ -11,6 +11,7 @@ from pathlib import Path
 
 import pytest
 
+from builders.capabilities import require_chown, require_mount_namespace
 from builders.real_etcd import RealEtcd, running_etcd
 from builders.restore_node import TOKEN, RestoreNode, hold_flock, sha256_of, snapshot_of
 from builders.waiting import wait_for
@@ -260,8 +261,8 @@ def holds_old_bytes(node: RestoreNode) -> bool:
 
 @pytest.mark.parametrize("gone", ["member", "everything"])
 def test_node_that_lost_its_data_gets_the_new_data(node: RestoreNode, snapshot: Path, gone: str) -> None:
-    if gone == "everything" and os.getuid() != 0:
-        pytest.skip("a new data directory belongs to root, and only root can create it")
+    if gone == "everything":
+        require_chown()  # a new data directory belongs to root
     shutil.rmtree(node.data / "member" if gone == "member" else node.data)
     node.run_ok("rebuild", **node.stage_snapshot(snapshot))
     assert node.run_ok("swap") == {"kept": ""}
@@ -336,8 +337,7 @@ def test_forget_new_creates_nothing_if_there_is_nothing_to_remove(node: RestoreN
 
 @pytest.fixture
 def mount_root() -> None:
-    if os.getuid() != 0 or subprocess.run(["unshare", "-m", "true"], check=False, capture_output=True).returncode:
-        pytest.skip("mounting needs root")
+    require_mount_namespace()
 
 
 def run_with_mounts(node: RestoreNode, script: str, mounts: str, **values: str) -> subprocess.CompletedProcess[str]:
@@ -411,8 +411,7 @@ def test_fixture_snapshot_has_a_valid_hash(snapshot: Path) -> None:
 
 
 def test_new_data_is_owned_by_the_etcd_user_regardless_of_the_old_owner(dash: RestoreNode, snapshot: Path) -> None:
-    if os.getuid() != 0:
-        pytest.skip("changing a file's owner needs root")
+    require_chown()
     values = dash.stage_snapshot(snapshot)
     assert dash.run_ok("rebuild", **values, runs_as="2001:2002")["owner"] == "2001:2002"
     dash.run_ok("swap", runs_as="2001:2002")

@@ -13,6 +13,7 @@ from typing import Any
 
 import pytest
 
+from builders.capabilities import NOBODY, can_chown
 from builders.fault_proxy import HttpFault, fault_proxy
 from builders.node_snapshot import presigned
 from builders.real_etcd import RealEtcd
@@ -350,7 +351,7 @@ def test_new_directory_gets_the_owner_from_the_bundle_and_is_relabelled(node: Re
     labelled = node.folder / "labelled"
     node.stubs = {"restorecon": f'echo "$1" >>{labelled}'}
     node.run_ok("fetch_bundle", url, **values)
-    owner = 65534 if os.getuid() == 0 else os.getuid()
+    owner = NOBODY if can_chown() else os.getuid()
     os.chown(node.keep / "files/tree" / str(bundle.etc / "pki/etcd").lstrip("/"), owner, -1)
     node.run_ok("swap_files")
     assert (bundle.etc / "pki/etcd").stat().st_uid == owner

@@ -11,7 +11,6 @@ import typer
 
 from holdfast.cli.context import session_of
 from holdfast.cli.output.render import console, human_bytes, human_seconds, key_value_table, print_result
-from holdfast.errors import PermanentError
 from holdfast.local.demo.distributions import DEFAULT, DemoDistribution
 from holdfast.planning.text.figures import plural
 
@@ -41,11 +40,12 @@ def demo(
 
     A schedule starts the backup, and the backup is verified. Then the cluster is destroyed, restored and backed up
     again. Needs no AWS account, Docker or root. The demo cleans up after itself, even after Ctrl-C. If Linux
-    namespaces are unavailable, only the backup is shown and the exit code is 1.
+    namespaces are unavailable, it backs up, destroys and recovers etcd members without nodes.
     """
     from holdfast.cli.files.spec_file import load_cluster_spec
     from holdfast.cli.learn.demo_view import ConsoleView
     from holdfast.local.demo.story import run_demo, run_demo_shell
+    from holdfast.local.demo.user_namespace import WHERE_NODES_RUN
 
     session = session_of(context)
     if shell:
@@ -67,10 +67,10 @@ def demo(
         as_json=session.as_json,
     )
     if demo_run.figures.not_shown:
-        raise PermanentError(
-            "demo_incomplete",
-            f"the demo could not show a cluster restore: {demo_run.figures.not_shown}",
-            hint="Run the demo as root, or on a system that allows user namespaces. The results above are valid.",
+        typer.echo(
+            f"\nLeft out: the approved restore on nodes, because {demo_run.figures.not_shown}. "
+            f"To see it, run `make demo` {WHERE_NODES_RUN}.",
+            err=True,
         )
 
 
@@ -100,6 +100,8 @@ def _summary(demo_run: "DemoResult") -> "Iterable[RenderableType]":
         "holdfast demo --shell": "back up and restore it yourself (holdfast explain tutorial)",
         "holdfast local up": "start a stack of your own",
     }
+    if demo_run.figures.not_shown:
+        del suggestions["holdfast demo --shell"]  # it needs nodes
     width = min(60, max(map(len, suggestions)))  # capped, because the snapshot path can be very long
     yield from (f"  {command:{width}}   {description}" for command, description in suggestions.items())
 
@@ -121,7 +123,11 @@ def _lines(figures: "DemoFigures") -> "Iterable[tuple[str, str]]":
     )
     yield "member", f"{figures.member} (etcd {figures.etcd_version}): {figures.member_reason}"
     yield "throw-away", f"{human_seconds(figures.restore_seconds)} to a healthy member restored from the download"
-    yield from _recovery_lines(figures.restore) if figures.restore else [("restore", "NOT SHOWN")]
+    if figures.restore:
+        yield from _recovery_lines(figures.restore)
+    if data := figures.data_recovery:
+        members = plural(len(data.hashes), "new member")
+        yield "recovery", f"{human_seconds(data.seconds)} to {members}, each with the HashKV and the keys of the source"
     if figures.stand_in:
         yield "stand-in", figures.stand_in
     if after := figures.backup_after:

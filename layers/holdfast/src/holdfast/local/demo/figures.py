@@ -115,6 +115,23 @@ class Recovery(Model):
         return tuple(differences)
 
 
+class DataRecovery(Model):
+    """New etcd members that were restored from the backup, compared with a lost member at the backup's revision."""
+
+    seconds: float
+    hash_source: HashKV
+    hashes: dict[str, HashKV]
+    keys_source: int
+    keys: dict[str, int]
+
+    @property
+    def differences(self) -> tuple[str, ...]:
+        differences = [*_hash_differences(self.hash_source, self.hashes)]
+        if set(self.keys.values()) != {self.keys_source}:
+            differences.append(f"the number of keys differs: {self.keys}, {self.keys_source} before the loss")
+        return tuple(differences)
+
+
 def _hash_differences(backup: HashKV, members: dict[str, HashKV]) -> tuple[str, ...]:
     expected = (backup.hash, backup.compact_revision)
     hashes = {node: (each.hash, each.compact_revision) for node, each in members.items()}
@@ -134,7 +151,7 @@ class DemoFigures(Model):
     programs were simulated.
 
     `restore` describes the restore of the lost cluster, and `backup_after` the backup that followed. Both are None if
-    nodes could not be created; `not_shown` then has the reason.
+    nodes could not be created; `not_shown` then has the reason, and `data_recovery` what was shown instead.
     """
 
     verdict: Literal["equal"] = "equal"
@@ -161,6 +178,7 @@ class DemoFigures(Model):
     backup_after: PostRestoreBackup | None = None
     drill: DrillRecord
     not_shown: str = ""
+    data_recovery: DataRecovery | None = None
     distribution: str = "kubeadm"
     stand_in: str = ""
     point: RecoveryPoint | None = None  # from which an object that no backup contains was restored

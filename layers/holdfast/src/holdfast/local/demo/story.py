@@ -23,6 +23,7 @@ from holdfast.local import stack
 from holdfast.local.demo import user_namespace, workspace
 from holdfast.local.demo.backups import back_up, back_up_again
 from holdfast.local.demo.continuous import restore_from_log
+from holdfast.local.demo.data_recovery import lose_and_recover
 from holdfast.local.demo.distributions import DEFAULT, DemoDistribution, scene_of
 from holdfast.local.demo.drill import drill_newest
 from holdfast.local.demo.figures import DemoFigures
@@ -94,13 +95,13 @@ def run_demo(
 
             register()
             backup = back_up(view, services, folder, source)
-            recovery = backup_after = point = None
+            recovery = backup_after = point = data_recovery = None
             if isinstance(source, Scene):
                 recovery = destroy_and_restore(view, services, folder, source, backup, register)
                 backup_after = back_up_again(view, services, folder, source, recovery.followed_by)
                 point = restore_from_log(view, services, folder, stack_info, source)
             else:
-                _warn_no_nodes(view, no_nodes_reason)
+                data_recovery = lose_and_recover(view, services, folder, source, backup)
             drill = drill_newest(view, services)
             page = folder.home.path / "fleet.html"
             page.write_text(fleet_page(fleet_report(services)), encoding="utf-8")
@@ -109,7 +110,8 @@ def run_demo(
                 _pause_schedule(services)
                 keep_stack.enabled = True
     figures = figures_of(scene, backup, recovery, backup_after, drill, no_nodes_reason, time.monotonic() - started)
-    return DemoResult(figures.model_copy(update={"point": point}), page, folder, stack_info if keep else None)
+    figures = figures.model_copy(update={"point": point, "data_recovery": data_recovery})
+    return DemoResult(figures, page, folder, stack_info if keep else None)
 
 
 def run_demo_shell(view: DemoView) -> None:
@@ -123,7 +125,7 @@ def run_demo_shell(view: DemoView) -> None:
         raise PermanentError(
             "demo_incomplete",
             f"the demo cannot create its nodes: {reason}",
-            hint="Run the demo as root, or on a system that allows user namespaces.",
+            hint=f"Run it {user_namespace.WHERE_NODES_RUN}. For what works without nodes: holdfast demo",
         )
     with termination_as_interrupt(), workspace.exclusive(folder), _cleanup(folder, view):
         _announce_start(view, KubeadmScene, "")
@@ -147,14 +149,6 @@ def _write_evidence(view: DemoView, services: Services, folder: Folder) -> None:
 def _announce_start(view: DemoView, scene: type[Scene], no_nodes_reason: str) -> None:
     what = "real etcd members" if no_nodes_reason else f"{scene.node_term} in namespaces, each {scene.node_description}"
     view.step(f"Start the stack (no AWS, no Docker) and {MEMBERS} {what}, using mutual TLS")
-    if no_nodes_reason:
-        view.warn(f"Cannot create nodes here, so the restore of a cluster will not be shown: {no_nodes_reason}")
-
-
-def _warn_no_nodes(view: DemoView, no_nodes_reason: str) -> None:
-    view.step("NOT SHOWN: the disaster, and the restore of the cluster through the state machine")
-    view.warn(f"They need nodes in Linux namespaces, which are unavailable here: {no_nodes_reason}")
-    view.warn("The steps above ran on etcd without nodes. The demo will exit with an error.")
 
 
 @contextmanager

@@ -28,9 +28,16 @@ from holdfast.local.project import PACKAGE
 Sudo = Literal["nopasswd", "password", "none", "requiretty"]
 
 USER = "core"
-PROGRAMS = ("unshare", "nsenter", "setpriv", "pivot_root", "mount", "curl")
+PROGRAMS = ("unshare", "nsenter", "setpriv", "pivot_root", "mount", "hostname", "curl", "openssl")
 SSH_PROGRAMS = ("sshd", "sudo")
 _BOOT = Path(__file__).with_name("boot.sh")
+# Some systems allow the namespaces, but deny mounts or pivot_root.
+_BOOT_PROBE = (
+    *("unshare", "--mount", "--uts", "--pid", "--fork", "--mount-proc", "sh", "-c"),
+    "mount -t tmpfs try /tmp && cd /tmp && mkdir old && PATH=$PATH:/usr/sbin:/sbin pivot_root . old",
+)
+_USER_PROBE = ("setpriv", "--reuid=1000", "--regid=1000", "--clear-groups", "/bin/true")
+_PROBE_TIMEOUT_S = 20
 _PATH = "/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin"
 # All machines share the host's cores. With one thread, Go programs such as etcdctl start in half the CPU time.
 _ONE_THREAD = "GOMAXPROCS=1"
@@ -62,15 +69,34 @@ _FOLDERS = ("/etc/boot.d", "/home", "/usr/local/bin", "/mnt", "/opt", "/srv", "/
 @cache
 def why_no_machines(*, ssh: bool = True) -> str:
     """Return why this host cannot run machines (with sshd, if `ssh`), or "" if it can."""
-    if os.geteuid() != 0:
-        return "test machines run in Linux namespaces, which require root"
+    if error := namespace_error():
+        return f"Linux namespaces are not available ({error})"
     needed, path = PROGRAMS + (SSH_PROGRAMS if ssh else ()), os.environ.get("PATH", "") + ":/usr/sbin"
     missing = [each for each in needed if shutil.which(each, path=path) is None]
     if missing:
         return f"machines need {', '.join(missing)} on PATH (run `make system` to install them)"
-    command = ["unshare", "--mount", "--uts", "--pid", "--fork", "--mount-proc", "true"]
-    result = subprocess.run(command, capture_output=True, text=True, check=False)  # noqa: S603 - our own arguments
-    return "" if result.returncode == 0 else f"this host does not allow creating namespaces: {result.stderr.strip()}"
+    if ssh and (error := _probe_error(_USER_PROBE)):
+        return f"machines with sshd need to switch users ({error})"
+    return ""
+
+
+def namespace_error(prefix: tuple[str, ...] = ()) -> str:
+    """Try the first steps of a boot under the command `prefix`, and return the error or ""."""
+    return _probe_error((*prefix, *_BOOT_PROBE))
+
+
+def _probe_error(command: tuple[str, ...]) -> str:
+    if shutil.which(command[0]) is None:
+        return f"{command[0]} is not installed"
+    try:
+        result = subprocess.run(  # noqa: S603 - our own arguments
+            command, stdin=subprocess.DEVNULL, capture_output=True, text=True, timeout=_PROBE_TIMEOUT_S, check=False
+        )
+    except subprocess.TimeoutExpired:
+        return f"{command[0]} timed out after {_PROBE_TIMEOUT_S} s"
+    if result.returncode == 0:
+        return ""
+    return result.stderr.strip().partition("\n")[0] or f"{command[0]} exited with code {result.returncode}"
 
 
 class Machine:
