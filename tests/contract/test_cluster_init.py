@@ -14,6 +14,7 @@ from builders.moto_aws import REGION, moto_aws
 from builders.node import Node
 from builders.services import MemoryServices
 from builders.ssh_keys import CLIENT
+from builders.stranger import Stranger
 from holdfast.cli.files.spec_file import load_cluster_spec
 from holdfast.credentials.secretsmanager import SecretsManagerCredentials
 from holdfast.etcd.client import GrpcEtcdCluster
@@ -186,3 +187,20 @@ def test_update_admits_the_same_key_on_a_new_node_and_keeps_the_other_settings(s
     assert isinstance(transport, SshTransport)
     assert (transport.node_names, transport.user, remote_user_ids(secrets, transport)) == (("n2",), "core", ["0"])
     assert file.read_text().endswith(settings)
+
+
+@pytest.mark.exhaustive
+def test_only_an_update_accepts_the_blank_replacement_of_a_lost_control_plane(secrets: Any, tmp_path: Path) -> None:
+    name, services = "holdfast/lost/ssh", MemoryServices()
+    assert init("lost", "--ssh", "core@n1", folder=tmp_path).code == 0
+    services.credentials.put(name, secrets.get_secret_value(SecretId=name)["SecretString"])
+    with Node(tmp_path, "blank") as blank:
+        hosts = ("-F", str(Stranger(tmp_path / "laptop", [blank]).folder / "config"), "--ssh", "blank")
+        assert "no_etcd_here" in init("new", "--driver", "kubeadm", *hosts, folder=tmp_path).stderr
+
+        result = holdfast("cluster", "init", "lost", "--update", *hosts, "--write", str(tmp_path), services=services)
+
+        assert (result.code, "--new-hosts" in result.stderr) == (0, True), result.stderr
+        transport = load_cluster_spec(tmp_path / "lost.yaml").transport
+        assert isinstance(transport, SshTransport)
+        assert (transport.node_names, remote_user_ids(secrets, transport)) == (("blank",), ["0"])

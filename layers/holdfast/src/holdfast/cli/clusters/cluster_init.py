@@ -196,7 +196,7 @@ def _update_nodes(
             f"--update needs {cluster} over ssh, not {before.id} over {transport.kind}", ctx=context
         )
     key = existing_key(cluster, session.services.credentials.ssh_key(transport.credentials))
-    _, surveyed = _survey(context, names, before.driver, options)
+    _, surveyed = _survey(context, names, before.driver, options, may_be_blank=True)
     kept_names = {(each.host, each.port): {"name": each.name} for each in transport.nodes}
     nodes = []
     for each in surveyed:
@@ -218,10 +218,20 @@ def _update_nodes(
 
 
 def _survey(
-    context: typer.Context, names: Sequence[str], driver: str, options: Sequence[str]
+    context: typer.Context, names: Sequence[str], driver: str, options: Sequence[str], *, may_be_blank: bool = False
 ) -> tuple[str, tuple[_SurveyedHost, ...]]:
-    """Log in and survey the hosts, and detect the distribution if the user did not specify one."""
-    from holdfast.engine.registry.new_cluster import driver_for, omitted_members, read_host, require_member, survey_host
+    """Log in and survey the hosts, and detect the distribution if the user did not specify one.
+
+    `may_be_blank` accepts the replacements of a lost control plane: hosts of which none has any part of one.
+    """
+    from holdfast.engine.registry.new_cluster import (
+        driver_for,
+        omitted_members,
+        read_host,
+        require_control_plane,
+        require_member,
+        survey_host,
+    )
     from holdfast.transports.own_ssh import own_ssh
 
     ssh = context.with_resource(own_ssh(names, options))
@@ -230,9 +240,18 @@ def _survey(
     with spinner(f"inspecting {plural(len(names), 'host')}"):
         hosts = [read_host(name, run) for name, run in shells.items()]
         driver = driver or driver_for(hosts)
-        surveys = [survey_host(name, driver, run) for name, run in shells.items()]
-        require_member(surveys)
+        surveys = [survey_host(name, driver, run, check=False) for name, run in shells.items()]
+        are_blank = may_be_blank and not any(each.etcd or each.apiserver for each in surveys)
+        if not are_blank:
+            for name, survey in zip(shells, surveys, strict=True):
+                require_control_plane(name, driver, survey)
+            require_member(surveys)
         omitted = omitted_members(surveys, driver, shells)
+    if are_blank:
+        warning = (
+            f"warning: there is no control plane on {join_all(names)}. Backups fail until you restore with --new-hosts."
+        )
+        typer.echo(printable(warning), err=True)
     if omitted:
         warning = f"warning: etcd also has members on {join_all(omitted)}. A restore needs them: name them after --ssh."
         typer.echo(printable(warning), err=True)

@@ -83,18 +83,24 @@ def driver_for(hosts: Iterable[Host]) -> str:
     )
 
 
-def survey_host(ssh_target: str, driver: str, run: ScriptRunner) -> NodeSurvey:
-    """Survey a host as a backup would. Raises PermanentError `no_etcd_here`, and the same errors as `read_host`."""
+def survey_host(ssh_target: str, driver: str, run: ScriptRunner, *, check: bool = True) -> NodeSurvey:
+    """Survey a host as a backup would. Raises the errors of `read_host` and, with `check`, `require_control_plane`."""
     distribution = distribution_of(driver)
     asked_at = datetime.now(UTC)
     text = _script_output(ssh_target, run(_program(distribution.survey())))
     survey = distribution.read_survey(ssh_target, CommandResult(0, text), asked_at=asked_at, read_at=datetime.now(UTC))
+    if check:
+        require_control_plane(ssh_target, driver, survey)
+    return survey
+
+
+def require_control_plane(ssh_target: str, driver: str, survey: NodeSurvey) -> None:
+    """Raise PermanentError `no_etcd_here` unless the host has etcd, or an API server that uses an external one."""
     if survey.etcd is None and not _uses_external_etcd(survey):
         reason = survey.etcd_problem or f"no {driver} etcd is running on this host"
         raise PermanentError(
             "no_etcd_here", f"{ssh_target}: {reason}", hint=f"Specify only control-plane nodes. {_NO_ETCD}"
         )
-    return survey
 
 
 def _uses_external_etcd(survey: NodeSurvey) -> bool:
