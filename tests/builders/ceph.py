@@ -188,6 +188,7 @@ class CephGateway:
         with (self.folder / f"{program}.out").open("ab") as output:
             self._daemons[program] = subprocess.Popen(
                 kill_with_parent_argv(path, "-f", *arguments, *self._conf),
+                cwd="/",  # Debian 13's OSD finds its classes by a relative path
                 stdin=subprocess.DEVNULL,
                 stdout=output,
                 stderr=output,
@@ -225,7 +226,7 @@ def ceph_gateway(folder: Path, *, memory_mb: int = 1024, options: str = "") -> I
     """
     if why := why_no_ceph():
         raise CephError(why)
-    gateway = CephGateway(folder)
+    gateway = CephGateway(folder.absolute())
     try:
         gateway.start(memory_mb=memory_mb, options=options)
         yield gateway

@@ -36,7 +36,7 @@ class Laptop:
         self._user, home, port = Stranger(folder, [node]), embedded.home(folder / "stack"), free_port()
         cleanup.callback(stack.down, home)
         settings = {"HOLDFAST_LOCAL_HOME": str(home.path), "HOLDFAST_LOCAL_ENVS": str(home.environments)}
-        command = [embedded.PROJECT / ".venv/bin/holdfast", "local", "up", f"--data={data}", f"--port={port}"]
+        command = [f"{embedded.PROJECT}/.venv/bin/holdfast", "local", "up", f"--data={data}", f"--port={port}"]
         started = subprocess.run(command, env=os.environ | settings, capture_output=True, text=True, check=False)
         assert (started.returncode, "warning" in started.stderr) == (0, False), started.stderr
         info = stack.status(home)
