@@ -72,6 +72,11 @@ def why_no_ceph() -> str:
     return f"{', '.join(missing)} not found: {advice}" if missing else ""
 
 
+def ceph_release() -> int:
+    """Return the installed major version: 16 on Debian 12, and 18 on Debian 13."""
+    return int(subprocess.check_output(["radosgw", "--version"], text=True).split()[2].partition(".")[0])
+
+
 @dataclass(frozen=True)
 class CephUser:
     """A gateway user and their access keys."""

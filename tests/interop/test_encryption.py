@@ -5,6 +5,7 @@ from typing import Any
 
 import pytest
 
+from builders.ceph import ceph_release
 from builders.sites import Site
 from builders.stored_backups import StackResources, StoredCluster, register_cluster
 from holdfast.storage.s3 import S3Bucket
@@ -61,13 +62,14 @@ def test_unknown_key_fails_the_first_put_and_is_named(controlled: StackResources
 def test_encryption_that_the_store_ignores_fails_the_run_and_seals_nothing(
     controlled: StackResources, ceph: Site
 ) -> None:
-    """Ceph RADOS Gateway 16 has no SSE-S3, but accepts the upload anyway."""
+    """Ceph RADOS Gateway 16 has no SSE-S3, but accepts the upload anyway. Later releases reject it without a vault."""
+    code = "storage_encryption_ignored" if ceph_release() <= 16 else "storage_failed"
     keep = register_cluster(controlled, ceph, storage={"encryption": {"kind": "s3"}})
     error = keep.backup().error
     assert error
-    assert error.code == "storage_encryption_ignored"
+    assert error.code == code
     assert keep.list_backups() == []
-    with pytest.raises(Exception, match="storage_encryption_ignored"):
+    with pytest.raises(Exception, match=code):
         keep.services.grants.begin_upload(f"{keep.cluster}/x", content_type="application/zstd")
     assert keep.unfinished_uploads() == []
 
