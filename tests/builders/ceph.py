@@ -68,7 +68,13 @@ class CephError(RuntimeError):
 def why_no_ceph() -> str:
     """Return why Ceph cannot be started, or "" if it can."""
     missing = [program for program in PROGRAMS if shutil.which(program) is None]
-    return f"{', '.join(missing)} not found: apt-get install --no-install-recommends {PACKAGES}" if missing else ""
+    advice = f"apt-get install --no-install-recommends {PACKAGES}" if shutil.which("apt-get") else "install Ceph"
+    return f"{', '.join(missing)} not found: {advice}" if missing else ""
+
+
+def ceph_release() -> int:
+    """Return the installed major version: 16 on Debian 12, and 18 on Debian 13."""
+    return int(subprocess.check_output(["radosgw", "--version"], text=True).split()[2].partition(".")[0])
 
 
 @dataclass(frozen=True)
@@ -187,6 +193,7 @@ class CephGateway:
         with (self.folder / f"{program}.out").open("ab") as output:
             self._daemons[program] = subprocess.Popen(
                 kill_with_parent_argv(path, "-f", *arguments, *self._conf),
+                cwd="/",  # Debian 13's OSD finds its classes by a relative path
                 stdin=subprocess.DEVNULL,
                 stdout=output,
                 stderr=output,
@@ -224,7 +231,7 @@ def ceph_gateway(folder: Path, *, memory_mb: int = 1024, options: str = "") -> I
     """
     if why := why_no_ceph():
         raise CephError(why)
-    gateway = CephGateway(folder)
+    gateway = CephGateway(folder.absolute())
     try:
         gateway.start(memory_mb=memory_mb, options=options)
         yield gateway
