@@ -273,7 +273,7 @@ def main() -> int:
             with _bench_errors():
                 results = measure_serving(console, arguments.rounds)
         elif arguments.move:
-            results = dict(measure_move(console.log, arguments.rounds))
+            results = dict(measure_move(console.log, arguments.rounds, arguments.baseline))
         else:
             results = run(arguments.rounds, console, arguments.mb, arguments.case, arguments.crashing)
     except BenchError as error:
