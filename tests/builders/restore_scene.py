@@ -39,7 +39,7 @@ from holdfast.transports.ssh.transport import SshNodes
 # A poll costs up to 0.1 s of CPU on each node: shorter pauses only starve what the script is waiting for.
 _SHORT_SLEEP = '#!/bin/sh\ncase $1 in 1) set -- 0.4 ;; 3) set -- 0.05 ;; esac\nexec /usr/bin/sleep "$@"\n'
 # Each round of approving certificate requests seems to take half a minute, so that its quiet period ends sooner.
-_FAST_ROUNDS = "date() { echo $(($(command date +%s) + 30 * ${count:-1})); }\n"
+_FAST_ROUNDS = "skipped_s=$((30 * ${count:-1}))\ndate() { echo $(($(command date +%s) + skipped_s)); }\n"
 _DEADLINES = SshDeadlines(connect_s=2.0, handshake_s=5.0, exchange_s=60.0)
 ADDED_PREFIX = "/registry/configmaps/made-since/"
 BACKED_UP_PREFIX = "/registry/configmaps/kept/"

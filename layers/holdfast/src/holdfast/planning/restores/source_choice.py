@@ -14,7 +14,7 @@ from holdfast.models.plan import Finding, info, warn
 from holdfast.models.restore import ChangeRequest, RestorePlan
 from holdfast.models.restore_source import NodeCopy, OwnHistory, RestoreSource, SourceSearch
 from holdfast.models.salvage import SalvageReport
-from holdfast.planning.backups.corruption import corrupt_members
+from holdfast.planning.backups.corruption import corrupt_members, has_unequal_members
 from holdfast.planning.backups.node_findings import sort_findings
 from holdfast.planning.continuous.merges import target_options
 from holdfast.planning.lifecycle.standing import Standing
@@ -111,7 +111,8 @@ def all_logs(observed: ObservedCluster) -> list[NodeData]:
 def reads_nodes(planner: Planner, observed: ObservedCluster) -> bool:
     """Return whether a restore that names no backup uploads the nodes' data, rather than leave it to a vendor."""
     has_stopped = not observed.etcds and bool(logs_on_nodes(observed))
-    return planner.restores_own_data or (planner.restores_stopped_data and has_stopped)
+    is_beyond_vendor = has_stopped or has_unequal_members(observed.etcd)  # its script would save no other member
+    return planner.restores_own_data or (planner.restores_stopped_data and is_beyond_vendor)
 
 
 def predict_source(planner: Planner, observed: ObservedCluster, history: OwnHistory) -> Prediction:
