@@ -48,6 +48,7 @@ STYLES: dict[str, Callable[[Any], str]] = {
     "single quotes": partial(_dump, default_style="'"),
     "Windows": lambda value: "\ufeff" + _dump(value).replace("\n", "\r\n\r\n"),
     "comments": lambda value: "# geändert\n" + _dump(value).replace("\n", "\t# server: it's {old\n"),
+    "blank before colons": lambda value: _dump(value).replace(": ", " : ").replace(":\n", " :\n"),
     "second document": lambda value: _dump(value) + "---\n",
     "JSON": partial(json.dumps, indent=2),
     "JSON with tabs": partial(json.dumps, indent="\t"),

@@ -33,7 +33,7 @@ def _texts() -> dict[str, str]:
         files.KUBELET_CLIENT: files.kubelet_client(authorities, "n1"),
         "/var/lib/kubelet/config.yaml": f"{captured['kubelet-config']}address: {ADDRESS}\n",
         FLAGS: f'KUBELET_KUBEADM_ARGS="--node-ip={ADDRESS},2001:db8::1 --hostname-override n1 '
-        '--provider-id=aws:///a/i-1 --node-labels=topology.kubernetes.io/zone=a,team=x"\n',
+        '--provider-id aws:///a/i-1 --node-labels=topology.kubernetes.io/zone=a,team=x"\n',
     }
 
 

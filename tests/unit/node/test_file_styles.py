@@ -14,8 +14,8 @@ from builders.restore_node import RestoreNode
 from holdfast import node
 from holdfast.facts.yaml_text import read_yaml
 
-# The scripts in node/legacy edit only the values that stand on the line of their key.
-ON_ONE_LINE = sorted(STYLES.keys() - {"folded"})
+# The scripts in node/legacy do not understand the others.
+LEGACY_STYLES = sorted(STYLES.keys() - {"folded", "blank before colons"})
 
 
 def shuffled(value: Any, generator: random.Random) -> Any:
@@ -45,7 +45,7 @@ def kubeconfig() -> dict[str, Any]:
     return {"apiVersion": "v1", "kind": "Config", "current-context": "n1@prod", "preferences": {}, **lists}
 
 
-@pytest.mark.parametrize("style", ON_ONE_LINE)
+@pytest.mark.parametrize("style", LEGACY_STYLES)
 def test_a_kubeconfig_is_read_and_edited_in_its_current_context(tmp_path: Path, style: str) -> None:
     file, new = tmp_path / "admin.conf", "https://192.0.2.7:6443"
     script = node.script("credentials") + node.script("addresses")
@@ -58,7 +58,7 @@ def test_a_kubeconfig_is_read_and_edited_in_its_current_context(tmp_path: Path, 
     assert servers == ["https://dev.example", new]
 
 
-@pytest.mark.parametrize("style", ON_ONE_LINE)
+@pytest.mark.parametrize("style", LEGACY_STYLES)
 def test_a_manifest_gets_the_flags_to_join(tmp_path: Path, style: str) -> None:
     machine, urls = RestoreNode(tmp_path, "dash"), "n1=https://192.0.2.1:2380,n2=https://192.0.2.2:2380"
     machine.aside.mkdir()

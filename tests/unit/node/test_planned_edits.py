@@ -5,7 +5,7 @@ import json
 import shutil
 import subprocess
 from collections.abc import Iterable
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from pathlib import Path
 from typing import Any
 
@@ -24,6 +24,7 @@ from builders.surveyed_files import ADDRESS, ETCD, FLAGS, backup_with, run_surve
 from holdfast import node as scripts
 from holdfast.cli.restores.plan_view import short_commands
 from holdfast.distributions import distribution_of
+from holdfast.distributions.kubeadm.file_steps import edit_bundles, edit_kept_files
 from holdfast.distributions.kubeadm.survey import FORMAT
 from holdfast.distributions.kubeadm.values import facts_command
 from holdfast.facts.sections import sections
@@ -35,6 +36,7 @@ from holdfast.planning.edits.members import joining, member_files
 from holdfast.planning.edits.splices import FileEdit, combined, edit_command
 from holdfast.planning.outages.latent_faults import latent_faults
 from holdfast.planning.restores.observed_cluster import ObservedCluster
+from holdfast.planning.restores.restore_nodes import task_node
 from holdfast.transports.ssm.commands import MAX_COMMAND_BYTES
 from holdfast.transports.steps import start_script
 from lab.hardening import hardened_files
@@ -179,11 +181,18 @@ def test_a_file_that_has_changed_stops_every_edit(tmp_path: Path, change: tuple[
 def test_no_secret_leaves_the_node_or_enters_a_digest(tmp_path: Path, style: str) -> None:
     scene = Scene.create(tmp_path)
     flags = ("--auth-token=a swordfish", "--password", "swordfish", "--proxy=https://me:a,swordfish@proxy.example")
-    environment = [{"name": "A", "value": each} for each in ("swordfish", "a: swordfish\n--b=swordfish", "*swordfish")]
+    environment = [
+        {"name": "A", "value": each}
+        for each in ("swordfish", "a: swordfish\n--b=swordfish", "*swordfish", '{"user": "swordfish"}')
+    ]
     scene.change(
         ETCD, "    image:", "".join(f"    - {each}\n" for each in flags) + f"    env: {environment}\n    image:"
     )
     restyle(scene.root, style)
+    block = "    env:\n    - value: |\n        command: swordfish\n\n        name: swordfish\n    name: etcd\n"
+    scene.file(f"{ETCD}.bak").write_text(f"spec:\n  containers:\n  - image: a\n{block}")
+    hook = {"clusters": [{"cluster": {"server": f"https://{ADDRESS}/swordfish?a=b,key=swordfish"}}]}
+    scene.file("/etc/kubernetes/webhook.conf").write_text(STYLES[style](hook))
     scene.change(FLAGS, '"\n', ' --manifest-url-header=swordfish"\nNAME=swordfish # --node-ip=swordfish\n')
     key = judged(scene.file("/etc/kubernetes/scheduler.conf"))["users"][0]["user"]["client-key-data"]
 
@@ -194,11 +203,14 @@ def test_no_secret_leaves_the_node_or_enters_a_digest(tmp_path: Path, style: str
     for file, text in scene.contents().items():
         file.write_bytes(text.replace(b"swordfish", b"barracuda"))
     assert scene.survey().settings == settings
+    assert scene.run(scene.plan().step("edit-files")).exit_code == 0
+    assert f"https://{NEW}/barracuda?a=b,key=barracuda" in scene.file("/etc/kubernetes/webhook.conf").read_text()
 
 
 def test_what_cannot_be_edited_is_found_before_the_approval(tmp_path: Path) -> None:
     scene = Scene.create(tmp_path)
     scene.change("/etc/kubernetes/kubelet.conf", "clusters:", "clusters: [")
+    scene.file(f"{ETCD}.rej").write_text("@@ -1 +1 @@\n name: etcd\n")
     scene.file("/etc/kubernetes/cloud.conf").write_text("[Global]\nzone = a\n")
     survey = scene.survey()
 
@@ -230,3 +242,16 @@ def test_five_hardened_members_fit_the_limits_of_systems_manager_and_step_functi
     assert largest * 4 / 3 < MAX_COMMAND_BYTES * 0.75  # in base64, with room for secrets
     assert len(run_survey(scene.shell, scene.root).stdout) < STDOUT_LIMIT / 2
     assert sum(map(len, texts)) < 262_144 / 3
+
+
+def test_files_that_a_node_keeps_are_edited_there_and_not_claimed_for_the_bundle(tmp_path: Path) -> None:
+    scene, events = Scene.create(tmp_path), ETCD.replace("etcd.yaml", "etcd-events.yaml")
+    scene.change(ETCD, "    - --name=", "    - --initial-cluster-state=existing\n    - --name=")
+    scene.file(events).write_text(hardened_files(scene.root)[events])
+    scene.change(ETCD, "    - --name=", "    - --force-new-cluster\n    - --name=")
+    survey = scene.survey()
+    nodes = [replace(task_node(survey, shapes.facts(survey)), kept_settings=survey.settings)]
+
+    for step in (edit_kept_files("run", nodes), edit_bundles("run", None, nodes, "", joins=False)):
+        assert step
+        assert step.commands[0].changes == (f"{events}: initial-cluster-state: existing → new",)

@@ -88,6 +88,12 @@ def test_every_byte_is_hidden_or_in_its_place(text: str, shows: str) -> None:
             f'Environment="{VARIABLE}=u" "ETCD_INITIAL_CLUSTER="\n',
             f'Environment=ETCD_INITIAL_CLUSTER_STATE=existing "{VARIABLE}=u" "ETCD_INITIAL_CLUSTER=a=b"\n',
         ),
+        (
+            'ETCD_INITIAL_CLUSTER="c=d, e=f,\\\ng=h"\nETCD_INITIAL_CLUSTER_STATE= new\n',
+            'ETCD_INITIAL_CLUSTER="a=b"\nETCD_INITIAL_CLUSTER_STATE= existing\n',
+        ),
+        ("ETCD_INITIAL_CLUSTER=c=d,\\\n  e=f\nA=b\n", "ETCD_INITIAL_CLUSTER=a=b\nA=b\n"),
+        (r'sh -c "etcd --initial-cluster-state=\"${X}\""', r'sh -c "etcd --initial-cluster-state=\"existing\""'),
     ],
 )
 def test_a_unit_is_edited_in_its_own_syntax(tmp_path: Path, before: str, after: str) -> None:
@@ -98,7 +104,7 @@ def test_a_unit_is_edited_in_its_own_syntax(tmp_path: Path, before: str, after: 
 def test_only_whole_addresses_are_replaced(tmp_path: Path) -> None:
     text = (
         'server: "https://{2}:6443"\nnode-ip: {0},{1} # was 192.0.2.1\ntls-san: [{0}, 192.0.2.10, 192.0.2.1/32]\n'
-        "etcd-arg:\n- listen-metrics-urls=http://{0}:2381,http://[{1}]:2381\n- url=https://{0}:8443/path\n"
+        "etcd-arg:\n- listen-metrics-urls=http://{0}:2381,http://[{1}]:2381\n- url=/events#https://{0}:8443/path\n"
         "K3S_URL='https://{2}:6443'\nExecStart=k3s '--node-ip' '{0}' --bind-address={0} --token swordfish\n"
     )
     old = text.format("192.0.2.1", "2001:db8::1", "n1.example")
@@ -116,7 +122,7 @@ def test_configmaps_get_the_new_addresses_in_any_style(tmp_path: Path, style: st
         return {
             "kube-public/cluster-info": {"clusters": [{"name": "", "cluster": {"server": f"https://{api}"}}]},
             "kube-system/kubeadm-config": {
-                "note": "swordfish <&>",
+                "note": "swordfish <&> Zürich\n",
                 "controlPlaneEndpoint": api,
                 "etcd": {"external": external},
             },

@@ -41,6 +41,11 @@ class RedactedFile:
         return digest([(self.offset + each.start(), each[0]) for each in shown if re.search(r"\w", each[0])], self.size)
 
 
+def embedded_yaml(text: str) -> str:
+    """Return the YAML in a redacted JSON string, without the escapes whose letters are hidden."""
+    return re.sub(r"\\.", lambda match: HIDDEN * 2 if HIDDEN in match[0] else match[0], text)
+
+
 def digest(parts: Sequence[tuple[int, str]], size: int) -> str:
     """Return the digest of a file of `size` bytes that has these texts at these offsets, in ascending order."""
     inner = [(start, kept) for start, text in parts if (kept := text[: max(size - 1 - start, 0)])]

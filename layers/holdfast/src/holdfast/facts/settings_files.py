@@ -25,13 +25,20 @@ _CONTROL_PLANE = re.compile(
 )
 _KUBELET = re.compile(r"node-(ip|labels)|(healthz-bind-)?address|hostname-override|provider-id")
 _KUBELET_KEYS = {"address": "address", "healthzBindAddress": "healthz-bind-address", "providerID": "provider-id"}
-# A flag or a variable of etcd in a systemd unit or an environment file, and its value up to a quote or a blank.
+# A flag or a variable in a systemd unit or an environment file. Only a comma continues a value that has no quotes.
 _OPTION = re.compile(
-    r"""(?:^|(?<=[\s"'=]))(?:--?(?P<flag>[a-z][a-z-]*)(?:=|["']?(?:[ \t]|\\\r?\n)+(?=["']?[^-\s"'\\]))|"""
-    r"""(?P<variable>ETCD[A-Z_]+)=)(?:["'](?!\s))?(?P<value>[^\s"'\\]*)""",
-    re.MULTILINE,
+    r"""
+    (?: ^ | (?<=[\s"'=]) )
+    (?: --?(?P<flag>[a-z][a-z-]*) (?: = | ["']? (?:[ \t]|\\\r?\n)+ (?=\\?["'][^-]|[^-\s"'\\]) )
+      | ^ (?P<spaced>ETCD[A-Z_]+) = [ \t]+ (?=[^\s\\#])
+      | (?P<variable>ETCD[A-Z_]+|NODE_IP) = )
+    (?P<quote> \\?["'] (?!\s) )?
+    (?P<value> (?(quote) [^"']*? (?=(?P=quote)) | (?: [^\s"'\\] | (?<=,) (?:[ ]+|\\\r?\n[ \t]*) (?![-\\]) )* ) )
+    """,
+    re.MULTILINE | re.VERBOSE,
 )
 _FORCED_FLAG = re.compile(rf"{FORCED_ITEM}(?:=(\w+))?(?![\w=-])")
+_ORIGIN = re.compile(r"https?://[\w.:\[\]-]+")
 _ADDRESS = re.compile(r"(?<=://)\[?[\w.:-]+(\]:[0-9]+)?|(?<![\w.:-])[0-9a-f]*([.:][0-9a-f]*){2,}(?![\w.:-]|/[0-9])")
 
 
@@ -123,7 +130,11 @@ def kubeconfig_settings(document: Document) -> Iterator[Setting]:
     """Yield the current context's server and client certificate, and the names that a kubelet's user has."""
     root = document.root
     context = _entry(root, "context", scalar(root, "current-context"))
-    yield from document.at("server", _entry(root, "cluster", scalar(context, "cluster")), "server")
+    for server in document.at("server", _entry(root, "cluster", scalar(context, "cluster")), "server"):
+        if HIDDEN not in (server.value or ""):
+            yield server
+        elif origin := _ORIGIN.search(document.text, server.start, server.end):  # the hidden path stays in place
+            yield Setting("server", origin[0], *origin.span())
     user = _entry(root, "user", scalar(context, "user"))
     for key, _ in fields(user):
         if user and (name := key.value.removesuffix("-data")) in ("client-certificate", "client-key"):
@@ -167,9 +178,10 @@ def _options(text: str, kind: str) -> Iterable[Setting]:
     """Read a systemd unit or an environment file. The filter has hidden its comments."""
     found, places = [], []
     for match in _OPTION.finditer(text):
-        name = match["flag"] or match["variable"].removeprefix("ETCD_").lower().replace("_", "-")
+        name = match["flag"] or (match["variable"] or match["spaced"]).removeprefix("ETCD_").lower().replace("_", "-")
         if (_KUBELET if kind == "kubelet" else _CONTROL_PLANE).fullmatch(name) and not match[0].startswith(FORCED_ITEM):
-            found.append(Setting(name, match["value"], *match.span("value")))
+            lead = " " if match[0] == f"--{name} {match['value']}" else ""
+            found.append(Setting(name, match["value"], match.start("value") - len(lead), match.end(), lead=lead))
         if name == PEER_URLS:
             places = [_new_option(each, match) for each in (INITIAL_CLUSTER, CLUSTER_STATE)]
     found += (Setting(FORCED_ITEM, each[1] or "true", *each.span()) for each in _FORCED_FLAG.finditer(text))

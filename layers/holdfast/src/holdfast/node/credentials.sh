@@ -21,13 +21,13 @@ kubeconfig_field() { # FILE NAME: print the field of the current context's clust
 		}
 		NR == 1 { sub(/^[^ -~]+/, "") }
 		{
-			for (rest = $0; match(rest, /"[^"]*" *:?|\047[^\047]*\047:?|#.*|[{}]|[^][ \t\r{},"\047][^ \t\r{},]*/); ) {
+			for (rest = $0; match(rest, /"[^"]*" *:?|\047[^\047]*\047:?|#.*|[{}]|[^][ \t\r{},"\047][^ \t\r{},]*( +:)?/); ) {
 				word = substr(rest, RSTART, RLENGTH); column = length($0) - length(rest) + RSTART
 				rest = substr(rest, RSTART + RLENGTH)
 				depth += (word == "{") - (word == "}")
 				if (word ~ /^&/) anchor = "*" substr(word, 2)
 				if (word ~ /^([-{}]$|[#&!>|])/) continue
-				is_key = sub(/:$/, "", word)
+				is_key = sub(/ *:$/, "", word)
 				gsub(/^["\047]|["\047] *$/, "", word)
 				if (is_key) { key = word; read_key(depth ? -depth : column) } else if (key != "") read_value()
 			}

@@ -31,7 +31,7 @@ static_pod_path() { # FILE...: the last setting wins
 pod_files() { # like kubelet, skip hidden files and ignore extensions
 	for file in "$root$manifests"/*; do
 		[ -f "$file" ] && [ "$(($(wc -c <"$file")))" -le 65536 ] &&
-			grep -qE "name[\"']?:[[:space:]]*[\"']?(etcd|kube-(apiserver|controller-manager|scheduler))[\"']?([[:space:],}]|\$)" "$file" && echo "$file"
+			grep -qE "name[\"']? *:[[:space:]]*[\"']?(etcd|kube-(apiserver|controller-manager|scheduler))[\"']?([[:space:],}]|\$)" "$file" && echo "$file"
 	done 2>/dev/null | head -n 10
 }
 
@@ -145,7 +145,7 @@ paths() { # print the referenced paths that exist, directly or under a hostPath 
 		[ $# -eq 0 ] || referenced_paths "$@"
 		printf '%s\n' "$members" "$cluster" | referenced_paths
 	)
-	mounted=$([ $# -eq 0 ] || grep -ohE "path[\"']?:[[:space:]]*[\"']?/[^\"'[:space:],}]+" "$@" | sed 's|^[^/]*||')
+	mounted=$([ $# -eq 0 ] || grep -ohE "path[\"']? *:[[:space:]]*[\"']?/[^\"'[:space:],}]+" "$@" | sed 's|^[^/]*||')
 	# shellcheck disable=SC2086 # split into paths on purpose; none has a space
 	{
 		printf '%s\n' /etc/kubernetes/pki "$manifests" "$kubelet_config" "$drop_ins"

@@ -10,7 +10,7 @@ from collections.abc import Iterator, Mapping
 from dataclasses import dataclass
 
 from holdfast.errors import PermanentError
-from holdfast.facts.redacted import RedactedFile
+from holdfast.facts.redacted import RedactedFile, embedded_yaml
 from holdfast.facts.sections import sections
 from holdfast.facts.settings_files import kubeconfig_settings
 from holdfast.facts.yaml_places import Document, child, elements, scalar
@@ -80,7 +80,7 @@ def _read(values: Mapping[str, str], packed: str) -> _Reading:
             entry = child(Document(name, redacted.text).root, "data", ENTRIES[name])
             if entry is None:
                 continue
-            document = Document(name, scalar(entry))
+            document = Document(name, embedded_yaml(scalar(entry)))
         except PermanentError:
             unreadable.append(name)
             continue

@@ -4,8 +4,8 @@ from collections.abc import Iterator, Mapping, Sequence
 
 from holdfast.distributions.kubeadm import values
 from holdfast.distributions.kubeadm.move_steps import moved_files
-from holdfast.facts.settings_files import PEER_URLS
 from holdfast.models.restore import ChangePhase, NodeCommand, RestoreStep
+from holdfast.models.settings import NodeSettings
 from holdfast.planning.edits.members import joining, member_files, starting_empty, without_force
 from holdfast.planning.edits.moves import pointing_to_api
 from holdfast.planning.edits.splices import FileEdit, combined
@@ -29,20 +29,32 @@ def edit_bundles(
 def _edit_bundle(
     run_id: str, relocation: Relocation | None, node: TaskNode, initial_cluster: str, joins: bool
 ) -> NodeCommand:
-    files = node.known_settings.files
-    edits = list(combined(without_force(files)))
+    kept = {each.path for each in node.kept_settings.files} if node.kept_settings else ()
+    edits = list(combined(without_force(tuple(each for each in node.known_settings.files if each.path not in kept))))
     notes = [f"--force-new-cluster was removed from {each.file.path}" for each in edits]
     if relocation and relocation.changes_files:
         moved = moved_files(relocation, node, initial_cluster)
         edits += moved.edits
         notes += moved.notes()
-    own = member_files(node.known_settings, node.member, node.etcd_unit)
     if joins:
-        edits += joining(own, initial_cluster)
-    else:  # an etcd for events is not backed up
-        others = (each for each in files if each not in own)
-        edits += starting_empty(tuple(each for each in others if each.kind == "etcd" or each.named(PEER_URLS)))
+        edits += joining(member_files(node.known_settings, node.member, node.etcd_unit), initial_cluster)
+    else:
+        edits += _events_edits(node, node.known_settings)
     return edit_on(run_id, node, combined(edits), "bundle", notes=notes)
+
+
+def _events_edits(node: TaskNode, settings: NodeSettings) -> Sequence[FileEdit]:
+    """An etcd for events is not backed up, so it may have to start without data."""
+    own = member_files(settings, node.member, node.etcd_unit)
+    return combined(starting_empty(tuple(each for each in settings.files if each not in own)))
+
+
+def edit_kept_files(run_id: str, nodes: Nodes) -> RestoreStep | None:
+    """The edit has no effect on a member that has its data, so it needs no rollback."""
+    commands = (
+        edit_on(run_id, each, _events_edits(each, each.kept_settings), "node") for each in nodes if each.kept_settings
+    )
+    return edit_step("edit-kept-files", "Restore", "Let the etcd for events start without its data", commands)
 
 
 def check_files(

@@ -64,8 +64,7 @@ class _KubeadmSteps(ManualSteps):
         add = f"{etcdctl} member add {shlex.quote(layout.name)} --peer-urls {shlex.quote(','.join(layout.peer_urls))}"
         commands = (
             *self.stop([lost]),
-            *on_nodes([lost], lambda _: map(edit_command, edits)),
-            *_replacing_data([lost], lambda node: [_put_aside(node)]),
+            *_replacing_data([lost], lambda node: [" && ".join((*map(edit_command, edits), _put_aside(node)))]),
             *removal,
             *on_nodes([helper], lambda _: [f"{add} >/dev/null"]),
             *on_nodes([lost], lambda node: [node.controls.restart]),

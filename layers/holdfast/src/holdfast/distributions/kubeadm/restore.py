@@ -62,6 +62,7 @@ def _restore_data(task: RestoreTask, members: Sequence[TaskNode]) -> OptionalSte
         file_steps.check_files(task.run_id, task.nodes, task.relocation, joins),
         steps.stop_api(task.run_id, task.nodes, drain=False),
         *steps.stop_etcd(task.run_id, task.nodes),
+        file_steps.edit_kept_files(task.run_id, bundle_nodes),
         steps.swap_files(task.run_id, bundle_nodes, only_missing=task.keeps_files),
         member_steps.swap(task.run_id, members),
         steps.start_kubelet(bundle_nodes, with_events=True),

@@ -28,7 +28,8 @@ def read_node_settings(
 
     def is_foreign(file: SettingsFile) -> bool:
         """Other programs keep their own formats in the same folders."""
-        is_known = file.name in KUBECONFIGS or f"manifest {file.path}" in output
+        is_manifest = f"manifest {file.path}" in output and file.name.endswith((".yaml", ".yml", ".json"))
+        is_known = is_manifest or file.name in KUBECONFIGS
         return file.is_unreadable and file.kind in ("pod", "kubeconfig") and not is_known
 
     settings = read_settings(output, kind_of)

@@ -14,7 +14,7 @@ from holdfast.facts.host_files import NodeFiles, read_disks, read_paths, reporte
 from holdfast.facts.host_survey import host_fields, topology
 from holdfast.facts.kubelet import kubelet_version, static_pod_path
 from holdfast.facts.process import flags
-from holdfast.facts.redacted import RedactedFile
+from holdfast.facts.redacted import RedactedFile, embedded_yaml
 from holdfast.facts.sections import pairs, sections
 from holdfast.facts.static_pod import StaticPod, read_static_pod
 from holdfast.facts.units import read_services
@@ -252,7 +252,7 @@ def read_certificates_dir(source: str, text: str) -> str:
     configuration = text_of(mapping(mapping(config_map).get("data")).get("ClusterConfiguration"))
     if not configuration:
         raise unreadable(source, "it is not a ConfigMap with a ClusterConfiguration")
-    return text_of(read_yaml(source, configuration).get("certificatesDir"))
+    return text_of(read_yaml(source, embedded_yaml(configuration)).get("certificatesDir"))
 
 
 def node_findings(surveys: tuple[NodeSurvey, ...], facts: EtcdFacts) -> tuple[Finding, ...]:

@@ -35,7 +35,7 @@ def pointing_to_api(settings: NodeSettings, relocation: Relocation) -> tuple[Fil
     edits = []
     for file in filter(None, map(settings.kubeconfig, _REMOTE_CLIENTS)):
         server = current_server(file.value("server"), relocation.successors, relocation.api_address)
-        edits += [] if HIDDEN in server else [FileEdit(file, dict.fromkeys(file.named("server"), server))]
+        edits.append(FileEdit(file, dict.fromkeys(file.named("server"), server)))
     return combined(edits)
 
 
@@ -129,7 +129,7 @@ class MovedFiles:
             if stays_local or host_of(url) in move.replacements:
                 return current_server(url, move.replacements)
         elif not file.name.endswith("admin.conf"):  # it may be a webhook's
-            return url if HIDDEN in url else current_server(url, successors)
+            return current_server(url, successors)
         return current_server(url, successors, self.relocation.api_address)
 
     def _control_plane_value(self, file: SettingsFile, setting: Setting) -> str:

@@ -44,6 +44,8 @@ def combined(edits: Iterable[FileEdit]) -> tuple[FileEdit, ...]:
 def written(setting: Setting, value: str) -> str:
     """Return the text for a value: in the setting's own style, or in quotes if it needs them."""
     text = setting.prefix + value
+    if (setting.style, setting.lead, value) == ("raw", " ", ""):
+        return "="  # after a blank, the flag would take the next one for its value
     if setting.style == "'":
         text = "'" + text.replace("'", "''") + "'"
     elif setting.style != "raw" and not (setting.style == "plain" and _is_plain(text)):
@@ -98,4 +100,4 @@ def edit_command(edit: FileEdit) -> str:
         'mv -f "$new" "$f"',
     )
     stop = "STOP: $f has changed, or cannot be written. Ask Holdfast for the commands again"
-    return f'{" && ".join(steps)} || {{ echo "{stop}" >&2; false; }}'
+    return f'{{ {" && ".join(steps)} || {{ echo "{stop}" >&2; false; }}; }}'

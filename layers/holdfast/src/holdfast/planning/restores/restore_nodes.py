@@ -1,5 +1,7 @@
 """Derive each node's role in a restore from its survey."""
 
+from dataclasses import replace
+
 from holdfast.models.backup import SecretsBundle
 from holdfast.models.node import NodeSurvey
 from holdfast.models.restore import PodFile, RestoreFacts, RestoreMode
@@ -27,7 +29,8 @@ def _restore_node(
     layout = survey_after_restore(mode, survey, backup)
     restores_files = mode in FILE_RESTORING_MODES and layout.topology != "none"
     facts = observed.facts.get(survey.node, RestoreFacts(kubelet=False))
-    return node_with_files(driver, layout, facts, backup if restores_files else None)
+    node = node_with_files(driver, layout, facts, backup if restores_files else None)
+    return replace(node, kept_settings=survey.settings) if node.bundle and backup.keeps_files else node
 
 
 def node_with_files(

@@ -42,6 +42,7 @@ class TaskNode:
         was_crashing: Its control plane's pods have probably been crashing, so kubelet would delay their start.
         renewal: The certificates in its bundle that have to be renewed.
         settings: Those in the files that it will have. If they are unknown, the scripts in node/legacy edit the files.
+        kept_settings: Those in its own files, if the bundle supplies only the missing ones.
     """
 
     node: str
@@ -62,6 +63,7 @@ class TaskNode:
     was_crashing: bool = False
     renewal: Renewal | None = None
     settings: NodeSettings | None = None
+    kept_settings: NodeSettings | None = None
 
     @property
     def known_settings(self) -> NodeSettings:
