@@ -255,3 +255,25 @@ def test_files_that_a_node_keeps_are_edited_there_and_not_claimed_for_the_bundle
     for step in (edit_kept_files("run", nodes), edit_bundles("run", None, nodes, "", joins=False)):
         assert step
         assert step.commands[0].changes == (f"{events}: initial-cluster-state: existing → new",)
+
+
+def test_a_flag_that_yaml_takes_for_a_mapping_is_named_by_the_backup_and_by_the_plan(tmp_path: Path) -> None:
+    scene = Scene.create(tmp_path)
+    scene.change(ETCD, "    - --name=", "    - --prefix=oidc:\n    - --name=")
+    survey = scene.survey()
+    for findings in (rehearse_edits([survey]), scene.plan(survey).findings):
+        assert [each.level for each in findings if f"parsed: {ETCD} on n1" in each.text] == ["warn"]
+
+
+def test_a_certificate_in_kubelets_kubeconfig_is_checked_and_gives_way_to_a_file(tmp_path: Path) -> None:
+    scene, kubelet = Scene.create(tmp_path), "/etc/kubernetes/kubelet.conf"
+    shutil.copy(scene.file("/etc/kubernetes/scheduler.conf"), scene.file(kubelet))
+    vip = {"spec": {"containers": [{"name": "vip", "env": [{"name": "vip_interface", "value": "absent0"}]}]}}
+    scene.file(ETCD).with_name("vip.yaml").write_text(STYLES["compact JSON"](vip))
+    survey = scene.survey()
+
+    reports = [scene.run(scene.plan(survey).step(name)).report for name in ("edit-files", "adapt-files")]
+
+    assert kubelet in facts_command(survey).values["certificates"]
+    assert set(judged(scene.file(kubelet))["users"][0]["user"]) == {"client-certificate", "client-key"}
+    assert "network interface absent0" in str(reports)

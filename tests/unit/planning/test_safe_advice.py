@@ -250,3 +250,13 @@ def test_a_server_whose_member_was_removed_is_not_just_restarted(removed: str, c
     )
     controls = replace(nodes_of(observed)[0].controls, service_is_etcd=True)
     assert InspectedNode("n3", observed, base.backup, controls, OwnHistory(), base.now).fault.cause == cause
+
+
+def test_an_expired_certificate_in_kubelets_kubeconfig_stops_no_control_plane() -> None:
+    path = "/etc/kubernetes/kubelet.conf"
+    file = read_settings_file(path, "kubeconfig", "users: [{user: {client-certificate-data: `9`}}]\n")
+    observed = with_first_survey(kubelet_files=(), settings=NodeSettings(files=(file,)))
+    expired = observed.facts["n1"].model_copy(update={"certificates": ((path, 1),)})
+    verdict = diagnose(replace(observed, reported=(), facts={**observed.facts, "n1": expired}))
+    assert "kubeadm kubeconfig user" in verdict.advice
+    assert not any(each.nodes for each in verdict.commands)

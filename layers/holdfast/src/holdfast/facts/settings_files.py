@@ -5,7 +5,7 @@ from collections.abc import Callable, Iterable, Iterator, Mapping
 from functools import lru_cache
 from typing import Any
 
-from yaml import Node
+from yaml import Node, ScalarNode
 
 from holdfast.errors import PermanentError
 from holdfast.facts.redacted import TOO_LARGE, RedactedFile
@@ -83,9 +83,13 @@ def read_settings_file(path: str, kind: str, section: str, *, is_yaml: bool = Tr
 def _describe_pod(pod: Node) -> dict[str, Any]:
     volumes = [child(each, "hostPath") for each in elements(child(pod, "spec", "volumes"))]
     mounts = (f"{scalar(each, 'type') or '-'} {scalar(each, 'path').rstrip('/')}" for each in volumes)
+    containers = elements(child(pod, "spec", "containers"))
+    words = (word for each in containers for part in ("command", "args") for word in elements(child(each, part)))
     return {
+        # Without quotes, a flag that ends in a colon is a mapping, and kubelet rejects the pod.
+        "is_unreadable": not all(isinstance(each, ScalarNode) for each in words),
         "pod": scalar(pod, "metadata", "name"),
-        "containers": tuple(scalar(each, "name") for each in elements(child(pod, "spec", "containers"))),
+        "containers": tuple(scalar(each, "name") for each in containers),
         "mounts": tuple(each for each in mounts if re.fullmatch(r"[\w-]+ /[!-~]*", each)),
     }
 

@@ -21,7 +21,7 @@ class _TextLoader(yaml.CSafeLoader):
 
 _TextLoader.yaml_implicit_resolvers = {"<": [("tag:yaml.org,2002:merge", re.compile("<<$"))]}
 for _tag in ("int", "float", "bool", "null"):
-    _TextLoader.add_constructor(f"tag:yaml.org,2002:{_tag}", _TextLoader.construct_yaml_str)
+    _TextLoader.add_constructor(f"tag:yaml.org,2002:{_tag}", lambda _, node: node.value)
 
 
 def read_yaml(source: str, text: str) -> dict[str, Any]:

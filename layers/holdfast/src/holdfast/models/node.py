@@ -185,6 +185,12 @@ class NodeSurvey(Model):
     def uses_sqlite(self) -> bool:
         return self.etcd is not None and self.etcd.is_sqlite
 
+    @property
+    def kubelet_certificates(self) -> tuple[str, ...]:
+        """The files with kubelet's client certificate."""
+        embedded = self.settings.embedded_kubelet_certificate if self.settings else ""
+        return (embedded,) if embedded else self.kubelet_files
+
     def is_bundled(self, path: str) -> bool:
         return any(f"{path}/".startswith(f"{each}/") for each in self.bundle_paths)
 

@@ -73,5 +73,11 @@ class NodeSettings(StoredModel):
     def of_kind(self, *kinds: str) -> tuple[SettingsFile, ...]:
         return tuple(each for each in self.files if each.kind in kinds)
 
+    @property
+    def embedded_kubelet_certificate(self) -> str:
+        """The path of kubelet.conf if it holds its certificate, which nothing renews. Otherwise ""."""
+        file = self.kubeconfig("kubelet.conf")
+        return file.path if file and file.named("client-certificate") and not file.value("client-certificate") else ""
+
     def kubeconfig(self, name: str) -> SettingsFile | None:
         return next((each for each in self.of_kind("kubeconfig") if each.name == name), None)

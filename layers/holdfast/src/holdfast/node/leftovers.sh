@@ -37,7 +37,7 @@ check_pod_needs() { # MANIFEST MOUNTS: such as kube-vip's or keepalived's, which
 			warn "$(uname -n): ${1#"$tree"} mounts $mount, which the backup lacks. Create it, with the new addresses"
 		set -- "$@" "$(in_tree "$mount")"
 	done
-	interface=$(find "$@" -type f -exec cat {} \; 2>/dev/null | tr -d "\"'" |
+	interface=$(find "$@" -type f -exec cat {} \; 2>/dev/null | tr -d "\"'\r" | tr ',{}' '[\n*]' | sed 's/ *: */: /' | grep '[a-z]' |
 		awk '$1 == "interface" || (follows && $1 == "value:") { print $2; exit } { follows = /name: vip_interface/ }')
 	[ -z "$interface" ] || grep -qE "^ *$interface:" /proc/net/dev ||
 		warn "$(uname -n): the pod in ${1#"$tree"} uses the network interface $interface, which this machine lacks"

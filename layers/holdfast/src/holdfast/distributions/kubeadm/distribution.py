@@ -89,7 +89,7 @@ class Kubeadm(Distribution):
         return certificates(survey)
 
     def expiring_certificates(self, survey: NodeSurvey) -> tuple[str, ...]:
-        return tuple(path for path in certificates(survey) if path not in survey.kubelet_files)
+        return tuple(path for path in certificates(survey) if path not in survey.kubelet_certificates)
 
     def assumed_facts(self, survey: NodeSurvey, etcd_version: str) -> RestoreFacts:
         return assumed_facts(survey, etcd_version)

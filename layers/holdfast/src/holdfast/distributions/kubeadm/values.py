@@ -55,7 +55,7 @@ def _pod_variables(survey: NodeSurvey) -> dict[str, str]:
     usual = {f"{folder}/{name}.yaml": name for name in names}
     files = survey.settings.of_kind("pod") if survey.settings else ()
     found = [(file.path, name) for file in files for name in file.containers if name in names]
-    unread = [file.path for file in files if file.is_unreadable]
+    unread = [file.path for file in files if file.is_unreadable and not file.containers]
     found += [(path, usual[path]) for path in unread if path in usual]
     if not files:
         inventory = survey.inventory or Inventory()
@@ -83,7 +83,7 @@ def _certificates(survey: NodeSurvey) -> Iterator[str]:
         yield from (path for path in (survey.apiserver.ca, survey.apiserver.client_cert) if path)
         if survey.apiserver.ca:
             yield from (_sibling(survey.apiserver.ca, name) for name in _API_CERTIFICATES)
-        yield from survey.kubelet_files or (_KUBELET_CERTIFICATE,)
+        yield from survey.kubelet_certificates or (_KUBELET_CERTIFICATE,)
         yield from (path for path in survey.bundle_paths if path.endswith(_KUBECONFIGS))
 
 

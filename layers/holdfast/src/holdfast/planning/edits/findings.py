@@ -25,22 +25,24 @@ def check_moved_files(relocation: Relocation) -> Iterator[Finding]:
         if relocation.changes_files and move.template.settings and move.template.settings.is_complete
         for problem in MovedFiles(relocation, move, move.template.settings).problems()
     ]
+    if invalid := _invalid_files(move.template for move in relocation.moves):
+        hint = "Choose an earlier backup, or fix each file on its machine once the run has installed it."
+        yield warn(_UNSUPPORTED, f"the backup has files that cannot be parsed: {invalid}", hint)
     if problems:
         hint = "Give the machines the old names and addresses, or fix the files and take another backup."
         yield refuse(_UNSUPPORTED, "; ".join(dict.fromkeys(problems)), hint)
 
 
 def rehearse_edits(surveys: Sequence[NodeSurvey]) -> Iterator[Finding]:
-    """Check what the rehearsal of a restore does not: a member's replacement, and files that a move would skip."""
+    """Check what the rehearsal of a restore does not: a member's replacement, and files that cannot be parsed."""
     members = [each for each in surveys if each.etcd]
     for refusal in check_joins(members if len(members) > 1 else ()):
         yield warn(RESTORE_BLOCKED, f"a member replacement would be refused: {refusal.text}", refusal.hint)
-    unreadable = [
-        f"{file.path} on {survey.node}"
-        for survey in surveys
-        for file in (survey.settings.files if survey.settings else ())
-        if file.is_unreadable
-    ]
-    if unreadable:
-        text = f"a restore could not edit these files, because they cannot be parsed: {', '.join(unreadable)}"
+    if invalid := _invalid_files(surveys):
+        text = f"a restore may fail on these files, because they cannot be parsed: {invalid}"
         yield warn(RESTORE_BLOCKED, text, "Fix their syntax, and keep each below 64 KiB. Or remove them if unused.")
+
+
+def _invalid_files(surveys: Iterable[NodeSurvey]) -> str:
+    files = ((survey.node, file) for survey in surveys if survey.settings for file in survey.settings.files)
+    return ", ".join(dict.fromkeys(f"{file.path} on {node}" for node, file in files if file.is_unreadable))

@@ -80,9 +80,6 @@ class MovedFiles:
         for edit in self.edits:
             if any(each.name == "provider-id" and not value for each, value in edit.values.items()):
                 yield f"the old provider id was cleared in {edit.file.path}. Set this machine's, and restart kubelet"
-        for file in self.settings.files:
-            if file.is_unreadable:
-                yield f"{file.path} cannot be parsed, so it was not adapted"
 
     def certificates(self) -> Iterator[tuple[str, str, str]]:
         """Yield the certificates to issue again, each with its key and with a further host to name, or ""."""

@@ -239,6 +239,10 @@ class NodeState:
 
     def unreadable_manifest(self, component: str) -> str:
         """Return the component's manifest if the file is there, but no longer defines its pod."""
+        files = self.survey.settings.files if self.survey and self.survey.settings else ()
+        invalid = [each.path for each in files if each.is_unreadable and component in each.containers]
+        if invalid and self.has_stopped(component):
+            return invalid[0]
         now, before = (each.inventory if each else None for each in (self.survey, self.before))
         if now is None or before is None or component in now.manifests:
             return ""

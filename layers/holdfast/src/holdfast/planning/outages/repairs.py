@@ -125,9 +125,14 @@ def _renew_certificates(nodes: Nodes) -> Repair:
         return Repair(controls.renewal_hint)
     if expired & {each.ca for each in layouts}:
         return Repair("A certificate authority has expired. Rotate it, and issue all of its certificates again.")
-    if kubelets := [node for node in nodes if node.survey and expired & set(node.survey.kubelet_files)]:
+    if kubelets := [node for node in nodes if node.survey and expired & set(node.survey.kubelet_certificates)]:
         advice = "Issue kubelet's client certificate again, which needs the cluster CA's key, and restart only kubelet."
-        if expired - {path for node in kubelets if node.survey for path in node.survey.kubelet_files}:
+        if not all(node.survey and node.survey.kubelet_files for node in kubelets):
+            advice += (
+                " It is embedded in kubelet.conf, which no renewal covers. Replace that file with the output of "
+                "`kubeadm kubeconfig user --org system:nodes --client-name system:node:NAME --config FILE`."
+            )
+        if expired - {path for node in kubelets if node.survey for path in node.survey.kubelet_certificates}:
             advice += " Then run this diagnosis again: a second round renews the other certificates."
         return Repair(advice, on_nodes(kubelets, _issue_kubelet_certificate))
     program = controls.renewal[0].split()[0]
@@ -146,7 +151,7 @@ def _issue_kubelet_certificate(node: InspectedNode) -> Iterator[str]:
     survey = node.survey
     if not (survey and survey.inventory and survey.node_name and survey.apiserver and survey.apiserver.ca):
         return
-    link, ca = PurePosixPath(survey.kubelet_files[0]), PurePosixPath(survey.apiserver.ca)
+    link, ca = PurePosixPath(survey.kubelet_certificates[0]), PurePosixPath(survey.apiserver.ca)
     if link.name != "kubelet-client-current.pem" or str(ca.with_suffix(".key")) not in survey.inventory.files:
         return
     subject = shlex.quote(f"/O=system:nodes/CN=system:node:{survey.node_name}")
