@@ -60,7 +60,7 @@ REDACTION='
 		if (name in anchors || word ~ SYNTAX) { copy(size, 1); return }
 		has_value = 1
 		if (visible ~ /word/ || visible == "path" && word ~ /^\//) copy(size, 1)
-		else if (visible == "origin" && match(word, "^(https?://)?[^/?@]*(/|$)")) read_origin(RLENGTH, size)
+		else if (visible == "origin" && match(word, "^(https?://)?[^/?@]*([/?]|$)")) read_origin(RLENGTH, size)
 		else if (shows == "addresses" && match(word, ADDRESS)) read_address(RSTART - 1, RLENGTH, size)
 		else copy(size, shows == "addresses" && (last word) ~ /^]:[0-9]+$/)
 	}
