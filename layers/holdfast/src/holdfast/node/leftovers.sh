@@ -1,5 +1,5 @@
 # shellcheck shell=sh disable=SC2034,SC2154 # the caller sets the variables
-# Warn about what a move leaves to the operator. These searches decide nothing, and change nothing.
+# Find what a move leaves to the operator, and warn about it. Nothing here changes a file.
 # Variables: former (the names and addresses that are gone).
 
 # An awk function: return the first former name or address in the text. Encoded data and comments do not count.
@@ -28,6 +28,11 @@ name_leftovers_on_host() { # check where name resolution and local load balancer
 		[ -e "${tree:-/nowhere}/etc/$path" ] || set -- "$@" "${root:-}/etc/$path"
 	done
 	[ $# -eq 0 ] || name_leftovers "${root:-}" "$@"
+}
+is_other_cluster() { # KUBECONFIG URL: whether the server's certificate is from an authority that it does not trust
+	kubeconfig_field "$1" certificate-authority-data | decode_base64 |
+		curl -q -s -g -m 5 --noproxy '*' --cacert /dev/stdin -o /dev/null --url "$2/version"
+	[ $? -eq 60 ]
 }
 check_pod_needs() { # MANIFEST MOUNTS: such as kube-vip's or keepalived's, which need a certain network interface
 	mounts=$2

@@ -1,16 +1,11 @@
 # shellcheck shell=sh disable=SC2034,SC2154 # the caller sets the variables
 # Point this machine's kubeconfigs to the API's new address, and restart kubelet. Its pods keep running. The cluster
-# works by now, so a failure is only a warning.
+# works by now, so a file that is not as planned causes only a warning. A failed write fails the step.
 # Variables: edits, servers (words PATH=URL), former.
 true # library: edits
 true # library: leftovers
 folder=${root:-}/etc/kubernetes warnings=""
 needs_restart=$folder/.holdfast-restart # outlives an attempt that is interrupted between the edit and the restart
-is_other_cluster() { # KUBECONFIG URL: whether the server's certificate is from an authority that it does not trust
-	kubeconfig_field "$1" certificate-authority-data | decode_base64 |
-		curl -q -s -g -m 5 --noproxy '*' --cacert /dev/stdin -o /dev/null --url "$2/version"
-	[ $? -eq 60 ]
-}
 apply_edit() {
 	file=$(readlink -f "${root:-}$path") server=${servers#*"$path="}
 	server=${server%% *}

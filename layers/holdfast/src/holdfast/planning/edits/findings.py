@@ -8,6 +8,7 @@ from holdfast.planning.backups.cluster_findings import RESTORE_BLOCKED
 from holdfast.planning.edits.members import join_problem
 from holdfast.planning.edits.moves import MovedFiles
 from holdfast.planning.restores.host_moves import Relocation
+from holdfast.planning.restores.restore_task import settings_of
 
 _UNSUPPORTED = "restore_layout_unsupported"
 _JOIN_HINT = "Set --initial-advertise-peer-urls in the pod's command, or in a unit or environment file below /etc."
@@ -22,8 +23,8 @@ def check_moved_files(relocation: Relocation) -> Iterator[Finding]:
     problems = [
         f"the files of {move.template.node}: {problem}"
         for move in relocation.moves
-        if relocation.changes_files and move.template.settings and move.template.settings.is_complete
-        for problem in MovedFiles(relocation, move, move.template.settings).problems()
+        if relocation.changes_files and (settings := settings_of(move.template, None))
+        for problem in MovedFiles(relocation, move, settings).problems()
     ]
     if invalid := _invalid_files(move.template for move in relocation.moves):
         hint = "Choose an earlier backup, or fix each file on its machine once the run has installed it."

@@ -4,11 +4,6 @@
 true # library: addresses
 folder=${root:-}/etc/kubernetes warnings=""
 needs_restart=$folder/.holdfast-restart # outlives an attempt that is interrupted between the edit and the restart
-is_other_cluster() { # KUBECONFIG URL: whether the server's certificate is from an authority that it does not trust
-	kubeconfig_field "$1" certificate-authority-data | decode_base64 |
-		curl -q -s -g -m 5 --noproxy '*' --cacert /dev/stdin -o /dev/null --url "$2/version"
-	[ $? -eq 60 ]
-}
 for name in kubelet bootstrap-kubelet admin super-admin; do
 	file=$(readlink -f "$folder/$name.conf")
 	server=$(kubeconfig_field "$file" server 2>/dev/null)
