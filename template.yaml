@@ -5528,7 +5528,7 @@ Resources:
 Outputs:
   Release:
     Description: Version of the package that this template belongs to
-    Value: "0.6.0"
+    Value: "0.7.0"
   SnapshotsBucket:
     Value: !Ref SnapshotsBucket
   SecretsBucket:

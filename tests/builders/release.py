@@ -14,7 +14,7 @@ import pytest
 
 from builders.embedded import PROJECT
 
-LAST_RELEASE, EARLIER_RELEASE = "ebc30e742a42", "0b74cdb6eb1a"
+LAST_RELEASE, EARLIER_RELEASE = "89cde873751d", "0b74cdb6eb1a"
 _RUN = "from holdfast.cli.main import run; run()"
 
 
