@@ -5,7 +5,7 @@ Both releases are deployed on this package's probe stack, which has the limits o
 
 import base64
 import json
-from collections.abc import Iterator
+from collections.abc import Callable, Iterator
 from contextlib import ExitStack
 from dataclasses import dataclass
 from datetime import UTC, datetime
@@ -20,6 +20,7 @@ from builders.command_line import holdfast
 from builders.control_plane import TOKEN, control_plane, require_programs
 from builders.http_client import HttpClient
 from builders.kubeadm_node import KubeadmCluster, kubeadm_cluster
+from builders.moving_cluster import MovingCluster
 from builders.probe import Probe
 from builders.product import session_of
 from builders.release import EARLIER_RELEASE, Release, last_release
@@ -36,6 +37,7 @@ from holdfast.schedules.eventbridge import SCHEDULED_TIME
 from holdfast.settings import Settings
 from holdfast.version import release
 from holdfast.wiring import AwsServices
+from lab.cluster import Site, why_no_kubernetes
 
 # Two deployments, two backups and a restore each take minutes when other tests run in parallel.
 pytestmark = [pytest.mark.exhaustive, pytest.mark.timeout(1800)]
@@ -68,7 +70,12 @@ class Updated:
 
 
 def cluster_file(
-    folder: Path, cluster: KubeadmCluster, name: str, schedule: dict[str, Any] | None, secret: str = SECRET, **more: Any
+    folder: Path,
+    cluster: KubeadmCluster | MovingCluster,
+    name: str,
+    schedule: dict[str, Any] | None,
+    secret: str = SECRET,
+    **more: Any,
 ) -> Path:
     (node,) = cluster.nodes
     host = {"name": node.name, "host": node.address, "port": node.ssh_port, "host_keys": list(node.fingerprints)}
@@ -133,6 +140,15 @@ def await_log(services: AwsServices, revision: int) -> None:
     wait_for(is_recoverable, f"revision {revision} in the log", DEADLINE_S)
 
 
+def await_question(services: AwsServices, cluster_id: str, run_id: str) -> None:
+    def is_waiting() -> bool:
+        record = find_record(services, cluster_id, run_id)
+        assert record is None or record.outcome is None, record
+        return record is not None and record.question is not None
+
+    wait_for(is_waiting, "the request for approval", DEADLINE_S)
+
+
 @pytest.fixture
 def installation(probe: Probe, tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Iterator[Installation]:
     use_stack(probe, monkeypatch, "in-use")
@@ -164,13 +180,7 @@ def installation(probe: Probe, tmp_path: Path, monkeypatch: pytest.MonkeyPatch) 
         cluster.writer().delete_prefix(f"{CONFIG_MAPS}short-lived".encode())
         wait_for(lambda: all(run.outcome for run in services.runs.list("logged", 5)), "the first backup", DEADLINE_S)
         restore = old.holdfast("restore", "run", "logged", "latest", "--allow", "cluster_healthy")["started"]["run_id"]
-
-        def is_waiting() -> bool:
-            record = find_record(services, "logged", restore)
-            assert record is None or record.outcome is None, record
-            return record is not None and record.question is not None
-
-        wait_for(is_waiting, "the request for approval", DEADLINE_S)
+        await_question(services, "logged", restore)
         await_log(services, revision + 1)
         yield Installation(old, services, cluster, (logged, listed), revision, restore)
 
@@ -246,6 +256,43 @@ def test_upgrade_keeps_the_log_api_backups_and_a_waiting_restore(installation: I
     assert status["status"]["record"]["status"] == "succeeded"
     undone = read_timeline(services.reader, "logged").ranges[0]
     assert (undone.first_revision, undone.last_revision >= made_since) == (log_before.first_revision, True)
+
+
+@pytest.mark.skipif(bool(why_no_kubernetes()), reason=why_no_kubernetes())
+def test_a_waiting_move_finishes_and_its_old_backup_moves_again(
+    probe: Probe, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    use_stack(probe, monkeypatch, "moving")
+    old = last_release(tmp_path / "release")
+    outputs = old.holdfast("deploy", "--yes", "--parameter", "ScheduledDrills=no")["outputs"]
+    services = AwsServices(Settings.from_outputs(outputs), session_of(probe.info), probe.info.endpoint)
+    secret = "holdfast/moved/ssh"
+    store_secret(probe, outputs, secret, private_key=client_key().private_key.get_secret_value())
+    with ExitStack() as stack:
+        cluster = MovingCluster(Site(stack, tmp_path, (probe.info.port,)))
+        cluster.create(*cluster.site.machines("n1"))
+        old.holdfast("cluster", "apply", "-f", str(cluster_file(tmp_path, cluster, "moved", None, secret)))
+        old.holdfast("backup", "run", "moved", "--wait")
+        (backup,) = list_backups(services.reader, "moved")
+
+        def plan_move(cli: Callable[..., Any], machine: str) -> str:
+            cluster.site.lose(*cluster.nodes)
+            cluster.nodes = cluster.site.machines(machine)
+            cli("cluster", "apply", "--replace", "-f", str(cluster_file(tmp_path, cluster, "moved", None, secret)))
+            run_id: str = cli("restore", "run", "moved", backup.backup_id, "--new-hosts")["started"]["run_id"]
+            await_question(services, "moved", run_id)
+            return run_id
+
+        def finish(run_id: str) -> None:
+            current_cli("restore", "approve", run_id, "--cluster-id", "moved", services=services)
+            await_success(services, "moved", run_id)
+            cluster.assert_works()
+            wait_for(lambda: all(run.outcome for run in services.runs.list("moved", 5)), "the next backup", DEADLINE_S)
+
+        waiting = plan_move(old.holdfast, "m2")
+        current_cli("deploy", "--yes")
+        finish(waiting)
+        finish(plan_move(partial(current_cli, services=services), "m3"))
 
 
 @pytest.fixture

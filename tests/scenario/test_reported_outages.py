@@ -16,7 +16,7 @@ from holdfast.local.machines.kubeadm_files import KUBELET_CLIENT, MANIFESTS, PKI
 from holdfast.models.health import Diagnosis
 from lab.cluster import SHELL, why_no_kubernetes
 from lab.network import SUBNET
-from lab.node import REGISTRY
+from lab.node import REGISTRY, KubernetesNode
 
 pytestmark = [pytest.mark.exhaustive, pytest.mark.timeout(1200)]
 TLS = f"--cacert {PKI}/etcd/ca.crt --cert {PKI}/etcd/healthcheck-client.crt --key {PKI}/etcd/healthcheck-client.key"
@@ -47,6 +47,20 @@ class Operator:
             self.site.follow(verdict.commands)
         else:
             self.stranger.follow(verdict)
+
+    def follow_until_healthy(self, verdict: Diagnosis, has_stack: bool) -> None:
+        """Follow a cure of several rounds. Programs that are only starting get time to do so."""
+        for _ in range(4):
+            self.follow(verdict, has_stack)
+            eventually(self.site.is_whole, 45)
+            verdict = self.verdict("", has_stack)
+            if verdict.cure == "none":
+                return
+        pytest.fail(f"the advice does not end: {verdict}")
+
+    def labels_and_taints(self) -> str:
+        fields = '{range .items[*]}{.metadata.labels}{.spec.taints[?(@.key=="team")]}{end}'
+        return self.site.cluster.kubectl("get", "nodes", f"-o=jsonpath={fields}")
 
     def lost_writes(self) -> list[str]:
         """Wait until the cluster works again, and return the writes that have gone missing since the last call."""
@@ -182,3 +196,62 @@ def test_a_member_that_was_restored_alone_is_saved_and_rejoins(
     assert holdfast("snapshot", "salvage", str(first.path(kept)), "--out", f"{tmp_path}/n1.db").code == 0
     saved = (tmp_path / "n1.db").read_bytes()
     assert [name for name in ("/busy", *lost) if name.encode() not in saved] == []
+
+
+@three_nodes
+def test_a_leftover_force_flag_does_not_survive_the_cure(operator: Operator) -> None:
+    site, first = operator.site, operator.site.nodes[:1]
+    manifest = first[0].path(f"{MANIFESTS}/etcd.yaml")
+    forced = re.sub(r"(?m)^( *- )etcd$", r"\g<0>\n\1--force-new-cluster", manifest.read_text())
+    site.run(site.nodes, f"systemctl stop kubelet; {signal_containers('KILL', 'kube-apiserver')}")
+    site.reboot(site.nodes, lambda _: manifest.write_text(forced))
+
+    operator.follow_until_healthy(operator.verdict("force-new-cluster", has_stack=False), has_stack=False)
+
+    site.reboot(first)
+    assert operator.lost_writes() == []
+    assert len(site.cluster.etcdctl("member", "list")["members"]) == 3
+
+
+@three_nodes
+def test_members_from_different_snapshots_all_get_the_newest(operator: Operator) -> None:
+    site = operator.site
+    peers = ",".join(f"{node.name}=https://{node.ip}:2380" for node in site.nodes)
+    for node in site.nodes:
+        site.cluster.kubectl("create", "configmap", f"saved-on-{node.name}")
+        if node is site.nodes[-1]:  # its snapshot has every acknowledged write
+            site.run(site.nodes, f"systemctl stop kubelet; {signal_containers('KILL', 'kube-apiserver')}")
+        script = f"""/opt/etcd/etcdctl {TLS} snapshot save /root/own.db
+            /opt/etcd/etcdutl snapshot restore /root/own.db --data-dir /root/own --name {node.name} \
+                --initial-cluster {peers} --initial-advertise-peer-urls https://{node.ip}:2380"""
+        node.run("sh", "-ec", script)
+
+    def install_snapshot(node: KubernetesNode) -> None:
+        node.path(f"{DISK}/member").rename(node.path("/root/member"))
+        node.path("/root/own/member").rename(node.path(f"{DISK}/member"))
+
+    site.reboot(site.nodes, install_snapshot)
+
+    operator.follow(operator.verdict("differ|separate", has_stack=True), has_stack=True)
+
+    assert operator.lost_writes() == []
+    assert site.cluster.kubectl("get", "configmaps", "-o=name").count("saved-on-") == 3
+    assert len(site.cluster.hashes(site.cluster.etcdctl("put", "/over", "1")["header"]["revision"])) == 1
+
+
+@three_nodes
+def test_a_crashing_member_whose_node_was_deleted_gets_its_labels_and_taints_back(operator: Operator) -> None:
+    site = operator.site
+    site.cluster.kubectl("label", "node", "n3", "team=platform")
+    site.cluster.kubectl("taint", "node", "n3", "team=platform:NoSchedule")
+    before = operator.labels_and_taints()
+    site.writer.stop()
+    site.back_up()
+    site.reboot(site.nodes[2:], lambda node: zero_pages(node.path(f"{DISK}/member/snap/db")))
+    verdict = operator.verdict("damaged on n3", has_stack=True)
+    site.cluster.kubectl("delete", "node", "n3")
+
+    operator.follow(verdict, has_stack=True)
+
+    assert operator.lost_writes() == []
+    assert operator.labels_and_taints() == before
