@@ -1,9 +1,13 @@
 """Long steps are polled rarely, but their end is still noticed promptly."""
 
+from datetime import UTC, datetime
+
 import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
+from holdfast.engine.nodes.node_steps import new_step
+from holdfast.models.run import Pending
 from holdfast.planning.waiting import (
     BACKOFF_AFTER_POLLS,
     MAX_WAIT_S,
@@ -11,6 +15,7 @@ from holdfast.planning.waiting import (
     PROGRESS_POLL_S,
     first_wait,
     next_wait,
+    wait_for_save,
     wait_in_restore,
 )
 
@@ -66,3 +71,16 @@ def test_first_poll_depends_on_the_expected_size() -> None:
     assert first_wait(400_000_000) == 4
     assert first_wait(0) == MIN_WAIT_S
     assert first_wait(10**12) == MAX_WAIT_S
+
+
+@pytest.mark.parametrize(
+    ("expected_bytes", "handle", "has_just_started", "wait_s"),
+    [(10**7, "", True, 0), (10**7, "", False, 1), (10**7, "command", True, 1), (10**9, "", True, 10)],
+)
+def test_a_restore_polls_a_small_upload_at_once_but_only_once(
+    expected_bytes: int, handle: str, has_just_started: bool, wait_s: int
+) -> None:
+    now = datetime(2026, 1, 1, tzinfo=UTC)
+    step = new_step("n1", "run", "Snapshot", "snapshot", now).model_copy(update={"handle": handle})
+    upload = Pending(stage="snapshot", wait_s=first_wait(expected_bytes), since=now, steps=(step,))
+    assert wait_for_save(upload, has_just_started=has_just_started) == wait_s

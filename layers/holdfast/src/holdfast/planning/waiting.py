@@ -5,6 +5,8 @@ interval therefore grows: it is an eighth of the elapsed time, and at least a se
 most one interval late. After many polls, the interval grows faster.
 """
 
+from holdfast.models.run import Pending
+
 MIN_WAIT_S, MAX_WAIT_S = 1, 60
 PROGRESS_POLL_S = 30
 # The longest wait between polls in a restore, so that an unresponsive node is reported within half a minute.
@@ -35,6 +37,16 @@ def wait_in_restore(elapsed_s: float, polls: int = 0) -> int:
     """Return the capped wait for a restore step. After many polls, the cap is 50% higher, to save history events."""
     cap = MAX_RESTORE_WAIT_S if polls < BACKOFF_AFTER_POLLS else MAX_RESTORE_WAIT_S * 3 // 2
     return min(next_wait(elapsed_s, polls=polls), cap)
+
+
+def wait_for_save(upload: Pending, *, has_just_started: bool) -> int:
+    """Return the seconds until the next poll of an upload that delays a restore.
+
+    A small one is polled at once, because that poll waits on the node for its end. Through Systems Manager, whose
+    steps have a handle, it would come too early.
+    """
+    is_direct = not any(step.handle for step in upload.steps)
+    return 0 if has_just_started and is_direct and upload.wait_s == MIN_WAIT_S else upload.wait_s
 
 
 def _bounded(seconds: float) -> int:

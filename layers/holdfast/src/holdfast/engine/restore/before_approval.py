@@ -31,6 +31,7 @@ from holdfast.planning.backups.backup_plan import raise_if_refused
 from holdfast.planning.naming import run_key
 from holdfast.planning.restores.restore_findings import emergency_backup_failed, override_and_sort
 from holdfast.planning.runbooks.runbook import runbook
+from holdfast.planning.waiting import wait_for_save
 
 
 def poll_stopped_data(
@@ -89,7 +90,8 @@ def poll_emergency_backup(
         plan = _without_emergency(plans.plan, error)
         return ready_for_approval(services, run, add_undoes(services, spec, request, plan, began_at=began_at))
     if state.pending is not None:
-        waiting = poll.model_copy(update={"emergency": state, "wait_s": state.pending.wait_s})
+        wait_s = wait_for_save(state.pending, has_just_started=backup_state.pending is None)
+        waiting = poll.model_copy(update={"emergency": state, "wait_s": wait_s})
         return ChangeState(run=run, look=waiting)
     return ready_for_approval(services, run, add_undoes(services, spec, request, plans.plan, began_at=began_at))
 

@@ -30,6 +30,7 @@ from holdfast.planning.backups.parts import node_part_size
 from holdfast.planning.naming import backup_id, run_id
 from holdfast.planning.restores.observed_cluster import ObservedCluster
 from holdfast.planning.restores.source_choice import NodeData, disagrees_with_peers, reported_state
+from holdfast.planning.waiting import wait_for_save
 from holdfast.transports.base import Transport, connect_in_parallel
 
 
@@ -153,9 +154,10 @@ def _poll(services: Services, transport: Transport, run: ChangeRun, copy: NodeCo
     return copy.model_copy(update={"state": state, "revision": revision})
 
 
-def copies_wait_s(copies: Sequence[NodeCopy]) -> int:
+def copies_wait_s(copies: Sequence[NodeCopy], *, have_just_started: bool = False) -> int:
     """Return the seconds until the next poll, or 0 if all uploads have ended."""
-    return min((each.state.pending.wait_s for each in copies if each.is_uploading and each.state.pending), default=0)
+    uploads = (each.state.pending for each in copies if each.is_uploading and each.state.pending)
+    return min((wait_for_save(each, has_just_started=have_just_started) for each in uploads), default=0)
 
 
 def seal_copy(services: Services, run: ChangeRun, copy: NodeCopy) -> str:

@@ -30,7 +30,9 @@ def poll_reading(
         polled = poll_copies(services, spec, run, (*search.copies, *search.logs))
         copies = tuple(_judged(each, search.history) for each in polled if not each.is_log)
         logs = tuple(each for each in polled if each.is_log)
-        return search.model_copy(update={"copies": copies, "logs": logs, "bases": bases}), copies_wait_s(polled)
+        is_first_poll = not any(each.state.pending for each in (*search.copies, *search.logs))
+        wait_s = copies_wait_s(polled, have_just_started=is_first_poll)
+        return search.model_copy(update={"copies": copies, "logs": logs, "bases": bases}), wait_s
     search = poll_replay(services, run, search)
     waited = services.clock() - (search.replaying_since or services.clock())
     return search, wait_in_restore(waited.total_seconds()) if search.logs else 0
