@@ -154,6 +154,16 @@ def test_the_next_backup_confirms_damage_and_a_recovered_snapshot_clears_it(
     assert not any(views(services, backup).values())
 
 
+def test_rot_that_a_later_verification_found_is_cleared_by_a_copy(services: MemoryServices, tmp_path: Path) -> None:
+    backup = oldest(services)
+    original = flip_a_bit(services, backup)
+    with pytest.raises(DamagedError):
+        by_verification(services, backup, tmp_path)
+    services.bucket.put(backup_key(CLUSTER, backup, SNAPSHOT), original)
+    by_verification(services, backup, tmp_path)
+    assert not any(views(services, backup).values())
+
+
 def test_a_failed_drill_is_shown_with_its_backup(services: MemoryServices) -> None:
     backup = oldest(services)
     drill = drill_record(CLUSTER, backup, at("10-02 03:00"), "failed")

@@ -3,9 +3,10 @@
 Any reader that finds a backup's objects missing or different from its manifest writes the report, and everything else
 reads the backup's state from it.
 
-A verification's report is final. Any other report is doubtful (`DamageReport.is_doubtful`) until a verification
-confirms it, and is withdrawn if the backup verifies. So is one from an older release that mistook a revision bump for
-damage. Only retention may delete objects, so a report is withdrawn by overwriting it with an empty object.
+If a backup fails its first verification, the report is final. Any other report is withdrawn if the backup verifies. It
+is doubtful (`DamageReport.is_doubtful`) until a verification confirms it. So is one from an older release that mistook
+a revision bump for damage. Only retention may delete objects, so a report is withdrawn by overwriting it with an empty
+object.
 """
 
 import logging
@@ -19,7 +20,7 @@ from holdfast.engine.catalogue.catalog_index import mark_damaged
 from holdfast.engine.services import Services
 from holdfast.errors import DamagedError, HoldfastError, PermanentError
 from holdfast.models.backup import BackupEntry, DamageFinder, DamageReport
-from holdfast.planning.naming import DAMAGED, MANIFEST, backup_key
+from holdfast.planning.naming import DAMAGED, MANIFEST, VERIFIED, backup_key
 from holdfast.storage.base import ObjectReader
 
 OBJECT_GONE = "backup_object_gone"
@@ -129,7 +130,10 @@ def withdrawable_damage(reader: ObjectReader, cluster_id: str, backup: str) -> D
     This includes confirmed damage that arose later, because an older version of the object may have been recovered.
     """
     damage = damage_if_readable(reader, cluster_id, backup)
-    return damage if damage and (damage.is_doubtful or damage.found_by != "verification") else None
+    if damage is None or damage.is_doubtful or damage.found_by != "verification":
+        return damage
+    was_sound = any(reader.list(backup_key(cluster_id, backup, VERIFIED)))
+    return damage if was_sound else None
 
 
 def withdraw_damage(services: Services, damage: DamageReport) -> None:
