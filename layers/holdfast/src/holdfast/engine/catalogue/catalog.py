@@ -254,7 +254,7 @@ def load_runbook(reader: ObjectReader, cluster_id: str, backup: str) -> str:
 
 def _parse_manifest(body: bytes, cluster_id: str, backup: str) -> Manifest:
     key = backup_key(cluster_id, backup, MANIFEST)
-    hint = "Use another backup, or recover an older version of this object from the bucket."
+    hint = "Use another backup, or recover this object from an older version or a copy of the bucket."
     try:
         manifest = Manifest.model_validate_json(body)
     except ValidationError as error:

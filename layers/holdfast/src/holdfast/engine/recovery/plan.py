@@ -131,6 +131,7 @@ class _Planner:
                 )
         except ValidationError:
             old, recorded = None, None
+            problem += f". Its newest record is {self._subjects[cluster_id][0]}; older ones have a file in `settings`"
         if old is not None and old.id != cluster_id:
             old, recorded = None, None
         spec = self._specs.get(cluster_id) or old

@@ -28,6 +28,7 @@ GAP_REASONS: dict[GapReason, str] = {
     "mismatch": "the log contradicts a backup",
     "damaged": "a file of the log is damaged",
 }
+_ACCEPT_UNSIGNED = "If you know the cause, such as a lost table, restore such a point with --allow log_unsigned."
 _FIND_LOST_FILES = "Check the bucket's lifecycle rules, and its older versions of the files."
 
 
@@ -101,7 +102,7 @@ def _loss_findings(gaps: Sequence[LogGap]) -> Iterator[Finding]:
         text = (
             f"{plural(len(lost), 'period')} that the log had captured can no longer be recovered: {gap_text(lost[-1])}"
         )
-        yield warn("log_gap", text, _FIND_LOST_FILES)
+        yield warn("log_gap", text, _ACCEPT_UNSIGNED if lost[-1].reason == "unsigned" else _FIND_LOST_FILES)
 
 
 def record_findings(error: HoldfastError | None) -> Iterator[Finding]:
