@@ -83,6 +83,10 @@ def test_objects_their_times_and_their_locks_outlive_the_stack(tmp_path: Path) -
         assert second.bucket.remove(["a/released"]) == 1
         assert not (data / "snapshots/a/released").exists()
 
+        shutil.copytree(data.rename(tmp_path / "unmounted"), data)
+        with pytest.raises(HoldfastError, match="gone or was replaced"):
+            second.bucket.put("a/new", b"")
+
 
 def test_a_full_disk_fails_a_write_and_keeps_the_earlier_value(tmp_path: Path) -> None:
     with small_disk(tmp_path / "disk", "1m") as data, stores(tmp_path / "home", data) as store:

@@ -14,11 +14,13 @@ import yaml
 
 from builders import embedded
 from builders.capabilities import small_disk
+from builders.kubeadm_node import kubeadm_cluster
 from builders.stranger import Stranger
+from builders.waiting import wait_for
 from holdfast.local import deploy, processes, stack
 from holdfast.local.etcd_member import free_port
+from holdfast.local.machines.machine import Machine
 from lab.cluster import KubernetesCluster, Site, why_no_kubernetes
-from lab.node import KubernetesNode
 
 RETENTION = {"keep_last": 1, "keep_at_least": 1}
 
@@ -32,7 +34,7 @@ pytestmark = [
 class Laptop:
     """A user's machine with its own stack, and an SSH tunnel from the node to it."""
 
-    def __init__(self, cleanup: ExitStack, folder: Path, node: KubernetesNode, data: Path) -> None:
+    def __init__(self, cleanup: ExitStack, folder: Path, node: Machine, data: Path) -> None:
         self._user, home, port = Stranger(folder, [node]), embedded.home(folder / "stack"), free_port()
         cleanup.callback(stack.down, home)
         settings = {"HOLDFAST_LOCAL_HOME": str(home.path), "HOLDFAST_LOCAL_ENVS": str(home.environments)}
@@ -50,6 +52,11 @@ class Laptop:
 
     def backups(self) -> Any:
         return json.loads(self.run("holdfast backup list prod-1 -o json"))["backups"]
+
+    def newest_point(self) -> int:
+        """Return the newest revision that can be restored without an override, or 0."""
+        timeline = json.loads(self.run("sleep 3; holdfast timeline prod-1 -o json || true"))
+        return max((each["last_revision"] for each in timeline.get("ranges", ())), default=0)
 
     def schedules(self) -> dict[str, str]:
         client = deploy.client("scheduler", self.stack.endpoint)
@@ -100,3 +107,18 @@ def test_a_new_stack_restores_a_lost_machine_from_the_folder_of_a_killed_stack(t
         restored.wait_until_ready()
         password = restored.kubectl("get", "secret", "login", "-o=go-template={{.data.password | base64decode}}")
         assert (password, new.run("cat", "/etc/kubernetes/pki/ca.crt")) == ("swordfish", authority)
+
+
+def test_the_newest_point_of_a_continuous_log_outlives_the_stack_and_the_node(tmp_path: Path) -> None:
+    with kubeadm_cluster(tmp_path / "nodes", members=1, api=True) as cluster, ExitStack() as cleanup:
+        (node,) = cluster.nodes
+        first = Laptop(cleanup, tmp_path / "first", node, tmp_path / "data")
+        first.run("holdfast cluster init prod-1 -F config --ssh n1 --schedule '0 0 29 * *'")
+        first.run("echo 'continuous: {every: 10s}' >>prod-1.yaml && holdfast cluster apply -f prod-1.yaml")
+        wait_for(first.newest_point, "the log's first backup", 600)
+        revision = cluster.writer().put(b"/registry/configmaps/default/last", b"{}")
+        wait_for(lambda: first.newest_point() >= revision, "the last write's capture", 300)
+        processes.kill(first.stack.stack_id)
+        node.stop()
+
+        assert Laptop(cleanup, tmp_path / "second", node, tmp_path / "data").newest_point() >= revision

@@ -9,7 +9,7 @@ import pytest
 from builders import embedded
 from builders.capabilities import NOBODY, require_chown
 from holdfast.errors import HoldfastError
-from holdfast.local import data_folder
+from holdfast.local import data_folder, stack
 from holdfast.local.plugin.data_files import SIGNING_KEY, STAGING, DataFiles
 
 
@@ -85,3 +85,20 @@ def test_removing_the_last_file_removes_its_folders(files: DataFiles) -> None:
         files.write(name, b"")
     files.remove("snapshots/a/old/db")
     assert [each.name for each in files.path("snapshots/a").iterdir()] == ["new"]
+
+
+def test_a_folder_whose_disk_is_not_mounted_is_not_created_again(files: DataFiles, tmp_path: Path) -> None:
+    home, said = embedded.home(tmp_path / "home"), list[str]()
+    files.root.rename(tmp_path / "unmounted")
+    assert (refusal(tmp_path), files.root.exists()) == ("file_failed", False)
+    files.root.mkdir()
+    assert refusal(tmp_path) == "file_failed"
+
+    home.last_data.unlink()
+    data_folder.prepare(files.root, home, said.append)
+    assert said == [f"{files.root} is a new data folder, without backups"]
+
+
+def test_an_unknown_home_directory_is_refused(tmp_path: Path) -> None:
+    with pytest.raises(HoldfastError, match="home directory ~holdfast-data"):
+        stack.up(embedded.home(tmp_path), progress=print, data=Path("~holdfast-data"))

@@ -5,7 +5,9 @@ which is rebuilt as by `holdfast recover`.
 """
 
 import base64
+import errno
 import os
+import shlex
 import uuid
 from collections.abc import Callable, Mapping
 from pathlib import Path
@@ -16,6 +18,7 @@ from botocore.exceptions import BotoCoreError, ClientError
 from cryptography.exceptions import UnsupportedAlgorithm
 from cryptography.hazmat.primitives.asymmetric.ec import SECP256R1, EllipticCurvePrivateKey, generate_private_key
 from cryptography.hazmat.primitives.serialization import Encoding, NoEncryption, PrivateFormat, load_pem_private_key
+from pydantic import ValidationError
 
 from holdfast.engine.recovery.execution import recover
 from holdfast.engine.recovery.plan import plan_recovery
@@ -24,6 +27,7 @@ from holdfast.errors import InvalidInputError, PermanentError, RefusedError
 from holdfast.local import deploy
 from holdfast.local.home import Home
 from holdfast.local.plugin.data_files import (
+    CAPTURES,
     CREDENTIALS,
     SECRETS_BUCKET,
     SIGNING_KEY,
@@ -32,11 +36,12 @@ from holdfast.local.plugin.data_files import (
     DataFiles,
     create_folder,
 )
+from holdfast.models.continuous import CaptureState
 from holdfast.settings import Settings
 from holdfast.wiring import AwsServices
 
 
-def prepare(folder: Path, home: Home) -> None:
+def prepare(folder: Path, home: Home, progress: Callable[[str], None] = lambda _: None) -> None:
     """Create or check the folder, and make it private.
 
     Raises `input_invalid`, `directory_not_empty`, `stack_busy`, `signing_key_unusable` or `file_failed`.
@@ -46,6 +51,7 @@ def prepare(folder: Path, home: Home) -> None:
         raise InvalidInputError("input_invalid", text, hint="Choose another folder: holdfast local up --data FOLDER")
     files = DataFiles(folder)
     try:
+        _refuse_vanished(folder, home)
         create_folder(folder)
         _refuse_other_files(folder)
         _make_private(folder)
@@ -54,7 +60,9 @@ def prepare(folder: Path, home: Home) -> None:
             if files.read(SIGNING_KEY) is None:
                 key = generate_private_key(SECP256R1())
                 files.write(SIGNING_KEY, key.private_bytes(Encoding.PEM, PrivateFormat.PKCS8, NoEncryption()))
+                progress(f"{folder} is a new data folder, without backups")
             _signing_key(folder)
+            _remember(folder, home)
         finally:
             os.close(claim)
     except BlockingIOError as error:
@@ -62,7 +70,27 @@ def prepare(folder: Path, home: Home) -> None:
         raise RefusedError("stack_busy", f"another stack is using {folder}", hint=hint) from error
     except OSError as error:
         hint = "Check the path, its permissions and the free disk space."
-        raise PermanentError("file_failed", f"cannot use the folder {folder}: {error.strerror}", hint=hint) from error
+        if error.errno == errno.EROFS:
+            hint = "Copy the folder to a writable disk with cp -a, and start the stack with the copy."
+        reason = "a file is in the way" if error.errno == errno.EEXIST else error.strerror
+        raise PermanentError("file_failed", f"cannot use the folder {folder}: {reason}", hint=hint) from error
+
+
+def _was_used_last(folder: Path, home: Home) -> bool:
+    return home.last_data.exists() and home.last_data.read_bytes() == bytes(folder)
+
+
+def _remember(folder: Path, home: Home) -> None:
+    if not _was_used_last(folder, home):
+        home.path.mkdir(parents=True, exist_ok=True)
+        home.last_data.write_bytes(bytes(folder))
+
+
+def _refuse_vanished(folder: Path, home: Home) -> None:
+    """Backups in a new folder would be hidden as soon as the right disk is mounted over it."""
+    if _was_used_last(folder, home) and not (folder.is_dir() and any(folder.iterdir())):
+        hint = f"Mount its disk. To start again without those backups: rm {shlex.quote(str(home.last_data))}"
+        raise PermanentError("file_failed", f"the last stack used {folder}, which is now missing or empty", hint=hint)
 
 
 def _refuse_other_files(folder: Path) -> None:
@@ -117,14 +145,27 @@ def stack_parameters(folder: Path, endpoint: str) -> dict[str, str]:
 
 
 def load(folder: Path, endpoint: str, outputs: Mapping[str, str], progress: Callable[[str], None]) -> None:
-    """Give a new stack the folder's credentials, access file, clusters and schedules."""
+    """Give a new stack the folder's credentials, capture states, access file, clusters and schedules."""
     _load_credentials(DataFiles(folder), endpoint, outputs["SecretsKeyArn"], progress)
     session = boto3.Session(
         aws_access_key_id="test",
         aws_secret_access_key="test",  # noqa: S106 - LocalStack accepts any
         region_name=deploy.REGION,
     )
-    _rebuild_table(AwsServices(Settings.from_outputs(outputs), session, endpoint), progress)
+    services = AwsServices(Settings.from_outputs(outputs), session, endpoint)
+    _load_captures(DataFiles(folder), services, progress)  # before the schedules start a capture
+    _rebuild_table(services, progress)
+
+
+def _load_captures(files: DataFiles, services: Services, progress: Callable[[str], None]) -> None:
+    for name in (each for each in files.names(CAPTURES) if not each.startswith(".")):
+        path = files.path(f"{CAPTURES}/{name}")
+        try:
+            state = CaptureState.model_validate_json(path.read_bytes())
+        except (OSError, ValidationError):
+            progress(f"warning: could not load {path}, so that log's newest points need --allow log_unsigned")
+            continue
+        services.captures.advance(state.model_copy(update={"serial": 1}))
 
 
 def _load_credentials(files: DataFiles, endpoint: str, key: str, progress: Callable[[str], None]) -> None:

@@ -57,6 +57,11 @@ class Home:
         return self.path / "stack.json"
 
     @property
+    def last_data(self) -> Path:
+        """The file with the path of the last data folder."""
+        return self.path / "last-data-folder"
+
+    @property
     def lock(self) -> Path:
         return self.path / "lock"
 

@@ -83,7 +83,7 @@ def up(
     """
     from holdfast.local import data_folder  # loads the engine, which `status` does not need
 
-    data = data.expanduser().resolve() if data else None
+    data = _absolute(data) if data else None
     with locks.acquire_or_raise(home.lock, _busy_error(home)):
         running = status(home)
         if running is not None:
@@ -94,7 +94,7 @@ def up(
         mode = iam or _iam_mode(os.environ.get("HOLDFAST_LOCAL_IAM", "record"))
         localstack.check_port(port)
         if data:
-            data_folder.prepare(data, home)
+            data_folder.prepare(data, home, progress)
         project.ensure_copied(home.root)
         installed = environments.ensure(home, progress)
         content, files = deploy.build(home.template, home.builds, progress)
@@ -122,6 +122,14 @@ def up(
             _stop(home)
             raise
         return info
+
+
+def _absolute(data: Path) -> Path:
+    try:
+        return data.expanduser().resolve()
+    except RuntimeError:
+        text = f"cannot find the home directory {data.parts[0]}"
+        raise InvalidInputError("input_invalid", text, hint="For a folder in your own, write ~/FOLDER.") from None
 
 
 def _refuse_other_data(running: StackInfo, data: Path | None) -> None:

@@ -3,6 +3,7 @@
     snapshots/KEY, secrets/KEY   the objects of the two buckets; a file's modification time is the object's
     locks/BUCKET/KEY             an object's retention and legal hold
     credentials/NAME             the values in Secrets Manager, with percent-encoded names
+    captures/CLUSTER             the state of a continuous log, which vouches for the part that is not signed yet
     signing-key.pem              the private key that signs the backups
 
 A change is on disk when its method returns, and a crash leaves either the old or the new file.
@@ -22,6 +23,7 @@ from typing import IO
 
 SNAPSHOTS_BUCKET, SECRETS_BUCKET = "holdfast-data-snapshots", "holdfast-data-secrets"
 BUCKET_FOLDERS = {SNAPSHOTS_BUCKET: "snapshots", SECRETS_BUCKET: "secrets"}
+CAPTURES = "captures"
 CREDENTIALS = "credentials"
 SIGNING_KEY = "signing-key.pem"
 STAGING = ".holdfast-staging"
@@ -49,6 +51,11 @@ class DataFiles:
             os.close(descriptor)
             raise
         return descriptor
+
+    def require_claimed(self, claim: int) -> None:
+        """Fail unless `root` is still the folder that was claimed. Another one has another signing key."""
+        if not (self.root.exists() and os.path.samestat(self.root.stat(), os.fstat(claim))):
+            raise OSError(errno.ESTALE, "the folder is gone or was replaced; check its disk, and restart the stack")
 
     def path(self, name: str) -> Path:
         if "\0" in name or {"", ".", ".."} & set(name.split("/")):

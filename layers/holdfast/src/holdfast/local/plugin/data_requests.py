@@ -1,6 +1,10 @@
-"""Connect S3 and Secrets Manager to the data folder. A request fails unless its change is on disk."""
+"""Connect S3, Secrets Manager and the table's capture states to the data folder.
+
+A request to the first two fails unless its change is on disk.
+"""
 
 import errno
+import logging
 import os
 import threading
 from collections.abc import Callable
@@ -10,8 +14,9 @@ from pathlib import Path
 from typing import Any
 from urllib.parse import quote
 
-from holdfast.local.plugin.data_files import BUCKET_FOLDERS, CREDENTIALS, DataFiles
+from holdfast.local.plugin.data_files import BUCKET_FOLDERS, CAPTURES, CREDENTIALS, DataFiles
 
+_LOG = logging.getLogger(__name__)
 _LOCK_CHANGES = ("PutObjectRetention", "PutObjectLegalHold")
 _SECRET_CHANGES = (
     "CreateSecret",
@@ -29,17 +34,23 @@ def install(folder: Path) -> None:
     from localstack.constants import DEFAULT_AWS_ACCOUNT_ID
 
     files = DataFiles(folder)
-    files.claim()
+    claim = files.claim()
     backend = _serve_buckets(files)
-    original, secrets_lock = Skeleton.dispatch_request, threading.Lock()
+    original, secrets_lock, captures_lock = Skeleton.dispatch_request, threading.Lock(), threading.Lock()
 
     def dispatch_request(self: Any, serializer: Any, context: Any, instance: Any) -> Any:
         dispatch = partial(original, self, serializer, context, instance)
         is_own = (context.account_id, context.region) == (DEFAULT_AWS_ACCOUNT_ID, os.environ["AWS_DEFAULT_REGION"])
+        if is_own and context.operation.name == "PutItem" and instance["Item"].get("pk") == {"S": "CAPTURES"}:
+            with captures_lock:
+                response = dispatch()
+                _save_capture(files, claim, instance["Item"])
+            return response
         is_secret = is_own and context.operation.name in _SECRET_CHANGES
         if not is_secret and (instance or {}).get("Bucket") not in BUCKET_FOLDERS:
             return dispatch()
         try:
+            files.require_claimed(claim)
             if is_secret:
                 with secrets_lock:
                     return _change_secret(files, context, dispatch)
@@ -72,6 +83,15 @@ def _serve_buckets(files: DataFiles) -> Any:
 
     S3BucketProvider.create = create
     return backend
+
+
+def _save_capture(files: DataFiles, claim: int, item: Any) -> None:
+    """Only log a failure: a stack must start on a full disk, and an older state merely vouches for less."""
+    try:
+        files.require_claimed(claim)
+        files.write(f"{CAPTURES}/{item['sk']['S']}", item["state"]["S"].encode())
+    except OSError as error:
+        _LOG.warning("could not save the capture state of %s: %s", item["sk"]["S"], error)
 
 
 def _change_secret(files: DataFiles, context: Any, dispatch: Callable[[], Any]) -> Any:
