@@ -59,6 +59,7 @@ class MovingCluster:
         (node,) = self.site.machines(name)
         node.write(_ENCRYPTION, self._encryption)
         self.site.join(node, self.endpoint)
+        wait_for(lambda: name in self.node_objects(), f"the Node {name}", _TIMEOUT_S)  # kubeadm does not wait for it
         return node
 
     def wait_for_members(self) -> None:
