@@ -173,31 +173,6 @@ def test_a_voter_that_never_started_is_named_with_and_without_a_quorum(operator:
         assert len(site.cluster.etcdctl("member", "list")["members"]) == 3
 
 
-@either_way
-@three_nodes
-def test_a_member_that_was_restored_alone_is_saved_and_rejoins(
-    operator: Operator, has_stack: bool, tmp_path: Path
-) -> None:
-    first, folder = operator.site.nodes[0], f"/var/lib/etcd-from-backup-{has_stack:d}"
-    script = f"""/opt/etcd/etcdctl {TLS} snapshot save /root/old.db; sleep 5
-        /opt/etcd/etcdutl snapshot restore /root/old.db --data-dir {folder}
-        sed -i 's|path: /var/lib/etcd$|path: {folder}|' {MANIFESTS}/etcd.yaml
-        sleep 2; {signal_containers("KILL", "etcd")} || :
-        until /opt/etcd/etcdctl {TLS} member list | grep -q localhost; do sleep 1; done
-        for each in $(seq 30); do /opt/etcd/etcdctl {TLS} put /busy $each; done"""
-    first.run("sh", "-ec", script, timeout_s=200)
-
-    verdict = operator.verdict("the data on n1 is separate from the data on n2 and n3", has_stack)
-    operator.follow(verdict, has_stack)
-
-    lost = operator.lost_writes()
-    operator.verdict("is healthy|control plane works", has_stack)
-    (kept,) = re.findall(r"is kept in (\S+)\.", verdict.advice)
-    assert holdfast("snapshot", "salvage", str(first.path(kept)), "--out", f"{tmp_path}/n1.db").code == 0
-    saved = (tmp_path / "n1.db").read_bytes()
-    assert [name for name in ("/busy", *lost) if name.encode() not in saved] == []
-
-
 @three_nodes
 def test_a_leftover_force_flag_does_not_survive_the_cure(operator: Operator) -> None:
     site, first = operator.site, operator.site.nodes[:1]
@@ -255,3 +230,29 @@ def test_a_crashing_member_whose_node_was_deleted_gets_its_labels_and_taints_bac
 
     assert operator.lost_writes() == []
     assert operator.labels_and_taints() == before
+
+
+@either_way
+@three_nodes
+def test_a_member_that_was_restored_alone_is_saved_and_rejoins(
+    operator: Operator, has_stack: bool, tmp_path: Path
+) -> None:
+    """This test comes last, because it leaves n1's data in another folder."""
+    first, folder = operator.site.nodes[0], f"/var/lib/etcd-from-backup-{has_stack:d}"
+    script = f"""/opt/etcd/etcdctl {TLS} snapshot save /root/old.db; sleep 5
+        /opt/etcd/etcdutl snapshot restore /root/old.db --data-dir {folder}
+        sed -i 's|path: /var/lib/etcd$|path: {folder}|' {MANIFESTS}/etcd.yaml
+        sleep 2; {signal_containers("KILL", "etcd")} || :
+        until /opt/etcd/etcdctl {TLS} member list | grep -q localhost; do sleep 1; done
+        for each in $(seq 30); do /opt/etcd/etcdctl {TLS} put /busy $each; done"""
+    first.run("sh", "-ec", script, timeout_s=200)
+
+    verdict = operator.verdict("the data on n1 is separate from the data on n2 and n3", has_stack)
+    operator.follow(verdict, has_stack)
+
+    lost = operator.lost_writes()
+    operator.verdict("is healthy|control plane works", has_stack)
+    (kept,) = re.findall(r"is kept in (\S+)\.", verdict.advice)
+    assert holdfast("snapshot", "salvage", str(first.path(kept)), "--out", f"{tmp_path}/n1.db").code == 0
+    saved = (tmp_path / "n1.db").read_bytes()
+    assert [name for name in ("/busy", *lost) if name.encode() not in saved] == []
