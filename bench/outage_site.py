@@ -184,7 +184,8 @@ class Site:
                 self._extract(shlex.split(command.line))
             elif match := re.match(r"holdfast (?:restore run \S+|member replace \S+ (\S+))", command.line):
                 machine = ChangeMachine(self.services, on_wait=lambda _: time.sleep(1), approve=approve_plan)
-                request = ChangeRequest(cluster=CLUSTER, replace=match[1])
+                allowed = tuple(re.findall(r"--allow (\w+)", command.line))
+                request = ChangeRequest(cluster=CLUSTER, replace=match[1], allow=allowed)
                 if error := machine.execute(f"cure-{uuid.uuid4().hex[:8]}", request).error:
                     raise BenchError(f"{command.line}: {error}")
 
