@@ -208,7 +208,10 @@ def test_members_from_different_snapshots_all_get_the_newest(operator: Operator)
     site.reboot(site.nodes, install_snapshot)
 
     # Right after the start, two members can still seem equal. Replacing the third is then refused (`members_unequal`).
-    operator.follow(operator.verdict("have different data", has_stack=True), has_stack=True)
+    verdict = operator.verdict("have different data", has_stack=True)
+    assert "Stop whatever writes" in verdict.advice
+    site.writer.stop()
+    operator.follow(verdict, has_stack=True)
 
     assert operator.lost_writes() == []
     assert site.cluster.kubectl("get", "configmaps", "-o=name").count("saved-on-") == 3
