@@ -9,9 +9,11 @@ from pathlib import Path
 import pytest
 from bench.outage_cases import expired_copy, zero_pages
 from bench.outage_site import DISK, Site, eventually, outage_site, signal_containers
+from zstandard import ZstdDecompressor
 
 from builders.command_line import holdfast
 from builders.stranger import Stranger
+from holdfast.engine.catalogue.catalog import list_backups, load_manifest
 from holdfast.local.machines.kubeadm_files import KUBELET_CLIENT, MANIFESTS, PKI
 from holdfast.models.health import Diagnosis
 from lab.cluster import SHELL, why_no_kubernetes
@@ -57,6 +59,11 @@ class Operator:
             if verdict.cure == "none":
                 return
         pytest.fail(f"the advice does not end: {verdict}")
+
+    def saved_databases(self) -> bytes:
+        reader, cluster = self.site.services.reader, self.site.spec.id
+        manifests = (load_manifest(reader, cluster, each.backup_id)[0] for each in list_backups(reader, cluster))
+        return b"".join(ZstdDecompressor().stream_reader(reader.read(each.snapshot.key)).read() for each in manifests)
 
     def labels_and_taints(self) -> str:
         fields = '{range .items[*]}{.metadata.labels}{.spec.taints[?(@.key=="team")]}{end}'
@@ -189,7 +196,8 @@ def test_a_leftover_force_flag_does_not_survive_the_cure(operator: Operator) -> 
 
 
 @three_nodes
-def test_members_from_different_snapshots_all_get_the_newest(operator: Operator) -> None:
+def test_members_from_different_snapshots_become_equal_and_lose_no_unsaved_write(operator: Operator) -> None:
+    """Once they differ, an update can succeed on only some of them, so any member can end up being the newest."""
     site = operator.site
     peers = ",".join(f"{node.name}=https://{node.ip}:2380" for node in site.nodes)
     for node in site.nodes:
@@ -213,8 +221,8 @@ def test_members_from_different_snapshots_all_get_the_newest(operator: Operator)
     site.writer.stop()
     operator.follow(verdict, has_stack=True)
 
-    assert operator.lost_writes() == []
-    assert site.cluster.kubectl("get", "configmaps", "-o=name").count("saved-on-") == 3
+    lost, saved = operator.lost_writes(), operator.saved_databases()
+    assert [name for name in ("saved-on-n3", *lost) if name.encode() not in saved] == []
     assert len(site.cluster.hashes(site.cluster.etcdctl("put", "/over", "1")["header"]["revision"])) == 1
 
 
