@@ -135,7 +135,6 @@ def test_a_run_that_had_succeeded_is_not_reported_as_a_new_restore() -> None:
     lost = interrupted("Shutdown")
     lost.execute("resume")
     lost.scene.services.runs = MemoryRuns()
-    assert "succeeded, according to its report" in lost.command("status").stderr
     assert code_of(lost.execute("resume")) == "nothing_to_resume"
 
 

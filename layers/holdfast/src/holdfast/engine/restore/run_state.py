@@ -87,11 +87,6 @@ def require_record(services: Services, cluster_id: str, run_id: str) -> RunRecor
     """Return the record. Raises RefusedError `run_record_lost` or PermanentError `run_unknown`."""
     record = find_record(services, cluster_id, run_id)
     if record is None and is_record_lost(services, cluster_id, run_id):
-        from holdfast.engine.restore.lost_record import reported_success  # which imports this module
-
-        if reported_success(services.reader, cluster_id, run_id):
-            text = f"the run {run_id} succeeded, according to its report, but the table has lost its record"
-            raise RefusedError("run_record_lost", text, hint=f"Check the cluster: holdfast member status {cluster_id}")
         raise record_lost_error(cluster_id, run_id)
     return record or services.runs.get(cluster_id, run_id)
 
