@@ -37,6 +37,8 @@ from holdfast.models.restore import ChangeReport, ChangeRun
 from holdfast.models.run import Outcome, RunRecord
 from holdfast.planning.naming import run_key
 
+# The first test also installs and deploys the stack, which can take ten minutes on a busy machine.
+pytestmark = pytest.mark.timeout(1800)
 CLUSTER = "nodes-ssh"
 KEPT, MADE = "/registry/configmaps/kept/", "/registry/configmaps/made-since/"
 OPERATOR = "arn:aws:iam::000000000000:user/ops"
