@@ -250,3 +250,14 @@ def test_an_abort_stops_the_execution_that_outlived_its_record(phases: tuple[Cha
     stopped = services.notifier.outcomes[0].error
     assert stopped
     assert ("nothing was changed" in result.stdout, "Nothing was changed" in stopped.hint) == (not phases,) * 2
+
+
+def test_the_status_of_a_run_that_succeeded_before_the_loss_offers_no_resume() -> None:
+    lost = interrupted("Shutdown")
+    assert lost.execute("resume").status == "succeeded"
+    lost.scene.services.runs = MemoryRuns()
+
+    message = lost.command("status").stderr
+
+    assert "it succeeded" in message
+    assert "resume" not in message

@@ -8,14 +8,13 @@ import hashlib
 
 from pydantic import ValidationError
 
-from holdfast.engine.catalogue.catalog import read_or_none
 from holdfast.engine.restore.journal import Journal
 from holdfast.engine.restore.outlived import later_backup, refuse_outlived
 from holdfast.engine.restore.plan_signature import plan_signature
-from holdfast.engine.restore.run_state import PLAN, REPORT, find_record, is_record_lost, record_of
+from holdfast.engine.restore.run_state import PLAN, REPORT, find_record, is_record_lost, record_of, reported_outcome
 from holdfast.engine.services import Services
 from holdfast.errors import PermanentError, RefusedError, none_on
-from holdfast.models.restore import ChangeReport, ChangeRequest, ChangeRun, ExecutionContext, RestorePlan
+from holdfast.models.restore import ChangeRequest, ChangeRun, ExecutionContext, RestorePlan
 from holdfast.models.run import Outcome, Recovery, RunRecord
 from holdfast.planning.naming import run_key
 from holdfast.planning.restores.restore_advice import rerun_command
@@ -66,13 +65,8 @@ def rebuilt_record(services: Services, request: ChangeRequest, execution: str) -
 
 def reported_success(reader: ObjectReader, cluster_id: str, run_id: str) -> Outcome | None:
     """Return the outcome in the run's report if the run succeeded. An unreadable report counts as none."""
-    body = read_or_none(reader, run_key(cluster_id, run_id, REPORT))
-    try:
-        outcome = ChangeReport.model_validate_json(body or b"").outcome
-    except ValidationError:
-        return None
-    is_own = (outcome.cluster_id, outcome.run_id) == (cluster_id, run_id)
-    return outcome if is_own and outcome.status == "succeeded" else None
+    outcome = reported_outcome(reader, cluster_id, run_id)
+    return outcome if outcome and outcome.status == "succeeded" else None
 
 
 def _parse_plan(body: bytes, cluster_id: str, run_id: str) -> RestorePlan:
