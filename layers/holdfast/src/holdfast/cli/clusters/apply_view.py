@@ -21,7 +21,8 @@ def applied_lines(
     lines += [f"  drift: {each}" for each in applied.drift]
     if applied.monthly_cost is not None:
         when = " once it resumes" if spec.continuous and spec.continuous.paused else ""
-        lines.append(f"continuous backup: {continuous_summary(spec)}; about ${applied.monthly_cost:.2f} a month{when}")
+        cost = f"about ${applied.monthly_cost:.2f} a month{when}, at AWS's prices"
+        lines.append(f"continuous backup: {continuous_summary(spec)}; {cost}")
     lines += [f"  {note}" for note in applied.cost_notes]
     if applied.weakened:
         lines.append("this file weakens the cluster's protection:")
