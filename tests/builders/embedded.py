@@ -23,7 +23,7 @@ def bare_localstack(
 ) -> Iterator[str]:
     """Yield the URL of the embedded stack's LocalStack, with nothing deployed and every call allowed."""
     stack_home = home(path)
-    path.mkdir(parents=True)
+    path.mkdir(parents=True, exist_ok=True)
     stack_id = uuid.uuid4().hex
     try:
         _, port = localstack.start(
