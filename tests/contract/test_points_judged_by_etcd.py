@@ -125,6 +125,6 @@ def test_the_printed_command_puts_the_object_back(tmp_path: Path) -> None:
         plane.kubectl("delete", "secret", "login")
         saved, out = str(plane.etcd.snapshot(tmp_path / "saved.db")), str(tmp_path / "out.db")
         shown = holdfast("snapshot", "salvage", saved, "--before-deletion", "secret/login", "--out", out).stdout
-        get, create = next(each for each in shown.splitlines() if "| kubectl" in each).split("|")
-        plane.kubectl(*create.split()[1:], stdin=holdfast(*get.split()[1:]).stdout)
+        (command,) = (each for each in shown.splitlines() if "kubectl apply" in each)
+        plane.kubectl(*command.partition("kubectl")[2].split())
         assert plane.get("/api/v1/namespaces/default/secrets/login")["data"] == before
