@@ -277,10 +277,11 @@ def started_lines(started: "StartedRun") -> "Iterator[str]":
 def status(context: typer.Context, run: RunArgument, cluster: ClusterOption = None) -> None:
     """Show the steps and errors of a run, and what to do next."""
     from holdfast.cli.restores.change_view import status_view
-    from holdfast.engine.restore.run_state import change_status, public_status
+    from holdfast.engine.restore.lost_record import explained_status
+    from holdfast.engine.restore.run_state import public_status
 
     session = session_of(context)
-    run_status = change_status(session.services, *resolve_run(session, run, cluster, skip_backups=True))
+    run_status = explained_status(session.services, *resolve_run(session, run, cluster, skip_backups=True))
     now = session.services.clock()
     print_result({"status": public_status(run_status)}, lambda: status_view(run_status, now), as_json=session.as_json)
 

@@ -8,13 +8,22 @@ import hashlib
 
 from pydantic import ValidationError
 
+from holdfast.engine.catalogue.catalog import read_or_none
 from holdfast.engine.restore.journal import Journal
 from holdfast.engine.restore.outlived import later_backup, refuse_outlived
 from holdfast.engine.restore.plan_signature import plan_signature
-from holdfast.engine.restore.run_state import PLAN, REPORT, find_record, is_record_lost, record_of, reported_outcome
+from holdfast.engine.restore.run_state import (
+    PLAN,
+    REPORT,
+    ChangeStatus,
+    change_status,
+    find_record,
+    is_record_lost,
+    record_of,
+)
 from holdfast.engine.services import Services
 from holdfast.errors import PermanentError, RefusedError, none_on
-from holdfast.models.restore import ChangeRequest, ChangeRun, ExecutionContext, RestorePlan
+from holdfast.models.restore import ChangeReport, ChangeRequest, ChangeRun, ExecutionContext, RestorePlan
 from holdfast.models.run import Outcome, Recovery, RunRecord
 from holdfast.planning.naming import run_key
 from holdfast.planning.restores.restore_advice import rerun_command
@@ -65,8 +74,30 @@ def rebuilt_record(services: Services, request: ChangeRequest, execution: str) -
 
 def reported_success(reader: ObjectReader, cluster_id: str, run_id: str) -> Outcome | None:
     """Return the outcome in the run's report if the run succeeded. An unreadable report counts as none."""
-    outcome = reported_outcome(reader, cluster_id, run_id)
-    return outcome if outcome and outcome.status == "succeeded" else None
+    body = read_or_none(reader, run_key(cluster_id, run_id, REPORT))
+    try:
+        outcome = ChangeReport.model_validate_json(body or b"").outcome
+    except ValidationError:
+        return None
+    is_own = (outcome.cluster_id, outcome.run_id) == (cluster_id, run_id)
+    return outcome if is_own and outcome.status == "succeeded" else None
+
+
+def explained_status(services: Services, cluster_id: str, run_id: str) -> ChangeStatus:
+    """Like `change_status`, but do not advise resuming a run that succeeded before its record was lost.
+
+    This reads the run's report, which most functions' roles may not do.
+    """
+    try:
+        return change_status(services, cluster_id, run_id)
+    except RefusedError as error:
+        if error.code != "run_record_lost":
+            raise
+        if not none_on("storage_access_denied", lambda: reported_success(services.reader, cluster_id, run_id)):
+            raise
+        text = f"the table has no record of the run {run_id}; according to its report, it succeeded"
+        hint = f"To check the cluster: holdfast member status {cluster_id}"
+        raise RefusedError("run_record_lost", text, hint=hint) from error
 
 
 def _parse_plan(body: bytes, cluster_id: str, run_id: str) -> RestorePlan:

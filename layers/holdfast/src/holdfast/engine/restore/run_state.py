@@ -11,8 +11,6 @@ import hashlib
 from datetime import timedelta
 from typing import Any
 
-from pydantic import ValidationError
-
 from holdfast.engine.catalogue.catalog import read_or_none
 from holdfast.engine.leases import take_lease
 from holdfast.engine.restore.journal import Journal
@@ -24,11 +22,10 @@ from holdfast.engine.services import Services
 from holdfast.errors import PermanentError, RefusedError, none_on
 from holdfast.models.approval import Approval, RunDecision
 from holdfast.models.base import Model
-from holdfast.models.restore import ChangeReport, ChangeRequest, ChangeRun, ChangeState, RestorePlan, StepRecord
-from holdfast.models.run import Outcome, Progress, RunRecord
+from holdfast.models.restore import ChangeRequest, ChangeRun, ChangeState, RestorePlan, StepRecord
+from holdfast.models.run import Progress, RunRecord
 from holdfast.planning.naming import EMERGENCY_PLAN, RUN_PLAN, cluster_of_run, run_key
 from holdfast.planning.restores.restore_advice import start_command
-from holdfast.storage.base import ObjectReader
 
 # Includes the phases of the emergency backup.
 BEFORE_APPROVAL = ("Started", "Snapshot", "Secrets", "Seal", "Approval")
@@ -75,16 +72,6 @@ def record_lost_error(cluster_id: str, run_id: str) -> RefusedError:
     )
 
 
-def reported_outcome(reader: ObjectReader, cluster_id: str, run_id: str) -> Outcome | None:
-    """Return the outcome in the run's report, which outlives the record. An unreadable report counts as none."""
-    body = read_or_none(reader, run_key(cluster_id, run_id, REPORT))
-    try:
-        outcome = ChangeReport.model_validate_json(body or b"").outcome
-    except ValidationError:
-        return None
-    return outcome if (outcome.cluster_id, outcome.run_id) == (cluster_id, run_id) else None
-
-
 def is_record_lost(services: Services, cluster_id: str, run_id: str) -> bool:
     """Return whether the bucket has a plan whose hash is not in the table."""
 
@@ -100,13 +87,6 @@ def require_record(services: Services, cluster_id: str, run_id: str) -> RunRecor
     """Return the record. Raises RefusedError `run_record_lost` or PermanentError `run_unknown`."""
     record = find_record(services, cluster_id, run_id)
     if record is None and is_record_lost(services, cluster_id, run_id):
-        outcome = reported_outcome(services.reader, cluster_id, run_id)
-        if outcome and outcome.status == "succeeded":
-            raise RefusedError(
-                "run_record_lost",
-                f"the table has no record of the run {run_id}; according to its report, it succeeded",
-                hint=f"To check the cluster: holdfast member status {cluster_id}",
-            )
         raise record_lost_error(cluster_id, run_id)
     return record or services.runs.get(cluster_id, run_id)
 
