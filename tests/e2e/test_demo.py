@@ -79,7 +79,7 @@ def test_demo_without_namespaces_recovers_the_data_and_says_what_it_left_out(hom
     assert [each["hash"] for each in demo["data_recovery"]["hashes"].values()] == [
         demo["comparison"]["hash_source"]["hash"]
     ] * 3
-    (left_out,) = (line for line in result.stderr.splitlines() if "namespaces" in line)
+    (left_out,) = (line for line in result.stderr.splitlines() if " namespaces" in line)
     assert mentions(left_out, "Operation not permitted", "--privileged")
     assert "warning" not in result.stderr or not HAS_MAINTAINED_ETCD
     assert processes_of(home) == []
