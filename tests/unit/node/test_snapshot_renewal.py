@@ -42,7 +42,7 @@ def test_urls_that_expire_during_the_snapshot_are_replaced_from_the_renewed_list
         upload = PendingUpload(client_of(proxy.url), bucket)
         valid, upload.lines = upload.lines, [*expired_urls(upload.count), upload.renewal()]
         with node.program(upload, stubs=blocking_crictl(release)).start() as process:
-            wait_for(lambda: count_list_requests(proxy) >= 1, "the first poll of the list")
+            wait_for(lambda: count_list_requests(proxy) >= 2, "the first poll of the list")
             upload.lines = [*valid, upload.renewal()]
             upload.plan_url()
             wait_for_list_refresh(proxy)
@@ -69,7 +69,7 @@ def test_invalid_renewed_list_is_ignored(
         upload = PendingUpload(client_of(proxy.url), bucket)
         upload.lines = [*upload.lines, upload.renewal()]
         with dash.program(upload, stubs=blocking_crictl(release)).start() as process:
-            wait_for(lambda: count_list_requests(proxy) >= 1, "the first poll of the list")
+            wait_for(lambda: count_list_requests(proxy) >= 2, "the first poll of the list")
             upload.lines = INVALID_LISTS[name]
             upload.plan_url()
             wait_for_list_refresh(proxy)
