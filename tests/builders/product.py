@@ -21,7 +21,8 @@ from holdfast.settings import Settings
 from holdfast.wiring import AwsServices
 
 TEMPLATE = embedded.PROJECT / "template.yaml"
-DEADLINE_S = 120
+# A first backup cold-starts seven functions, and on a busy machine each of them takes 20 seconds.
+DEADLINE_S = 400
 _CLIENTS: dict[tuple[str, str], Any] = {}
 
 

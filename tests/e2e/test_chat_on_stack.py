@@ -26,7 +26,7 @@ from builders.chat_site import ANNA, BEN, PEOPLE
 from builders.fake_nodes import nodes_spec
 from builders.http_client import HttpClient
 from builders.iam_record import TRIAL
-from builders.product import Product, now
+from builders.product import DEADLINE_S, Product, now
 from builders.runs import run_record
 from builders.stack_roles import make_role, physical_id, session_as
 from builders.waiting import wait_for
@@ -96,7 +96,7 @@ def test_signed_command_starts_one_run_even_if_delivered_twice(product: Product,
         records = product.services.runs.list(CLUSTER, 5)
         return records[0] if records and records[0].outcome else None
 
-    outcome = wait_for(finished, "the end of the backup", 300).outcome
+    outcome = wait_for(finished, "the end of the backup", DEADLINE_S).outcome
     assert outcome is not None
     assert outcome.error is not None
     assert outcome.error.code == "secret_not_found"
@@ -198,10 +198,10 @@ def test_amazon_q_can_query_and_start_backups_but_not_restores(
     )
     with pytest.raises(ClientError, match="AccessDenied"):
         other.invoke(FunctionName=physical_id(product, "StartBackupFunction"), Payload=b"{}")
-    finished = wait_for(lambda: reply_to(started.split()[-1]), "the message about the backup", 120)
+    finished = wait_for(lambda: reply_to(started.split()[-1]), "the message about the backup", DEADLINE_S)
     assert (finished["source"], finished["content"]["keywords"][0]) == ("custom", CLUSTER)
     assert finished["content"]["title"].startswith(f"Holdfast: backup of {CLUSTER} ")
-    assert wait_for(lambda: reply_to(run), "the message about the restore", 120)["content"]["nextSteps"]
+    assert wait_for(lambda: reply_to(run), "the message about the restore", DEADLINE_S)["content"]["nextSteps"]
 
 
 def invoke(product: Product, function: str, **event: str) -> Any:

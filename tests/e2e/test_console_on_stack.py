@@ -14,13 +14,14 @@ from builders import embedded
 from builders.kubernetes_api import kubernetes_api
 from builders.kubernetes_state import KubernetesApiServer
 from builders.nodes_on_stack import ACCOUNT, Site
+from builders.product import DEADLINE_S
 from builders.rancher_scene import SETTINGS
 from builders.stack_roles import make_role, physical_id, session_as
 from builders.waiting import wait_for
 from doubles.rancher.api import rancher_api
 from doubles.rancher.clusters import PROVISIONED, add_cluster
 from doubles.rancher.planner import Planner, add_snapshot
-from e2e.test_restore_on_stack import DEADLINE_S, Restores, name_of
+from e2e.test_restore_on_stack import Restores, name_of
 from holdfast.credentials.kubeconfig import build_kubeconfig
 from holdfast.engine.catalogue.catalog import find_backup
 from holdfast.engine.registry.clusters import apply_cluster

@@ -11,7 +11,7 @@ import pytest
 
 from builders.http_client import HttpClient
 from builders.logged_objects import TERMINATING
-from builders.product import Product
+from builders.product import DEADLINE_S, Product
 from builders.recorded_usage import recorded
 from builders.stack_roles import make_role, physical_id, services_as, session_as
 from builders.waiting import wait_for
@@ -36,7 +36,6 @@ pytestmark = pytest.mark.exhaustive
 CLUSTER = "logged"
 KEY = b"/registry/configmaps/default/short-lived"
 CONFIG_MAP = {"apiVersion": "v1", "kind": "ConfigMap", "metadata": {"name": "short-lived", "namespace": "default"}}
-DEADLINE_S = 400
 
 
 @dataclass(frozen=True)

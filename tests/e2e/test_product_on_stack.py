@@ -108,7 +108,7 @@ def test_group_schedule_backs_up_a_cluster_without_its_own_schedule(product: Pro
         statuses = tuple(run.outcome.status for run in runs if run.outcome)
         return statuses if len(statuses) == 2 else None
 
-    assert wait_for(finished, "both backups of the group", 2 * DEADLINE_S) == ("succeeded", "succeeded")
+    assert wait_for(finished, "both backups of the group", DEADLINE_S) == ("succeeded", "succeeded")
 
 
 def test_backup_is_locked_as_configured_and_can_be_held(product: Product) -> None:

@@ -20,11 +20,11 @@ from builders import embedded
 from builders.http_client import HttpClient
 from builders.minio import minio_site, why_no_minio
 from builders.nodes_on_stack import SECRET, Site
-from builders.product import client_on, session_of
+from builders.product import DEADLINE_S, client_on, session_of
 from builders.ssh_keys import client_key
 from builders.stack_roles import make_role, physical_id, session_as
 from builders.waiting import wait_for
-from e2e.test_restore_on_stack import CLUSTER, DEADLINE_S, HEALTHY, Restores, name_of
+from e2e.test_restore_on_stack import CLUSTER, HEALTHY, Restores, name_of
 from holdfast.cli.context import Session
 from holdfast.cli.main import main
 from holdfast.engine.catalogue.holds import hold

@@ -20,6 +20,7 @@ from builders.http_api import HttpResponse
 from builders.http_client import HttpClient
 from builders.kubeadm_node import DATA
 from builders.nodes_on_stack import SECRET_MARKERS, Site, logged_and_stored_text
+from builders.product import DEADLINE_S
 from builders.specs import cluster_spec
 from builders.stack_roles import make_role, physical_id, services_as, session_as
 from builders.waiting import wait_for
@@ -43,7 +44,6 @@ CLUSTER = "nodes-ssh"
 KEPT, MADE = "/registry/configmaps/kept/", "/registry/configmaps/made-since/"
 OPERATOR = "arn:aws:iam::000000000000:user/ops"
 HEALTHY = {"allow": ["cluster_healthy"]}
-DEADLINE_S = 400
 RUNS = f"/clusters/{CLUSTER}/restores"
 
 

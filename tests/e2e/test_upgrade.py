@@ -22,7 +22,7 @@ from builders.http_client import HttpClient
 from builders.kubeadm_node import KubeadmCluster, kubeadm_cluster
 from builders.moving_cluster import MovingCluster
 from builders.probe import Probe
-from builders.product import session_of
+from builders.product import DEADLINE_S, session_of
 from builders.release import EARLIER_RELEASE, Release, last_release
 from builders.ssh_keys import client_key
 from builders.waiting import wait_for
@@ -45,7 +45,6 @@ SECRET = "holdfast/kept/ssh"
 KEPT, MADE = b"/registry/configmaps/kept/1", b"/registry/configmaps/made-since/1"
 CONFIG_MAPS = "/registry/configmaps/default/"
 NIGHTLY = {"cron": "15 2 * * *"}
-DEADLINE_S = 400
 
 
 def current_cli(*arguments: str, services: AwsServices | None = None) -> Any:
