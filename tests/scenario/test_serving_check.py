@@ -2,6 +2,7 @@
 
 import base64
 import json
+import re
 import shlex
 from collections.abc import Iterator
 from dataclasses import dataclass
@@ -76,6 +77,8 @@ def restored(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Restored]:
     admin = ca.issue_client(group="system:masters")
     for name, text in (("ca.crt", ca.certificate), ("admin.crt", admin.certificate), ("admin.key", admin.key)):
         (folder / name).write_text(text)
+    guest = ca.issue_client("guest")
+    (folder / "guest.pem").write_text(guest.certificate + guest.key)
     with control_plane(folder, "--client-ca-file=ca.crt", "--disable-admission-plugins=ServiceAccount") as plane:
         plane.wait_until(lambda: plane.get("/api/v1/namespaces/kube-node-lease"), "the namespace of the Leases")
         for name in ("heard", "gone"):
@@ -101,6 +104,16 @@ def test_a_status_from_the_backup_is_no_evidence(restored: Restored, tmp_path: P
     assert faults.unconfirmed.first == ("default/deployment/old",)
     assert (faults.silent.first, faults.unregistered.first) == (("gone",), ("later",))
     assert faults.requests.first == ("heard/csr-heard",)
+
+
+def test_one_whole_error_is_reported_when_several_lists_are_refused(restored: Restored, tmp_path: Path) -> None:
+    ca, guest = (str(restored.plane.folder / name) for name in ("apiserver.crt", "guest.pem"))
+    access = {"api_url": restored.plane.server, "api_ca": ca, "api_cert": guest, "api_key": guest}
+    result = RestoreNode(tmp_path, "dash").run("serving", **access, since="0", limit_s="60")
+    assert result.code == "api_not_ready"
+    scope = '(at the cluster scope|in the namespace "kube-node-lease")'
+    refusal = rf'HTTP 403: \S+ is forbidden: User "guest" cannot list resource \S+ in API group \S+ {scope} *'
+    assert re.fullmatch(refusal, result.report["message"])
 
 
 def test_kubectl_accepts_the_advice_and_the_faults_are_gone(restored: Restored, tmp_path: Path) -> None:

@@ -13,13 +13,13 @@ read_list() { # PATH [HEADER]: print each JSON object of each page on a line of 
 	token=""
 	while left_s=$((last_s - $(uptime_s))) && [ "$left_s" -gt 0 ]; do
 		page=$(api_curl -m "$left_s" -H "${2:-Accept: application/json}" "$api_url$1limit=1000&continue=$token")
-		[ "$(api_status "$page")" = 200 ] || { api_error "$page" >failure && return; }
-		case ${2:+table}$page in table'{"kind":"Table"'* | '{'*) ;; *) echo "the API server returned no table" >failure && return ;; esac
+		[ "$(api_status "$page")" = 200 ] || { printf '%s\n' "$(api_error "$page")" >>failure && return; }
+		case ${2:+table}$page in table'{"kind":"Table"'* | '{'*) ;; *) echo "the API server returned no table" >>failure && return ;; esac
 		printf '%s\n' "$page" | tr '{' '\n' | grep -v '^["}][f.k,}][:"},]'
 		token=$(printf '%.2000s' "$page" | sed -n '1s/^[^[]*"continue":"\([^"]*\)".*/\1/p')
 		[ -n "$token" ] || return 0
 	done
-	echo "the lists could not be read within $limit_s s" >failure
+	echo "the lists could not be read within $limit_s s" >>failure
 }
 
 TEXT='function text(name) { return match($0, "\"" name "\":\"[^\"]*") ? substr($0, RSTART + length(name) + 4, RLENGTH - length(name) - 4) : "" }'
@@ -79,7 +79,7 @@ find_faults() { # print a line "LIST ITEM" for each
 }
 
 check() { # fails unless every list was read
-	rm -f failure
+	rm -f failure # each reader that fails appends a line
 	read_rows lease /apis/coordination.k8s.io/v1/namespaces/kube-node-lease/leases &
 	read_rows node /api/v1/nodes &
 	read_rows pod /api/v1/pods &
@@ -115,5 +115,5 @@ while began_s=$(uptime_s) && check; do
 	sleep 2
 done
 rm -f rows.* kubelet.* asked
-[ -e faults ] || give_up api_not_ready "$(cut -c 1-200 failure)"
+[ -e faults ] || give_up api_not_ready "$(head -n 1 failure | cut -c 1-200)"
 result "{$(for list in idle unconfirmed silent unregistered requests; do listed $list; done)\"labels\":{$(silent_labels)}}"
