@@ -13,7 +13,7 @@ rollup-fails prod-1 effect=loses-its-response call=19
 capture-fails prod-1 target=table effect=fails call=2 size=large
 capture-fails prod-1 target=node effect=fails call=1 size=large
 capture-fails prod-1 target=store effect=fails call=1 size=large turns=0
-approve-late prod-1 meanwhile=etcd-crashes minutes=600 allow=none backup=unnamed turns=4
+approve-late prod-1 meanwhile=etcd-crashes minutes=600 allow=none backup=unnamed
 write prod-1
 capture-fails prod-1 target=table effect=dies-before call=2 size=small
 follow-hint prod-1 number=3
