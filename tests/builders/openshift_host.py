@@ -138,7 +138,9 @@ def run_survey(
     `outputs` overrides the output of queries, and None makes one fail as if the API server were down. `absent` lists
     queries for kinds that the release does not have.
     """
-    node_shell = NodeShell(folder, shell, without=("etcdctl",), as_root=True)
+    node_shell = NodeShell(folder, shell, without=("etcdctl", "crictl"), as_root=True)
+    (folder / "bin/crictl").write_text(f"#!{shutil.which('sh')}\n")  # a runtime without containers
+    (folder / "bin/crictl").chmod(0o755)
     if oc:
         values = {**OC_OUTPUTS, **(outputs or {})}
         (folder / "bin/oc").write_text(_oc({each: answer for each, answer in values.items() if each not in absent}))
