@@ -55,8 +55,8 @@ class Host:
         (folder / "ssl").mkdir()
         (folder / "ssl/kube-ca.pem").write_text("ca")
         self.path = toolbox(folder / "bin", shell)
-        unzip = (folder / "bin/sh").readlink() if shell == "busybox" else shutil.which("unzip")
-        (folder / "bin/unzip").symlink_to(str(unzip))
+        unzip = None if shell == "busybox" else shutil.which("unzip")
+        (folder / "bin/unzip").symlink_to(str(unzip or shutil.which("busybox")))
 
     def save(self, name: str, *files: tuple[str, str]) -> None:
         with zipfile.ZipFile(self.snapshots / f"{name}.zip", "w", zipfile.ZIP_DEFLATED) as archive:
@@ -70,7 +70,8 @@ class Host:
         }
         ssl = self.folder / "ssl"
         values = {"paths": str(ssl), "encryption_config": "", "own_snapshot": own_snapshot, "api_url": url}
-        values |= {"snapshots": str(self.snapshots), "api_ca": f"{ssl}/kube-ca.pem", "api_cert": "", "api_key": ""}
+        values |= {"snapshots": str(self.snapshots), "api_ca": f"{ssl}/kube-ca.pem"}
+        values |= dict.fromkeys(("api_cert", "api_key"), "/dev/null")
         secrets = {"bundle_url": urls["b"], "certificates_url": urls["c"]}
         program = NodeProgram(
             "bundle", self.folder / "step", self.shell, self.path, values, secrets, functions=("rke1/state_file",)
