@@ -67,6 +67,8 @@ def test_no_acknowledged_write_is_lost_even_if_the_approval_comes_late(
     tmp_path: Path, make_scene: Callable[[Path], AbstractContextManager[Any]]
 ) -> None:
     with make_scene(tmp_path) as scene:
+        if make_scene is openshift_scene:
+            scene.services.ssh_nodes.short_periods = ("stable_s", "every_s", "pause_s")
         scene.cluster.writer().put_many([(b"/registry/configmaps/before/backup", b"x")])
         time.sleep(0.5)  # until every member has applied it
         backup = scene.back_up()
