@@ -115,7 +115,7 @@ def test_the_pasted_lines_start_and_approve_a_restore_by_rancher(site: Site, tmp
         wait_for(waiting_or_ended, "the plan", DEADLINE_S)
         assert "etcdSnapshotRestore" not in rancher.objects[PROVISIONED][PLACE]["spec"]["rkeConfig"]
         shown = ben.paste(setup, read, approve, **names, RUN=run)
-        ended = site.wait_for_execution(execution, DEADLINE_S)
+        ended = site.wait_for_execution(execution)
         assert ended["status"] == "SUCCEEDED", ended.get("cause")
         follow_up = site.wait_for_execution(site.backup_arn(json.loads(ended["output"])["followed_by"]))
         assert follow_up["status"] == "SUCCEEDED", follow_up.get("cause")

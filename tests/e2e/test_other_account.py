@@ -9,7 +9,7 @@ import pytest
 from builders import embedded
 from builders.kubeadm_node import kubeadm_cluster
 from builders.nodes_on_stack import ACCOUNT, Site
-from builders.product import TEMPLATE, session_of
+from builders.product import DEADLINE_S, TEMPLATE, session_of
 from builders.restore_machine import approve_plan
 from builders.sessions import new_session
 from builders.waiting import wait_for
@@ -87,7 +87,7 @@ def test_the_cluster_is_backed_up_diagnosed_and_restored(site: Site) -> None:
 
     request = {"cluster": CLUSTER, "backup": json.loads(backup["output"])["backup_id"], "allow": ["cluster_healthy"]}
     execution = site.start("RestoreMachineArn", request, "back")
-    wait_for(lambda: any(each.question for each in services.runs.list(CLUSTER, 5)), "the plan", 400)
+    wait_for(lambda: any(each.question for each in services.runs.list(CLUSTER, 5)), "the plan", DEADLINE_S)
     approve_plan(services, run_of(services.runs.get(CLUSTER, "back")))
     restore = site.wait_for_execution(execution, 600)
 

@@ -124,7 +124,7 @@ class Restores:
         return wait_for(outcome, f"the outcome of {run}", DEADLINE_S)
 
     def end_of(self, execution: str) -> dict[str, Any]:
-        return self.site.wait_for_execution(execution, DEADLINE_S)
+        return self.site.wait_for_execution(execution)
 
     def arn(self, name: str) -> str:
         return self.site.info.outputs["RestoreMachineArn"].replace(":stateMachine:", ":execution:") + f":{name}"
