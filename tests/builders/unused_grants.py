@@ -132,6 +132,12 @@ UNUSED: tuple[UnusedGrant, ...] = (
         "ClusterAccessPolicy", "ssm:SendCommand", ".*:instance/.*", "for nodes on EC2; the test nodes are hybrid ones"
     ),
     UnusedGrant(
+        "ClusterAccessPolicy",
+        "sts:AssumeRole",
+        "NodeRoleArns",
+        "for nodes in another account, which need a stack of their own (tests/e2e/test_other_account.py)",
+    ),
+    UnusedGrant(
         "RestoreStateMachineRole",
         "events:.*|states:StopExecution",
         ".*",
