@@ -103,8 +103,13 @@ def _prefix_of(nodeid: str) -> str:
 
 
 def pytest_xdist_auto_num_workers(config: pytest.Config) -> int:
-    """Use three more processes than cores, if memory allows: tests on nodes spend much of their time waiting."""
-    extra = 0 if config.getoption("quick", default=False) else 3
+    """Use three more processes than cores, if memory allows: tests on nodes spend much of their time waiting.
+
+    The longest tests of `make test-all` each run a stack and a whole cluster. They time out if too many share a core.
+    """
+    extra = 1 if IS_EXHAUSTIVE else 3
+    if config.getoption("quick", default=False):
+        extra = 0
     memory = os.sysconf("SC_PHYS_PAGES") * os.sysconf("SC_PAGE_SIZE")
     return max(2, min((os.process_cpu_count() or 1) + extra, memory // _MEMORY_PER_PROCESS, _MAX_PROCESSES))
 
