@@ -25,7 +25,7 @@ PROJECT = Path(__file__).resolve().parents[2]
 PROGRAM = (sys.executable, "-c", "from holdfast.cli.main import run; run()", "demo", "-o", "json")
 PHASES = ["Started", "Snapshot", "Secrets", "Seal", "Verify", "Retain", "Finished"]
 NODES = {"n1", "n2", "n3"}
-# The demo takes about two minutes, and longer on a busy machine.
+# The demo takes a few minutes, and ten beside other tests on two slow cores.
 DEADLINE_S = 1100
 HAS_MAINTAINED_ETCD = (PROJECT / ".tools" / "etcd" / "etcd").exists()
 needs_nodes = pytest.mark.skipif(bool(why_no_demo_nodes()), reason=why_no_demo_nodes())
