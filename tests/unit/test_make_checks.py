@@ -1,6 +1,7 @@
 """What `make demo` and `make test` do on other systems, and if programs are missing."""
 
 import os
+import shutil
 import subprocess
 from pathlib import Path
 
@@ -50,3 +51,23 @@ def test_an_optional_program_that_cannot_be_installed_is_named_and_stops_nothing
     result = make(tmp_path, "system", "SYSTEM=needed:needed", "OPTIONAL=extra:extra", apt_get=apt_get)
 
     assert (result.returncode, "skipping whatever needs these programs: extra;" in result.stderr) == (0, True)
+
+
+@pytest.mark.skipif(bool(shutil.which("pip3", path="/usr/sbin:/sbin")), reason="cannot hide the pip3 in /usr/sbin")
+@pytest.mark.parametrize("is_root", [True, False])
+def test_debians_bare_python_gets_pip_or_the_command_that_installs_it(tmp_path: Path, is_root: bool) -> None:
+    (tmp_path / "os-release").write_text("ID=debian")
+    if is_root:
+        (tmp_path / "dpkg").mkdir()
+    for name in ("dirname", "grep", "ln", "mkdir", "rm"):
+        (tmp_path / name).symlink_to(shutil.which(name) or name)
+    result = make(
+        tmp_path,
+        f"--eval=bare: ; @PATH={tmp_path} .ci/uv.sh {tmp_path}/tools python3",
+        "bare",
+        apt_get=f'case "$*" in *python3-pip) ln -s /bin/sh {tmp_path}/pip3 ;; esac',
+        python3=f'case $2 in venv) exit 1 ;; pip) command -v pip3 && mkdir -p {tmp_path}/tools/"$3" ;; esac',
+    )
+
+    assert (result.returncode == 0, (tmp_path / "tools/install").exists()) == (is_root, is_root)
+    assert ("sudo apt-get install --no-install-recommends python3-pip" in result.stderr) != is_root
