@@ -43,6 +43,7 @@ _FAST_ROUNDS = "skipped_s=$((30 * ${count:-1}))\ndate() { echo $(($(command date
 _DEADLINES = SshDeadlines(connect_s=2.0, handshake_s=5.0, exchange_s=60.0)
 ADDED_PREFIX = "/registry/configmaps/made-since/"
 BACKED_UP_PREFIX = "/registry/configmaps/kept/"
+OPENSHIFT_PERIODS = ("stable_s", "every_s", "pause_s")
 
 
 class RestoreNodes(SshNodes):

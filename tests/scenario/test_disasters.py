@@ -16,7 +16,7 @@ from builders.k3s_sqlite import DB, sqlite_scene
 from builders.node import require_nodes
 from builders.openshift_scene import BACKED_UP_PREFIX as OPENSHIFT_PREFIX
 from builders.openshift_scene import openshift_scene
-from builders.restore_scene import BACKED_UP_PREFIX, restore_scene
+from builders.restore_scene import BACKED_UP_PREFIX, OPENSHIFT_PERIODS, restore_scene
 from builders.rke1_restore_scene import rke_scene
 
 pytestmark = pytest.mark.timeout(1800)
@@ -57,7 +57,7 @@ def test_the_advice_alone_cures_it(tmp_path: Path, distribution: str, disaster: 
         original, backed_up = scene.cluster, BACKED_UP_PREFIX
         if distribution == "OpenShift":
             backed_up = OPENSHIFT_PREFIX
-            scene.services.ssh_nodes.short_periods = ("stable_s", "every_s", "pause_s")
+            scene.services.ssh_nodes.short_periods = OPENSHIFT_PERIODS
         write_last(scene)
         DISASTERS[disaster](scene, stack)
         if cure == "refused":

@@ -17,7 +17,7 @@ from builders.node import why_no_nodes
 from builders.node_services import CLUSTER
 from builders.openshift_scene import openshift_scene
 from builders.restore_machine import ChangeMachine, Stopped, approve_plan
-from builders.restore_scene import RestoreScene, restore_scene
+from builders.restore_scene import OPENSHIFT_PERIODS, RestoreScene, restore_scene
 from builders.rke1_restore_scene import rke_scene
 from builders.waiting import wait_for
 from holdfast.engine.catalogue.catalog import load_manifest
@@ -68,7 +68,7 @@ def test_no_acknowledged_write_is_lost_even_if_the_approval_comes_late(
 ) -> None:
     with make_scene(tmp_path) as scene:
         if make_scene is openshift_scene:
-            scene.services.ssh_nodes.short_periods = ("stable_s", "every_s", "pause_s")
+            scene.services.ssh_nodes.short_periods = OPENSHIFT_PERIODS
         scene.cluster.writer().put_many([(b"/registry/configmaps/before/backup", b"x")])
         time.sleep(0.5)  # until every member has applied it
         backup = scene.back_up()
