@@ -7,6 +7,7 @@ from pathlib import Path
 
 import pytest
 
+from builders.k3s_services import k3s_scene
 from builders.kubeadm_node import KubeadmCluster, KubeadmNode, kubeadm_cluster
 from builders.node import why_no_nodes
 from builders.waiting import wait_for
@@ -184,3 +185,15 @@ def test_a_machine_boots_with_the_path_of_an_ordinary_user(tmp_path: Path, monke
     monkeypatch.setenv("PATH", "/usr/bin:/bin")
     with Machine(tmp_path, "n1") as machine:
         assert machine.run("hostname") == "n1\n"
+
+
+def test_a_k3s_server_that_crashes_leaves_no_process_behind(tmp_path: Path) -> None:
+    with k3s_scene(tmp_path) as scene:
+        (server,) = scene.cluster.nodes
+        server.stop()
+        with server.path(f"{server.etcd}/member/snap/db").open("r+b") as file:
+            file.write(bytes(8192))
+        server.start()
+        wait_for(lambda: "panic" in server.path("/var/log/k3s.log").read_text(), "the crash")
+
+        assert wait_for(lambda: not server.processes("k3s"), "the server's processes to end", within_s=30)

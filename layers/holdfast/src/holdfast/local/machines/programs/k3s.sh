@@ -34,8 +34,10 @@ datastore and could cause a cluster outage. Remove the file(s) from disk and res
 	printf '%s\n' "$1" | tail -n +2 >"$file"
 }
 
-share_settings() { # retries until etcd has a leader
-	until printf '%s\n%s' "$(etcd_setting name)" "$(shared_settings)" | local_etcdctl put $SHARED; do sleep 0.3; done >/dev/null 2>&1
+share_settings() { # retries until etcd has a leader; ends with the server, or it could overwrite a later one's settings
+	while kill -0 $$ && ! printf '%s\n%s' "$(etcd_setting name)" "$(shared_settings)" | local_etcdctl put $SHARED; do
+		sleep 0.3
+	done >/dev/null 2>&1
 }
 
 join() { # URL: joins as a learner, which is promoted once it has caught up
