@@ -3,6 +3,7 @@
 import os
 import random
 import secrets
+import shutil
 import tempfile
 import threading
 import time
@@ -15,6 +16,8 @@ from unittest.mock import patch
 THREAD_NAME = "simulation"
 # On a disk, the temporary folders of verifications take a tenth of the time.
 _RAM_DISK = "/dev/shm"
+# Docker's RAM disk has 64 MiB, which Holdfast considers full.
+_MIN_RAM_DISK_BYTES = 1 << 30
 
 
 @contextmanager
@@ -30,12 +33,16 @@ def deterministic(sleep: Callable[[float], None]) -> Iterator[None]:
         return call
 
     with (
-        patch.object(tempfile, "tempdir", _RAM_DISK if os.access(_RAM_DISK, os.W_OK) else tempfile.tempdir),
+        patch.object(tempfile, "tempdir", _RAM_DISK if _has_ram_disk() else tempfile.tempdir),
         patch.object(ThreadPoolExecutor, "submit", in_simulation(_run_at_once, ThreadPoolExecutor.submit)),
         patch.object(time, "sleep", in_simulation(sleep, time.sleep)),
         patch.object(secrets, "token_hex", in_simulation(lambda size: rng.randbytes(size).hex(), secrets.token_hex)),
     ):
         yield
+
+
+def _has_ram_disk() -> bool:
+    return os.access(_RAM_DISK, os.W_OK) and shutil.disk_usage(_RAM_DISK).free >= _MIN_RAM_DISK_BYTES
 
 
 def _run_at_once(_pool: ThreadPoolExecutor, work: Callable[..., Any], *arguments: Any, **options: Any) -> Future[Any]:
