@@ -190,6 +190,14 @@ def test_an_old_leaf_in_place_of_the_root_is_damage_however_short_the_log(
     assert (len(report.damaged), len(keys) > 100) == (1, True)
 
 
+def test_a_root_that_lacks_the_first_keys_is_not_completed_from_the_previous_commit(life: Life, tmp_path: Path) -> None:
+    data, bolt = bytearray(life.without("recent-2")), BoltFile(BytesSource(life.images[-1]))
+    root, third_leaf = bolt.buckets[b"key"].root * PAGE, list(bolt.intact_leaves(b"key"))[2].page_id * PAGE
+    data[root + 8 : root + PAGE] = data[third_leaf + 8 : third_leaf + PAGE]
+    report, keys = salvaged(life.folder(tmp_path, bytes(data)))
+    assert (keys, report.gap) == (life.truth, "")
+
+
 def test_two_members_outvote_a_value_that_is_older_than_the_log(life: Life, tmp_path: Path) -> None:
     sound, flipped = life.images[-1], life.images[-1].replace(b"<old-5>", b"<old-?>")
     assert salvaged(life.folder(tmp_path, flipped))[0].unchecked_keys == 60

@@ -59,6 +59,9 @@ class Tree:
             return self._pieces[after - 1]._replace(low=position)
         return None
 
+    def has_records_before(self, position: bytes) -> bool:
+        return bool(self._pieces) and self._pieces[0].records()[0][0] < position
+
     def fits(self, other: "Tree") -> bool:
         """After different compactions, one tree could supply a deleted key, and the other lack its tombstone."""
         is_settled = self.compaction.scheduled <= self.compaction.finished
@@ -73,9 +76,14 @@ def write_patchwork(file: BinaryIO, tree: Tree, others: Sequence[Tree], writes: 
     """
     if writes.alarms or tree.small.get(b"alarm"):  # the alarms at an earlier revision are unknown
         return False
-    pieces = list(_from_the_start([tree, *filter(tree.fits, others)]))
+    trees = [tree, *filter(tree.fits, others)]
+    pieces = list(_from_the_start(trees))
     cut = _find_cut(pieces, tree.compaction.latest, writes)
     if not cut:
+        return False
+    # A root that never reached the disk can leave an old inner page in its place, which looks like a whole tree.
+    first, _ = pieces[0].records()[0]
+    if any(each.has_records_before(first) for each in trees):
         return False
     records = (each for piece in reversed(pieces) for each in reversed(piece.records()) if each[0] <= cut)
     leases = {b"lease": tree.small.get(b"lease", {})}
