@@ -3,10 +3,12 @@
 import json
 import time
 from collections.abc import Iterator
+from contextlib import ExitStack
 from pathlib import Path
 
 import pytest
 
+from builders.disasters import DISASTERS
 from builders.k3s_services import k3s_scene
 from builders.kubeadm_node import KubeadmCluster, KubeadmNode, kubeadm_cluster
 from builders.node import why_no_nodes
@@ -188,12 +190,9 @@ def test_a_machine_boots_with_the_path_of_an_ordinary_user(tmp_path: Path, monke
 
 
 def test_a_k3s_server_that_crashes_leaves_no_process_behind(tmp_path: Path) -> None:
-    with k3s_scene(tmp_path) as scene:
+    with k3s_scene(tmp_path) as scene, ExitStack() as stack:
         (server,) = scene.cluster.nodes
-        server.stop()
-        with server.path(f"{server.etcd}/member/snap/db").open("r+b") as file:
-            file.write(bytes(8192))
-        server.start()
+        DISASTERS["power cut"](scene, stack)
         wait_for(lambda: "panic" in server.path("/var/log/k3s.log").read_text(), "the crash")
 
         assert wait_for(lambda: not server.processes("k3s"), "the server's processes to end", within_s=30)
