@@ -66,11 +66,15 @@ FOLDER = Path(__file__).parent
 # Test modules whose stacks record IAM calls, and the name of each record.
 RECORDED = {
     "test_nodes_on_stack.py": RECORD,
+    "test_other_stores.py": RECORD,
     "test_restore_on_stack.py": RECORD,
     "test_console_on_stack.py": RECORD,
+    "test_recover_on_stack.py": RECORD,
+    "test_chat_on_stack.py": "product",
     "test_product_on_stack.py": "product",
     "test_evidence_on_stack.py": "product",
     "test_continuous_on_stack.py": "product",
+    "test_roles_on_stack.py": "product",
 }
 
 
