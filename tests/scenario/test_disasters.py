@@ -28,7 +28,7 @@ SCENES: dict[str, Callable[[Path], Any]] = {
     "RKE1": rke_scene,
     "OpenShift": openshift_scene,
 }
-IN_EVERY_RUN = {("K3s", "unequal members"), ("RKE1", "lost quorum")}
+IN_EVERY_RUN = {("RKE1", "lost quorum")}
 
 
 def documented_cures() -> dict[tuple[str, str], str]:

@@ -43,6 +43,7 @@ from lab.hardening import hardened_files
 
 NEW = "192.0.2.4"
 MEMBERS = f"n1=https://{ADDRESS}:2380,n2=https://[2001:db8::2]:2380"
+IN_EVERY_RUN = ("Ansible", "flow", "Windows", "compact JSON")
 
 
 @dataclass
@@ -141,7 +142,13 @@ def test_the_edits_do_what_they_are_for(plain: dict[str, Any]) -> None:
     assert set(plain["joining"]) ^ set(plain["cured"]) == {*added, f"--initial-cluster=n1=https://{ADDRESS}:2380"}
 
 
-@pytest.mark.parametrize(("seed", "style"), list(enumerate(STYLES, start=1)))
+@pytest.mark.parametrize(
+    ("seed", "style"),
+    [
+        pytest.param(seed, style, marks=() if style in IN_EVERY_RUN else pytest.mark.exhaustive)
+        for seed, style in enumerate(STYLES, start=1)
+    ],
+)
 def test_every_style_gives_the_same_facts_and_edits(
     tmp_path: Path, plain: dict[str, Any], seed: int, style: str
 ) -> None:
