@@ -11,7 +11,7 @@ from holdfast.planning.running.selection import select_running
 
 SYSTEM = obj("Namespace", "kube-system", {"uid": "first"})
 _IRREGULAR = {"Endpoints": "endpoints", "BlockAffinity": "blockaffinities", "CiliumIdentity": "ciliumidentities"}
-_BUILT_IN_GROUPS = ("", "apps", "batch", "discovery.k8s.io", "storage.k8s.io")
+_BUILT_IN_GROUPS = ("", "apps", "batch", "autoscaling", "coordination.k8s.io", "discovery.k8s.io", "storage.k8s.io")
 
 
 def named(kind: str, path: str, meta: Object | None = None, **fields: Any) -> Object:
@@ -86,6 +86,28 @@ def service(*pods: Object, selector: str = "a") -> list[Object]:
     ]
 
 
+def changed(original: Object, path: str, value: Any) -> Object:
+    """Return a copy with one field set. Spaces separate the parts of `path`."""
+    name, _, rest = path.partition(" ")
+    return original | {name: changed(original.get(name, {}), rest, value) if rest else value}
+
+
+def disk(name: str, claim: str, policy: str = "Delete", size: str = "1Gi") -> list[Object]:
+    """Return a volume and its claim in the namespace `shop`."""
+    reference, storage = {"namespace": "shop", "name": claim, "uid": f"claim-of-{name}"}, {"storage": size}
+    spec = {"persistentVolumeReclaimPolicy": policy, "csi": {"driver": "disks.example", "volumeHandle": name}}
+    wish, status = {"volumeName": name, "resources": {"requests": storage}}, {"phase": "Bound"}
+    return [
+        named("PersistentVolume", name, spec=spec | {"claimRef": reference, "capacity": storage}, status=status),
+        named("PersistentVolumeClaim", f"shop/{claim}", {"uid": reference["uid"]}, spec=wish, status=status),
+    ]
+
+
+def using(claim: str) -> Object:
+    """Return the part of a pod's spec that mounts a claim."""
+    return {"volumes": [{"name": "data", "persistentVolumeClaim": {"claimName": claim}}]}
+
+
 def key_of(each: Object) -> ParsedKey:
     group, plural = each["apiVersion"].rpartition("/")[0], _IRREGULAR.get(each["kind"], f"{each['kind'].lower()}s")
     resource = plural if group in _BUILT_IN_GROUPS else f"{plural}.{group}"
@@ -101,8 +123,8 @@ def records(objects: Iterable[Object], encryption_keys: Iterable[str] = ()) -> R
 class Mixed:
     """The restored objects. Index it with any version of an object."""
 
-    def __init__(self, backup: list[Object], newest: list[Object]) -> None:
-        self.selection = select_running(records(backup), records(newest))
+    def __init__(self, backup: list[Object], newest: list[Object], *, is_current: bool = True) -> None:
+        self.selection = select_running(records(backup), records(newest), is_current=is_current)
         self.objects = {key_of(each): each for each in backup}
         for key, version in self.selection.changes.items():
             if version:
@@ -113,6 +135,10 @@ class Mixed:
 
     def __getitem__(self, each: Object) -> Object:
         return self.objects.get(key_of(each), {})
+
+    def named(self, code: str) -> list[str]:
+        """Return what the plan names under a rule."""
+        return [each.name or each.subject for each in self.selection.effects if each.code == code]
 
     @property
     def pods(self) -> dict[str, str]:

@@ -51,6 +51,16 @@ def deploy(plane: ControlPlane, name: str, on: str, *, is_ready: bool = True, re
     plane.kubectl("patch", "pod", name, "--subresource=status", "-p", json.dumps({"status": status}))
 
 
+def expose(plane: ControlPlane, name: str, *pods: str) -> None:
+    """Write a Service's Endpoints. A pod named "" is a server outside the cluster."""
+    addresses: list[dict[str, object]] = [{"ip": f"192.0.2.{number}"} for number in range(1, len(pods) + 1)]
+    for address, pod in zip(addresses, pods, strict=True):
+        if pod:
+            uid = plane.get(f"/api/v1/namespaces/default/pods/{pod}")["metadata"]["uid"]
+            address |= {"targetRef": {"kind": "Pod", "namespace": "default", "name": pod, "uid": uid}}
+    plane.create(obj("Endpoints", f"default/{name}", NOISE, subsets=[{"addresses": addresses}] if pods else []))
+
+
 def request_certificate(plane: ControlPlane, node: str) -> None:
     subject = x509.Name.from_rfc4514_string(f"CN=system:node:{node},O=system:nodes")
     request = x509.CertificateSigningRequestBuilder().subject_name(subject)
@@ -91,6 +101,10 @@ def restored(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Restored]:
         deploy(plane, "fresh", "heard")
         deploy(plane, "crashing", "heard", is_ready=False)
         deploy(plane, "scaled-down", "heard", is_ready=False, replicas=0)
+        expose(plane, "down", "stranded", "crashing")
+        expose(plane, "empty")
+        expose(plane, "external", "")
+        expose(plane, "partly", "crashing", "fresh")
         for name in ("heard", "later"):
             post_event(plane, name)
             request_certificate(plane, name)
@@ -102,6 +116,7 @@ def test_a_status_from_the_backup_is_no_evidence(restored: Restored, tmp_path: P
     faults = restored.check(tmp_path, shell)
     assert faults.idle.first == ("default/deployment/crashing", "default/deployment/stranded")
     assert faults.unconfirmed.first == ("default/deployment/old",)
+    assert faults.services.first == ("default/down", "default/empty")
     assert (faults.silent.first, faults.unregistered.first) == (("gone",), ("later",))
     assert faults.requests.first == ("heard/csr-heard",)
 

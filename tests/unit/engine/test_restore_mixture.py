@@ -25,6 +25,7 @@ from holdfast.engine.restore.journal import Journal
 from holdfast.engine.restore.later_mixture import plan_in_effect
 from holdfast.engine.restore.mixture import TIME_LIMIT, mix, with_raised_snapshot
 from holdfast.engine.restore.run_state import run_of
+from holdfast.engine.restore.stored_records import StoredRecords
 from holdfast.engine.restore.undoes import Moment
 from holdfast.errors import TransientError
 from holdfast.etcd.format.head import read_head
@@ -35,7 +36,9 @@ from holdfast.planning.naming import backup_prefix, mixtures_prefix, run_key
 from holdfast.planning.restores.gate import restored_revision
 from holdfast.planning.restores.restore_advice import rerun_command
 from holdfast.planning.runbooks.runbook import runbook
+from holdfast.planning.running.selection import select_running
 from holdfast.planning.text.chat_command import parse_command
+from holdfast.planning.undoes.section import to_do_list
 from holdfast.state.memory import MemoryRuns
 from holdfast.storage.memory import MemoryBucket
 
@@ -182,6 +185,76 @@ def test_a_brief_fault_of_the_store_stops_no_pod(scene: UndoScene) -> None:
     busy.objects = scene.services.bucket.objects
     assert mix(scene.services, plan, *states, clock() + TIME_LIMIT, stores=True).applications.mixture
     assert not faults
+
+
+def test_a_comparison_that_runs_out_of_time_stops_no_pod(scene: UndoScene) -> None:
+    class SlowBucket(MemoryBucket):
+        def read(self, key: str, **options: Any) -> bytes:
+            if key.endswith("objects.index"):  # only the comparison reads it
+                scene.services.clock.advance(timedelta(seconds=70))
+            return super().read(key, **options)
+
+    objects, scene.services.store = scene.services.bucket.objects, (slow := SlowBucket())
+    slow.objects = objects
+    plan = scene.plan()
+    assert "pods/shop/second" in contents(scene, plan)
+    assert plan.undoes
+    assert not plan.undoes.complete
+
+
+def test_a_kind_that_no_rule_reads_is_restored_but_not_indexed(scene: UndoScene) -> None:
+    scene.put(*(named("Report", f"shop/r{number}", apiVersion="policy.example/v1") for number in range(300)))
+    snapshot = load_manifest(scene.services.reader, CLUSTER, scene.back_up())[0].snapshot
+    checks: list[None] = []
+    with open_database(scene.services.reader, snapshot, Path(gettempdir())) as source:
+        records = StoredRecords(source, lambda: checks.append(None))
+        select_running(records, records)
+        before = len(checks)
+        assert len(records.keys_of("reports.policy.example")) == 300
+    assert len(checks) > before, "indexing checks the time, so the selection had indexed this kind already"
+
+
+def lead(scene: UndoScene, leader: str) -> None:
+    members = workload("StatefulSet", name="pg", replicas=2)
+    pods = (pod(f"pg-{number}", members, "w2", number=5 + number) for number in range(2))
+    scene.put(members, *pods, named("ConfigMap", "shop/pg-leader", {"annotations": {"leader": leader}}))
+
+
+def test_a_failover_while_the_plan_waits_is_not_undone(scene: UndoScene) -> None:
+    lead(scene, "pg-0")
+    cluster = GatedCluster(scene.services, scene.nodes, scene.back_up())
+
+    def fail_over() -> None:
+        scene.services.clock.advance(timedelta(minutes=1))
+        lead(scene, "pg-1")
+
+    outcome = cluster.execute(fail_over)
+    journal = Journal(scene.services, run_of(scene.services.runs.get(CLUSTER, outcome.run_id)))
+    lock = contents(scene, plan_in_effect(cluster.plan_of(outcome), journal))["configmaps/shop/pg-leader"]
+    assert json.loads(lock)["metadata"]["annotations"] == {"leader": "pg-1"}
+
+
+@pytest.mark.parametrize("case", ["default", "exact", "down", "down with a later backup"])
+def test_the_plan_and_the_outcome_name_a_lock_that_may_be_stale(scene: UndoScene, case: str) -> None:
+    lead(scene, "pg-0")
+    scene.backup = scene.back_up()
+    lead(scene, "pg-1")
+    if case.endswith("backup"):
+        scene.back_up()
+    scene.nodes.etcd_down = ALL_NODES if case.startswith("down") else scene.nodes.etcd_down
+    plan = scene.plan(exact=case == "exact")
+    assert plan.undoes
+    danger, tasks = dict(estimate_impact(plan)).get("danger", ""), "\n".join(to_do_list(plan.undoes, {}))
+    assert ("Before you approve" in danger, "start kubelet again" in tasks) == (case != "default",) * 2
+
+
+def test_the_outcome_repeats_the_command_for_a_secret_that_goes_back(scene: UndoScene) -> None:
+    scene.put(obj("Secret", "shop/login", data={"key": "b2xk"}))
+    cluster = GatedCluster(scene.services, scene.nodes, scene.back_up())
+    scene.put(obj("Secret", "shop/login", data={"key": "bmV3"}))
+    undoes = cluster.plan_of(cluster.execute()).undoes
+    assert undoes
+    assert any(each.endswith("secrets/login -n shop --overwrite") for each in to_do_list(undoes, {}))
 
 
 def test_a_damaged_pod_makes_the_restore_exact(scene: UndoScene) -> None:

@@ -72,7 +72,7 @@ def run(scene: UndoScene, *arguments: str) -> str:
 
 
 def test_run_compares_with_its_emergency_backup_and_the_digest_covers_it(scene: UndoScene) -> None:
-    plan = scene.plan()
+    plan = scene.plan(exact=True)
     assert codes(plan) == ["retain_lost", "access_regained", "secret_reverts"]
     assert undoes_of(plan).complete
     assert undoes_of(plan).basis.startswith("Compared with the emergency backup")
@@ -91,7 +91,7 @@ def test_plan_of_an_earlier_release_says_that_it_was_not_compared() -> None:
 
 
 def test_every_interface_shows_the_dangers(scene: UndoScene) -> None:
-    plan, services = scene.plan(), scene.services
+    plan, services = scene.plan(exact=True), scene.services
     services.restore_executions.wait_for("token")
     request_approval(services, run_of(services.runs.get(CLUSTER, plan.run_id)), "token")
     assert REGAINS in run(scene, "restore", "approve", plan.run_id, "--cluster", CLUSTER, "--dry-run")
@@ -102,7 +102,8 @@ def test_every_interface_shows_the_dangers(scene: UndoScene) -> None:
 
 def test_option_reaches_the_plan_from_every_interface(scene: UndoScene) -> None:
     scene.back_up()
-    text = run(scene, "restore", "plan", CLUSTER, scene.backup, "--allow", "cluster_healthy", "--prevent-dangers")
+    options = "--allow", "cluster_healthy", "--prevent-dangers", "--exact"
+    text = run(scene, "restore", "plan", CLUSTER, scene.backup, *options)
     assert text.index("start-api") < text.index("repeat-revocations") < text.index("keep-retain")
     assert text.index("keep-retain") < text.index("start-controllers")
     assert "A run compares with its emergency backup" in text
@@ -120,7 +121,7 @@ def test_emptied_cluster_is_compared_by_its_last_good_backup(scene: UndoScene) -
     for revision in (emptied.nodes.revision, 10_000):  # the second is refilled beyond the backup's revision
         scene.hold(emptied.nodes.snapshot_file, revision)
         plan = scene.plan(prevent_dangers=True)
-        assert codes(plan) == ["retain_lost", "access_regained", "secret_reverts"]
+        assert codes(plan) == ["access_regained", "secret_reverts"]
         assert good in undoes_of(plan).list_command
 
 
@@ -142,7 +143,7 @@ def test_cluster_that_is_down_is_compared_by_an_earlier_runs_emergency_backup(sc
     scene.plan()  # its emergency backup is of the emptied cluster
     scene.nodes.etcd_down = ALL_NODES
     plan = scene.plan()
-    assert codes(plan) == ["retain_lost", "access_regained", "secret_reverts"]
+    assert codes(plan) == ["access_regained", "secret_reverts"]
     assert str(declined.emergency) in undoes_of(plan).list_command
     assert undoes_of(plan).basis.endswith("are unknown.")
 
@@ -278,7 +279,8 @@ def test_command_for_a_newer_value_can_be_followed(scene: UndoScene) -> None:
 
 
 def guarded_run(scene: UndoScene, failed: dict[str, str]) -> PhaseScene:
-    plan = scene.plan(prevent_dangers=True).model_copy(update={"run_id": RUN, "assumes": None, "emergency": None})
+    plan = scene.plan(prevent_dangers=True, exact=True)
+    plan = plan.model_copy(update={"run_id": RUN, "assumes": None, "emergency": None})
     plan = plan.model_copy(update={"hash_kv": None, "raised": None, "counts": {}})
     reports = {
         "stop_pods": {"stopped": ["etcd"]},

@@ -128,9 +128,9 @@ def test_deleted_pods_come_back_without_admission_and_get_no_requests_yet(newest
 
 
 def test_endpoints_that_people_wrote_are_restored() -> None:
-    written = service(OLD, selector="")
-    mixed = Mixed([*BACKUP, *written], [*AFTER_REPLACEMENT, *service(MOVED, selector="")])
-    assert [mixed[each] for each in written] == written
+    old, new = (named("Endpoints", "shop/web", subsets=[{"addresses": [{"ip": f"192.0.2.{n}"}]}]) for n in (8, 9))
+    external = named("Service", "shop/web", spec={})
+    assert Mixed([*BACKUP, external, old], [*AFTER_REPLACEMENT, external, new])[old] == old
 
 
 @pytest.mark.parametrize("owner", [None, named("Job", "shop/import")])
@@ -142,19 +142,13 @@ def test_jobs_and_bare_pods_are_the_backups_but_never_on_a_node_that_has_left(ow
 
 
 @pytest.mark.parametrize("was_recreated", [False, True])
-@pytest.mark.parametrize(
-    ("kind", "spec"),
-    [
-        ("ServiceAccount", {"serviceAccountName": "it"}),
-        ("PersistentVolumeClaim", {"volumes": [{"name": "v", "persistentVolumeClaim": {"claimName": "it"}}]}),
-    ],
-)
-def test_a_pod_whose_claim_or_account_the_backup_lacks_is_not_kept(
-    kind: str, spec: Object, was_recreated: bool
-) -> None:
-    earlier = [named(kind, "shop/it", {"uid": "earlier"})] if was_recreated else []
-    mixed = Mixed([*BACKUP, *earlier], [*AFTER_ROLLOUT, named(kind, "shop/it"), pod("newer", UPDATED, **spec)])
-    assert (mixed.pods, mixed.counts, mixed[revision(UPDATED)]) == ({"old-1": "Pending w1"}, {"restart": 1}, {})
+def test_a_pod_keeps_the_account_that_its_token_names(was_recreated: bool) -> None:
+    account = named("ServiceAccount", "shop/it")
+    earlier = named("ServiceAccount", "shop/it", {"uid": "earlier"}, imagePullSecrets=[{"name": "registry"}])
+    newer = pod("newer", UPDATED, serviceAccountName="it")
+    mixed = Mixed([*BACKUP, *[earlier] * was_recreated], [W1, UPDATED, revision(UPDATED), account, newer])
+    assert mixed.pods == {"newer-1": "Running w1"}
+    assert mixed[account] == (earlier | {"metadata": account["metadata"]} if was_recreated else account)
 
 
 @pytest.mark.parametrize(
@@ -175,7 +169,7 @@ def test_a_pod_does_not_keep_undone_settings(kind: str, spec: Object) -> None:
         ).counts
 
     assert counts(WEB, immutable=True) == {"keep_running": 1}
-    assert counts(WEB, data={}) == counts(WEB, stored=b"k8s:enc:aescbc:v1:key1:other") == {"restart": 1}
+    assert counts(WEB, data={}) == counts(WEB, stored=b"k8s:enc:aescbc:v1:key1:other") == {"roll_back": 1}
     assert counts(UPDATED, data={}) == {"roll_back": 1}
 
 
@@ -186,14 +180,18 @@ def test_a_pod_does_not_keep_undone_settings(kind: str, spec: Object) -> None:
         ("DaemonSet", {"updateStrategy": {"type": "OnDelete"}}),
         ("StatefulSet", {"updateStrategy": {"type": "OnDelete"}}),
         ("StatefulSet", {"updateStrategy": {"rollingUpdate": {"partition": 1}}}),
+        ("StatefulSet", {"updateStrategy": {"type": "OfALaterRelease"}}),
+        ("Deployment", {"strategy": {"type": "OfALaterRelease"}}),
         ("ReplicaSet", {}),
     ],
 )
-def test_a_workload_that_would_not_roll_back_keeps_only_pods_with_its_template(kind: str, spec: Object) -> None:
+def test_a_workload_that_would_not_roll_back_keeps_its_pods_and_is_named(kind: str, spec: Object) -> None:
     old, new = workload(kind, **spec), workload(kind, 2)
     backup = [W1, old, revision(old), pod("web-0", old)]
-    assert Mixed(backup, [W1, new, revision(new), pod("web-0", new, number=2)]).pods == {"web-0-1": "Pending w1"}
-    assert Mixed(backup, [*backup, pod("web-0", old, number=2)]).pods == {"web-0-2": "Running w1"}
+    updated = Mixed(backup, [W1, new, revision(new), pod("web-0", new, number=2)])
+    moved = Mixed(backup, [*backup, pod("web-0", old, number=2)])
+    assert updated.pods == moved.pods == {"web-0-2": "Running w1"}
+    assert (updated.named("pods_outdated"), moved.named("pods_outdated")) == (["shop/web"], [])
 
 
 def test_a_pod_that_is_not_ready_cannot_block_its_stateful_set() -> None:
@@ -206,11 +204,12 @@ def test_a_pod_that_is_not_ready_cannot_block_its_stateful_set() -> None:
     )
 
 
-def test_an_operators_pod_is_kept_only_if_its_resource_is_unchanged() -> None:
-    old, new = (_custom("db.example/v1", "Database", "shop/db", {"generation": each}) for each in (1, 2))
+def test_an_operators_pod_is_kept_and_named_if_its_resource_goes_back() -> None:
+    old, new = (_custom("db.example/v1", "Database", "shop/db", spec={"version": each}) for each in (1, 2))
     backup, later = [W1, old, pod("db-1", old)], pod("db-2", old)
-    assert Mixed(backup, [W1, old, later]).pods == {"db-2-1": "Running w1"}
-    assert Mixed(backup, [W1, new, later]).pods == {"db-1-1": "Pending w1"}
+    unchanged, changed = Mixed(backup, [W1, old, later]), Mixed(backup, [W1, new, later])
+    assert unchanged.pods == changed.pods == {"db-2-1": "Running w1"}
+    assert (unchanged.named("pods_outdated"), changed.named("pods_outdated")) == ([], ["shop/db"])
 
 
 def test_attachments_and_drivers_come_from_the_same_state_as_the_pods() -> None:

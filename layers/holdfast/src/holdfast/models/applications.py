@@ -38,6 +38,11 @@ class Applications(Model):
     mixture: Mixture | None = Field(
         default=None, description="Null in a dry run, and if the backup's own file is restored."
     )
+    has_leaders: bool = Field(
+        default=False,
+        description="Whether a lock says who leads an application with data.",
+        exclude_if=lambda value: not value,
+    )
 
 
 class Names(StoredModel):
@@ -52,6 +57,7 @@ class ServingFaults(StoredModel):
 
     idle: Names = Field(default_factory=Names)  # the workloads that want pods, and have no ready one
     unconfirmed: Names = Field(default_factory=Names)  # those whose pods are ready only according to the restored data
+    services: Names = Field(default_factory=Names)  # those without a ready pod, as NAMESPACE/NAME
     silent: Names = Field(default_factory=Names)  # Nodes
     unregistered: Names = Field(default_factory=Names)  # kubelets
     requests: Names = Field(default_factory=Names)  # for serving certificates, as NODE/REQUEST

@@ -18,6 +18,9 @@ class Consequence(Model):
     to_do: str = Field(default="", description="What to do after the restore. Usually ends with a command.")
     prevented_at: str = Field(default="", description="The API path at which a step of the plan prevents it.")
     to_resume: str = Field(default="", description="The command that resumes what that step suspends.")
+    to_prepare: str = Field(
+        default="", description="What makes it safe before the approval.", exclude_if=lambda value: not value
+    )
 
 
 class Undoes(Model):

@@ -1,10 +1,12 @@
 """Change single fields of a stored object. In protobuf, all other fields keep their bytes, including unknown ones."""
 
+import base64
 import json
 from collections.abc import Iterator, Mapping
 from datetime import datetime
 from typing import Any
 
+from holdfast.objects.cbor import SELF_DESCRIBED, read_cbor
 from holdfast.objects.decoder import read_json
 from holdfast.objects.messages import Field, Messages, messages_of
 from holdfast.objects.stored import read_envelope
@@ -18,7 +20,10 @@ _ENVELOPE_OBJECT = 2
 
 
 def edit_value(value: bytes, edits: Edits) -> bytes:
-    """Return the value with the edits. Raises DamagedError `object_damaged` unless it is protobuf or JSON."""
+    """Return the value with the edits. CBOR becomes JSON, which every API server reads.
+
+    Raises DamagedError `object_damaged` for any other encoding than these and protobuf.
+    """
     if not edits:
         return value
     if not value.startswith(_PROTOBUF):
@@ -30,7 +35,7 @@ def edit_value(value: bytes, edits: Edits) -> bytes:
 
 
 def _edit_json(value: bytes, edits: Edits) -> bytes:
-    document = read_json(value, "")
+    document = read_cbor(value) if value.startswith(SELF_DESCRIBED) else read_json(value, "")
     for path, content in edits.items():
         *parents, name = path.split(".")
         parent = document
@@ -85,6 +90,10 @@ def _encode(messages: Messages, type_name: str, content: Any) -> int | bytes:
         return int(content)
     if type_name == "string":
         return str(content).encode()
+    if type_name == "bytes":
+        return base64.b64decode(content)
+    if type_name == "quantity":
+        return _on_wire(1, str(content).encode())
     if type_name == "time":
         return _on_wire(1, int(datetime.fromisoformat(content).timestamp()))
     message = messages.get(type_name)

@@ -20,6 +20,7 @@ from holdfast.models.base import BackupId, StoredModel
 from holdfast.models.restore import ChangeRun, RestorePlan, StepRecord
 from holdfast.models.run import RunRecord
 from holdfast.planning.running.plans import describe_applications, loading_steps, with_applications
+from holdfast.planning.undoes.section import tasks_of, to_do_list
 
 
 class _Attempt(StoredModel):
@@ -28,6 +29,7 @@ class _Attempt(StoredModel):
     execution: str
     backup: BackupId
     applications: Applications
+    tasks: tuple[str, ...] = ()  # for the outcome, besides the plan's
 
     @property
     def binding(self) -> tuple[str, str]:
@@ -70,8 +72,10 @@ def mix_again(
     if plan.source and plan.source.is_own_data:
         return False
     states = Moment.of_backup(plan.backup_id), Moment.of_backup(backup, is_emergency=True)
-    applications = mix(services, plan, *states, until, stores=True).applications
-    attempt = _Attempt(execution=run.execution, backup=backup, applications=applications)
+    result = mix(services, plan, *states, until, stores=True)
+    applications, planned = result.applications, set(to_do_list(plan.undoes, {}) if plan.undoes else ())
+    tasks = tuple(each for each in tasks_of(result.effects) if each not in planned)
+    attempt = _Attempt(execution=run.execution, backup=backup, applications=applications, tasks=tasks)
     require_ownership(services, run)
     now = services.clock()
     if applications.mixture:
@@ -97,8 +101,10 @@ def later_mixture_notes(records: Sequence[StepRecord]) -> tuple[str, ...]:
     attempts = _attempts(records)
     last = attempts[-1].applications if attempts else Applications()
     if last.exact_because:
-        return (f"pods that started after the plan was made were not kept, because {last.exact_because}",)
-    return (f"the pods were counted again after the approval, {describe_applications(last)}",) if last.mixture else ()
+        return (f"the pods, disks and leaders are those from when the plan was made, because {last.exact_because}",)
+    if not last.mixture:
+        return ()
+    return (*attempts[-1].tasks, f"the pods were counted again after the approval, {describe_applications(last)}")
 
 
 def _attempts(records: Sequence[StepRecord]) -> list[_Attempt]:

@@ -4,15 +4,13 @@ The changes form one transaction at the raised revision, so a plain restore of t
 precedes that revision is the backup's. A mixture has no manifest and no entry in the catalogue. The plan has its hash.
 """
 
-import hashlib
 import logging
 from collections import Counter
-from collections.abc import Callable, Iterable, Iterator
+from collections.abc import Callable, Iterator, Sequence
 from contextlib import ExitStack
 from dataclasses import dataclass
 from datetime import datetime, timedelta
 from functools import partial
-from itertools import count
 from pathlib import Path
 from tempfile import TemporaryFile, gettempdir
 
@@ -21,62 +19,106 @@ from holdfast.engine.backups.transfer import transfer_snapshot
 from holdfast.engine.catalogue.signing import load_signed
 from holdfast.engine.continuous.log import open_log
 from holdfast.engine.continuous.merging import read_after
-from holdfast.engine.objects.snapshot import Snapshot
 from holdfast.engine.restore.history import read_history
+from holdfast.engine.restore.stored_records import StoredRecords, timed
 from holdfast.engine.services import Services
 from holdfast.errors import HoldfastError, TransientError
 from holdfast.etcd.format.events import put_event, record_key
 from holdfast.etcd.format.head import read_head
 from holdfast.etcd.format.inventory import read_summary
-from holdfast.etcd.format.live import live_keys
 from holdfast.etcd.format.merge import merge, merged_records
 from holdfast.etcd.format.record import TOMBSTONE_KEY_BYTES
-from holdfast.etcd.format.source import PageSource
 from holdfast.etcd.format.trailer import TRAILER_BYTES
 from holdfast.etcd.format.writer import Record, write_snapshot
 from holdfast.models.applications import Applications, Mixture, PodCounts
 from holdfast.models.restore import RestorePlan
-from holdfast.objects.etcd_key import ParsedKey, is_volatile
-from holdfast.objects.key_names import key_label
+from holdfast.objects.etcd_key import ParsedKey
 from holdfast.planning.backups.parts import part_size
 from holdfast.planning.continuous.merges import MAX_BASE_BYTES, merge_overrides
 from holdfast.planning.naming import mixture_key
 from holdfast.planning.restores.node_objects import is_lost_machine
 from holdfast.planning.restores.restore_plan import mixture_of
+from holdfast.planning.running.kinds import Role, kinds_with
 from holdfast.planning.running.plans import mixture_revision, with_applications
-from holdfast.planning.running.records import DoubtError, Records
-from holdfast.planning.running.selection import Selection, select_running
+from holdfast.planning.running.records import DoubtError, UnusableStateError
+from holdfast.planning.running.selection import Selection, effects_of_exact, select_running
 from holdfast.planning.text.figures import human_bytes
-from holdfast.planning.undoes.changes import StoredState
+from holdfast.planning.undoes.changes import Effect, StoredState
 
 # Counted from the start of a function's call, which times out after five minutes.
 TIME_LIMIT = timedelta(seconds=255)
 _BLOCK_BYTES = 4 << 20
-_ITEMS_PER_CHECK, _ATTEMPTS = 256, 3
+_ATTEMPTS = 3
+# What the comparison says about such a record no longer holds if the selection has changed it.
+_DECIDED = ("secrets", *kinds_with(Role.IDENTITY, Role.VOLUME, Role.CLAIM))
 _LOG = logging.getLogger(__name__)
 
 
 @dataclass(frozen=True)
 class MixResult:
-    """`added` are the objects that are kept although the backup lacks them, or has another machine's."""
+    """`added` are the objects that are kept although the backup lacks them, or has another version.
+
+    `effects` are those of the selection. With `is_unusable`, the newer state is at fault, and an older one may do.
+    """
 
     applications: Applications
     added: frozenset[ParsedKey] = frozenset()
+    effects: Sequence[Effect] = ()
+    is_unusable: bool = False
 
 
 def mix(
-    services: Services, plan: RestorePlan, restored: StoredState, newest: StoredState, until: datetime, *, stores: bool
+    services: Services,
+    plan: RestorePlan,
+    restored: StoredState,
+    newest: StoredState,
+    until: datetime,
+    *,
+    stores: bool,
+    is_current: bool = True,
 ) -> MixResult:
-    """Select the records and, with `stores`, upload the mixture. After any failure, the restore is exact."""
+    """Select the records and, with `stores`, upload the mixture. After any failure, the restore is exact.
+
+    Unless the newest state `is_current`, the cluster has run on after it.
+    """
     try:
-        return _with_retries(services, plan, until, lambda mixer: mixer.mix(restored, newest, stores=stores))
+        work = partial(_Mixer.mix, restored=restored, newest=newest, stores=stores, is_current=is_current)
+        return _with_retries(services, plan, until, work)
     except DoubtError as error:
-        reason = str(error)
+        reason, is_unusable = str(error), isinstance(error, UnusableStateError)
     except Exception as error:  # noqa: BLE001 - a fault in the selection must not block a restore
         cause = _cause(error)
         _LOG.warning("warning: could not combine the backup with %s: %s", newest, cause)
         reason = f"the backup could not be combined with {newest} ({cause})"
-    return MixResult(Applications(exact_because=reason, basis=str(newest)))
+        is_unusable = isinstance(error, HoldfastError)
+    return MixResult(Applications(exact_because=reason, basis=str(newest)), is_unusable=is_unusable)
+
+
+def inspect_exact(
+    services: Services,
+    plan: RestorePlan,
+    restored: StoredState,
+    newest: StoredState | None,
+    until: datetime,
+    *,
+    is_current: bool,
+) -> tuple[list[Effect], list[str]]:
+    """Return the stale locks and interrupted Services of an exact restore, and the plan's gaps. Raises nothing."""
+    if len(plan.counts) > 1 and not plan.counts.get("pods"):  # an unverified backup has no counts by resource
+        return [], []
+    effects: list[Effect] = []
+    unknown = "which leaders and Services an exact restore disturbs"
+    try:
+        with ExitStack() as stack:
+            mixer = _Mixer(services, plan, until, stack)
+            backup = mixer.open(restored)
+            effects = effects_of_exact(backup, None, is_current=False)
+            if newest:
+                unknown = "which Services lose their endpoints"
+                effects = effects_of_exact(backup, mixer.open(newest), is_current=is_current)
+    except Exception as error:  # noqa: BLE001 - as in `mix`
+        return effects, [f"Not known: {unknown} ({error if isinstance(error, DoubtError) else _cause(error)})."]
+    return effects, []
 
 
 def with_raised_snapshot(services: Services, plan: RestorePlan, restored: StoredState, until: datetime) -> RestorePlan:
@@ -106,80 +148,54 @@ def _cause(error: Exception) -> str:
     return error.code if isinstance(error, HoldfastError) else type(error).__name__
 
 
-class _Database:
-    """Reads a database's objects by key, and holds only their positions. `check` raises when the time is up."""
-
-    def __init__(self, source: PageSource, check: Callable[[], None]) -> None:
-        self.source, parse = source, Snapshot(source).parse_key
-        self._reads = _timed(count(), check)
-        self.stored_keys: dict[ParsedKey, bytes] = {}
-        self._places: dict[ParsedKey, tuple[int, int] | bytes] = {}
-        digests, encryption_keys = {}, set()
-        for each in _timed(live_keys(source), check):
-            if is_volatile(each.key) or (key := parse(each.key)) is None:
-                continue
-            if key in digests:
-                raise DoubtError("this etcd holds more than one cluster")
-            digests[key], self.stored_keys[key] = hashlib.sha256(each.value).digest(), each.key
-            self._places[key] = (each.offset, len(each.value)) if each.offset else each.value
-            if label := key_label(each.value):
-                encryption_keys.add(label)
-        self.records = Records(digests, self._value, encryption_keys)
-
-    def _value(self, key: ParsedKey) -> bytes:
-        next(self._reads)
-        place = self._places[key]
-        return place if isinstance(place, bytes) else self.source.read(*place)
-
-
 class _Mixer:
     def __init__(self, services: Services, plan: RestorePlan, until: datetime, stack: ExitStack) -> None:
         self._services, self._plan, self._until, self._stack = services, plan, until, stack
 
-    def mix(self, restored: StoredState, newest: StoredState, *, stores: bool) -> MixResult:
-        backup, present = self._open(restored), self._open(newest)
-        selection = select_running(backup.records, present.records, partial(is_lost_machine, self._plan.hosts))
+    def mix(self, restored: StoredState, newest: StoredState, *, stores: bool, is_current: bool) -> MixResult:
+        backup, present = self.open(restored), self.open(newest)
+        is_lost = partial(is_lost_machine, self._plan.hosts)
+        selection = select_running(backup, present, is_lost, is_current=is_current)
         is_needed = selection.changes or self._plan.mixture  # an outdated mixture must be replaced in any case
         applications = Applications(
             basis=str(newest),
             pods=selection.pods,
             not_kept=dict(selection.not_kept),
             mixture=self._store(backup, present, selection) if stores and is_needed else None,
+            has_leaders=selection.has_leaders,
         )
-        return MixResult(
-            applications,
-            frozenset(key for key in selection.changes if key not in backup.records or key.resource == "secrets"),
-        )
+        added = (key for key in selection.changes if key not in backup or key.resource in _DECIDED)
+        return MixResult(applications, frozenset(added), selection.effects)
 
     def raise_revision(self, restored: StoredState) -> Mixture:
-        backup = self._open(restored)
+        backup = self.open(restored)
         return self._store(backup, backup, Selection({}, PodCounts(), {}))
 
     def _check_time(self, _done: int = 0) -> None:
         if self._services.clock() > self._until:
             raise DoubtError("the running pods could not be read in time")
 
-    def _open(self, state: StoredState) -> _Database:
+    def open(self, state: StoredState) -> StoredRecords:
         """Download the whole snapshot, because only that can be compared with its signed manifest."""
         services, plan = self._services, self._plan
         signed = load_signed(services, plan.cluster_id, state.backup)
         if signed.signature == "missing" and "manifest_unsigned" not in plan.allowed:
-            raise DoubtError(f"{state} is not signed")
+            raise UnusableStateError(f"{state} is not signed")
         if signed.manifest.listing:
-            raise DoubtError(f"{state} was taken through the Kubernetes API")
+            raise UnusableStateError(f"{state} was taken through the Kubernetes API")
         if signed.manifest.snapshot.raw_size > MAX_BASE_BYTES:
             raise DoubtError(f"the database is larger than {human_bytes(MAX_BASE_BYTES)}")
         download = open_database(services.reader, signed.manifest.snapshot, Path(gettempdir()), self._check_time)
         if state.revision <= signed.manifest.database.revision:
-            return _Database(self._stack.enter_context(download), self._check_time)
+            return StoredRecords(self._stack.enter_context(download), self._check_time)
         log = open_log(services, plan.cluster_id, state.timeline, merge_overrides(plan.allowed))
         file = self._stack.enter_context(TemporaryFile())  # noqa: SIM115 - the stack closes it
         with download as base:
-            events = _timed(log.newest_first(read_after(base, log), state.revision), self._check_time)
+            events = timed(log.newest_first(read_after(base, log), state.revision), self._check_time)
             merge(file, base, events, revision=state.revision, lease_ttls={})
-        return _Database(database_in(file), self._check_time)
+        return StoredRecords(database_in(file), self._check_time)
 
-    def _store(self, backup: _Database, present: _Database, selection: Selection) -> Mixture:
+    def _store(self, backup: StoredRecords, present: StoredRecords, selection: Selection) -> Mixture:
         services, plan = self._services, self._plan
         known = [
             read_head(present.source).revision,
@@ -188,7 +204,7 @@ class _Mixer:
         ]
         revision = mixture_revision(plan, max(known), services.clock())
         with TemporaryFile() as file:
-            records = _timed(_records(backup, present, selection, revision), self._check_time)
+            records = timed(_records(backup, present, selection, revision), self._check_time)
             write_snapshot(file, records, revision=revision, base=backup.source)
             size = file.tell()
             file.seek(size - TRAILER_BYTES)
@@ -205,9 +221,9 @@ class _Mixer:
         return mixture_of(snapshot, summary, Counter(key.resource for key in sorted(selection.changes)))
 
 
-def _records(backup: _Database, present: _Database, selection: Selection, revision: int) -> Iterator[Record]:
+def _records(backup: StoredRecords, present: StoredRecords, selection: Selection, revision: int) -> Iterator[Record]:
     """Yield the mixture's records, newest first."""
-    stored_keys = {key: backup.stored_keys.get(key) or present.stored_keys[key] for key in selection.changes}
+    stored_keys = {key: (backup if key in backup else present).stored_key(key) for key in selection.changes}
     written = [(key, version) for key in sorted(stored_keys) if (version := selection.changes[key])]
     for position, (key, version) in reversed(list(enumerate(written))):
         yield put_event(stored_keys[key], version.value(key), revision, sub=position).record
@@ -215,10 +231,3 @@ def _records(backup: _Database, present: _Database, selection: Selection, revisi
     for place, data in merged_records(backup.source, (), read_head(backup.source).revision):
         if len(place) != TOMBSTONE_KEY_BYTES and record_key(data) not in replaced:
             yield place, data
-
-
-def _timed[T](items: Iterable[T], check: Callable[[], None]) -> Iterator[T]:
-    for number, each in enumerate(items, start=1):
-        if number % _ITEMS_PER_CHECK == 0:
-            check()
-        yield each

@@ -24,6 +24,7 @@ from holdfast.models.command import Command
 from holdfast.models.restore import ChangePending, RestorePlan, StepRecord
 from holdfast.models.run import Pending
 from holdfast.planning.object_restore.manifest import dig
+from holdfast.planning.object_restore.workloads import entries
 from holdfast.planning.outages.workloads import cluster_state
 from holdfast.planning.restores.gate import restored_revision
 from holdfast.planning.restores.history import last_serial
@@ -93,7 +94,8 @@ def with_applications_checked(
     survey = next((each for each in observed.surveys if each.node in working and each.apiserver), None)
     if not (diagnosis and state and survey and survey.apiserver and survey.apiserver.ca):
         return observed
-    if not (state.conditions or diagnosis.cause == "webhook_down" or _was_just_restored(services, spec.id)):
+    was_restored = _was_just_restored(services, spec.id)
+    if not (state.conditions or diagnosis.cause == "webhook_down" or was_restored):
         return observed
     command = _command(api_server_variables(survey.apiserver), 0, _IN_DIAGNOSIS_S)
     try:
@@ -102,7 +104,8 @@ def with_applications_checked(
                 transport, survey.node, command, look_id=query_id, name="facts", clock=services.clock, wait=wait
             )
         faults = parse_step_report(survey.node, result, ServingFaults)
-        diagnosis = with_serving_advice(diagnosis, faults, planner_of(spec.driver).kubelet_restart())
+        restart = planner_of(spec.driver).kubelet_restart()
+        diagnosis = with_serving_advice(diagnosis, faults, restart, was_restored=was_restored)
     except HoldfastError as error:
         diagnosis = diagnosis.model_copy(update={"notes": (*diagnosis.notes, _not_checked(error.message))})
     return replace(observed, diagnosis=diagnosis)
@@ -131,10 +134,10 @@ def _not_checked(reason: str) -> str:
 
 
 def _never_ready(services: Services, plan: RestorePlan, faults: ServingFaults) -> set[str]:
-    """Return those of the reported workloads that had no ready pod in the backup, or none if that cannot be read."""
-    reported, found = {*faults.idle.first, *faults.unconfirmed.first}, set[str]()
-    if not (reported and plan.backup_id):
-        return found
+    """Return what was reported, but had no ready pod in the backup either. Return nothing if that cannot be read."""
+    reported, found = {*faults.idle.first, *faults.unconfirmed.first}, set(faults.services.first)
+    if not ((reported or found) and plan.backup_id):
+        return set()
     try:
         with open_backup(services, plan.cluster_id, plan.backup_id, report_download=False) as snapshot:
             for stored in State(snapshot).select(_WORKLOADS):
@@ -143,6 +146,10 @@ def _never_ready(services: Services, plan: RestorePlan, faults: ServingFaults) -
                     status = stored.decoded()[0].get("status")
                     if not (dig(status, "readyReplicas") or dig(status, "numberReady")):
                         found.add(label)
+            for stored in State(snapshot).select(["endpoints"]) if faults.services.first else ():
+                label = "/".join((stored.parsed_key or ("", "", ""))[1:])
+                if label in found and any(each.get("addresses") for each in entries(stored.decoded()[0], "subsets")):
+                    found.remove(label)
     except HoldfastError:
         return set()
     return found

@@ -26,7 +26,7 @@ from holdfast.engine.objects.stored_backup import open_backup
 from holdfast.engine.restore.emergency import later_backups
 from holdfast.engine.restore.history import backup_revision, read_history
 from holdfast.engine.restore.journal import Journal
-from holdfast.engine.restore.mixture import TIME_LIMIT, MixResult, mix, with_raised_snapshot
+from holdfast.engine.restore.mixture import TIME_LIMIT, MixResult, inspect_exact, mix, with_raised_snapshot
 from holdfast.engine.restore.observe import newest_backup_for_node
 from holdfast.engine.restore.run_state import PLAN
 from holdfast.engine.services import Services
@@ -51,14 +51,16 @@ from holdfast.planning.running.plans import (
 )
 from holdfast.planning.text.figures import age, minute
 from holdfast.planning.undoes.changes import Changes, ObjectChange, Present
-from holdfast.planning.undoes.earlier_restores import restores_between, with_unrecorded_restores
+from holdfast.planning.undoes.earlier_restores import EarlierRestores, restores_between, with_unrecorded_restores
 from holdfast.planning.undoes.prevention import SCRIPT, failed_paths, unsent_paths
 from holdfast.planning.undoes.rules import effects_in_backup, effects_of, is_other_cluster
-from holdfast.planning.undoes.section import Assessment, to_do_list, with_undoes, without_kept
+from holdfast.planning.undoes.section import Assessment, to_do_list, with_effects, with_undoes, without_kept
 
 # The Started function has 300 s, of which unreachable nodes can take three minutes. Reading a long log may use only
 # part of the time, so that a backup can still take its place.
 _TIME_LIMIT, _LOG_TIME_LIMIT = timedelta(seconds=60), timedelta(seconds=35)
+# What is left for the comparison if the mixture has used up its time.
+_OVERTIME = timedelta(seconds=25)
 # Decoded objects take about ten times their stored size.
 _MAX_OBJECTS, _MAX_BYTES = 20_000, 64_000_000
 # How many of the newest unverified backups are checked for being an emergency backup.
@@ -104,14 +106,19 @@ class _NotComparableError(Exception):
 
 class _Timer:
     def __init__(self, clock: Callable[[], datetime]) -> None:
-        self._clock, self._started = clock, clock()
+        self._clock, self._started, self._share = clock, clock(), 1.0
+
+    def restart(self, end: datetime) -> None:
+        """Shorten all limits alike if less time is left until `end`."""
+        self._started = self._clock()
+        self._share = min(max((end - self._started) / _TIME_LIMIT, 0), 1)
 
     def is_past(self, limit: timedelta) -> bool:
-        return self._clock() - self._started > limit
+        return self._clock() - self._started > limit * self._share
 
     def check(self, limit: timedelta) -> None:
         if self.is_past(limit):
-            raise _NotComparableError(f"could not be read within {limit.seconds} s")
+            raise _NotComparableError(f"could not be read within {(limit * self._share).seconds} s")
 
 
 def add_undoes(
@@ -152,15 +159,7 @@ def add_undoes(
         found = Assessment("Not compared: only a run compares a point from a write-ahead log.")
     else:
         restored = Moment.of_point(plan.point) if plan.unmerged and plan.point else Moment.of_backup(plan.backup_id)
-        emergency = _emergency_backup(plan)
-        found = assess(services, spec, restored, None if is_preview else emergency, plan.made_at, plan.allowed)
-        may_keep = not (request.exact or kept.applications.exact_because)
-        if may_keep and found.present:
-            kept = mix(services, plan, restored, found.present, until, stores=not is_preview)
-        elif may_keep and not (is_preview and emergency):
-            kept = MixResult(Applications(exact_because=NO_NEWER_STATE))
-        if is_preview and emergency:
-            found = replace(found, basis=f"{found.basis} A run compares with its emergency backup.")
+        kept, found = _keep_and_compare(services, spec, plan, kept, restored, until, is_preview=is_preview)
     plan = with_applications(plan, kept.applications)
     if can_raise_snapshot(planner, plan) and not plan.mixture:
         if is_preview:
@@ -168,6 +167,42 @@ def add_undoes(
         elif plan.backup_id:
             plan = with_raised_snapshot(services, plan, Moment.of_backup(plan.backup_id), until)
     return with_undoes(plan, without_kept(found, kept.added), prevent=request.prevent_dangers)
+
+
+def _keep_and_compare(
+    services: Services,
+    spec: ClusterSpec,
+    plan: RestorePlan,
+    kept: MixResult,
+    restored: Moment,
+    until: datetime,
+    *,
+    is_preview: bool,
+) -> tuple[MixResult, Assessment]:
+    """Keep the facts first, so that a slow comparison costs only its own list. `kept` says if that is ruled out."""
+    emergency, timer = _emergency_backup(plan), _Timer(services.clock)
+    is_postponed = is_preview and emergency is not None  # to the run, whose emergency backup is current
+    emergency = None if is_preview else emergency
+    may_keep = not (kept.applications.exact_requested or kept.applications.exact_because)
+    with _limited_comparison(services, spec, plan.made_at, plan.allowed, timer) as comparison:
+        newest = None
+        if may_keep and not is_postponed:
+            kept = MixResult(Applications(exact_because=NO_NEWER_STATE))
+        for newest in comparison.newer_states(restored, emergency):
+            if may_keep:
+                is_current = is_postponed or newest == emergency
+                kept = mix(services, plan, restored, newest, until, stores=not is_preview, is_current=is_current)
+            if not kept.is_unusable:
+                break
+        effects, gaps = kept.effects, list[str]()
+        if kept.applications.exact_requested or kept.applications.exact_because:
+            limit = min(services.clock() + _TIME_LIMIT, until + _OVERTIME)
+            effects, gaps = inspect_exact(services, plan, restored, newest, limit, is_current=newest == emergency)
+        timer.restart(until + _OVERTIME)
+        found = with_effects(comparison.with_newest(restored, emergency), effects, gaps)
+    if is_postponed:
+        found = replace(found, basis=f"{found.basis} A run compares with its emergency backup.")
+    return kept, found
 
 
 def assess(
@@ -192,9 +227,9 @@ def _nodes_in(services: Services, spec: ClusterSpec, backup: str | None) -> Know
 
 @contextmanager
 def _limited_comparison(
-    services: Services, spec: ClusterSpec, now: datetime, allow: Collection[str]
+    services: Services, spec: ClusterSpec, now: datetime, allow: Collection[str], timer: _Timer | None = None
 ) -> Iterator["Comparison"]:
-    timer = _Timer(services.clock)
+    timer = timer or _Timer(services.clock)
     check = partial(timer.check, _TIME_LIMIT)
     with ExitStack() as stack:
 
@@ -265,6 +300,13 @@ class Comparison:
         )
         self._states: dict[Moment, State] = {}
         self._passed_over: tuple[Standing, ...] = ()
+        self._stored_states = cache(self._find_stored_states)
+
+    def newer_states(self, restored: Moment, emergency: Moment | None = None) -> Iterator[Moment]:
+        """Yield the states that `with_newest` tries, without reading their objects. Raises nothing."""
+        for present in self._presents(restored, emergency, []):
+            if _attempt(str(present), partial(self._is_behind, restored, present), []) is False:
+                yield present
 
     def with_newest(self, restored: Moment, emergency: Moment | None = None) -> Assessment:
         """Compare with the best present that can be read, or else inspect the backup alone. Raises nothing."""
@@ -342,19 +384,24 @@ class Comparison:
         history = read_history(self._services.reader, self._spec.id)
         earlier = restores_between(history, self._plan_of, restored.at, present.at)
         revision = self._revision_of(restored)
-        is_behind = 0 < present_revision < revision and not earlier.gaps
+        is_behind = _is_lower(present_revision, revision, earlier)
         earlier = with_unrecorded_restores(earlier, history, objects, (revision, present_revision))
         changes = Changes(
             objects, present, self._now, reading.created, earlier.fork, reading.unread, reading.is_cut_short
         )
         if is_other_cluster(changes):
             raise _NotComparableError("is of an emptied or different cluster")
-        if is_behind:  # a member that was cut off, an old file that was imported, or a manual restore
+        if is_behind:
             raise _NotComparableError("has a lower revision than the backup")
         effects, malformed = effects_of(changes)
         reading.unreadable += malformed
         gaps = [f"Partly compared: {each}." for each in reading.gaps()]
         return Assessment(basis, effects, (*gaps, *earlier.gaps), is_compared=True)
+
+    def _is_behind(self, restored: Moment, present: Moment) -> bool:
+        history = read_history(self._services.reader, self._spec.id)
+        earlier = restores_between(history, self._plan_of, restored.at, present.at)
+        return _is_lower(self._revision_of(present), self._revision_of(restored), earlier)
 
     def _revision_of(self, moment: Moment) -> int:
         return moment.revision or backup_revision(self._services.reader, self._spec.id, moment.backup)
@@ -369,6 +416,13 @@ class Comparison:
     def _presents(self, restored: Moment, emergency: Moment | None, problems: list[str]) -> Iterator[Moment]:
         if emergency:
             yield emergency
+        states, unlisted = self._stored_states(restored, emergency)
+        problems += unlisted
+        yield from states
+
+    def _find_stored_states(self, restored: Moment, emergency: Moment | None) -> tuple[list[Moment], list[str]]:
+        """Return the states after the backup, newest first, and what could not be listed."""
+        problems: list[str] = []
         since = _attempt("the backup", partial(self._time_of, restored), problems) or restored.at
         found = (
             _attempt("the list of backups", self._newest_backup, problems),
@@ -378,7 +432,7 @@ class Comparison:
         newer = (
             each for each in found if each and each.at > since and not (emergency and each.backup == emergency.backup)
         )
-        yield from sorted(newer, key=lambda each: each.at, reverse=True)
+        return sorted(newer, key=lambda each: each.at, reverse=True), problems
 
     def _time_of(self, moment: Moment) -> datetime:
         is_point = is_merged(moment.backup)
@@ -437,6 +491,11 @@ class _TimedSource:
     def read(self, offset: int, length: int) -> bytes:
         self._check()
         return self._source.read(offset, length)
+
+
+def _is_lower(present: int, restored: int, earlier: EarlierRestores) -> bool:
+    """Recognize a member that was cut off, an old file that was imported, or a manual restore."""
+    return 0 < present < restored and not earlier.gaps
 
 
 def _attempt[T](subject: str, work: Callable[[], T], problems: list[str]) -> T | None:

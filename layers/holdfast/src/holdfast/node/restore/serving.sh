@@ -1,6 +1,7 @@
 # shellcheck shell=sh disable=SC2034,SC2154,SC2016 # the caller sets the variables
-# List the workloads without a ready pod, the silent Nodes, the kubelets without a Node, and the pending serving
-# certificates. Changes nothing. The lists are filtered here, because a large cluster's exceed any transport's output.
+# List the workloads and Services without a ready pod, the silent Nodes, the kubelets without a Node, and the pending
+# serving certificates. Changes nothing.
+# The lists are filtered here, because a large cluster's exceed any transport's output.
 # Variables: api_url, api_ca, api_cert, api_key, limit_s, since. Unless that is 0, it is the revision of a restore: the
 # script then waits for the applications, and accepts no older status or Lease without asking kubelet.
 # Without api_url, the kubeconfig in api_config has the URL.
@@ -40,13 +41,23 @@ read_reporters() { # a kubelet without a Node has no Lease, but still posts Even
 		/^"component":"kubelet"/ && revision + 0 > since + 0 { print "reporter," text("host") }' | sort -u >rows.reporter
 }
 
+read_targets() { # print each Service, and each of its addresses: a pod's UID, or "external"
+	read_list '/api/v1/endpoints?' | awk "$TEXT"'
+		function flush() { if (has_address) print "target," service ",external"; has_address = 0 }
+		previous ~ /^"metadata":$/ && text("namespace") != "" { flush(); service = text("namespace") "/" text("name"); print "service," service }
+		/^"ip":/ { flush(); has_address = 1 }
+		/^"kind":"Pod"/ && has_address { has_address = 0; print "target," service "," text("uid") }
+		{ previous = $0 }
+		END { flush() }' >rows.target
+}
+
 ask_kubelets() { # about the ready pods whose status is from before the restore
 	: >rows.kubelet
 	left_s=$((last_s - $(uptime_s)))
 	[ "$left_s" -gt 0 ] || return 0
 	awk -F , -v since="$since" '
 		$1 == "heard" { heard[$2]; next }
-		$6 != "" && $4 + 0 <= since + 0 && $13 in heard && !asked[$13]++ { print $13 }' rows.heard rows.pod | head -n $MAX_ASKED >asked
+		$4 + 0 <= since + 0 && $13 in heard && !asked[$13]++ { print $13 }' rows.heard rows.pod | head -n $MAX_ASKED >asked
 	while read -r name; do
 		api_curl -m $((left_s < 4 ? left_s : 4)) "$api_url/api/v1/nodes/$name/proxy/runningpods/" | tr '{' '\n' | awk -v name="$name" "$TEXT"'
 			text("uid") != "" { print "runs," text("uid") }
@@ -57,7 +68,7 @@ ask_kubelets() { # about the ready pods whose status is from before the restore
 }
 
 find_faults() { # print a line "LIST ITEM" for each
-	cat rows.heard rows.kubelet rows.node rows.reporter rows.csr rows.pod rows.deployment rows.statefulset rows.daemonset | awk -F , -v since="$since" '
+	cat rows.heard rows.kubelet rows.node rows.reporter rows.csr rows.pod rows.deployment rows.statefulset rows.daemonset rows.target | awk -F , -v since="$since" '
 		$1 == "heard" || $1 == "runs" || $1 == "answered" { known[$1, $2]; next }
 		$1 == "node" { known[$1, $7]; if (!(("heard", $7) in known)) print "silent", $7; next }
 		$1 == "reporter" { if ($2 ~ /^[a-z0-9][a-z0-9.-]*$/ && !(("node", $2) in known)) print "unregistered", $2; next }
@@ -72,10 +83,18 @@ find_faults() { # print a line "LIST ITEM" for each
 			if ($9 != "Running" || containers[1] != containers[2] || !(("heard", $13) in known)) next
 			if ($4 + 0 > since + 0 || ("runs", $3) in known) ready[$2 "/" $6]
 			else if (!(("answered", $13) in known)) unconfirmed[$2 "/" $6]
+			else next
+			may_serve[$3]
 			next
 		}
+		$1 == "service" { services[++count] = $2; next }
+		$1 == "target" { has_targets[$2]; if ($3 == "external" || $3 in may_serve) served[$2]; next }
 		{ name = $2 "/" $1 "/" $7 }
-		$8 !~ /(^|\/)0$/ && !(name in ready) { print (name in unconfirmed ? "unconfirmed" : "idle"), name }'
+		$8 !~ /(^|\/)0$/ && !(name in ready) { print (name in unconfirmed ? "unconfirmed" : "idle"), name }
+		END { # those with pods come first, because the others may never have had any
+			for (n = 1; n <= count; n++) if (!(services[n] in served) && services[n] in has_targets) print "services", services[n], "starting"
+			for (n = 1; n <= count; n++) if (!(services[n] in has_targets)) print "services", services[n]
+		}'
 }
 
 check() { # fails unless every list was read
@@ -86,6 +105,7 @@ check() { # fails unless every list was read
 	read_rows csr /apis/certificates.k8s.io/v1/certificatesigningrequests &
 	for kind in deployment statefulset daemonset; do read_rows $kind /apis/apps/v1/${kind}s & done
 	read_reporters &
+	read_targets &
 	recently=$(date -u -d "@$(($(date +%s) - SILENCE_S))" +%Y-%m-%dT%H:%M:%SZ)
 	wait
 	[ ! -e failure ] || return 1
@@ -109,11 +129,11 @@ silent_labels() { # print those of the first silent Node
 
 rm -f faults
 while began_s=$(uptime_s) && check; do
-	if [ "$since" = 0 ] || ! grep -q -e '^idle' -e '^silent' faults; then break; fi
+	if [ "$since" = 0 ] || ! grep -q -e '^idle' -e '^silent' -e '^services .* starting' faults; then break; fi
 	[ $((2 * $(uptime_s) - began_s + 3)) -lt $last_s ] || break
 	say "$(grep -c '^idle' faults) workloads have no ready pod yet"
 	sleep 2
 done
 rm -f rows.* kubelet.* asked
 [ -e faults ] || give_up api_not_ready "$(head -n 1 failure | cut -c 1-200)"
-result "{$(for list in idle unconfirmed silent unregistered requests; do listed $list; done)\"labels\":{$(silent_labels)}}"
+result "{$(for list in idle unconfirmed services silent unregistered requests; do listed $list; done)\"labels\":{$(silent_labels)}}"

@@ -27,6 +27,8 @@ from holdfast.planning.text.figures import minute
 # A running cluster is written to all the time, so a restore always discards some writes that no backup has. A plan's
 # emergency backup is good enough until it is this old.
 MAX_UNSAVED = timedelta(minutes=5)
+# That backup also says who leads a database, and the restore would undo a failover that came after it.
+_MAX_UNSAVED_WITH_LEADERS = timedelta(seconds=30)
 # How long to wait for nodes and members that may only be restarting.
 MAX_WAIT = timedelta(minutes=2)
 # A plan may already be this old when it is approved.
@@ -416,4 +418,5 @@ def _save_writes(plan: RestorePlan, facts: GateFacts, seen: Inspection, now: Dat
 
 def _is_backup_recent(plan: RestorePlan, facts: GateFacts, seen: Inspection) -> bool:
     """The backup began when the plan was made. A plan from the future shows a wrong clock, so its age is unknown."""
-    return seen.is_saved and timedelta() <= facts.now - plan.made_at <= MAX_UNSAVED
+    limit = _MAX_UNSAVED_WITH_LEADERS if plan.applications and plan.applications.has_leaders else MAX_UNSAVED
+    return seen.is_saved and timedelta() <= facts.now - plan.made_at <= limit

@@ -1,1 +1,1 @@
-"""Rewind what people asked for, and keep what is running. selection.py is the entry point."""
+"""Rewind intentions, and keep facts: what runs, where data lies and who leads. selection.py is the entry point."""

@@ -7,15 +7,16 @@ from holdfast.models.applications import Names, ServingFaults
 from holdfast.models.health import Diagnosis
 from holdfast.planning.restores.node_objects import chosen_labels
 from holdfast.planning.text.figures import plural
+from holdfast.planning.text.name_lists import join_first
 
 # An outcome has to fit into a notification.
-_MAX_NAMES = 10
+_MAX_NAMES, _MAX_SERVICES = 10, 25
 
 
 def serving_advice(faults: ServingFaults, restart: str, never_ready: Collection[str] = ()) -> Iterator[str]:
     """Yield sentences in the order in which to act on them. A command ends its sentence, so that it can be pasted.
 
-    `restart` restarts kubelet. `never_ready` are the workloads that had no ready pod in the backup either.
+    `restart` restarts kubelet. `never_ready` are the workloads and Services that had no ready pod in the backup either.
     """
     idle, unconfirmed = (_without(each, never_ready) for each in (faults.idle, faults.unconfirmed))
     if idle.first:
@@ -30,6 +31,12 @@ def serving_advice(faults: ServingFaults, restart: str, never_ready: Collection[
         yield (
             f"silent Nodes, whose kubelet has not reported in: {_listed(faults.silent)}. If such a machine still runs, "
             f"check its kubelet. If the machines are gone, free their pods: {command}"
+        )
+    if services := [each for each in faults.services.first if each not in never_ready]:
+        unchecked = ", and perhaps more" if faults.services.count > len(faults.services.first) else ""
+        yield (
+            f"Services without a ready endpoint: {join_first(services, _MAX_SERVICES)}{unchecked}. "
+            f"To see them: kubectl get endpointslices -n {services[0].partition('/')[0]}"
         )
     if faults.requests.count:
         requests = dict(each.split("/", 1) for each in faults.requests.first[:_MAX_NAMES])
@@ -64,10 +71,16 @@ def _unregistered(faults: ServingFaults, restart: str, *, is_suspected: bool) ->
         )
 
 
-def with_serving_advice(diagnosis: Diagnosis, faults: ServingFaults, restart: str) -> Diagnosis:
-    """Add the advice if a Node or kubelet is at fault. A workload may be down for reasons of its own."""
+def with_serving_advice(
+    diagnosis: Diagnosis, faults: ServingFaults, restart: str, *, was_restored: bool = False
+) -> Diagnosis:
+    """Add the advice after a restore, or if a Node or kubelet is at fault. A workload may be down for other reasons.
+
+    Services are left out: only the backup shows which of them ever had endpoints.
+    """
     has_lost_nodes = bool(faults.silent.count or faults.unregistered.count)
-    advice = tuple(serving_advice(faults if has_lost_nodes else ServingFaults(requests=faults.requests), restart))
+    shown = faults if has_lost_nodes or was_restored else ServingFaults(requests=faults.requests)
+    advice = tuple(serving_advice(shown.model_copy(update={"services": Names()}), restart))
     if diagnosis.cause != "webhook_down" or not has_lost_nodes:
         return diagnosis.model_copy(update={"notes": (*advice, *diagnosis.notes)})
     first = "Repair the Nodes first, as shown above: the webhook's pods may be waiting for them."

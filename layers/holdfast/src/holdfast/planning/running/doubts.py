@@ -24,8 +24,7 @@ _RELEASE = re.compile(r":(v\d+\.\d+\.\d+)")
 
 
 def find_doubts(mix: Mix, before: Pods, now: Pods) -> Iterator[str]:
-    system = ParsedKey("namespaces", "", SYSTEM_NAMESPACE)
-    if uid_of(mix.backup.read(system)) != uid_of(mix.newest.read(system)):
+    if is_other_cluster(mix):
         yield "the newer state is of an emptied or different cluster"
     if not mix.newest.encryption_keys <= mix.backup.encryption_keys:
         yield "the newer state has another encryption key"
@@ -33,6 +32,11 @@ def find_doubts(mix: Mix, before: Pods, now: Pods) -> Iterator[str]:
     yield from _changed_allocators(mix)
     yield from _lost_allocations(mix, now)
     yield from _unknown_allocators(mix, before, now)
+
+
+def is_other_cluster(mix: Mix) -> bool:
+    system = ParsedKey("namespaces", "", SYSTEM_NAMESPACE)
+    return uid_of(mix.backup.read(system)) != uid_of(mix.newest.read(system))
 
 
 def _other_release(mix: Mix, before: Pods, now: Pods) -> Iterator[str]:
@@ -57,13 +61,18 @@ def _kubelet_releases(records: Records) -> set[str]:
 
 def _changed_allocators(mix: Mix) -> Iterator[str]:
     for resource in kinds_with(Role.OF_NODE, Role.OF_POD, Role.ALLOCATION, Role.MACHINE):
-        key = ParsedKey(DEFINITIONS, "", resource)
-        if mix.keys_of(resource) and mix.differs(key) and _definition(mix.backup, key) != _definition(mix.newest, key):
+        if mix.keys_of(resource) and is_redefined(mix, resource):
             yield f"{resource} was installed, removed or upgraded after the backup"
     for resource in POOLS:
         for key in mix.newest.keys_of(resource):
             if key not in mix.backup:
                 yield f"the backup lacks the address pool {key.name}"
+
+
+def is_redefined(mix: Mix, resource: str) -> bool:
+    """Return whether the backup's definition of a custom resource may not fit the newest state's objects."""
+    key = ParsedKey(DEFINITIONS, "", resource)
+    return mix.differs(key) and _definition(mix.backup, key) != _definition(mix.newest, key)
 
 
 def _definition(records: Records, key: ParsedKey) -> tuple[object, ...]:
@@ -98,7 +107,11 @@ def _unknown_allocators(mix: Mix, before: Pods, now: Pods) -> Iterator[str]:
     addresses = {pod.address.encode() for pod in now.values() if pod.has_own_address and pod.uid not in known}
     for resource in sorted((mix.backup.resources | mix.newest.resources) - KINDS.keys()):
         plural, _, group = resource.partition(".")
-        if not group or group.endswith(_KNOWN_GROUPS):
+        if (
+            not group
+            or group.endswith(_KNOWN_GROUPS)
+            or not (_ALLOCATOR.search(plural) or _NETWORKING.search(resource))
+        ):
             continue
         changed = list(filter(mix.differs, mix.keys_of(resource)))
         values = (mix.newest.value(key) for key in changed if key in mix.newest and _NETWORKING.search(resource))

@@ -8,8 +8,9 @@ from holdfast.objects.etcd_key import ParsedKey
 from holdfast.planning.object_restore.manifest import Object, dig
 from holdfast.planning.object_restore.workloads import entries
 from holdfast.planning.running.kinds import Role, kinds_with
+from holdfast.planning.running.owners import reparenting
 from holdfast.planning.running.pod_facts import Pod, Pods
-from holdfast.planning.running.records import METADATA, Mix, Records, effective_edits, labels_of, uid_of
+from holdfast.planning.running.records import METADATA, Mix, Records, effective_edits, labels_of
 
 _ONLY_METADATA = {**METADATA, "EndpointSlice": {"metadata"}}
 _MANAGER, _CONTROLLER = "endpointslice.kubernetes.io/managed-by", "endpointslice-controller.k8s.io"
@@ -43,34 +44,74 @@ class ChangedSelectors:
 
 
 def select_endpoints(mix: Mix, running: Pods) -> None:
-    """A Service without a selector has endpoints that people wrote, so those are restored."""
+    """A Service without a selector keeps the endpoints that name running pods. People wrote any others."""
     changed = {key.namespace for key in mix.changes if key.resource == "pods"}
+    changed |= {key.namespace for key in filter(mix.differs, mix.keys_of("endpoints"))}
+    _keep_steered_selectors(mix, running)
     for resource in kinds_with(Role.ENDPOINTS):
         before, now = (_by_service(each, resource, changed) for each in (mix.backup, mix.newest))
-        for key in mix.backup.keys_of("services"):
-            service = mix.backup.read(key) if key.namespace in changed else {}
-            if not (selector := dig(service, "spec", "selector")):
+        for key in (each for each in mix.backup.keys_of("services") if each.namespace in changed):
+            selector = dig(mix.read(key), "spec", "selector") or {}
+            old, new = (
+                [name for name, is_derived in each[key] if is_derived or not selector] for each in (before, now)
+            )
+            if not selector:
+                _select_written(mix, key, old, new, running)
                 continue
-            restored = _targets(mix.backup, before[key], selector, running)
-            is_same_service = uid_of(mix.newest.read(key)) == uid_of(service)
-            kept = _targets(mix.newest, now[key] if is_same_service else [], selector, running)
+            restored, kept = _targets(mix.backup, old, selector, running), _targets(mix.newest, new, selector, running)
             if kept.count > restored.count:
                 for each in restored.edits.keys() - kept.edits.keys():
                     mix.drop(each)
                 for each, edits in kept.edits.items():
-                    mix.keep(each, edits)
+                    mix.keep(each, {**edits, **reparenting(mix, each)})
             else:
                 for each, edits in restored.edits.items():
                     mix.restore(each, edits)
 
 
-def _by_service(records: Records, resource: str, namespaces: set[str]) -> defaultdict[ParsedKey, list[ParsedKey]]:
-    found = defaultdict[ParsedKey, list[ParsedKey]](list)
+def _select_written(mix: Mix, service: ParsedKey, old: list[ParsedKey], new: list[ParsedKey], running: Pods) -> None:
+    """The slices that mirror a kept lock are kept too, even if it has been released."""
+    lock = mix.version(service._replace(resource="endpoints"))
+    is_kept = lock is not None and lock.source is mix.newest
+    if not (is_kept or _targets(mix.newest, new, {}, running).count):
+        return
+    if dig(mix.newest.read(service), "spec", "selector"):
+        return
+    for key in {*old, *new}.difference(mix.changes):
+        mix.keep(key, reparenting(mix, key))
+
+
+def _keep_steered_selectors(mix: Mix, running: Pods) -> None:
+    """An operator may point a Service at its leader or its active revision, by a label that no template has."""
+    by_namespace = defaultdict[str, list[Pod]](list)
+    for pod in running.values():
+        by_namespace[pod.key.namespace].append(pod)
+    for key in filter(mix.differs, mix.backup.keys_of("services")):
+        old, new = (dig(each.read(key), "spec", "selector") or {} for each in (mix.backup, mix.newest))
+        pods = by_namespace[key.namespace] if old != new and old.keys() == new.keys() else []
+        selected = next((pod for pod in pods if new.items() <= pod.labels.items()), None)
+        if selected is None:
+            continue
+        changed = {name for name in new if new[name] != old[name]}
+        is_leader = all(new[name] == selected.key.name for name in changed)
+        is_revision = all(name.endswith("-hash") for name in changed)
+        has_former_pods = any(old.items() <= pod.labels.items() for pod in pods)
+        if is_leader or (is_revision and not has_former_pods):
+            mix.restore(key, {"spec.selector": new})
+
+
+def _by_service(
+    records: Records, resource: str, namespaces: set[str]
+) -> defaultdict[ParsedKey, list[tuple[ParsedKey, bool]]]:
+    """Each record comes with whether a controller derives it from the Service's selector, if there is one."""
+    found = defaultdict[ParsedKey, list[tuple[ParsedKey, bool]]](list)
     for key in (each for each in records.keys_of(resource) if each.namespace in namespaces):
         if resource == "endpoints":
-            found[key._replace(resource="services")].append(key)
-        elif (labels := labels_of(records.read(key, _ONLY_METADATA))).get(_MANAGER) == _CONTROLLER:
-            found[ParsedKey("services", key.namespace, labels.get("kubernetes.io/service-name", ""))].append(key)
+            found[key._replace(resource="services")].append((key, True))
+        else:
+            labels = labels_of(records.read(key, _ONLY_METADATA))
+            service = ParsedKey("services", key.namespace, labels.get("kubernetes.io/service-name", ""))
+            found[service].append((key, labels.get(_MANAGER) == _CONTROLLER))
     return found
 
 

@@ -1,4 +1,8 @@
-"""The table of the kinds that record what is running. Every other kind is restored exactly."""
+"""The table of the kinds that record facts: what runs, where data lies and who leads.
+
+Every other kind is restored exactly. The exception is a workload, which keeps an autoscaler's replica count and, if it
+is an operator's, its status.
+"""
 
 from enum import Enum, auto
 
@@ -13,6 +17,11 @@ class Role(Enum):
     ATTACHMENT = auto()
     OF_POD = auto()  # named after its pod
     ALLOCATION = auto()  # one record may cover many pods, so the whole kind is kept
+    IDENTITY = auto()  # a running pod names it by its UID
+    VOLUME = auto()
+    CLAIM = auto()
+    OF_VOLUME = auto()  # a storage driver's own record, whose name starts with its volume's
+    LOCK = auto()  # may name the pod that leads; Endpoints can too
 
 
 # Calico has these kinds in its internal group and, with its native v3 definitions, in the public one.
@@ -25,6 +34,16 @@ KINDS: dict[str, Role] = {
     "controllerrevisions": Role.REVISION,
     "endpointslices": Role.ENDPOINTS,
     "endpoints": Role.ENDPOINTS,
+    "leases": Role.LOCK,
+    "configmaps": Role.LOCK,
+    "serviceaccounts": Role.IDENTITY,
+    "resourceclaims": Role.IDENTITY,
+    "persistentvolumes": Role.VOLUME,
+    "persistentvolumeclaims": Role.CLAIM,
+    **{f"{kind}.longhorn.io": Role.OF_VOLUME for kind in ("volumes", "engines", "replicas", "volumeattachments")},
+    "lvmvolumes.local.openebs.io": Role.OF_VOLUME,
+    "zfsvolumes.zfs.openebs.io": Role.OF_VOLUME,
+    "logicalvolumes.topolvm.io": Role.OF_VOLUME,
     "csinodes": Role.OF_NODE,
     "volumeattachments": Role.ATTACHMENT,
     "nodeclaims.karpenter.sh": Role.MACHINE,

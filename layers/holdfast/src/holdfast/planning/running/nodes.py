@@ -145,5 +145,7 @@ def _select_attachments(mix: Mix) -> None:
     for resource in kinds_with(Role.ATTACHMENT):
         for key in filter(mix.differs, mix.keys_of(resource)):
             volume = dig(mix.newest.read(key), "spec", "source", "persistentVolumeName")
-            if not volume or ParsedKey("persistentvolumes", "", volume) in mix.backup:
+            if not volume or any(
+                ParsedKey("persistentvolumes", "", volume) in each for each in (mix.backup, mix.newest)
+            ):
                 mix.keep(key)

@@ -25,7 +25,8 @@ _WANTED = {
     "Container": {"image", "env", "envFrom"},
     "EnvVar": {"valueFrom"},
     "VolumeProjection": {"secret", "configMap"},
-    "PodStatus": {"phase", "conditions", "podIP", "qosClass", "resourceClaimStatuses"},
+    "PodStatus": {"phase", "conditions", "podIP", "qosClass", "resourceClaimStatuses", "containerStatuses"},
+    "ContainerStatus": {"restartCount"},
     "PodCondition": {"type", "status"},
 }
 # The fields of volumes and environment variables that name another object.
@@ -65,6 +66,11 @@ class Pod:
     has_own_address: bool
     is_finished: bool
     is_terminating: bool
+    restarts: int = 0
+
+    @property
+    def claims(self) -> list[ParsedKey]:
+        return [key for key in self.needs if key.resource == "persistentvolumeclaims"]
 
     @property
     def is_active(self) -> bool:
@@ -81,21 +87,24 @@ type Pods = dict[ParsedKey, Pod]
 def read_pods(mix: Mix) -> tuple[Pods, Pods]:
     """Return the pods of the backup and of the newest state."""
     shared: SharedParts = {}  # replicas have the same owner, environment and volumes
-    before = {key: _read_pod(mix.backup, key, shared) for key in mix.backup.keys_of("pods")}
+    before = {key: read_pod(mix.backup, key, shared) for key in mix.backup.keys_of("pods")}
     return before, {
-        key: _read_pod(mix.newest, key, shared) if mix.differs(key) else before[key]
+        key: read_pod(mix.newest, key, shared) if mix.differs(key) else before[key]
         for key in mix.newest.keys_of("pods")
     }
 
 
 def controller_of(obj: Object, namespace: str) -> Owner | None:
-    for each in entries(obj, "metadata", "ownerReferences"):
-        if each.get("controller"):
-            return Owner(each["apiVersion"].rpartition("/")[0], each["kind"], namespace, each["name"], each["uid"])
-    return None
+    controllers = (each for each in entries(obj, "metadata", "ownerReferences") if each.get("controller"))
+    return next((owner_of(each, namespace) for each in controllers), None)
 
 
-def _read_pod(records: Records, key: ParsedKey, shared: SharedParts) -> Pod:
+def owner_of(reference: Object, namespace: str) -> Owner:
+    group = reference["apiVersion"].rpartition("/")[0]
+    return Owner(group, reference["kind"], namespace, reference["name"], reference["uid"])
+
+
+def read_pod(records: Records, key: ParsedKey, shared: SharedParts | None = None) -> Pod:
     pod = records.read(key, _WANTED, shared)
     spec, status, owner = pod.get("spec") or {}, pod.get("status") or {}, controller_of(pod, key.namespace)
     containers = [*entries(spec, "initContainers"), *entries(spec, "containers")]
@@ -117,6 +126,7 @@ def _read_pod(records: Records, key: ParsedKey, shared: SharedParts) -> Pod:
         has_own_address=bool(status.get("podIP")) and not spec.get("hostNetwork"),
         is_finished=status.get("phase") in ("Succeeded", "Failed"),
         is_terminating=is_terminating(pod),
+        restarts=sum(each.get("restartCount", 0) for each in entries(status, "containerStatuses")),
     )
 
 

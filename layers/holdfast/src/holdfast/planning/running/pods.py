@@ -4,27 +4,33 @@ The latter cannot be left to their controllers: a webhook whose own pods are gon
 """
 
 from collections import Counter, defaultdict
+from collections.abc import Collection
 from dataclasses import dataclass, field, replace
-from functools import cache
+from functools import cache, partial
 
 from holdfast.objects.etcd_key import ParsedKey
-from holdfast.objects.stored import encryption_of
-from holdfast.planning.object_restore.manifest import dig
+from holdfast.planning.object_restore.manifest import Object, dig
+from holdfast.planning.object_restore.workloads import entries
 from holdfast.planning.running.endpoints import ChangedSelectors
+from holdfast.planning.running.kinds import Role, kinds_with
 from holdfast.planning.running.nodes import NodeNames
+from holdfast.planning.running.outdated import SETTINGS, is_rewound, name_outdated, outdated_labels, outdated_template
+from holdfast.planning.running.owners import find_owner, reparenting
 from holdfast.planning.running.pod_facts import Owner, Pod, Pods
-from holdfast.planning.running.records import METADATA, Mix, Records, uid_of
-from holdfast.planning.running.workloads import Course, Workloads, revision_key
+from holdfast.planning.running.records import METADATA, Mix, annotations_of, effective_edits, labels_of, uid_of
+from holdfast.planning.running.workloads import Course, Workloads, is_surplus, revision_key, stops_first
+from holdfast.planning.undoes.changes import Effect
 
-_SETTINGS = ("configmaps", "secrets")
 # Network plugins read a pod's address from these, and it may be another pod's by now.
 _ADDRESS_ANNOTATIONS = (
     *(f"cni.projectcalico.org/{name}" for name in ("podIP", "podIPs", "containerID")),
     "k8s.ovn.org/pod-networks",
     "k8s.v1.cni.cncf.io/network-status",
 )
-_ONLY_METADATA = {**METADATA, "Pod": {"metadata"}}
-_FATES = {Course.KEEPS: "keep_running", Course.ROLLS_BACK: "roll_back", Course.RECREATES: "restart"}
+_ONLY_METADATA = {**METADATA, "Pod": {"metadata"}, "ReplicaSet": {"metadata"}}
+_FATES = {Course.ROLLS_BACK: "roll_back", Course.RECREATES: "restart"}
+# A Deployment or Rollout whose count differs from this annotation of its ReplicaSets only scales, and does not roll.
+_DESIRED_REPLICAS = "/desired-replicas"
 
 
 @dataclass
@@ -35,19 +41,31 @@ class _Group:
     now: list[Pod] = field(default_factory=list)
 
 
+@dataclass(frozen=True)
+class DataPlaces:
+    """The claims that get their former volume back, those that keep a newer one, and the pods that hold a lock."""
+
+    moved: Collection[ParsedKey] = ()
+    replaced: Collection[ParsedKey] = ()
+    leaders: Collection[ParsedKey] = ()
+
+
 class PodSelection:
     """After `select`, `running` has the pods that kubelet leaves alone, and `fates` the fields of a `PodCounts`.
 
-    `reasons` counts why newer pods of the backup's workloads are not kept.
+    Of the running pods, the controllers stop those in `stopping` at once, and those `in_turn` one at a time, each
+    before its successor starts. `reasons` counts why newer pods of the backup's workloads are not kept.
     """
 
-    def __init__(self, mix: Mix, nodes: NodeNames, before: Pods, now: Pods) -> None:
+    def __init__(self, mix: Mix, nodes: NodeNames, before: Pods, now: Pods, places: DataPlaces | None = None) -> None:
         self._mix, self._nodes, self._before, self._workloads = mix, nodes, before, Workloads(mix)
         self._now = {key: pod for key, pod in now.items() if pod.is_active and pod.node in nodes.present}
-        self._is_rewound = cache(self._differs_in_backup)
+        self._places, self._is_rewound = places or DataPlaces(), cache(partial(is_rewound, mix))
         self._selectors = ChangedSelectors(mix)
         self.running: Pods = {}
+        self.stopping, self.in_turn = set[ParsedKey](), set[ParsedKey]()
         self.fates, self.reasons = Counter[str](), Counter[str]()
+        self.effects: list[Effect] = []
 
     def select(self) -> None:
         groups = defaultdict[Owner, _Group](_Group)
@@ -68,44 +86,75 @@ class PodSelection:
                 self.fates["restart" if old and old.is_active else "stop"] += 1
         for workload, group in groups.items():
             self._select_group(workload, group)
+        for workload, replicas in self._workloads.autoscaled.items():
+            if target := find_owner(self._mix.backup, workload):
+                self._mix.edit(target, {"spec.replicas": replicas})
+        self._keep_identities()
 
     def _keep_survivor(self, old: Pod, pod: Pod) -> None:
-        """The backup has this very pod, but perhaps from before it was scheduled or got its address."""
-        self.running[pod.key] = old
-        if pod.is_static:
+        """The backup has this very pod, but perhaps from before it got its address, or its role."""
+        if not (old.is_service and old.is_active):
+            self.running[pod.key] = old
+            if not pod.is_static:
+                self.fates["keep_running" if old.images == pod.images else "restart"] += 1
+            if old.images != pod.images and not pod.is_static:
+                self.stopping.add(pod.key)
             return
-        self.fates["keep_running" if old.images == pod.images else "restart"] += 1
-        is_outdated = (old.node, old.address, old.is_ready) != (pod.node, pod.address, pod.is_ready)
-        if not (pod.owner and pod.is_service and is_outdated and old.images == pod.images):
+        self.running[pod.key] = pod
+        if not self._mix.differs(pod.key):
             return
-        if (owner := self._workloads.original(pod.owner)) == old.owner:
-            labels = {"metadata.labels": old.labels} if old.labels != pod.labels else {}
-            self._mix.keep(pod.key, {**labels, **self._workloads.adoption(owner, pod.key)})
-            self.running[pod.key] = pod
+        self.running[pod.key] = replace(pod, owner=old.owner, labels=self._labels(old, pod))
+        edits: dict[str, object] = {}
+        if (labels := self.running[pod.key].labels) != pod.labels:
+            edits["metadata.labels"] = labels
+        if old.owner != pod.owner:
+            backups = self._mix.backup.read(pod.key, _ONLY_METADATA)
+            edits["metadata.ownerReferences"] = entries(backups, "metadata", "ownerReferences")
+        self._mix.keep(pod.key, edits)
+
+    def _labels(self, old: Pod, pod: Pod) -> dict[str, str]:
+        """Return the backup's values for the template's labels, and the newest for all others, such as a role."""
+        if old.labels == pod.labels or old.owner is None:
+            return pod.labels
+        template = labels_of(dig(self._workloads.in_backup(old.owner), "spec", "template") or {})
+        return pod.labels | {name: value for name, value in old.labels.items() if name in template}
 
     def _select_group(self, workload: Owner, group: _Group) -> None:
-        survivors = [pod for pod in group.before if pod.key in self.running and self.running[pod.key].uid == pod.uid]
-        kept = self._keep_newer(workload, group.now)
-        staying = [*(self.running[pod.key] for pod in survivors), *(pod for pod, _ in kept)]
-        rolls_back = any(course is not Course.KEEPS for _, course in kept)
+        restored = self._workloads.restored(workload) if group.now or self._has_changed(workload, group) else {}
+        survivors = [self.running[pod.key] for pod in group.before if self._has_survived(pod)]
+        newer = self._keep_newer(workload, group.now) if restored else []
+        courses = {pod.key: Course.KEEPS for pod in survivors} | dict(newer)
+        marked = self._replace_outdated(workload, restored, courses) if restored else set()
+        staying = [self.running[key] for key in courses]
         gone = [pod for pod in group.before if pod.key not in self.running]
-        returning = self._unreplaced(workload, gone, staying, len(group.before), rolls_back=rolls_back)
+        returning = self._unreplaced(workload, group, gone, staying, rolls_back=any(map(_FATES.get, courses.values())))
         for pod in gone:
             self._mix.drop(pod.key)
         for pod in returning:
             self._bring_back(workload, pod)
-        self._keep_revisions(workload, group, [pod for pod, _ in kept], staying, returning)
-        self._count(workload, group, [course for _, course in kept], len(survivors), len(returning))
+        self._keep_revisions(workload, group, [self.running[key] for key, _ in newer], staying, returning)
+        for key in marked:
+            self._mix.edit(key, outdated_template(self._mix.read(key)))
+        self._count(restored, courses, len(group.now) - len(newer), len(returning))
 
-    def _keep_newer(self, workload: Owner, pods: list[Pod]) -> list[tuple[Pod, Course]]:
+    def _has_survived(self, old: Pod) -> bool:
+        return old.key in self.running and self.running[old.key].uid == old.uid
+
+    def _has_changed(self, workload: Owner, group: _Group) -> bool:
+        """Most workloads have not, and need not be decoded."""
+        return workload in self._workloads.autoscaled or any(self._mix.differs(pod.key) for pod in group.before)
+
+    def _keep_newer(self, workload: Owner, pods: list[Pod]) -> list[tuple[ParsedKey, Course]]:
         kept = []
-        for pod in pods if pods and self._workloads.in_backup(workload) else ():
+        for pod in pods:
             course = self._workloads.course(workload, pod)
             if reason := self._objection(pod, course):
                 self.reasons[reason] += 1
             else:
                 self._keep_pod(workload, pod)
-                kept.append((pod, course))
+                kept.append((pod.key, course))
+        if kept and self._workloads.is_later_member(workload) and (key := find_owner(self._mix.newest, workload)):
+            self._mix.keep(key)
         return kept
 
     def _keep_pod(self, workload: Owner, pod: Pod) -> None:
@@ -119,34 +168,82 @@ class PodSelection:
         self.running[pod.key] = replace(pod, labels=labels)
 
     def _objection(self, pod: Pod, course: Course) -> str:
+        if any(key in self._places.moved for key in pod.claims):
+            return "their claim gets its former volume back"
         # When a control plane loses touch with a Node, it marks the pods there as not ready, although they may serve.
-        if not (pod.is_ready or (pod.node in self._nodes.silent and pod.has_ready_containers)):
-            return "not ready"
-        if course is Course.UNKNOWN:
-            return "no rolling update would replace them"
-        rewound = {key.resource for key in pod.needs if self._is_rewound(key)}
-        if rewound.difference(_SETTINGS):
-            return "the backup lacks their claim or service account"
-        if rewound and course is Course.KEEPS:  # any other pod is about to be replaced
-            return "their ConfigMap or Secret goes back"
-        return ""
+        if pod.is_ready or (pod.node in self._nodes.silent and pod.has_ready_containers):
+            return ""
+        # A database may be catching up, and a pod with the same template and settings would do no better.
+        return "" if pod.claims and course is Course.KEEPS and not self._has_other_settings(pod) else "not ready"
 
-    def _differs_in_backup(self, key: ParsedKey) -> bool:
-        return self._mix.differs(key) and _substance(self._mix.backup, key) != _substance(self._mix.newest, key)
+    def _has_other_settings(self, pod: Pod) -> bool:
+        """A container that has run since before the backup has read the backup's settings, if any."""
+        old = self._before.get(pod.key)
+        if old and (old.uid, old.restarts) == (pod.uid, pod.restarts):
+            return False
+        return any(self._is_rewound(key) for key in pod.needs if key.resource in SETTINGS)
+
+    def _replace_outdated(self, workload: Owner, restored: Object, courses: dict[ParsedKey, Course]) -> set[ParsedKey]:
+        """Have a rolling update replace the pods with other settings, and name the outdated pods that none would.
+
+        Updates `courses`, and returns the ReplicaSets to mark. A leader or a lone member is left to the operator.
+        """
+        pods = [self.running[key] for key in courses]
+        unknown = [pod for pod in pods if courses[pod.key] is Course.UNKNOWN or self._has_other_images(pod)]
+        stale = [pod for pod in pods if courses[pod.key] is Course.KEEPS and self._has_other_settings(pod)]
+        is_delicate = stops_first(restored) and (len(pods) == 1 or any(key in self._places.leaders for key in courses))
+        marked = set()
+        for pod in stale:
+            if is_delicate or self._workloads.strategy(workload, pod) is not Course.ROLLS_BACK:
+                continue
+            courses[pod.key] = Course.ROLLS_BACK
+            if workload.kind == "Deployment":
+                marked.add(revision_key(pod))
+            else:
+                self._mix.edit(pod.key, {"metadata.labels": outdated_labels(pod.labels)})
+        if marked:
+            courses |= {pod.key: Course.ROLLS_BACK for pod in pods if revision_key(pod) in marked}
+        if left := unknown or [pod for pod in stale if courses[pod.key] is Course.KEEPS]:
+            left.sort(key=lambda pod: (pod.key in self._places.leaders, pod.key))
+            is_paused = bool(dig(restored, "spec", "paused"))
+            self.effects.append(name_outdated(workload, left, is_template=bool(unknown), is_paused=is_paused))
+        return marked
+
+    def _has_other_images(self, pod: Pod) -> bool:
+        old = self._before.get(pod.key)
+        return old is not None and old.uid == pod.uid and old.images != pod.images
+
+    def _keep_identities(self) -> None:
+        """A pod's token and devices are valid only for the very account and claims that it started with."""
+        mix, resources = self._mix, kinds_with(Role.IDENTITY)
+        used = {
+            key for pod in self.running.values() if pod.is_service for key in pod.needs if key.resource in resources
+        }
+        for key in (each for each in used if mix.differs(each) and mix.newest.is_readable(each)):
+            uid = uid_of(mix.newest.read(key))
+            if key.resource == "serviceaccounts" and mix.backup.is_readable(key):
+                mix.restore(key, effective_edits(mix.backup.read(key), {"metadata.uid": uid}))
+            else:
+                mix.keep(key, reparenting(mix, key))
 
     def _unreplaced(
-        self, workload: Owner, gone: list[Pod], staying: list[Pod], wanted: int, *, rolls_back: bool
+        self, workload: Owner, group: _Group, gone: list[Pod], staying: list[Pod], *, rolls_back: bool
     ) -> list[Pod]:
+        scaled = self._workloads.autoscaled.get(workload)
         if workload.kind == "StatefulSet":
-            return gone
+            restored = {} if scaled is None else self._workloads.restored(workload)
+            return [pod for pod in gone if not is_surplus(restored, pod)]
         if workload.kind == "DaemonSet":
             # A pod that waits for a Node which never returns would block the rolling update.
             covered = {pod.node for pod in staying} | (self._nodes.left if rolls_back else frozenset())
             return [pod for pod in gone if pod.node not in covered]
+        wanted = len(group.before) if scaled is None else scaled
         return sorted(gone, key=lambda pod: not pod.is_ready)[: max(wanted - len(staying), 0)]
 
     def _bring_back(self, workload: Owner, pod: Pod) -> None:
         has_node = pod.node in self._nodes.present and pod.node not in self._nodes.silent
+        if any(key in self._places.replaced for key in pod.claims):  # the newer volume may be out of its Node's reach
+            has_node = False
         if has_node or not pod.node:
             self._mix.restore(pod.key, self._as_pending(pod))
         elif dig(self._workloads.in_backup(workload), "spec", "template", "spec", "nodeName"):
@@ -172,7 +269,7 @@ class PodSelection:
     def _as_pending(self, pod: Pod) -> dict[str, object]:
         """With the backup's status, the pod would get requests before it runs, and count as a kept pod's successor."""
         status = {"phase": "Pending"} | ({"qosClass": pod.qos_class} if pod.qos_class else {})
-        annotations = dig(self._mix.backup.read(pod.key, _ONLY_METADATA), "metadata", "annotations") or {}
+        annotations = annotations_of(self._mix.backup.read(pod.key, _ONLY_METADATA))
         remaining = {name: value for name, value in annotations.items() if name not in _ADDRESS_ANNOTATIONS}
         return {"status": status} if remaining == annotations else {"status": status, "metadata.annotations": remaining}
 
@@ -188,38 +285,39 @@ class PodSelection:
         for key, adoption in added.items():
             mix.keep(key, adoption)
         before, after = Counter(map(revision_key, group.before)), Counter(map(revision_key, (*staying, *returning)))
-        if workload.kind != "Deployment" or (after.keys() <= before.keys() and len(before) == 1 and not added):
+        has_replica_sets = workload.kind != "ReplicaSet" and any(
+            key.resource == "replicasets" for key in before | after
+        )
+        is_scaled = workload in self._workloads.autoscaled
+        is_same_revision = after.keys() <= before.keys() and len(before) == 1 and not added
+        if not has_replica_sets or not (is_scaled or ((newer or returning) and not is_same_revision)):
             return
         # A rolling update goes by the ReplicaSets' figures, and would stop the kept pods for ones that do not exist.
         ready = Counter(revision_key(pod) for pod in staying if pod.is_ready)
-        for key in before | after if newer or returning else ():
-            edits = dict.fromkeys(("spec.replicas", "status.replicas", "status.fullyLabeledReplicas"), after[key])
+        desired = dig(self._workloads.restored(workload), "spec", "replicas")
+        for key in before | after:
+            edits: dict[str, object] = {}
+            edits |= dict.fromkeys(("spec.replicas", "status.replicas", "status.fullyLabeledReplicas"), after[key])
             edits |= dict.fromkeys(("status.readyReplicas", "status.availableReplicas"), ready[key])
-            if key in added:
-                mix.keep(key, {**added[key], **edits})
-            else:
-                mix.restore(key, edits)
+            annotations = annotations_of((mix.newest if key in added else mix.backup).read(key, _ONLY_METADATA))
+            counts = {name: str(desired) for name in annotations if name.endswith(_DESIRED_REPLICAS)}
+            if desired is not None and annotations != annotations | counts:
+                edits["metadata.annotations"] = annotations | counts
+            mix.edit(key, edits)
 
-    def _count(self, workload: Owner, group: _Group, kept: list[Course], survivors: int, returning: int) -> None:
-        """Count the newer pods. The controller stops those beyond the backup's number of replicas."""
-        fates = [_FATES[course] for course in sorted(kept, key=lambda each: each.value)]
-        fates += ["restart"] * (len(group.now) - len(kept))
-        restored = self._workloads.in_backup(workload) if fates else {}
-        replicas = dig(restored, "spec", "replicas") if restored else 0
-        if isinstance(replicas, int):
-            fates = fates[: max(replicas - survivors, 0)]
+    def _count(self, restored: Object, courses: dict[ParsedKey, Course], not_kept: int, returning: int) -> None:
+        """Count a workload's pods. The controller stops those beyond the restored number of replicas."""
+        ordered = sorted(courses, key=lambda key: (is_surplus(restored, self.running[key]), courses[key].value))
+        fates = [_FATES.get(courses[key], "keep_running") for key in ordered]
+        total = len(fates) + not_kept
+        fates += ["restart"] * (not_kept if restored else 0)
+        if isinstance(replicas := dig(restored, "spec", "replicas"), int):
+            fates = fates[:replicas]
         self.fates.update(fates)
-        self.fates["stop"] += len(group.now) - len(fates)
+        self.fates["stop"] += total - len(fates)
         self.fates["come_back"] += max(returning - fates.count("restart"), 0)
-
-
-def _substance(records: Records, key: ParsedKey) -> object:
-    """Return what a running pod relies on: the data of its settings, and the identity of its claims and account."""
-    if key not in records:
-        return None
-    if encryption_of(value := records.value(key)):
-        return value
-    obj = records.read(key)
-    if key.resource in _SETTINGS:
-        return obj.get("data"), obj.get("binaryData")
-    return uid_of(obj), dig(obj, "spec", "volumeName")
+        for key, course in courses.items():
+            if replicas == 0 or course is Course.RECREATES or is_surplus(restored, self.running[key]):
+                self.stopping.add(key)
+            elif course is Course.ROLLS_BACK and stops_first(restored):
+                self.in_turn.add(key)

@@ -24,6 +24,10 @@ class DoubtError(Exception):
     """The two states cannot safely be mixed. The argument is the reason, which never quotes a value."""
 
 
+class UnusableStateError(DoubtError):
+    """The doubt is about one state alone, so an older one may do."""
+
+
 class Records:
     """The objects of one state of a cluster. `digests` are equal where the values are.
 
@@ -52,7 +56,15 @@ class Records:
         return self._keys.get(resource, [])
 
     def differs(self, other: "Records", key: ParsedKey) -> bool:
-        return self._digests.get(key) != other._digests.get(key)
+        return self.digest(key) != other.digest(key)
+
+    def digest(self, key: ParsedKey) -> object:
+        """Return None if there is no such object."""
+        return self._digests.get(key)
+
+    def is_readable(self, key: ParsedKey) -> bool:
+        """Return whether the object exists, and is not encrypted."""
+        return key in self and not encryption_of(self.value(key))
 
     def read(self, key: ParsedKey, wanted: Wanted = METADATA, shared: SharedParts | None = None) -> Object:
         """Return the object, or {} if there is none. Raises DoubtError if it is encrypted or damaged."""
@@ -111,9 +123,30 @@ class Mix:
         if edits:
             self.changes[key] = Version(self.backup, edits)
 
+    def edit(self, key: ParsedKey, edits: Edits) -> None:
+        """Add edits to whichever version of a record is restored."""
+        if edits and (version := self.version(key)):
+            self.changes[key] = Version(version.source, {**version.edits, **edits})
+
     def drop(self, key: ParsedKey) -> None:
         if key in self.backup:
             self.changes[key] = None
+
+    def version(self, key: ParsedKey) -> Version | None:
+        """Return what the restored data has, as far as that is decided."""
+        return self.changes.get(key, Version(self.backup, {}) if key in self.backup else None)
+
+    def read(self, key: ParsedKey) -> Object:
+        """Like `Records.read`, for the restored data."""
+        version = self.version(key)
+        if version is None or not version.edits:
+            return version.source.read(key) if version else {}
+        return Records({key: None}, version.value).read(key)
+
+    def has_namespace(self, name: str) -> bool:
+        """Return whether an object can stay in this namespace. "" stands for the cluster."""
+        found = self.backup.read(ParsedKey("namespaces", "", name))
+        return not name or (bool(found) and not dig(found, "metadata", "deletionTimestamp"))
 
 
 def uid_of(obj: Object) -> str:
@@ -122,6 +155,10 @@ def uid_of(obj: Object) -> str:
 
 def labels_of(obj: Object) -> dict[str, str]:
     return dict(dig(obj, "metadata", "labels") or {})
+
+
+def annotations_of(obj: Object) -> dict[str, str]:
+    return dict(dig(obj, "metadata", "annotations") or {})
 
 
 def condition_of(obj: Object, name: str) -> str:

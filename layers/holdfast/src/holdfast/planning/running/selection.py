@@ -1,50 +1,89 @@
 """Decide which records a restore keeps from the newest known state, and which of the backup's it drops.
 
-etcd holds what people asked for, and a record of what is running. If both are rewound, kubelet kills every newer pod at
-once, and requests go to pods that no longer exist. With the records of kinds.py in place, the controllers arrive at the
-backup's state by their own rolling updates.
+etcd holds intentions, and facts: what runs, where data lies and who leads. If the facts are rewound too, kubelet kills
+every newer pod at once, claims lose their disks, and databases get a former leader back. With the records of kinds.py
+in place, the controllers move from the facts to the backup's intentions.
 """
 
-from collections.abc import Callable, Mapping
+from collections.abc import Callable, Mapping, Sequence
 from dataclasses import dataclass
 
 from holdfast.models.applications import PodCounts
 from holdfast.objects.etcd_key import ParsedKey
 from holdfast.planning.object_restore.manifest import Object
-from holdfast.planning.running.doubts import find_doubts
+from holdfast.planning.running.disks import DiskSelection
+from holdfast.planning.running.doubts import find_doubts, is_other_cluster
 from holdfast.planning.running.endpoints import select_endpoints
+from holdfast.planning.running.interruptions import interrupted_services
 from holdfast.planning.running.kinds import Role, kinds_with
+from holdfast.planning.running.leaders import current_leaders, select_leaders, stale_locks
 from holdfast.planning.running.nodes import select_nodes
-from holdfast.planning.running.pod_facts import Pods, read_pods
-from holdfast.planning.running.pods import PodSelection
-from holdfast.planning.running.records import DoubtError, Mix, Records, Version
+from holdfast.planning.running.pod_facts import Pod, Pods, read_pods
+from holdfast.planning.running.pods import DataPlaces, PodSelection
+from holdfast.planning.running.records import DoubtError, Mix, Records, UnusableStateError, Version
+from holdfast.planning.undoes.changes import Effect
 
 
 @dataclass(frozen=True)
 class Selection:
-    """`changes` are those of `Mix`. `not_kept` counts the newer pods by the reason why they are not kept."""
+    """`changes` are those of `Mix`. `not_kept` counts the newer pods by the reason why they are not kept.
+
+    `effects` are what the plan must name. `has_leaders` means that a failover would make the selection harmful.
+    """
 
     changes: Mapping[ParsedKey, Version | None]
     pods: PodCounts
     not_kept: Mapping[str, int]
+    effects: Sequence[Effect] = ()
+    has_leaders: bool = False
 
 
 def select_running(
-    backup: Records, newest: Records, is_lost: Callable[[str, Object], bool] = lambda *_: False
+    backup: Records,
+    newest: Records,
+    is_lost: Callable[[str, Object], bool] = lambda *_: False,
+    *,
+    is_current: bool = True,
 ) -> Selection:
     """Return how the restored data differs from the backup. Raises DoubtError if it must not differ.
 
-    `is_lost` recognizes a Node whose machine has been lost since the newest state.
+    `is_lost` recognizes a Node whose machine has been lost since the newest state. Unless that state `is_current`, the
+    cluster has run on after it.
     """
     mix = Mix(backup, newest)
     before, now = read_pods(mix)
     if doubt := next(find_doubts(mix, before, now), ""):
-        raise DoubtError(doubt)
-    pods = PodSelection(mix, select_nodes(mix, is_lost), before, now)
+        raise UnusableStateError(doubt) if is_other_cluster(mix) else DoubtError(doubt)
+    disks, leaders = DiskSelection(mix), current_leaders(mix, now)
+    pods = PodSelection(mix, select_nodes(mix, is_lost), before, now, DataPlaces(disks.moved, disks.replaced, leaders))
     pods.select()
+    disks.select()
+    moved = {pod.key for pod in (*before.values(), *now.values()) if not disks.moved.isdisjoint(pod.claims)}
+    kept = select_leaders(mix, pods.running, moved)
     select_endpoints(mix, pods.running)
     _select_allocations(mix, pods.running)
-    return Selection(mix.changes, PodCounts(**pods.fates), pods.reasons)
+    staying = {key: pod for key, pod in pods.running.items() if key not in pods.stopping}
+    effects = (
+        *stale_locks(mix, kept, is_current=is_current),
+        *disks.effects,
+        *interrupted_services(mix, now, staying, pods.in_turn),
+        *pods.effects,
+    )
+    return Selection(mix.changes, PodCounts(**pods.fates), pods.reasons, effects, bool(leaders))
+
+
+def effects_of_exact(backup: Records, newest: Records | None, *, is_current: bool) -> list[Effect]:
+    """Return what the plan must name if the facts are rewound too. Raises DoubtError if a record cannot be read."""
+    mix = Mix(backup, newest or backup)
+    if newest is None or is_other_cluster(mix):
+        return list(stale_locks(Mix(backup, backup), is_current=False))
+    before, now = read_pods(mix)
+    staying = {key: old for key, old in before.items() if key in now and _container(old) == _container(now[key])}
+    return [*stale_locks(mix, is_current=is_current), *interrupted_services(mix, now, staying)]
+
+
+def _container(pod: Pod) -> tuple[object, ...]:
+    return pod.uid, pod.node, pod.images
 
 
 def _select_allocations(mix: Mix, running: Pods) -> None:

@@ -11,13 +11,14 @@ from holdfast.objects.editing import Edits
 from holdfast.objects.etcd_key import ParsedKey
 from holdfast.planning.object_restore.manifest import Object, dig
 from holdfast.planning.object_restore.workloads import entries
+from holdfast.planning.running.autoscalers import autoscaled_replicas
+from holdfast.planning.running.owners import find_owner
 from holdfast.planning.running.pod_facts import Owner, Pod, controller_of
 from holdfast.planning.running.records import METADATA, Mix, Records, labels_of, uid_of
 from holdfast.planning.undoes.changes import is_terminating
 
 _REVISION_WITHOUT_DATA = {**METADATA, "ControllerRevision": {"metadata", "revision"}}
 _ONLY_METADATA = {**METADATA, "ControllerRevision": {"metadata"}, "Pod": {"metadata"}, "ReplicaSet": {"metadata"}}
-_ROLLING_KINDS = ("Deployment", "StatefulSet", "DaemonSet")
 # Pods are judged workload by workload.
 _CACHED_OBJECTS = 64
 
@@ -29,6 +30,9 @@ class Course(Enum):
     ROLLS_BACK = auto()
     RECREATES = auto()  # it stops all pods before it starts the backup's
     UNKNOWN = auto()  # it might leave the pod running with another template
+
+
+_STRATEGIES = {"RollingUpdate": Course.ROLLS_BACK, "Recreate": Course.RECREATES}
 
 
 class Workloads:
@@ -47,36 +51,57 @@ class Workloads:
         found = self._read(self._mix.backup, workload)
         return {} if is_terminating(found) else found
 
+    def restored(self, workload: Owner) -> Object:
+        """Like `in_backup`, but a later member of an operator's resource stays, and an autoscaler's count too."""
+        found = self.in_backup(workload)
+        if not found:
+            return self._read(self._mix.newest, workload) if self.is_later_member(workload) else {}
+        replicas = self.autoscaled.get(workload)
+        return found if replicas is None else found | {"spec": found["spec"] | {"replicas": replicas}}
+
+    def is_later_member(self, workload: Owner) -> bool:
+        """Return whether an operator has added this StatefulSet to a resource of the backup. It may lead by now."""
+        if (workload.group, workload.kind) != ("apps", "StatefulSet") or find_owner(self._mix.backup, workload):
+            return False
+        member = self._read(self._mix.newest, workload)
+        operator = controller_of(member, workload.namespace)
+        return operator is not None and not is_terminating(member) and bool(self.in_backup(operator))
+
+    @cached_property
+    def autoscaled(self) -> dict[Owner, int]:
+        """The replica counts that autoscalers have changed, by the backup's workload."""
+        return autoscaled_replicas(self._mix)
+
     def course(self, workload: Owner, pod: Pod) -> Course:
         restored = self.in_backup(workload)
-        spec = restored.get("spec") or {}
-        match workload.group, workload.kind:
-            case "apps", "Deployment" if pod.owner:
-                if _template(self._read(self._mix.newest, pod.owner)) == _template(restored):
-                    return Course.KEEPS
-                if spec.get("paused"):
-                    return Course.UNKNOWN
-                return Course.RECREATES if dig(spec, "strategy", "type") == "Recreate" else Course.ROLLS_BACK
-            case "apps", "StatefulSet" | "DaemonSet":
-                return self._course_by_revision(workload, restored, pod)
-        # Nothing is known about other controllers, so their object must not have changed.
-        is_unchanged = _generation(restored) == _generation(self._read(self._mix.newest, workload))
-        has_controller = pod.owner is not None and self.in_backup(pod.owner)
-        return Course.KEEPS if is_unchanged and has_controller else Course.UNKNOWN
+        if not restored:  # a later member
+            return Course.KEEPS
+        if workload.group == "apps" and workload.kind in ("StatefulSet", "DaemonSet"):
+            return self._course_by_revision(workload, restored, pod)
+        if pod.owner and pod.owner.kind == "ReplicaSet" != workload.kind and dig(restored, "spec", "template", "spec"):
+            if _template(self._read(self._mix.newest, pod.owner)) == _template(restored):
+                return Course.KEEPS
+            if (workload.group, workload.kind) == ("apps", "Deployment"):
+                return self.strategy(workload, pod)
+        # Nothing is known about other controllers, so only an unchanged object is sure to keep its pods.
+        is_unchanged = _intention(restored) == _intention(self._read(self._mix.newest, workload))
+        return Course.KEEPS if is_unchanged else Course.UNKNOWN
+
+    def strategy(self, workload: Owner, pod: Pod) -> Course:
+        """Return what the controller does with a pod whose revision is outdated."""
+        spec = self.restored(workload).get("spec") or {}
+        if workload.group != "apps" or workload.kind == "ReplicaSet" or spec.get("paused") or _is_held_back(spec, pod):
+            return Course.UNKNOWN
+        name = dig(spec, "strategy" if workload.kind == "Deployment" else "updateStrategy", "type")
+        return _STRATEGIES.get(name or "RollingUpdate", Course.UNKNOWN)
 
     def _course_by_revision(self, workload: Owner, restored: Object, pod: Pod) -> Course:
         wanted = self._newest_revisions.get(workload.uid)
         if wanted is None or _generation(restored) != dig(restored, "status", "observedGeneration"):
             return Course.UNKNOWN
-        strategy = dig(restored, "spec", "updateStrategy")
-        partition = dig(strategy, "rollingUpdate", "partition") or 0
-        first = dig(restored, "spec", "ordinals", "start") or 0
-        is_held_back = partition > 0 and int(pod.key.name.rpartition("-")[2]) < first + partition
-        if is_held_back:
+        if _is_held_back(restored.get("spec") or {}, pod):
             wanted = dig(restored, "status", "currentRevision")
-        if revision_key(pod).name == wanted:
-            return Course.KEEPS
-        return Course.UNKNOWN if is_held_back or dig(strategy, "type") == "OnDelete" else Course.ROLLS_BACK
+        return Course.KEEPS if revision_key(pod).name == wanted else self.strategy(workload, pod)
 
     @cached_property
     def _newest_revisions(self) -> dict[str, str]:
@@ -96,8 +121,8 @@ class Workloads:
 
     def _find_original(self, workload: Owner) -> Owner:
         """Return the backup's workload that a recreated one has replaced, if that can adopt its pods."""
-        key = ParsedKey(f"{workload.kind.lower()}s", workload.namespace, workload.name)
-        if workload.group != "apps" or workload.kind not in _ROLLING_KINDS or not self._mix.differs(key):
+        key = find_owner(self._mix.backup, workload)
+        if key is None or workload.kind == "ReplicaSet" or not self._mix.differs(key):
             return workload
         old = self._mix.backup.read(key)
         if not old or uid_of(old) == workload.uid:
@@ -113,14 +138,8 @@ class Workloads:
 
     @staticmethod
     def _read_owner(records: Records, owner: Owner) -> Object:
-        """A reference has the kind, and a key the plural, so this tries each custom resource of the group."""
-        resources = [each for each in records.resources if each.endswith(f".{owner.group}")]
-        for resource in resources or [f"{owner.kind.lower()}s"]:
-            for namespace in (owner.namespace, ""):
-                found = records.read(ParsedKey(resource, namespace, owner.name))
-                if uid_of(found) == owner.uid:
-                    return found
-        return {}
+        found = records.read(key) if (key := find_owner(records, owner)) else {}
+        return found if uid_of(found) == owner.uid else {}
 
 
 def revision_key(pod: Pod) -> ParsedKey:
@@ -133,10 +152,44 @@ def revision_key(pod: Pod) -> ParsedKey:
     return ParsedKey("controllerrevisions", pod.key.namespace, name)
 
 
+def is_surplus(workload: Object, pod: Pod) -> bool:
+    """Return whether a StatefulSet has no place for the pod's ordinal."""
+    ordinal = pod.key.name.rpartition("-")[2]
+    if workload.get("kind") != "StatefulSet" or not ordinal.isdecimal():
+        return False
+    first, replicas = dig(workload, "spec", "ordinals", "start") or 0, dig(workload, "spec", "replicas")
+    return not first <= int(ordinal) < first + (1 if replicas is None else replicas)
+
+
+def stops_first(workload: Object) -> bool:
+    """Return whether a rolling update may stop a pod that has no successor yet, even if it is a Service's only one."""
+    spec = workload.get("spec") or {}
+    if workload.get("kind") == "DaemonSet":
+        return dig(spec, "updateStrategy", "rollingUpdate", "maxSurge") in (None, 0, "0%")
+    if workload.get("kind") != "Deployment":
+        return True
+    limits, replicas = dig(spec, "strategy", "rollingUpdate") or {}, spec.get("replicas", 1)
+    unavailable = limits.get("maxUnavailable", 0)
+    if isinstance(unavailable, str):
+        unavailable = int(unavailable.removesuffix("%")) * replicas // 100
+    return bool(max(unavailable, limits.get("maxSurge") in (0, "0%")) >= replicas)
+
+
 def _identity(workload: Object) -> tuple[object, ...]:
     """A StatefulSet never gets past an adopted pod that lacks one of its claims."""
     claims = {dig(each, "metadata", "name") for each in entries(workload, "spec", "volumeClaimTemplates")}
     return dig(workload, "spec", "selector"), dig(workload, "spec", "serviceName"), claims
+
+
+def _is_held_back(spec: Object, pod: Pod) -> bool:
+    partition = dig(spec, "updateStrategy", "rollingUpdate", "partition") or 0
+    first = dig(spec, "ordinals", "start") or 0
+    return partition > 0 and int(pod.key.name.rpartition("-")[2]) < first + partition
+
+
+def _intention(obj: Object) -> Object:
+    """Return what decides how the pods look. Their number does not."""
+    return {name: value for name, value in (obj.get("spec") or {}).items() if name != "replicas"}
 
 
 def _generation(obj: Object) -> object:
@@ -145,5 +198,5 @@ def _generation(obj: Object) -> object:
 
 def _template(obj: Object) -> tuple[object, ...]:
     template = dig(obj, "spec", "template") or {}
-    labels = {name: value for name, value in labels_of(template).items() if name != "pod-template-hash"}
+    labels = {name: value for name, value in labels_of(template).items() if not name.endswith("pod-template-hash")}
     return labels, dig(template, "metadata", "annotations") or {}, template.get("spec")

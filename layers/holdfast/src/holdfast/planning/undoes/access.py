@@ -120,7 +120,7 @@ class Revocations:
         write, command = self._deletion(change)
         text = f"the tokens of {change.label} work again"
         if _is_owned(change) or self._is_application_account(namespace, name):
-            yield Effect(RETURNS, change.label, f"If that is not wanted: {command}")
+            yield Effect(RETURNS, change.label, f"If that is not wanted: {command}", missing=change.key)
         elif change.is_deleted:
             yield self._revocation(change, text, command, write)
         else:  # a token names its account's UID
@@ -154,8 +154,8 @@ class Revocations:
         """Return the danger. It has no writes if a person should decide."""
         to_do = f"Revoke {'them' if change.key.resource == 'serviceaccounts' else 'it'} again: {command}"
         if self._is_in_doubt(change):
-            return Effect(REVOKED, text, f"Check that nothing needs it after the restore. {to_do}")
-        return Effect(REVOKED, text, to_do, writes)
+            return Effect(REVOKED, text, f"Check that nothing needs it after the restore. {to_do}", missing=change.key)
+        return Effect(REVOKED, text, to_do, writes, missing=change.key)
 
     def _is_in_doubt(self, change: ObjectChange) -> bool:
         """Return whether an upgrade, an uninstallation, an accident or an earlier restore may explain the change."""

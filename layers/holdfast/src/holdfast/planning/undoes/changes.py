@@ -44,6 +44,8 @@ class Effect:
     to_resume: str = ""
     node: str = field(default="", compare=False)  # the Node that has joined or left
     missing: ParsedKey | None = field(default=None, compare=False)  # the later object whose absence is the cause
+    to_prepare: str = ""  # what makes it safe before the approval
+    name: str = ""  # stands for an effect that no command lists, if a plan has no room for its text
 
 
 @dataclass(frozen=True)

@@ -27,6 +27,7 @@ def retain_lost(change: ObjectChange, _: Changes) -> Iterator[Effect]:
             f"volume {change.name} goes back from Retain to {before}: {loss}",
             f"Set it again: {change.patch_command(patch)}",
             (ApiWrite.of("PATCH", change.path, patch),),
+            missing=change.key,
         )
 
 
@@ -46,6 +47,7 @@ def disk_gone(change: ObjectChange, changes: Changes) -> Iterator[Effect]:
         "disk_gone",
         f"claim {name} returns without its disk ({disk_of(volume)}): its pods will hang",
         f"Recover the disk from a snapshot. Otherwise make sure that it is gone{then}",
+        missing=change.key,
     )
 
 
@@ -86,6 +88,7 @@ def deletion_resumes(change: ObjectChange, changes: Changes) -> Iterator[Effect]
             "deletion_resumes",
             f"{change.label} will be deleted{contents}: its deletion was pending in the backup",
             f"Once it is gone, bring it back: {change.restore_command(changes.present)}",
+            missing=change.key,
         )
 
 

@@ -17,7 +17,7 @@ def volume_forgotten(change: ObjectChange, changes: Changes) -> Iterator[Effect]
     if not change.before:
         claim = f" of claim {name}" if (name := claim_of(change.after)) else ""
         to_do = f"To use the disk again: {change.restore_command(changes.present)}"
-        yield Effect("volume_forgotten", f"{change.name}{claim} ({disk_of(change.after)})", to_do)
+        yield Effect("volume_forgotten", f"{change.name}{claim} ({disk_of(change.after)})", to_do, missing=change.key)
 
 
 def secret_reverts(change: ObjectChange, changes: Changes) -> Iterator[Effect]:

@@ -15,15 +15,26 @@ from holdfast.planning.undoes.changes import DEFINITIONS, WORKLOADS, Changes, Ef
 
 
 class Rule(NamedTuple):
-    """`text` takes the subjects of its effects. `prevention` is the step that makes their writes."""
+    """`text` takes the subjects of its effects. `prevention` is the step that makes their writes.
+
+    A plan names `shown` of the effects. Dangers and the rules that are `one_by_one` get a line for each, and the others
+    share one. The outcome repeats the dangers, and the rules that are a `task`.
+    """
 
     level: Level
     text: str = "{}"
     prevention: Prevention | None = None
+    shown: int = 5
+    one_by_one: bool = False
+    task: bool = False
 
 
+# planning/running finds some effects while it selects records, so no command lists them later.
+_UNLISTED = 25
 # In the order in which they are shown.
 RULES = {
+    "leader_stale": Rule("danger", shown=_UNLISTED),
+    "disk_swapped": Rule("danger", shown=_UNLISTED),
     "retain_lost": Rule("danger", prevention="keep-retain"),
     REVOKED: Rule("danger", prevention="repeat-revocations"),
     "deletion_resumes": Rule("danger"),
@@ -31,8 +42,13 @@ RULES = {
     "job_repeats": Rule("danger", prevention="suspend-jobs"),
     "disk_gone": Rule("danger"),
     "machine_forgotten": Rule("danger"),
-    "volume_forgotten": Rule("warning", "new volumes are forgotten, and their disks orphaned: {}"),
-    "secret_reverts": Rule("warning", "Secrets go back to their old values: {}"),
+    "service_interrupted": Rule(
+        "warning", "Services lose all their endpoints until new pods are ready: {}", shown=_UNLISTED, task=True
+    ),
+    "pods_outdated": Rule("warning", shown=_UNLISTED, one_by_one=True, task=True),
+    "volume_retained": Rule("warning", shown=_UNLISTED, one_by_one=True, task=True),
+    "volume_forgotten": Rule("warning", "new volumes are forgotten, and their disks orphaned: {}", task=True),
+    "secret_reverts": Rule("warning", "Secrets go back to their old values: {}", task=True),
     "stateful_image_reverts": Rule("warning", "old code may meet migrated data in StatefulSets: {}"),
     "definition_reverts": Rule("warning", "custom resources go back: {}"),
     "address_changes": Rule("warning", "load balancers: {}"),
@@ -132,8 +148,12 @@ def _apply(checks: Iterable[tuple[ObjectChange, _Check]]) -> Verdict:
             effects += check(change)
         except _MALFORMED:
             malformed.add(change.key)
+    return Verdict(in_order(_counted(effects)), len(malformed))
+
+
+def in_order(effects: Iterable[Effect]) -> list[Effect]:
     order = list(RULES)
-    return Verdict(sorted(_counted(effects), key=lambda each: order.index(each.code)), len(malformed))
+    return sorted(effects, key=lambda each: order.index(each.code))
 
 
 def _counted(effects: list[Effect]) -> Iterator[Effect]:

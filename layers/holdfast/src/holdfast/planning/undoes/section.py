@@ -14,7 +14,7 @@ from holdfast.planning.text.figures import plural
 from holdfast.planning.text.name_lists import join_first
 from holdfast.planning.undoes.changes import Effect, StoredState
 from holdfast.planning.undoes.prevention import UNSENT, obstacle, preventable, with_prevention
-from holdfast.planning.undoes.rules import RULES
+from holdfast.planning.undoes.rules import RULES, in_order
 
 NOTHING_FOUND = "nothing that Holdfast knows to be harmful"
 PREDATES_COMPARISON = "Not compared: an earlier release made this plan."
@@ -49,28 +49,56 @@ def without_kept(assessment: Assessment, kept: Collection[ParsedKey]) -> Assessm
     return replace(assessment, effects=effects, nodes=KnownNodes({**known.restored, **nodes}, known.newest))
 
 
+def with_effects(assessment: Assessment, effects: Sequence[Effect], gaps: Sequence[str] = ()) -> Assessment:
+    """Add what the selection of the running records has found."""
+    return replace(assessment, effects=in_order((*effects, *assessment.effects)), gaps=(*assessment.gaps, *gaps))
+
+
+def tasks_of(effects: Sequence[Effect]) -> list[str]:
+    """Return the outcome's lines for effects that no plan has."""
+    consequences, _ = _summarize(Assessment("", in_order(effects)), set())
+    return list(to_do_list(Undoes(basis="", consequences=tuple(consequences)), {}))
+
+
 def with_undoes(plan: RestorePlan, assessment: Assessment, *, prevent: bool) -> RestorePlan:
     """Add the section to a plan, the steps for its Nodes and, with `prevent`, those that prevent its dangers."""
     plan, settled = with_nodes(plan, assessment.nodes)
     assessment = replace(assessment, effects=[each for each in assessment.effects if each.node not in settled])
     reason, candidates = obstacle(plan), preventable(assessment.effects)
     prevented = set(candidates if prevent and not reason else ())
-    consequences, omitted = [], 0
-    for code, group in groupby(assessment.effects, lambda each: each.code):
-        effects, rule = list(group), RULES[code]
-        if rule.level != "danger":
-            names = join_first([each.subject for each in effects], _NAMES_PER_RULE)
-            consequences.append(_consequence(Effect(code, names, _restart_task(effects, assessment.list_command))))
-            continue
-        remaining = [each for each in effects if each not in prevented]
-        consequences += map(_consequence, remaining[:_NAMES_PER_RULE])
-        consequences += (_consequence(each, is_prevented=True) for each in effects if each in prevented)
-        omitted += len(remaining[_NAMES_PER_RULE:])
+    consequences, omitted = _summarize(assessment, prevented)
     reason = reason if prevent or candidates else ""
     extra = {"omitted_dangers": omitted, "prevention_requested": prevent, "cannot_prevent": reason}
     undoes = _undoes(assessment, consequences).model_copy(update=extra)
     steps = with_prevention(plan, candidates) if prevented else plan.steps
     return plan.model_copy(update={"undoes": undoes, "steps": steps})
+
+
+def _summarize(assessment: Assessment, prevented: Collection[Effect]) -> tuple[list[Consequence], int]:
+    """Return a plan's consequences, and the number of dangers for which it has no room."""
+    consequences, omitted = [], 0
+    for code, group in groupby(assessment.effects, lambda each: each.code):
+        effects, rule = list(group), RULES[code]
+        if rule.level != "danger" and not rule.one_by_one:
+            names = join_first([each.subject for each in effects], rule.shown)
+            consequences.append(_consequence(Effect(code, names, _shared_task(effects, assessment.list_command))))
+            continue
+        remaining = [each for each in effects if each not in prevented]
+        consequences += map(_consequence, remaining[: rule.shown])
+        consequences += (_consequence(each, is_prevented=True) for each in effects if each in prevented)
+        more = remaining[rule.shown :]
+        if more and more[0].name:
+            text = f"the same goes for {join_first([each.name for each in more], rule.shown)}"
+            consequences.append(_consequence(Effect(code, text)))
+        else:
+            omitted += len(more)
+    return consequences, omitted
+
+
+def _shared_task(effects: Sequence[Effect], list_command: str) -> str:
+    if not (RULES[effects[0].code].task and effects[0].to_do):
+        return _restart_task(effects, list_command)
+    return effects[0].to_do if len(effects) == 1 else f"To list the command for each: {list_command}"
 
 
 def _restart_task(effects: Sequence[Effect], list_command: str) -> str:
@@ -84,7 +112,7 @@ def _restart_task(effects: Sequence[Effect], list_command: str) -> str:
 
 def describe_undoes(undoes: Undoes) -> Iterator[tuple[str, str]]:
     """Yield (label, lines) pairs for the plan's summary."""
-    dangers = [each.text for each in undoes.dangers if not each.prevented_at]
+    dangers = [_sentences(each.text, each.to_prepare) for each in undoes.dangers if not each.prevented_at]
     if undoes.omitted_dangers:
         dangers.append(f"and {undoes.omitted_dangers} more")
     if dangers:
@@ -114,18 +142,24 @@ def to_do_list(undoes: Undoes, failed: Mapping[str, str]) -> Iterator[str]:
             cause = "timed out" if status == "000" else f"failed with HTTP {status}"
             yield f"{each.text} (preventing it {cause}). {each.to_do}"
         elif not each.prevented_at:
-            yield f"{each.text}. {each.to_do}"
+            yield _sentences(each.text, each.to_do)
         elif each.to_resume:
             yield f"prevented by suspending it: {each.text}. To resume it: {each.to_resume}"
         else:
             done.append(each.text)
     if undoes.omitted_dangers:
         yield f"the plan had no room for {plural(undoes.omitted_dangers, 'danger')}. List all: {undoes.list_command}"
+    tasks = (each for each in undoes.consequences if each.code in RULES and RULES[each.code].task)
+    yield from (_sentences(each.text, each.to_do) for each in tasks)
     if done:
         yield f"prevented: {join_first(done, _NAMES_PER_RULE)}"
     if undoes.prevention_requested and not undoes.cannot_prevent:
         not_compared = () if undoes.complete or undoes.dangers else (undoes.basis,)
         yield from (f"{_OPTION} may have missed dangers. {each}" for each in undoes.gaps or not_compared)
+
+
+def _sentences(*parts: str) -> str:
+    return ". ".join(filter(None, parts))
 
 
 def _coverage(undoes: Undoes) -> list[str]:
@@ -175,4 +209,5 @@ def _consequence(effect: Effect, *, is_prevented: bool = False) -> Consequence:
         to_do=sanitize(effect.to_do, 2 * _MAX_TEXT),
         prevented_at=effect.writes[0].path if is_prevented else "",
         to_resume=sanitize(effect.to_resume, _MAX_TEXT) if is_prevented else "",
+        to_prepare=sanitize(effect.to_prepare, _MAX_TEXT),
     )

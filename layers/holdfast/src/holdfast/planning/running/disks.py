@@ -1,0 +1,246 @@
+"""Keep where data lies. No volume that holds data is forgotten, deleted or offered to another claim.
+
+A claim keeps its live volume, unless the volume that it had in the backup still waits for it.
+Source: Kubernetes' `pkg/controller/volume/persistentvolume/pv_controller.go`.
+"""
+
+from bisect import bisect_left
+from collections.abc import Iterator
+from itertools import takewhile
+
+from holdfast.objects.editing import Edits
+from holdfast.objects.etcd_key import ParsedKey
+from holdfast.planning.object_restore.manifest import Object, dig
+from holdfast.planning.object_restore.workloads import entries
+from holdfast.planning.running.doubts import is_redefined
+from holdfast.planning.running.kinds import Role, kinds_with
+from holdfast.planning.running.owners import find_owner, reparenting
+from holdfast.planning.running.pod_facts import controller_of, owner_of
+from holdfast.planning.running.records import Mix, Records, effective_edits, labels_of, uid_of
+from holdfast.planning.undoes.changes import Effect, ObjectChange, is_terminating
+from holdfast.planning.undoes.dangers import claim_of, disk_of
+
+(_VOLUMES,), (_CLAIMS,) = kinds_with(Role.VOLUME), kinds_with(Role.CLAIM)
+_POLICY = "spec.persistentVolumeReclaimPolicy"
+_NOT_DELETED = dict.fromkeys(("metadata.deletionTimestamp", "metadata.deletionGracePeriodSeconds"))
+
+
+class DiskSelection:
+    """`moved` are the claims that get their former volume back, and `replaced` those that keep a newer one.
+
+    Call `select` after the pods are selected, because a claim may belong to a pod.
+    """
+
+    def __init__(self, mix: Mix) -> None:
+        self._mix = mix
+        self._claims = list(filter(mix.differs, mix.keys_of(_CLAIMS)))
+        self._decided: set[ParsedKey] = set()
+        self.effects: list[Effect] = []
+        self.moved: set[ParsedKey] = set()
+        self.replaced: set[ParsedKey] = set()
+        for key in self._claims:
+            old, new = mix.backup.read(key), mix.newest.read(key)
+            if _volume_key(old) != _volume_key(new) and _volume_key(new) in mix.newest:
+                (self.moved if self._waits_for(old) else self.replaced).add(key)
+
+    def select(self) -> None:
+        mix = self._mix
+        for key in self._claims:
+            self._select_claim(key, mix.backup.read(key), mix.newest.read(key))
+        handles = self._live_handles()
+        for key in filter(mix.differs, mix.keys_of(_VOLUMES)):
+            if key not in mix.newest:
+                self._select_deleted_volume(key, handles)
+            elif key not in self._decided:
+                self._select_other_volume(key)
+        self._select_companions()
+
+    def _waits_for(self, claim: Object) -> bool:
+        """Return whether a claim of the backup can have its volume back, with the data on it."""
+        key = _volume_key(claim)
+        old, new = self._mix.backup.read(key), self._mix.newest.read(key)
+        if not (old and new) or is_terminating(claim) or disk_of(old) != disk_of(new):
+            return False
+        if dig(new, "status", "phase") == "Bound":
+            return bool(dig(new, "spec", "claimRef", "uid") in (uid_of(claim), None))
+        # A provisioner wipes a released volume, and offers a local one again under the same name.
+        is_released = dig(new, "spec", "claimRef", "uid") == uid_of(claim) or not dig(new, "spec", "claimRef", "uid")
+        return is_released and uid_of(old) == uid_of(new) and _policy(new) == "Retain"
+
+    def _select_claim(self, key: ParsedKey, old: Object, new: Object) -> None:
+        mix, live = self._mix, _volume_key(new)
+        is_wanted = bool(old) and not is_terminating(old)
+        if key in self.moved:
+            self._give_back(key, old)
+            self._set_aside(key, old, live)
+        elif live in mix.newest and self._can_stay(key, new):
+            self._keep_claim(key, old if is_wanted else {}, new)
+        elif live in mix.newest and not mix.has_namespace(key.namespace):
+            self._reserve(key, live)
+        elif is_wanted and self._waits_for(old):
+            self._give_back(key, old)
+        elif is_wanted:
+            self._report_taken_volume(key, old)
+
+    def _can_stay(self, key: ParsedKey, claim: Object) -> bool:
+        """An ephemeral claim shares the fate of its pod."""
+        owner = controller_of(claim, key.namespace)
+        if owner and owner.kind == "Pod" and uid_of(claim) != uid_of(self._mix.backup.read(key)):
+            return uid_of(self._mix.read(ParsedKey("pods", key.namespace, owner.name))) == owner.uid
+        return self._mix.has_namespace(key.namespace)
+
+    def _keep_claim(self, key: ParsedKey, old: Object, new: Object) -> None:
+        """`old` is the backup's claim, whose deletion is undone."""
+        edits = dict(reparenting(self._mix, key))
+        if uid_of(old) == uid_of(new):
+            edits["metadata.ownerReferences"] = entries(old, "metadata", "ownerReferences")
+            edits["metadata.labels"] = labels_of(old)
+        if old and is_terminating(new):
+            edits |= _NOT_DELETED | {"metadata.finalizers": dig(old, "metadata", "finalizers")}
+        self._mix.keep(key, effective_edits(new, edits))
+        volume = _volume_key(new)
+        is_at_risk = not (old or is_terminating(new)) and self._may_be_deleted(key, new)
+        if is_at_risk and _policy(self._mix.newest.read(volume)) != "Retain":
+            self._keep_volume(volume, {_POLICY: "Retain"})
+            self._name(volume, f"the restored owner of claim {_path(key)} may delete that claim")
+        else:
+            self._keep_volume(volume, {}, is_wanted=bool(old))
+
+    def _may_be_deleted(self, key: ParsedKey, claim: Object) -> bool:
+        """Return whether the restored controllers may take a later claim for the remains of a scale-down."""
+        mix = self._mix
+        for reference in entries(claim, "metadata", "ownerReferences"):
+            owner = find_owner(mix.backup, owner_of(reference, key.namespace))
+            if owner and "." in owner.resource and _spec(mix.backup, owner) != _spec(mix.newest, owner):
+                return True
+        name, _, ordinal = key.name.rpartition("-")
+        for position in (each for each, character in enumerate(name) if character == "-" and ordinal.isdecimal()):
+            spec = _spec(mix.backup, ParsedKey("statefulsets", key.namespace, name[position + 1 :]))
+            if dig(spec, "persistentVolumeClaimRetentionPolicy", "whenScaled") == "Delete":
+                return bool(int(ordinal) >= (dig(spec, "ordinals", "start") or 0) + spec.get("replicas", 1))
+        return False
+
+    def _give_back(self, key: ParsedKey, claim: Object) -> None:
+        volume = _volume_key(claim)
+        old, new = self._mix.backup.read(volume), self._mix.newest.read(volume)
+        bound = {"spec.claimRef": dig(old, "spec", "claimRef"), "status.phase": dig(old, "status", "phase")}
+        self._keep_volume(volume, bound, is_wanted=True)
+        if (size := dig(new, "spec", "capacity")) != dig(old, "spec", "capacity"):
+            self._mix.restore(key, {"spec.resources.requests": size, "status.capacity": size})
+
+    def _set_aside(self, key: ParsedKey, claim: Object, live: ParsedKey) -> None:
+        self._keep_volume(live, {_POLICY: "Retain", "status.phase": "Released"})
+        volume = ObjectChange(live, {}, self._mix.newest.read(live))
+        text = (
+            f"claim {_path(key)} gets its former volume {_volume_key(claim).name} back. What was written since is on "
+            f"volume {live.name} ({disk_of(volume.after)}), which is retained"
+        )
+        free = volume.patch_command({"spec": {"claimRef": None}})
+        to_do = f"To read that data with a new claim, free it: {free}"
+        self.effects.append(Effect("disk_swapped", text, to_do, name=_path(key)))
+
+    def _reserve(self, claim: ParsedKey, volume: ParsedKey) -> None:
+        """Without a UID, the reference binds the next claim of that name, and no other."""
+        reference = {"apiVersion": "v1", "kind": "PersistentVolumeClaim", "namespace": claim.namespace}
+        edits = {_POLICY: "Retain", "spec.claimRef": reference | {"name": claim.name}, "status.phase": "Available"}
+        self._keep_volume(volume, edits)
+        self._name(volume, f"its namespace disappears, and it is reserved for claim {_path(claim)}")
+
+    def _report_taken_volume(self, key: ParsedKey, claim: Object) -> None:
+        """If the volume is gone or being deleted, the comparison reports that."""
+        volume = self._mix.newest.read(_volume_key(claim))
+        if not volume or dig(volume, "spec", "claimRef", "uid") == uid_of(claim):
+            return
+        user = f"claim {name}" if (name := claim_of(volume)) else "no claim"
+        text = f"claim {_path(key)} returns without its volume {_volume_key(claim).name}, which now belongs to {user}"
+        command = ObjectChange(key, claim, {}).kubectl("delete")
+        to_do = f"To give it a new disk, delete it and create it again: {command}"
+        self.effects.append(Effect("disk_gone", text, to_do, name=_path(key)))
+
+    def _keep_volume(self, key: ParsedKey, edits: Edits, *, is_wanted: bool = False) -> None:
+        """Keep Retain if either state has it. With `is_wanted`, undo a pending deletion."""
+        old, new = self._mix.backup.read(key), self._mix.newest.read(key)
+        edits = {**reparenting(self._mix, key), **edits}
+        if _policy(old) == "Retain" and uid_of(old) == uid_of(new):
+            edits[_POLICY] = "Retain"
+        if is_wanted and is_terminating(new):
+            edits |= _NOT_DELETED
+        self._mix.keep(key, effective_edits(new, edits))
+        self._decided.add(key)
+
+    def _select_other_volume(self, key: ParsedKey) -> None:
+        """Its claim is the same in both states, or it has none."""
+        old, new = self._mix.backup.read(key), self._mix.newest.read(key)
+        claim = self._mix.read(_claim_key(new))
+        is_wanted = bool(claim) and uid_of(claim) == dig(new, "spec", "claimRef", "uid")
+        if is_wanted and dig(new, "status", "phase") != "Bound" and _policy(new) != "Retain":
+            return  # its provisioner is deleting it. The backup's record stops that, if it is not too late
+        self._keep_volume(key, {}, is_wanted=is_wanted and not is_terminating(old))
+
+    def _select_deleted_volume(self, key: ParsedKey, live_handles: set[str]) -> None:
+        """Its disk may have been imported again under another name, so its provisioner must not delete that."""
+        volume = self._mix.backup.read(key)
+        reference = dig(volume, "spec", "claimRef", "uid")
+        claim = self._mix.read(_claim_key(volume))
+        is_reused = disk_of(volume) in live_handles
+        if not reference or (uid_of(claim) == reference and _volume_key(claim) == key):
+            self._mix.restore(key, effective_edits(volume, {_POLICY: "Retain"}) if is_reused else {})
+        elif is_reused or _policy(volume) != "Retain":
+            self._mix.drop(key)
+        elif _claim_key(volume) in self.replaced:
+            self._mix.restore(key, {"status.phase": "Released"})
+            self._name(
+                key, f"claim {claim_of(volume)} keeps its newer volume, and this disk may be gone", self._mix.backup
+            )
+
+    def _live_handles(self) -> set[str]:
+        """Only a CSI driver's handle is unique: a path may be on any machine."""
+        mix = self._mix
+        later = (mix.newest.read(key) for key in mix.newest.keys_of(_VOLUMES) if key not in mix.backup)
+        return {disk_of(each) for each in later if dig(each, "spec", "csi")}
+
+    def _name(self, key: ParsedKey, reason: str, records: Records | None = None) -> None:
+        volume = ObjectChange(key, {}, (records or self._mix.newest).read(key))
+        text = f"volume {key.name} ({disk_of(volume.after)}) is retained: {reason}"
+        to_do = f"If its data is not needed, delete the disk, then: {volume.kubectl('delete')}"
+        self.effects.append(Effect("volume_retained", text, to_do, name=key.name))
+
+    def _select_companions(self) -> None:
+        mix = self._mix
+        for resource in kinds_with(Role.OF_VOLUME):
+            keys = sorted(mix.keys_of(resource), key=lambda key: key.name)
+            if not keys or is_redefined(mix, resource):
+                continue
+            for volume in mix.keys_of(_VOLUMES):
+                if volume in mix.newest or mix.version(volume) is None:
+                    for key in _named_after(keys, volume.name):
+                        if mix.has_namespace(key.namespace):
+                            mix.keep(key)
+
+
+def _named_after(keys: list[ParsedKey], name: str) -> Iterator[ParsedKey]:
+    """`keys` are sorted by name."""
+    candidates = (keys[each] for each in range(bisect_left(keys, name, key=lambda key: key.name), len(keys)))
+    similar = takewhile(lambda key: key.name.startswith(name), candidates)
+    return (key for key in similar if key.name[len(name) :][:1] in ("", "-"))
+
+
+def _volume_key(claim: Object) -> ParsedKey:
+    return ParsedKey(_VOLUMES, "", dig(claim, "spec", "volumeName") or "")
+
+
+def _claim_key(volume: Object) -> ParsedKey:
+    namespace, _, name = claim_of(volume).partition("/")
+    return ParsedKey(_CLAIMS, namespace, name)
+
+
+def _policy(volume: Object) -> str:
+    return str(dig(volume, *_POLICY.split(".")) or "")
+
+
+def _spec(records: Records, key: ParsedKey) -> Object:
+    return (records.read(key).get("spec") if records.is_readable(key) else None) or {}
+
+
+def _path(key: ParsedKey) -> str:
+    return f"{key.namespace}/{key.name}"

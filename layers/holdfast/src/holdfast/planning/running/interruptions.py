@@ -1,0 +1,63 @@
+"""Name the Services that lose all their endpoints, whoever manages their pods."""
+
+from collections import defaultdict
+from collections.abc import Collection, Iterator
+
+from holdfast.objects.etcd_key import ParsedKey
+from holdfast.planning.object_restore.manifest import Object, dig
+from holdfast.planning.object_restore.workloads import entries
+from holdfast.planning.running.pod_facts import Pod, Pods
+from holdfast.planning.running.records import Mix
+from holdfast.planning.undoes.changes import Effect
+
+
+class _Labelled:
+    """Finds pods by a selector, without comparing each Service with each pod."""
+
+    def __init__(self, pods: Collection[Pod]) -> None:
+        self._by_label = defaultdict[tuple[str, str, str], list[Pod]](list)
+        for pod in pods:
+            for name, value in pod.labels.items():
+                self._by_label[pod.key.namespace, name, value].append(pod)
+
+    def select(self, namespace: str, selector: dict[str, str]) -> list[ParsedKey]:
+        candidates = min((self._by_label.get((namespace, *each), []) for each in selector.items()), key=len)
+        return [pod.key for pod in candidates if selector.items() <= pod.labels.items()]
+
+
+def interrupted_services(mix: Mix, now: Pods, staying: Pods, in_turn: Collection[ParsedKey] = ()) -> Iterator[Effect]:
+    """Yield the backup's Services that serve in the newest state, and will have a time without any endpoint.
+
+    `staying` are the pods that run until they have a successor. Those `in_turn` stop before that, but one at a time.
+    """
+    ready = {key: pod for key, pod in now.items() if pod.is_active and pod.is_ready}
+    serving = {key: pod for key, pod in staying.items() if key in ready}
+    changed = [key for key, pod in ready.items() if key in in_turn or key not in serving or serving[key] != pod]
+    namespaces = {key.namespace for key in changed}
+    before, after = _Labelled(ready.values()), _Labelled(serving.values())
+    for key in mix.backup.keys_of("services"):
+        if key.namespace not in namespaces and not mix.differs(key):
+            continue
+        endpoints = key._replace(resource="endpoints")
+        new, restored = (dig(each.read(key), "spec", "selector") for each in (mix.newest, mix))
+        served = before.select(key.namespace, new) if new else _targets(mix.newest.read(endpoints), ready)
+        remaining = after.select(key.namespace, restored) if restored else _targets(mix.read(endpoints), serving)
+        is_external = not restored and not remaining and _has_other_targets(mix.read(endpoints))
+        if served and not is_external and len(remaining) <= 1 and all(each in in_turn for each in remaining):
+            yield Effect("service_interrupted", f"{key.namespace}/{key.name}")
+
+
+def _addresses(endpoints: Object) -> list[Object]:
+    return [each for subset in entries(endpoints, "subsets") for each in entries(subset, "addresses")]
+
+
+def _targets(endpoints: Object, pods: Pods) -> list[ParsedKey]:
+    references = (each.get("targetRef") or {} for each in _addresses(endpoints))
+    found = (
+        (pods.get(ParsedKey("pods", each.get("namespace", ""), each.get("name", ""))), each) for each in references
+    )
+    return list({pod.key for pod, reference in found if pod and pod.uid == reference.get("uid")})
+
+
+def _has_other_targets(endpoints: Object) -> bool:
+    return any(not each.get("targetRef") for each in _addresses(endpoints))

@@ -1,0 +1,170 @@
+"""Keep who leads, and name the locks that may be stale.
+
+A replica that finds its name in a lock promotes itself, however far behind it is. The true primary then discards its
+own commits to follow it.
+"""
+
+import shlex
+from collections import defaultdict
+from collections.abc import Collection, Iterator
+from functools import cache
+
+from holdfast.objects.editing import Edits
+from holdfast.objects.etcd_key import ParsedKey
+from holdfast.planning.object_restore.manifest import Object, dig
+from holdfast.planning.running.locks import Lock, possible_locks, read_lock
+from holdfast.planning.running.owners import controllers, reparenting
+from holdfast.planning.running.pod_facts import Pod, Pods, read_pod
+from holdfast.planning.running.records import Mix, Records, effective_edits, labels_of, uid_of
+from holdfast.planning.undoes.changes import Effect
+
+_CONTENTS = ("data", "binaryData")
+
+
+def current_leaders(mix: Mix, now: Pods) -> set[ParsedKey]:
+    """Return the pods that lead an application with data in the newest state."""
+    owners = {pod.owner for pod in now.values() if pod.claims}
+    operators = {key for owner in owners for key in controllers(mix.newest, owner) if "." in key.resource}
+    locks = filter(None, (read_lock(mix, mix.newest, key) for key in (*possible_locks(mix), *operators)))
+    return {lock.holder for lock in locks if lock.holder in now and _guards_data(lock, now[lock.holder])}
+
+
+def _guards_data(lock: Lock, holder: Pod) -> bool:
+    return bool(holder.claims) or not lock.is_election
+
+
+def select_leaders(mix: Mix, running: Pods, moved: Collection[ParsedKey] = ()) -> set[ParsedKey]:
+    """Return the locks and owners that say what the newest state says. `moved` are the pods whose disk goes back."""
+    kept, labels, others = set(), set(), []
+    for key in filter(mix.differs, possible_locks(mix)):
+        old, new = read_lock(mix, mix.backup, key), read_lock(mix, mix.newest, key)
+        if (lock := new or old) is None:
+            others.append(key)
+        elif _is_fact(mix, lock, running, moved):
+            _keep_lock(mix, lock)
+            kept.add(key)
+            labels.add((key.namespace, frozenset(lock.labels.items())))
+    namespaces = {namespace for namespace, names in labels if names}
+    for key in (each for each in others if each.namespace in namespaces and mix.newest.is_readable(each)):
+        _keep_if_companion(mix, key, labels)
+    for key in {each for owner in {pod.owner for pod in running.values()} for each in controllers(mix.newest, owner)}:
+        if "." in key.resource and mix.differs(key) and mix.backup.is_readable(key) and _keep_status(mix, key):
+            kept.add(key)
+    return kept
+
+
+def _is_fact(mix: Mix, lock: Lock, running: Pods, moved: Collection[ParsedKey]) -> bool:
+    """A released lock is a fact too, and so is one whose holder restarts on the same disk."""
+    if lock.holder in moved:
+        return False
+    if lock.key not in mix.newest:
+        return lock.holder in running and not _has_contents(mix.backup.read(lock.key))
+    if not mix.newest.is_readable(lock.key):
+        return False
+    return lock.holder in running or (lock.key in mix.backup and not lock.is_election)
+
+
+def _keep_lock(mix: Mix, lock: Lock) -> None:
+    """A ConfigMap may also have settings, which go back."""
+    edits = dict(reparenting(mix, lock.key))
+    if not lock.is_election and mix.backup.is_readable(lock.key):
+        old = mix.backup.read(lock.key)
+        edits |= effective_edits(mix.newest.read(lock.key), {name: old.get(name) for name in _CONTENTS})
+    mix.keep(lock.key, edits)
+
+
+def _keep_if_companion(mix: Mix, key: ParsedKey, labels: Collection[tuple[str, frozenset[tuple[str, str]]]]) -> None:
+    """An application that was set up again has recreated its other records too, such as that of its system id."""
+    new = mix.newest.read(key)
+    is_alike = bool(labels_of(new)) and (key.namespace, frozenset(labels_of(new).items())) in labels
+    if is_alike and not (_has_contents(new) or new.get("subsets")) and uid_of(new) != uid_of(mix.backup.read(key)):
+        mix.keep(key, reparenting(mix, key))
+
+
+def _keep_status(mix: Mix, key: ParsedKey) -> bool:
+    """The generation follows the newest one, so that the operator notices that the spec went back."""
+    old, new = mix.backup.read(key), mix.newest.read(key)
+    if old["apiVersion"] != new["apiVersion"]:
+        return False
+    edits: Edits = {"status": new.get("status")}
+    if isinstance(generation := dig(new, "metadata", "generation"), int):
+        edits = {**edits, "metadata.generation": generation + (mix.read(key).get("spec") != new.get("spec"))}
+    mix.edit(key, effective_edits(old, edits))
+    return True
+
+
+def _has_contents(obj: Object) -> bool:
+    return any(map(obj.get, _CONTENTS))
+
+
+def stale_locks(mix: Mix, kept: Collection[ParsedKey] = (), *, is_current: bool) -> Iterator[Effect]:
+    """Yield a danger for each application that may get a former leader back.
+
+    `kept` is the result of `select_leaders`. Unless the newest state `is_current`, its own leaders are in doubt too.
+    """
+    members, reported = _Members(), set()
+    for key in (*possible_locks(mix), *_operators(mix.backup, members)):
+        if is_current and (key in kept or not mix.differs(key)):
+            continue
+        records = mix.newest if key in kept else mix.backup
+        lock, now = read_lock(mix, records, key), read_lock(mix, mix.newest, key)
+        if lock is None or lock.holder in reported or (is_current and now and now.holder == lock.holder):
+            continue
+        records = records if lock.holder in records else mix.backup if lock.holder in mix.backup else mix.newest
+        holder, successor = read_pod(records, lock.holder), now.holder if now and now.holder != lock.holder else None
+        if _guards_data(lock, holder) and (successor or members.has_peer(records, holder, lock)):
+            reported.add(lock.holder)
+            yield _danger(lock, holder, successor)
+
+
+class _Members:
+    """Reads a namespace's pods only if it has a claim or a lock."""
+
+    def __init__(self) -> None:
+        self._keys, self.of = cache(self._by_namespace), cache(self._read)
+
+    @staticmethod
+    def _by_namespace(records: Records) -> defaultdict[str, list[ParsedKey]]:
+        found = defaultdict[str, list[ParsedKey]](list)
+        for key in records.keys_of("pods"):
+            found[key.namespace].append(key)
+        return found
+
+    def _read(self, records: Records, namespace: str) -> list[Pod]:
+        return [read_pod(records, key) for key in self._keys(records)[namespace]]
+
+    def has_peer(self, records: Records, holder: Pod, lock: Lock) -> bool:
+        """Some operators give each member a workload of its own. The members then have the lock's labels."""
+        others = (pod for pod in self.of(records, holder.key.namespace) if pod.is_service and pod.key != holder.key)
+        return any(
+            pod.owner == holder.owner or (lock.labels and lock.labels.items() <= pod.labels.items()) for pod in others
+        )
+
+
+def _operators(records: Records, members: _Members) -> list[ParsedKey]:
+    """Return the custom resources that own pods with claims."""
+    namespaces = {key.namespace for key in records.keys_of("persistentvolumeclaims")}
+    owners = {pod.owner for namespace in namespaces for pod in members.of(records, namespace) if pod.claims}
+    return sorted({key for owner in owners for key in controllers(records, owner) if "." in key.resource})
+
+
+def _danger(lock: Lock, holder: Pod, successor: ParsedKey | None) -> Effect:
+    _, namespace, name = holder.key
+    doubt = f"although {successor.name} has led since" if successor else "which may no longer be true"
+    text = (
+        f"{lock.key.resource} {namespace}/{lock.key.name} will name {name} as the leader, {doubt}. "
+        f"If {name} is behind, it takes over and the other members erase their newer data"
+    )
+    pods = shlex.join(("crictl", "pods", "--quiet", "--namespace", namespace, "--name", f"^{name}$"))
+    machine = f"{holder.node or 'its machine'} and wherever else it runs"
+    return Effect(
+        "leader_stale",
+        text,
+        f"If you stopped {name}, wait until the member with the newest data leads, or promote that member. Then start "
+        f"kubelet again. Otherwise check at once who leads: kubectl get pods --show-labels -n {namespace}",
+        to_prepare=(
+            f"Before you approve, ask the application who leads. Unless that is {name}, stop kubelet on {machine}, "
+            f"and then stop the pod there: crictl stopp $({pods})"
+        ),
+        name=f"{namespace}/{name}",
+    )

@@ -1,0 +1,62 @@
+"""Pods that keep running, but are not what the backup asks for: mark them for their controller, or name them."""
+
+import shlex
+
+from holdfast.objects.editing import Edits
+from holdfast.objects.etcd_key import ParsedKey
+from holdfast.objects.stored import encryption_of
+from holdfast.planning.object_restore.manifest import Object, dig
+from holdfast.planning.running.pod_facts import Owner, Pod
+from holdfast.planning.running.records import Mix, Records, annotations_of
+from holdfast.planning.text.name_lists import join_first
+from holdfast.planning.undoes.changes import Effect
+
+SETTINGS = ("configmaps", "secrets")
+_MARK, _OUTDATED = "holdfast/outdated", "outdated"
+# A DaemonSet's controller accepts a pod if either label is current.
+_REVISION_LABELS = {"controller-revision-hash": _OUTDATED, "pod-template-generation": "0"}
+_MAX_NAMES = 10
+
+
+def is_rewound(mix: Mix, key: ParsedKey) -> bool:
+    """Return whether a ConfigMap or Secret gets other contents. One that was deleted only returns."""
+    return key in mix.newest and mix.differs(key) and _contents(mix.backup, key) != _contents(mix.newest, key)
+
+
+def _contents(records: Records, key: ParsedKey) -> object:
+    if key not in records:
+        return None
+    if encryption_of(value := records.value(key)):
+        return value
+    obj = records.read(key)
+    return obj.get("data"), obj.get("binaryData")
+
+
+def outdated_labels(labels: dict[str, str]) -> dict[str, str]:
+    """Return the labels with which a StatefulSet or DaemonSet replaces a pod."""
+    return labels | {name: value for name, value in _REVISION_LABELS.items() if name in labels}
+
+
+def outdated_template(replica_set: Object) -> Edits:
+    """Return the edit with which a Deployment creates another ReplicaSet, and rolls over to it."""
+    annotations = annotations_of(dig(replica_set, "spec", "template") or {})
+    return {"spec.template.metadata.annotations": annotations | {_MARK: "true"}}
+
+
+def name_outdated(workload: Owner, pods: list[Pod], *, is_template: bool, is_paused: bool) -> Effect:
+    """`pods` are in the order in which to replace them. Unless `is_template`, only their settings went back."""
+    what = "a newer template" if is_template else "a ConfigMap or Secret from before the restore"
+    names = join_first([pod.key.name for pod in pods], _MAX_NAMES)
+    text = f"{workload.kind} {workload.namespace}/{workload.name} may keep running with {what}: {names}"
+    target, scope = f"{workload.kind.lower()}.{workload.group}/{workload.name}", ("-n", workload.namespace)
+    # A ReplicaSet would only recreate a deleted pod with the same template.
+    has_revision = is_template and pods[0].owner is not None and pods[0].owner.kind == "ReplicaSet" != workload.kind
+    if has_revision and is_paused and workload.group == "apps":
+        to_do = f"To roll it back: {shlex.join(('kubectl', 'rollout', 'resume', target, *scope))}"
+    elif has_revision:
+        to_do = f"Check that its controller rolls it back: {shlex.join(('kubectl', 'describe', target, *scope))}"
+    else:
+        condition = "If nothing replaces these pods, delete" if is_template else "Unless they reload it, delete"
+        command = shlex.join(("kubectl", "delete", "pod", pods[0].key.name, *scope))
+        to_do = f"{condition} them one at a time and a leader last, starting with: {command}"
+    return Effect("pods_outdated", text, to_do, name=f"{workload.namespace}/{workload.name}")
