@@ -335,7 +335,7 @@ class ClusterModel:
                 self.restarts_empty.add(self.situation)
 
     def mixed(self, etcd: Etcd) -> None:
-        """Let restored data count as a past state, if it differs from that only in Nodes and pods."""
+        """Let restored data count as a past state, if it differs from that only in facts, such as its pods."""
 
         def settings(keys: Iterable[tuple[str, Value]]) -> Fingerprint:
             return frozenset(each for each in keys if resource_of(each[0]) not in RUNNING)

@@ -1,25 +1,34 @@
-"""Workers come and go with their pods, which a restore keeps running."""
+"""Workers come and go with their pods, disks and locks, which a restore keeps."""
 
 import json
 
-from builders.running import node, pod, workload
+from builders.running import disk, named, node, pod, using, workload
 from simulation.tables import event
 from simulation.world.cluster import Cluster
 from simulation.world.etcd import RUNNING, resource_of
 from simulation.world.world import World
 
-_OWNER = "/registry/replicasets/apps/web"
+OWNER, LOCK = "/registry/replicasets/apps/web", "/registry/leases/apps/web"
+_CLAIM = "/registry/persistentvolumeclaims/apps/data"
 
 
 @event("life", 3, lambda _, cluster: cluster.is_serving and cluster.access == "ssh")
 def worker_is_replaced(world: World, cluster: Cluster) -> None:
+    """Its pod takes over the lock, with a new disk. The old disk is deleted."""
     etcd = cluster.etcd
     assert etcd
     name, owner = f"w{etcd.revision}", workload("ReplicaSet")
-    old = sorted((key for key in etcd.keys if resource_of(key) in RUNNING), reverse=True)
-    objects = {} if _OWNER in etcd.keys else {_OWNER: owner}
-    objects |= {f"/registry/minions/{name}": node(name), f"/registry/pods/apps/{name}": pod(name, owner, name)}
+    old = sorted((key for key in etcd.keys if resource_of(key) in RUNNING and key not in (LOCK, _CLAIM)), reverse=True)
+    volume, claim = disk(name, "data")
+    objects = {} if OWNER in etcd.keys else {OWNER: owner}
+    objects |= {
+        f"/registry/minions/{name}": node(name),
+        f"/registry/persistentvolumes/{name}": volume,
+        _CLAIM: claim,
+        f"/registry/pods/apps/{name}": pod(name, owner, name, **using("data")),
+        LOCK: named("Lease", "shop/web", apiVersion="coordination.k8s.io/v1", spec={"holderIdentity": name}),
+    }
     for key, each in objects.items():
         etcd.write(key, json.dumps(each).replace("shop", "apps").encode(), world.now)
-    # The last write tells this state from the one before, whichever Nodes and pods a restore mixes into it.
+    # The last write tells this state from the one before, whichever facts a restore mixes into it.
     cluster.write(["/registry/namespaces/default"], old)

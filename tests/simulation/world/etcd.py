@@ -23,8 +23,8 @@ from builders.bolt_writer import (
 )
 from builders.wal_writer import WalWriter, delete_request, grant_request, put_request
 
-# The resources that record what is running.
-RUNNING = ("minions", "pods")
+# The resources that record what runs, where data lies and who leads.
+RUNNING = ("minions", "pods", "persistentvolumes", "persistentvolumeclaims", "leases")
 _PAGE_BYTES = 4096
 _FIRST_ENTRIES = 3
 

@@ -1,0 +1,21 @@
+"""A restore of a running cluster keeps who leads, and where data lies."""
+
+from simulation.events.workers import LOCK, OWNER
+from simulation.tables import Violations, rule
+from simulation.world.cluster import Cluster
+from simulation.world.etcd import Etcd, resource_of
+from simulation.world.world import World
+
+
+@rule(4, "swap")
+def the_leader_and_the_disks_stay(world: World, cluster: Cluster, run: str, old: Etcd | None, new: Etcd) -> Violations:
+    """A fault may keep the gate from reading the newest facts. The outcome then says so."""
+    applications = cluster.model.restore(run).told.get("applications") or {}
+    is_promised = applications.get("has_leaders") and applications["basis"].startswith("the emergency backup")
+    if not (old and is_promised and world.model.is_pristine):
+        return
+    world.count("facts are kept")
+    if OWNER in new.keys and LOCK in old.keys and (LOCK not in new.keys or new.keys[LOCK].data != old.keys[LOCK].data):
+        yield "former-leader", f"{run} gives the lock back to a pod that no longer leads"
+    for key in (each for each in old.keys if resource_of(each) == "persistentvolumes" and each not in new.keys):
+        yield "disk-forgotten", f"{run} forgets {key}"
