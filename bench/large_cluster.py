@@ -1,8 +1,11 @@
 """Write snapshots of a large cluster: renamed copies of a real Node, and of a real Deployment with all its records."""
 
+import json
 from collections.abc import Iterator
 from functools import cache
+from itertools import chain
 from pathlib import Path
+from uuid import UUID
 
 from builders.stored_objects import SNAPSHOT, live_objects
 from holdfast.engine.backups.inspect import open_file
@@ -15,10 +18,13 @@ _SLICE_MANAGER = {"endpointslice.kubernetes.io/managed-by": "endpointslice-contr
 type Entry = tuple[bytes, bytes]
 
 
-def write_cluster(path: Path, nodes: int, *, replaced: int = 0) -> None:
-    """The first `replaced` Nodes have successors, on which their Deployments have been rolled out."""
-    revision = 10**6 + replaced
-    entries = enumerate(_entries(nodes, replaced))
+def write_cluster(path: Path, nodes: int, *, replaced: int = 0, reports: int = 0) -> None:
+    """The first `replaced` Nodes have successors, on which their Deployments have been rolled out.
+
+    `reports` are further objects, of a policy engine's kind.
+    """
+    revision = 10**6 + reports + replaced
+    entries = enumerate(chain(_entries(nodes, replaced), map(_report, range(reports))))
     records = (put_event(key, value, revision - number).record for number, (key, value) in entries)
     with open_file(SNAPSHOT) as base, path.open("w+b") as file:
         write_snapshot(file, records, revision=revision, base=base.source)
@@ -55,6 +61,14 @@ def _application(number: int, version: int, node: str) -> Iterator[Entry]:
     yield _copy("endpointslices", path, {"metadata.labels": marks, "endpoints": endpoints})
     addresses = [{"ip": address, "targetRef": target} for address, target in targets.items()]
     yield _copy("services/endpoints", path, {"subsets": [{"addresses": addresses}]})
+
+
+def _report(number: int) -> Entry:
+    namespace, name = f"team-{number % _NAMESPACES}", str(UUID(int=number * 2654435761))
+    results = [{"policy": f"policy-{each}", "result": "pass", "message": "validation rule passed"} for each in range(6)]
+    report = {"apiVersion": "reports.kyverno.io/v1", "kind": "EphemeralReport", "spec": {"results": results}}
+    value = json.dumps(report | {"metadata": {"name": name, "namespace": namespace, "uid": name}})
+    return f"/registry/reports.kyverno.io/ephemeralreports/{namespace}/{name}".encode(), value.encode()
 
 
 def _owned_by(kind: str, name: str) -> dict[str, object]:

@@ -57,6 +57,9 @@ from holdfast.storage.s3 import S3Bucket
 CLUSTER = "prod-1"
 # The number of objects in each searched backup, and how many of them change from one backup to the next.
 OBJECTS, REPLACED = 2000, 50
+# At the default size, a million objects that no rule reads.
+REPORTS_PER_MB = 500
+_FUNCTION_MB = 1769
 
 type Figures = dict[str, float]
 
@@ -134,7 +137,9 @@ def _keep_pods(backup: str, emergency: str, services: MemoryServices) -> None:
     plan = scene.plan().model_copy(update={"backup_id": backup, "emergency": emergency})
     began, now = time.monotonic(), services.clock()
     vars(services)["clock"] = lambda: now + timedelta(seconds=time.monotonic() - began)
-    add_undoes(services, services.clusters.get(CLUSTER), scene.request(), plan)
+    applications = add_undoes(services, services.clusters.get(CLUSTER), scene.request(), plan).applications
+    if applications and applications.exact_because:
+        print(f"the restore would be exact, because {applications.exact_because}", file=sys.stderr)
 
 
 def _back_up(services: MemoryServices, path: Path) -> str:
@@ -206,12 +211,13 @@ def measure_undoes(target: Target, megabytes: int, folder: Path) -> Figures:
     return {"mb": megabytes} | _measure(target, partial(_compare, older, newer))
 
 
-def measure_mixture(target: Target, nodes: int, folder: Path) -> Figures:
+def measure_mixture(target: Target, nodes: int, folder: Path, reports: int = 0) -> Figures:
     """Plan a restore after half of the Nodes and pods have been replaced. Without `mixtures`, it would be exact."""
     services, path, backups = _services(target, target.client()), folder / "snapshot.db", []
     for replaced in (0, nodes // 2):
-        write_cluster(path, nodes, replaced=replaced)
-        size: Figures = {"nodes": nodes, "pods": nodes * PODS_PER_NODE, "mb": round(path.stat().st_size / 1e6)}
+        write_cluster(path, nodes, replaced=replaced, reports=reports)
+        size: Figures = {"nodes": nodes, "pods": nodes * PODS_PER_NODE, "reports": reports}
+        size["mb"] = round(path.stat().st_size / 1e6)
         backups.append(_back_up(services, path))
     older, newer = backups
     services.remover.remove([backup_key(CLUSTER, newer, each) for each in INDEX_FILES])
@@ -241,6 +247,9 @@ def main() -> int:
             figures["undoes"] = measure_undoes(with_bucket(target), max(arguments.mb // 2, 1), Path(name))
             console.print(f"keeping the pods of {arguments.mb} Nodes")
             figures["mixture"] = measure_mixture(with_bucket(target), max(arguments.mb, 2), Path(name))
+            console.print(f"the same for a tenth of them, with {arguments.mb * REPORTS_PER_MB} further objects")
+            nodes, reports = max(arguments.mb // 10, 2), arguments.mb * REPORTS_PER_MB
+            figures["crowded_mixture"] = measure_mixture(with_bucket(target), nodes, Path(name), reports)
             console.print("measuring the history and a diff")
             figures |= {"history": measure_history(arguments.backups), "diff": measure_diff(Path(name))}
     except BenchError as error:
@@ -254,6 +263,7 @@ def main() -> int:
         "peak_within_10_percent_at_ten_times_the_size": get["peak_mb"] <= 1.1 * figures["small_get"]["peak_mb"],
         "plan_within_3_s_of_cpu": figures["large_plan"]["cpu_seconds"] <= 3,
         "undoes_within_20_s_of_cpu": figures["undoes"]["cpu_seconds"] <= 20,
+        "a_million_objects_within_the_functions_memory": figures["crowded_mixture"]["peak_mb"] <= _FUNCTION_MB,
         "history_within_1_mb_per_backup": figures["history"]["mean_mb"] <= 1,
         "diff_within_a_quarter_of_the_baseline": figures["diff"]["ratio"] <= 0.25,
     }

@@ -59,6 +59,9 @@ def _measure(console: Console, method: Callable[[Lab, Backup], Timing]) -> dict[
         since = time.monotonic()
         with cluster.watch("web", "db") as failed:
             timing = method(lab, backup)
+            # The script does not raise the revision, so a kubelet notices its restore only when it restarts.
+            for worker in (cluster.client, cluster.worker) if method is _METHODS["by_hand"] else ():
+                worker.run("systemctl", "restart", "kubelet")
             time.sleep(max(since + _WATCH_S - time.monotonic(), 0))
         return {
             "watched_s": time.monotonic() - since,
