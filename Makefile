@@ -128,6 +128,7 @@ test: platform ## lint, and run the tests that work in a clean checkout
 
 test-all: platform ## like test, with every run on stacks and nodes, every shell and the benchmarks (tests/README.md)
 	@.ci/oc.sh .tools/oc || echo "NOT TESTED with a real oc, for the reason above" >&2
+	@.ci/patroni.sh .tools/patroni || echo "NOT TESTED with a real Patroni, for the reason above" >&2
 	@HOLDFAST_TEST_SHELLS=all $(MAKE) --no-print-directory test SELECTION="-m ''"
 	@$(MAKE) --no-print-directory newest-etcd
 

@@ -47,7 +47,15 @@ class ServingCluster:
         return node
 
     def deploy(self, name: str, kind: str = "Deployment", namespace: str = "default", replicas: int = 1) -> None:
-        self.apply(*_application(name, kind, namespace, replicas))
+        self.apply(*self.manifests(name, kind, namespace, replicas))
+        self.look_up(name, namespace)
+
+    @staticmethod
+    def manifests(name: str, kind: str = "Deployment", namespace: str = "default", replicas: int = 1) -> list[Object]:
+        """Return an application's workload and Service."""
+        return _application(name, kind, namespace, replicas)
+
+    def look_up(self, name: str, namespace: str = "default") -> None:
         self.addresses[name] = self.kubectl(f"get service {name} -n {namespace} -o jsonpath={{.spec.clusterIP}}")
 
     def _add_webhook(self) -> None:

@@ -1,4 +1,7 @@
-"""The program in the lab's pods. It starts slowly, answers with $ANSWER and, given a certificate, admits every pod."""
+"""The program in the lab's pods. It starts slowly, answers with $ANSWER and, given a certificate, admits every pod.
+
+The answer continues with $SETTING, and with the file `label` on its disk.
+"""
 
 import json
 import os
@@ -10,7 +13,8 @@ from pathlib import Path
 
 class _Handler(BaseHTTPRequestHandler):
     def do_GET(self) -> None:
-        self._reply(os.environ["ANSWER"])
+        labels = (each.read_text() for each in Path("/data").glob("label"))
+        self._reply(" ".join(filter(None, (os.environ["ANSWER"], os.environ.get("SETTING"), *labels))))
 
     def do_POST(self) -> None:
         review = json.loads(self.rfile.read(int(self.headers["Content-Length"])))
