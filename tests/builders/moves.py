@@ -7,7 +7,7 @@ from builders import restore_shapes as shapes
 from builders.changes import RUN
 from builders.restore_shapes import NOW, Shape
 from builders.specs import cluster_spec
-from holdfast.engine.restore.started import findings_of, plan_of
+from holdfast.engine.restore.stages.node_plan import findings_of, plan_of
 from holdfast.models.cluster import ClusterSpec
 from holdfast.models.node import NodeSurvey
 from holdfast.models.restore import ChangeRequest, ChangeRun, RestorePlan

@@ -11,7 +11,7 @@ from builders.restore_shapes import NOW, RUN, Shape
 from builders.specs import cluster_spec
 from holdfast.distributions import ALL, planner_of
 from holdfast.engine.restore.impact import estimate_impact
-from holdfast.engine.restore.started import findings_of, plan_of
+from holdfast.engine.restore.stages.node_plan import findings_of, plan_of
 from holdfast.models.cluster import ClusterSpec
 from holdfast.models.differences import DifferenceKind
 from holdfast.models.node import NodeSurvey

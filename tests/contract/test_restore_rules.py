@@ -16,7 +16,7 @@ from builders import restore_shapes as shapes
 from builders.restore_shapes import NOW
 from contract.test_cluster_differences import MODES, Situation, refusals, situation
 from holdfast.distributions import ALL, REPORTS, distribution_of
-from holdfast.engine.restore.started import findings_of
+from holdfast.engine.restore.stages.node_plan import findings_of
 from holdfast.models.etcd import EndpointFailure
 from holdfast.models.health import HealthProbe
 from holdfast.models.restore import RestoreMode, RestorePlan, RestoreStep

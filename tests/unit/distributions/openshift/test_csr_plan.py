@@ -13,7 +13,7 @@ from builders.messages import mentions
 from holdfast.cli.restores.plan_view import plan_view
 from holdfast.distributions import distribution_of, planner_of
 from holdfast.distributions.openshift.csr_plan import api_host
-from holdfast.engine.restore.started import findings_of
+from holdfast.engine.restore.stages.node_plan import findings_of
 from holdfast.errors import RefusedError
 from holdfast.models.restore import ChangeRequest
 from holdfast.planning.restores.observed_cluster import ObservedCluster

@@ -377,7 +377,7 @@ class NodeAnswers(Model):
 
 
 class StartedPoll(Model):
-    """The polling state of the Started phase. Its stages are named in engine/restore/started_stage.py.
+    """The polling state of the Started phase. It is the stored form of each stage's own (engine/restore/stages).
 
     A wait of 0 only has the state machine save this state, so that a retry does not repeat the work before it.
     """

@@ -4,6 +4,10 @@ from collections.abc import Mapping
 
 # Maps the old `module:name` to the new one.
 NAMES: Mapping[str, str] = {
+    "holdfast.engine.restore.started:findings_of": "holdfast.engine.restore.stages.node_plan:findings_of",
+    "holdfast.engine.restore.started:plan_of": "holdfast.engine.restore.stages.node_plan:plan_of",
+    "holdfast.engine.restore.started_stage:Stage": "holdfast.moved.of_started:Stage",
+    "holdfast.engine.restore.started_stage:stage_of": "holdfast.moved.of_started:stage_of",
     "holdfast.drivers.kubeadm.restart_steps:report": "holdfast.planning.restores.restore_task:report_step",
     "holdfast.drivers.openshift.shared_steps:report": "holdfast.planning.restores.restore_task:report_step",
     "holdfast.handler:tracer": "holdfast.moved.tracing:tracer",

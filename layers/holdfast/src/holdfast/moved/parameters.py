@@ -205,11 +205,11 @@ PARAMETERS: Mapping[str, Mapping[str, Mapping[str, str]]] = {
     "holdfast.engine.restore.observe": {"observe_for_restore": {"seen": "poll", "as_it_is": "omit_backup_layout"}},
     "holdfast.engine.restore.phase": {"advance": {"work": "state"}},
     "holdfast.engine.restore.run_state": {"public_status": {"found": "status"}},
-    "holdfast.engine.restore.started": {
+    "holdfast.engine.restore.stages.node_plan": {
         "findings_of": {"seen": "observed", "saved": "emergency_backup"},
         "plan_of": {"seen": "observed", "saved": "emergency_backup"},
-        "start": {"look": "poll"},
     },
+    "holdfast.engine.restore.started": {"start": {"look": "poll"}},
     "holdfast.engine.restore.step_states": {
         "past_no_return": {"noted": "entries"},
         "step_states": {"noted": "entries"},

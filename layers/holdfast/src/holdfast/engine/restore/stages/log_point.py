@@ -1,0 +1,28 @@
+"""Have a point of the continuous log merged into a backup. From then on, the request names that backup."""
+
+from dataclasses import dataclass
+
+from holdfast.engine.restore.point import poll_merge
+from holdfast.engine.restore.stages.base import Job, Stage, Waiting
+from holdfast.models.restore import StartedPoll
+
+
+@dataclass(frozen=True, kw_only=True)
+class Merging(Waiting):
+    marks = ("merging",)
+    merging: bool = True
+
+
+def _merge(job: Job, _: Merging | None) -> Merging | None:
+    """With a later stage's poll, this only reads the merge's result."""
+    target = job.request.target
+    merged = job.replayed or (target and poll_merge(job.services, job.request, target, job.run, job.poll))
+    if isinstance(merged, StartedPoll):
+        return Merging.load(merged)
+    if merged:
+        job.point, job.request = merged, job.request.model_copy(update={"backup": merged.backup_id})
+        job.has_lease = False
+    return None
+
+
+STAGE = Stage(_merge, lambda job: job.request.target and not job.is_stored, Merging, writes=True, repeats=True)

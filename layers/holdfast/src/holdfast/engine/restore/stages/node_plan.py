@@ -1,0 +1,164 @@
+"""Check and plan a job that runs on the nodes: the distribution's planner, and the safeguards that all of them get."""
+
+from datetime import datetime
+
+from holdfast.distributions import planner_of
+from holdfast.engine.nodes.machines import left_out_machines
+from holdfast.engine.restore.plan_inputs import (
+    changes_etcd,
+    plan_emergency_backup,
+    with_remainder,
+    with_scope,
+)
+from holdfast.engine.restore.stages.base import Job, Stage, Waiting
+from holdfast.engine.restore.stored_bundles import check_stored_bundles
+from holdfast.errors import RefusedError
+from holdfast.models.change_tasks import RestoreBackup
+from holdfast.models.cluster import ClusterSpec
+from holdfast.models.data_copy import Remainder
+from holdfast.models.differences import ClusterComparison
+from holdfast.models.etcd import EndpointFailure
+from holdfast.models.plan import BackupPlan, Finding
+from holdfast.models.restore import ChangeRequest, ChangeRun, RestorePlan
+from holdfast.planning.outages.plan_findings import check_repairs, with_outage_cause
+from holdfast.planning.restores.advised_restore import advised_restore
+from holdfast.planning.restores.backup_doubts import corruption_warnings
+from holdfast.planning.restores.differences import check_comparison
+from holdfast.planning.restores.gate import assumptions_of
+from holdfast.planning.restores.lost_data import with_lost_data
+from holdfast.planning.restores.observed_cluster import ChosenBackup, ObservedCluster, node_names
+from holdfast.planning.restores.preparation import with_preparation
+from holdfast.planning.restores.restore_advice import PLAN_OUTDATED
+from holdfast.planning.restores.restore_findings import emergency_findings, override_and_sort
+from holdfast.planning.restores.restore_loss import written_since
+from holdfast.planning.restores.restore_nodes import FILE_RESTORING_MODES
+from holdfast.planning.restores.restore_quota import check_quota
+from holdfast.planning.restores.restore_scope import (
+    left_out_findings,
+    returned_nodes,
+)
+from holdfast.planning.restores.rivals import divergence_findings
+from holdfast.planning.restores.source_choice import (
+    as_prediction,
+    newer_data_findings,
+)
+
+
+def _plan(job: Job, _: Waiting | None) -> None:
+    services, spec, observed = job.services, job.spec, job.observed
+    if observed is None:
+        return
+    if returned := returned_nodes(job.source, observed.reported_surveys):
+        raise RefusedError(
+            PLAN_OUTDATED,
+            f"{', '.join(returned)} came back while the source was being chosen, and may have newer data",
+            hint=f"Start the restore again: {advised_restore(spec.id)}",
+        )
+    run = job.run
+    lost, source = with_remainder(services, spec, job.request, observed, job.backup, job.source)
+    scope, job.request, backup = with_scope(services, spec, job.request, observed, job.backup, source)
+    request = job.request
+    job.emergency = plan_emergency_backup(services, spec, request, observed, run)
+    findings = findings_of(scope, observed, backup, request, job.emergency, job.now, lost)
+    findings += tuple(left_out_machines(job.machines))
+    restores_files = isinstance(request.task, RestoreBackup) and request.mode in FILE_RESTORING_MODES
+    if job.dry_run and backup and restores_files:  # a run's function may not list that bucket
+        stored = check_stored_bundles(services, backup.manifest, node_names(scope, observed))
+        findings = override_and_sort((), (*findings, *stored))
+    job.refuse(findings)
+    plan = plan_of(scope, observed, backup, request, run, job.emergency, findings, job.now)
+    plan = plan.model_copy(update={"source": backup.source if backup else source, "lost": lost})
+    job.known_plan = as_prediction(plan) if job.dry_run else plan
+
+
+def findings_of(
+    spec: ClusterSpec,
+    observed: ObservedCluster,
+    backup: ChosenBackup | None,
+    request: ChangeRequest,
+    emergency_backup: BackupPlan | EndpointFailure | None,
+    now: datetime,
+    lost: Remainder | None = None,
+) -> tuple[Finding, ...]:
+    """Return the findings of a run or dry run, refusals first."""
+    emergency_id = emergency_backup.backup_id if isinstance(emergency_backup, BackupPlan) else None
+    failure = emergency_backup if isinstance(emergency_backup, EndpointFailure) else None
+    driver_findings = planner_of(spec.driver).findings(spec, observed, backup, request, now)
+    driver_findings = with_lost_data(driver_findings, observed, backup, request, now)
+    driver_findings = with_outage_cause(driver_findings, observed, request)
+    obstacles = override_and_sort(request.allow, check_repairs(observed, request))
+    data_loss = (
+        (*written_since(observed, backup, lost), *observed.candidates)
+        if isinstance(request.task, RestoreBackup)
+        else ()
+    )
+    emergency_notes = (
+        emergency_findings(observed, emergency_id, failure, request.allow) if changes_etcd(request) else ()
+    )
+    if backup and isinstance(request.task, RestoreBackup):
+        data_loss += (*left_out_findings(backup.source), *newer_data_findings(spec.id, observed, backup))
+        data_loss += (*divergence_findings(backup.source), *corruption_warnings(backup.manifest))
+        quota = check_quota(observed, backup, request.mode, reclaims=planner_of(spec.driver).reclaims_space)
+        obstacles += override_and_sort(request.allow, quota)
+    comparison = _comparison(spec, observed, backup, request)
+    can_move = planner_of(spec.driver).moves_hosts
+    differences = (
+        override_and_sort(request.allow, check_comparison(comparison, can_move=can_move)) if comparison else ()
+    )
+    return override_and_sort((), (*driver_findings, *obstacles, *differences, *emergency_notes, *data_loss))
+
+
+def _comparison(
+    spec: ClusterSpec, observed: ObservedCluster, backup: ChosenBackup | None, request: ChangeRequest
+) -> ClusterComparison | None:
+    planner = planner_of(spec.driver)
+    if backup is None or not observed.surveys or not planner.is_supported_restore(request):
+        return None
+    return planner.compare(spec, observed, backup, request.mode)
+
+
+def plan_of(
+    spec: ClusterSpec,
+    observed: ObservedCluster,
+    backup: ChosenBackup | None,
+    request: ChangeRequest,
+    run: ChangeRun,
+    emergency_backup: BackupPlan | EndpointFailure | None,
+    findings: tuple[Finding, ...],
+    now: datetime,
+) -> RestorePlan:
+    plan = planner_of(spec.driver).plan(
+        spec,
+        observed,
+        backup,
+        request,
+        run_id=run.run_id,
+        emergency=emergency_backup.backup_id if isinstance(emergency_backup, BackupPlan) else None,
+        findings=findings,
+        now=now,
+    )
+    if backup and backup.point and not any(step.grant == "snapshot" for step in plan.steps):
+        raise RefusedError(
+            "mode_unsupported",
+            f"{spec.id} is restored from its vendor's own archive, which cannot hold a point in time",
+            hint=f"Restore a backup, and then the point's objects: holdfast object restore {spec.id} --at TIME -A",
+        )
+    assumes = assumptions_of(observed, plan, backup) if changes_etcd(request) else None
+    comparison = _comparison(spec, observed, backup, request)
+    plan = plan.model_copy(update={"requested_by": request.requested_by, "assumes": assumes, "comparison": comparison})
+    return with_point(with_preparation(plan), backup, request) if isinstance(request.task, RestoreBackup) else plan
+
+
+def with_point(plan: RestorePlan, backup: ChosenBackup | None, request: ChangeRequest) -> RestorePlan:
+    """Add the point, which the approval then covers, and the notes about the log."""
+    if backup is None or not (backup.point or backup.notes):
+        return plan
+    notes = () if plan.objects and backup.unmerged else backup.notes  # its dry run merges the point
+    plan = plan.model_copy(update={"point": backup.point, "findings": (*plan.findings, *notes)})
+    if backup.unmerged:
+        unknown = dict.fromkeys(("hash_kv", "compact_revision", "raised"))
+        return plan.model_copy(update={"unmerged": request.target, "counts": {}, "snapshot_key": "", **unknown})
+    return plan
+
+
+STAGE = Stage(_plan, lambda job: job.needs_plan)
