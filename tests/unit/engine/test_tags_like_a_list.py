@@ -16,10 +16,12 @@ from builders.services import START, MemoryServices
 from holdfast.engine.nodes.members import inspect_registered
 from holdfast.engine.permission import authorize_change
 from holdfast.engine.registry.clusters import apply_cluster
+from holdfast.engine.restore.started import preview
 from holdfast.errors import HoldfastError, PermanentError, RefusedError, TransientError
 from holdfast.models.access import AccessSpec, Caller
 from holdfast.models.cluster import ClusterSpec, NodeTransport
 from holdfast.models.command import Command, CommandResult
+from holdfast.models.restore import ChangeRequest
 from holdfast.models.storage import RoleSpec
 from holdfast.models.tags import TaggedInstance, Tags
 from holdfast.planning.installation.shared_nodes import SharedNodes
@@ -109,6 +111,24 @@ def test_a_fault_has_the_same_outcome(job: Callable[[Fleet], object], fault: str
         except HoldfastError as error:
             outcomes.append((type(error), error.code, error.message))
     assert outcomes[0] == outcomes[1]
+
+
+def test_a_move_names_the_data_of_an_unreachable_machine_as_a_list_does() -> None:
+    lost = []
+    for is_listed in (True, False):
+        fleet = fleet_of(spec_of(is_listed=is_listed))
+        fleet.fault, fleet.faulty = FAULTS["agent away"], ("n3",)
+        request = ChangeRequest(cluster="prod-1", mode="new-hosts", allow=("cluster_healthy",))
+        planned = preview(
+            fleet,
+            fleet.clusters.get("prod-1"),
+            request,
+            "dry",
+            wait=lambda each, clock=fleet.clock: clock.advance(timedelta(seconds=each.wait_s)),  # type: ignore[misc]
+        )
+        lost.append((planned.source and planned.source.left_out, planned.lost))
+    assert lost[0] == lost[1]
+    assert lost[0][0] == ("n3",)
 
 
 def test_a_silent_candidate_is_named_but_no_backup_vouches_for_it() -> None:

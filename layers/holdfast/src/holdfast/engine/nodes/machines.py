@@ -199,7 +199,10 @@ def survey_for_change(request: ChangeRequest) -> MachineSurvey:
                 hint="List the right machines under transport.nodes, then: holdfast cluster apply --replace -f FILE",
             )
         if request.mode == "new-hosts":
-            return machines.own | machines.blank | machines.silent
+            # As in a list, a run that chooses its source leaves the unreachable ones out, and names their data as lost.
+            return (
+                machines.own | machines.blank | machines.silent | (machines.away if request.names_no_source else set())
+            )
         if request.replace is None:
             return {*_own(machines), *machines.silent}
         if request.replace in machines.unproved:
