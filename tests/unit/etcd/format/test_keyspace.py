@@ -8,6 +8,7 @@ from holdfast.etcd.format import keyspace
 from holdfast.etcd.format.inventory import read_summary
 from holdfast.etcd.format.source import BytesSource
 from holdfast.models.database import DatabaseSummary
+from holdfast.planning.backups.encryption_keys import kubernetes_labels
 
 
 def summary(*records: tuple[bytes, bytes], finished: int | None = None) -> DatabaseSummary:
@@ -140,3 +141,10 @@ def test_number_of_resource_names_is_bounded_and_every_key_is_counted() -> None:
 def test_a_record_that_etcd_could_not_have_written_is_refused(records: Items) -> None:
     with pytest.raises(DamagedError, match="snapshot_record_invalid"):
         summary(*records)
+
+
+def test_a_key_that_only_openshifts_own_api_servers_use_is_not_kube_apiservers() -> None:
+    paths = {b"/kubernetes.io/secrets/a/1": 1, b"/openshift.io/routes/a/1": 1, b"/openshift.io/routes/a/2": 2}
+    values = [(path, b"k8s:enc:aescbc:v1:key%d:x" % key) for path, key in paths.items()]
+    database = summary(*(put(revision, *each) for revision, each in enumerate(values, start=2)))
+    assert (kubernetes_labels(database), database.aggregated_keys) == (["aescbc:v1:key1"], ("aescbc:v1:key2",))

@@ -54,6 +54,8 @@ class DatabaseSummary(StoredModel):
     other_keys: int  # keys without a known prefix
     leases: int
     encryption_keys: tuple[str, ...]  # "provider:version:name", as encrypted values are labelled; never key material
+    # Those that only aggregated API servers use. Such a server's keys are in a Secret, and in no file on the nodes.
+    aggregated_keys: tuple[str, ...] = Field(default=(), exclude_if=lambda value: not value)
     # The HashKV that a live member returns at `head.revision`, assuming that the last scheduled compaction has been
     # applied. None only if a compaction was in progress and there are no live keys.
     hash_kv: HashKV | None

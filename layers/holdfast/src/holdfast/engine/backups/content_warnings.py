@@ -5,7 +5,7 @@ from collections.abc import Iterator
 from holdfast.models.backup import ClusterWarning, Manifest
 from holdfast.models.database import DatabaseSummary
 from holdfast.planning.backups.cluster_findings import NO_CLUSTER, RESTORE_BLOCKED
-from holdfast.planning.backups.encryption_keys import unbundled_keys
+from holdfast.planning.backups.encryption_keys import kubernetes_labels, unbundled_keys
 
 
 def content_warnings(manifest: Manifest, database: DatabaseSummary) -> Iterator[ClusterWarning]:
@@ -15,7 +15,7 @@ def content_warnings(manifest: Manifest, database: DatabaseSummary) -> Iterator[
             text="the database has no namespace kube-system, so it cannot bring a cluster back",
             hint="Back up the etcd in the API server's --etcd-servers. For any other etcd, set `driver: other`.",
         )
-    if (missing := unbundled_keys(manifest, database.encryption_keys)) and _should_have_keys(manifest):
+    if (missing := unbundled_keys(manifest, kubernetes_labels(database))) and _should_have_keys(manifest):
         yield ClusterWarning(
             code=RESTORE_BLOCKED,
             text=f"a restore would be refused (encryption_key_missing): no node has the key {', '.join(missing)}",

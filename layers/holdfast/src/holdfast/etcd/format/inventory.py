@@ -46,6 +46,7 @@ def read_summary(source: PageSource, sha256: str, size: int, on_leaf: OnLeaf | N
         other_keys=keyspace.other_keys,
         leases=counts.get(_LEASE, 0),
         encryption_keys=keyspace.encryption_keys,
+        aggregated_keys=keyspace.aggregated_keys,
         hash_kv=_hash_kv(source, head, compaction, keyspace),
         living_crc=_live_crc(keyspace) if last_record_revision(BoltFile(source)) == head.revision else None,
         cluster_uid=keyspace.cluster_uid,

@@ -25,7 +25,7 @@ from holdfast.etcd.format.seen import SeenKeys
 from holdfast.models.database import ResourceCount
 from holdfast.objects import landmarks
 from holdfast.objects.cluster_uid import KEY_SUFFIX, cluster_uid
-from holdfast.objects.etcd_key import namespace_prefix, outermost, resource_folder
+from holdfast.objects.etcd_key import DEFAULT_PREFIXES, namespace_prefix, outermost, resource_folder
 from holdfast.objects.key_names import ENCRYPTED, key_label
 
 MAX_NAMES = 10_000  # caps the number of resource names and of encryption key names, to bound memory use
@@ -34,6 +34,9 @@ _RESOURCE = re.compile(
 )
 
 type _Checksums = tuple[BackwardCrc32c, ...]
+
+# The API servers that store their objects here have encryption keys of their own, and number them separately.
+_AGGREGATED = f"{DEFAULT_PREFIXES[-1]}/".encode()
 
 
 class KeySpace:
@@ -60,6 +63,7 @@ class KeySpace:
         self.landmarks: dict[str, list[str]] = {}
         self._namespace_prefixes: set[str] = set()
         self._encryption_keys: set[str] = set()
+        self._kubernetes_keys: set[str] = set()
         self._uids: dict[str, str] = {}
 
     def add(self, leaf: Leaf) -> list[KeyValue]:
@@ -119,7 +123,9 @@ class KeySpace:
             if prefix is not None and key.endswith(KEY_SUFFIX):
                 self._uids[prefix] = cluster_uid(data[value_start:value_end])
         if data.startswith(ENCRYPTED, value_start) and len(self._encryption_keys) < MAX_NAMES:
-            self._encryption_keys.update(filter(None, [key_label(data, value_start, value_end)]))
+            labels = list(filter(None, [key_label(data, value_start, value_end)]))
+            self._encryption_keys.update(labels)
+            self._kubernetes_keys.update(() if key.startswith(_AGGREGATED) else labels)
 
     @property
     def prefixes(self) -> tuple[str, ...]:
@@ -138,6 +144,10 @@ class KeySpace:
     @property
     def encryption_keys(self) -> tuple[str, ...]:
         return tuple(sorted(self._encryption_keys))
+
+    @property
+    def aggregated_keys(self) -> tuple[str, ...]:
+        return tuple(sorted(self._encryption_keys - self._kubernetes_keys))
 
     def resources(self) -> dict[str, ResourceCount]:
         """Return the totals per resource, sorted by name and summed across prefixes."""

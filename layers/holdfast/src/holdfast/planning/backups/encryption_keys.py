@@ -3,12 +3,18 @@
 from collections.abc import Iterable
 
 from holdfast.models.backup import Manifest, SecretsBundle, VerificationReport
+from holdfast.models.database import DatabaseSummary
 from holdfast.objects.key_names import is_plain_name, key_name, missing_keys
 
 
 def needed_keys(verified: VerificationReport | None) -> set[str]:
-    """Return the keys with which any value is encrypted. Only a verification finds them."""
-    return set(map(key_name, verified.database.encryption_keys)) if verified else set()
+    """Return the keys that kube-apiserver needs. Only a verification finds them."""
+    return set(map(key_name, kubernetes_labels(verified.database))) if verified else set()
+
+
+def kubernetes_labels(database: DatabaseSummary) -> list[str]:
+    """Return the labels of kube-apiserver's values. A key belongs to the server that uses it."""
+    return [each for each in database.encryption_keys if each not in database.aggregated_keys]
 
 
 def bundled_keys(manifest: Manifest) -> set[str]:
