@@ -197,6 +197,18 @@ def test_a_deletion_that_has_not_finished_loses_no_disk(site: AccidentSite, name
     assert contents(site) == before
 
 
+@pytest.mark.exhaustive
+def test_a_salvage_brings_back_the_volume_that_is_named(site: AccidentSite) -> None:
+    add_disk(site, "named", "Delete")
+    assert site.run(f"backup download {CLUSTER} latest {site.folder}/named").code == 0
+    site.sh("""kubectl delete pv/named --wait=false; kubectl patch pv/named -p '{"metadata":{"finalizers":null}}'""")
+    site.sh(f"kubectl delete pvc/data -n named; cp -r {site.wal} named/wal")
+    inputs = "named/wal --base named/snapshot.db --before-deletion pv/named --out named/before.db"
+    site.sh(json.loads(site.sh(f"holdfast snapshot salvage {inputs} -o json"))["manifests"]["command"])
+    assert has_disk(site, "named")
+    assert site.get("pv/named")["spec"]["persistentVolumeReclaimPolicy"] == "Retain"
+
+
 def test_a_salvage_without_a_stack_keeps_owned_secrets_and_rebinds_claims(site: AccidentSite) -> None:
     site.apply(definition("Queue"))
     add_resource(site, "Queue", "alone")

@@ -36,13 +36,22 @@ class Manifests(Model):
 
 
 def write_manifests(
-    file: Path, point: HistoryPoint, history: History, keyring: Keyring | None, *, overwrite: bool, next_incident: bool
+    file: Path,
+    point: HistoryPoint,
+    history: History,
+    keyring: Keyring | None,
+    *,
+    overwrite: bool,
+    next_incident: bool,
+    named: str = "",
 ) -> Manifests:
     """Write a new folder beside the point's snapshot `file`, which stays useful even if no object can be exported."""
     try:
         with open_file(file) as database:
             snapshot = Snapshot(database.source, load_keys=(lambda: keyring) if keyring else None)
-            found = export_salvaged(snapshot, point, history, overwrite=overwrite, next_incident=next_incident)
+            found = export_salvaged(
+                snapshot, point, history, overwrite=overwrite, next_incident=next_incident, named=named
+            )
     except PermanentError as error:
         found = SalvagedObjects([], [warn(error.code, f"no manifests were written: {error.message}")])
     folder, files = _new_folder(file), {_path(each): each.manifest for each in found.exported if each.file}

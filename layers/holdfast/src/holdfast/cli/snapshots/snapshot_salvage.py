@@ -138,7 +138,15 @@ def _salvage_point(
     keyring = load_keyring(keys)
     with salvage_history(paths, base, target) as (point, history):
         write_database(out, history.pages(point.revision))
-        manifests = write_manifests(out, point, history, keyring, overwrite=overwrite, next_incident=next_incident)
+        manifests = write_manifests(
+            out,
+            point,
+            history,
+            keyring,
+            overwrite=overwrite,
+            next_incident=next_incident,
+            named=target.before_deletion or "",
+        )
     at = f"{point.at:%Y-%m-%dT%H:%M:%SZ}" if point.at else None
     result = {"file": str(out), "point": {"revision": point.revision, "at": at, "notes": point.notes}}
     print_result({**result, "manifests": manifests}, lambda: _point_report(out, point, manifests), as_json=as_json)

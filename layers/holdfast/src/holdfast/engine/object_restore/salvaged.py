@@ -6,6 +6,7 @@ No cluster is contacted. The last state in the log stands in for it.
 import shlex
 from collections import Counter, defaultdict
 from collections.abc import Iterator
+from dataclasses import replace
 from itertools import islice
 from typing import NamedTuple
 
@@ -35,6 +36,8 @@ from holdfast.planning.text.name_lists import join_first
 
 _MAX_INCIDENTS = 1000
 _MAX_FIELDS = 5
+_VOLUMES = "persistentvolumes"
+_VOUCH = "Restore it from a backup of the volume. If the disk still exists, use --before-deletion pv/NAME instead."
 
 
 class SalvagedObjects(NamedTuple):
@@ -43,9 +46,12 @@ class SalvagedObjects(NamedTuple):
 
 
 def export_salvaged(
-    snapshot: Snapshot, point: HistoryPoint, history: History, *, overwrite: bool, next_incident: bool
+    snapshot: Snapshot, point: HistoryPoint, history: History, *, overwrite: bool, next_incident: bool, named: str = ""
 ) -> SalvagedObjects:
-    """Export from the point's `snapshot`. Raises the same errors as `select_any`."""
+    """Export from the point's `snapshot`. Raises the same errors as `select_any`.
+
+    `named` is the object of --before-deletion. By naming a deleted volume, the user vouches that its disk exists.
+    """
     scan = _scan(history, overwrites=True) if overwrite else None
     if point.deleted:
         keys = keys_to_restore(point.deleted, overwrite=overwrite)
@@ -62,10 +68,13 @@ def export_salvaged(
     )
     snapshot = indexed(snapshot)
     selected, cluster = select_any(snapshot, request), _LastState(snapshot, history, point.revision)
+    kind, _, name = named.partition("/")
+    volume = ParsedKey(_VOLUMES, "", name) if kind and snapshot.kind_name(kind).matches_key(_VOLUMES) else None
     found: dict[ParsedKey, tuple[Candidate, ExportedObject]] = {}
     for part in map(selected.read, selected.ranges()) if isinstance(selected, PartedSelection) else [selected]:
-        exported = export(part.candidates, request, include_secrets=True, known=cluster, context=part.context)
-        for candidate, each in zip(part.candidates, exported, strict=True):
+        candidates = [replace(each, requested_by_name=True) if each.key == volume else each for each in part.candidates]
+        exported = export(candidates, request, include_secrets=True, known=cluster, context=part.context)
+        for candidate, each in zip(candidates, exported, strict=True):
             found.setdefault(candidate.key, (candidate, each))
     warnings = list(_warnings(list(found.values()), cluster, point))
     if scan and overwrite:
@@ -141,7 +150,8 @@ def _warnings(
         yield warn("objects_recreated", text, hint)
     if claims := [each for each in items if each.code == "claim_recreated"]:
         yield warn("claim_recreated", f"keeps {format_reasons(claims)}")
-    yield from content_warnings(decisions)
+    for finding in content_warnings(decisions):
+        yield finding.model_copy(update={"hint": _VOUCH}) if finding.code == "volume_lost" else finding
     yield from export_limits(decisions)
     yield from _added_fields(items)
 
