@@ -289,6 +289,7 @@ class RecoveryPoint(StoredModel):
     notes: tuple[str, ...] = ()
     node: str = Field(default="", exclude_if=lambda value: not value)  # if it is from this node's write-ahead log
     deleted: DeletedObjects | None = Field(default=None, exclude_if=lambda value: value is None)  # for before_deletion
+    unread_key: str = Field(default="", exclude=True)  # of a file after the point that could not be read
 
     @property
     def log_name(self) -> str:

@@ -50,8 +50,15 @@ def marking_damage(services: Services, cluster_id: str) -> Iterator[None]:
         yield
     except PermanentError as error:
         if error.code in ("log_damaged", "log_unsigned"):
-            mark_named_damage(services, cluster_id, error.message)
+            mark_damage_at(services, cluster_id, error.key)
         raise
+
+
+def mark_damage_at(services: Services, cluster_id: str, key: str) -> None:
+    """Check the file of the log that has this key, if there is one."""
+    if key.startswith(log_prefix(cluster_id)):
+        files = read_listing(services.reader, cluster_id).files
+        mark_damaged_files(services, cluster_id, (file for file in files if file.key == key))
 
 
 def mark_named_damage(services: Services, cluster_id: str, message: str) -> None:

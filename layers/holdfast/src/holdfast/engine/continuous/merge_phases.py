@@ -13,7 +13,7 @@ from holdfast.engine.backups.packed_database import PackedDatabase
 from holdfast.engine.backups.transfer import transfer_packed
 from holdfast.engine.catalogue.plans import read_backup_plan
 from holdfast.engine.catalogue.signing import load_signed
-from holdfast.engine.continuous.damage import mark_damage_at_base, mark_named_damage, marking_damage
+from holdfast.engine.continuous.damage import mark_damage_at, mark_damage_at_base, marking_damage
 from holdfast.engine.continuous.log import open_log
 from holdfast.engine.continuous.merged import (
     CAPTURE_POLL_S,
@@ -59,7 +59,7 @@ def start_merge(
     try:
         with marking_damage(services, spec.id):
             point = resolve_point(services, spec.id, target, allow=allowed, command=SAME_COMMAND)
-        mark_named_damage(services, spec.id, " ".join(point.notes))  # a file after the point
+        mark_damage_at(services, spec.id, point.unread_key)
         backup, exists = backup_of_point(services.reader, point, allowed)
         run = run.model_copy(update={"backup_id": backup})
         if exists:

@@ -72,10 +72,12 @@ def find_point(objects: PastObjects, target: RecoveryTarget, command: str) -> Re
     if base != newest:
         notes.append(f"The newer backup {newest.backup_id} is not the base, because it has no valid signature.")
     changes: list[NextChange] = []
+    unread_key = ""
     try:
         changes.extend(islice(next_changes(objects, choice.range, choice.revision), _MAX_NEXT_CHANGES))
     except PermanentError as error:  # the point does not depend on what follows it
         notes.append(f"The changes after this point could not all be read: {error.message}")
+        unread_key = error.key
     return RecoveryPoint(
         cluster_id=log.cluster_id,
         timeline=choice.range.timeline,
@@ -86,6 +88,7 @@ def find_point(objects: PastObjects, target: RecoveryTarget, command: str) -> Re
         next_changes=tuple(changes),
         notes=tuple(notes),
         deleted=choice.deleted,
+        unread_key=unread_key,
     )
 
 
