@@ -74,6 +74,9 @@ class Site:
         assert len(lines) <= 20
         assert verdict.cure == "none" or lines[-1].strip() == verdict.commands[-1].line
         assert [each.node for each in verdict.nodes] == sorted(ALL)
+        if verdict.commands and (words := verdict.commands[0].line.split())[:3] == ["holdfast", "restore", "run"]:
+            planned = self.run("restore", "plan", *words[3:-1])
+            assert planned.code == 0, f"the advised restore is refused: {planned.stdout}{planned.stderr}"
         return verdict
 
 
@@ -130,6 +133,35 @@ def test_expired_certificates_explain_what_is_down(site: Site) -> None:
         "kubeadm certs renew all",
     )
     assert "peer.crt" in verdict.evidence[0]
+
+
+def test_a_restore_that_would_be_refused_gives_way_to_what_blocks_it(site: Site) -> None:
+    site.break_nodes(ALL, data="damaged")
+    assert site.verdict.commands[0].line.startswith("holdfast restore run")
+    site.nodes.facts = site.nodes.facts | {"etcd_tool": ""}
+    verdict = site.verdict
+    assert [each.line for each in verdict.commands] == ["holdfast member status prod-1"]
+    assert mentions(verdict.advice, "not possible yet", "n1")
+
+
+def test_a_healthy_verdict_points_to_the_timeline(site: Site) -> None:
+    assert site.verdict.advice.endswith("holdfast timeline prod-1")
+
+
+def test_another_hosts_certificates_are_named_and_replaced_by_the_backups(site: Site) -> None:
+    site.nodes.health = {"n3": {"foreign_certificates": ["/etc/kubernetes/pki/etcd/peer.crt"]}}
+    assert site.verdict.cause == "healthy", "its member works"
+    site.nodes.etcd_down = frozenset({"n3"})
+    verdict = site.verdict
+    assert (verdict.cause, verdict.nodes[2].certificates.text) == ("certificates_foreign", "other host")
+    assert mentions(verdict.commands[0].line, "--overwrite", "etcd/peer.crt", "etcd/peer.key")
+
+
+def test_a_disk_without_inodes_is_not_called_full(site: Site) -> None:
+    site.break_nodes({"n2"}, no_inodes=True)
+    verdict = site.verdict
+    assert mentions(verdict.summary, "no inodes left on n2")
+    assert "--inodes" in verdict.commands[0].line
 
 
 def test_a_low_disk_is_a_cause_only_of_what_is_down(site: Site) -> None:

@@ -11,8 +11,10 @@ import pytest
 from builders.health_reports import PASSED_PROOFS
 from builders.recorded_outages import Recording, read_recordings
 from holdfast.distributions import distribution_of
+from holdfast.engine.restore.stages.node_plan import findings_of
 from holdfast.models.etcd import Alarm, EndpointFailure
 from holdfast.models.health import Proof
+from holdfast.models.plan import Finding
 from holdfast.models.restore import ChangeRequest
 from holdfast.models.restore_source import OwnHistory
 from holdfast.planning.outages.diagnosis import OutageFacts, diagnose_outage
@@ -43,6 +45,17 @@ def test_no_broken_cluster_is_healthy_and_only_bad_data_is_replaced(has_backup: 
         needs_backup = title == "another etcd prefix"  # the new, empty cluster works
         assert recording.works or verdict.cause != "healthy" or (needs_backup and not has_backup), title
         assert verdict.cure in ([BAD_DATA[title]] if title in BAD_DATA else ["none", "repair"]), title
+
+
+def test_a_comparison_extracts_no_key_and_removes_what_it_extracts() -> None:
+    compared = 0
+    for title, recording in recordings().items():
+        lines = [each.line for each in recording.diagnose().commands]
+        if downloads := [each for each in lines if "-C /root" in each]:
+            compared += 1
+            assert not re.search(r"\.key|\.pem|kubernetes/[\w-]+\.conf", " ".join(downloads)), title
+            assert lines[-1].startswith("rm -r /root/former-files"), title
+    assert compared
 
 
 def test_the_broken_part_is_named() -> None:
@@ -150,7 +163,7 @@ def test_a_deleted_node_is_registered_again() -> None:
 @pytest.mark.parametrize(("status", "command"), [(403, "create clusterrolebinding"), (401, "certs renew admin.conf")])
 def test_a_rejected_administrator_is_not_healthy(status: int, command: str) -> None:
     proofs = {name: Proof(state="passed") for name in PASSED_PROOFS}
-    proofs["administrator"] = Proof(state="failed", detail=f"HTTP {status}: rejected")
+    proofs["administrator"] = Proof(state="failed", detail=f"HTTP {status}: rejected", http_status=status)
     verdict = with_probe(recordings()["load"], proofs=proofs).diagnose()
     assert (verdict.cause, command in verdict.commands[0].line) == ("unchecked", True)
 
@@ -224,3 +237,35 @@ def test_no_member_is_removed_because_of_a_mistyped_host() -> None:
 
 def test_a_member_that_the_majority_contradicts_is_no_source_for_a_restore() -> None:
     assert [each.node for each in data_on_nodes(recordings()["a member skipped entries"].observed)] == ["n1", "n2"]
+
+
+def _refusals(recording: Recording, request: ChangeRequest) -> list[Finding]:
+    """The emergency backup is not planned here, so its absence is no refusal."""
+    observed = replace(recording.observed, diagnosis=recording.diagnose())
+    findings = findings_of(recording.spec, observed, recording.backup, request, None, recording.now)
+    return [each for each in findings if each.level == "refuse" and each.code != "no_emergency_snapshot"]
+
+
+def _following(hint: str, request: ChangeRequest) -> ChangeRequest:
+    """Return the request with the options that a hint names. Without any, the hint is a step for a person."""
+    modes = re.findall(r"--(?:mode )?(new-hosts|full|etcd)\b", hint)
+    allow = dict.fromkeys((*request.allow, *re.findall(r"--allow (\w+)", hint)))
+    return request.model_copy(update={"allow": tuple(allow), "mode": modes[0] if modes else request.mode})
+
+
+def test_the_hints_of_a_refused_restore_never_lead_in_a_circle() -> None:
+    for title, recording in recordings().items():
+        tried = [ChangeRequest(cluster=recording.spec.id, backup=recording.backup.manifest.backup_id)]
+        while refusals := _refusals(recording, tried[-1]):
+            assert refusals[0].hint, (title, refusals[0].code)
+            if (request := _following(refusals[0].hint, tried[-1])) == tried[-1]:
+                break
+            assert request not in tried, (title, refusals[0].code)
+            tried.append(request)
+
+
+def test_the_planner_accepts_each_replacement_that_a_verdict_advises() -> None:
+    advised = [(each, command.replaces) for each in recordings().values() for command in each.diagnose().commands]
+    assert any(node for _, node in advised)
+    for recording, node in (each for each in advised if each[1]):
+        assert not _refusals(recording, ChangeRequest(cluster=recording.spec.id, replace=node)), recording.title

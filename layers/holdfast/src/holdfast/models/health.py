@@ -42,6 +42,7 @@ Cause = Literal[
     "node_not_ready",
     "writes_fail",
     "workload_down",
+    "certificates_foreign",
 ]
 # From the gentlest to the one that loses most.
 Cure = Literal[
@@ -67,6 +68,7 @@ class Proof(StoredModel):
 
     state: Literal["passed", "failed", "absent", "unknown"] = "unknown"
     detail: SafeText = ""
+    http_status: int = Field(default=0, exclude_if=lambda value: not value)  # of a rejection
 
 
 class Peer(StoredModel):
@@ -143,6 +145,9 @@ class HealthProbe(StoredModel):
     client: Literal["crictl", "ctr", "docker", ""] = ""  # it reaches the container runtime
     unmounted: SafeText = ""  # a mount point of etcd's data that is in /etc/fstab, but not mounted
     read_only: bool = False  # the file system of etcd's data
+    no_inodes: bool = Field(default=False, exclude_if=lambda value: not value)  # on that file system
+    # etcd's own certificates that are not valid for the address which it advertises.
+    foreign_certificates: tuple[SafeText, ...] = Field(default=(), exclude_if=lambda value: not value)
     absent: tuple[SafeText, ...] | None = None  # the files that a backup recorded and the node lacks; None if unchecked
     missing_images: tuple[SafeText, ...] = ()
     missing_programs: tuple[SafeText, ...] = ()  # of those that repairs use
@@ -214,6 +219,13 @@ class Effects(Model):
     restores: bool = False
 
 
+class AdvisedRestore(Model):
+    """The options of a restore that names no source."""
+
+    allow: tuple[str, ...] = ()
+    new_hosts: bool = False
+
+
 class CureCommand(Model):
     """A command line for the operator, to run as root on each of `nodes`, or on a workstation if there are none."""
 
@@ -222,6 +234,7 @@ class CureCommand(Model):
     replaces: str = Field(default="", exclude=True)  # the node whose member the command replaces
     needs_stack: bool = Field(default=False, exclude=True)
     effects: Effects = Field(default=Effects(), exclude=True)
+    restore: AdvisedRestore | None = Field(default=None, exclude=True)  # if that is what the line starts
 
 
 class Diagnosis(Model):

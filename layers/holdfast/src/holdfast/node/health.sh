@@ -6,8 +6,8 @@
 # (1 or empty), etcd_log and api_log ("pod NAME", "docker NAME", "unit NAME", or empty). The API server is reached with
 # kubectl (a command line) or else with api_url, api_ca, api_cert and api_key.
 # Optional: runtime_unit, etcd_service (a unit besides `service`), clients_config (a kubeconfig), node_name,
-# scheduler_namespace, has_no_leader and service_is_etcd (1 or empty), and lines of ports (HOST:PORT), images and
-# recorded_files.
+# scheduler_namespace, has_no_leader and service_is_etcd (1 or empty), and lines of ports (HOST:PORT), images,
+# recorded_files and own_certificates ("ADDRESS PATH").
 PROBE_S=4
 # A process that is younger may be about to crash again.
 SETTLED_S=30
@@ -147,6 +147,16 @@ unmounted() { # print the mount point on the way to etcd's data that /etc/fstab 
 	' /proc/mounts /etc/fstab 2>/dev/null
 }
 
+has_no_inodes() { # a file system that allocates them on demand reports none at all
+	briefly df -Pi "$data_dir" 2>/dev/null | awk 'NR == 2 && $2 > 0 && $4 == 0 { found = 1 } END { exit !found }'
+}
+
+foreign_certificates() { # an openssl that cannot check an address prints no verdict
+	printf '%s\n' "$own_certificates" | while read -r address path; do
+		case $(openssl x509 -noout -checkip "$address" -in "$path" 2>/dev/null </dev/null) in *'does NOT match'*) echo "$path" ;; esac
+	done
+}
+
 probe_host() {
 	read_only=false
 	[ ! -d "$data_dir" ] || [ -w "$data_dir" ] || read_only=true
@@ -156,6 +166,8 @@ probe_host() {
 		"$(for each in kubeadm kubectl journalctl iptables nft ss; do command -v $each >/dev/null || echo $each; done | as_json_strings)"
 	[ -z "${recorded_files:-}" ] || printf '"absent":[%s]\n' \
 		"$(printf '%s\n' "$recorded_files" | while IFS= read -r each; do [ -e "$each" ] || echo "$each"; done | as_json_strings)"
+	! has_no_inodes || echo '"no_inodes":true'
+	[ -z "${own_certificates:-}" ] || printf '"foreign_certificates":[%s]\n' "$(foreign_certificates | as_json_strings)"
 	[ -z "${images:-}" ] || printf '"missing_images":[%s]\n' "$(missing_images | as_json_strings)"
 	[ -z "${etcd_service:-}" ] || printf '"etcd_service":"%s"\n' "$(unit_state "$etcd_service")"
 }

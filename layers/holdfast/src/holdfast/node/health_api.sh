@@ -40,8 +40,8 @@ webhook_configuration() { # WEBHOOK: print KIND/NAME of the object that has it
 	done | head -n 1
 }
 
-proof() { # NAME passed|failed|absent|unknown [DETAIL]
-	printf '"%s":{"state":"%s","detail":"%s"}\n' "$1" "$2" "$(quoted "${3:-}")" >"$probes/proof.$1"
+proof() { # NAME passed|failed|absent|unknown [DETAIL [HTTP_STATUS]]
+	printf '"%s":{"state":"%s","detail":"%s"%s}\n' "$1" "$2" "$(quoted "${3:-}")" "${4:+,\"http_status\":$4}" >"$probes/proof.$1"
 }
 
 status_message() { # RESPONSE: print the message of a Status, or any other response as it is
@@ -66,7 +66,7 @@ prove_endpoint() { # the server in the administrator's kubeconfig, which is usua
 check_administrator() { # the other tests fall back on super-admin.conf, and so would hide that admin.conf is rejected
 	[ -n "${api_url:-}" ] || return 0
 	response=$(curl_as admin.conf -m "$PROBE_S" "$api_url/api/v1/namespaces/kube-system")
-	! is_rejected "$response" || proof administrator failed "$(api_error "$response")"
+	! is_rejected "$response" || proof administrator failed "$(api_error "$response")" "$(api_status "$response")"
 }
 
 prove_admission() { # RESOURCE OBJECT: a denial passes, because it shows that the policy works

@@ -56,7 +56,7 @@ def inspect_members(
     if spec.objects_only:
         raise objects_only_error(f"Holdfast knows no members of {spec.id}, because it reaches only", spec.id)
     if spec.transport.can_restore:
-        observed, files = inspect_hosts(services, spec, look_id, wait, skips_tool=True)
+        observed, files = inspect_hosts(services, spec, look_id, wait, skips_tool=True, plans_advice=True)
         spec = spec.with_instances(observed.answers.surveyed.machines if observed.answers else {})
         return member_report(planner_of(spec.driver), spec, observed, services.clock(), files)
     observed = with_outage(services, spec, _observe_directly(services, spec, look_id, wait))

@@ -116,7 +116,7 @@ def observe_for_restore(
 
         def command(node_name: str) -> Command:
             query = _facts_command(driver, surveys[node_name], surveyed, backup, skips_tool)
-            if only_diagnoses or backup is None or not driver.planner.moves_hosts:
+            if backup is None or not driver.planner.moves_hosts:
                 return query
             return replace(query, values={**query.values, **_new_machine_values(driver, node_name, surveyed, backup)})
 

@@ -199,10 +199,10 @@ def start_verification(services: Services, run: ChangeRun, name: str, backup: st
 
 
 def preview_source(
-    services: Services, spec: ClusterSpec, request: ChangeRequest, observed: ObservedCluster
+    services: Services, spec: ClusterSpec, request: ChangeRequest, observed: ObservedCluster, *, reads_log: bool = True
 ) -> RestoreSource:
     """Predict the source without reading any database. For the nodes' own data, `backup` is a stand-in."""
-    search = _new_search(services, spec, observed)
+    search = _new_search(services, spec, observed, reads_log=reads_log)
     if not reads_nodes(planner_of(spec.driver), observed):
         return _vendor_or_stored(spec, request, observed, search)
     predicted = predict_source(planner_of(spec.driver), observed, search.history)
@@ -225,9 +225,11 @@ def preview_source(
     )
 
 
-def _new_search(services: Services, spec: ClusterSpec, observed: ObservedCluster) -> SourceSearch:
+def _new_search(
+    services: Services, spec: ClusterSpec, observed: ObservedCluster, *, reads_log: bool = True
+) -> SourceSearch:
     ranked = read_standings(services.reader, spec.id, services.clock(), drills=False)
-    stored = best_stored(services, spec, ranked, observed, reads_log=True)
+    stored = best_stored(services, spec, ranked, observed, reads_log=reads_log)
     history = own_history(services, spec.id, ranked, stored.revision if stored else 0, observed.surveys)
     is_split = bool(stray_failures(observed.etcds)) or has_unequal_members(observed.etcd)
     return SourceSearch(

@@ -61,6 +61,8 @@ STAGES: tuple[Stage[Any], ...] = (
     stored_plan.STAGE,
     preparation.STAGE,
 )
+# These decide whether a restore is refused. The diagnosis runs them for the restore that it advises.
+PLANNING_STAGES = STAGES[: STAGES.index(node_plan.STAGE) + 1]
 
 
 def start(

@@ -106,6 +106,8 @@ def _disk(node: NodeState) -> Iterator[Fault]:
     if node.probe.read_only and node.layout:
         text = f"{node.layout.host_data_dir} is mounted read-only on {{nodes}}"
         yield Fault(cause="disk_read_only", text=text, detail=_etcd_said(node), blocks_restore="always")
+    elif node.probe.no_inodes:
+        yield Fault(cause="disk_full", text="etcd's disk has no inodes left on {nodes}", detail=_etcd_said(node))
     elif node.is_disk_full and node.survey:
         yield Fault(cause="disk_full", text="the disk is full on {nodes}", detail=_quoted(ETCD, node.probe.etcd_log))
     elif node.is_disk_full:
@@ -140,6 +142,13 @@ def _certificates(node: NodeState) -> Iterator[Fault]:
         paths, since = [path for path, _ in node.expired], minute(datetime.fromtimestamp(node.expired[0][1], UTC))
         detail = f"expired {since}: {join_first(paths, 2)}"
         yield Fault(cause="certificates_expired", text="certificates have expired on {nodes}", detail=detail)
+    elif node.foreign_certificates:
+        yield Fault(
+            cause="certificates_foreign",
+            text="etcd's certificates on {nodes} are for another host",
+            detail=f"not valid for the member's own address: {join_first(node.foreign_certificates, 2)}",
+            blocks_restore="with_own_files",
+        )
 
 
 def _runtime(node: NodeState) -> Iterator[Fault]:

@@ -2,8 +2,10 @@
 
 import re
 import shlex
-from collections.abc import Sequence
+from collections.abc import Iterator, Sequence
 from dataclasses import dataclass
+from pathlib import PurePosixPath
+from urllib.parse import urlsplit
 
 from holdfast.models.node import EtcdLayout, NodeSurvey
 from holdfast.models.run import Pending
@@ -15,6 +17,8 @@ ETCDCTL_OF_CONTAINER = "/proc/$(pgrep -xo etcd)/root/usr/local/bin/etcdctl"
 # A hash reads the whole database. The wait is longer if a member may have to be replaced.
 _HASH_S, _THOROUGH_HASH_S = 3, 8
 _URL = re.compile(r"https?://([\w.:\[\]-]+:[0-9]+)/?", re.ASCII)
+PEER_CERTIFICATE = "peer.crt"
+_ADDRESS = re.compile(r"[0-9.]+|[0-9a-f]*:[0-9a-f:.]+")
 _LOOPBACK = re.compile(r"https?://(127\.0\.0\.1|localhost|\[::1\]):")
 
 
@@ -107,7 +111,16 @@ def probe_variables(
         "ports": "\n".join(needed_ports(survey, others)),
         "images": "\n".join(survey.inventory.images.values() if survey.inventory else ()),
         "recorded_files": "\n".join(recorded_files(before) if before else ()),
+        "own_certificates": "\n".join(_own_certificates(survey.etcd) if survey.etcd and len(others) > 1 else ()),
     }
+
+
+def _own_certificates(layout: EtcdLayout) -> Iterator[str]:
+    """Yield "ADDRESS PATH" for the certificates that peers and clients check, under kubeadm's names."""
+    folder = PurePosixPath(layout.ca).parent
+    for urls, name in ((layout.peer_urls, PEER_CERTIFICATE), (layout.client_urls, "server.crt")):
+        if len(urls) == 1 and _ADDRESS.fullmatch(host := urlsplit(urls[0]).hostname or ""):
+            yield f"{host} {folder / name}"
 
 
 def peer_variables(

@@ -33,6 +33,7 @@ from holdfast.planning.outages.verdict import (
     recheck_command,
     repair_verdict,
 )
+from holdfast.planning.restores.advised_restore import advised_restore
 from holdfast.planning.restores.restore_node_checks import check_unfinished_restores
 from holdfast.planning.restores.restore_scope import are_unreachable_members_running
 from holdfast.planning.text.name_lists import join_all
@@ -114,6 +115,9 @@ def _repair_nodes(facts: OutageFacts, cause: Cause) -> Verdict | None:
         data = judge_reachable_data(facts)[0]
         if data != "lost":
             repair = replace(repair, advice=f"{NO_RESTORE if data == 'intact' else _REPAIR_FIRST} {repair.advice}")
+    if cause == "address_changed" and facts.can_move and not facts.voters.has_quorum:
+        move = advised_restore(facts.spec.id, new_hosts=True)
+        repair = replace(repair, with_stack=f"To keep the new address instead, move the control plane to it: {move}")
     return repair_verdict(facts, cause, describe_with_error(nodes), repair, nodes)
 
 
@@ -131,6 +135,7 @@ _PRECEDENCE: tuple[Cause | Callable[[OutageFacts], Verdict | None], ...] = (
     "files_missing",
     "address_changed",
     "certificates_expired",
+    "certificates_foreign",
     "process_frozen",
     "service_down",
     "manifest_broken",
@@ -179,7 +184,7 @@ def _prove_health(facts: OutageFacts) -> Verdict:
             "the controllers or the nodes" if _api_answers(facts) else "the API server, the controllers or the nodes"
         )
         problem = f"etcd is healthy, with a quorum and no alarm; this transport cannot check {skipped}"
-        return Verdict("healthy", problem, is_whole_sentence=True)
+        return _healthy(facts, problem)
     if unlisted := without_host(facts.nodes):
         problem = f"etcd has a quorum and no alarm, but Holdfast has no login for {peer_names(unlisted)}"
         return Verdict(
@@ -190,7 +195,13 @@ def _prove_health(facts: OutageFacts) -> Verdict:
         reasons = (*dict.fromkeys(filter(None, gaps.values())), *related_changes(facts.nodes))
         return Verdict("unchecked", problem, evidence=reasons, is_whole_sentence=True)
     problem = "the cluster is healthy: etcd, the API, admission, the controllers and the control-plane nodes work"
-    return Verdict("healthy", problem, is_whole_sentence=True)
+    return _healthy(facts, problem)
+
+
+def _healthy(facts: OutageFacts, problem: str) -> Verdict:
+    """A healthy control plane does not show that the applications' objects are still there."""
+    pointer = f"If objects were deleted or overwritten, this lists the changes: holdfast timeline {facts.spec.id}"
+    return Verdict("healthy", problem, is_whole_sentence=True, with_stack=pointer)
 
 
 def _api_answers(facts: OutageFacts) -> bool:

@@ -64,6 +64,8 @@ class InspectedNode(NodeState):
     def _certificates(self) -> Check:
         if self.expired:
             return _failed("expired")
+        if self.foreign_certificates:
+            return _failed("other host")
         if not (self.facts and self.facts.certificates):
             return _ABSENT if self.is_worker else _UNKNOWN
         days = (min(expiry for _, expiry in self.facts.certificates) - self.now.timestamp()) // 86_400
@@ -75,7 +77,7 @@ class InspectedNode(NodeState):
         if self.probe.read_only:
             return _failed("read-only")
         if self.is_disk_full:
-            return _failed("full")
+            return _failed("no inodes" if self.probe.no_inodes else "full")
         return Check(state="ok", text=human_bytes(self.free_bytes)) if self.survey else _UNKNOWN
 
     def _address(self) -> Check:

@@ -16,7 +16,7 @@ from holdfast.models.restore import RestoreFacts
 from holdfast.models.restore_source import OwnHistory
 from holdfast.planning.backups.corruption import diverged_members, has_unattributed_corruption, has_unequal_members
 from holdfast.planning.outages.changes import Change, changes_since, is_network_file, is_within
-from holdfast.planning.outages.controls import NodeControls, has_api_server, is_loopback
+from holdfast.planning.outages.controls import PEER_CERTIFICATE, NodeControls, has_api_server, is_loopback
 from holdfast.planning.restores.host_identity import is_blank
 from holdfast.planning.restores.membership import UnseenMember, host_of
 from holdfast.planning.restores.observed_cluster import ChosenBackup, ObservedCluster
@@ -291,6 +291,8 @@ class NodeState:
             return True
         if self.survey is None or self.layout is None:
             return False
+        if self.probe.no_inodes:
+            return True
         free = self.free_bytes
         # A running etcd has already allocated its next log file, so it fails only later.
         is_low = free < WAL_BYTES and (self.status is None or free == 0)
@@ -366,6 +368,14 @@ class NodeState:
         return tuple(
             sorted((each for each in certificates if each[1] <= self.now.timestamp()), key=lambda each: each[1])
         )
+
+    @property
+    def foreign_certificates(self) -> tuple[str, ...]:
+        """etcd's certificates for another address, if they can explain why its member does not work."""
+        paths, is_working = self.probe.foreign_certificates, self.status and self.status.leader_id != "0"
+        if is_working or self.lost_address or self.has_bad_data:
+            return ()
+        return paths if any(each.endswith(f"/{PEER_CERTIFICATE}") for each in paths) else ()
 
     @property
     def is_runtime_down(self) -> bool:

@@ -36,6 +36,7 @@ class OutageFacts:
     buckets: Buckets = field(default_factory=Buckets)
     stored_revision: int = 0
     restores_new_hosts: bool = True  # the distribution has that mode
+    can_move: bool = False  # that mode can take a backup's files to other addresses
 
     @cached_property
     def voters(self) -> Tally:

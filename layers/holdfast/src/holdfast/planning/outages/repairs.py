@@ -4,6 +4,7 @@ import json
 import shlex
 from collections.abc import Callable, Iterable, Iterator, Sequence
 from dataclasses import dataclass, replace
+from http import HTTPStatus
 from pathlib import PurePosixPath
 
 from holdfast.facts.api_errors import shows_broken_policy
@@ -18,6 +19,7 @@ from holdfast.planning.outages.restarts import quietly, restart, show_log, start
 from holdfast.planning.restores.observed_cluster import ChosenBackup, ObservedCluster
 from holdfast.planning.runbooks.runbook import Buckets
 from holdfast.planning.text.figures import minute
+from holdfast.planning.text.name_lists import join_all, join_first
 
 type Nodes = Sequence[InspectedNode]
 
@@ -28,6 +30,10 @@ _FIND_KEY_IN_LIST = (
     "/registry/KIND --prefix --keys-only`."
 )
 _STARTING_S = 60
+_FORMER = "/root/former-files"
+# kubeadm's kubeconfigs end in .conf too, and kubelet's .pem files include a key.
+_PLAIN_FILES = (".crt", ".pub", ".yaml", ".yml", ".json", ".env")
+_UNIT_FOLDERS = ("/etc/systemd", "/etc/default", "/etc/sysconfig")
 _BREAK_GLASS = "Only the stack's BreakGlassRole may read the backup's files."
 
 
@@ -50,13 +56,15 @@ def needs_repair(node: InspectedNode) -> bool:
         return False
     if node.fault.cause == "files_missing":
         return not node.has_bad_data
-    return node.fault.cause in _REPAIRS
+    return node.fault.cause in (*_REPAIRS, "certificates_foreign")
 
 
 def repair_of(cause: Cause, nodes: Nodes, spec: ClusterSpec, buckets: Buckets) -> Repair:
     """Return the repair of the nodes whose first fault has this cause."""
     if cause == "files_missing":
         return _fetch_files(nodes, spec, buckets)
+    if cause == "certificates_foreign":
+        return _fetch_own_certificates(nodes, spec, buckets)
     repair = _REPAIRS[cause](nodes)
     if _REPAIRS[cause] in (_fix_program, _fix_kubelet, _fix_manifest, _start_service):
         return _with_former_files(repair, nodes[0], spec, buckets)
@@ -88,7 +96,7 @@ def with_effects(commands: Iterable[CureCommand], effects: Effects) -> tuple[Cur
 def _free_disk(nodes: Nodes) -> Repair:
     def lines(node: InspectedNode) -> Iterator[str]:
         folder = node.layout.host_data_dir if node.layout and node.survey else "/var/lib"
-        yield f'du -xh -d 3 "$(stat -c %m {shlex.quote(folder)})" | sort -h | tail'
+        yield f'du -xh {"--inodes " * node.probe.no_inodes}-d 3 "$(stat -c %m {shlex.quote(folder)})" | sort -h | tail'
         yield start_stopped(node)
 
     advice = (
@@ -380,6 +388,24 @@ def _fetch_files(nodes: Nodes, spec: ClusterSpec, buckets: Buckets) -> Repair:
     return Repair(advice, (*commands, *on_nodes(nodes, _start_with_files)))
 
 
+def _fetch_own_certificates(nodes: Nodes, spec: ClusterSpec, buckets: Buckets) -> Repair:
+    def pairs(node: InspectedNode) -> list[str]:
+        return [f"{each.removesuffix('.crt')}.{kind}" for each in node.foreign_certificates for kind in ("crt", "key")]
+
+    files = nodes[0].files
+    if files is None or not all(files.bundle_of(node.name) for node in nodes):
+        return Repair(
+            f"Move {join_all(pairs(nodes[0]))} aside, and issue them again for each node's own name and address, with "
+            "`kubeadm init phase certs etcd-peer --config FILE` and the same for etcd-server. Then restart etcd."
+        )
+    commands = [CureCommand(line=line) for line in buckets.store]
+    for node in nodes:
+        commands += _extract(node.name, files, pairs(node), "/", spec, buckets, overwrites=True)
+    taken = minute(parse_backup_id(files.manifest.backup_id)[0])
+    advice = f"Replace them with each node's own, from the backup of {taken}, and restart etcd. {_BREAK_GLASS}"
+    return Repair(advice, (*commands, *on_nodes(nodes, lambda node: restart(node, ETCD))))
+
+
 def _start_with_files(node: InspectedNode) -> Iterator[str]:
     """The test keeps a failed download from stopping a service that still works without its files."""
     if node.controls.restart:
@@ -405,20 +431,46 @@ def _with_former_files(repair: Repair, node: InspectedNode, spec: ClusterSpec, b
     paths = sorted({each.path for each in node.changes or () if not each.is_new and is_within(each.path, bundled)})
     if backup is None or not paths or node.controls.manifest_copies:
         return repair
+    advice, plain = repair.advice, [each for each in paths if not _may_hold_key(each, node)]
+    if secret := [each for each in paths if each not in plain]:
+        advice += (
+            f" These files have changed too, but may hold keys, so no command extracts them: {join_first(secret, 3)}."
+        )
+    if not plain:
+        return replace(repair, advice=advice)
+    own = (node.name,)
     commands = [CureCommand(line=line) for line in buckets.store]
-    commands += _extract(node.name, backup, paths, "/root", spec, buckets)
-    advice = f"For comparison, the download puts {node.name}'s former files below its /root. {_BREAK_GLASS}"
-    return Repair(f"{repair.advice} {advice}", (*commands, *repair.commands))
+    commands.append(CureCommand(line=f"mkdir -p -m 700 {_FORMER}", nodes=own))
+    commands += _extract(node.name, backup, plain, _FORMER, spec, buckets)
+    advice += f" For comparison, the download puts {node.name}'s former files into {_FORMER}. {_BREAK_GLASS}"
+    removal = CureCommand(line=f"rm -r {_FORMER}  # once you have compared them", nodes=own)
+    return Repair(advice, (*commands, *repair.commands, removal))
+
+
+def _may_hold_key(path: str, node: InspectedNode) -> bool:
+    """Only the kinds of files that are known to hold none are extracted for a comparison."""
+    server = node.before.apiserver if node.before else None
+    if server and path == server.encryption_config:
+        return True
+    is_unit = is_within(path, _UNIT_FOLDERS)
+    return not (is_unit or path.endswith(_PLAIN_FILES)) or "encryption" in PurePosixPath(path).name
 
 
 def _extract(
-    node: str, backup: ChosenBackup, files: Sequence[str], folder: str, spec: ClusterSpec, buckets: Buckets
+    node: str,
+    backup: ChosenBackup,
+    files: Sequence[str],
+    folder: str,
+    spec: ClusterSpec,
+    buckets: Buckets,
+    *,
+    overwrites: bool = False,
 ) -> Iterator[CureCommand]:
     bundle = backup.bundle_of(node)
     if bundle is None or not files:
         return
     paths = shlex.join(path.lstrip("/") for path in files)
-    extract = f"tar -xp --{bundle.compression} --skip-old-files -C {folder} -f"
+    extract = f"tar -xp --{bundle.compression} {'--overwrite' if overwrites else '--skip-old-files'} -C {folder} -f"
     download = shlex.join(("aws", "s3", "cp", f"s3://{buckets.secrets or 'SECRETS'}/{bundle.key}"))
     if login := spec.transport.login_command(node):
         yield CureCommand(line=f"{download} - | {shlex.join((*login, f'{extract} - {paths}'))}")
@@ -512,7 +564,7 @@ def kubectl_command(node: InspectedNode, arguments: str) -> CureCommand:
 
 
 def admit_administrator(nodes: Nodes) -> Repair:
-    if not nodes[0].probe.proof("administrator").detail.startswith("HTTP 403"):
+    if nodes[0].probe.proof("administrator").http_status != HTTPStatus.FORBIDDEN:
         return Repair("Issue its certificate again.", on_nodes(nodes, lambda _: ["kubeadm certs renew admin.conf"]))
     bind = (
         "kubectl --kubeconfig /etc/kubernetes/super-admin.conf create clusterrolebinding kubeadm:cluster-admins "

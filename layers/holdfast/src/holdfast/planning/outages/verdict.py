@@ -3,7 +3,7 @@
 from collections.abc import Sequence
 from dataclasses import dataclass, replace
 
-from holdfast.models.health import Cause, Cure, CureCommand, Effects
+from holdfast.models.health import AdvisedRestore, Cause, Cure, CureCommand, Effects
 from holdfast.models.node import OwnSnapshot
 from holdfast.planning.naming import parse_backup_id
 from holdfast.planning.outages.evidence import names
@@ -110,7 +110,9 @@ def restore_command(facts: OutageFacts, *allow: str, new_hosts: bool = False) ->
     line = advised_restore(facts.spec.id, allow=allow, new_hosts=new_hosts)
     members = tuple(node.name for node in facts.nodes if node.is_reachable and node.should_run_etcd)
     effects = Effects(stops=members, overwrites=members, saves=members, restores=True)
-    return CureCommand(line=line, needs_stack=True, effects=effects)
+    return CureCommand(
+        line=line, needs_stack=True, effects=effects, restore=AdvisedRestore(allow=allow, new_hosts=new_hosts)
+    )
 
 
 def replace_command(facts: OutageFacts, node: InspectedNode) -> CureCommand:

@@ -25,6 +25,7 @@ class DryRun:
     wait: Callable[[StartedPoll], None]
     allow_parts: bool = True
     reads_snapshots: bool = True
+    is_diagnosis: bool = False  # it asks no node again, and may not list the secrets bucket
 
 
 @dataclass

@@ -33,7 +33,9 @@ def _inspect(job: Job, state: Inspecting | None) -> Inspecting | None:
     if seen and job.source and job.source.is_own_data:
         job.observed = with_history(services.reader, spec.id, seen)
         return None
-    if answers and job.source and can_plan_with(answers, job.source, services.clock()):
+    is_diagnosis = bool(job.dry_run and job.dry_run.is_diagnosis)
+    answers = seen.answers if seen and is_diagnosis else answers
+    if answers and job.source and (is_diagnosis or can_plan_with(answers, job.source, services.clock())):
         job.observed = with_stored_facts(services, spec, observed_in(answers, job.backup))
         return None
     gone = gone_nodes(seen) if seen else ()

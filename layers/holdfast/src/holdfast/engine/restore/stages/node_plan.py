@@ -62,7 +62,8 @@ def _plan(job: Job, _: Waiting | None) -> None:
     findings = findings_of(scope, observed, backup, request, job.emergency, job.now, lost)
     findings += tuple(left_out_machines(job.machines))
     restores_files = isinstance(request.task, RestoreBackup) and request.mode in FILE_RESTORING_MODES
-    if job.dry_run and backup and restores_files:  # a run's function may not list that bucket
+    may_list = job.dry_run and not job.dry_run.is_diagnosis  # the functions' roles may not
+    if backup and restores_files and may_list:
         stored = check_stored_bundles(services, backup.manifest, node_names(scope, observed))
         findings = override_and_sort((), (*findings, *stored))
     job.refuse(findings)

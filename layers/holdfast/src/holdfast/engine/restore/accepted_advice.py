@@ -1,0 +1,71 @@
+"""Let a verdict print only a restore that the planner accepts, by planning it from what the nodes have just reported.
+
+A restore that follows other commands is not planned, because those change the situation. Nor is one that needs more
+than the diagnosis may read: a point of the continuous log, or a choice among tagged machines.
+"""
+
+from dataclasses import replace
+
+from holdfast.distributions import planner_of
+from holdfast.engine.catalogue.listed_once import with_catalog_listed_once
+from holdfast.engine.restore.observe import observed_in
+from holdfast.engine.restore.outage import with_outage
+from holdfast.engine.restore.source_search import preview_source
+from holdfast.engine.restore.stages.base import DryRun, Job
+from holdfast.engine.restore.stages.runner import run_stages
+from holdfast.engine.restore.started import PLANNING_STAGES
+from holdfast.engine.restore.stored_state import newest_with_files
+from holdfast.engine.services import Services
+from holdfast.errors import HoldfastError, RefusedError
+from holdfast.models.cluster import ClusterSpec
+from holdfast.models.health import AdvisedRestore, CureCommand
+from holdfast.models.plan import Finding, refuse
+from holdfast.models.restore import ChangeRequest, NodeAnswers
+from holdfast.planning.outages.accepted_restore import alternatives, with_accepted, with_refusal
+from holdfast.planning.restores.observed_cluster import ObservedCluster
+
+
+def with_accepted_advice(services: Services, spec: ClusterSpec, observed: ObservedCluster) -> ObservedCluster:
+    """Correct the options of the diagnosis's restore, or replace it with what blocks it. Raises nothing."""
+    diagnosis, answers = observed.diagnosis, observed.answers
+    first: CureCommand | None = diagnosis.commands[0] if diagnosis and diagnosis.commands else None
+    if not (diagnosis and answers and first and first.restore) or spec.transport.machine_tags:
+        return observed
+    services, refusals = with_catalog_listed_once(services, spec.id), []
+    for each in alternatives(first.restore, planner_of(spec.driver)):
+        try:
+            refusal = _refusal(services, spec, _with_tools(answers), each)
+        except HoldfastError:  # a run may read what the diagnosis cannot
+            return observed
+        if refusal is None:
+            return replace(observed, diagnosis=with_accepted(diagnosis, spec.id, each))
+        refusals.append(refusal)
+    return replace(observed, diagnosis=with_refusal(diagnosis, spec.id, refusals))
+
+
+def _refusal(services: Services, spec: ClusterSpec, answers: NodeAnswers, advised: AdvisedRestore) -> Finding | None:
+    mode = {"mode": "new-hosts"} if advised.new_hosts else {}
+    request = ChangeRequest.model_validate({"cluster": spec.id, "allow": advised.allow, **mode})
+    now, files = services.clock(), newest_with_files(services, spec)
+    try:
+        seen = with_outage(services, spec, observed_in(answers, files), files)
+        source = preview_source(services, spec, request, seen, reads_log=False)
+        if source.target:
+            return None
+        dry_run = DryRun(lambda _: None, reads_snapshots=False, is_diagnosis=True)
+        job = Job(services, request, "diagnosis", now, dry_run, known_spec=spec, planned_at=now, observed=seen)
+        job.choose(source)
+        run_stages(PLANNING_STAGES, job)
+    except RefusedError as error:
+        return refuse(error.code, error.message, error.hint)
+    return next((each for each in job.plan.findings if each.level == "refuse"), None)
+
+
+def _with_tools(answers: NodeAnswers) -> NodeAnswers:
+    """A diagnosis does not open the image of a member that runs. Its tool has that member's version."""
+    versions = {each.node: each.status.version for each in answers.surveyed.etcds}
+    facts = {
+        node: each.model_copy(update={"etcd_tool": each.etcd_tool or versions.get(node, "")})
+        for node, each in answers.facts.items()
+    }
+    return answers.model_copy(update={"facts": facts})
