@@ -7,7 +7,7 @@ from contextlib import suppress
 from holdfast.distributions import planner_of
 from holdfast.engine.nodes.observe import observe_cluster
 from holdfast.engine.remote_diagnosis import diagnose_in_stack
-from holdfast.engine.restore.outage import inspect_hosts, with_outage
+from holdfast.engine.restore.accepted_advice import diagnose_hosts, with_outage
 from holdfast.engine.services import Services
 from holdfast.engine.short_ids import resolve_cluster_id
 from holdfast.errors import HoldfastError
@@ -56,7 +56,7 @@ def inspect_members(
     if spec.objects_only:
         raise objects_only_error(f"Holdfast knows no members of {spec.id}, because it reaches only", spec.id)
     if spec.transport.can_restore:
-        observed, files = inspect_hosts(services, spec, look_id, wait, skips_tool=True, plans_advice=True)
+        observed, files = diagnose_hosts(services, spec, look_id, wait)
         spec = spec.with_instances(observed.answers.surveyed.machines if observed.answers else {})
         return member_report(planner_of(spec.driver), spec, observed, services.clock(), files)
     observed = with_outage(services, spec, _observe_directly(services, spec, look_id, wait))

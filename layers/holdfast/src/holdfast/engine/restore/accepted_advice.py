@@ -4,12 +4,14 @@ A restore that follows other commands is not planned, because those change the s
 than the diagnosis may read: a point of the continuous log, or a choice among tagged machines.
 """
 
+from collections.abc import Callable
 from dataclasses import replace
 
 from holdfast.distributions import planner_of
 from holdfast.engine.catalogue.listed_once import with_catalog_listed_once
 from holdfast.engine.restore.observe import observed_in
-from holdfast.engine.restore.outage import with_outage
+from holdfast.engine.restore.outage import inspect_hosts
+from holdfast.engine.restore.outage import with_outage as with_outage
 from holdfast.engine.restore.source_search import preview_source
 from holdfast.engine.restore.stages.base import DryRun, Job
 from holdfast.engine.restore.stages.runner import run_stages
@@ -21,11 +23,20 @@ from holdfast.models.cluster import ClusterSpec
 from holdfast.models.health import AdvisedRestore, CureCommand
 from holdfast.models.plan import Finding, refuse
 from holdfast.models.restore import ChangeRequest, NodeAnswers
+from holdfast.models.run import Pending
 from holdfast.planning.outages.accepted_restore import alternatives, with_accepted, with_refusal
-from holdfast.planning.restores.observed_cluster import ObservedCluster
+from holdfast.planning.restores.observed_cluster import ChosenBackup, ObservedCluster
 
 
-def with_accepted_advice(services: Services, spec: ClusterSpec, observed: ObservedCluster) -> ObservedCluster:
+def diagnose_hosts(
+    services: Services, spec: ClusterSpec, query_id: str, wait: Callable[[Pending], None]
+) -> tuple[ObservedCluster, dict[str, ChosenBackup]]:
+    """Like `inspect_hosts`, for a registered cluster."""
+    observed, files = inspect_hosts(services, spec, query_id, wait, skips_tool=True)
+    return _with_accepted_advice(services, spec, observed), files
+
+
+def _with_accepted_advice(services: Services, spec: ClusterSpec, observed: ObservedCluster) -> ObservedCluster:
     """Correct the options of the diagnosis's restore, or replace it with what blocks it. Raises nothing."""
     diagnosis, answers = observed.diagnosis, observed.answers
     first: CureCommand | None = diagnosis.commands[0] if diagnosis and diagnosis.commands else None

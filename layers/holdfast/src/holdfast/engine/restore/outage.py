@@ -38,18 +38,9 @@ _MAX_OLDER = 24
 
 
 def inspect_hosts(
-    services: Services,
-    spec: ClusterSpec,
-    query_id: str,
-    wait: Callable[[Pending], None],
-    *,
-    skips_tool: bool = False,
-    plans_advice: bool = False,
+    services: Services, spec: ClusterSpec, query_id: str, wait: Callable[[Pending], None], *, skips_tool: bool = False
 ) -> tuple[ObservedCluster, dict[str, ChosenBackup]]:
-    """Poll the nodes to the end, and diagnose the cluster. Also return a backup for each node that lost its files.
-
-    With `plans_advice`, the planner checks any restore that the verdict advises.
-    """
+    """Poll the nodes to the end, and diagnose the cluster. Also return a backup for each node that lost its files."""
     # Read them first: a backup that finishes during the survey would seem to be ahead of the cluster.
     ranked = read_standings(services.reader, spec.id, services.clock(), drills=False)
     spec, found = FOR_DIAGNOSIS.run(services, spec, wait)
@@ -75,10 +66,6 @@ def inspect_hosts(
         observed = poll(observed)
     newest = {node: newest_backup_for_node(services, spec.id, node) for node in nodes_without_files(spec, observed)}
     observed = _with_deletions(_diagnose(services, spec, observed, ranked, files), files)
-    if plans_advice:
-        from holdfast.engine.restore.accepted_advice import with_accepted_advice  # the stages import this module
-
-        observed = with_accepted_advice(services, spec, observed)
     observed = with_applications_checked(services, spec, with_notes(observed, left_out_notes(found)), query_id, wait)
     return observed, {node: backup for node, backup in newest.items() if backup}
 
