@@ -4,7 +4,9 @@ import os
 import ssl
 from collections.abc import Callable, Mapping
 from dataclasses import dataclass
+from functools import partial
 from http.client import HTTPConnection, HTTPSConnection
+from pathlib import Path
 from typing import Any, Literal
 from urllib.parse import urlsplit
 
@@ -15,8 +17,11 @@ from builders.services import Clock
 from holdfast.storage.base import ObjectReader, SentPart, UploadGrants
 from holdfast.storage.checksums import base64_text, md5_digest
 from holdfast.storage.faulty import FaultyBucket, FaultyGrants
+from holdfast.storage.folder import FolderBucket
+from holdfast.storage.folder_grants import FolderGrants
 from holdfast.storage.memory import MemoryBucket
 from holdfast.storage.memory_grants import MemoryGrants
+from holdfast.storage.relayed import NodeRequest, RelayedRequests
 from holdfast.storage.s3 import S3Bucket
 from holdfast.storage.s3_client import Checksums
 from holdfast.storage.s3_grants import S3Grants
@@ -94,6 +99,21 @@ def in_memory(*, clock: Clock | None = None, faulty: bool = False) -> PresignedS
         return response.status, response.body
 
     return PresignedStore(grants, bucket, send, lambda: len(bucket.unfinished))
+
+
+def relayed(root: Path, url: SecretStr, body: bytes | None, *, content_md5: str = "") -> tuple[int, bytes]:
+    """Send a request as the relay does for a node."""
+    request = NodeRequest(url.get_secret_value(), None if body is None else iter([body]), len(body or b""), content_md5)
+    with RelayedRequests(root).answer(request) as response:
+        return response.status, b"".join(response.body)
+
+
+def in_folder(root: Path) -> PresignedStore:
+    def unfinished() -> int:
+        return len(list(root.glob(".holdfast-uploads/snapshots/*")))
+
+    grants, bucket = FolderGrants(root, "snapshots"), FolderBucket(root, "snapshots")
+    return PresignedStore(grants, bucket, partial(relayed, root), unfinished)
 
 
 def over_s3(url: str, *, versioned: bool = False, checksums: Checksums = "sha256") -> PresignedStore:

@@ -1,11 +1,24 @@
-"""Contract for presigned uploads, in memory and over S3. tests/interop runs it against stricter stores."""
+"""Contract for presigned uploads, in memory, in a data folder and over S3. tests/interop adds stricter stores."""
 
 import contextlib
 from collections.abc import Callable
+from dataclasses import replace
+from functools import partial
+from pathlib import Path
 
 import pytest
 
-from builders.presigned_urls import BODIES, KEY, PresignedStore, in_memory, md5_of, over_s3, upload_parts
+from builders.presigned_urls import (
+    BODIES,
+    KEY,
+    PresignedStore,
+    in_folder,
+    in_memory,
+    md5_of,
+    over_s3,
+    relayed,
+    upload_parts,
+)
 from holdfast.errors import PermanentError
 
 MAKERS: dict[str, Callable[[str], PresignedStore]] = {
@@ -17,8 +30,12 @@ MAKERS: dict[str, Callable[[str], PresignedStore]] = {
 }
 
 
-@pytest.fixture(params=MAKERS)
-def store(request: pytest.FixtureRequest, s3_url: str) -> PresignedStore:
+@pytest.fixture(params=[*MAKERS, "folder", "relayed-s3"])
+def store(request: pytest.FixtureRequest, s3_url: str, tmp_path: Path) -> PresignedStore:
+    if request.param == "folder":
+        return in_folder(tmp_path)
+    if request.param == "relayed-s3":
+        return replace(over_s3(s3_url), send=partial(relayed, tmp_path))
     return MAKERS[request.param](s3_url)
 
 

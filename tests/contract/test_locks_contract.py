@@ -1,14 +1,16 @@
-"""Contract for Object Lock, in memory. moto lacks it, so tests/interop runs these tests against real stores."""
+"""Contract for Object Lock, in memory and in a data folder. moto lacks it, so tests/interop covers real stores."""
 
 from collections.abc import Callable
 from dataclasses import dataclass
 from datetime import UTC, datetime, timedelta
+from pathlib import Path
 
 import pytest
 
 from holdfast.errors import PermanentError, RefusedError
 from holdfast.storage.base import Bucket, LockState, ObjectLocks
 from holdfast.storage.faulty import FaultyBucket, FaultyLocks
+from holdfast.storage.folder import FolderBucket
 from holdfast.storage.memory import MemoryBucket
 
 KEY = "prod-1/20261120T154300Z-r-1a2b3c/snapshot.db.zst"
@@ -40,9 +42,12 @@ def _wrapped(*, object_lock: bool) -> Place:
     return Place(bucket, FaultyLocks(bucket, inner))
 
 
-@pytest.fixture(params=[_memory, _wrapped])
-def place(request: pytest.FixtureRequest) -> Place:
+@pytest.fixture(params=[_memory, _wrapped, "folder"])
+def place(request: pytest.FixtureRequest, tmp_path: Path) -> Place:
     """A bucket with Object Lock."""
+    if request.param == "folder":
+        bucket = FolderBucket(tmp_path, "snapshots")
+        return Place(bucket, bucket)
     make: Maker = request.param
     return make(object_lock=True)
 

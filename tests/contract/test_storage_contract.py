@@ -1,9 +1,10 @@
-"""Contract for object stores: in memory, and S3 (plain, versioned, and without checksums)."""
+"""Contract for object stores: in memory, a data folder, and S3 (plain, versioned, and without checksums)."""
 
 import os
 import threading
 from collections.abc import Callable
 from datetime import UTC, datetime, timedelta
+from pathlib import Path
 
 import pytest
 
@@ -11,6 +12,7 @@ from builders.s3_server import client_of, new_bucket
 from holdfast.errors import HoldfastError, PermanentError, RefusedError, TransientError
 from holdfast.storage.base import Bucket
 from holdfast.storage.faulty import FaultyBucket
+from holdfast.storage.folder import FolderBucket
 from holdfast.storage.memory import MemoryBucket
 from holdfast.storage.s3 import S3Bucket
 
@@ -42,8 +44,10 @@ def _wrapped(url: str) -> Bucket:
     return FaultyBucket(MemoryBucket(), [])
 
 
-@pytest.fixture(params=[_memory, _wrapped, _s3, _s3_versioned, _s3_without_checksums])
-def bucket(request: pytest.FixtureRequest, s3_url: str) -> Bucket:
+@pytest.fixture(params=[_memory, _wrapped, _s3, _s3_versioned, _s3_without_checksums, "folder"])
+def bucket(request: pytest.FixtureRequest, s3_url: str, tmp_path: Path) -> Bucket:
+    if request.param == "folder":
+        return FolderBucket(tmp_path, "snapshots")
     make: Maker = request.param
     return make(s3_url)
 
@@ -187,7 +191,7 @@ def test_unfinished_uploads_are_aborted_below_their_prefix_only(bucket: Bucket) 
 
 
 def test_removed_objects_are_gone_and_missing_ones_are_ignored(bucket: Bucket) -> None:
-    for key in ("a", "a/b", "c"):
+    for key in ("a", "ab", "c", "d/e"):
         bucket.put(key, b"x")
-    assert bucket.remove(["a", "c", "never-there"]) == 2
-    assert [info.key for info in bucket.list("")] == ["a/b"]
+    assert bucket.remove(["a", "c", "d", "never-there"]) == 2
+    assert [info.key for info in bucket.list("")] == ["ab", "d/e"]
