@@ -9,6 +9,7 @@ import re
 from collections import Counter
 from functools import cache
 from importlib import resources
+from typing import Literal
 
 _PACKAGE = resources.files("holdfast")
 _INCLUDE = re.compile(r"^\t*true # include: (\w+)\n", re.MULTILINE)
@@ -35,6 +36,12 @@ def script(name: str) -> str:
 def step_runner() -> str:
     """Return step.sh without its comment lines. Every command includes it, and Systems Manager limits their size."""
     return _without_comments(script("step"))
+
+
+@cache
+def relay_script(name: Literal["client", "server"]) -> str:
+    """Return one end of the relay, without its comment lines."""
+    return _without_comments(script(f"relay_{name}"))
 
 
 def _without_comments(text: str) -> str:

@@ -182,6 +182,7 @@ s3_error() { # NAME: print only the code and message of S3's response, because t
 
 request() { # URL NAME CURL-CONFIG: try once; sets http and curl_code, writes NAME.answer and NAME.error
 	: >"$2.answer"
+	[ -z "${relay_dir:-}" ] || { relayed_request "$@"; return; } # see relay_client.sh
 	# Use only options that curl 7.29 has. -q ignores root's .curlrc.
 	http=$(
 		curl -q -sS -g -K - -o "$2.answer" -w '%{http_code}' 2>"$2.error" <<-END

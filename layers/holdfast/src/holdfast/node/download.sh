@@ -17,6 +17,10 @@ download() { # URL FILE WHAT: fails with download_* codes instead of upload_*
 stream() { # URL: print the unpacked object, in one attempt; the caller must check the output
 	load_proxy_settings
 	(check_url "$1") 9>/dev/null || return 1
+	if [ -n "${relay_dir:-}" ]; then
+		relay_transfer "$1" "" 3>/dev/null 2>&3 | decompress 2>/dev/null
+		return
+	fi
 	curl -q -sS -f -g -K - 2>/dev/null <<-END | decompress 2>/dev/null
 		url = "$1"
 		$CURL_LIMITS

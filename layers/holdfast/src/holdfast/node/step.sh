@@ -158,7 +158,7 @@ launch() {
 		register "$3" ${stat##*) }
 		# A killed script cannot clean up after itself. Its temporary files are in ./work.
 		tidy() {
-			set -- store-ca.pem secrets work
+			set -- store-ca.pem secrets work relay
 			rm -rf "$@" || { sleep 1 && rm -rf "$@"; } # a killed process may still be writing
 			[ ! -f leftovers ] || while IFS= read -r path; do rm -rf -- "$path"; done <leftovers
 		}

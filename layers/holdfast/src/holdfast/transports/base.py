@@ -17,7 +17,7 @@ Requirements for every implementation, enforced by tests/contract/test_transport
 - `close` closes all connections, and is safe to call twice.
 """
 
-from collections.abc import Iterator, Sequence
+from collections.abc import Callable, Iterator, Sequence
 from contextlib import AbstractContextManager
 from dataclasses import dataclass
 from datetime import datetime
@@ -47,6 +47,14 @@ class Running:
     last_line: str = ""
     silent_since: datetime | None = None
     is_sent: bool = True
+
+
+@dataclass(frozen=True)
+class Duplex:
+    """The standard input and output of a program on a node. `receive` returns b"" once the program has ended."""
+
+    send: Callable[[bytes], None]
+    receive: Callable[[], bytes]
 
 
 class Transport(Protocol):

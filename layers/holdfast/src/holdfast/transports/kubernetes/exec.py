@@ -53,6 +53,9 @@ class Execution:
         self._deadline = time.monotonic() + timeout_s
         self.exit_code = -1
 
+    def restart_timeout(self) -> None:
+        self._deadline = time.monotonic() + self._timeout_s
+
     def send(self, stdin: bytes) -> None:
         try:
             self._connection.settimeout(self._remaining_s())

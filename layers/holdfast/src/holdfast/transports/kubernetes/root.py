@@ -22,6 +22,11 @@ def chrooted(argv: tuple[str, ...]) -> tuple[str, ...]:
     return ("chroot", "/host", *argv)
 
 
+def script_argv(script: str, *arguments: str) -> tuple[str, ...]:
+    """Return the command that runs a script on the host. Both are visible in the process list."""
+    return chrooted(("/bin/sh", "-c", f"export {_PATH}\n{script}", "sh", *arguments))
+
+
 def run_step_script(api: KubernetesApi, pod: Container, text: str, timeout_s: float) -> str:
     """Run a step script (transports/steps.py) and return its output.
 

@@ -20,6 +20,9 @@ class StandingPodNodes(KubernetesNodes):
         script = start_script(key, command, steps=self._steps)
         return read_step(node, root.run_step_script(self._api, self._shared_pod(node), script, _POLL_TIMEOUT_S))
 
+    def _step_pod(self, node: str, key: str) -> Container:  # noqa: ARG002
+        return self._shared_pod(node)
+
     def _shared_pod(self, node: str) -> Container:
         self._require_node(node)
         now = self._now()

@@ -12,7 +12,7 @@ from holdfast.errors import HoldfastError, TransientError
 from holdfast.models.cluster import KubernetesTransport
 from holdfast.models.command import STDERR_LIMIT, STDOUT_LIMIT, Command, CommandResult
 from holdfast.models.credentials import KubernetesAccess
-from holdfast.transports.base import Capability, Running
+from holdfast.transports.base import Capability, Duplex, Running
 from holdfast.transports.failures import unknown_node, unsupported_operation
 from holdfast.transports.kubernetes import root
 from holdfast.transports.kubernetes.client import KubernetesApi, Object
@@ -149,6 +149,26 @@ class KubernetesNodes:
                 yield chunks()
         finally:
             self._api.delete_pod(pod.namespace, pod.pod)
+
+    @contextmanager
+    def attach(self, node: str, key: str, script: str, timeout_s: float) -> Iterator[Duplex]:
+        """Implement `Attachable` (transports/relay.py), in the pod that runs the step."""
+        argv = root.script_argv(script, f"{self._steps}/{key}")
+        with start_execution(self._api, self._step_pod(node, key), argv, stdin=True, timeout_s=timeout_s) as execution:
+            output = (data for channel, data in execution.messages() if channel == STDOUT)
+
+            def send(data: bytes) -> None:
+                execution.restart_timeout()
+                execution.send(data)
+
+            def receive() -> bytes:
+                execution.restart_timeout()
+                return next(output, b"")
+
+            yield Duplex(send, receive)
+
+    def _step_pod(self, node: str, key: str) -> Container:
+        return self._container(pod_name(node, key))
 
     @contextmanager
     def port_forward(self, node: str, port: int, *, host: str = "127.0.0.1") -> Iterator[tuple[str, int]]:

@@ -9,6 +9,7 @@ import paramiko
 
 from holdfast.errors import HoldfastError, PermanentError
 from holdfast.models.command import STDERR_LIMIT
+from holdfast.transports.base import Duplex
 from holdfast.transports.remote_files import command_failed, stderr_tail
 from holdfast.transports.ssh.connection import SshDeadlines
 from holdfast.transports.ssh.failures import sudo_refused, unreachable
@@ -77,6 +78,20 @@ class Shell:
         with self._channel(shlex.join(["/bin/sh", "-c", _STREAM, "sh", *argv])) as channel:
             channel.settimeout(self._deadlines.exchange_s)
             yield self._chunks(channel, argv[0])
+
+    @contextmanager
+    def duplex(self, argv: tuple[str, ...], timeout_s: float) -> Iterator[Duplex]:
+        """Start a program, and exchange bytes with it. Its output begins with whatever a login script printed."""
+        with self._channel(shlex.join(argv)) as channel:
+            channel.settimeout(timeout_s)
+
+            def guarded[**P, R](call: Callable[P, R], *args: P.args, **kwargs: P.kwargs) -> R:
+                try:
+                    return call(*args, **kwargs)
+                except (paramiko.SSHException, EOFError, OSError) as error:
+                    raise self._broken(error) from error
+
+            yield Duplex(lambda data: guarded(_send_in_packets, channel, data), lambda: guarded(channel.recv, _CHUNK))
 
     def _chunks(self, channel: paramiko.Channel, name: str) -> Iterator[bytes]:
         try:
@@ -156,6 +171,12 @@ def _send(channel: paramiko.Channel, data: bytes) -> None:
     except OSError:
         if not _has_ended(channel):
             raise
+
+
+def _send_in_packets(channel: paramiko.Channel, data: bytes) -> None:
+    """Send large data in slices, because `sendall` copies all the rest after each packet."""
+    for start in range(0, len(data), _CHUNK):
+        channel.sendall(data[start : start + _CHUNK])
 
 
 def _drain(channel: paramiko.Channel, limit: int, timeout_s: float) -> tuple[bytes, bytes]:

@@ -12,7 +12,7 @@ from holdfast.errors import HoldfastError
 from holdfast.models.cluster import SshHost, SshTransport
 from holdfast.models.command import Command, CommandResult
 from holdfast.models.credentials import SshKey
-from holdfast.transports.base import Capability, Running
+from holdfast.transports.base import Capability, Duplex, Running
 from holdfast.transports.failures import unknown_node, unsupported_operation
 from holdfast.transports.ssh import files
 from holdfast.transports.ssh.connection import SshDeadlines, connect, open_socket
@@ -98,6 +98,12 @@ class SshNodes:
     def stream(self, node: str, argv: tuple[str, ...]) -> Iterator[Iterator[bytes]]:
         with self._shell(node).stream(argv) as chunks:
             yield chunks
+
+    @contextmanager
+    def attach(self, node: str, key: str, script: str, timeout_s: float) -> Iterator[Duplex]:
+        """Implement `Attachable` (transports/relay.py)."""
+        with self._shell(node).duplex(("/bin/sh", "-c", script, "sh", f"{self._steps}/{key}"), timeout_s) as duplex:
+            yield duplex
 
     @contextmanager
     def port_forward(self, node: str, port: int, *, host: str = "127.0.0.1") -> Iterator[tuple[str, int]]:
