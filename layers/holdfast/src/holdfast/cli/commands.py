@@ -55,6 +55,7 @@ GROUPS: dict[str, tuple[Entry, ...]] = {
         Entry("snapshot", "snapshots.snapshot:app", "Inspect snapshot files."),
     ),
     "Administration": (
+        Entry("scheduler", "admin.scheduler:scheduler", "Run the schedules of a data folder until stopped."),
         Entry("deploy", "admin.deploy:deploy", "Deploy Holdfast on AWS, or update it."),
         Entry("outputs", "admin.deploy:outputs", "Show the stack's outputs: buckets, keys, addresses."),
         Entry("doctor", "admin.doctor:doctor", "Check the installation."),

@@ -10,11 +10,14 @@ from typing import TYPE_CHECKING
 
 import typer
 
+from holdfast.cli.commands import COMPLETION_VARIABLE
 from holdfast.cli.options import GlobalOptions
 from holdfast.errors import InvalidInputError
 
 if TYPE_CHECKING:
+    from holdfast.credentials.writer import SecretWriter
     from holdfast.engine.services import Services
+    from holdfast.standalone.folder import DataFolder
 
 
 def _connect_to_aws(options: GlobalOptions) -> "Services":
@@ -56,6 +59,7 @@ class Session:
     ask_hidden: Callable[[str], str] = _ask_hidden
     detach: Callable[[Callable[[], None]], None] = _detach
     parsed_options: GlobalOptions = field(default_factory=GlobalOptions)
+    has_followed_run: bool = False
 
     @cached_property
     def options(self) -> GlobalOptions:
@@ -66,7 +70,51 @@ class Session:
 
     @cached_property
     def services(self) -> "Services":
-        return self.connect(self.options)
+        return self.folder.services if self.options.data else self.connect(self.options)
+
+    @cached_property
+    def folder(self) -> "DataFolder":
+        """The data folder that the options select. `main` closes it."""
+        from pathlib import Path
+
+        from holdfast.planning.text.safe_text import printable
+        from holdfast.standalone.folder import DataFolder
+
+        if os.environ.get("HOLDFAST_FOUR_EYES", "no") != "no":
+            self.require_aws("the four-eyes rule", "Unset HOLDFAST_FOUR_EYES: whoever owns the folder can approve.")
+        folder = DataFolder(
+            Path(self.options.data or "").expanduser().resolve(),
+            lambda text: typer.echo(printable(text), err=True),
+            profile=self.options.profile,
+            region=self.options.region,
+        )
+        if COMPLETION_VARIABLE not in os.environ:  # nobody would see what was interrupted
+            folder.conclude_interrupted()
+        return folder
+
+    @property
+    def has_open_folder(self) -> bool:
+        return "folder" in vars(self)
+
+    def require_aws(self, subject: str, hint: str = "") -> None:
+        """Raise RefusedError `needs_aws` if a data folder is in use."""
+        if self.options.data:
+            from holdfast.wiring.folder import needs_aws
+
+            raise needs_aws(subject, hint)
+
+    def secret_writer(self) -> "SecretWriter":
+        """Return the writer of the data folder or of the AWS account, which need not have a stack yet."""
+        from holdfast.cli.connection import account_of
+
+        if self.options.data:
+            return self.folder.services.secret_writer
+        return account_of(self.options).secrets(self.options.stack)
+
+    def note_detached(self, text: str) -> None:
+        """After Ctrl-C, say that a run continues, unless it ends with this process."""
+        if not (self.has_open_folder and self.folder.runner.active):
+            typer.echo(text, err=True)
 
     @property
     def as_json(self) -> bool:

@@ -4,15 +4,16 @@ import atexit
 import gc
 import os
 import sys
-from collections.abc import Sequence
-from functools import cache
+from collections.abc import Callable, Sequence
+from contextlib import closing
+from functools import cache, partial
 from typing import Annotated, Any
 
 import typer
 
 from holdfast.cli.commands import COMPLETION_VARIABLE, Root
 from holdfast.cli.context import Session, session_of
-from holdfast.cli.errors import run_guarded
+from holdfast.cli.errors import INTERRUPTED, OK, run_guarded
 from holdfast.cli.options import DEFAULT_STACK, OUTPUT, GlobalOptions, OutputFormat, wants_debug, wants_json
 from holdfast.cli.output.text import escape_unencodable_output
 from holdfast.cli.pasted import normalize_pasted
@@ -68,6 +69,10 @@ def holdfast(
     _version: Annotated[
         bool, typer.Option("--version", callback=_print_version, is_eager=True, help="Print the version.")
     ] = False,
+    data: Annotated[
+        str | None,
+        typer.Option(metavar="FOLDER", envvar="HOLDFAST_DATA", help="Data folder to work with, in place of AWS."),
+    ] = None,
 ) -> None:
     """Back up and restore etcd in Kubernetes control planes, from outside the clusters.
 
@@ -77,6 +82,8 @@ def holdfast(
     Exit codes: 0 success, 1 failure, 2 invalid usage or input, 3 refused by a check.
     """
     OUTPUT.set(output)
+    if data is not None and not data.strip():
+        context.fail("--data needs a folder")
     session_of(context).parsed_options = GlobalOptions(
         endpoint_url=endpoint_url,
         profile=profile,
@@ -85,6 +92,7 @@ def holdfast(
         output=output,
         debug=debug,
         context=named,
+        data=data,
         explicit=frozenset(name for name in context.params if _is_on_command_line(context, name)),
     )
 
@@ -119,7 +127,21 @@ def main(arguments: Sequence[str], session: Session | None = None) -> int:
 
             raise explain_error(session.services, error) from error.__cause__
 
-    return run_guarded(run_command, as_json=wants_json(arguments, os.environ), debug=wants_debug(arguments))
+    guarded = partial(run_guarded, as_json=wants_json(arguments, os.environ), debug=wants_debug(arguments))
+    code = guarded(run_command)
+    return _leave_folder(session, code, guarded) if session.has_open_folder else code
+
+
+def _leave_folder(session: Session, code: int, guarded: Callable[[Callable[[], object]], int]) -> int:
+    """Finish the runs that the command has started, unless it was interrupted, and return the final exit code."""
+    from holdfast.cli.folder_runs import finish_runs, report_interrupted
+
+    with closing(session.folder) as folder:
+        if code != INTERRUPTED:
+            is_reported = session.has_followed_run or code != OK
+            code = guarded(partial(finish_runs, folder, is_reported=is_reported, as_json=session.as_json)) or code
+        report_interrupted(folder)
+    return code
 
 
 def run() -> None:
@@ -131,7 +153,13 @@ def run() -> None:
         detach_from_terminal()
     escape_unencodable_output(sys.stdout)
     escape_unencodable_output(sys.stderr)
-    sys.exit(main(sys.argv[1:]))
+    session = Session()
+    code = main(sys.argv[1:], session)
+    if code == INTERRUPTED and session.has_open_folder:
+        # Python would wait for the threads of the run, which the next command may already be cleaning up after.
+        sys.stderr.flush()
+        os._exit(code)
+    sys.exit(code)
 
 
 def _skip_unneeded_work() -> None:

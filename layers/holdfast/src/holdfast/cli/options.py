@@ -6,9 +6,9 @@ from dataclasses import dataclass
 from enum import StrEnum
 
 DEFAULT_STACK = "holdfast"
-GLOBAL_OPTIONS_HELP = "Global options: -o, --context, --stack, --profile, --region, --endpoint-url, --debug."
+GLOBAL_OPTIONS_HELP = "Global options: -o, --data, --context, --stack, --profile, --region, --endpoint-url, --debug."
 
-_VALUE_OPTIONS = ("--output", "--endpoint-url", "--profile", "--region", "--stack", "--context")
+_VALUE_OPTIONS = ("--output", "--endpoint-url", "--profile", "--region", "--stack", "--context", "--data")
 _FLAGS = ("--debug",)
 _NAME_COMMANDS = ("find", "list", "get", "diff")
 
@@ -41,6 +41,7 @@ class GlobalOptions:
     debug: bool = False
     context: str | None = None  # from --context or HOLDFAST_CONTEXT
     explicit: frozenset[str] = frozenset()  # fields set on the command line, not by the environment
+    data: str | None = None  # a data folder, which takes the place of a stack
 
 
 def move_globals_first(arguments: Sequence[str]) -> list[str]:
@@ -94,7 +95,8 @@ def _split(arguments: Sequence[str]) -> tuple[list[str], list[str]]:
             break
         name, has_value, _ = argument.partition("=")
         attached = argument.startswith("-o") and argument != "-o"
-        if rest[:2] == ["object", "extract"] and _is_output_directory(argument, remaining):
+        is_stack_folder = rest[:2] == ["local", "up"] and name == "--data"
+        if is_stack_folder or (rest[:2] == ["object", "extract"] and _is_output_directory(argument, remaining)):
             rest.append(argument)
         elif argument in _FLAGS or attached or (has_value and name in _VALUE_OPTIONS):
             moved.append(argument)

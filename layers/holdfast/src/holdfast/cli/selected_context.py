@@ -10,8 +10,8 @@ from holdfast.cli.options import GlobalOptions
 if TYPE_CHECKING:
     from holdfast.cli.files.context_file import Contexts
 
-# Each of these variables selects an account or stack, and so overrides the current context.
-OVERRIDING_VARIABLES = ("AWS_PROFILE", "AWS_ACCESS_KEY_ID", "AWS_ENDPOINT_URL", "HOLDFAST_STACK")
+# Each of these variables selects an account, a stack or a data folder, and so overrides the current context.
+OVERRIDING_VARIABLES = ("AWS_PROFILE", "AWS_ACCESS_KEY_ID", "AWS_ENDPOINT_URL", "HOLDFAST_STACK", "HOLDFAST_DATA")
 
 
 def apply_context(options: GlobalOptions, environment: Mapping[str, str]) -> GlobalOptions:
@@ -24,6 +24,17 @@ def apply_context(options: GlobalOptions, environment: Mapping[str, str]) -> Glo
     """
     from holdfast.errors import InvalidInputError
 
+    if "data" in options.explicit:
+        if others := options.explicit & {"stack", "endpoint_url", "named"}:
+            other = {"stack": "--stack", "endpoint_url": "--endpoint-url", "named": "--context"}[min(others)]
+            raise InvalidInputError("context_contradicted", f"--data cannot be combined with {other}", hint="omit one")
+        return options
+    selects_aws = bool(options.explicit & {"stack", "endpoint_url"})
+    if options.context or selects_aws:
+        options = replace(options, data=None)
+    elif options.data and environment.get("HOLDFAST_STACK"):
+        text = "both HOLDFAST_DATA and HOLDFAST_STACK are set"
+        raise InvalidInputError("context_contradicted", text, hint="unset one, or pass --data or --stack")
     if not options.context and any(environment.get(name) for name in OVERRIDING_VARIABLES):
         return options
     contexts = load_contexts()
@@ -31,7 +42,10 @@ def apply_context(options: GlobalOptions, environment: Mapping[str, str]) -> Glo
     if not name:
         return options
     context = contexts.get(name)
-    if environment.get("AWS_ENDPOINT_URL") and not (context.endpoint_url or "endpoint_url" in options.explicit):
+    if selects_aws:
+        context = replace(context, data=None)
+    has_endpoint = context.endpoint_url or "endpoint_url" in options.explicit
+    if environment.get("AWS_ENDPOINT_URL") and not (has_endpoint or context.data):
         raise InvalidInputError(
             "context_contradicted",
             f"the context {name} has no endpoint URL, but AWS_ENDPOINT_URL is {environment['AWS_ENDPOINT_URL']}",

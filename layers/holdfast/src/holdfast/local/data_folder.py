@@ -5,7 +5,6 @@ which is rebuilt as by `holdfast recover`.
 """
 
 import base64
-import errno
 import os
 import shlex
 import uuid
@@ -15,24 +14,26 @@ from urllib.parse import unquote
 
 import boto3
 from botocore.exceptions import BotoCoreError, ClientError
-from cryptography.exceptions import UnsupportedAlgorithm
-from cryptography.hazmat.primitives.asymmetric.ec import SECP256R1, EllipticCurvePrivateKey, generate_private_key
-from cryptography.hazmat.primitives.serialization import Encoding, NoEncryption, PrivateFormat, load_pem_private_key
+from cryptography.hazmat.primitives.serialization import Encoding, NoEncryption, PrivateFormat
 from pydantic import ValidationError
 
-from holdfast.engine.recovery.execution import recover
-from holdfast.engine.recovery.plan import plan_recovery
 from holdfast.engine.services import Services
 from holdfast.errors import InvalidInputError, PermanentError, RefusedError
 from holdfast.local import deploy
+from holdfast.local.folder_checks import (
+    ensure_signing_key,
+    make_private,
+    read_signing_key,
+    rebuild_table,
+    refuse_other_files,
+    unusable_folder,
+)
 from holdfast.local.home import Home
 from holdfast.local.plugin.data_files import (
     CAPTURES,
     CREDENTIALS,
     SECRETS_BUCKET,
-    SIGNING_KEY,
     SNAPSHOTS_BUCKET,
-    STAGING,
     DataFiles,
     create_folder,
 )
@@ -53,15 +54,12 @@ def prepare(folder: Path, home: Home, progress: Callable[[str], None] = lambda _
     try:
         _refuse_vanished(folder, home)
         create_folder(folder)
-        _refuse_other_files(folder)
-        _make_private(folder)
+        refuse_other_files(folder)
+        make_private(folder)
         claim = files.claim()
         try:
-            if files.read(SIGNING_KEY) is None:
-                key = generate_private_key(SECP256R1())
-                files.write(SIGNING_KEY, key.private_bytes(Encoding.PEM, PrivateFormat.PKCS8, NoEncryption()))
-                progress(f"{folder} is a new data folder, without backups")
-            _signing_key(folder)
+            ensure_signing_key(files, progress)
+            read_signing_key(folder)
             _remember(folder, home)
         finally:
             os.close(claim)
@@ -69,11 +67,7 @@ def prepare(folder: Path, home: Home, progress: Callable[[str], None] = lambda _
         hint = "Stop that stack, in its own clone or with its HOLDFAST_LOCAL_HOME: holdfast local down"
         raise RefusedError("stack_busy", f"another stack is using {folder}", hint=hint) from error
     except OSError as error:
-        hint = "Check the path, its permissions and the free disk space."
-        if error.errno == errno.EROFS:
-            hint = "Copy the folder to a writable disk with cp -a, and start the stack with the copy."
-        reason = "a file is in the way" if error.errno == errno.EEXIST else error.strerror
-        raise PermanentError("file_failed", f"cannot use the folder {folder}: {reason}", hint=hint) from error
+        raise unusable_folder(folder, error) from error
 
 
 def _was_used_last(folder: Path, home: Home) -> bool:
@@ -93,42 +87,9 @@ def _refuse_vanished(folder: Path, home: Home) -> None:
         raise PermanentError("file_failed", f"the last stack used {folder}, which is now missing or empty", hint=hint)
 
 
-def _refuse_other_files(folder: Path) -> None:
-    names = {each.name for each in folder.iterdir()} - {STAGING, "lost+found"}
-    if names and SIGNING_KEY not in names:
-        raise InvalidInputError(
-            "directory_not_empty",
-            f"{folder} is not empty, and has no {SIGNING_KEY} from an earlier stack",
-            hint="Choose a new or empty folder. If this one has lost its key: holdfast explain without-aws",
-        )
-
-
-def _make_private(folder: Path) -> None:
-    if folder.stat().st_uid != os.geteuid():  # its owner could read the keys, but not the files that we create
-        hint = "Run this command as the folder's owner, or change the owner with chown -R."
-        raise PermanentError("file_failed", f"{folder} belongs to another user", hint=hint)
-    folder.chmod(0o700)
-    if folder.stat().st_mode & 0o077:
-        hint = "Choose a folder on a file system with Unix permissions."
-        raise PermanentError("file_failed", f"{folder} cannot be made private", hint=hint)
-
-
-def _signing_key(folder: Path) -> EllipticCurvePrivateKey:
-    path = folder / SIGNING_KEY
-    hint = "Restore it from a copy of the folder. If there is none: holdfast explain without-aws"
-    unusable = PermanentError("signing_key_unusable", f"{path} is not an unencrypted P-256 private key", hint=hint)
-    try:
-        key = load_pem_private_key(path.read_bytes(), None)
-    except (ValueError, TypeError, UnsupportedAlgorithm):
-        raise unusable from None
-    if not (isinstance(key, EllipticCurvePrivateKey) and isinstance(key.curve, SECP256R1)):
-        raise unusable
-    return key
-
-
 def stack_parameters(folder: Path, endpoint: str) -> dict[str, str]:
     """Import the signing key into LocalStack, and return the parameters that make the stack use the folder."""
-    key = _signing_key(folder)
+    key = read_signing_key(folder)
     material = key.private_bytes(Encoding.DER, PrivateFormat.PKCS8, NoEncryption())
     key_id = uuid.uuid5(uuid.NAMESPACE_OID, str(key.public_key().public_numbers().x))  # the same ARN at every start
     tags = {"_custom_key_material_": base64.b64encode(material).decode(), "_custom_id_": str(key_id)}
@@ -154,7 +115,7 @@ def load(folder: Path, endpoint: str, outputs: Mapping[str, str], progress: Call
     )
     services = AwsServices(Settings.from_outputs(outputs), session, endpoint)
     _load_captures(DataFiles(folder), services, progress)  # before the schedules start a capture
-    _rebuild_table(services, progress)
+    rebuild_table(services, progress)
 
 
 def _load_captures(files: DataFiles, services: Services, progress: Callable[[str], None]) -> None:
@@ -183,17 +144,3 @@ def _secret_fields(value: bytes) -> dict[str, str | bytes]:
         return {"SecretString": value.decode()}
     except UnicodeDecodeError:
         return {"SecretBinary": value}
-
-
-def _rebuild_table(services: Services, progress: Callable[[str], None]) -> None:
-    """Report problems as warnings, because one cluster's must not keep another from being restored."""
-    plan = plan_recovery(services)
-    for finding in (*plan.findings, *recover(services, plan, pause=False, on_progress=progress)):
-        if finding.level != "info":
-            progress(f"warning: {finding.text}. {finding.hint}".rstrip())
-    for secret in plan.secrets:
-        if secret.error:
-            progress(f"warning: cannot read the secret {secret.name}. To see why: holdfast explain {secret.error}")
-    for cluster in plan.clusters:
-        if run := cluster.interrupted:
-            progress(f"warning: {run.run_id} was interrupted. To see what to do: holdfast status {cluster.cluster_id}")

@@ -7,11 +7,7 @@ from typing import Any
 
 from holdfast.aws import AwsErrors, is_retryable
 from holdfast.errors import HoldfastError, PermanentError, TransientError
-from holdfast.models.deletions import DeletionNotice
-from holdfast.models.freshness import ClearedFreshness, Freshness, FreshnessChange
-from holdfast.models.run import Outcome
-from holdfast.notify import freshness_message, message
-from holdfast.planning.text.last_runs import is_routine_outcome
+from holdfast.notify.topic import TopicNotifier
 
 SOURCE = "holdfast"
 # The limit of one PutEvents call (EventBridge API reference).
@@ -26,7 +22,7 @@ _ERRORS = AwsErrors(
 )
 
 
-class AwsNotifier:
+class AwsNotifier(TopicNotifier):
     """Notifies through EventBridge and SNS. Both are always tried, so SNS is notified even if EventBridge fails.
 
     Messages for people also go to `mail_topic_arn`, if that is set. A filter on the main topic cannot select them: for
@@ -40,46 +36,6 @@ class AwsNotifier:
         self._bus = bus
         self._topic_arn = topic_arn
         self._mail_topic_arn = mail_topic_arn
-
-    def publish(self, outcome: Outcome) -> None:
-        try:
-            self._send_events(
-                outcome.run_id, message.detail_type(outcome), [(outcome.model_dump_json(), outcome.finished_at)]
-            )
-        finally:
-            self._send_message(
-                f"the message about {outcome.run_id}",
-                message.subject(outcome),
-                message.body(outcome),
-                audience="programs" if is_routine_outcome(outcome) else "people",
-                cluster=outcome.cluster_id,
-                kind=outcome.kind,
-                status=outcome.status,
-                outcome=outcome.model_dump_json(),
-            )
-
-    def publish_freshness(self, change: FreshnessChange) -> None:
-        details = [(each.model_dump_json(), change.checked_at) for each in _changed_clusters(change)]
-        try:
-            self._send_events("freshness", freshness_message.DETAIL_TYPE, details)
-        finally:
-            self._send_message(
-                "the message about backup freshness",
-                freshness_message.subject(change),
-                freshness_message.body(change),
-                audience="programs" if change.is_known else "people",
-                status="freshness",
-            )
-
-    def publish_deletion(self, notice: DeletionNotice) -> None:
-        self._send_message(
-            f"the message about deletions in {notice.cluster_id}",
-            message.subject_line(notice.subject),
-            notice.text,
-            audience="people",
-            cluster=notice.cluster_id,
-            status="deletion",
-        )
 
     def pass_on(self, text: str) -> None:
         with _ERRORS.translate("forward a message"):
@@ -117,11 +73,6 @@ class AwsNotifier:
                     if len(value.encode()) <= _MAX_ATTRIBUTE_BYTES
                 },
             )
-
-
-def _changed_clusters(change: FreshnessChange) -> list[Freshness | ClearedFreshness]:
-    cleared = [ClearedFreshness(cluster_id=cluster_id) for cluster_id in change.cleared]
-    return [*change.worse, *cleared]
 
 
 def _entry_error(description: str, entry: dict[str, str]) -> HoldfastError:

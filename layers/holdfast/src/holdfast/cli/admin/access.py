@@ -19,6 +19,7 @@ if TYPE_CHECKING:
 
 app = typer.Typer(help="Control who may use the HTTP API and chat commands.", no_args_is_help=True)
 
+_SUBJECT = "access through the HTTP API or chat, and the four-eyes rule with it,"
 _NO_ACCESS_FILE = "no access file is stored: IAM callers have full access to the API, and chat users have none"
 
 
@@ -37,6 +38,7 @@ def apply(
     from holdfast.models.audit import ACCESS
 
     session = session_of(context)
+    session.require_aws(_SUBJECT)
     spec = load_access_spec(file)
     _warn_about_lost_access(
         session, spec, ask=not (yes or dry_run) and session.is_interactive() and not session.as_json
@@ -81,6 +83,7 @@ def show(context: typer.Context) -> None:
     from holdfast.engine.recovery.losses import access_unless_lost
 
     session = session_of(context)
+    session.require_aws(_SUBJECT)
     spec = access_unless_lost(session.services)
     print_result({"access": spec}, lambda: access_view(spec) if spec else (_NO_ACCESS_FILE,), as_json=session.as_json)
 

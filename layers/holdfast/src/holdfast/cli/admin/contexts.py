@@ -3,6 +3,7 @@
 import os
 from collections.abc import Callable, Iterator
 from dataclasses import asdict
+from pathlib import Path
 from typing import TYPE_CHECKING, Annotated, Any
 
 import typer
@@ -16,7 +17,7 @@ from holdfast.cli.selected_context import apply_context as apply_context
 if TYPE_CHECKING:
     from rich.console import RenderableType
 
-    from holdfast.cli.files.context_file import Contexts
+    from holdfast.cli.files.context_file import Contexts, NamedContext
 
 app = typer.Typer(help="Manage named installations and switch between them.", no_args_is_help=True)
 
@@ -29,7 +30,7 @@ def add(
     name: NameArgument,
     replaces: Annotated[bool, typer.Option("--replace", help="Replace an existing context.")] = False,
 ) -> None:
-    """Save --stack, --profile, --region and --endpoint-url as a context."""
+    """Save --data, --stack, --profile, --region and --endpoint-url as a context."""
     from holdfast.cli.files.context_file import FIELDS, NamedContext, add_context
 
     session = session_of(context)
@@ -37,11 +38,13 @@ def add(
         field: getattr(session.parsed_options, field) for field in FIELDS if field in session.parsed_options.explicit
     }
     if not values:
-        context.fail("pass at least one of --stack, --profile, --region and --endpoint-url")
+        context.fail("pass at least one of --data, --stack, --profile, --region and --endpoint-url")
+    if "data" in values:
+        values["data"] = str(Path(values["data"]).expanduser().absolute())
     saved = NamedContext(**values)
     _edit_file(lambda text: add_context(text, name, saved, replace=replaces))
     print_result(
-        {"context": {"name": name} | asdict(saved)},
+        {"context": {"name": name} | _settings(saved)},
         lambda: [f"context {name} is saved; to use it for all commands: holdfast context use {name}"],
         as_json=session.as_json,
     )
@@ -68,7 +71,7 @@ def use(
 def list_contexts(context: typer.Context) -> None:
     """List contexts, and mark the one in use."""
     contexts = load_contexts()
-    values = [{"name": name} | asdict(each) for name, each in sorted(contexts.named.items())]
+    values = [{"name": name} | _settings(each) for name, each in sorted(contexts.named.items())]
     value = {"contexts": values, "in_use": contexts.current or None, "file": str(contexts_path())}
     print_result(value, lambda: _view(contexts, values), as_json=session_of(context).as_json)
 
@@ -82,13 +85,19 @@ def remove(context: typer.Context, name: NameArgument) -> None:
     print_result({"removed": name}, lambda: [f"context {name} is removed"], as_json=session_of(context).as_json)
 
 
+def _settings(context: "NamedContext") -> dict[str, Any]:
+    return {name: value for name, value in asdict(context).items() if value or name != "data"}
+
+
 def _view(contexts: "Contexts", values: list[dict[str, Any]]) -> "Iterator[RenderableType]":
     if not values:
         yield "no contexts; to add one: holdfast context add NAME --stack … --profile … --region …"
         return
     marks = ("*" if each["name"] == contexts.current else "" for each in values)
-    rows = ((mark, *(value or "-" for value in each.values())) for mark, each in zip(marks, values, strict=True))
-    yield table(("", "CONTEXT", "STACK", "PROFILE", "REGION", "ENDPOINT"), rows, drop=("ENDPOINT",))
+    fields = max(values, key=len)
+    rows = ((mark, *(each.get(name) or "-" for name in fields)) for mark, each in zip(marks, values, strict=True))
+    folder = ("DATA",) if "data" in fields else ()
+    yield table(("", "CONTEXT", "STACK", "PROFILE", "REGION", "ENDPOINT", *folder), rows, drop=("ENDPOINT",))
     yield ""
     yield f"file: {contexts_path()}"
     yield from _override_note() if contexts.current else ()

@@ -51,6 +51,7 @@ def deploy(
     from holdfast.local.home import find
 
     session = session_of(context)
+    session.require_aws("holdfast deploy")
     if not (yes or dry_run):
         session.require_interactive(
             "deploy_unattended", hint="pass --dry-run to see the changes, or --yes to deploy them"
@@ -90,6 +91,7 @@ def outputs(context: typer.Context) -> None:
     from holdfast.cli.connection import aws_session, stack_outputs
 
     session = session_of(context)
+    session.require_aws("holdfast outputs")
     options = session.options
     client = aws_session(options).client("cloudformation", endpoint_url=options.endpoint_url, config=client_config())
     values = stack_outputs(client, options.stack)

@@ -37,6 +37,7 @@ def doctor(context: typer.Context) -> None:
     from holdfast.engine.recovery.losses import lost_clusters
 
     session = session_of(context)
+    session.require_aws("holdfast doctor", "Check the folder and the nodes: holdfast cluster check ID")
     clusters = _clusters(session)
     stack, probe = session.options.stack, account_of(session.options).installation
     with spinner(f"checking the stack {stack}"):

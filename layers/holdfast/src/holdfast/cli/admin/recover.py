@@ -82,6 +82,8 @@ def recover(
     if snapshots is not None:
         trusted = tuple(key for path in keys or () for key in _read_keys(path))
         source = replace(_open_source(session, snapshots, secrets, profile, region, endpoint), trusted=trusted)
+    if source and session.options.data:
+        echo(console(stderr=True), "warning: a data folder has no HTTP API, chat, four-eyes rule or transport ssm")
     with spinner("reading the buckets"):
         plan = plan_recovery(session.services, source, clusters=clusters or (), newest=newest)
     if not session.as_json:
@@ -98,7 +100,7 @@ def recover(
         findings = execution.recover(session.services, plan, source, on_progress=lambda text: echo(screen, text))
     print_result(
         {"plan": plan, "applied": applied, "findings": findings},
-        lambda: result_view(plan, findings, session.options.stack, applied=applied),
+        lambda: result_view(plan, findings, "" if session.options.data else session.options.stack, applied=applied),
         as_json=session.as_json,
     )
     if any(each.level == "refuse" for each in (*plan.findings, *findings)):

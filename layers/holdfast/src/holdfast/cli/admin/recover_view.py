@@ -91,7 +91,7 @@ def result_view(
     yield f"recovered, except for {plural(problems, 'problem')}" if problems else "recovered"
     if missing := sorted({each.name for each in plan.secrets if each.error}):
         yield f"store these secrets: {', '.join(missing)}; see: holdfast explain recover"
-    if plan.source and not all(each.error for each in plan.secrets):
+    if stack and plan.source and not all(each.error for each in plan.secrets):
         yield "if another stack stored a secret, this stack's functions cannot decrypt it until you run:"
         yield f"  aws secretsmanager update-secret --kms-key-id alias/{stack}-secrets --secret-id SECRET"
     for cluster in plan.clusters:

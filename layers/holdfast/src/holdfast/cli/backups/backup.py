@@ -65,8 +65,9 @@ def run_backup(
     With --group, --at-once defaults to 1, so the backups run one at a time. With --wait, the exit code is 1
     if a backup failed, and 3 if one was refused.
 
-    Ctrl-C does not stop a backup. To stop one, stop the Step Functions execution that is named after its run. To stop
-    scheduled backups, set schedule.paused in the cluster file.
+    With a data folder, the command ends when its backups have, and Ctrl-C stops them. On AWS, it does not: stop the
+    Step Functions execution that is named after the run. To stop scheduled backups, set schedule.paused in the cluster
+    file.
     """
     from holdfast.cli.backups.run_commands import watch_backup
     from holdfast.engine.backups.start_backup import start_manual

@@ -39,6 +39,7 @@ def watch_fleet(session: Session, fleet_id: str) -> None:
     """Follow all backups. Exit with 1 if one failed, or with 3 if none failed and some were refused."""
     from holdfast.engine.overview.fleet import follow_fleet
 
+    session.has_followed_run = True
     screen, reported, fleet = console(stderr=True), set[str](), None
     try:
         for fleet in follow_fleet(session.services, fleet_id, sleep=session.sleep):
@@ -47,7 +48,7 @@ def watch_fleet(session: Session, fleet_id: str) -> None:
                     reported.add(backup.cluster_id)
                     echo(screen, f"{len(reported)} of {len(fleet.backups)}: {_line(backup)}")
     except KeyboardInterrupt:
-        typer.echo(f"the backups continue; to follow them again: holdfast run watch {fleet_id}", err=True)
+        session.note_detached(f"the backups continue; to follow them again: holdfast run watch {fleet_id}")
         raise
     if fleet is None:
         raise ValueError("the backups were never polled")

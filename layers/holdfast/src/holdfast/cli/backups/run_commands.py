@@ -94,11 +94,12 @@ def watch_backup(session: Session, cluster: str, run: str, *, just_started: bool
     from holdfast.cli.backups.live import show_run
     from holdfast.engine.runs import follow, public_record
 
+    session.has_followed_run = True
     observations = follow(session.services, cluster, run, sleep=session.sleep, just_started=just_started)
     try:
         record = show_run(console(stderr=True), observations).record
     except KeyboardInterrupt:
-        typer.echo(f"the run continues; to follow it again: holdfast run watch {run}", err=True)
+        session.note_detached(f"the run continues; to follow it again: holdfast run watch {run}")
         raise
     if record is None or record.outcome is None:
         raise ValueError("the run ended without an outcome")

@@ -73,6 +73,8 @@ def apply(
     for spec in specs:
         _warn(schedule_warnings(spec), spec.id if is_batch else "")
     check_together(specs)
+    if not validate and any(spec.transport.kind == "ssm" for spec in specs):
+        session.require_aws("the transport ssm", "Use SSH: holdfast cluster init ID --ssh HOST...")
     if validate:
         shared = SharedNodes(specs)
         _warn(text for spec in specs for text in shared.warnings(spec))

@@ -105,7 +105,6 @@ def init(
     For a cluster without etcd access, --kubeconfig creates a ServiceAccount that can only list and stores its token,
     and --eks creates access entries for the stack's roles.
     """
-    from holdfast.cli.connection import account_of
     from holdfast.cli.files.spec_folder import write_spec
     from holdfast.engine.registry.etcd_client import known_transport, refuse_existing
 
@@ -142,7 +141,7 @@ def init(
     if eks:
         init_eks(session, path, eks, eks_region, eks_profile, settings, replace=replace, dry_run=dry_run)
         return
-    writer = account_of(session.options).secrets(session.options.stack)
+    writer = session.secret_writer()
     secret = f"holdfast/{cluster}/{'backup' if kubeconfig else transport}"
     refuse_existing(writer, secret, replace=replace)
     if kubeconfig:

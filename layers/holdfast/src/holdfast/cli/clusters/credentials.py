@@ -1,5 +1,6 @@
 """`holdfast credentials`: store clusters' certificates and kubeconfigs in Secrets Manager."""
 
+import shlex
 import sys
 from collections.abc import Iterator
 from pathlib import Path
@@ -173,23 +174,26 @@ def kubeconfig(
     else:
         data = sys.stdin.buffer.read(MAX_SECRET_BYTES + 1)
     stored = store_kubeconfig(writer, cluster, name, data, server=server, replace=replace)
-    _print_stored(session, stored, _kubeconfig_view(stored, is_account=bool(admin)), dry_run=dry_run)
+    _print_stored(session, stored, _kubeconfig_view(session, stored, is_account=bool(admin)), dry_run=dry_run)
 
 
-def _kubeconfig_view(stored: "StoredKubeconfig", *, is_account: bool) -> Iterator[str]:
+def _kubeconfig_view(session: Session, stored: "StoredKubeconfig", *, is_account: bool) -> Iterator[str]:
     validity = f", valid until {moment(stored.not_after)}" if stored.not_after else ""
     yield f"secret {stored.secret} {stored.change}: {stored.server}{validity}"
     if is_account:
         yield "The token belongs to holdfast-system/holdfast-restore, a cluster admin, and lasts at most 24 hours."
+    if session.options.data:
+        path = session.folder.services.secret_path(stored.secret)
+        yield f"To use it with kubectl, pass: --kubeconfig {shlex.quote(str(path))}"
+        return
     yield "To use it with kubectl, save it to a file that only you can read:"
     yield f"  aws secretsmanager get-secret-value --secret-id {stored.secret} --query SecretString --output text"
 
 
 def _writer(session: Session, *, dry_run: bool) -> "SecretWriter":
-    from holdfast.cli.connection import account_of
     from holdfast.credentials.writer import DryRunWriter
 
-    writer = account_of(session.options).secrets(session.options.stack)
+    writer = session.secret_writer()
     return DryRunWriter(writer) if dry_run else writer
 
 

@@ -76,7 +76,6 @@ def discover(
 
     Lists the clusters and asks for confirmation. Clusters that are already registered are left unchanged.
     """
-    from holdfast.cli.connection import account_of
     from holdfast.cli.files.spec_folder import specs_in, write_spec
     from holdfast.engine.registry.discover import discover_rancher, register
 
@@ -105,7 +104,7 @@ def discover(
     if prompted:
         _confirm(session, server, clusters, to_change, write)
     if to_change and (yes or prompted) and not dry_run:
-        writer = account_of(session.options).secrets(session.options.stack)
+        writer = session.secret_writer()
         save = None if write is None else lambda spec: write_spec(write, spec)
         clusters = register(session.services, writer, server, clusters, renew=renew_token, save=save)
         change = "done"

@@ -36,6 +36,7 @@ ProfileOption = Annotated[
 def open_eks(session: Session, region: str, profile: str) -> "tuple[EksAccount, EksRoles]":
     from holdfast.cli.connection import account_of
 
+    session.require_aws("registering an EKS cluster")
     own = account_of(session.options)
     roles, region = own.eks_roles(session.options.stack), region.strip() or own.region
     return account_of(

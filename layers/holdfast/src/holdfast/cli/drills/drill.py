@@ -92,6 +92,7 @@ def run(
         if not session.as_json:
             echo(console(stderr=True), note)
         with spinner(f"restoring {_subject(request)}"):
+            session.has_followed_run = True
             record = wait_for_drill(session.services, request.cluster, drill_id, session.sleep)
     print_result({"drill": record}, lambda: drill_details(record, with_error=False), as_json=session.as_json)
     if error := record.error:

@@ -32,6 +32,7 @@ class NamedContext:
     profile: str | None = None
     region: str | None = None
     endpoint_url: str | None = None
+    data: str | None = None
 
 
 FIELDS = tuple(field.name for field in fields(NamedContext))
@@ -99,6 +100,13 @@ def add_context(text: str, name: str, context: NamedContext, *, replace: bool = 
         raise InvalidInputError(
             "endpoint_invalid", "the endpoint URL contains a password, and contexts must not contain secrets"
         )
+    if context.data and (context.stack or context.endpoint_url):
+        raise InvalidInputError(
+            "context_contradicted", "a context has either a data folder or a stack", hint="omit one"
+        )
+    if context.data and (context.data.strip("\"' ") != context.data or re.search(r"\s[#;]|[\r\n]", context.data)):
+        problem = f"the contexts file cannot hold the path {context.data!r}"
+        raise InvalidInputError("input_invalid", problem, hint="pass a symbolic link to the folder")
     if name in parse_contexts(text).named:
         if not replace:
             raise InvalidInputError(

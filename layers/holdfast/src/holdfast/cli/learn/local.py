@@ -1,5 +1,6 @@
 """`holdfast local`: start and stop the embedded stack, which is Holdfast on a local AWS emulator."""
 
+import shlex
 from collections.abc import Callable
 from datetime import UTC, datetime
 from pathlib import Path
@@ -17,6 +18,11 @@ if TYPE_CHECKING:
     from holdfast.local.stack import StackInfo
 
 app = typer.Typer(help="Run Holdfast on a local AWS emulator.", no_args_is_help=True)
+
+_NO_TUNNEL = (
+    "Never forward this stack's port to a node: every user there could read the keys of all your clusters. "
+    "Real clusters need no stack: holdfast --data {} status"
+)
 
 
 def progress_printer() -> Callable[[str], None]:
@@ -47,9 +53,14 @@ def up(
     from holdfast.local import stack
     from holdfast.local.home import find
 
+    options = session_of(context).parsed_options
+    if data is None and options.data and "data" in options.explicit:
+        data = Path(options.data)
     running = stack.up(find(), progress_printer(), port=port, parameters={"HttpApi": "yes"}, data=data)
     if running.data is None:  # on stderr, because stdout is often filtered for the variables
         typer.echo("Nothing is kept when this stack stops. To keep backups: holdfast local up --data FOLDER", err=True)
+    else:
+        typer.echo(_NO_TUNNEL.format(shlex.quote(str(running.data))), err=True)
     print_result({"stack": stack_json(running)}, lambda: _view(running), as_json=session_of(context).as_json)
 
 

@@ -5,10 +5,10 @@ from typing import TYPE_CHECKING, Annotated
 
 import typer
 
-from holdfast.cli.context import session_of
+from holdfast.cli.context import Session, session_of
 from holdfast.cli.errors import FAILED
 from holdfast.cli.ids import GroupOption, selected_clusters
-from holdfast.cli.output.render import print_result, table
+from holdfast.cli.output.render import moment, print_result, table
 from holdfast.cli.overview.freshness import NO_CLUSTERS_MESSAGE, STYLES, finding_lines, last_restored_id
 from holdfast.planning.text.step_labels import JOB_NAMES
 
@@ -33,9 +33,26 @@ def status(
     session = session_of(context)
     cluster_ids = selected_clusters(context, session, cluster, group)
     fleet = fleet_status(session.services, cluster_ids, bundles=True)
-    print_result(fleet.model_dump(), lambda: _view(fleet), as_json=session.as_json)
+    scheduler, warnings = _scheduler(session)
+    print_result(fleet.model_dump() | scheduler, lambda: (*warnings, *_view(fleet)), as_json=session.as_json)
     if fleet.needing_attention:
         raise typer.Exit(FAILED)
+
+
+def _scheduler(session: Session) -> tuple[dict[str, object], tuple[str, ...]]:
+    """Return the JSON field and the warning about a data folder's scheduler."""
+    if not session.has_open_folder:
+        return {}, ()
+    from holdfast.standalone.scheduler import is_neglected, last_heartbeat
+
+    last, neglected = last_heartbeat(session.folder), is_neglected(session.folder)
+    since = f"since {moment(last)}" if last else "yet"
+    warning = (
+        f"warning: nothing has run the schedules {since}, so no backup starts by itself",
+        "hint: Keep this running, for example under systemd: holdfast scheduler",
+        "",
+    )
+    return {"scheduler": {"last_run_at": last, "missing": neglected}}, warning if neglected else ()
 
 
 def _view(fleet: "FleetStatus") -> "Iterator[RenderableType]":

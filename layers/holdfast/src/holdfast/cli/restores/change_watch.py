@@ -71,6 +71,7 @@ def follow_to_end(
     from holdfast.engine.restore.journal import Journal
     from holdfast.engine.restore.run_state import run_of
 
+    session.has_followed_run = True
     observations = follow_change(
         session.services, cluster, run, execution=execution, sleep=session.sleep, just_started=just_started
     )
@@ -93,7 +94,7 @@ def follow_to_end(
                 screen, _without_question(observations, observation.question), read_records=read_records
             )
     except (KeyboardInterrupt, typer.Abort):
-        typer.echo(f"the run continues; to follow it again: holdfast run watch {run}", err=True)
+        session.note_detached(f"the run continues; to follow it again: holdfast run watch {run}")
         raise
     record = observation.record
     if record is None or record.outcome is None:

@@ -17,6 +17,7 @@ from holdfast.planning.outages.node_state import API, COMPONENTS, ETCD
 from holdfast.planning.outages.restarts import quietly, restart, show_log, start_stopped, stop_containers
 from holdfast.planning.restores.observed_cluster import ChosenBackup, ObservedCluster
 from holdfast.planning.runbooks.runbook import Buckets
+from holdfast.planning.runbooks.runbook_blocks import is_in_folder
 from holdfast.planning.text.figures import minute
 
 type Nodes = Sequence[InspectedNode]
@@ -420,8 +421,12 @@ def _extract(
     paths = shlex.join(path.lstrip("/") for path in files)
     extract = f"tar -xp --{bundle.compression} --skip-old-files -C {folder} -f"
     download = shlex.join(("aws", "s3", "cp", f"s3://{buckets.secrets or 'SECRETS'}/{bundle.key}"))
+    read = f"{download} -"
+    if is_in_folder(buckets.secrets):
+        path = shlex.quote(f"{buckets.secrets}/{bundle.key}")
+        download, read = f"cp {path}", f"cat {path}"
     if login := spec.transport.login_command(node):
-        yield CureCommand(line=f"{download} - | {shlex.join((*login, f'{extract} - {paths}'))}")
+        yield CureCommand(line=f"{read} | {shlex.join((*login, f'{extract} - {paths}'))}")
     else:
         yield CureCommand(line=f"{download} {node}.tar  # then copy it to {node}")
         yield CureCommand(line=f"{extract} {node}.tar {paths} && rm {node}.tar", nodes=(node,))

@@ -5,6 +5,7 @@ from shlex import quote
 from holdfast.models.backup import Manifest
 from holdfast.planning.runbooks.markdown import escape_markdown, fenced
 from holdfast.planning.runbooks.runbook import Buckets
+from holdfast.planning.runbooks.runbook_blocks import is_in_folder
 from holdfast.planning.text.listing import listing_warnings
 
 _SCOPE = (
@@ -23,8 +24,8 @@ def objects_runbook(manifest: Manifest, buckets: Buckets | None) -> str:
     listing = manifest.listing
     download = (
         *buckets.store,
-        f"aws s3 cp {_url(buckets.snapshots or 'SNAPSHOTS_BUCKET', manifest.snapshot.key)} - | zstd -d >snapshot.db",
-        *(f"aws s3 cp {_url(buckets.secrets or 'SECRETS_BUCKET', each.key)} - | tar -xz" for each in manifest.bundles),
+        f"{_read(buckets.snapshots or 'SNAPSHOTS_BUCKET', manifest.snapshot.key)} | zstd -d >snapshot.db",
+        *(f"{_read(buckets.secrets or 'SECRETS_BUCKET', each.key)} | tar -xz" for each in manifest.bundles),
     )
     read = "holdfast snapshot get snapshot.db KIND/NAME -n NAMESPACE --encryption-config encryption-config.json"
     paragraphs = (
@@ -45,5 +46,8 @@ def objects_runbook(manifest: Manifest, buckets: Buckets | None) -> str:
     return "\n\n".join(paragraphs) + "\n"
 
 
-def _url(bucket: str, key: str) -> str:
-    return quote(f"s3://{bucket}/{key}")
+def _read(bucket: str, key: str) -> str:
+    """Return the command that prints an object."""
+    if is_in_folder(bucket):
+        return f"cat {quote(f'{bucket}/{key}')}"
+    return f"aws s3 cp {quote(f's3://{bucket}/{key}')} -"

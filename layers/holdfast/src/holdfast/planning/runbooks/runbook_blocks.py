@@ -64,3 +64,8 @@ def blocks_of(step: RestoreStep) -> Iterator[str]:
 
 def undo_blocks_of(step: RestoreStep) -> Iterator[str]:
     yield from blocks(step.commands, node.runbook_script(step.undo))
+
+
+def is_in_folder(bucket: str) -> bool:
+    """Return whether a bucket is part of a data folder. Its name is then its absolute path."""
+    return bucket.startswith("/")

@@ -5,15 +5,16 @@ from collections.abc import Iterator
 
 from holdfast.models.restore import NodeCommand, RestorePlan
 from holdfast.planning.naming import MANIFEST, RUN_PLAN, SIGNATURE, run_key
-from holdfast.planning.runbooks.runbook_blocks import MANUAL_DIR, command_group, shell_code_block
+from holdfast.planning.runbooks.runbook_blocks import MANUAL_DIR, command_group, is_in_folder, shell_code_block
 
 _WORK_DIR = "$HOME/holdfast-restore"
 
 
 def prepare(plan: RestorePlan, snapshots: str, secrets: str, store: tuple[str, ...] = ()) -> Iterator[str]:
     yield "## Prepare"
+    source = "the data folder" if is_in_folder(snapshots) else "`aws`"
     yield (
-        "Save this page as `runbook.md` on the machine with `aws`, and use one terminal throughout. The downloads "
+        f"Save this page as `runbook.md` on the machine with {source}, and use one terminal throughout. The downloads "
         "contain every Secret of the cluster, so keep them private."
     )
     lines = ["umask 077", f'mkdir -p "{_WORK_DIR}"', f'cp runbook.md "{_WORK_DIR}"', f'cd "{_WORK_DIR}"']
@@ -50,7 +51,7 @@ def prepare_bundles(plan: RestorePlan, secrets: str) -> Iterator[str]:
     for command in commands:
         compressed = f"bundle-{command.node}.packed"
         lines += [
-            f'aws s3 cp "s3://$SECRETS/"{shlex.quote(plan.bundle_keys[command.node])} {compressed}',
+            f"{_copy_from(secrets, 'SECRETS')}{shlex.quote(plan.bundle_keys[command.node])} {compressed}",
             f"echo '{command.values['bundle_sha256']}  {compressed}' | sha256sum -c",
             f"{_decompress_command(command)} {compressed} >bundle-{command.node}.tar",
         ]
@@ -69,6 +70,11 @@ def _decompress_command(command: NodeCommand) -> str:
     return "gzip -dc" if command.values.get("compression") == "gzip" else "zstd -dc"
 
 
+def _copy_from(bucket: str, variable: str) -> str:
+    """Return the start of a command that copies from a bucket. The key and the target follow."""
+    return f'cp "${variable}/"' if is_in_folder(bucket) else f'aws s3 cp "s3://${variable}/"'
+
+
 def _bucket(name: str, variable: str, description: str) -> Iterator[str]:
     """Set the bucket variable in a separate block, because the operator may need to edit it."""
     if not name:
@@ -85,11 +91,12 @@ def _snapshot(plan: RestorePlan, command: NodeCommand, bucket: str) -> Iterator[
             "removed after three days; use the backup's runbook then. If the run has a record `later-mixture` in "
             "`steps/` and has swapped the data, the hash and counts in that record replace those on this page."
         )
+    copy = _copy_from(bucket, "SNAPSHOTS")
     yield "Download the snapshot:"
     yield from _bucket(bucket, "SNAPSHOTS", "the snapshots bucket")
     yield command_group(
         [
-            f'aws s3 cp "s3://$SNAPSHOTS/"{shlex.quote(plan.snapshot_key)} {compressed}',
+            f"{copy}{shlex.quote(plan.snapshot_key)} {compressed}",
             f"{_decompress_command(command)} {compressed} >snapshot.db",
             "wc -c <snapshot.db",
             "head -c -32 snapshot.db | sha256sum",
@@ -98,17 +105,17 @@ def _snapshot(plan: RestorePlan, command: NodeCommand, bucket: str) -> Iterator[
     )
     sha256, size = command.values["sha256"], command.values["raw_size"]
     yield f"Continue when the size is {size} and both hashes are `{sha256}`. Otherwise use another backup."
-    yield from _signature(plan)
+    yield from _signature(plan, copy)
 
 
-def _signature(plan: RestorePlan) -> Iterator[str]:
+def _signature(plan: RestorePlan, copy: str) -> Iterator[str]:
     """Yield the signature check.
 
     The runbook is stored in the same bucket as the backup, so anyone who can forge the backup can forge the runbook's
     hashes too. The public key must therefore come from elsewhere, and the signed hash is compared with the downloaded
     file.
     """
-    signed, commands = _plan_signature(plan) if plan.mixture else _manifest_signature(plan)
+    signed, commands = _plan_signature(plan, copy) if plan.mixture else _manifest_signature(plan, copy)
     yield (
         f"Verify the signature. First save the installation's public key as `{_WORK_DIR}/signing-key.pem`. Use a copy "
         "that you keep outside the bucket (from `holdfast backup signing-key` or `aws kms get-public-key`)."
@@ -128,21 +135,21 @@ def _signature(plan: RestorePlan) -> Iterator[str]:
     )
 
 
-def _manifest_signature(plan: RestorePlan) -> tuple[str, list[str]]:
+def _manifest_signature(plan: RestorePlan, copy: str) -> tuple[str, list[str]]:
     """Return the signed file, and the commands that download and verify it."""
     prefix = shlex.quote(plan.snapshot_key.rpartition("/")[0])
     return MANIFEST, [
-        f'aws s3 cp "s3://$SNAPSHOTS/"{prefix}/{MANIFEST} {MANIFEST} &&',
-        f'aws s3 cp "s3://$SNAPSHOTS/"{prefix}/{SIGNATURE} {SIGNATURE} &&',
+        f"{copy}{prefix}/{MANIFEST} {MANIFEST} &&",
+        f"{copy}{prefix}/{SIGNATURE} {SIGNATURE} &&",
         rf"""sed -n 's/.*"signature": *"\([^"]*\)".*/\1/p' {SIGNATURE} | openssl base64 -d -A >manifest.der &&""",
         f"openssl dgst -sha256 -verify signing-key.pem -signature manifest.der {MANIFEST} &&",
     ]
 
 
-def _plan_signature(plan: RestorePlan) -> tuple[str, list[str]]:
+def _plan_signature(plan: RestorePlan, copy: str) -> tuple[str, list[str]]:
     """Like `_manifest_signature`. A mixture has no manifest, but the signed plan has its hash."""
     prefix = shlex.quote(run_key(plan.cluster_id, plan.run_id, ""))
     return RUN_PLAN, [
-        *(f'aws s3 cp "s3://$SNAPSHOTS/"{prefix}{name} {name} &&' for name in (RUN_PLAN, "plan.sig")),
+        *(f"{copy}{prefix}{name} {name} &&" for name in (RUN_PLAN, "plan.sig")),
         f"(echo holdfast-plan-1; cat {RUN_PLAN}) | openssl dgst -sha256 -verify signing-key.pem -signature plan.sig &&",
     ]

@@ -41,6 +41,7 @@ AWS_ERRORS = {
         'Start the backup with the input {"cluster": "ID"}',
     ),
     "Execution.ABORTED": ("run_aborted", "the execution was stopped", ""),
+    "Holdfast.Interrupted": ("run_aborted", "the command that ran it was interrupted", ""),  # executions/runner.py
     "Execution.TIMED_OUT": ("run_timeout", "the whole run took longer than the state machine allows", ""),
 }
 

@@ -1,0 +1,78 @@
+"""The end of a command on a data folder, whose runs live only as long as its process."""
+
+from typing import TYPE_CHECKING
+
+import typer
+
+from holdfast.cli.errors import FAILED, OK, REFUSED, show_error
+from holdfast.planning.text.name_lists import summarize
+
+if TYPE_CHECKING:
+    from holdfast.executions.sqlite import Execution
+    from holdfast.models.run import RunRecord
+    from holdfast.standalone.folder import DataFolder
+
+
+def finish_runs(folder: "DataFolder", *, is_reported: bool, as_json: bool) -> int:
+    """Wait for the runs that the command has started, and return the exit code for their results.
+
+    With `is_reported`, the command has shown a result of its own. What is left then, such as the backup that follows a
+    restore, does not change its exit code.
+    """
+    runner = folder.runner
+    if not as_json and (active := runner.active):
+        names = summarize([each.name for each in active])
+        typer.echo(f"waiting for {names}; Ctrl-C interrupts {'it' if len(active) == 1 else 'them'}", err=True)
+    runner.wait()
+    if is_reported:
+        return OK
+    return max(
+        (_report(folder, each, as_json=as_json) for each in runner.started), key=(OK, REFUSED, FAILED).index, default=OK
+    )
+
+
+def _report(folder: "DataFolder", execution: "Execution", *, as_json: bool) -> int:
+    import json
+
+    from holdfast.engine.runs import none_if_run_unknown
+
+    row = folder.runner.table.get(execution)
+    request = json.loads(row["input"])
+    if execution.machine == "fleet" or row["status"] == "RUNNING":
+        return OK
+    if row["status"] == "SUCCEEDED":
+        if not as_json:
+            typer.echo(f"{execution.name} has succeeded", err=True)
+        return OK
+    runs, cluster = folder.services.runs, request["cluster"]
+    record = none_if_run_unknown(lambda: runs.get(cluster, execution.name))
+    if record is None and (run := request.get("resume") or request.get("abort")):
+        record = none_if_run_unknown(lambda: runs.get(cluster, run))
+    error = record.outcome.error if record and record.outcome else None
+    if error is None:
+        show_error(row["error"], "permanent", f"{execution.name}: {row['cause']}", "", as_json=as_json)
+        return FAILED
+    if error.code == "approval_declined":
+        return OK
+    if request.get("abort") and error.code == "run_aborted" and record and _is_rolled_back(folder, record):
+        if not as_json:
+            typer.echo(error.hint, err=True)
+        return OK
+    show_error(error.code, error.family, f"{execution.name}: {error.message}", error.hint, as_json=as_json)
+    return REFUSED if record and record.status == "refused" else FAILED
+
+
+def _is_rolled_back(folder: "DataFolder", record: "RunRecord") -> bool:
+    from holdfast.engine.restore.journal import Journal
+    from holdfast.engine.restore.rollback import is_rolled_back
+    from holdfast.engine.restore.run_state import find_plan, run_of
+
+    run = run_of(record)
+    plan = find_plan(folder.services, run, record)
+    return plan is None or is_rolled_back(plan, Journal(folder.services, run))
+
+
+def report_interrupted(folder: "DataFolder") -> None:
+    if active := folder.runner.active:
+        names = summarize([each.name for each in active])
+        typer.echo(f"stopped working on {names}; to see what to do next: holdfast status", err=True)

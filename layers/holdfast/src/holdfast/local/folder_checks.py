@@ -1,0 +1,89 @@
+"""Checks and repairs of a data folder, whether a command or the embedded stack opens it."""
+
+import errno
+import os
+from collections.abc import Callable
+from pathlib import Path
+from typing import TYPE_CHECKING
+
+from holdfast.errors import InvalidInputError, PermanentError
+from holdfast.local.plugin.data_files import SIGNING_KEY, STAGING, DataFiles
+
+if TYPE_CHECKING:
+    from cryptography.hazmat.primitives.asymmetric.ec import EllipticCurvePrivateKey
+
+    from holdfast.engine.services import Services
+
+
+def unusable_folder(folder: Path, error: OSError) -> PermanentError:
+    hint = "Check the path, its permissions and the free disk space."
+    if error.errno == errno.EROFS:
+        hint = "Copy the folder to a writable disk with cp -a, and use the copy."
+    reason = "a file is in the way" if error.errno == errno.EEXIST else error.strerror
+    return PermanentError("file_failed", f"cannot use the folder {folder}: {reason}", hint=hint)
+
+
+def ensure_signing_key(files: DataFiles, progress: Callable[[str], None]) -> None:
+    if files.read(SIGNING_KEY) is not None:
+        return
+    from cryptography.hazmat.primitives.asymmetric.ec import SECP256R1, generate_private_key
+    from cryptography.hazmat.primitives.serialization import Encoding, NoEncryption, PrivateFormat
+
+    key = generate_private_key(SECP256R1())
+    files.write(SIGNING_KEY, key.private_bytes(Encoding.PEM, PrivateFormat.PKCS8, NoEncryption()))
+    progress(f"{files.root} is a new data folder, without backups")
+
+
+def refuse_other_files(folder: Path) -> None:
+    names = {each.name for each in folder.iterdir()} - {STAGING, "lost+found"}
+    if names and SIGNING_KEY not in names:
+        raise InvalidInputError(
+            "directory_not_empty",
+            f"{folder} is not empty, and has no {SIGNING_KEY} of a data folder",
+            hint="Choose a new or empty folder. If this one has lost its key: holdfast explain without-aws",
+        )
+
+
+def make_private(folder: Path) -> None:
+    if folder.stat().st_uid != os.geteuid():  # its owner could read the keys, but not the files that we create
+        hint = "Run this command as the folder's owner, or change the owner with chown -R."
+        raise PermanentError("file_failed", f"{folder} belongs to another user", hint=hint)
+    if folder.stat().st_mode & 0o777 != 0o700:
+        folder.chmod(0o700)
+    if folder.stat().st_mode & 0o077:
+        hint = "Choose a folder on a file system with Unix permissions."
+        raise PermanentError("file_failed", f"{folder} cannot be made private", hint=hint)
+
+
+def read_signing_key(folder: Path) -> "EllipticCurvePrivateKey":
+    from cryptography.exceptions import UnsupportedAlgorithm
+    from cryptography.hazmat.primitives.asymmetric.ec import SECP256R1, EllipticCurvePrivateKey
+    from cryptography.hazmat.primitives.serialization import load_pem_private_key
+
+    path = folder / SIGNING_KEY
+    hint = "Restore it from a copy of the folder. If there is none: holdfast explain without-aws"
+    unusable = PermanentError("signing_key_unusable", f"{path} is not an unencrypted P-256 private key", hint=hint)
+    try:
+        key = load_pem_private_key(path.read_bytes(), None)
+    except (ValueError, TypeError, UnsupportedAlgorithm):
+        raise unusable from None
+    if not (isinstance(key, EllipticCurvePrivateKey) and isinstance(key.curve, SECP256R1)):
+        raise unusable
+    return key
+
+
+def rebuild_table(services: "Services", progress: Callable[[str], None]) -> None:
+    """Report problems as warnings, because one cluster's must not keep another from being restored."""
+    from holdfast.engine.recovery.execution import recover
+    from holdfast.engine.recovery.plan import plan_recovery
+
+    plan = plan_recovery(services)
+    for finding in (*plan.findings, *recover(services, plan, pause=False, on_progress=progress)):
+        if finding.level != "info":
+            progress(f"warning: {finding.text}. {finding.hint}".rstrip())
+    for secret in plan.secrets:
+        if secret.error:
+            progress(f"warning: cannot read the secret {secret.name}. To see why: holdfast explain {secret.error}")
+    for cluster in plan.clusters:
+        if run := cluster.interrupted:
+            progress(f"warning: {run.run_id} was interrupted. To see what to do: holdfast status {cluster.cluster_id}")

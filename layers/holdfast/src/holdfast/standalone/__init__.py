@@ -1,0 +1,1 @@
+"""Holdfast in one process: the state machines, functions and schedules of a data folder, without AWS."""

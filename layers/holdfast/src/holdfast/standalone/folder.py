@@ -1,0 +1,134 @@
+"""Opens a data folder for one command. Its layout is that of `holdfast local up --data`, and `state/` in addition:
+
+state/holdfast.db   clusters, leases, runs, executions, schedules and undelivered notifications
+state/processes/    a locked file for each process that is running something
+state/errors.log    the stack traces of unexpected errors
+"""
+
+import errno
+import fcntl
+import os
+import shlex
+from collections.abc import Callable, Iterator
+from contextlib import ExitStack, contextmanager
+from functools import partial
+from pathlib import Path
+
+from holdfast.database import Database
+from holdfast.errors import HoldfastError, PermanentError, RefusedError
+from holdfast.executions.base import ExecutionView
+from holdfast.executions.processes import Processes
+from holdfast.executions.runner import Runner
+from holdfast.executions.sqlite import Execution
+from holdfast.local import folder_checks
+from holdfast.local.plugin.data_files import CREDENTIALS, STAGING, DataFiles, create_folder
+from holdfast.standalone.functions import Functions, LocalFunction
+from holdfast.standalone.interruptions import describe_interruption
+from holdfast.standalone.rebuild import rebuild_if_needed
+from holdfast.wiring.folder import FolderParts, FolderServices
+
+_STATE = "state"
+
+
+class DataFolder:
+    """Creates the folder if it is new.
+
+    `report` gets lines for the user. `profile` and `region` apply to S3 stores without keys of their own. Raises
+    `directory_not_empty`, `stack_busy`, `file_failed`, and the errors of `Database`.
+    """
+
+    def __init__(
+        self, root: Path, report: Callable[[str], None], *, profile: str | None = None, region: str | None = None
+    ) -> None:
+        self.root, self.report, self._files = root, report, DataFiles(root)
+        with ExitStack() as cleanup:
+            with self._opening():
+                is_alone = self._claim(cleanup)
+                folder_checks.ensure_signing_key(self._files, report)
+                create_folder(root / _STATE)
+                create_folder(root / CREDENTIALS)
+                self.database = Database(root / _STATE / "holdfast.db")
+                cleanup.callback(self.database.close)
+                self._wire(cleanup, profile, region)
+                rebuild_if_needed(self.services, self.database, report, is_alone=is_alone)
+            self._cleanup = cleanup.pop_all()
+
+    def _wire(self, cleanup: ExitStack, profile: str | None, region: str | None) -> None:
+        processes = Processes(self.root / _STATE / "processes")
+        self.functions = Functions(lambda: self.services, processes.work_dir, self.root / _STATE / "errors.log")
+        self.runner = Runner(self.database, processes, self.functions, self._report_interruption)
+        parts = FolderParts(
+            root=self.root,
+            database=self.database,
+            runner=self.runner,
+            write=self._write,
+            signing_key=partial(folder_checks.read_signing_key, self.root),
+            function=partial(LocalFunction, self.functions),
+        )
+        self.services: FolderServices = FolderServices(parts, profile, region)
+        for close in (processes.close, self.functions.close, self.runner.closing.set):
+            cleanup.callback(close)
+
+    def conclude_interrupted(self) -> None:
+        """Record the end of the runs whose process has died, and report them."""
+        self.runner.settle()
+        self.runner.wait()
+
+    def close(self) -> None:
+        """Release the folder. Whatever this process is still running counts as interrupted from now on."""
+        self._cleanup.close()
+
+    @contextmanager
+    def _opening(self) -> Iterator[None]:
+        """Let one process at a time prepare the folder."""
+        try:
+            _create(self.root)
+            folder_checks.refuse_other_files(self.root)
+            folder_checks.make_private(self.root)
+            (self.root / STAGING).mkdir(mode=0o700, exist_ok=True)
+            descriptor = os.open(self.root / STAGING, os.O_RDONLY | os.O_DIRECTORY)
+            try:
+                fcntl.flock(descriptor, fcntl.LOCK_EX)
+                yield
+            finally:
+                os.close(descriptor)
+        except OSError as error:
+            raise folder_checks.unusable_folder(self.root, error) from error
+
+    def _claim(self, cleanup: ExitStack) -> bool:
+        """Share the folder with other commands, but not with an embedded stack. Returns whether there are none."""
+        try:
+            descriptor, is_alone = self._files.claim(), True
+        except BlockingIOError:
+            descriptor, is_alone = os.open(self.root, os.O_RDONLY | os.O_DIRECTORY), False
+        cleanup.callback(os.close, descriptor)
+        try:
+            fcntl.flock(descriptor, fcntl.LOCK_SH | fcntl.LOCK_NB)
+        except BlockingIOError:
+            text = f"an embedded stack is using {self.root}"
+            raise RefusedError("stack_busy", text, hint="Stop it: holdfast local down") from None
+        return is_alone
+
+    def _write(self, path: Path, content: bytes) -> None:
+        try:
+            self._files.write(str(path.relative_to(self.root)), content)
+        except OSError as error:
+            code = "storage_full" if error.errno in (errno.ENOSPC, errno.EDQUOT) else "file_failed"
+            hint = f"Check its disk: df {shlex.quote(str(self.root))}"
+            raise PermanentError(code, f"cannot write {path}: {error.strerror}", hint=hint) from error
+
+    def _report_interruption(self, execution: Execution, view: ExecutionView) -> None:
+        try:
+            lines = describe_interruption(self.services, execution, view)
+        except HoldfastError:
+            lines = (f"warning: {execution.name} was interrupted. To see what to do: holdfast status",)
+        for line in lines:
+            self.report(line)
+
+
+def _create(root: Path) -> None:
+    try:
+        create_folder(root)
+    except FileExistsError:
+        if not root.is_dir():  # otherwise a concurrent command has created it
+            raise

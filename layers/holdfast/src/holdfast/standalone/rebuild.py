@@ -1,0 +1,62 @@
+"""Brings a data folder's SQLite file up to date with the audit trail, as `holdfast recover` does for a lost table.
+
+That is needed if the file is new or was lost, and after `holdfast local up --data`, which does not write it.
+"""
+
+import json
+from collections.abc import Callable
+from typing import get_args
+
+from pydantic import ValidationError
+
+from holdfast.database import Database
+from holdfast.engine.evidence.trail import entries
+from holdfast.engine.services import Services
+from holdfast.errors import HoldfastError, none_on
+from holdfast.local.folder_checks import rebuild_table
+from holdfast.models.audit import Configuration
+from holdfast.models.cluster import ClusterSpec
+from holdfast.models.schedule import Purpose
+
+# The newest record of each cluster that the SQLite file is known to reflect.
+_SEEN = "seen records"
+
+
+def rebuild_if_needed(services: Services, database: Database, report: Callable[[str], None], *, is_alone: bool) -> None:
+    """`is_alone` says that no other command has the folder open. If one has, no stack can have run since it checked."""
+    stored = database.note(_SEEN)
+    if stored is not None and not is_alone:
+        return
+    seen, newest = json.loads(stored or "{}"), _newest_records(services)
+    if stored is not None and seen == newest:
+        return
+    changed = [name for name, key in newest.items() if seen.get(name) != key]
+    try:
+        outdated = [name for name in changed if _forget_if_outdated(services, name, newest[name])]
+        if outdated:
+            rebuild_table(services, report)
+        database.put_note(_SEEN, json.dumps(_newest_records(services)))
+    except HoldfastError as error:  # on a full disk, the backups must still be listed
+        report(f"warning: could not update {database.path} from the audit trail: {error.message}")
+
+
+def _newest_records(services: Services) -> dict[str, str]:
+    found = entries(services.audit_trail, Configuration)
+    return {entry.subject: entry.key for entry in found if not entry.subject.startswith("_")}
+
+
+def _forget_if_outdated(services: Services, cluster_id: str, key: str) -> bool:
+    """Unregister a cluster that differs from its record, and return whether a recovery must look at it."""
+    try:
+        record = Configuration.model_validate_json(services.audit_trail.read(key))
+        recorded = ClusterSpec.model_validate(record.settings) if record.settings else None
+    except ValidationError:
+        return True  # the recovery reports it
+    if recorded is None and record.observed:
+        return True  # a loss, not a removal
+    if recorded == none_on("cluster_unknown", lambda: services.clusters.get(cluster_id)):
+        return record.recovered  # a stack has started, and may have been killed during a restore
+    for purpose in get_args(Purpose):
+        services.schedules.remove(cluster_id, purpose)
+    services.clusters.remove(cluster_id)
+    return recorded is not None

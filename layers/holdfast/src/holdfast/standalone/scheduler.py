@@ -1,0 +1,208 @@
+"""Runs what is due in a data folder: what EventBridge and SNS start on AWS. Several schedulers can share a folder."""
+
+import os
+import threading
+import time
+from collections.abc import Callable
+from contextlib import suppress
+from datetime import datetime, timedelta
+from functools import partial
+from typing import TYPE_CHECKING, Any
+
+from holdfast.errors import HoldfastError, TransientError
+from holdfast.local.plugin.data_files import STAGING
+from holdfast.models.schedule import CONTINUOUS_PURPOSES
+from holdfast.planning.schedules.due import due_firing
+from holdfast.wiring.folder import SLACK_SECRET, WEBHOOK_SECRET
+
+if TYPE_CHECKING:
+    from holdfast.executions.sqlite import Execution
+    from holdfast.schedules.sqlite import StoredSchedule
+    from holdfast.standalone.folder import DataFolder
+
+# Each backup needs its own memory, and all share one disk.
+_BACKUPS_AT_ONCE = 4
+# A backup that starts later than this is named after its start, not after the time at which it was due.
+_ON_TIME = timedelta(minutes=5)
+_TIMEOUT_S = 900
+_DELIVERY_LIMIT_S = _LEFTOVER_AGE_S = 24 * 3600
+_HEARTBEAT = "scheduler"
+_SILENCE = timedelta(minutes=15)
+
+
+def last_heartbeat(folder: "DataFolder") -> datetime | None:
+    """Return when a scheduler last checked what is due, to the minute."""
+    text = folder.database.note(_HEARTBEAT)
+    return datetime.fromisoformat(text) if text else None
+
+
+def is_neglected(folder: "DataFolder") -> bool:
+    """Return whether the folder has schedules or notifications, and no scheduler has run recently."""
+    services, last = folder.services, last_heartbeat(folder)
+    has_work = bool(services.schedules.enabled()) or not services.notifier.is_empty()
+    return has_work and (last is None or services.clock() - last > _SILENCE)
+
+
+class Scheduler:
+    """`failures` counts the jobs and runs that have failed."""
+
+    def __init__(self, folder: "DataFolder", log: Callable[[str], None]) -> None:
+        self._folder, self._services, self._log = folder, folder.services, log
+        self._jobs: dict[threading.Thread, str] = {}
+        self._file = folder.database.path.stat()
+        self.failures = 0
+        folder.runner.on_end = self._log_end
+
+    def run_forever(self, sleep: Callable[[float], None]) -> None:
+        """Raises OSError if the SQLite file is removed or replaced, because only a new process can rebuild it."""
+        while True:
+            if not os.path.samestat(self._folder.database.path.stat(), self._file):
+                raise OSError(0, "the file was replaced; restart the scheduler", str(self._folder.database.path))
+            pause = 1
+            try:
+                self._start_schedules(self._services.clock())
+                self._start_checks()
+                self._start_deliveries()
+            except HoldfastError as error:
+                self._fail("checking the schedules", error)
+                pause = 60
+            sleep(pause)
+
+    def run_once(self, sleep: Callable[[float], None]) -> None:
+        """Run what is due now. The checks follow the backups, so that they do not report one that is being made up."""
+        now = self._services.clock()
+        while self._start_schedules(now):
+            sleep(1)
+        for start in (self._start_checks, self._start_deliveries):
+            self._wait()
+            start()
+        self._wait()
+
+    def _wait(self) -> None:
+        while jobs := self._jobs.copy():
+            next(iter(jobs)).join()
+        self._folder.runner.wait()
+
+    def _start_schedules(self, now: datetime) -> bool:
+        """Fire each due schedule that has not fired since `now`. Returns whether a backup must wait for its turn."""
+        self._is_due(_HEARTBEAT, timedelta(minutes=1))
+        self._folder.runner.settle()
+        is_waiting = False
+        for schedule in self._services.schedules.enabled():
+            firing = due_firing(*schedule, self._services.clock())
+            if firing is None or (schedule.fired_at and now.replace(microsecond=0) <= schedule.fired_at < firing):
+                continue
+            backups = sum(each.machine == "backup" for each in self._folder.runner.active)
+            if schedule.request.purpose not in CONTINUOUS_PURPOSES and backups >= _BACKUPS_AT_ONCE:
+                is_waiting = True
+            elif self._services.schedules.move(schedule.request, schedule.fired_at, firing):
+                self._fire(schedule, firing)
+        return is_waiting
+
+    def _fire(self, schedule: "StoredSchedule", firing: datetime) -> None:
+        request, now = schedule.request, self._services.clock().replace(microsecond=0)
+        at = firing if now - firing <= _ON_TIME else now
+        event: dict[str, Any] = {"cluster": request.cluster_id, "scheduled_time": at.isoformat()}
+        if request.purpose in CONTINUOUS_PURPOSES:
+            self._spawn(f"{request.purpose} of {request.cluster_id}", partial(self._call, request.purpose, event))
+            return
+        event |= {"adopt": request.adopt, "group": request.group}
+        if request.purpose == "version-watch":
+            event["when"] = "version-changed"
+        try:
+            started = self._call("start_backup", event)
+        except HoldfastError:
+            with suppress(HoldfastError):  # report the first error
+                self._services.schedules.move(request, firing, schedule.fired_at)
+            raise
+        self._log(f"{started['run_id']} started" + ("" if at == firing else f", due since {firing:%Y-%m-%d %H:%M} UTC"))
+
+    def _start_checks(self) -> None:
+        """Start the jobs that template.yaml schedules, at its default intervals."""
+        tick = {"time": self._services.clock().isoformat()}
+        for name, minutes, work in (
+            ("drills", 5, partial(self._call, "schedule_drills", tick)),
+            ("freshness check", 15, partial(self._call, "check_freshness", {"check": "freshness"})),
+            ("audit trail", 60, partial(self._call, "evidence", {"period": None})),
+            ("cleanup", 60, self._clean_up),
+        ):
+            if name not in self._jobs.copy().values() and self._is_due(name, timedelta(minutes=minutes)):
+                for spec in self._services.clusters.readable()[0]:  # a store may have changed since a run pinned it
+                    self._services.pin_storage(spec)
+                self._spawn(name, work)
+
+    def _is_due(self, name: str, interval: timedelta) -> bool:
+        """Return True once in each interval, to one process."""
+        database, now = self._folder.database, self._services.clock()
+
+        def has_run() -> bool:
+            last = database.note(name)
+            length = interval.total_seconds()
+            return last is not None and datetime.fromisoformat(last).timestamp() // length == now.timestamp() // length
+
+        if has_run():
+            return False
+        with database.transaction():
+            if has_run():
+                return False
+            database.put_note(name, now.isoformat())
+        return True
+
+    def _start_deliveries(self) -> None:
+        if not self._services.notifier.is_empty():
+            for secret in {WEBHOOK_SECRET, SLACK_SECRET} - set(self._jobs.copy().values()):
+                self._spawn(secret, partial(self._deliver, secret))
+
+    def _deliver(self, secret: str) -> None:
+        """Send a receiver's messages in order. One that fails temporarily is retried for a day."""
+        from holdfast.engine.overview.notices import relay_to_slack, relay_to_webhook
+        from holdfast.models.notice import SnsEvent, SnsRecord
+
+        outbox, relay = self._services.notifier, relay_to_slack if secret == SLACK_SECRET else relay_to_webhook
+        while delivery := outbox.take(secret):
+            try:
+                relay(
+                    self._services, SnsEvent(Records=(SnsRecord(EventSource="aws:sns", Sns=delivery.message),)), secret
+                )
+            except HoldfastError as error:
+                if isinstance(error, TransientError) and delivery.age_s < _DELIVERY_LIMIT_S:
+                    raise
+                self._fail(f"{secret}: the message is dropped", error)
+            outbox.remove(delivery)
+
+    def _clean_up(self) -> None:
+        now = self._services.clock()
+        self._services.runs.expire(now)
+        self._folder.runner.table.expire(now)
+        for path in (self._folder.root / STAGING).iterdir():
+            with suppress(FileNotFoundError):  # its writer has just finished it
+                if time.time() - path.stat().st_ctime > _LEFTOVER_AGE_S:
+                    path.unlink()
+
+    def _call(self, function: str, event: dict[str, Any]) -> Any:
+        return self._folder.functions.call(function, event, _TIMEOUT_S)
+
+    def _spawn(self, name: str, work: Callable[[], object]) -> None:
+        def guarded() -> None:
+            try:
+                work()
+            except HoldfastError as error:
+                self._fail(name, error)
+            finally:
+                del self._jobs[thread]
+
+        thread = threading.Thread(target=guarded, name=name, daemon=True)
+        self._jobs[thread] = name
+        thread.start()
+
+    def _fail(self, name: str, error: HoldfastError) -> None:
+        self.failures += 1
+        self._log(f"{name}: error[{error.code}]: {error.message}. {error.hint}".rstrip())
+
+    def _log_end(self, execution: "Execution") -> None:
+        row = self._folder.runner.table.get(execution)
+        if row["status"] == "SUCCEEDED":
+            self._log(f"{execution.name} succeeded")
+        elif row["status"] != "RUNNING":
+            self.failures += 1
+            self._log(f"{execution.name} failed: error[{row['error']}]: {row['cause']}")

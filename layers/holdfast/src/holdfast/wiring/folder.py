@@ -1,0 +1,350 @@
+"""Wire the adapters of a data folder into `Services`. The transports and a cluster's own S3 store are those of AWS."""
+
+from __future__ import annotations
+
+from dataclasses import dataclass
+from functools import cached_property, partial
+from typing import TYPE_CHECKING, Any, NoReturn
+
+from holdfast.errors import InvalidInputError, RefusedError, none_on
+from holdfast.settings import Settings
+from holdfast.wiring.services import AwsServices
+
+if TYPE_CHECKING:
+    from collections.abc import Callable
+    from pathlib import Path
+
+    from cryptography.hazmat.primitives.asymmetric.ec import EllipticCurvePrivateKey
+
+    from holdfast.aws import AwsSession
+    from holdfast.credentials.base import CredentialStore, DataKeys
+    from holdfast.credentials.writer import SecretWriter
+    from holdfast.database import Database
+    from holdfast.executions.base import Executions, Function
+    from holdfast.executions.runner import Runner
+    from holdfast.identity.base import Identity
+    from holdfast.models.cluster import ClusterSpec, NodeTransport
+    from holdfast.models.own_snapshots import OwnSnapshotsSpec
+    from holdfast.models.storage import Side, StorageSpec
+    from holdfast.models.store import StoreFacts
+    from holdfast.notify.outbox import Outbox
+    from holdfast.planning.runbooks.runbook import Buckets
+    from holdfast.schedules.sqlite import SqliteSchedules
+    from holdfast.signing.base import Signing
+    from holdfast.state.base import AccessFile, Captures, ClusterRegistry, FreshnessNotes, Leases
+    from holdfast.state.sqlite import SqliteRuns
+    from holdfast.storage.base import Bucket, ObjectLocks, ObjectReader, UploadGrants
+    from holdfast.storage.probing import StoreProbe
+    from holdfast.storage.routing import RoutedBucket, SpecCache, StorageLocation
+    from holdfast.storage.s3_stores import S3Stores
+    from holdfast.transports.base import Transport
+    from holdfast.transports.relay import Relay
+
+# Notifications go to the receivers in these secrets, if they exist.
+WEBHOOK_SECRET, SLACK_SECRET = "holdfast-notify/webhook", "holdfast-notify/slack"
+_MACHINES = {
+    "state_machine_arn": "backup",
+    "fleet_machine_arn": "fleet",
+    "restore_machine_arn": "restore",
+    "drill_machine_arn": "drill",
+}
+
+
+def needs_aws(subject: str, hint: str = "") -> RefusedError:
+    """Return the refusal of whatever a data folder cannot do."""
+    return RefusedError(
+        "needs_aws",
+        f"{subject} needs an installation on AWS, but a data folder is in use",
+        hint=hint or "To use an installation on AWS, omit --data, unset HOLDFAST_DATA, or pass its --context.",
+    )
+
+
+def _ssm_refusal() -> RefusedError:
+    return needs_aws("the transport ssm", "Use SSH: holdfast cluster init ID --ssh HOST...")
+
+
+@dataclass(frozen=True)
+class FolderParts:
+    """What the adapters of a data folder are made from.
+
+    `write` replaces a file in the folder atomically. `function` takes the name of a function and its timeout.
+    """
+
+    root: Path
+    database: Database
+    runner: Runner
+    write: Callable[[Path, bytes], None]
+    signing_key: Callable[[], EllipticCurvePrivateKey]
+    function: Callable[[str, float], Function]
+
+
+@dataclass(frozen=True)
+class _S3Probe:
+    """Opens the S3 stores only if a cluster has one."""
+
+    stores: Callable[[], S3Stores]
+
+    def look(self, cluster_id: str, spec: StorageSpec, side: Side, check_id: str) -> StoreFacts:
+        from holdfast.storage.s3_probing import S3Probe
+
+        probe = S3Probe(self.stores(), {side: ""}, self.stores().kms_client)
+        return probe.look(cluster_id, spec, side, check_id)
+
+
+class FolderServices(AwsServices):
+    """`Services` on a data folder. AWS's settings are read only for an S3 store or an EKS cluster."""
+
+    def __init__(self, parts: FolderParts, profile: str | None = None, region: str | None = None) -> None:
+        super().__init__(Settings.from_outputs({}))
+        self._parts, self._root, self._database = parts, parts.root, parts.database
+        self._profile, self._region = profile, region
+
+    @cached_property
+    def _session(self) -> AwsSession:
+        from botocore.exceptions import ProfileNotFound
+
+        from holdfast.wiring.session import BotocoreSession
+
+        try:
+            return BotocoreSession(self._profile, self._region)
+        except ProfileNotFound as error:
+            hint = "Unset AWS_PROFILE, or list the profiles: aws configure list-profiles"
+            raise InvalidInputError("aws_profile_unknown", str(error), hint=hint) from error
+
+    def _client(self, service: str) -> NoReturn:
+        raise needs_aws(f"the AWS service {service}")
+
+    def _ssm(self, *_: object) -> NoReturn:
+        raise _ssm_refusal()
+
+    @property
+    def chat(self) -> NoReturn:
+        raise needs_aws("chat")
+
+    @cached_property
+    def _relay(self) -> Relay:
+        from holdfast.storage.relayed import RelayedRequests
+        from holdfast.transports.relay import Relay
+
+        return Relay(RelayedRequests(self._root))
+
+    @property
+    def nodes(self) -> Callable[[NodeTransport], Transport]:
+        return partial(self._relayed, self._nodes)
+
+    @property
+    def capture_nodes(self) -> Callable[[NodeTransport], Transport]:
+        return partial(self._relayed, self._capture_nodes)
+
+    def _relayed(self, connect: Callable[[NodeTransport], Transport], transport: NodeTransport) -> Transport:
+        if transport.kind == "ssm":
+            raise _ssm_refusal()
+        return self._relay.transport(partial(connect, transport))
+
+    @cached_property
+    def clusters(self) -> ClusterRegistry:
+        from holdfast.state.sqlite import SqliteClusters
+
+        return SqliteClusters(self._database)
+
+    @cached_property
+    def leases(self) -> Leases:
+        from holdfast.state.sqlite import SqliteLeases
+
+        return SqliteLeases(self._database)
+
+    @cached_property
+    def runs(self) -> SqliteRuns:
+        from holdfast.state.sqlite import SqliteRuns
+
+        return SqliteRuns(self._database)
+
+    @cached_property
+    def access(self) -> AccessFile:
+        from holdfast.state.sqlite import SqliteAccess
+
+        return SqliteAccess(self._database)
+
+    @cached_property
+    def freshness_notes(self) -> FreshnessNotes:
+        from holdfast.state.sqlite import SqliteFreshnessNotes
+
+        return SqliteFreshnessNotes(self._database)
+
+    @cached_property
+    def captures(self) -> Captures:
+        from holdfast.state.capture_files import FileCaptures
+
+        return FileCaptures(self._database, self._root / "captures", self._parts.write)
+
+    @cached_property
+    def schedules(self) -> SqliteSchedules:
+        from holdfast.schedules.sqlite import SqliteSchedules
+
+        return SqliteSchedules(self._database, self.clock)
+
+    @cached_property
+    def credentials(self) -> CredentialStore:
+        from holdfast.credentials.folder import FolderCredentials
+
+        return FolderCredentials(self._root / "credentials")
+
+    @cached_property
+    def secret_writer(self) -> SecretWriter:
+        from holdfast.credentials.folder import FolderSecretWriter
+
+        return FolderSecretWriter(self._database, self._root / "credentials", self._parts.write)
+
+    def secret_path(self, name: str) -> Path:
+        from holdfast.credentials.folder import secret_path
+
+        return secret_path(self._root / "credentials", name)
+
+    @cached_property
+    def data_keys(self) -> DataKeys:
+        from holdfast.credentials.folder import DerivedDataKeys
+
+        return DerivedDataKeys(self._parts.signing_key().private_numbers().private_value.to_bytes(32))
+
+    @cached_property
+    def signing(self) -> Signing:
+        from holdfast.signing.base import Signing
+        from holdfast.signing.file import FileSigningKey
+
+        return Signing(key=FileSigningKey("signing-key.pem", self._parts.signing_key()))
+
+    @cached_property
+    def identity(self) -> Identity:
+        from holdfast.identity.user import UserIdentity
+
+        return UserIdentity()
+
+    @cached_property
+    def notifier(self) -> Outbox:
+        from holdfast.notify.outbox import Outbox
+
+        return Outbox(self._database, lambda: list(filter(self.secret_writer.exists, (WEBHOOK_SECRET, SLACK_SECRET))))
+
+    def _executions(self, setting: str) -> Executions:
+        from holdfast.executions.runner import LocalExecutions
+
+        return LocalExecutions(self._parts.runner, _MACHINES[setting])
+
+    def diagnosis_function(self, timeout_s: int) -> Function:
+        return self._parts.function("diagnose", timeout_s)
+
+    @cached_property
+    def retention_function(self) -> Function:
+        return self._parts.function("backup_retain", 300)
+
+    @cached_property
+    def copy_log_function(self) -> Function:
+        return self._parts.function("copy_log", 300)
+
+    @cached_property
+    def evidence_function(self) -> Function:
+        return self._parts.function("evidence", 900)
+
+    @cached_property
+    def storage_of(self) -> SpecCache:
+        from holdfast.storage.routing import SpecCache
+
+        def look_up(cluster_id: str) -> StorageSpec:
+            return none_on("cluster_unknown", lambda: self.clusters.get(cluster_id).storage) or self.default_storage
+
+        return SpecCache(look_up)
+
+    def pin_storage(self, spec: ClusterSpec) -> None:
+        self.storage_of.pin(spec.id, spec.storage or self.default_storage)
+
+    @cached_property
+    def _s3_stores(self) -> S3Stores:
+        from holdfast.storage.s3_stores import S3Stores
+
+        return S3Stores(self._session, self.credentials.store_keys, endpoint_url=None)
+
+    def _locator(self, side: Side, in_folder: Any, adapter: str) -> Callable[[str], StorageLocation[Any]]:
+        """Route a cluster to `in_folder`, or to the `adapter` of the S3 store that its file names."""
+        from holdfast.storage.routing import StorageLocation
+
+        def location_of(cluster_id: str) -> StorageLocation[Any]:
+            spec = self.storage_of(cluster_id)
+            if not spec.bucket_of(side):
+                return StorageLocation(in_folder, spec.folder or "")
+            store = self._s3_stores.open(spec, side, "")
+            return StorageLocation(getattr(store, adapter), store.folder)
+
+        return location_of
+
+    def _bucket(self, side: Side) -> RoutedBucket:
+        from holdfast.storage.folder import FolderBucket
+        from holdfast.storage.routing import RoutedBucket
+
+        return RoutedBucket(self._locator(side, FolderBucket(self._root, side), "bucket"))
+
+    def _locks(self, side: Side) -> ObjectLocks:
+        from holdfast.storage.folder import FolderBucket
+        from holdfast.storage.routing import RoutedLocks
+
+        return RoutedLocks(self._locator(side, FolderBucket(self._root, side), "locks"))
+
+    def _grants(self, side: Side) -> UploadGrants:
+        from holdfast.storage.folder_grants import FolderGrants
+        from holdfast.storage.routing import RoutedGrants
+
+        return RoutedGrants(self._locator(side, FolderGrants(self._root, side), "grants"))
+
+    @cached_property
+    def _snapshots(self) -> RoutedBucket:
+        return self._bucket("snapshots")
+
+    @cached_property
+    def _secrets(self) -> RoutedBucket:
+        return self._bucket("secrets")
+
+    @cached_property
+    def locks(self) -> ObjectLocks:
+        return self._locks("snapshots")
+
+    @cached_property
+    def secrets_locks(self) -> ObjectLocks:
+        return self._locks("secrets")
+
+    @cached_property
+    def grants(self) -> UploadGrants:
+        return self._grants("snapshots")
+
+    @cached_property
+    def secrets_grants(self) -> UploadGrants:
+        return self._grants("secrets")
+
+    @cached_property
+    def audit_trail(self) -> Bucket:
+        from holdfast.storage.folder import FolderBucket
+
+        return FolderBucket(self._root, "snapshots")
+
+    @cached_property
+    def drill_tools(self) -> Bucket:
+        return self.audit_trail
+
+    @property
+    def buckets(self) -> Callable[[str], Buckets]:
+        from holdfast.planning.runbooks.runbook import buckets_of
+
+        names = str(self._root / "snapshots"), str(self._root / "secrets")
+        return lambda cluster_id: buckets_of(self.storage_of(cluster_id), *names)
+
+    @cached_property
+    def store_probe(self) -> StoreProbe:
+        from holdfast.storage.folder_probing import FolderProbe
+
+        return FolderProbe(self._root, _S3Probe(lambda: self._s3_stores))
+
+    @cached_property
+    def copies(self) -> Callable[[str], ObjectReader | None]:
+        return lambda _: None
+
+    @property
+    def own_snapshots(self) -> Callable[[OwnSnapshotsSpec], ObjectReader]:
+        return self._s3_stores.open_unmanaged
