@@ -46,6 +46,14 @@ def failure(code: str, message: str = "it did not work") -> CommandResult:
     return CommandResult(1, json.dumps({"code": code, "message": message}))
 
 
+def route_report(*, is_reachable: bool = True) -> CommandResult:
+    """Return the result of node/store_route.sh."""
+    answer = {"host": "s3.example", "curl_code": 0, "http": "404", "s3_error": "NoSuchKey: no such key"}
+    if not is_reachable:
+        answer = {"host": "s3.example", "curl_code": 7, "curl_error": "curl: (7) Failed to connect", "http": "000"}
+    return CommandResult(0, json.dumps({"answers": [answer]}))
+
+
 @dataclass
 class FakeNodes:
     """Simulates the scripts on a cluster's nodes.
@@ -53,7 +61,7 @@ class FakeNodes:
     `compression` is the compression used for snapshots, regardless of the survey. `snapshot_results` and
     `bundle_results` are returned in order instead of doing the work. `edit` modifies each report, `replacements`
     replaces text in surveys, and `certificates` is uploaded with every bundle. `wal_files` is the listing of each
-    member's write-ahead log.
+    member's write-ahead log. The nodes in `cut_off` have no route to the store.
     """
 
     services: MemoryServices
@@ -68,12 +76,17 @@ class FakeNodes:
     certificates: bytes = b"# /etc/kubernetes/pki/ca.crt\n"
     on_command: Callable[[str, Command], None] = lambda _node, _command: None
     wal_files: str = ""
+    cut_off: frozenset[str] = frozenset()
 
     def transport(self, *, polls: int = 1) -> MemoryTransport:
         return MemoryTransport(node_names(self.count), self.program, polls=polls)
 
     def program(self, node: str, command: Command) -> CommandResult:
         self.on_command(node, command)
+        if "snapshots_url" in command.secrets:
+            return route_report(is_reachable=node not in self.cut_off)
+        if command.secrets and node in self.cut_off:
+            return failure("upload_unreachable")
         if "plan_url" in command.secrets:
             return self.snapshot_results.pop(0) if self.snapshot_results else self._snapshot(command)
         if "bundle_url" in command.secrets:

@@ -96,7 +96,7 @@ def test_a_run_without_its_emergency_backup_is_refused_and_cannot_be_resumed(cod
 
 def test_the_plan_warns_if_the_emergency_backup_was_skipped() -> None:
     services, nodes, backup = restorable_cluster()
-    nodes.snapshot_results = [failure("node_snapshot_failed")]
+    nodes.snapshot_results = [failure("node_snapshot_failed")] * 3
     plan = run_started_state(services, backup=backup, allow=(*HEALTHY, "no_emergency_snapshot"))
     assert plan.emergency is None
     overridden = {finding.code: finding for finding in plan.findings}["no_emergency_snapshot"]

@@ -108,6 +108,9 @@ class BackupPlan(Model):
     database_file: NodePath | None = Field(default=None, exclude_if=lambda value: value is None)
     # Over Systems Manager: the instance id of each node, also of the unreachable ones.
     instances: dict[str, str] = Field(default_factory=dict, exclude_if=lambda value: not value)
+    # The members to try if `member` fails, best first. They move to the run's state before the plan is stored, because
+    # earlier releases read a backup's plan, and reject unknown fields.
+    standbys: tuple[MemberChoice, ...] = Field(default=(), exclude_if=lambda value: not value)
     findings: tuple[Finding, ...]
     phases: tuple[Phase, ...]
 
@@ -117,6 +120,13 @@ class BackupPlan(Model):
         if self.pair:
             return (self.member.node,)
         return tuple(survey.node for survey in self.surveys if survey.bundle_paths)
+
+    def without_standbys(self) -> Self:
+        return self.model_copy(update={"standbys": ()})
+
+    def with_member(self, member: MemberChoice | None) -> Self:
+        """Return the plan as carried out by `member`, if that has taken over from the planned one."""
+        return self.model_copy(update={"member": member}) if member else self
 
     def snapshot_source(self, *, fallback_version: str = "", platform_version: str = "") -> SnapshotSource:
         """Describe the chosen member for a manifest. `fallback_version` is used if it reported no etcd version."""

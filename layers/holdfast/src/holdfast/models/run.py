@@ -28,6 +28,7 @@ from holdfast.models.etcd import EndpointFailure
 from holdfast.models.imports import Upload
 from holdfast.models.listing import ApiListing
 from holdfast.models.node import NodeEtcd, NodeStep, NodeSurvey, SnapshotName, StepKey
+from holdfast.models.plan import MemberChoice
 from holdfast.models.replay import ReplayRequest
 from holdfast.models.restore_options import Allowance
 from holdfast.models.salvage import SalvageReport
@@ -213,6 +214,9 @@ class BackupState(Model):
     # The backups that may be of another history than the replayed log.
     contradicted: tuple[str, ...] = Field(default=(), exclude_if=lambda value: not value)
     salvage: SalvageReport | None = Field(default=None, exclude_if=lambda value: value is None)
+    # The members to try next if the snapshot fails, and the one that has taken over from the plan's member.
+    standbys: tuple[MemberChoice, ...] = Field(default=(), exclude_if=lambda value: not value)
+    member: MemberChoice | None = Field(default=None, exclude_if=lambda value: value is None)
 
 
 class StartedEvent(Model):

@@ -146,12 +146,13 @@ def plan_and_save(
         now=services.clock(),
         force=force,
         saves_pair=bool(observed.surveys) and distribution_of(spec.driver).snapshot_includes_bundle,
+        standbys=observed.standbys(),
     )
     return save_plan(services, spec, run, plan)
 
 
 def save_plan(services: Services, spec: ClusterSpec, run: BackupRun, plan: BackupPlan) -> BackupState:
-    body = plan.model_dump_json(indent=2).encode()
+    body = plan.without_standbys().model_dump_json(indent=2).encode()
     services.writer.put(run_key(spec.id, run.run_id, PLAN), body)
     if spec.transport.machine_tags and spec.transport.instances and records_machines(services):
         services.clusters.put_instances(spec.id, spec.transport.instances)
@@ -159,6 +160,7 @@ def save_plan(services: Services, spec: ClusterSpec, run: BackupRun, plan: Backu
         run=run,
         bundled=_has_secrets(plan),
         lock=spec.lock,
+        standbys=plan.standbys,
         plan_sha256=hashlib.sha256(body).hexdigest(),
     )
 
@@ -201,7 +203,7 @@ def load_plan(services: Services, state: BackupState) -> BackupPlan:
             f"{key} was modified after this run stored it",
             hint="Find out who wrote to the bucket, then run the backup again.",
         )
-    return BackupPlan.model_validate_json(body)
+    return BackupPlan.model_validate_json(body).with_member(state.member)
 
 
 def take_snapshot(services: Services, state: BackupState) -> BackupState:
@@ -306,7 +308,7 @@ def put_manifest(
     emergency: bool = False,
 ) -> Manifest:
     """Sign and store the manifest. `plan_sha256` is the hash of the stored plan."""
-    run = state.run
+    run, plan = state.run, plan.with_member(state.member)
     warnings = tuple(finding.text for finding in plan.findings if finding.level == "warn")
     database = read_stored_head(services.reader, snapshot)
     require_same_cluster(plan, database.members)

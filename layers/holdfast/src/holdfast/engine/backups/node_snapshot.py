@@ -23,7 +23,7 @@ from holdfast.engine.services import Services
 from holdfast.errors import DamagedError, HoldfastError, PermanentError, TransientError
 from holdfast.models.backup import Compression, SnapshotObject
 from holdfast.models.command import Command
-from holdfast.models.node import EtcdLayout, NodeSurvey, SnapshotReport
+from holdfast.models.node import EtcdLayout, NodeStep, NodeSurvey, SnapshotReport
 from holdfast.models.plan import BackupPlan
 from holdfast.models.run import BackupState, Pending
 from holdfast.planning.backups.backup_plan import raise_if_refused
@@ -42,6 +42,8 @@ URL_LIFETIME_S = 900
 RENEWAL_INTERVAL = timedelta(minutes=4)
 # Errors that a new attempt can fix: a lost upload, a duplicate upload from a retried function, or a broken compressor.
 _RETRYABLE = ("upload_gone", "object_size_mismatch", "node_compression_changed")
+# Permanent errors that may be due to one node's route: its CAs, its proxy, or the policy of its VPC endpoint.
+_ROUTE_ERRORS = ("upload_denied", "upload_refused", "upload_untrusted")
 # How long a poll may wait for the step to end. The wait is short, because this Lambda function has a lot of memory,
 # which makes waiting expensive.
 POLL_WAIT_S = 2
@@ -65,12 +67,14 @@ def poll_node_snapshot(
     *,
     step_owner: str = "",
     scratch: ScratchKeys | None = None,
+    is_emergency: bool = False,
 ) -> BackupState:
     """Poll the snapshot on its node, starting it if `state.pending` is None.
 
-    The keys of its steps start with `step_owner` (default: the backup's run).
+    The keys of its steps start with `step_owner` (default: the backup's run). A failed attempt is repeated on the
+    next of `state.standbys`. If the backup `is_emergency`, so is one whose error is permanent, whatever its cause.
     """
-    now = services.clock()
+    now, plan = services.clock(), plan.with_member(state.member)
     job = _NodeSnapshot(services, transport, driver, plan, state, step_owner or state.run.run_id, scratch)
     pending = state.pending or job.begin(now, compression=job.expected_compression)
     command_of = with_blocking_polls(job.command, POLL_WAIT_S) if state.pending else job.command
@@ -78,12 +82,16 @@ def poll_node_snapshot(
     node = plan.member.node
     try:
         report = _report(node, polled)
-    except TransientError as error:
+    except HoldfastError as error:
+        has_untried_member = pending.steps[0].attempt <= len(state.standbys)
+        may_move = has_untried_member and (is_emergency or error.code in _ROUTE_ERRORS)
+        if not (isinstance(error, TransientError) or may_move):
+            raise
         if node in polled.failed:
             # The step may still be running, and two attempts at once would need twice the disk space.
             with suppress(HoldfastError):
                 transport.cancel(node, pending.steps[0].key)
-        return job.retry(pending, error, now)
+        return job.retry(pending, error, now, is_fault_of_node=True)
     if report is None:
         if node in polled.running and not scratch:
             job.record_progress(polled.running[node])
@@ -144,22 +152,44 @@ class _NodeSnapshot:
         return backup_key(run.cluster_id, run.backup_id, snapshot_name(compression))
 
     def retry(
-        self, pending: Pending, error: HoldfastError, now: datetime, *, compression: Compression | None = None
+        self,
+        pending: Pending,
+        error: HoldfastError,
+        now: datetime,
+        *,
+        compression: Compression | None = None,
+        is_fault_of_node: bool = False,
     ) -> BackupState:
-        """Start the next attempt, or raise `error` if this was the last one."""
-        step = pending.steps[0]
+        """Start the next attempt, or raise `error` if this was the last one. Every member gets at least one."""
+        step, state = pending.steps[0], self._state
         is_damaged_file = self._plan.database_file and error.code == "node_snapshot_damaged"
-        if step.attempt == MAX_ATTEMPTS or is_damaged_file:
+        is_rollout = error.code in self._driver.rollout_waits  # it affects every member
+        moves = is_fault_of_node and bool(state.standbys) and not is_rollout
+        if step.attempt >= max(MAX_ATTEMPTS, len(state.standbys) + 1 if moves else 0) or is_damaged_file:
             raise error
-        retry = self.begin(now, attempt=step.attempt + 1, compression=compression or pending.compression)
-        retry = retry.model_copy(update={"wait_s": self._driver.rollout_waits.get(error.code, PAUSE_S)})
-        if self._plan.pair:
+        if moves:
+            state, retry = self._begin_on_standby(step, now)
+        else:
+            retry = self.begin(now, attempt=step.attempt + 1, compression=compression or pending.compression)
+            retry = retry.model_copy(update={"wait_s": self._driver.rollout_waits.get(error.code, PAUSE_S)})
+        if self._plan.pair and not moves:
             # The previous attempt may have left a secrets bundle on the node, so the new step removes the old files.
             replacement = retry.steps[0].model_copy(update={"replaces": step.key})
             retry = retry.model_copy(update={"steps": (replacement,)})
-        notes = (*self._state.notes, f"attempt {step.attempt} on {step.node} failed: {error.code}: {error.message}")
-        rolled_out = self._state.rolled_out or error.code in self._driver.rollout_waits
-        return self._state.model_copy(update={"pending": retry, "notes": notes, "rolled_out": rolled_out})
+        notes = (*state.notes, f"attempt {step.attempt} on {step.node} failed: {error.code}: {error.message}")
+        return state.model_copy(update={"pending": retry, "notes": notes, "rolled_out": state.rolled_out or is_rollout})
+
+    def _begin_on_standby(self, failed: NodeStep, now: datetime) -> tuple[BackupState, Pending]:
+        """Start an attempt on the next member. The one that failed gets another turn after all the others."""
+        member, *others = self._state.standbys
+        state = self._state.model_copy(update={"member": member, "standbys": (*others, self._plan.member)})
+        plan = self._plan.with_member(member)
+        job = _NodeSnapshot(self._services, self._transport, self._driver, plan, state, self._step_owner, self._scratch)
+        pending = job.begin(now, attempt=failed.attempt + 1, compression=job.expected_compression)
+        if plan.pair:
+            with suppress(HoldfastError):  # it may have left a secrets bundle on its node
+                self._transport.cancel(failed.node, failed.key)
+        return state, pending
 
     def begin(self, now: datetime, *, attempt: int = 1, compression: Compression) -> Pending:
         """Abort earlier uploads, then start a new one and store its URLs."""

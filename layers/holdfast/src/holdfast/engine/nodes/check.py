@@ -9,6 +9,7 @@ from holdfast.engine.catalogue.signing import signing_findings
 from holdfast.engine.nodes.machines import find_machines
 from holdfast.engine.nodes.observe import ClusterObservation, etcd_of, node_transport
 from holdfast.engine.nodes.rehearsal import observe_and_rehearse
+from holdfast.engine.nodes.store_route import route_findings
 from holdfast.engine.services import Services
 from holdfast.errors import HoldfastError, RefusedError
 from holdfast.models.base import Model
@@ -43,7 +44,8 @@ def check_cluster(
 
     The check takes no lease, and writes only temporary probe objects to the cluster's store.
     """
-    store_results = (*_store_findings(services, spec, check_id), *_own_snapshot_findings(services, spec))
+    store_findings_here = _store_findings(services, spec, check_id)
+    store_results = (*store_findings_here, *_own_snapshot_findings(services, spec))
     spec, answers = find_machines(services, spec, wait)
     observed = observe_and_rehearse(services, spec, check_id, answers, is_urgent=True)
     while isinstance(observed, Pending):
@@ -53,10 +55,15 @@ def check_cluster(
     result = check_result(spec.id, observed, extra_findings)
     if spec.objects_only:
         return result.model_copy(update={"findings": (*result.findings, *gap_findings(services, spec))})
-    if result.choice is None or node_transport(spec.transport) is not None:
+    if result.choice is None:
         return result
-    snapshot_findings = _snapshot_findings(services, spec, result.choice.endpoint)
-    return result.model_copy(update={"findings": (*result.findings, *snapshot_findings)})
+    if (transport := node_transport(spec.transport)) is None:
+        last_findings = _snapshot_findings(services, spec, result.choice.endpoint)
+    elif any(finding.level == "refuse" for finding in store_findings_here):
+        return result  # the nodes would only repeat that
+    else:
+        last_findings = route_findings(services, spec, transport, observed, check_id, wait)
+    return result.model_copy(update={"findings": (*result.findings, *last_findings)})
 
 
 def _sqlite_findings(spec: ClusterSpec, observed: ClusterObservation) -> tuple[Finding, ...]:

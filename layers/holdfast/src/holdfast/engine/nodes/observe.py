@@ -17,7 +17,7 @@ from holdfast.models.etcd import EtcdFacts
 from holdfast.models.node import NodeSurvey
 from holdfast.models.plan import Finding, MemberChoice, info
 from holdfast.models.run import Pending
-from holdfast.planning.backups.member_choice import choose_member
+from holdfast.planning.backups.member_choice import choose_member, standby_members
 from holdfast.planning.backups.preflight import backup_findings, check_certificate_expiry
 from holdfast.planning.backups.stale_file import with_update_advice
 from holdfast.planning.backups.wal_reach import check_wal_reach
@@ -51,9 +51,15 @@ class ClusterObservation:
         if self.tool_host:
             reason = f"the vendor's tool on {self.tool_host} takes the snapshot"
             return MemberChoice(endpoint="", member_id="", name="", version="", reason=reason, node=self.tool_host)
-        excluded = {member: self.unusable[node] for member, node in self.nodes.items() if node in self.unusable}
-        chosen = choose_member(self.etcd, excluded)
+        chosen = choose_member(self.etcd, self._unusable_members())
         return chosen.model_copy(update={"node": self.nodes.get(chosen.member_id, "")})
+
+    def standbys(self) -> tuple[MemberChoice, ...]:
+        """Return the members whose nodes can take over from the chosen one. Raises the same errors as `choose`."""
+        return standby_members(self.etcd, self.choose(), self._unusable_members(), self.nodes) if self.nodes else ()
+
+    def _unusable_members(self) -> dict[str, str]:
+        return {member: self.unusable[node] for member, node in self.nodes.items() if node in self.unusable}
 
 
 def observe_cluster(

@@ -34,7 +34,7 @@ from holdfast.models.plan import BackupPlan
 from holdfast.models.restore import ChangeRun, RestorePlan
 from holdfast.models.run import BackupRun, BackupState
 from holdfast.planning.backups.backup_plan import plan_backup
-from holdfast.planning.backups.member_choice import choose_member
+from holdfast.planning.backups.member_choice import choose_member, standby_members
 from holdfast.planning.naming import backup_id, backup_prefix, run_id, run_key
 from holdfast.planning.node_facts import unusable_nodes
 from holdfast.planning.restores.copy_choice import choose_copy
@@ -122,6 +122,7 @@ def _plan(
         # Back up an unhealthy cluster too, even if a rollout is stuck or the API is down.
         force=driver.snapshot_includes_bundle,
         saves_pair=driver.snapshot_includes_bundle,
+        standbys=standby_members(observed.etcd, chosen, excluded, observed.nodes),
     )
     # The IAM role of the Started state cannot write to the secrets bucket, so the bundle stays on its node.
     return plan.model_copy(update={"keep_at": f"{_OLD_DATA_DIR}/{backup_run}/emergency"}) if plan.pair else plan
@@ -130,12 +131,13 @@ def _plan(
 def begin(services: Services, run: ChangeRun, plans: EmergencyPlans) -> BackupState:
     """Store the plans. A retry keeps those of a backup that is already sealed, because its manifest has their hash."""
     if not is_sealed(services, run.cluster_id, plans.backup.backup_id):
-        put_with_hash(services, run, EMERGENCY, plans.model_dump_json(indent=2).encode())
+        stored = plans.model_copy(update={"backup": plans.backup.without_standbys()})
+        put_with_hash(services, run, EMERGENCY, stored.model_dump_json(indent=2).encode())
     return _first_state(plans.backup, run.started_at)
 
 
 def begin_later(services: Services, run: ChangeRun, backup: BackupPlan, plan: RestorePlan) -> BackupState:
-    body = EmergencyPlans(backup=backup, plan=plan).model_dump_json(indent=2).encode()
+    body = EmergencyPlans(backup=backup.without_standbys(), plan=plan).model_dump_json(indent=2).encode()
     return begin_separate(services, run, backup, body, _LATER)
 
 
@@ -157,7 +159,7 @@ def read_separate(services: Services, run: ChangeRun, backup: str, suffix: str) 
 
 def _first_state(plan: BackupPlan, started_at: datetime) -> BackupState:
     ids = {"run_id": plan.run_id, "cluster_id": plan.cluster_id, "backup_id": plan.backup_id}
-    return BackupState(run=BackupRun(**ids, kind="manual", started_at=started_at))
+    return BackupState(run=BackupRun(**ids, kind="manual", started_at=started_at), standbys=plan.standbys)
 
 
 def load(services: Services, run: ChangeRun) -> EmergencyPlans:
@@ -170,7 +172,7 @@ def poll(services: Services, spec: ClusterSpec, run: ChangeRun, plan: BackupPlan
     if is_sealed(services, run.cluster_id, state.run.backup_id):
         return state.model_copy(update={"pending": None})
     with closing(expedite(services.nodes(node_transport(spec.transport) or transport_of(spec)))) as transport:
-        state = poll_node_snapshot(services, transport, distribution_of(spec.driver), plan, state)
+        state = poll_node_snapshot(services, transport, distribution_of(spec.driver), plan, state, is_emergency=True)
     if state.pending is None and state.snapshot is not None:
         stored = load_and_check_hash(services, run, EMERGENCY)
         put_manifest(
@@ -195,7 +197,8 @@ def poll_later(
     plan = plans.backup
     # The steps belong to the restore, so that they are stopped with it.
     owner = f"{run.run_id}.{backup}"
-    state = poll_node_snapshot(services, transport, distribution_of(spec.driver), plan, state, step_owner=owner)
+    driver = distribution_of(spec.driver)
+    state = poll_node_snapshot(services, transport, driver, plan, state, step_owner=owner, is_emergency=True)
     if state.pending is None and state.snapshot is not None:
         first = plans.plan.emergency if plan.database_file else None
         revision = read_stored_head(services.reader, state.snapshot).revision

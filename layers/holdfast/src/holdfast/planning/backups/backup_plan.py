@@ -30,6 +30,7 @@ def plan_backup(
     now: datetime,
     force: bool = False,
     saves_pair: bool = False,
+    standbys: tuple[MemberChoice, ...] = (),
 ) -> BackupPlan:
     """Build the plan.
 
@@ -55,6 +56,7 @@ def plan_backup(
         surveys=surveys,
         force=force,
         pair=pair,
+        standbys=standbys,
         findings=findings,
         phases=(),  # unused, but older releases require the field
     )

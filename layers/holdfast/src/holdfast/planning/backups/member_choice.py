@@ -52,6 +52,34 @@ def choose_member(facts: EtcdFacts, unusable: Mapping[str, str] | None = None) -
     )
 
 
+def standby_members(
+    facts: EtcdFacts, chosen: MemberChoice, unusable: Mapping[str, str], nodes: Mapping[str, str]
+) -> tuple[MemberChoice, ...]:
+    """Return the members to try if the chosen one's snapshot fails, best first. `nodes` maps member ids to nodes.
+
+    A member that may lack writes of the chosen one is no substitute for it.
+    """
+    statuses = {status.member_id: status for status in facts.statuses}
+    passed_over = {**unusable, chosen.member_id: "its snapshot failed"}
+    standbys = []
+    for _ in statuses:
+        try:
+            choice = choose_member(facts, passed_over)
+        except RefusedError:
+            break
+        if choice.member_id in nodes and _is_as_recent(facts, statuses[choice.member_id], statuses[chosen.member_id]):
+            standbys.append(choice.model_copy(update={"node": nodes[choice.member_id]}))
+            passed_over[choice.member_id] = "its snapshot failed"
+        else:
+            passed_over[choice.member_id] = "may lack recent writes"
+    return tuple(standbys)
+
+
+def _is_as_recent(facts: EtcdFacts, status: MemberStatus, chosen: MemberStatus) -> bool:
+    is_following = status.leader_id != "0" and _lag(facts, status) <= MAX_LAG
+    return status.revision >= chosen.revision or (is_following and not has_unattributed_corruption(facts))
+
+
 def quorum_lost(facts: EtcdFacts) -> bool:
     """Return whether no responding member has a leader. This is also briefly true during an election."""
     return all(status.leader_id == "0" for status in facts.statuses)
