@@ -11,6 +11,19 @@ Parameters:
     Type: String
     Default: holdfast
     Description: The stack's name. Roles in that account whose names start with it and a hyphen may assume this role
+  OperatorArns:
+    Type: CommaDelimitedList
+    Default: ""
+    Description: The roles or users of the people who run cluster check and restore plan, separated by commas
+  ExternalId:
+    Type: String
+    Default: ""
+    AllowedPattern: "([A-Za-z0-9_+=,.@:/-]{2,1224})?"
+    Description: If set, every caller must present it. Put the same value in transport.role.external_id
+
+Conditions:
+  HasOperators: !Not [!Equals [!Join ["", !Ref OperatorArns], ""]]
+  HasExternalId: !Not [!Equals [!Ref ExternalId, ""]]
 
 Resources:
   Role:
@@ -24,6 +37,14 @@ Resources:
             Action: sts:AssumeRole
             Condition:
               ArnLike: {aws:PrincipalArn: !Sub "arn:${AWS::Partition}:iam::${HoldfastAccount}:role/${HoldfastStack}-*"}
+              StringEquals: !If [HasExternalId, {sts:ExternalId: !Ref ExternalId}, !Ref AWS::NoValue]
+          - !If
+            - HasOperators
+            - Effect: Allow
+              Principal: {AWS: !Ref OperatorArns}
+              Action: sts:AssumeRole
+              Condition: !If [HasExternalId, {StringEquals: {sts:ExternalId: !Ref ExternalId}}, !Ref AWS::NoValue]
+            - !Ref AWS::NoValue
       Policies:
         - PolicyName: nodes
           PolicyDocument:

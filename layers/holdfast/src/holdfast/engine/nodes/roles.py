@@ -9,6 +9,9 @@ from holdfast.models.cluster import ClusterSpec
 from holdfast.models.plan import Finding, info, refuse
 
 _DENIED = "node_access_denied"
+# Without a route, a function's calls to STS or Systems Manager time out, or else the function does.
+_NO_ROUTE = ("ssm_unavailable", "function_timeout")
+_ROUTE_HINT = "If the functions run in a VPC, give its subnets a route to STS and to Systems Manager in that region."
 
 
 def role_findings(services: Services, specs: Iterable[ClusterSpec]) -> Iterator[Finding]:
@@ -20,5 +23,7 @@ def role_findings(services: Services, specs: Iterable[ClusterSpec]) -> Iterator[
         except HoldfastError as error:
             if error.code == _DENIED:
                 yield refuse(_DENIED, f"the stack cannot reach {cluster}: {error.message}", error.hint)
+            elif error.code in _NO_ROUTE:
+                yield refuse(error.code, f"the stack cannot reach {cluster}: {error.message}", _ROUTE_HINT)
             else:
                 yield info(error.code, f"the stack's access to {cluster} was not checked: {error.message}", error.hint)
