@@ -1,15 +1,17 @@
 """Restore a backup into a throw-away etcd and record the result, or record that the drill was interrupted."""
 
 import os
+import socket
 from pathlib import Path
 
 from holdfast.engine.drills.execution import handle_event
 from holdfast.engine.services import Services
-from holdfast.handler import parse, state, work_dir
+from holdfast.handler import is_in_process, parse, state, work_dir
 from holdfast.models.drill import DrillEvent, DrillRecord, DrillRequest
 
 
 @state("Drill", DrillEvent)
 def handler(event: DrillEvent, services: Services) -> DrillRecord:
     search_path = tuple(map(Path, os.get_exec_path()))
-    return handle_event(services, parse(DrillRequest, event.input), event, work_dir(), search_path)
+    runner = socket.gethostname() if is_in_process() else "lambda"
+    return handle_event(services, parse(DrillRequest, event.input), event, work_dir(), search_path, runner)

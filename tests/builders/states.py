@@ -1,9 +1,10 @@
-"""The implementations of the state contracts: in memory, and DynamoDB (on moto)."""
+"""The implementations of the state contracts: in memory, DynamoDB (on moto), and a data folder."""
 
 from collections.abc import Iterator
 from contextlib import contextmanager
 from dataclasses import dataclass, field
 
+from builders.data_folders import data_folder
 from builders.moto_aws import TABLE, SerializedClient, create_table, moto_aws
 from holdfast.state.base import AccessFile, Captures, ChatNotes, ClusterRegistry, FreshnessNotes, Leases, Runs
 from holdfast.state.dynamodb import (
@@ -42,6 +43,15 @@ def memory() -> Iterator[State]:
     yield State(
         MemoryClusters(), MemoryLeases(), MemoryRuns(), MemoryFreshnessNotes(), MemoryAccess(), MemoryChatNotes()
     )
+
+
+@contextmanager
+def folder() -> Iterator[State]:
+    """A data folder has no chat, so that part is in memory."""
+    with data_folder() as opened:
+        services = opened.services
+        stores = services.clusters, services.leases, services.runs, services.freshness_notes, services.access
+        yield State(*stores, MemoryChatNotes(), services.captures)
 
 
 @contextmanager

@@ -7,7 +7,9 @@ import pytest
 from builders import states
 
 
-@pytest.fixture(params=[states.memory, states.dynamodb], ids=lambda implementation: implementation.__name__)
+@pytest.fixture(
+    params=[states.memory, states.dynamodb, states.folder], ids=lambda implementation: implementation.__name__
+)
 def state(request: pytest.FixtureRequest) -> Iterator[states.State]:
     with request.param() as implementation:
         yield implementation

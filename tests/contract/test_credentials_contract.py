@@ -9,8 +9,10 @@ from functools import cache
 import pytest
 
 from builders.credentials import a_kubeconfig, an_ssh_key, base64_of
+from builders.data_folders import data_folder
 from builders.moto_aws import FailingClient, moto_aws
 from holdfast.credentials.base import CredentialStore
+from holdfast.credentials.folder import FolderCredentials
 from holdfast.credentials.memory import MemoryCredentials
 from holdfast.credentials.secretsmanager import SecretsManagerCredentials
 from holdfast.errors import HoldfastError, PermanentError, TransientError
@@ -22,7 +24,7 @@ MARK = "c2VjcmV0LW1hcms"
 SLACK_APP = json.dumps({"signing_secret": "8f" * 16, "bot_token": "xoxb-1-2-abcdefghij"})
 KINDS = ["etcd_tls", "ssh_key", "kubernetes", "store_keys", "slack_token", "signing_secrets", "webhook", "rancher"]
 
-type Put = Callable[[str], None]
+type Put = Callable[[str], object]
 type Store = tuple[CredentialStore, Put]
 
 
@@ -33,11 +35,15 @@ def pems() -> dict[str, str]:
     return {"ca": authority.certificate, "cert": client.certificate, "key": client.key}
 
 
-@pytest.fixture(params=["memory", "secretsmanager"])
+@pytest.fixture(params=["memory", "secretsmanager", "folder"])
 def store(request: pytest.FixtureRequest) -> Iterator[Store]:
     if request.param == "memory":
         memory = MemoryCredentials()
         yield memory, lambda text: memory.put(NAME, text)
+        return
+    if request.param == "folder":
+        with data_folder() as folder:
+            yield folder.services.credentials, folder.services.secret_path(NAME).write_text
         return
     with moto_aws() as client:
         manager = client("secretsmanager")
@@ -181,7 +187,7 @@ def test_missing_secret_is_reported_with_the_command_that_creates_it(store: Stor
         getattr(store[0], kind)(NAME)
 
     assert caught.value.code == "secret_not_found"
-    assert "create-secret" in caught.value.hint
+    assert ("install -m 600" if isinstance(store[0], FolderCredentials) else "create-secret") in caught.value.hint
     assert expected in caught.value.hint
 
 

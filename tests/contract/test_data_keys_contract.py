@@ -1,9 +1,10 @@
-"""Contract for data keys: in memory, and KMS."""
+"""Contract for data keys: in memory, KMS, and a data folder."""
 
 from collections.abc import Iterator
 
 import pytest
 
+from builders.data_folders import data_folder
 from builders.moto_aws import moto_aws
 from holdfast.credentials.base import DataKeys
 from holdfast.credentials.kms import KmsDataKeys
@@ -11,10 +12,14 @@ from holdfast.credentials.memory import MemoryDataKeys
 from holdfast.errors import PermanentError
 
 
-@pytest.fixture(params=["memory", "kms"])
+@pytest.fixture(params=["memory", "kms", "folder"])
 def keys(request: pytest.FixtureRequest) -> Iterator[DataKeys]:
     if request.param == "memory":
         yield MemoryDataKeys()
+        return
+    if request.param == "folder":
+        with data_folder() as folder:
+            yield folder.services.data_keys
         return
     with moto_aws() as client:
         kms = client("kms")

@@ -1,4 +1,4 @@
-"""Contract for execution stores: in memory, and Step Functions (on moto, which runs the state machine)."""
+"""Contract for execution stores: in memory, in a data folder, and Step Functions (on moto)."""
 
 import json
 from collections.abc import Callable, Iterator
@@ -9,11 +9,13 @@ from typing import Any
 
 import pytest
 
+from builders.data_folders import Scripted, local_runner
 from builders.moto_aws import ACCOUNT, REGION, FailingClient, moto_aws
 from builders.waiting import wait_for
 from holdfast.errors import HoldfastError, PermanentError, TransientError
 from holdfast.executions.base import Executions, ExecutionView
 from holdfast.executions.memory import MemoryExecutions
+from holdfast.executions.runner import LocalExecutions
 from holdfast.executions.stepfunctions import StepFunctionsExecutions
 
 ARN = f"arn:aws:states:{REGION}:{ACCOUNT}:stateMachine:backup"
@@ -51,11 +53,16 @@ class Machine:
     wait_for_start: Callable[[str], None]
 
 
-@pytest.fixture(params=["memory", "stepfunctions"])
+@pytest.fixture(params=["memory", "stepfunctions", "folder"])
 def machine(request: pytest.FixtureRequest) -> Iterator[Machine]:
     if request.param == "memory":
         memory = MemoryExecutions()
         yield Machine(memory, lambda name, cluster: _simulate(memory, name, cluster), lambda _name: None)
+        return
+    if request.param == "folder":
+        with local_runner(request.getfixturevalue("tmp_path"), Scripted(MACHINE)) as runner:
+            local = LocalExecutions(runner, "backup")
+            yield Machine(local, lambda *_: runner.wait(), lambda name: _wait_for_start(local, name))
         return
     with _stepfunctions() as machine:
         yield machine

@@ -1,4 +1,4 @@
-"""Contract for schedulers: in memory, and EventBridge Scheduler (on moto)."""
+"""Contract for schedulers: in memory, in a data folder, and EventBridge Scheduler (on moto)."""
 
 import json
 from collections.abc import Callable, Iterator
@@ -6,6 +6,7 @@ from typing import Any
 
 import pytest
 
+from builders.data_folders import data_folder
 from builders.moto_aws import ACCOUNT, REGION, FailingClient, moto_aws
 from holdfast.errors import HoldfastError, PermanentError, TransientError
 from holdfast.models.continuous import CaptureEvent
@@ -34,10 +35,14 @@ def request_of(cluster_id: str = "prod-1", **changes: Any) -> ScheduleRequest:
     return ScheduleRequest.model_validate(fields | changes)
 
 
-@pytest.fixture(params=["memory", "eventbridge"])
+@pytest.fixture(params=["memory", "eventbridge", "folder"])
 def schedules(request: pytest.FixtureRequest) -> Iterator[Schedules]:
     if request.param == "memory":
         yield MemorySchedules()
+        return
+    if request.param == "folder":
+        with data_folder() as folder:
+            yield folder.services.schedules
         return
     with moto_aws() as client:
         scheduler = client("scheduler")

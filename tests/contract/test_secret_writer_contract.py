@@ -6,12 +6,14 @@ from typing import Any
 import pytest
 from pydantic import SecretStr
 
+from builders.data_folders import data_folder
 from builders.moto_aws import FailingClient, moto_aws
 from holdfast.credentials.memory import MemorySecretWriter
 from holdfast.credentials.secretsmanager import SecretsManagerCredentials
 from holdfast.credentials.secretsmanager_writer import SecretsManagerWriter
 from holdfast.credentials.writer import SecretWriter
 from holdfast.errors import HoldfastError, RefusedError
+from holdfast.standalone.folder import DataFolder
 
 NAME = "holdfast/prod-1/etcd"
 KEY = "alias/holdfast-secrets"
@@ -25,11 +27,20 @@ def secrets_manager() -> Iterator[Any]:
         yield client("secretsmanager")
 
 
-@pytest.fixture(params=["memory", "secretsmanager"])
+@pytest.fixture
+def folder() -> Iterator[DataFolder]:
+    with data_folder() as opened:
+        yield opened
+
+
+@pytest.fixture(params=["memory", "secretsmanager", "folder"])
 def store(request: pytest.FixtureRequest) -> tuple[SecretWriter, Read]:
     if request.param == "memory":
         memory = MemorySecretWriter()
         return memory, lambda: memory.secrets[NAME]
+    if request.param == "folder":
+        services = request.getfixturevalue("folder").services
+        return services.secret_writer, services.secret_path(NAME).read_text
     client = request.getfixturevalue("secrets_manager")
     for item in client.list_secrets()["SecretList"]:
         client.delete_secret(SecretId=item["Name"], ForceDeleteWithoutRecovery=True)

@@ -1,13 +1,15 @@
-"""Contract for signing keys: in memory, and KMS. tests/e2e/test_embedded_signing.py covers LocalStack's KMS."""
+"""Contract for signing keys: in memory, file and KMS. tests/e2e/test_embedded_signing.py covers LocalStack's KMS."""
 
 import hashlib
 
 import pytest
+from cryptography.hazmat.primitives.asymmetric.ec import SECP256R1, generate_private_key
 
 from builders.kms import ARN, KmsClient
 from builders.moto_aws import FailingClient, moto_aws
 from holdfast.errors import PermanentError, TransientError
 from holdfast.signing.base import SigningKey
+from holdfast.signing.file import FileSigningKey
 from holdfast.signing.kms import KmsSigningKey
 from holdfast.signing.memory import MemorySigningKey
 from holdfast.signing.public_keys import is_valid_signature
@@ -38,26 +40,38 @@ def backend(request: pytest.FixtureRequest) -> Memory | Kms:
     return implementation
 
 
-def test_signature_verifies_with_the_public_key_and_the_digest(backend: Memory | Kms) -> None:
-    key: SigningKey = backend.key
+class File:
+    """A key in a file has no states."""
+
+    def __init__(self) -> None:
+        self.key = FileSigningKey("signing-key.pem", generate_private_key(SECP256R1()))
+
+
+@pytest.fixture(params=[Memory, Kms, File], ids=lambda implementation: implementation.__name__.lower())
+def key(request: pytest.FixtureRequest) -> SigningKey:
+    created: SigningKey = request.param().key
+    return created
+
+
+def test_signature_verifies_with_the_public_key_and_the_digest(key: SigningKey) -> None:
     assert is_valid_signature(key.public_key(), DIGEST, key.sign(DIGEST))
 
 
-def test_signature_does_not_verify_with_another_digest_or_key(backend: Memory | Kms) -> None:
-    signature = backend.key.sign(DIGEST)
-    assert not is_valid_signature(backend.key.public_key(), hashlib.sha256(b"another").digest(), signature)
+def test_signature_does_not_verify_with_another_digest_or_key(key: SigningKey) -> None:
+    signature = key.sign(DIGEST)
+    assert not is_valid_signature(key.public_key(), hashlib.sha256(b"another").digest(), signature)
     assert not is_valid_signature(MemorySigningKey().public_key(), DIGEST, signature)
-    assert not is_valid_signature(backend.key.public_key(), DIGEST, signature[:-1])
-    assert not is_valid_signature(backend.key.public_key(), DIGEST, b"")
+    assert not is_valid_signature(key.public_key(), DIGEST, signature[:-1])
+    assert not is_valid_signature(key.public_key(), DIGEST, b"")
 
 
-def test_two_signatures_of_one_digest_are_both_valid(backend: Memory | Kms) -> None:
-    signatures = {backend.key.sign(DIGEST) for _ in range(2)}
-    assert all(is_valid_signature(backend.key.public_key(), DIGEST, item) for item in signatures)
+def test_two_signatures_of_one_digest_are_both_valid(key: SigningKey) -> None:
+    signatures = {key.sign(DIGEST) for _ in range(2)}
+    assert all(is_valid_signature(key.public_key(), DIGEST, item) for item in signatures)
 
 
-def test_usable_key_raises_no_error(backend: Memory | Kms) -> None:
-    backend.key.refuse_unusable()
+def test_usable_key_raises_no_error(key: SigningKey) -> None:
+    key.refuse_unusable()
 
 
 @pytest.mark.parametrize("state", ["Disabled", "PendingDeletion"])
@@ -71,9 +85,9 @@ def test_key_that_is_not_enabled_fails_every_operation(backend: Memory | Kms, st
         backend.key.refuse_unusable()
 
 
-def test_a_digest_of_another_length_is_refused(backend: Memory | Kms) -> None:
+def test_a_digest_of_another_length_is_refused(key: SigningKey) -> None:
     with pytest.raises(PermanentError) as caught:
-        backend.key.sign(DIGEST[:-1])
+        key.sign(DIGEST[:-1])
     assert caught.value.code == "signing_refused"
 
 

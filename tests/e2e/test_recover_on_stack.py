@@ -59,9 +59,9 @@ class Operator:
     )
 
     def follow(self, heading: str) -> str:
-        """Run a section's commands, except those that deploy a stack, and return their output."""
+        """Run a section's commands, except those that choose the installation, and return their output."""
         section = PAGE.partition(f"## {heading}\n")[2].partition("\n## ")[0].replace("\\\n", "")
-        lines = re.findall(r"^    (?!holdfast deploy|holdfast local up)(.+)$", section, re.MULTILINE)
+        lines = re.findall(r"^    (?!holdfast deploy|export HOLDFAST_DATA)(.+)$", section, re.MULTILINE)
         assert lines, heading
         for example, word in self.words.items():
             lines = [line.replace(example, word) for line in lines]

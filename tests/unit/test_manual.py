@@ -69,6 +69,7 @@ def test_the_front_page_links_to_every_page() -> None:
 def test_the_demos_shell_reaches_no_other_installation(tmp_path: Path) -> None:
     stack = StackInfo(stack_id="1", pid=1, port=4566, started_at=START, iam="record", outputs={})
     other = {"AWS_PROFILE": "prod", "AWS_SESSION_TOKEN": "t", "HOLDFAST_CONTEXT": "prod", "HOLDFAST_STACK": "prod"}
+    other |= {"HOLDFAST_DATA": "/var/lib/holdfast"}
     environment = shell.shell_environment(other | {"TERM": "xterm"}, stack, tmp_path)
     assert environment.keys().isdisjoint(other)
     assert environment.items() >= (stack.environment | {"TERM": "xterm"}).items()

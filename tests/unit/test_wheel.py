@@ -70,6 +70,19 @@ def test_the_command_line_works_in_an_empty_folder(installed: Path, tmp_path: Pa
     assert json.loads(run(installed / "holdfast", "local", "status", "-o", "json", cwd=tmp_path)) == {"stack": None}
 
 
+def test_a_data_folder_runs_the_state_machines_and_functions_of_the_wheel(installed: Path, tmp_path: Path) -> None:
+    code = """
+from pathlib import Path
+from holdfast.standalone.folder import DataFolder
+folder = DataFolder(Path("data").resolve(), lambda _: None)
+folder.services.executions.start("run-1", '{"cluster": "prod-1"}')
+folder.runner.wait()
+print(folder.services.runs.get("prod-1", "run-1").outcome.error.code)
+folder.close()
+"""
+    assert run(installed / "python", "-c", code, cwd=tmp_path) == "cluster_unknown\n"
+
+
 def test_the_wheel_has_the_files_that_the_demo_needs(installed: Path, tmp_path: Path) -> None:
     """Covers only the preparation; tests/e2e/test_demo.py runs the whole demo in a clone."""
     code = """

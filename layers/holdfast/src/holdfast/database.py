@@ -34,9 +34,9 @@ _TABLES = (
     ),
     (
         "executions (machine TEXT, name TEXT, status TEXT NOT NULL, input TEXT NOT NULL, started_at REAL NOT NULL,"
-        " owner TEXT, entered TEXT NOT NULL DEFAULT '[]', output TEXT NOT NULL DEFAULT '', error TEXT NOT NULL DEFAULT '',"
-        " cause TEXT NOT NULL DEFAULT '', token TEXT UNIQUE, token_expires_at REAL, checkpoint TEXT, answer TEXT,"
-        " reports_left INTEGER NOT NULL DEFAULT 0, PRIMARY KEY (machine, name))"
+        " owner TEXT, entered TEXT NOT NULL DEFAULT '[]', output TEXT NOT NULL DEFAULT '',"
+        " error TEXT NOT NULL DEFAULT '', cause TEXT NOT NULL DEFAULT '', token TEXT UNIQUE, token_expires_at REAL,"
+        " checkpoint TEXT, answer TEXT, reports_left INTEGER NOT NULL DEFAULT 0, PRIMARY KEY (machine, name))"
     ),
     (
         "outbox (id INTEGER PRIMARY KEY, secret TEXT NOT NULL, message TEXT NOT NULL, created_at REAL NOT NULL,"
@@ -64,7 +64,9 @@ class Database:
         if not path.exists():
             os.close(os.open(path, os.O_WRONLY | os.O_CREAT, 0o600))  # the journal gets the same permissions
         with self._errors():
-            self._connection = sqlite3.connect(path, _BUSY_TIMEOUT_S, isolation_level=None, check_same_thread=False)
+            self._connection = sqlite3.connect(
+                path, timeout=_BUSY_TIMEOUT_S, isolation_level=None, check_same_thread=False
+            )
         self._connection.row_factory = sqlite3.Row
         self.rows("PRAGMA journal_mode = PERSIST")
         self.rows("PRAGMA synchronous = FULL")

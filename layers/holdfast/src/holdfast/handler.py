@@ -98,6 +98,11 @@ def in_process(services: Services, work_dir: Path) -> Iterator[None]:
         _caller.reset(token)
 
 
+def is_in_process() -> bool:
+    """Return whether the handler was called by a command, not by Lambda."""
+    return _caller.get() is not None
+
+
 def work_dir() -> Path:
     """Return the directory for a function's temporary files."""
     caller = _caller.get()

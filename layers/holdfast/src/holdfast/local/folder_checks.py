@@ -14,6 +14,8 @@ if TYPE_CHECKING:
 
     from holdfast.engine.services import Services
 
+STATE = "state"  # written only by commands: standalone/folder.py
+
 
 def unusable_folder(folder: Path, error: OSError) -> PermanentError:
     hint = "Check the path, its permissions and the free disk space."
@@ -35,7 +37,7 @@ def ensure_signing_key(files: DataFiles, progress: Callable[[str], None]) -> Non
 
 
 def refuse_other_files(folder: Path) -> None:
-    names = {each.name for each in folder.iterdir()} - {STAGING, "lost+found"}
+    names = {each.name for each in folder.iterdir()} - {STAGING, STATE, "lost+found"}
     if names and SIGNING_KEY not in names:
         raise InvalidInputError(
             "directory_not_empty",

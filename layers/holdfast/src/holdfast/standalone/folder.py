@@ -21,13 +21,12 @@ from holdfast.executions.processes import Processes
 from holdfast.executions.runner import Runner
 from holdfast.executions.sqlite import Execution
 from holdfast.local import folder_checks
-from holdfast.local.plugin.data_files import CREDENTIALS, STAGING, DataFiles, create_folder
+from holdfast.local.folder_checks import STATE
+from holdfast.local.plugin.data_files import CREDENTIALS, DataFiles, create_folder
 from holdfast.standalone.functions import Functions, LocalFunction
 from holdfast.standalone.interruptions import describe_interruption
 from holdfast.standalone.rebuild import rebuild_if_needed
 from holdfast.wiring.folder import FolderParts, FolderServices
-
-_STATE = "state"
 
 
 class DataFolder:
@@ -45,17 +44,16 @@ class DataFolder:
             with self._opening():
                 is_alone = self._claim(cleanup)
                 folder_checks.ensure_signing_key(self._files, report)
-                create_folder(root / _STATE)
                 create_folder(root / CREDENTIALS)
-                self.database = Database(root / _STATE / "holdfast.db")
+                self.database = Database(root / STATE / "holdfast.db")
                 cleanup.callback(self.database.close)
                 self._wire(cleanup, profile, region)
                 rebuild_if_needed(self.services, self.database, report, is_alone=is_alone)
             self._cleanup = cleanup.pop_all()
 
     def _wire(self, cleanup: ExitStack, profile: str | None, region: str | None) -> None:
-        processes = Processes(self.root / _STATE / "processes")
-        self.functions = Functions(lambda: self.services, processes.work_dir, self.root / _STATE / "errors.log")
+        processes = Processes(self.root / STATE / "processes")
+        self.functions = Functions(lambda: self.services, processes.work_dir, self.root / STATE / "errors.log")
         self.runner = Runner(self.database, processes, self.functions, self._report_interruption)
         parts = FolderParts(
             root=self.root,
@@ -85,8 +83,8 @@ class DataFolder:
             _create(self.root)
             folder_checks.refuse_other_files(self.root)
             folder_checks.make_private(self.root)
-            (self.root / STAGING).mkdir(mode=0o700, exist_ok=True)
-            descriptor = os.open(self.root / STAGING, os.O_RDONLY | os.O_DIRECTORY)
+            _create(self.root / STATE)
+            descriptor = os.open(self.root / STATE, os.O_RDONLY | os.O_DIRECTORY)
             try:
                 fcntl.flock(descriptor, fcntl.LOCK_EX)
                 yield
@@ -126,9 +124,11 @@ class DataFolder:
             self.report(line)
 
 
-def _create(root: Path) -> None:
-    try:
-        create_folder(root)
-    except FileExistsError:
-        if not root.is_dir():  # otherwise a concurrent command has created it
-            raise
+def _create(folder: Path) -> None:
+    """Like `create_folder`, but a concurrent command may create the folder or a parent first."""
+    for each in reversed((folder, *folder.parents)):
+        try:
+            create_folder(each)
+        except FileExistsError:
+            if not each.is_dir():
+                raise

@@ -34,6 +34,7 @@ def rebuild_if_needed(services: Services, database: Database, report: Callable[[
     try:
         outdated = [name for name in changed if _forget_if_outdated(services, name, newest[name])]
         if outdated:
+            report(f"updating {database.path} from the audit trail")
             rebuild_table(services, report)
         database.put_note(_SEEN, json.dumps(_newest_records(services)))
     except HoldfastError as error:  # on a full disk, the backups must still be listed

@@ -2,7 +2,6 @@
 
 import os
 import threading
-import time
 from collections.abc import Callable
 from contextlib import suppress
 from datetime import datetime, timedelta
@@ -10,7 +9,6 @@ from functools import partial
 from typing import TYPE_CHECKING, Any
 
 from holdfast.errors import HoldfastError, TransientError
-from holdfast.local.plugin.data_files import STAGING
 from holdfast.models.schedule import CONTINUOUS_PURPOSES
 from holdfast.planning.schedules.due import due_firing
 from holdfast.wiring.folder import SLACK_SECRET, WEBHOOK_SECRET
@@ -25,7 +23,7 @@ _BACKUPS_AT_ONCE = 4
 # A backup that starts later than this is named after its start, not after the time at which it was due.
 _ON_TIME = timedelta(minutes=5)
 _TIMEOUT_S = 900
-_DELIVERY_LIMIT_S = _LEFTOVER_AGE_S = 24 * 3600
+_DELIVERY_LIMIT_S = 24 * 3600
 _HEARTBEAT = "scheduler"
 _SILENCE = timedelta(minutes=15)
 
@@ -174,10 +172,6 @@ class Scheduler:
         now = self._services.clock()
         self._services.runs.expire(now)
         self._folder.runner.table.expire(now)
-        for path in (self._folder.root / STAGING).iterdir():
-            with suppress(FileNotFoundError):  # its writer has just finished it
-                if time.time() - path.stat().st_ctime > _LEFTOVER_AGE_S:
-                    path.unlink()
 
     def _call(self, function: str, event: dict[str, Any]) -> Any:
         return self._folder.functions.call(function, event, _TIMEOUT_S)

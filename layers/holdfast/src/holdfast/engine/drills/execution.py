@@ -20,13 +20,18 @@ MAX_SIZE = 4 << 30
 
 
 def handle_event(
-    services: Services, request: DrillRequest, event: DrillEvent, work_dir: Path, search_path: tuple[Path, ...]
+    services: Services,
+    request: DrillRequest,
+    event: DrillEvent,
+    work_dir: Path,
+    search_path: tuple[Path, ...],
+    runner_name: str = "lambda",
 ) -> DrillRecord:
     """Run an attempt, or record that the last attempt ended without a result."""
     drill_id = drill_id_of_execution(request.cluster, event.execution, event.started_at)
     if event.error is None:
         runner = Runner(
-            name="lambda",
+            name=runner_name,
             work_dir=work_dir,
             search_path=search_path,
             timeout_s=TIMEOUT_S,

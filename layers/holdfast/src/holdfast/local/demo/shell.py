@@ -23,7 +23,7 @@ transport:
   nodes:
 """
 # These would point a command at another installation than the demo's.
-_OTHER_INSTALLATIONS = ("AWS_", "HOLDFAST_CONTEXT", "HOLDFAST_STACK")
+_OTHER_INSTALLATIONS = ("AWS_", "HOLDFAST_CONTEXT", "HOLDFAST_DATA", "HOLDFAST_STACK")
 
 
 def cluster_file(instances: Mapping[str, str]) -> str:
