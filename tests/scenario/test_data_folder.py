@@ -1,5 +1,6 @@
 """The command line on a data folder, with test nodes: its process is killed, and its disk fills up."""
 
+import json
 import re
 import shutil
 import signal
@@ -11,9 +12,14 @@ import pytest
 from builders.capabilities import small_disk
 from builders.folder_user import FolderUser
 from builders.kubeadm_node import kubeadm_cluster
+from builders.minio import minio_site, why_no_minio
 from builders.waiting import wait_for
+from holdfast.etcd import methods
+from holdfast.etcd.connection import open_channel
+from holdfast.etcd.rpc_pb2 import RangeRequest
 from holdfast.local.machines.kubeadm import KubeadmCluster
 
+DOCS = Path(__file__).parents[2] / "docs"
 KEY = "/registry/configmaps/default/late"
 RESTORE = "holdfast restore run prod-1 latest --allow cluster_healthy --exact"
 APPROVE = "restore approve latest --confirm prod-1"
@@ -33,7 +39,8 @@ def backed_up(cluster: KubeadmCluster, folder: Path, data: Path | None = None) -
 
 
 def has_key(cluster: KubeadmCluster) -> bool:
-    return KEY in cluster.etcdctl("get", KEY, "--keys-only")
+    with open_channel(cluster.endpoints[0], cluster.tls, None) as channel:
+        return bool(methods.RANGE.on(channel)(RangeRequest(key=KEY.encode()), timeout=30).count)
 
 
 def journal(user: FolderUser) -> set[str]:
@@ -42,6 +49,9 @@ def journal(user: FolderUser) -> set[str]:
 
 def test_a_killed_restore_is_reported_and_resumed(cluster: KubeadmCluster, tmp_path: Path) -> None:
     user = backed_up(cluster, tmp_path)
+    runbook = user.shell("holdfast runbook prod-1 latest")
+    user.shell("\n".join(re.findall(r'^(?:SNAPSHOTS=.*|cp "\$SNAPSHOTS/.*zst)$', runbook, re.MULTILINE)))
+    assert ((user.folder / "snapshot.db.zst").exists(), "aws s3" in runbook) == (True, False)
     cluster.writer().put(KEY.encode(), b"{}")
     user.shell(RESTORE)
     assert (has_key(cluster), journal(user)) == (True, set())
@@ -137,3 +147,29 @@ def test_the_scheduler_captures_beside_other_commands(cluster: KubeadmCluster, t
     assert "error[" not in (user.folder / "output").read_text()
     shutil.rmtree(user.data / "state")
     assert newest_point() >= revision
+
+
+@pytest.mark.exhaustive
+@pytest.mark.skipif(bool(why_no_minio()), reason=why_no_minio())
+def test_the_page_for_when_aws_is_down_leads_to_a_restore(cluster: KubeadmCluster, tmp_path: Path) -> None:
+    old, user = backed_up(cluster, tmp_path), FolderUser(tmp_path / "new", cluster.nodes)
+    (user.folder / "old.pem").write_text(old.shell("holdfast backup signing-key"))
+    cluster.writer().put(KEY.encode(), b"{}")
+    section = (DOCS / "how-to/recover.md").read_text().partition("## AWS is down")[2].partition("\n## ")[0]
+    export, *recover = re.findall(r"^    (.*)$", section, re.MULTILINE)
+    with minio_site(tmp_path / "minio") as store:
+        keys, s3 = json.loads(store.keys), store.client()
+        for side in ("snapshots", "secrets"):
+            s3.create_bucket(Bucket=f"old-{side}")
+            for path in filter(Path.is_file, (old.data / side).rglob("*")):
+                s3.put_object(Bucket=f"old-{side}", Key=str(path.relative_to(old.data / side)), Body=path.read_bytes())
+        (user.folder / ".aws").mkdir()
+        (user.folder / ".aws/config").write_text(
+            f"[profile copies]\naws_access_key_id = {keys['access_key']}\n"
+            f"aws_secret_access_key = {keys['secret_key']}\nca_bundle = {store.ca_file}\n"
+        )
+        command = "\n".join(recover).replace("https://s3.example.com", store.url)
+        user.shell(f"{export}; {re.sub('OLD-[A-Z]+', lambda word: word[0].lower(), command)} --yes")
+    for line in ("holdfast cluster init prod-1 -F config --ssh n1", RESTORE, f"holdfast {APPROVE}"):
+        user.shell(f"{export}; {line}")
+    assert not has_key(cluster)

@@ -1,4 +1,4 @@
-"""docs/how-to/without-aws.md on a real kubeadm: only the data folder survives the stack and the cluster's machine."""
+"""`holdfast local up --data` on a real kubeadm: only the data folder survives the stack and the cluster's machine."""
 
 import json
 import os

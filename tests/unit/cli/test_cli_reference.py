@@ -54,6 +54,7 @@ KEYS = {
     "deploy": {"deployment", "changes", "outputs"},
     "outputs": {"outputs"},
     "doctor": {"doctor"},
+    "scheduler": {"failures"},
     "recover": {"plan", "applied", "findings"},
     "backup run": {"started"},
     "backup all": {"fleet"},
@@ -185,7 +186,7 @@ KEYS = {
     "demo": {"demo", "page", "kept"},
 }
 CONTEXTS = {"context add", "context use", "context list", "context remove"}  # tests/unit/cli/test_contexts.py
-LOCAL = {"local up", "local down", "local status", "demo", *CONTEXTS}
+LOCAL = {"local up", "local down", "local status", "demo", "scheduler", *CONTEXTS}
 # These need AWS APIs that Services lacks, or a Rancher server. Their own tests check their keys.
 NEED_AWS = {
     "cluster init",

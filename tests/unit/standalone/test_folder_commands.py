@@ -17,7 +17,6 @@ from holdfast.engine.evidence.recording import record_configuration
 from holdfast.engine.registry.clusters import apply_cluster
 from holdfast.errors import TransientError
 from holdfast.local.plugin.data_files import DataFiles
-from holdfast.planning.runbooks.runbook_blocks import is_in_folder
 
 HOURLY = {"rate": "1 hour"}
 
@@ -144,8 +143,8 @@ def test_what_an_embedded_stack_has_recorded_meanwhile_is_taken_over(root: Path)
 
 def test_the_scheduler_runs_what_is_due_once_and_status_notices(root: Path) -> None:
     assert "nothing has run the schedules yet" in on(root, "status").stdout
-    first, second = on(root, "scheduler --once"), on(root, "scheduler --once")
-    assert (first.code, "error[secret_not_found]" in first.stderr, second.code) == (1, True, 0), first.stderr
+    first, second = on(root, "scheduler --once"), on(root, "scheduler --once -o json")
+    assert (first.code, "error[secret_not_found]" in first.stderr, second.value) == (1, True, {"failures": 0})
     assert [each["kind"] for each in on(root, "run list prod-1 -o json").value["runs"]] == ["recurring"]
     assert on(root, "status -o json").value["scheduler"]["missing"] is False
 
@@ -177,9 +176,3 @@ def test_a_function_that_overruns_its_timeout_fails(root: Path) -> None:
         folder.functions.call("check_freshness", {"check": "freshness"}, 60)
         with folder.database.transaction(), pytest.raises(TransientError, match="timed out"):
             folder.functions.call("check_freshness", {"check": "freshness"}, 0.05)
-
-
-def test_runbooks_name_the_folder(root: Path) -> None:
-    with data_folder(root) as folder:
-        buckets = folder.services.buckets("prod-1")
-    assert (buckets.snapshots, is_in_folder(buckets.secrets)) == (f"{root}/snapshots", True)

@@ -15,11 +15,10 @@ from typing import Any, NamedTuple
 import typer
 from typer.core import TyperCommand, TyperGroup
 
+from holdfast.cli.options import COMPLETION_VARIABLE as COMPLETION_VARIABLE
 from holdfast.cli.options import GLOBAL_OPTIONS_HELP, misuses_name_output, move_globals_first
 from holdfast.cli.repeated_options import handle_repeated_options
 
-# Set by the shell completion scripts.
-COMPLETION_VARIABLE = "_HOLDFAST_COMPLETE"
 # On a terminal narrower than this, the tables in Typer's rich help cut off option names.
 _MIN_RICH_WIDTH = 80
 # On a terminal narrower than this, a long list of choices breaks in mid-word and squeezes every description.

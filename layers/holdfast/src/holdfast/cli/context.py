@@ -10,8 +10,7 @@ from typing import TYPE_CHECKING
 
 import typer
 
-from holdfast.cli.commands import COMPLETION_VARIABLE
-from holdfast.cli.options import GlobalOptions
+from holdfast.cli.options import COMPLETION_VARIABLE, GlobalOptions
 from holdfast.errors import InvalidInputError
 
 if TYPE_CHECKING:

@@ -6,6 +6,8 @@ from dataclasses import dataclass
 from enum import StrEnum
 
 DEFAULT_STACK = "holdfast"
+# Set by the shell completion scripts.
+COMPLETION_VARIABLE = "_HOLDFAST_COMPLETE"
 GLOBAL_OPTIONS_HELP = "Global options: -o, --data, --context, --stack, --profile, --region, --endpoint-url, --debug."
 
 _VALUE_OPTIONS = ("--output", "--endpoint-url", "--profile", "--region", "--stack", "--context", "--data")

@@ -99,8 +99,8 @@ def init(
 ) -> None:
     """Inspect a new cluster's hosts and write its cluster file.
 
-    Detects the distribution, pins the host keys, authorizes a new SSH key on the hosts and stores it in Secrets
-    Manager. With --transport etcd it stores a client certificate instead.
+    Detects the distribution, pins the host keys, authorizes a new SSH key on the hosts and stores it as a
+    secret. With --transport etcd it stores a client certificate instead.
 
     For a cluster without etcd access, --kubeconfig creates a ServiceAccount that can only list and stores its token,
     and --eks creates access entries for the stack's roles.

@@ -55,7 +55,7 @@ def etcd(
 ) -> None:
     """Create and store an etcd client certificate.
 
-    The certificate is issued on a control-plane node and stored in Secrets Manager. A dry run does not connect to the
+    The certificate is issued on a control-plane node and stored as a secret. A dry run does not connect to the
     node, because an issued certificate cannot be revoked.
     """
     from holdfast.engine.registry.etcd_client import certificate_script, store_certificate

@@ -7,7 +7,7 @@ from holdfast import node
 from holdfast.models.restore import CHANGE_PHASES, ChangePhase, RestorePlan, RestoreStep
 from holdfast.models.storage import StorageSpec
 from holdfast.planning.runbooks.markdown import escape_markdown
-from holdfast.planning.runbooks.runbook_blocks import MANUAL_DIR, blocks_of, shell_code_block
+from holdfast.planning.runbooks.runbook_blocks import MANUAL_DIR, blocks_of, is_in_folder, shell_code_block
 from holdfast.planning.runbooks.runbook_prepare import prepare, prepare_bundles
 from holdfast.planning.runbooks.runbook_rollback import after_no_return, before_no_return, restoring_again
 from holdfast.planning.runbooks.runbook_store import store_lines
@@ -97,7 +97,7 @@ def runbook(
     """
     names = buckets or Buckets()
     parts = [
-        *_introduction(plan, text),
+        *_introduction(plan, text, names),
         *prepare(plan, names.snapshots, names.secrets, names.store),
         *_steps(plan, text),
         *_dangers(plan),
@@ -113,7 +113,7 @@ def runbook(
     return "\n\n".join(parts) + "\n"
 
 
-def _introduction(plan: RestorePlan, text: RunbookText) -> Iterator[str]:
+def _introduction(plan: RestorePlan, text: RunbookText, buckets: Buckets) -> Iterator[str]:
     if plan.job == "approve-csrs":
         yield f"# Approve kubelet certificate requests of {plan.cluster_id} manually"
         scope = "client certificates first, then serving certificates"
@@ -126,10 +126,13 @@ def _introduction(plan: RestorePlan, text: RunbookText) -> Iterator[str]:
     else:
         yield f"# Replace the member of {plan.cluster_id} on {plan.replaced} manually"
         scope = "one member"
+    tools = "`aws`, `zstd` and credentials for the buckets"
+    if is_in_folder(buckets.snapshots):
+        tools = "`zstd` and the data folder"
     yield (
         f"Generated {plan.made_at:%Y-%m-%d %H:%M} UTC for run `{plan.run_id}` ({plan.driver}, {scope}). You need a "
-        f"root shell on {', '.join(nodes_of(plan))}, and one machine with `aws`, `zstd` and credentials for the "
-        "buckets. You do not need Holdfast, its stack or Python."
+        f"root shell on {', '.join(nodes_of(plan))}, and one machine with {tools}. "
+        "You do not need Holdfast, its stack or Python."
     )
     yield (
         "Work from top to bottom. Paste each block unchanged into a root shell on every node listed above it (sh, dash "
