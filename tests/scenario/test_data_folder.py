@@ -10,6 +10,7 @@ from pathlib import Path
 import pytest
 
 from builders.capabilities import small_disk
+from builders.control_plane import control_plane
 from builders.folder_user import FolderUser
 from builders.kubeadm_node import kubeadm_cluster
 from builders.minio import minio_site, why_no_minio
@@ -44,7 +45,8 @@ def has_key(cluster: KubeadmCluster) -> bool:
 
 
 def journal(user: FolderUser) -> set[str]:
-    return {each.name for each in user.data.glob("snapshots/prod-1/runs/*/steps/*")}
+    """Return the names of the journal's records without their attempts, since a resumed run repeats some steps."""
+    return {re.sub(r"\.\d+\.", ".", each.name) for each in user.data.glob("snapshots/prod-1/runs/*/steps/*")}
 
 
 def test_a_killed_restore_is_reported_and_resumed(cluster: KubeadmCluster, tmp_path: Path) -> None:
@@ -173,3 +175,16 @@ def test_the_page_for_when_aws_is_down_leads_to_a_restore(cluster: KubeadmCluste
     for line in ("holdfast cluster init prod-1 -F config --ssh n1", RESTORE, f"holdfast {APPROVE}"):
         user.shell(f"{export}; {line}")
     assert not has_key(cluster)
+
+
+@pytest.mark.exhaustive
+def test_objects_are_backed_up_and_restored_through_a_real_api_server(tmp_path: Path) -> None:
+    with control_plane(tmp_path / "plane", controllers=("serviceaccount-token",)) as plane:
+        plane.kubectl("create", "configmap", "settings", "--from-literal=colour=green")
+        user, kubeconfig = FolderUser(tmp_path / "user", ()), plane.folder / "kubeconfig"
+        user.shell(f"holdfast cluster init prod-1 --kubeconfig {kubeconfig} && holdfast cluster apply -f prod-1.yaml")
+        user.shell("holdfast backup run prod-1")
+        plane.kubectl("delete", "configmap", "settings")
+        user.shell(f"holdfast credentials kubeconfig prod-1 --admin {kubeconfig}")
+        user.shell(f"holdfast object restore prod-1 latest configmap/settings -n default && holdfast {APPROVE}")
+        assert plane.kubectl("get", "configmap", "settings", "-o=jsonpath={.data.colour}") == "green"

@@ -1,14 +1,15 @@
 """The end of a command on a data folder, whose runs live only as long as its process."""
 
+import json
 from typing import TYPE_CHECKING
 
 import typer
 
 from holdfast.cli.errors import FAILED, OK, REFUSED, show_error
+from holdfast.executions.sqlite import Execution
 from holdfast.planning.text.name_lists import summarize
 
 if TYPE_CHECKING:
-    from holdfast.executions.sqlite import Execution
     from holdfast.models.run import RunRecord
     from holdfast.standalone.folder import DataFolder
 
@@ -16,24 +17,25 @@ if TYPE_CHECKING:
 def finish_runs(folder: "DataFolder", *, is_reported: bool, as_json: bool) -> int:
     """Wait for the runs that the command has started, and return the exit code for their results.
 
-    With `is_reported`, the command has shown a result of its own. What is left then, such as the backup that follows a
-    restore, does not change its exit code.
+    With `is_reported`, the command has shown a result of its own. The backup that follows a restore is always reported,
+    but never changes the exit code.
     """
     runner = folder.runner
     if not as_json and (active := runner.active):
         names = summarize([each.name for each in active])
         typer.echo(f"waiting for {names}; Ctrl-C interrupts {'it' if len(active) == 1 else 'them'}", err=True)
     runner.wait()
-    if is_reported:
-        return OK
-    return max(
-        (_report(folder, each, as_json=as_json) for each in runner.started), key=(OK, REFUSED, FAILED).index, default=OK
-    )
+    # A restore's own outcome covers the merges that it has started.
+    changes = [each for each in runner.started if each.machine == "restore"]
+    unreported = () if is_reported else changes or runner.started
+    codes = [_report(folder, each, as_json=as_json) for each in unreported]
+    for change in changes:
+        if backup := json.loads(runner.table.get(change)["output"] or "{}").get("followed_by"):
+            _report(folder, Execution("backup", backup), as_json=as_json)
+    return max(codes, key=(OK, REFUSED, FAILED).index, default=OK)
 
 
-def _report(folder: "DataFolder", execution: "Execution", *, as_json: bool) -> int:
-    import json
-
+def _report(folder: "DataFolder", execution: Execution, *, as_json: bool) -> int:
     from holdfast.engine.runs import none_if_run_unknown
 
     row = folder.runner.table.get(execution)

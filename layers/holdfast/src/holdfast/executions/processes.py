@@ -3,6 +3,7 @@
 Each holds a lock on its own file. The kernel releases it however the process ends, and a copy of the folder has none.
 """
 
+import errno
 import fcntl
 import os
 import secrets
@@ -34,6 +35,8 @@ class Processes:
         """Return a private directory for temporary files, which is removed after the process has ended."""
         path = _work_dir(self.own_name())
         path.mkdir(mode=0o700, exist_ok=True)
+        if path.lstat().st_uid != os.geteuid():  # created after a cleaner of old files had removed ours
+            raise PermissionError(errno.EACCES, "another user owns it", str(path))
         return path
 
     def is_alive(self, name: str) -> bool:

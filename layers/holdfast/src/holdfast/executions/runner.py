@@ -6,6 +6,7 @@ run's lease is released and the operator decides whether to resume it.
 
 import json
 import logging
+import math
 import secrets
 import threading
 import time
@@ -20,14 +21,16 @@ from typing import Any, Protocol
 
 from holdfast.database import Database
 from holdfast.errors import HoldfastError
-from holdfast.executions.asl import DefinitionError, Interpreter, Json, StatesError, new_execution
+from holdfast.executions.asl import Interpreter, Json, StatesError, new_execution
 from holdfast.executions.base import ExecutionView, Status
 from holdfast.executions.failures import question_closed
 from holdfast.executions.processes import Processes
 from holdfast.executions.sqlite import Execution, ExecutionTable, view_of
+from holdfast.planning.text.failure import error_of
 
 INTERRUPTED = "Holdfast.Interrupted"
 _POLL_S = 0.25
+_RETRY_S = 30
 _REMEMBERED = 1000
 _LOG = logging.getLogger(__name__)
 
@@ -60,6 +63,9 @@ class Runner:
         self._database, self._processes, self._on_interrupted = database, processes, on_interrupted
         self.started: deque[Execution] = deque(maxlen=_REMEMBERED)  # by a request or an answer, the newest last
         self._threads: dict[threading.Thread, Execution] = {}
+        self._starting = threading.Lock()  # a thread cannot be joined before it has started
+        # Executions whose end this process could not record or report, as on a full disk, and when to try again.
+        self._dropped: dict[Execution, float] = {}
 
     @property
     def active(self) -> list[Execution]:
@@ -68,8 +74,12 @@ class Runner:
 
     def wait(self) -> None:
         """Wait until every execution of this process has ended or is waiting for an answer."""
-        while threads := self._threads.copy():
-            next(iter(threads)).join()
+        while True:
+            with self._starting:
+                thread = next(iter(self._threads.copy()), None)
+            if thread is None:
+                return
+            thread.join()
 
     def start(self, execution: Execution, payload: str) -> bool:
         with suppress(HoldfastError):  # on a full disk, what is left of the reserve has to do
@@ -108,13 +118,14 @@ class Runner:
         if owner is None:
             if row["token_expires_at"] <= time.time():
                 self._answer(row, {"error": "States.Timeout", "cause": ""})
-        elif not self._processes.is_alive(owner):
+        elif not self._processes.is_alive(owner) or self._dropped.get(execution, math.inf) <= time.monotonic():
             own = self._processes.own_name()
             with self._database.transaction():
                 taken = self.table.take_over(execution, owner, own)
                 if taken:
                     self.table.fail(execution, "ABORTED", INTERRUPTED, "its process ended", own)
             if taken:
+                self._dropped.pop(execution, None)
                 self._spawn(execution, partial(self._report, execution))
 
     def _answer(self, row: Row, answer: Json) -> bool:
@@ -130,14 +141,16 @@ class Runner:
                 work()
                 self.on_end(execution)
             except HoldfastError as error:
+                self._dropped[execution] = time.monotonic() + _RETRY_S
                 if not self.closing.is_set():
                     _LOG.warning("warning: could not record the end of %s: %s", execution.name, error.message)
             finally:
                 self._threads.pop(thread, None)
 
         thread = threading.Thread(target=guarded, name=execution.name, daemon=True)
-        self._threads[thread] = execution
-        thread.start()
+        with self._starting:
+            self._threads[thread] = execution
+            thread.start()
 
     def _run(self, execution: Execution) -> None:
         status: Status = "FAILED"
@@ -149,8 +162,8 @@ class Runner:
             status, name, cause = "TIMED_OUT", "States.Timeout", ""
         except StatesError as error:
             name, cause = error.name, error.cause
-        except (DefinitionError, HoldfastError, OSError, ValueError) as error:
-            name, cause = "States.Runtime", str(error)
+        except Exception as error:  # noqa: BLE001 - or the execution would stay running, without a thread
+            name, cause = "States.Runtime", f"{type(error).__name__}: {error}"
         else:
             self.table.succeed(execution, json.dumps(output))
             return
@@ -167,7 +180,9 @@ class Runner:
         try:
             self.program.report_end(execution.machine, detail | {"startDate": int(row["started_at"] * 1000)})
         except StatesError as error:
-            _LOG.warning("warning: could not clean up after %s; the next command retries (%s)", row["name"], error.name)
+            reason = error_of(error.name, error.cause).message
+            _LOG.warning("warning: could not clean up after %s yet: %s", row["name"], reason)
+            self._dropped[execution] = time.monotonic() + _RETRY_S
             self.table.note_report(execution, done=False)
             return
         self.table.note_report(execution, done=True)

@@ -69,7 +69,10 @@ class DataFolder:
 
     def conclude_interrupted(self) -> None:
         """Record the end of the runs whose process has died, and report them."""
-        self.runner.settle()
+        try:
+            self.runner.settle()
+        except HoldfastError as error:  # on a full disk, the backups must still be listed
+            self.report(f"warning: could not record that a run was interrupted: {error.message}")
         self.runner.wait()
 
     def close(self) -> None:

@@ -27,8 +27,6 @@ type _Handler = Callable[[Json, Any], Any]
 
 _REPORT_TIMEOUT_S = 300
 _REPORTERS = {"backup": "backup_stopped", "restore": "restore_stopped"}
-# Threads that import the same modules in different orders can see them half initialized.
-_IMPORTS = threading.RLock()
 
 
 class _Overdue(BaseException):
@@ -52,6 +50,7 @@ class Functions:
         self._services, self._work_dir, self._error_log = services, work_dir, error_log
         # As in Lambda, a loaded function keeps its variables between calls, and handles one call at a time.
         self._idle: dict[str, list[_Handler]] = defaultdict(list)
+        self._loading = threading.Lock()
         self._log_handler: logging.Handler | None = None
 
     def close(self) -> None:
@@ -101,7 +100,7 @@ class Functions:
         return result.result()
 
     def _handle(self, name: str, event: Json) -> Any:
-        with _IMPORTS:
+        with self._loading:
             from holdfast.handler import in_process, logger
 
             if self._log_handler is None:

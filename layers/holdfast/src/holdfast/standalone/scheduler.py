@@ -99,7 +99,7 @@ class Scheduler:
 
     def _fire(self, schedule: "StoredSchedule", firing: datetime) -> None:
         request, now = schedule.request, self._services.clock().replace(microsecond=0)
-        at = firing if now - firing <= _ON_TIME else now
+        at = firing if now - firing <= _ON_TIME + timedelta(minutes=request.flexible_minutes) else now
         event: dict[str, Any] = {"cluster": request.cluster_id, "scheduled_time": at.isoformat()}
         if request.purpose in CONTINUOUS_PURPOSES:
             self._spawn(f"{request.purpose} of {request.cluster_id}", partial(self._call, request.purpose, event))

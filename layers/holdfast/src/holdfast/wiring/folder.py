@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import threading
 from dataclasses import dataclass
 from functools import cached_property, partial
 from typing import TYPE_CHECKING, Any, NoReturn
@@ -98,6 +99,7 @@ class FolderServices(AwsServices):
         super().__init__(Settings.from_outputs({}))
         self._parts, self._root, self._database = parts, parts.root, parts.database
         self._profile, self._region = profile, region
+        self._creating = threading.Lock()  # runs share the relay and the S3 clients, so each must be created only once
 
     @cached_property
     def _session(self) -> AwsSession:
@@ -139,7 +141,9 @@ class FolderServices(AwsServices):
     def _relayed(self, connect: Callable[[NodeTransport], Transport], transport: NodeTransport) -> Transport:
         if transport.kind == "ssm":
             raise _ssm_refusal()
-        return self._relay.transport(partial(connect, transport))
+        with self._creating:
+            relay = self._relay
+        return relay.transport(partial(connect, transport))
 
     @cached_property
     def clusters(self) -> ClusterRegistry:
@@ -257,8 +261,13 @@ class FolderServices(AwsServices):
     def pin_storage(self, spec: ClusterSpec) -> None:
         self.storage_of.pin(spec.id, spec.storage or self.default_storage)
 
-    @cached_property
+    @property
     def _s3_stores(self) -> S3Stores:
+        with self._creating:
+            return self._opened_stores
+
+    @cached_property
+    def _opened_stores(self) -> S3Stores:
         from holdfast.storage.s3_stores import S3Stores
 
         return S3Stores(self._session, self.credentials.store_keys, endpoint_url=None)
