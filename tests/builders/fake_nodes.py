@@ -48,7 +48,7 @@ def failure(code: str, message: str = "it did not work") -> CommandResult:
 
 def route_report(*, is_reachable: bool = True) -> CommandResult:
     """Return the result of node/store_route.sh."""
-    answer = {"host": "s3.example", "curl_code": 0, "http": "404", "s3_error": "NoSuchKey: no such key"}
+    answer = {"host": "s3.example", "curl_code": 0, "http": "404", "s3_error": "NoSuchKey"}
     if not is_reachable:
         answer = {"host": "s3.example", "curl_code": 7, "curl_error": "curl: (7) Failed to connect", "http": "000"}
     return CommandResult(0, json.dumps({"answers": [answer]}))

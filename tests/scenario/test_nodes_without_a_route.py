@@ -72,9 +72,9 @@ def test_cluster_check_names_each_node_without_a_route(cut_off: tuple[str, ...],
 @pytest.mark.parametrize(
     ("answer", "codes"),
     [
-        ({"http": "403", "s3_error": "AccessDenied: Access Denied"}, []),
+        ({"http": "403", "s3_error": "AccessDenied"}, []),
         ({"http": "403"}, ["upload_unreachable"]),  # a proxy's page
-        ({"http": "503", "s3_error": "SlowDown: Reduce your request rate"}, ["upload_unreachable"]),
+        ({"http": "503", "s3_error": "SlowDown"}, ["upload_unreachable"]),
         ({"curl_code": 60}, ["upload_untrusted"]),
     ],
 )

@@ -8,9 +8,10 @@ for url in "$snapshots_url" "${secrets_url:-}"; do
 	[ -n "$url" ] || continue
 	check_url "$url"
 	request "$url" probe ""
+	s3_code=$(sed -n 's/.*<Code>\([^<]*\)<\/Code>.*/\1/p' probe.answer | head -n 1) # Ceph sends no message
 	answers="$answers${answers:+,}$(printf '{"host":"%s","curl_code":%s,"curl_error":"%s","http":"%s","s3_error":"%s"}' \
 		"$(as_json "$(describe_host "$url")")" "$curl_code" "$(as_json "$(curl_error probe)")" "$(as_json "$http")" \
-		"$(as_json "$(s3_error probe)")")"
+		"$(as_json "$s3_code")")"
 	rm -f probe.answer probe.error
 	[ "$curl_code" -eq 0 ] || break
 done
