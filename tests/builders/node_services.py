@@ -1,11 +1,12 @@
 """`Services` for backups through real nodes: a real sshd, a real etcd, the real scripts, and an S3 server."""
 
+import os
 import time
 from collections.abc import Callable, Iterator, Sequence
 from contextlib import contextmanager
 from dataclasses import dataclass
 from datetime import UTC, datetime
-from functools import cached_property
+from functools import cached_property, partial
 from pathlib import Path
 from typing import Any
 
@@ -17,14 +18,19 @@ from builders.ssh_keys import client_key
 from holdfast.local.machines.machine import Machine
 from holdfast.models.cluster import ClusterSpec, NodeTransport, SshTransport
 from holdfast.models.run import Outcome
+from holdfast.storage.relayed import RelayedRequests
 from holdfast.storage.s3 import S3Bucket
 from holdfast.storage.s3_grants import S3Grants
 from holdfast.transports.base import Transport
+from holdfast.transports.relay import Relay
 from holdfast.transports.ssh.connection import SshDeadlines
 from holdfast.transports.ssh.transport import SshNodes
 
 CLUSTER = "nodes"
 _SHORT_DEADLINES = SshDeadlines(connect_s=2.0, handshake_s=3.0, exchange_s=30.0)
+
+# With HOLDFAST_TEST_RELAY=yes, the nodes reach the S3 server through the relay, which then uses no folder.
+_RELAY = Relay(RelayedRequests(Path(os.devnull))) if os.environ.get("HOLDFAST_TEST_RELAY") == "yes" else None
 
 
 def ssh_spec(cluster: KubeadmCluster, **changes: Any) -> ClusterSpec:
@@ -77,7 +83,8 @@ class NodeServices(MemoryServices):
     def nodes(self) -> Callable[[NodeTransport], Transport]:
         def transport(spec: NodeTransport) -> Transport:
             assert isinstance(spec, SshTransport)
-            return self.transport or SshNodes(spec, client_key(), client_key(), deadlines=_SHORT_DEADLINES)
+            connect = partial(SshNodes, spec, client_key(), client_key(), deadlines=_SHORT_DEADLINES)
+            return self.transport or (_RELAY.transport(connect) if _RELAY else connect())
 
         return transport
 

@@ -60,7 +60,7 @@ class Scene:
         return self.grants.read_url(key, expires_s=60)
 
 
-def command(text: str, values: dict[str, str] | None = None, **urls: SecretStr) -> Command:
+def command(text: str, values: dict[str, str] | None = None, /, **urls: SecretStr) -> Command:
     script = scripts.script("common") + scripts.script("download") + text
     return Command(script, {"compression": "none", "retry_pause_s": "0", **(values or {})}, urls)
 
