@@ -19,7 +19,7 @@ def run_benchmark(description: str, measure: Measurement) -> int:
     """Run the benchmark and return the exit code."""
     parser = argparse.ArgumentParser(description=description)
     parser.add_argument("--mb", type=int, default=400, help="size of the database (default 400)")
-    parser.add_argument("--s3", default="localstack", help="localstack, ceph, or the URL of an S3 server")
+    parser.add_argument("--s3", default="localstack", help="localstack, ceph, an S3 URL, or in node_path: folder")
     parser.add_argument("--endpoint-url", help="the same as --s3 URL")
     parser.add_argument("--repeat", type=int, default=3, help="rounds; the figures are medians (default 3)")
     parser.add_argument("-o", "--output", choices=("table", "json"), default="table")

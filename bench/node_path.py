@@ -5,6 +5,12 @@ python -m bench.node_path --mb 400 --s3 ceph -o json
 `step_s` is the node's save, check, compression and upload, and `beyond` is (step_s - etcdctl_save_s) / etcdctl_save_s.
 `node_peak_mb` is the proportional set size of each kind of step, including etcdctl but not etcd. `handler…` covers the
 functions from Started to Seal. `waited_s` is spent in the state machine's Wait states, which AWS does not bill.
+
+python -m bench.node_path --mb 400 --s3 folder
+
+This runs `holdfast backup run` on a data folder. `manual_s` is `etcdctl snapshot save` and `zstd` over `ssh`. `ratio`
+compares `start_to_sealed_s` with it, and `typed_ratio` adds the command line's startup. `snapshot_s` is the part in
+which the snapshot is taken and stored, and `peak_mb` is the command's resident memory, verification included.
 """
 
 import os
@@ -17,6 +23,7 @@ from dataclasses import dataclass, field
 from pathlib import Path
 from statistics import median
 
+import yaml
 from rich.console import Console
 
 from bench.backup import empty_bucket, run_worker
@@ -26,19 +33,21 @@ from bench.node_backup import HandlerTimer, NodeServices, back_up
 from bench.problem import BenchError
 from bench.stores import Target, store, with_bucket
 from bench.worker import Result, make_job
-from holdfast.local.machines.kubeadm_files import PKI
 from holdfast.models.backup import Manifest
 from holdfast.models.cluster import SshNode, SshTransport
 
 # These helpers come from the tests, which are not an installed package.
 sys.path.insert(0, str(Path(__file__).parents[1] / "tests"))
 
+from bench.node_folder import measure_folder, save_argv
 from bench.node_watch import MemoryMonitor, newest_step, step_seconds
 from builders.kubeadm_node import DATA, KubeadmCluster, KubeadmNode, kubeadm_cluster
 from builders.node import USER, why_no_nodes
 from builders.ssh_keys import client_key
 
 MEMBERS = 3
+# A larger database exceeds etcd's default quota, and gets only one member to save time and disk space.
+_LARGE_MB = 2000
 
 
 @dataclass
@@ -119,10 +128,8 @@ def _transport(cluster: KubeadmCluster) -> SshTransport:
 
 def _time_save(node: KubeadmNode) -> float:
     """Return the seconds that `etcdctl snapshot save` takes in the member's container, as an operator runs it."""
-    container = node.run("crictl", "ps", "--name", "^etcd$", "-q").strip()
     file = f"{DATA}/bench.db"
-    tls = ("--cacert", f"{PKI}/etcd/ca.crt", "--cert", f"{PKI}/etcd/server.crt", "--key", f"{PKI}/etcd/server.key")
-    save = ("crictl", "exec", container, "etcdctl", "--endpoints", node.member.endpoint, *tls, "snapshot", "save", file)
+    save = save_argv(node, file)
     started = time.perf_counter()
     process = subprocess.run([*node.enter(), *save], capture_output=True, text=True, check=False)
     seconds = time.perf_counter() - started
@@ -132,17 +139,34 @@ def _time_save(node: KubeadmNode) -> float:
     return seconds
 
 
+def _raise_quota(cluster: KubeadmCluster, quota_bytes: int) -> None:
+    for node in cluster.nodes:
+        file = node.path("/etc/kubernetes/manifests/etcd.yaml")
+        manifest = yaml.safe_load(file.read_text())
+        manifest["spec"]["containers"][0]["command"].append(f"--quota-backend-bytes={quota_bytes}")
+        file.write_text(yaml.safe_dump(manifest, sort_keys=False))
+        node.reboot()
+    cluster.wait_until_healthy()
+
+
 def run(megabytes: int, store_name: str, repeat: int, console: Console) -> dict[str, object]:
     if reason := why_no_nodes():
         raise BenchError(reason)
     with tempfile.TemporaryDirectory(prefix="holdfast-bench-") as name:
         folder = Path(name)
-        console.print(f"starting {MEMBERS} nodes and {store_name}")
-        with kubeadm_cluster(folder, MEMBERS, encryption=True) as cluster, store(store_name, folder) as target:
+        members = 1 if megabytes > _LARGE_MB else MEMBERS
+        console.print(f"starting the nodes and {store_name}")
+        with kubeadm_cluster(folder, members, encryption=True) as cluster:
+            if megabytes > _LARGE_MB:
+                _raise_quota(cluster, 2 * megabytes * MB)
             console.print(f"filling etcd with {megabytes} MB")
             keys = fill(cluster, megabytes)
-            rounds = measure(cluster, target, repeat, console)
-    return {"s3": target.name, "machine": describe_machine(), "repeat": repeat, "keys": keys, **rounds.figures()}
+            if store_name == "folder":
+                label, figures = store_name, measure_folder(cluster, folder, repeat, console)
+            else:
+                with store(store_name, folder) as target:
+                    label, figures = target.name, measure(cluster, target, repeat, console).figures()
+    return {"s3": label, "machine": describe_machine(), "repeat": repeat, "keys": keys, **figures}
 
 
 def main() -> int:

@@ -29,6 +29,7 @@ approval, until the first acknowledged write and until it returns. `--source` se
     backup     all members have lost their data
 
 Up to the first write, it also counts the round trips to one node, the calls of functions and the time in Wait states.
+`--transport folder` uses SSH and a data folder instead of the stack; its command also waits for the following backup.
 
 python -m bench.restore --move      as root, after `make before-tests`; 4 minutes a round
 
@@ -261,7 +262,7 @@ def main() -> int:
     whole.add_argument("--whole", action="store_true", help="time the whole command, on a cluster of its own")
     whole.add_argument("--move", action="store_true", help="compare new machines with the old and with other addresses")
     whole.add_argument("--source", nargs="+", choices=SOURCES, default=list(SOURCES), help="outages (default: all)")
-    whole.add_argument("--transport", nargs="+", choices=TRANSPORTS, default=TRANSPORTS, help="default: both")
+    whole.add_argument("--transport", nargs="+", choices=TRANSPORTS, default=TRANSPORTS, help="default: all")
     whole.add_argument("--baseline", type=Path, metavar="CHECKOUT", help="alternate with another release's checkout")
     parser.add_argument("-o", "--output", choices=("table", "json"), default="table")
     arguments = parser.parse_args()

@@ -13,6 +13,7 @@ from datetime import datetime
 from itertools import pairwise
 from pathlib import Path
 from typing import Any
+from urllib.parse import quote
 
 from bench.outage_lab import TIMEOUT_S
 from bench.problem import BenchError
@@ -81,6 +82,9 @@ class Operator:
         os.close(keyboard)
         if process.returncode:
             raise BenchError(f"the restore failed: {screen[-3000:].decode(errors='replace')}")
+        return self._newest_restore()
+
+    def _newest_restore(self) -> str:
         machine = self.info.outputs["RestoreMachineArn"]
         restores = (each for each in self._executions() if each["stateMachineArn"] == machine)
         return str(max(restores, key=lambda each: each["startDate"])["name"])
@@ -122,6 +126,25 @@ class Operator:
         pids = subprocess.run(command, capture_output=True, text=True, check=True).stdout.split()
         statuses = "".join(Path(f"/proc/{pid}/status").read_text() for pid in pids)
         return max(map(int, re.findall(r"VmHWM:\s*(\d+)", statuses))) / 1024
+
+
+@dataclass(frozen=True)
+class FolderOperator(Operator):
+    """Uses a data folder, and not the stack. A command returns only when all of its runs have ended."""
+
+    def _start(self, line: str, **streams: Any) -> subprocess.Popen[bytes]:
+        environment = os.environ | {"HOLDFAST_DATA": str(self.folder / "data"), "AWS_EC2_METADATA_DISABLED": "true"}
+        return subprocess.Popen([self.checkout / ".venv/bin/holdfast", *line.split()], env=environment, **streams)
+
+    def store_ssh_key(self) -> None:
+        self.holdfast("cluster list")  # creates the folder
+        file = self.folder / "data/credentials" / quote(KEY, safe="")
+        file.touch(mode=0o600)
+        file.write_text(CLIENT.private)
+
+    def _newest_restore(self) -> str:
+        approvals = self.folder.glob(f"data/snapshots/{CLUSTER}/runs/*/approval.json")
+        return max(approvals, key=lambda each: each.stat().st_mtime).parent.name
 
 
 def _read_terminal(keyboard: int) -> bytes:

@@ -20,7 +20,7 @@ from bench.outage_lab import TIMEOUT_S, WRITES, Api
 from bench.outage_site import DATA, signal_containers
 from bench.problem import BenchError
 from bench.restore_lab import CLUSTER, KEY, describe_backup, grow_database
-from bench.restore_operator import Operator, operator_of
+from bench.restore_operator import FolderOperator, Operator, operator_of
 from builders.product import client_on, session_of
 from builders.real_cluster import RealCluster
 from holdfast.local.machines.waiting import wait_for
@@ -47,7 +47,8 @@ SOURCES = {
     "wal": _Damage(slice(None), _ZERO_PAGES, ("wal",)),
     "backup": _Damage(slice(None), f"rm -r {DATA}/member", ("backup",)),
 }
-TRANSPORTS = ("ssh", "ssm")
+# `folder` is SSH with a data folder in place of the stack.
+TRANSPORTS = ("ssh", "ssm", "folder")
 _MARKER = {"metadata": {"name": "marker"}}
 
 
@@ -107,8 +108,9 @@ class _Site:
         typed_at = datetime.now(UTC)
         with self._timed() as figures:
             run = operator.restore()
-        figures |= operator.costs(typed_at, typed_at + timedelta(seconds=figures["first_write_s"]))
-        figures["memory_mb"] = operator.peak_memory_mb()
+        if not isinstance(operator, FolderOperator):
+            figures |= operator.costs(typed_at, typed_at + timedelta(seconds=figures["first_write_s"]))
+            figures["memory_mb"] = operator.peak_memory_mb()
         kind = operator.holdfast(f"restore status {run}")["status"]["plan"]["source"]["kind"]
         if kind not in SOURCES[source].kinds:
             raise BenchError(f"{run} restored a source of the kind {kind}, not the {source}")
@@ -162,15 +164,20 @@ def _start_site(baseline: Path | None, crashing_s: int) -> Iterator[tuple[_Site,
 def _round(
     site: _Site, operators: dict[str, Operator], number: int, sources: Sequence[str], transports: Sequence[str]
 ) -> Iterator[tuple[str, Figures]]:
-    in_turn = sorted(operators.items(), reverse=number % 2 == 1)
+    stack = operators["holdfast"]
     for transport in transports:
-        for operator in operators.values():
+        in_turn = sorted(operators.items(), reverse=number % 2 == 1)
+        if transport == "folder":
+            stack.register(site.cluster, "ssh")  # the script gets its backup from the stack
+            in_turn = [("holdfast", FolderOperator(stack.checkout, stack.folder, stack.info))]
+            in_turn[0][1].store_ssh_key()
+        for _, operator in in_turn:
             operator.register(site.cluster, transport)
         for source, (name, operator) in product(sources, in_turn):
             yield f"{name}, {transport}, {source}", site.restore_with_holdfast(operator, source)
         for name, operator in in_turn:
             yield f"{name}, {transport}, member status", _time_diagnosis(operator)
-    yield "script", site.restore_with_script(operators["holdfast"])
+    yield "script", site.restore_with_script(stack)
 
 
 def measure_whole(

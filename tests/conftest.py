@@ -56,7 +56,7 @@ GROUPS = (
     ("e2e/test_node_uploads", "e2e/test_embedded_"),
     ("scenario/test_real_kubernetes", "scenario/test_other_machines", "scenario/test_serving."),
     ("scenario/test_object_",),
-    ("scenario/test_without_aws",),
+    ("scenario/test_without_aws", "scenario/test_folder_on_kubeadm"),
     ("e2e/test_demo",),
     ("e2e/test_proof",),
     ("e2e/test_tutorial",),

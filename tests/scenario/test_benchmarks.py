@@ -45,6 +45,13 @@ def test_a_backup_through_a_node_is_measured_against_the_bare_save(s3_url: str) 
     assert calls.keys() == {"started", "snapshot", "secrets", "seal"}
 
 
+@pytest.mark.skipif(bool(why_no_nodes()), reason=why_no_nodes())
+def test_a_backup_to_a_data_folder_is_compared_with_ssh() -> None:
+    figures = node_path.run(MB, "folder", 1, QUIET)
+    assert is_plausible(figures)
+    assert float(str(figures["peak_mb"])) > 0
+
+
 def test_listing_and_freshness_are_measured_and_counted(s3_url: str, tmp_path: Path) -> None:
     with store(s3_url, tmp_path) as target:
         one = catalogue.measure_one_cluster(target, 120, QUIET)

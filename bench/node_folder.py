@@ -1,0 +1,94 @@
+"""`bench.node_path --s3 folder`: time `holdfast backup run` on a data folder, and the same work done over `ssh`."""
+
+import json
+import os
+import re
+import shlex
+import time
+from collections.abc import Sequence
+from dataclasses import dataclass
+from datetime import datetime
+from pathlib import Path
+from statistics import median
+
+from rich.console import Console
+
+from bench.fill import MB
+from bench.problem import BenchError
+from builders.folder_user import FolderUser
+from builders.kubeadm_node import DATA, KubeadmCluster, KubeadmNode
+from holdfast.local.machines.kubeadm_files import PKI
+from holdfast.models.backup import Manifest
+
+
+@dataclass(frozen=True)
+class _Backup:
+    manifest: Manifest
+    snapshot_s: float
+    start_to_sealed_s: float
+    typed_to_sealed_s: float
+    typed_to_end_s: float
+    peak_bytes: int
+
+
+def save_argv(node: KubeadmNode, file: str) -> Sequence[str]:
+    """Return `etcdctl snapshot save` in the member's container, as an operator runs it."""
+    container = node.run("crictl", "ps", "--name", "^etcd$", "-q").strip()
+    tls = ("--cacert", f"{PKI}/etcd/ca.crt", "--cert", f"{PKI}/etcd/server.crt", "--key", f"{PKI}/etcd/server.key")
+    return ("crictl", "exec", container, "etcdctl", "--endpoints", node.member.endpoint, *tls, "snapshot", "save", file)
+
+
+def measure_folder(cluster: KubeadmCluster, folder: Path, repeat: int, console: Console) -> dict[str, object]:
+    user = FolderUser(folder / "user", cluster.nodes)
+    user.register()
+    for node in cluster.nodes:
+        _time_manual_backup(user, node)  # warms the page cache
+    backups, manual = [], []
+    for number in range(repeat):
+        console.print(f"round {number + 1} of {repeat}")
+        os.sync()  # flush the previous program's writes before timing the next
+        backups.append(_back_up(user))
+        os.sync()
+        manual.append(_time_manual_backup(user, cluster.node(backups[-1].manifest.source.node)))
+    snapshot, rounds = backups[-1].manifest.snapshot, list(zip(backups, manual, strict=True))
+    return {
+        "db_mb": round(snapshot.raw_size / MB, 1),
+        "manual_s": round(median(manual), 2),
+        "snapshot_s": round(median(each.snapshot_s for each in backups), 2),
+        "start_to_sealed_s": round(median(each.start_to_sealed_s for each in backups), 2),
+        "ratio": round(median(each.start_to_sealed_s / seconds for each, seconds in rounds), 2),
+        "typed_to_sealed_s": round(median(each.typed_to_sealed_s for each in backups), 2),
+        "typed_ratio": round(median(each.typed_to_sealed_s / seconds for each, seconds in rounds), 2),
+        "typed_to_end_s": round(median(each.typed_to_end_s for each in backups), 2),
+        "peak_mb": round(max(each.peak_bytes for each in backups) / MB, 1),
+        "compressed_ratio": round(snapshot.size / snapshot.raw_size, 4),
+    }
+
+
+def _back_up(user: FolderUser) -> _Backup:
+    typed_at, peak_bytes = time.time(), 0
+    with user.start("backup run prod-1 --wait") as process:
+        while process.poll() is None:
+            if peak := re.search(r"VmHWM:\s*(\d+)", Path(f"/proc/{process.pid}/status").read_text()):
+                peak_bytes = int(peak[1]) * 1024
+            time.sleep(0.1)
+    end_s = time.time() - typed_at
+    if process.returncode:
+        raise BenchError(f"the backup failed: {(user.folder / 'output').read_text()[-2000:]}")
+    file = max(user.data.glob("snapshots/prod-1/*/manifest.json"))
+    manifest = Manifest.model_validate_json(file.read_bytes())
+    stored_at = (user.data / "snapshots" / manifest.snapshot.key).stat().st_mtime
+    snapshot_s = stored_at - manifest.snapshot.started_at.timestamp()
+    report = json.loads((user.data / f"snapshots/prod-1/runs/{manifest.run_id}/report.json").read_bytes())
+    started_at, sealed_at = datetime.fromisoformat(report["started_at"]).timestamp(), file.stat().st_mtime
+    return _Backup(manifest, snapshot_s, sealed_at - started_at, sealed_at - typed_at, end_s, peak_bytes)
+
+
+def _time_manual_backup(user: FolderUser, node: KubeadmNode) -> float:
+    """Return the seconds that it takes to save a snapshot, and to bring it to this machine's disk compressed."""
+    file = f"{DATA}/bench.db"
+    script = f"{shlex.join(save_argv(node, file))} >&2 && zstd -q -c {file} && rm {file}"
+    remote = shlex.join(("sudo", "/bin/sh", "-c", script))
+    started = time.perf_counter()
+    user.shell(f"ssh -F config {node.name} {shlex.quote(remote)} >manual.zst && sync manual.zst", timeout_s=3600)
+    return time.perf_counter() - started
