@@ -5,6 +5,7 @@ import re
 import shutil
 import signal
 from collections.abc import Iterator
+from functools import partial
 from pathlib import Path
 
 import pytest
@@ -49,6 +50,14 @@ def journal(user: FolderUser) -> set[str]:
     return {re.sub(r"\.\d+\.", ".", each.name) for each in user.data.glob("snapshots/prod-1/runs/*/steps/*")}
 
 
+def has_new_record(user: FolderUser, before: set[str]) -> bool:
+    return not journal(user) <= before
+
+
+def has_entered(user: FolderUser, state: str) -> bool:
+    return state in user.entered_states()
+
+
 def test_a_killed_restore_is_reported_and_resumed(cluster: KubeadmCluster, tmp_path: Path) -> None:
     user = backed_up(cluster, tmp_path)
     runbook = user.shell("holdfast runbook prod-1 latest")
@@ -82,7 +91,7 @@ def test_a_restore_that_is_killed_at_every_step_ends_well(cluster: KubeadmCluste
     command, kills = APPROVE, 0
     while True:
         before = journal(user)
-        if user.interrupt(command, lambda seen=before: journal(user) - seen, signal.SIGKILL) != -signal.SIGKILL:
+        if user.interrupt(command, partial(has_new_record, user, before), signal.SIGKILL) != -signal.SIGKILL:
             break
         command, kills = f"restore resume {run}", kills + 1
 
@@ -108,7 +117,7 @@ def test_a_backup_that_is_killed_in_any_state_loses_no_other(cluster: KubeadmClu
     user = backed_up(cluster, tmp_path)
     for state in ("Started", "StartedWaits", "Snapshot", "Secrets", "Seal", "Verify", "Retain", "Compare", "Finished"):
         before = user.verified_backups()
-        code = user.interrupt("backup run prod-1", lambda name=state: name in user.entered_states(), signal.SIGKILL)
+        code = user.interrupt("backup run prod-1", partial(has_entered, user, state), signal.SIGKILL)
         assert code in (0, -signal.SIGKILL), (user.folder / "output").read_text()
         assert set(before) <= set(user.verified_backups())
     user.shell("holdfast backup run prod-1 --wait")
