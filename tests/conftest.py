@@ -62,7 +62,7 @@ GROUPS = (
         "scenario/test_production",
     ),
     ("scenario/test_object_",),
-    ("scenario/test_without_aws",),
+    ("scenario/test_without_aws", "scenario/test_folder_on_kubeadm"),
     ("e2e/test_demo",),
     ("e2e/test_proof",),
     ("e2e/test_tutorial",),

@@ -1,0 +1,199 @@
+"""The command line on a data folder, with test nodes: its process is killed, and its disk fills up."""
+
+import json
+import re
+import shutil
+import signal
+from collections.abc import Iterator
+from functools import partial
+from pathlib import Path
+
+import pytest
+
+from builders.capabilities import small_disk
+from builders.control_plane import control_plane
+from builders.folder_user import FolderUser
+from builders.kubeadm_node import kubeadm_cluster
+from builders.minio import minio_site, why_no_minio
+from builders.waiting import wait_for
+from holdfast.etcd import methods
+from holdfast.etcd.connection import open_channel
+from holdfast.etcd.rpc_pb2 import RangeRequest
+from holdfast.local.machines.kubeadm import KubeadmCluster
+
+DOCS = Path(__file__).parents[2] / "docs"
+KEY = "/registry/configmaps/default/late"
+RESTORE = "holdfast restore run prod-1 latest --allow cluster_healthy --exact"
+APPROVE = "restore approve latest --confirm prod-1"
+
+
+@pytest.fixture
+def cluster(tmp_path: Path) -> Iterator[KubeadmCluster]:
+    with kubeadm_cluster(tmp_path / "nodes", members=1, api=True) as started:
+        yield started
+
+
+def backed_up(cluster: KubeadmCluster, folder: Path, data: Path | None = None) -> FolderUser:
+    user = FolderUser(folder / "user", cluster.nodes, data)
+    user.register()
+    user.shell("holdfast backup run prod-1")
+    return user
+
+
+def has_key(cluster: KubeadmCluster) -> bool:
+    with open_channel(cluster.endpoints[0], cluster.tls, None) as channel:
+        return bool(methods.RANGE.on(channel)(RangeRequest(key=KEY.encode()), timeout=30).count)
+
+
+def journal(user: FolderUser) -> set[str]:
+    """Return the names of the journal's records without their attempts, since a resumed run repeats some steps."""
+    return {re.sub(r"\.\d+\.", ".", each.name) for each in user.data.glob("snapshots/prod-1/runs/*/steps/*")}
+
+
+def has_new_record(user: FolderUser, before: set[str]) -> bool:
+    return not journal(user) <= before
+
+
+def has_entered(user: FolderUser, state: str) -> bool:
+    return state in user.entered_states()
+
+
+def test_a_killed_restore_is_reported_and_resumed(cluster: KubeadmCluster, tmp_path: Path) -> None:
+    user = backed_up(cluster, tmp_path)
+    runbook = user.shell("holdfast runbook prod-1 latest")
+    user.shell("\n".join(re.findall(r'^(?:SNAPSHOTS=.*|cp "\$SNAPSHOTS/.*zst)$', runbook, re.MULTILINE)))
+    assert ((user.folder / "snapshot.db.zst").exists(), "aws s3" in runbook) == (True, False)
+    cluster.writer().put(KEY.encode(), b"{}")
+    user.shell(RESTORE)
+    assert (has_key(cluster), journal(user)) == (True, set())
+
+    user.interrupt(APPROVE, lambda: any("swap" in each for each in journal(user)), signal.SIGKILL)
+    report = user.shell("holdfast cluster list 2>&1")
+    assert "was interrupted" in report
+    (resume,) = re.findall(r"holdfast restore resume [\w-]+", report)
+    user.shell(resume)
+
+    assert not has_key(cluster)
+    follow_up, restore, _ = user.json("run list prod-1")["runs"]
+    assert (follow_up["status"], restore["job"], restore["status"]) == ("succeeded", "restore", "succeeded")
+
+
+@pytest.mark.exhaustive
+@pytest.mark.timeout(1800)
+def test_a_restore_that_is_killed_at_every_step_ends_well(cluster: KubeadmCluster, tmp_path: Path) -> None:
+    user = backed_up(cluster, tmp_path)
+    (backup,) = user.verified_backups()
+    cluster.writer().put(KEY.encode(), b"{}")
+    user.interrupt(RESTORE.removeprefix("holdfast "), lambda: "StartedWaits" in user.entered_states(), signal.SIGKILL)
+    assert "Nothing was changed" in user.shell("holdfast cluster list 2>&1")
+    run = user.json(RESTORE.removeprefix("holdfast "))["started"]["run_id"]
+
+    command, kills = APPROVE, 0
+    while True:
+        before = journal(user)
+        if user.interrupt(command, partial(has_new_record, user, before), signal.SIGKILL) != -signal.SIGKILL:
+            break
+        command, kills = f"restore resume {run}", kills + 1
+
+    assert user.json(f"restore status {run}")["status"]["record"]["status"] == "succeeded"
+    assert (kills >= 14, has_key(cluster), backup in user.verified_backups()) == (True, False, True), kills
+
+
+@pytest.mark.exhaustive
+def test_a_restore_is_rolled_back_after_ctrl_c(cluster: KubeadmCluster, tmp_path: Path) -> None:
+    user = backed_up(cluster, tmp_path)
+    cluster.writer().put(KEY.encode(), b"{}")
+    user.shell(RESTORE)
+    assert (
+        user.interrupt(f"{APPROVE} --wait", lambda: any("stop" in each for each in journal(user)), signal.SIGINT) == 130
+    )
+    assert "the run continues" not in (user.folder / "output").read_text()
+    assert "the cluster is as it was before" in user.shell("holdfast restore abort latest 2>&1")
+    assert has_key(cluster)
+
+
+@pytest.mark.exhaustive
+def test_a_backup_that_is_killed_in_any_state_loses_no_other(cluster: KubeadmCluster, tmp_path: Path) -> None:
+    user = backed_up(cluster, tmp_path)
+    for state in ("Started", "StartedWaits", "Snapshot", "Secrets", "Seal", "Verify", "Retain", "Compare", "Finished"):
+        before = user.verified_backups()
+        code = user.interrupt("backup run prod-1", partial(has_entered, user, state), signal.SIGKILL)
+        assert code in (0, -signal.SIGKILL), (user.folder / "output").read_text()
+        assert set(before) <= set(user.verified_backups())
+    user.shell("holdfast backup run prod-1 --wait")
+    assert "running" not in {each["status"] for each in user.json("run list prod-1")["runs"]}
+    for backup in user.verified_backups():
+        user.shell(f"holdfast backup verify prod-1 {backup}")
+
+
+@pytest.mark.exhaustive
+def test_a_full_disk_fails_only_the_new_backup(cluster: KubeadmCluster, tmp_path: Path) -> None:
+    with small_disk(tmp_path / "disk", "16m") as disk:
+        user = backed_up(cluster, tmp_path, disk / "data")
+        kept = user.verified_backups()
+        for free in (40_000, 0):
+            (disk / "filler").write_bytes(b"")
+            (disk / "filler").write_bytes(bytes(shutil.disk_usage(disk).free - free))
+            assert "storage_full" in user.shell("! holdfast backup run prod-1 --wait 2>&1")
+            assert user.verified_backups() == kept
+        (disk / "filler").unlink()
+        user.shell("holdfast backup run prod-1 --wait")
+
+
+@pytest.mark.exhaustive
+def test_the_scheduler_captures_beside_other_commands(cluster: KubeadmCluster, tmp_path: Path) -> None:
+    user = backed_up(cluster, tmp_path)
+    user.shell("echo 'continuous: {every: 10s}' >>prod-1.yaml && holdfast cluster apply -f prod-1.yaml")
+
+    def newest_point() -> int:
+        return max((each["last_revision"] for each in user.json("timeline prod-1").get("ranges", ())), default=0)
+
+    with user.start("scheduler") as scheduler:
+        try:
+            wait_for(newest_point, "the log's first backup", 200)
+            revision = cluster.writer().put(KEY.encode(), b"{}")
+            wait_for(lambda: newest_point() >= revision, "the write's capture", 100)
+        finally:
+            scheduler.kill()
+    assert "error[" not in (user.folder / "output").read_text()
+    shutil.rmtree(user.data / "state")
+    assert newest_point() >= revision
+
+
+@pytest.mark.exhaustive
+@pytest.mark.skipif(bool(why_no_minio()), reason=why_no_minio())
+def test_the_page_for_when_aws_is_down_leads_to_a_restore(cluster: KubeadmCluster, tmp_path: Path) -> None:
+    old, user = backed_up(cluster, tmp_path), FolderUser(tmp_path / "new", cluster.nodes)
+    (user.folder / "old.pem").write_text(old.shell("holdfast backup signing-key"))
+    cluster.writer().put(KEY.encode(), b"{}")
+    section = (DOCS / "how-to/recover.md").read_text().partition("## AWS is down")[2].partition("\n## ")[0]
+    export, *recover = re.findall(r"^    (.*)$", section, re.MULTILINE)
+    with minio_site(tmp_path / "minio") as store:
+        keys, s3 = json.loads(store.keys), store.client()
+        for side in ("snapshots", "secrets"):
+            s3.create_bucket(Bucket=f"old-{side}")
+            for path in filter(Path.is_file, (old.data / side).rglob("*")):
+                s3.put_object(Bucket=f"old-{side}", Key=str(path.relative_to(old.data / side)), Body=path.read_bytes())
+        (user.folder / ".aws").mkdir()
+        (user.folder / ".aws/config").write_text(
+            f"[profile copies]\naws_access_key_id = {keys['access_key']}\n"
+            f"aws_secret_access_key = {keys['secret_key']}\nca_bundle = {store.ca_file}\n"
+        )
+        command = "\n".join(recover).replace("https://s3.example.com", store.url)
+        user.shell(f"{export}; {re.sub('OLD-[A-Z]+', lambda word: word[0].lower(), command)} --yes")
+    for line in ("holdfast cluster init prod-1 -F config --ssh n1", RESTORE, f"holdfast {APPROVE}"):
+        user.shell(f"{export}; {line}")
+    assert not has_key(cluster)
+
+
+@pytest.mark.exhaustive
+def test_objects_are_backed_up_and_restored_through_a_real_api_server(tmp_path: Path) -> None:
+    with control_plane(tmp_path / "plane", controllers=("serviceaccount-token",)) as plane:
+        plane.kubectl("create", "configmap", "settings", "--from-literal=colour=green")
+        user, kubeconfig = FolderUser(tmp_path / "user", ()), plane.folder / "kubeconfig"
+        user.shell(f"holdfast cluster init prod-1 --kubeconfig {kubeconfig} && holdfast cluster apply -f prod-1.yaml")
+        user.shell("holdfast backup run prod-1")
+        plane.kubectl("delete", "configmap", "settings")
+        user.shell(f"holdfast credentials kubeconfig prod-1 --admin {kubeconfig}")
+        user.shell(f"holdfast object restore prod-1 latest configmap/settings -n default && holdfast {APPROVE}")
+        assert plane.kubectl("get", "configmap", "settings", "-o=jsonpath={.data.colour}") == "green"
