@@ -42,9 +42,9 @@ from holdfast.engine.objects.index import Entry, digest_of
 from holdfast.engine.objects.snapshot import Filter
 from holdfast.engine.objects.sorted_file import SortedFile, write_sorted
 from holdfast.engine.objects.stored_backup import open_backup
-from holdfast.engine.restore.run_state import load_plan
+from holdfast.engine.restore.present.undoes import Moment, add_undoes, assess
+from holdfast.engine.restore.records.run_state import load_plan
 from holdfast.engine.restore.started import start
-from holdfast.engine.restore.undoes import Moment, add_undoes, assess
 from holdfast.errors import HoldfastError
 from holdfast.models.object_restore import ObjectRequest
 from holdfast.models.restore import ChangeRequest

@@ -23,12 +23,12 @@ from builders.node_services import CLUSTER, NodeServices, spec_over_ssh
 from builders.real_cluster import RealCluster
 from builders.restore_machine import ChangeMachine, approve_plan
 from builders.s3_server import s3_server
-from holdfast.engine.restore.observe import load_chosen_backup
-from holdfast.engine.restore.outage import inspect_hosts
+from holdfast.engine.restore.inspection.observe import load_chosen_backup
+from holdfast.engine.restore.inspection.outage import inspect_hosts
 from holdfast.local.machines.kubeadm_files import ENCRYPTION, MANIFESTS, encryption_config
 from holdfast.models.health import CureCommand
 from holdfast.models.restore import ChangeRequest
-from holdfast.planning.restores.observed_cluster import ObservedCluster
+from holdfast.planning.restores.inspection.observed_cluster import ObservedCluster
 from lab.cluster import SHELL, KubernetesCluster, kubernetes_cluster
 from lab.node import REGISTRY, KubernetesNode
 

@@ -2,7 +2,7 @@
 
 import time
 
-from holdfast.engine.restore.wal_copy import copy_log
+from holdfast.engine.restore.source.wal_copy import copy_log
 from holdfast.engine.services import Services
 from holdfast.handler import state
 from holdfast.models.replay import CopiedLog, CopyLogEvent

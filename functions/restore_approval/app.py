@@ -1,6 +1,6 @@
 """Approval: record the waiting run's task token and notify the operators."""
 
-from holdfast.engine.restore import approval
+from holdfast.engine.restore.approvals import approval
 from holdfast.engine.services import Services
 from holdfast.handler import state
 from holdfast.models.restore import ApprovalEvent

@@ -1,6 +1,6 @@
 """Ended: publish the outcome, release the lease and fail the execution with the original error."""
 
-from holdfast.engine.restore import outcome
+from holdfast.engine.restore.outcomes import outcome
 from holdfast.engine.services import Services
 from holdfast.handler import RunEnded, state
 from holdfast.models.restore import ChangeEndedEvent, ChangeState

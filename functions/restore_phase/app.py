@@ -1,6 +1,6 @@
 """Poll and advance the steps of a phase: Shutdown, Restore, RestartCluster, Finished or Rollback."""
 
-from holdfast.engine.restore import phase
+from holdfast.engine.restore.execution import phase
 from holdfast.engine.services import Services
 from holdfast.handler import state
 from holdfast.models.restore import PhaseEvent, PhaseState

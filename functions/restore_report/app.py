@@ -1,6 +1,6 @@
 """Report: after the last step, store and publish the outcome and release the lease."""
 
-from holdfast.engine.restore import outcome
+from holdfast.engine.restore.outcomes import outcome
 from holdfast.engine.services import Services
 from holdfast.handler import state
 from holdfast.models.restore import ReportEvent

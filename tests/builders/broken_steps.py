@@ -17,11 +17,11 @@ from builders.phases import PhaseScene, failing, phase_scene
 from builders.restore_shapes import NOW
 from builders.services import services_with
 from holdfast.distributions import planner_of
-from holdfast.engine.restore.step_states import past_no_return
+from holdfast.engine.restore.records.step_states import past_no_return
 from holdfast.errors import HoldfastError, RefusedError, TransientError
 from holdfast.models.cluster import ClusterSpec
 from holdfast.models.restore import CHANGE_PHASES, ChangeRequest, RestorePlan, RestoreStep
-from holdfast.planning.restores.observed_cluster import ChosenBackup, ObservedCluster
+from holdfast.planning.restores.inspection.observed_cluster import ChosenBackup, ObservedCluster
 from holdfast.transports.memory import MemoryTransport
 
 type FailureMode = Literal["gives up", "is gone", "is gone for a moment"]

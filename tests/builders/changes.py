@@ -5,9 +5,9 @@ from typing import Any
 
 from builders.runs import NOON, run_record
 from builders.services import MemoryServices
-from holdfast.engine.restore.approval import request_approval
-from holdfast.engine.restore.journal import Journal
-from holdfast.engine.restore.run_state import APPROVAL, PLAN, put_with_hash, run_of
+from holdfast.engine.restore.approvals.approval import request_approval
+from holdfast.engine.restore.records.journal import Journal
+from holdfast.engine.restore.records.run_state import APPROVAL, PLAN, put_with_hash, run_of
 from holdfast.models.approval import Approval
 from holdfast.models.plan import Finding
 from holdfast.models.restore import ChangeRun, NodeCommand, RestorePlan, RestoreStep, StepRecord

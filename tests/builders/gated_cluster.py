@@ -17,7 +17,7 @@ from builders.restore_machine import ChangeMachine, Stopped, approve_plan
 from builders.services import MemoryServices, services_with
 from holdfast import node as scripts
 from holdfast.engine.catalogue.catalog import scan_objects
-from holdfast.engine.restore.run_state import load_plan, run_of
+from holdfast.engine.restore.records.run_state import load_plan, run_of
 from holdfast.engine.services import Services
 from holdfast.facts.sections import sections
 from holdfast.models.command import Command, CommandResult

@@ -18,7 +18,7 @@ from builders.stored_objects import SNAPSHOT, api_objects
 from holdfast.engine.backups.inspect import unpack_stream
 from holdfast.engine.object_restore.results import results_of
 from holdfast.engine.object_restore.source_access import record_source_access
-from holdfast.engine.restore.run_state import change_status
+from holdfast.engine.restore.records.run_state import change_status
 from holdfast.engine.restore.started import preview
 from holdfast.engine.services import Services
 from holdfast.models.object_restore import ObjectRequest, PlannedObject, RestoredObject

@@ -17,7 +17,7 @@ from holdfast.models.etcd import EtcdFacts
 from holdfast.models.node import ApiServerLayout, EtcdLayout, NodeSurvey
 from holdfast.models.openshift import Generation, OpenShiftCluster, OpenShiftHost, OpenShiftView
 from holdfast.models.restore import ChangeRequest, RestoreFacts
-from holdfast.planning.restores.observed_cluster import ChosenBackup, ObservedCluster
+from holdfast.planning.restores.inspection.observed_cluster import ChosenBackup, ObservedCluster
 
 CERTS = "/etc/kubernetes/static-pod-resources/etcd-certs"
 _BASE_SCRIPTS = ("cluster-backup.sh", "cluster-restore.sh")

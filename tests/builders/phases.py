@@ -12,9 +12,9 @@ from builders.runs import NOON
 from builders.services import MemoryServices, services_with
 from holdfast import node
 from holdfast.distributions import REPORTS
-from holdfast.engine.restore.journal import Journal
-from holdfast.engine.restore.phase import advance
-from holdfast.engine.restore.run_state import run_of, take_over
+from holdfast.engine.restore.execution.phase import advance
+from holdfast.engine.restore.records.journal import Journal
+from holdfast.engine.restore.records.run_state import run_of, take_over
 from holdfast.models.approval import Approval
 from holdfast.models.command import Command, CommandResult
 from holdfast.models.restore import ChangePhase, ChangeRun, PhaseState, RestorePlan

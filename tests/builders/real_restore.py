@@ -14,8 +14,8 @@ import pytest
 from builders.product import session_of
 from builders.real_cluster import VARIABLES, RealCluster
 from builders.waiting import wait_for
-from holdfast.engine.restore.approval import approve
-from holdfast.engine.restore.run_state import ChangeStatus, change_status, load_plan, run_of
+from holdfast.engine.restore.approvals.approval import approve
+from holdfast.engine.restore.records.run_state import ChangeStatus, change_status, load_plan, run_of
 from holdfast.errors import HoldfastError
 from holdfast.local.stack import StackInfo
 from holdfast.models.run import RunRecord

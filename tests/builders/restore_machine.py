@@ -10,8 +10,8 @@ from typing import Any
 from builders.asl import Interpreter, Json, StatesError, definition, new_execution
 from builders.lambdas import RuntimeExit, invoke, report_end
 from builders.machine import run_merges
-from holdfast.engine.restore import approval
-from holdfast.engine.restore.run_state import load_plan
+from holdfast.engine.restore.approvals import approval
+from holdfast.engine.restore.records.run_state import load_plan
 from holdfast.engine.services import Services
 from holdfast.handler import RunEnded
 from holdfast.models.restore import ChangeRequest, ChangeRun, ChangeState, ExecutionContext

@@ -21,7 +21,7 @@ from builders.restore_machine import ChangeMachine, Stopped
 from builders.s3_server import s3_server
 from builders.ssh_keys import client_key
 from holdfast.engine.backups.verification import load_report
-from holdfast.engine.restore.run_state import PLAN, load_plan, put_with_hash, record_of, run_of
+from holdfast.engine.restore.records.run_state import PLAN, load_plan, put_with_hash, record_of, run_of
 from holdfast.local.machines.kubeadm_files import MANIFESTS
 from holdfast.local.machines.machine import Machine
 from holdfast.models.cluster import ClusterSpec, NodeTransport, SshTransport
@@ -29,7 +29,7 @@ from holdfast.models.command import Command, CommandResult
 from holdfast.models.restore import ChangeRequest, ChangeRun, ChangeState, ExecutionContext, RestorePlan
 from holdfast.models.run import Outcome
 from holdfast.planning.naming import initial_cluster_token
-from holdfast.planning.restores.history import history_prefix
+from holdfast.planning.restores.inspection.history import history_prefix
 from holdfast.state.memory import MemoryLeases
 from holdfast.storage.memory import MemoryBucket
 from holdfast.transports.base import Running, Transport

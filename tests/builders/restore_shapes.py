@@ -20,7 +20,7 @@ from holdfast.models.etcd import EtcdFacts, HashKV
 from holdfast.models.node import ApiServerLayout, Certificate, EtcdLayout, NodeSurvey
 from holdfast.models.plan import BackupPlan, MemberChoice
 from holdfast.models.restore import ChangeRequest, RestoreFacts, RestoreMode
-from holdfast.planning.restores.observed_cluster import ChosenBackup, ObservedCluster
+from holdfast.planning.restores.inspection.observed_cluster import ChosenBackup, ObservedCluster
 
 KUBEADM = Kubeadm()
 NOW = datetime(2026, 11, 21, 15, 0, tzinfo=UTC)

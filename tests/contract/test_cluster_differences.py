@@ -10,13 +10,13 @@ from builders import restore_shapes as shapes
 from builders.restore_shapes import NOW, RUN, Shape
 from builders.specs import cluster_spec
 from holdfast.distributions import ALL, planner_of
-from holdfast.engine.restore.impact import estimate_impact
+from holdfast.engine.restore.approvals.impact import estimate_impact
 from holdfast.engine.restore.stages.node_plan import findings_of, plan_of
 from holdfast.models.cluster import ClusterSpec
 from holdfast.models.differences import DifferenceKind
 from holdfast.models.node import NodeSurvey
 from holdfast.models.restore import ChangeRequest, ChangeRun, RestoreMode, RestorePlan
-from holdfast.planning.restores.observed_cluster import ChosenBackup, ObservedCluster
+from holdfast.planning.restores.inspection.observed_cluster import ChosenBackup, ObservedCluster
 
 OLD, NEW = "10.0.0.3", "192.0.2.77"
 OWN_FILES = {"lost", "added", "entry", "name", "address"}

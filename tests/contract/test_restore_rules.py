@@ -23,7 +23,7 @@ from holdfast.models.restore import RestoreMode, RestorePlan, RestoreStep
 from holdfast.models.restore_source import OwnHistory
 from holdfast.planning.outages.diagnosis import OutageFacts, diagnose_outage
 from holdfast.planning.outages.node_health import InspectedNode
-from holdfast.planning.restores.observed_cluster import ObservedCluster
+from holdfast.planning.restores.inspection.observed_cluster import ObservedCluster
 
 for_every_driver = pytest.mark.parametrize(("driver", "mode"), MODES)
 # The scripts after which the API is known to serve the restored data.

@@ -39,8 +39,8 @@ from holdfast.chat.slack import SlackApi
 from holdfast.engine.chat.requests import handle_event
 from holdfast.engine.drills.lookup import wait_for_drill
 from holdfast.engine.registry.clusters import remove_cluster
-from holdfast.engine.restore.approval import request_approval
-from holdfast.engine.restore.run_state import PLAN, put_with_hash, run_of
+from holdfast.engine.restore.approvals.approval import request_approval
+from holdfast.engine.restore.records.run_state import PLAN, put_with_hash, run_of
 from holdfast.models.access import AccessSpec
 from holdfast.models.chat import ChatEvent
 from holdfast.models.run import RunRecord

@@ -25,7 +25,7 @@ from e2e.test_restore_on_stack import Restores, name_of
 from holdfast.credentials.kubeconfig import build_kubeconfig
 from holdfast.engine.catalogue.catalog import find_backup
 from holdfast.engine.registry.clusters import apply_cluster
-from holdfast.engine.restore.run_state import change_status, find_record
+from holdfast.engine.restore.records.run_state import change_status, find_record
 from holdfast.models.cluster import ClusterSpec
 from holdfast.rancher.client import RancherClient
 

@@ -44,9 +44,9 @@ from holdfast.engine.drills.tools import add_tool
 from holdfast.engine.overview.doctor import inspect_installation
 from holdfast.engine.overview.fleet import follow_fleet, start_fleet
 from holdfast.engine.overview.freshness import check_freshness
-from holdfast.engine.restore.approval import approve, request_approval
+from holdfast.engine.restore.approvals.approval import approve, request_approval
 from holdfast.engine.restore.commands import start_change
-from holdfast.engine.restore.run_state import PLAN, put_with_hash, run_of
+from holdfast.engine.restore.records.run_state import PLAN, put_with_hash, run_of
 from holdfast.errors import HoldfastError, RefusedError
 from holdfast.installation.aws import AwsInstallation
 from holdfast.local.deploy import STACK

@@ -16,7 +16,7 @@ from builders.waiting import wait_for
 from holdfast.engine.nodes.roles import role_findings
 from holdfast.engine.registry.clusters import apply_cluster
 from holdfast.engine.remote_diagnosis import diagnose_in_stack
-from holdfast.engine.restore.run_state import run_of
+from holdfast.engine.restore.records.run_state import run_of
 from holdfast.local import nodes, stack
 from holdfast.models.cluster import ClusterSpec
 from holdfast.settings import Settings

@@ -27,10 +27,10 @@ from builders.waiting import wait_for
 from holdfast.engine.catalogue.catalog import list_backups
 from holdfast.engine.catalogue.damage import record_damage
 from holdfast.engine.catalogue.signing import load_signed
-from holdfast.engine.restore.approval import approve
+from holdfast.engine.restore.approvals.approval import approve
 from holdfast.engine.restore.commands import resume_change
-from holdfast.engine.restore.journal import Journal
-from holdfast.engine.restore.run_state import load_plan, run_of
+from holdfast.engine.restore.records.journal import Journal
+from holdfast.engine.restore.records.run_state import load_plan, run_of
 from holdfast.errors import DamagedError, HoldfastError
 from holdfast.local.demo.objects import ConfigMaps
 from holdfast.models.access import AccessSpec

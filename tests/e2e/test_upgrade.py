@@ -28,7 +28,7 @@ from builders.ssh_keys import client_key
 from builders.waiting import wait_for
 from holdfast.engine.catalogue.catalog import list_backups, load_manifest
 from holdfast.engine.continuous.timeline import read_timeline
-from holdfast.engine.restore.run_state import find_record
+from holdfast.engine.restore.records.run_state import find_record
 from holdfast.local.deploy import REGION
 from holdfast.models.run import Outcome
 from holdfast.models.schedule import CONTINUOUS_PURPOSES

@@ -13,7 +13,7 @@ from builders.control_plane import Object
 from builders.node import why_no_nodes
 from builders.node_services import CLUSTER
 from builders.waiting import wait_for
-from holdfast.engine.restore.run_state import change_status
+from holdfast.engine.restore.records.run_state import change_status
 from holdfast.models.run import Outcome
 from holdfast.planning.continuous.bursts import PAUSE
 

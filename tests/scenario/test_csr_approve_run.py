@@ -18,9 +18,9 @@ from builders.openshift_scene import OpenShiftScene, openshift_scene
 from builders.restore_faults import Fault, Run
 from builders.restore_machine import ChangeMachine, Killed, Stopped
 from holdfast.engine.nodes.csrs import inspect_csrs
-from holdfast.engine.restore.approval import decline
-from holdfast.engine.restore.journal import Journal
-from holdfast.engine.restore.run_state import run_of
+from holdfast.engine.restore.approvals.approval import decline
+from holdfast.engine.restore.records.journal import Journal
+from holdfast.engine.restore.records.run_state import run_of
 from holdfast.engine.services import Services
 from holdfast.models.command import Command, CommandResult
 from holdfast.models.restore import ChangeRun, RestorePlan

@@ -19,7 +19,7 @@ from builders.restore_faults import Fault
 from holdfast.cli.learn.demo_view import ConsoleView
 from holdfast.engine.backups.verification import load_report
 from holdfast.engine.catalogue.catalog import load_manifest
-from holdfast.engine.restore.run_state import load_plan, run_of
+from holdfast.engine.restore.records.run_state import load_plan, run_of
 from holdfast.local.demo.k3s import K3sScene
 from holdfast.planning.naming import RUNBOOK, backup_key
 

@@ -28,7 +28,7 @@ from holdfast.engine.backups.download import download
 from holdfast.engine.catalogue.catalog import load_manifest
 from holdfast.engine.drills.drill import Runner, run_drill
 from holdfast.engine.nodes.check import check_cluster
-from holdfast.engine.restore.run_state import load_plan, run_of
+from holdfast.engine.restore.records.run_state import load_plan, run_of
 from holdfast.etcd.format.live import live_keys
 from holdfast.etcd.format.source import BytesSource
 from holdfast.local.etcd_binaries import etcd_binary

@@ -13,8 +13,8 @@ from builders.moving_cluster import InProcess, moving_cluster
 from builders.node_services import CLUSTER
 from builders.patroni import PatroniCluster, why_no_patroni
 from builders.restore_machine import ChangeMachine, approve_plan
-from holdfast.engine.restore.impact import estimate_impact
-from holdfast.engine.restore.run_state import load_plan
+from holdfast.engine.restore.approvals.impact import estimate_impact
+from holdfast.engine.restore.records.run_state import load_plan
 from holdfast.engine.services import Services
 from holdfast.models.restore import ChangeRequest, ChangeRun
 from lab.cluster import KubernetesCluster

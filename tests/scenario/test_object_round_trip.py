@@ -30,7 +30,7 @@ from builders.real_object_scene import PROVISIONER, SECOND_CLUSTER, RealScene, a
 from builders.single_backup import CLUSTER
 from holdfast.credentials.kubeconfig import build_kubeconfig
 from holdfast.engine.object_restore.source_access import record_source_access
-from holdfast.engine.restore.run_state import change_status
+from holdfast.engine.restore.records.run_state import change_status
 from holdfast.models.object_restore import ObjectRequest
 from holdfast.models.restore import ChangeRequest
 from holdfast.objects.difference import changed_fields

@@ -21,8 +21,8 @@ from builders.restore_scene import OPENSHIFT_PERIODS, RestoreScene, restore_scen
 from builders.rke1_restore_scene import rke_scene
 from builders.waiting import wait_for
 from holdfast.engine.catalogue.catalog import load_manifest
-from holdfast.engine.restore.impact import estimate_impact
-from holdfast.engine.restore.run_state import load_plan, run_of
+from holdfast.engine.restore.approvals.impact import estimate_impact
+from holdfast.engine.restore.records.run_state import load_plan, run_of
 from holdfast.engine.services import Services
 from holdfast.errors import HoldfastError
 from holdfast.local.etcd_writer import EtcdWriter

@@ -24,7 +24,7 @@ from holdfast.credentials.formats import parse_kubernetes_access
 from holdfast.engine.backups.verification import load_report
 from holdfast.engine.catalogue.catalog import load_manifest
 from holdfast.engine.continuous.capture import capture_once
-from holdfast.engine.restore.run_state import load_plan
+from holdfast.engine.restore.records.run_state import load_plan
 from holdfast.engine.services import Services
 from holdfast.errors import HoldfastError
 from holdfast.local.machines.waiting import wait_for

@@ -12,8 +12,11 @@ from builders.fake_nodes import CLUSTER_ID, nodes_spec
 from builders.messages import mentions
 from builders.services import services_with
 from holdfast import node
-from holdfast.engine.restore import approval, outcome, phase, started
-from holdfast.engine.restore.run_state import load_plan
+from holdfast.engine.restore import started
+from holdfast.engine.restore.approvals import approval
+from holdfast.engine.restore.execution import phase
+from holdfast.engine.restore.outcomes import outcome
+from holdfast.engine.restore.records.run_state import load_plan
 from holdfast.models.approval import Approval
 from holdfast.models.command import Command, CommandResult
 from holdfast.models.restore import CHANGE_PHASES, ChangeRequest, ChangeRun, PhaseState, RestorePlan

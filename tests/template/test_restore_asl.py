@@ -5,8 +5,8 @@ from typing import Any, get_args
 
 import pytest
 
-from holdfast.engine.restore.approval import APPROVAL_TIMEOUT
-from holdfast.engine.restore.run_state import LEASE_DURATION
+from holdfast.engine.restore.approvals.approval import APPROVAL_TIMEOUT
+from holdfast.engine.restore.records.run_state import LEASE_DURATION
 from holdfast.handler import classify_error
 from holdfast.models.restore import CHANGE_PHASES, ChangePhase, EndedState, FailureDecision, PhaseState
 from holdfast.planning.waiting import MAX_WAIT_S, next_wait, wait_in_restore

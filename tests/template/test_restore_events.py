@@ -13,8 +13,8 @@ from builders.fake_nodes import nodes_spec
 from builders.machine import BackupMachine
 from builders.services import MemoryServices, services_with
 from holdfast import node
-from holdfast.engine.restore.journal import ALL_NODES, Journal
-from holdfast.engine.restore.run_state import load_plan
+from holdfast.engine.restore.records.journal import ALL_NODES, Journal
+from holdfast.engine.restore.records.run_state import load_plan
 from holdfast.engine.services import Services
 from holdfast.errors import HoldfastError, RefusedError
 from holdfast.handler import RunEnded

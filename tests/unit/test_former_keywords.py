@@ -18,7 +18,7 @@ from holdfast.engine import optional_services
 from holdfast.models.command import Command
 from holdfast.moved.parameters import PARAMETERS
 from holdfast.planning import naming
-from holdfast.planning.restores.members import member_report
+from holdfast.planning.restores.plan.members import member_report
 from holdfast.planning.schedules.firings import parse_expression
 from holdfast.settings import Settings
 from holdfast.transports.memory import MemoryTransport

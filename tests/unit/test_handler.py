@@ -92,7 +92,8 @@ def test_a_function_logs_one_line_with_its_cluster_and_phase_and_no_payload() ->
     code = (
         "import logging; from unit.test_handler import *\n"
         "from holdfast.handler import logger\n"
-        "handler_that(None)(EVENT, Context()); logging.getLogger('holdfast.engine.restore.journal').info('a step')"
+        "handler_that(None)(EVENT, Context()); "
+        "logging.getLogger('holdfast.engine.restore.records.journal').info('a step')"
     )
     environment = os.environ | {"AWS_LAMBDA_FUNCTION_NAME": "f", "PYTHONPATH": os.pathsep.join(sys.path)}
     output = subprocess.run([sys.executable, "-c", code], env=environment, capture_output=True, text=True, check=True)

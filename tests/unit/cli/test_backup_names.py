@@ -14,7 +14,7 @@ from builders.started_backups import run_started_backup
 from holdfast.engine.catalogue.listing import backups_of
 from holdfast.engine.chat.answers import backups_message
 from holdfast.engine.drills.drill import Runner, run_drill
-from holdfast.engine.restore.console import resolved_request
+from holdfast.engine.restore.approvals.console import resolved_request
 from holdfast.engine.short_ids import resolve_backup_id
 from holdfast.models.drill import DrillRequest
 from holdfast.models.restore import ChangeRequest

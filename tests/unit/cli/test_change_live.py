@@ -15,8 +15,8 @@ from builders.phases import STEPS
 from builders.runs import NOON, run_record
 from builders.specs import cluster_spec
 from holdfast.cli.restores.change_live import progress_lines, show_change
-from holdfast.engine.restore.follow import ObservedChange
-from holdfast.engine.restore.journal import Mark, Status
+from holdfast.engine.restore.outcomes.follow import ObservedChange
+from holdfast.engine.restore.records.journal import Mark, Status
 from holdfast.executions.base import ExecutionView
 from holdfast.models.approval import ApprovalRequest
 from holdfast.models.run import ErrorInfo, Outcome, Progress, UnreachableNode

@@ -24,7 +24,7 @@ from doubles.rancher.planner import RESTORES, SAVES, Planner, add_snapshot
 from doubles.rancher.state import TOKEN
 from holdfast.cli.clusters.rancher_sign_in import TOKEN_VARIABLE
 from holdfast.engine.rancher.rancher_work import require_restorable
-from holdfast.engine.restore.observe import transport_of
+from holdfast.engine.restore.inspection.observe import transport_of
 from holdfast.errors import RefusedError
 from holdfast.rancher.models import ManagedCluster, RancherSnapshot
 

@@ -23,7 +23,7 @@ from builders.fake_nodes import nodes_spec
 from builders.messages import mentions
 from builders.runs import NOON, run_record
 from builders.services import MemoryServices, services_with
-from holdfast.engine.restore.phase import WAITING_FOR_BACKUP
+from holdfast.engine.restore.execution.phase import WAITING_FOR_BACKUP
 from holdfast.engine.short_ids import resolve_run_id
 from holdfast.models.restore import ChangeRequest
 from holdfast.models.run import ErrorInfo, Outcome, Progress, UnreachableNode

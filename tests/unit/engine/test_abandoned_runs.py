@@ -19,8 +19,8 @@ from builders.runs import run_record, succeeded
 from builders.services import MemoryServices, services_with
 from holdfast.engine.registry.clusters import remove_cluster
 from holdfast.engine.registry.unfinished import registration_lease
-from holdfast.engine.restore.journal import Journal
-from holdfast.engine.restore.run_state import PLAN, put_with_hash, run_of
+from holdfast.engine.restore.records.journal import Journal
+from holdfast.engine.restore.records.run_state import PLAN, put_with_hash, run_of
 from holdfast.errors import HoldfastError, PermanentError, RefusedError, TransientError
 from holdfast.models.restore import StepRecord
 from holdfast.storage.faulty import Fault, FaultyBucket

@@ -31,7 +31,7 @@ from holdfast.engine.evidence.report import build_report
 from holdfast.engine.objects.stored_backup import open_backup
 from holdfast.engine.overview.freshness import check_freshness
 from holdfast.engine.overview.report import fleet_report
-from holdfast.engine.restore.outcome import finish
+from holdfast.engine.restore.outcomes.outcome import finish
 from holdfast.errors import DamagedError, PermanentError
 from holdfast.pages.fleet import fleet_page
 from holdfast.planning.evidence.period import parse_period

@@ -17,7 +17,7 @@ from holdfast.models.drill import DrillCheck
 from holdfast.models.object_restore import RestoredObject
 from holdfast.models.run import ErrorInfo
 from holdfast.planning.drills.verdict import next_step
-from holdfast.planning.restores.restore_advice import with_step
+from holdfast.planning.restores.outcomes.restore_advice import with_step
 from holdfast.planning.text.failure import error_of
 
 

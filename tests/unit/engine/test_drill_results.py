@@ -15,7 +15,7 @@ from holdfast.engine.drills.history import recent_drills
 from holdfast.engine.drills.records import write_record
 from holdfast.engine.overview.freshness import check_freshness, report_changes
 from holdfast.engine.overview.report import fleet_report
-from holdfast.engine.restore.observe import load_chosen_backup
+from holdfast.engine.restore.inspection.observe import load_chosen_backup
 from holdfast.errors import PermanentError
 from holdfast.models.drill import DrillRecord, DrillResult
 from holdfast.models.freshness import Freshness
@@ -23,7 +23,7 @@ from holdfast.notify.freshness_message import body
 from holdfast.pages.fleet import fleet_page
 from holdfast.planning.drills.record_key import record_key
 from holdfast.planning.naming import SNAPSHOT, backup_key
-from holdfast.planning.restores.restore_backup_checks import check_backup_state
+from holdfast.planning.restores.checks.restore_backup_checks import check_backup_state
 from holdfast.planning.text.metrics import freshness_metrics
 
 CLUSTER = "prod-1"

@@ -19,8 +19,8 @@ from holdfast.engine.continuous.merge_runs import merge_point
 from holdfast.engine.continuous.rollup import roll_up
 from holdfast.engine.continuous.timeline import read_timeline
 from holdfast.engine.drills.records import write_record
-from holdfast.engine.restore.observe import load_chosen_backup
-from holdfast.engine.restore.point import with_log_facts
+from holdfast.engine.restore.inspection.observe import load_chosen_backup
+from holdfast.engine.restore.source.point import with_log_facts
 from holdfast.errors import DamagedError
 from holdfast.models.continuous import MergedPoint, RecoveryTarget
 from holdfast.models.own_snapshots import OwnSnapshotsSpec

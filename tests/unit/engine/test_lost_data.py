@@ -34,8 +34,8 @@ from holdfast.engine.overview.freshness import check_freshness
 from holdfast.engine.recovery.execution import recover
 from holdfast.engine.recovery.plan import plan_recovery
 from holdfast.engine.recovery.source import Source
-from holdfast.engine.restore.approval import request_approval
-from holdfast.engine.restore.run_state import run_of
+from holdfast.engine.restore.approvals.approval import request_approval
+from holdfast.engine.restore.records.run_state import run_of
 from holdfast.errors import PermanentError, RefusedError, TransientError
 from holdfast.facts.sections import sections
 from holdfast.models.command import Command, CommandResult

@@ -12,11 +12,12 @@ from builders.command_line import CliResult, holdfast
 from builders.fake_node_restores import RUN_NAME, restorable_cluster, run_started_state
 from builders.phases import CLUSTER, STEPS, PhaseScene, phase_scene
 from builders.restore_machine import ChangeMachine, approve_plan
-from holdfast.engine.restore import outcome, started
-from holdfast.engine.restore.approval import decline, request_approval
+from holdfast.engine.restore import started
+from holdfast.engine.restore.approvals.approval import decline, request_approval
 from holdfast.engine.restore.commands import abort_change
-from holdfast.engine.restore.phase import advance
-from holdfast.engine.restore.plan_signature import plan_signature, sign_plan
+from holdfast.engine.restore.execution.phase import advance
+from holdfast.engine.restore.outcomes import outcome
+from holdfast.engine.restore.records.plan_signature import plan_signature, sign_plan
 from holdfast.engine.services import Services
 from holdfast.errors import PermanentError, RefusedError
 from holdfast.models.restore import ChangePhase, ChangeRequest, ChangeRun, ChangeState, ExecutionContext, PhaseState

@@ -19,7 +19,7 @@ from holdfast.engine.nodes.node_steps import (
 from holdfast.errors import HoldfastError, PermanentError, TransientError
 from holdfast.models.command import Command, CommandResult
 from holdfast.models.node import BundleReport, NodeStep
-from holdfast.planning.restores.lost_nodes import UNREACHABLE_TIMEOUT
+from holdfast.planning.restores.execution.lost_nodes import UNREACHABLE_TIMEOUT
 from holdfast.transports.base import Running
 from holdfast.transports.memory import MemoryTransport
 

@@ -12,7 +12,7 @@ from builders.machine import BackupMachine
 from builders.object_restores import ObjectScene, scene_with, stored_object
 from builders.restore_machine import ChangeMachine, Stopped
 from builders.single_backup import CLUSTER
-from holdfast.engine.restore.run_state import load_plan, put_with_hash
+from holdfast.engine.restore.records.run_state import load_plan, put_with_hash
 from holdfast.models.restore import ChangeRequest, ChangeRun
 from holdfast.objects.etcd_key import ParsedKey
 from holdfast.planning.object_restore.candidates import Candidate

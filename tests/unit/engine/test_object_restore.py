@@ -18,8 +18,8 @@ from builders.stored_objects import DATA
 from holdfast.engine.object_restore.selection import MAX_OBJECTS
 from holdfast.engine.object_restore.steps import MAX_BATCH_TIME
 from holdfast.engine.registry.unfinished import refuse_unfinished
-from holdfast.engine.restore.approval import approve, decline
-from holdfast.engine.restore.run_state import load_plan
+from holdfast.engine.restore.approvals.approval import approve, decline
+from holdfast.engine.restore.records.run_state import load_plan
 from holdfast.engine.restore.started import preview
 from holdfast.engine.services import Services
 from holdfast.errors import HoldfastError, RefusedError, TransientError

@@ -19,7 +19,7 @@ from holdfast.engine.object_restore.results import abridged, results_of
 from holdfast.engine.object_restore.selection import MAX_OBJECTS, select
 from holdfast.engine.objects.encryption_keys import keyring_from_bundles
 from holdfast.engine.objects.stored_backup import open_backup
-from holdfast.engine.restore.run_state import change_status
+from holdfast.engine.restore.records.run_state import change_status
 from holdfast.engine.restore.started import preview
 from holdfast.errors import RefusedError
 from holdfast.models.object_restore import ObjectPart, ObjectRequest

@@ -5,7 +5,7 @@ from typing import Any, cast
 from builders.changes import RUN, begin, restore_plan, wait_for_approval
 from builders.machine import BackupMachine
 from builders.services import START, MemoryServices, services_with
-from holdfast.engine.restore.approval import approve
+from holdfast.engine.restore.approvals.approval import approve
 from holdfast.engine.services import Services
 
 FIRST_RELEASE = [

@@ -14,7 +14,7 @@ from builders.messages import mentions
 from builders.services import MemoryServices
 from holdfast.distributions import distribution_of
 from holdfast.engine.chat.run_message import impact_lines
-from holdfast.engine.restore.outage import inspect_hosts
+from holdfast.engine.restore.inspection.outage import inspect_hosts
 from holdfast.errors import PermanentError, RefusedError, TransientError
 from holdfast.models.command import Command, CommandResult
 from holdfast.models.health import Diagnosis

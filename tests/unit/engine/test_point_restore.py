@@ -29,7 +29,7 @@ from holdfast.engine.continuous.timeline import read_timeline
 from holdfast.engine.recovery.execution import recover
 from holdfast.engine.recovery.plan import plan_recovery
 from holdfast.engine.recovery.source import Source
-from holdfast.engine.restore.run_state import load_plan
+from holdfast.engine.restore.records.run_state import load_plan
 from holdfast.engine.restore.started import start
 from holdfast.engine.short_ids import resolve_backup_id
 from holdfast.errors import HoldfastError
@@ -49,7 +49,7 @@ from holdfast.planning.continuous.merges import (
 )
 from holdfast.planning.continuous.targets import parse_target
 from holdfast.planning.naming import SIGNATURE, backup_key
-from holdfast.planning.restores.restore_plan import MIN_REVISION_BUMP
+from holdfast.planning.restores.execution.restore_plan import MIN_REVISION_BUMP
 from holdfast.planning.text.chat_command import parse_command
 from holdfast.planning.text.last_runs import last_failures
 from holdfast.storage.memory import MemoryBucket

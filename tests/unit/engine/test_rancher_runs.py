@@ -22,8 +22,8 @@ from doubles.rancher.planner import RESTORES, Planner, add_snapshot
 from doubles.rancher.rke1 import Provisioner, add_backup, rke_settings
 from doubles.rancher.state import TOKEN
 from holdfast.engine.catalogue.catalog import list_backups
-from holdfast.engine.restore.approval import approve
-from holdfast.engine.restore.run_state import change_status
+from holdfast.engine.restore.approvals.approval import approve
+from holdfast.engine.restore.records.run_state import change_status
 from holdfast.engine.services import Services
 from holdfast.errors import InvalidInputError
 from holdfast.models.restore import ChangeRequest, ChangeRun

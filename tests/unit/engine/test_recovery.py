@@ -33,9 +33,9 @@ from holdfast.engine.permission import authorize
 from holdfast.engine.recovery.execution import recover
 from holdfast.engine.recovery.plan import plan_recovery
 from holdfast.engine.recovery.source import Source
-from holdfast.engine.restore.approval import decline
-from holdfast.engine.restore.outcome import end, finish, stop_unreported
-from holdfast.engine.restore.plan_signature import sign_plan
+from holdfast.engine.restore.approvals.approval import decline
+from holdfast.engine.restore.outcomes.outcome import end, finish, stop_unreported
+from holdfast.engine.restore.records.plan_signature import sign_plan
 from holdfast.errors import HoldfastError, TransientError, none_on
 from holdfast.models.access import AccessSpec, Caller
 from holdfast.models.audit import ACCESS

@@ -15,7 +15,7 @@ from builders.services import MemoryServices
 from builders.specs import cluster_spec
 from holdfast.engine.overview import report as module
 from holdfast.engine.overview.report import fleet_report
-from holdfast.engine.restore.run_state import PLAN, put_with_hash, run_of
+from holdfast.engine.restore.records.run_state import PLAN, put_with_hash, run_of
 from holdfast.errors import InvalidInputError
 from holdfast.models.object_restore import ObjectPlan, ObjectRequest
 from holdfast.models.report import ClusterReport

@@ -9,9 +9,9 @@ import pytest
 from builders.changes import RUN, TOKEN, begin, restore_plan, wait_for_approval
 from builders.fake_nodes import nodes_spec
 from builders.services import MemoryServices, services_with
-from holdfast.engine.restore.approval import accept_approval, approve
+from holdfast.engine.restore.approvals.approval import accept_approval, approve
 from holdfast.engine.restore.authorized import abort_for, approve_for, start_for
-from holdfast.engine.restore.run_state import find_approval, run_of
+from holdfast.engine.restore.records.run_state import find_approval, run_of
 from holdfast.errors import RefusedError
 from holdfast.models.access import AccessSpec, Caller
 from holdfast.models.approval import Approval

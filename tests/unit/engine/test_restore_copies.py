@@ -7,8 +7,8 @@ from pathlib import Path
 import pytest
 
 from builders.cluster_life import CLUSTER, ClusterLife, cluster_life
-from holdfast.engine.restore.impact import estimate_impact
-from holdfast.engine.restore.run_state import load_plan, run_of
+from holdfast.engine.restore.approvals.impact import estimate_impact
+from holdfast.engine.restore.records.run_state import load_plan, run_of
 from holdfast.models.restore import RestorePlan
 
 

@@ -10,8 +10,8 @@ from builders.changes import NODES, RUN, begin, record_step, restore_plan, set_p
 from builders.command_line import holdfast
 from builders.runs import NOON
 from builders.services import MemoryServices, services_with
-from holdfast.engine.restore import outcome
-from holdfast.engine.restore.run_state import run_of
+from holdfast.engine.restore.outcomes import outcome
+from holdfast.engine.restore.records.run_state import run_of
 from holdfast.errors import PermanentError, TransientError
 from holdfast.executions.memory import MemoryExecutions
 from holdfast.models.run import BackupRequest, Outcome

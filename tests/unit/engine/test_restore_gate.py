@@ -15,10 +15,10 @@ from builders.object_restores import scene_with, stored_object
 from builders.restore_machine import ChangeMachine, Stopped
 from holdfast.engine.catalogue.catalog import load_manifest
 from holdfast.engine.restore.commands import abort_change, resume_change
-from holdfast.engine.restore.observe import load_chosen_backup
-from holdfast.engine.restore.outcome import end
-from holdfast.engine.restore.plan_signature import sign_plan
-from holdfast.engine.restore.run_state import PLAN, put_with_hash, run_of
+from holdfast.engine.restore.inspection.observe import load_chosen_backup
+from holdfast.engine.restore.outcomes.outcome import end
+from holdfast.engine.restore.records.plan_signature import sign_plan
+from holdfast.engine.restore.records.run_state import PLAN, put_with_hash, run_of
 from holdfast.errors import RefusedError, TransientError
 from holdfast.models.restore import (
     ChangeEndedEvent,
@@ -30,8 +30,8 @@ from holdfast.models.restore import (
 )
 from holdfast.models.run import Outcome
 from holdfast.planning.naming import backup_prefix, run_key
-from holdfast.planning.restores.gate import restored_revision
-from holdfast.planning.restores.history import history_prefix
+from holdfast.planning.restores.approvals.gate import restored_revision
+from holdfast.planning.restores.inspection.history import history_prefix
 from holdfast.state.memory import MemoryLeases, MemoryRuns
 from holdfast.storage.base import ObjectInfo
 

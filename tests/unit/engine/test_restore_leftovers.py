@@ -3,8 +3,8 @@
 from builders.fake_node_backups import CLUSTER
 from builders.gated_cluster import ALL_NODES, gated_cluster
 from builders.restore_machine import ChangeMachine
-from holdfast.engine.restore.approval import decline
-from holdfast.engine.restore.impact import estimate_impact
+from holdfast.engine.restore.approvals.approval import decline
+from holdfast.engine.restore.approvals.impact import estimate_impact
 from holdfast.engine.services import Services
 from holdfast.errors import TransientError
 from holdfast.models.command import Command, CommandResult

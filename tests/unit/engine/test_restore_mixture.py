@@ -20,21 +20,21 @@ from builders.undoes import UndoScene, obj, undo_scene
 from holdfast.distributions import distribution_of
 from holdfast.engine.backups.readback import open_database
 from holdfast.engine.catalogue.catalog import load_manifest, newest_verified
-from holdfast.engine.restore.impact import estimate_impact
-from holdfast.engine.restore.journal import Journal
-from holdfast.engine.restore.later_mixture import plan_in_effect
-from holdfast.engine.restore.mixture import TIME_LIMIT, mix, with_raised_snapshot
-from holdfast.engine.restore.run_state import run_of
-from holdfast.engine.restore.stored_records import StoredRecords
-from holdfast.engine.restore.undoes import Moment
+from holdfast.engine.restore.approvals.impact import estimate_impact
+from holdfast.engine.restore.present.later_mixture import plan_in_effect
+from holdfast.engine.restore.present.mixture import TIME_LIMIT, mix, with_raised_snapshot
+from holdfast.engine.restore.present.stored_records import StoredRecords
+from holdfast.engine.restore.present.undoes import Moment
+from holdfast.engine.restore.records.journal import Journal
+from holdfast.engine.restore.records.run_state import run_of
 from holdfast.errors import TransientError
 from holdfast.etcd.format.head import read_head
 from holdfast.etcd.format.live import live_keys
 from holdfast.models.restore import RestorePlan
 from holdfast.models.run import Outcome
 from holdfast.planning.naming import backup_prefix, mixtures_prefix, run_key
-from holdfast.planning.restores.gate import restored_revision
-from holdfast.planning.restores.restore_advice import rerun_command
+from holdfast.planning.restores.approvals.gate import restored_revision
+from holdfast.planning.restores.outcomes.restore_advice import rerun_command
 from holdfast.planning.runbooks.runbook import runbook
 from holdfast.planning.running.selection import select_running
 from holdfast.planning.text.chat_command import parse_command

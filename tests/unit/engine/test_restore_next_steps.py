@@ -6,8 +6,8 @@ import pytest
 
 from builders.changes import RUN, begin, record_step, restore_plan, set_progress, step
 from builders.services import services_with
-from holdfast.engine.restore import outcome
-from holdfast.engine.restore.run_state import run_of
+from holdfast.engine.restore.outcomes import outcome
+from holdfast.engine.restore.records.run_state import run_of
 from holdfast.notify.message import body
 
 COMMAND = "holdfast credentials kubeconfig prod-1 --ssh n1 --replace"

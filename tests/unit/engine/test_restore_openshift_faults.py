@@ -19,8 +19,8 @@ from builders.restore_shapes import NOW
 from builders.services import services_with
 from holdfast.distributions import planner_of
 from holdfast.distributions.openshift.shared_steps import guard_left_off
-from holdfast.engine.restore.outcome import decide, end
-from holdfast.engine.restore.step_states import past_no_return, step_states
+from holdfast.engine.restore.outcomes.outcome import decide, end
+from holdfast.engine.restore.records.step_states import past_no_return, step_states
 from holdfast.errors import HoldfastError, RefusedError, TransientError
 from holdfast.models.restore import (
     CHANGE_PHASES,
@@ -34,7 +34,7 @@ from holdfast.models.restore import (
     RestoreStep,
 )
 from holdfast.models.run import CaughtError, Outcome
-from holdfast.planning.restores.observed_cluster import ObservedCluster
+from holdfast.planning.restores.inspection.observed_cluster import ObservedCluster
 from holdfast.transports.memory import MemoryTransport
 
 

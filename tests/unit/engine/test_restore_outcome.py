@@ -10,8 +10,8 @@ from builders.fake_node_backups import attach_transport
 from builders.fake_nodes import FakeNodes, nodes_spec
 from builders.runs import NOON
 from builders.services import MemoryServices, services_with
-from holdfast.engine.restore import outcome
-from holdfast.engine.restore.run_state import resume_or_abort, run_of, take_over
+from holdfast.engine.restore.outcomes import outcome
+from holdfast.engine.restore.records.run_state import resume_or_abort, run_of, take_over
 from holdfast.errors import RefusedError
 from holdfast.models.restore import (
     ChangeEndedEvent,

@@ -9,9 +9,9 @@ from builders.fake_nodes import nodes_spec
 from builders.messages import mentions
 from builders.phases import CLUSTER, ETCD_READY, STEPS, PhaseScene, approval_of, failing, phase_scene, ready
 from builders.services import services_with
-from holdfast.engine.restore.run_state import find_approval
-from holdfast.engine.restore.step_states import past_no_return
-from holdfast.engine.restore.steps import POLL_WAIT_S
+from holdfast.engine.restore.execution.steps import POLL_WAIT_S
+from holdfast.engine.restore.records.run_state import find_approval
+from holdfast.engine.restore.records.step_states import past_no_return
 from holdfast.errors import HoldfastError, PermanentError, RefusedError, TransientError
 from holdfast.models.command import Command, CommandResult
 from holdfast.models.restore import ChangePhase, PhaseState, StepRecord

@@ -10,9 +10,9 @@ from builders.fake_node_restores import RUN_NAME, restorable_cluster, run_starte
 from builders.fake_nodes import nodes_spec
 from builders.phases import STEPS, PhaseScene, phase_scene
 from builders.services import services_with
-from holdfast.engine.restore.emergency import load
-from holdfast.engine.restore.outcome import decide
-from holdfast.engine.restore.run_state import find_approval, resume_or_abort, run_of
+from holdfast.engine.restore.outcomes.outcome import decide
+from holdfast.engine.restore.present.emergency import load
+from holdfast.engine.restore.records.run_state import find_approval, resume_or_abort, run_of
 from holdfast.errors import RefusedError
 from holdfast.models.approval import Approval
 from holdfast.models.restore import ChangeFailedEvent, ChangeRequest, ExecutionContext, RestorePlan

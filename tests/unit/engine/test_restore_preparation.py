@@ -9,15 +9,15 @@ from builders.fake_node_backups import CLUSTER
 from builders.fake_node_restores import run_started_state
 from builders.gated_cluster import ALL_NODES, GatedCluster, gated_cluster
 from builders.restore_machine import ChangeMachine, Stopped
-from holdfast.engine.restore.approval import decline
-from holdfast.engine.restore.impact import estimate_impact
-from holdfast.engine.restore.preparation import MAX_SENDING, start_preparation
-from holdfast.engine.restore.run_state import run_of
+from holdfast.engine.restore.approvals.approval import decline
+from holdfast.engine.restore.approvals.impact import estimate_impact
+from holdfast.engine.restore.execution.preparation import MAX_SENDING, start_preparation
+from holdfast.engine.restore.records.run_state import run_of
 from holdfast.engine.services import Services
 from holdfast.errors import PermanentError
 from holdfast.models.command import Command, CommandResult
 from holdfast.models.restore import ChangeRequest, ChangeRun
-from holdfast.planning.restores.preparation import is_urgent
+from holdfast.planning.restores.approvals.preparation import is_urgent
 from holdfast.transports.base import Running
 from holdfast.transports.memory import MemoryTransport
 

@@ -29,12 +29,12 @@ from doubles.slack import Person
 from holdfast.engine.catalogue.catalog import find_backup
 from holdfast.engine.evidence.recording import record_configuration
 from holdfast.engine.evidence.report import build_report
-from holdfast.engine.restore.run_state import ChangeStatus, change_status
+from holdfast.engine.restore.records.run_state import ChangeStatus, change_status
 from holdfast.models.access import AccessSpec
 from holdfast.models.change_tasks import ChangeTask, RestoreBackup, RestoreObjects, RestoreQuorum, RestoreWithRancher
 from holdfast.models.run import Outcome
 from holdfast.planning.evidence.period import parse_period
-from holdfast.planning.restores.four_eyes import person_name
+from holdfast.planning.restores.approvals.four_eyes import person_name
 
 CLUSTER = "prod-1"
 ARNS = {name: f"arn:aws:iam::123456789012:user/{name}" for name in ("anna", "ben")}
@@ -276,7 +276,7 @@ def test_nothing_else_starts_a_restore() -> None:
         "start_for": {"api/restores.py", "engine/chat/requests.py"},
         # The command line calls Rancher itself only for `rancher save`, and for --rancher URL.
         "request_operation": {
-            "engine/restore/rancher_steps.py",
+            "engine/restore/execution/rancher_steps.py",
             "engine/rancher/rancher_work.py",
             "cli/clusters/rancher.py",
         },

@@ -11,8 +11,8 @@ from builders.fake_node_backups import CLUSTER
 from builders.fake_node_restores import RUN_NAME, restorable_cluster, run_started_state
 from builders.services import MemoryServices, small_snapshot
 from holdfast.engine.catalogue.catalog import load_manifest
-from holdfast.engine.restore.observe import load_chosen_backup
-from holdfast.engine.restore.steps import StepRunner
+from holdfast.engine.restore.execution.steps import StepRunner
+from holdfast.engine.restore.inspection.observe import load_chosen_backup
 from holdfast.errors import RefusedError
 from holdfast.models.restore import RestorePlan
 from holdfast.planning.naming import MANIFEST, SIGNATURE, backup_key, run_key

@@ -15,7 +15,7 @@ from holdfast.cli.restores.plan_view import _header
 from holdfast.engine.catalogue.catalog import load_manifest
 from holdfast.engine.leases import take_lease
 from holdfast.engine.nodes.members import inspect_members
-from holdfast.engine.restore.run_state import LEASE_DURATION, find_plan, load_plan, resume_or_abort, run_of
+from holdfast.engine.restore.records.run_state import LEASE_DURATION, find_plan, load_plan, resume_or_abort, run_of
 from holdfast.engine.restore.started import start
 from holdfast.errors import InvalidInputError, RefusedError, TransientError
 from holdfast.facts.sections import sections

@@ -25,12 +25,12 @@ from builders.stored_objects import api_objects
 from builders.undoes import UndoScene, binding, obj, undo_scene, volume
 from holdfast.engine.catalogue.standing import find_newest
 from holdfast.engine.chat.run_message import run_message
-from holdfast.engine.restore.approval import request_approval
-from holdfast.engine.restore.impact import estimate_impact
-from holdfast.engine.restore.outcome import finish, stop_unreported
-from holdfast.engine.restore.run_state import run_of
+from holdfast.engine.restore.approvals.approval import request_approval
+from holdfast.engine.restore.approvals.impact import estimate_impact
+from holdfast.engine.restore.outcomes.outcome import finish, stop_unreported
+from holdfast.engine.restore.present.undoes import Moment, assess, follow_up_tasks
+from holdfast.engine.restore.records.run_state import run_of
 from holdfast.engine.restore.started import preview
-from holdfast.engine.restore.undoes import Moment, assess, follow_up_tasks
 from holdfast.errors import PermanentError
 from holdfast.models.rancher_restore import RancherRequest
 from holdfast.models.restore import ChangeRequest, RestorePlan

@@ -33,7 +33,7 @@ from holdfast.engine.evidence.recording import reconcile
 from holdfast.engine.recovery.execution import recover
 from holdfast.engine.recovery.plan import plan_recovery
 from holdfast.engine.recovery.source import Source
-from holdfast.engine.restore.impact import estimate_impact
+from holdfast.engine.restore.approvals.impact import estimate_impact
 from holdfast.models.drill import DrillRequest
 from holdfast.models.evidence import InstallationFacts
 from holdfast.models.retention import RetentionSpec

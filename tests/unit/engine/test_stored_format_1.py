@@ -9,7 +9,7 @@ from builders.stored_v1 import BACKUP, CLUSTER, RESTORE, stored_services
 from holdfast.engine.backups.verification import load_report, verify_backup
 from holdfast.engine.catalogue.catalog import list_backups, load_manifest, scan_objects
 from holdfast.engine.catalogue.signing import signature_state
-from holdfast.engine.restore.run_state import load_plan, run_of
+from holdfast.engine.restore.records.run_state import load_plan, run_of
 from holdfast.models.run import Outcome
 from holdfast.planning.naming import run_key
 

@@ -12,7 +12,7 @@ from builders.fake_nodes import FakeNodes, nodes_spec
 from builders.services import START, MemoryServices, services_with
 from holdfast.engine.backups.backup import load_plan, start, take_snapshot
 from holdfast.engine.backups.node_snapshot import RENEWAL_INTERVAL, URL_LIFETIME_S, URLS
-from holdfast.engine.restore.steps import StepRunner
+from holdfast.engine.restore.execution.steps import StepRunner
 from holdfast.models.command import Command
 from holdfast.models.run import BackupRequest, BackupState
 from holdfast.planning.naming import run_key

@@ -12,8 +12,8 @@ from builders.cluster_life import CLUSTER, ClusterLife, cluster_life
 from builders.object_restores import stored_object
 from builders.role_checks import RoleServices
 from builders.wal_writer import WalWriter, put_request
-from holdfast.engine.restore.wal_copy import copy_log
-from holdfast.engine.restore.wal_point import replay_bases
+from holdfast.engine.restore.source.wal_copy import copy_log
+from holdfast.engine.restore.source.wal_point import replay_bases
 from holdfast.errors import RefusedError
 from holdfast.etcd.format.source import BytesSource
 from holdfast.etcd.wal.history import replayed_history

@@ -35,8 +35,8 @@ from holdfast.planning.edits.findings import rehearse_edits
 from holdfast.planning.edits.members import joining, member_files
 from holdfast.planning.edits.splices import FileEdit, combined, edit_command
 from holdfast.planning.outages.latent_faults import latent_faults
-from holdfast.planning.restores.observed_cluster import ObservedCluster
-from holdfast.planning.restores.restore_nodes import task_node
+from holdfast.planning.restores.execution.restore_nodes import task_node
+from holdfast.planning.restores.inspection.observed_cluster import ObservedCluster
 from holdfast.transports.ssm.commands import MAX_COMMAND_BYTES
 from holdfast.transports.steps import start_script
 from lab.hardening import hardened_files

@@ -21,11 +21,11 @@ from builders.restore_shapes import (
 )
 from holdfast.errors import PermanentError
 from holdfast.models.restore import RestorePlan
-from holdfast.planning.restores.agreement import check_agreement
-from holdfast.planning.restores.observed_cluster import ChosenBackup, ObservedCluster
-from holdfast.planning.restores.replace_plan import plan_replacement
-from holdfast.planning.restores.restore_plan import REVISIONS_PER_S, plan_restore
-from holdfast.planning.restores.restored_hash import hash_after_restore
+from holdfast.planning.restores.execution.agreement import check_agreement
+from holdfast.planning.restores.execution.restore_plan import REVISIONS_PER_S, plan_restore
+from holdfast.planning.restores.execution.restored_hash import hash_after_restore
+from holdfast.planning.restores.inspection.observed_cluster import ChosenBackup, ObservedCluster
+from holdfast.planning.restores.plan.replace_plan import plan_replacement
 
 SHAPE = Shape(members=2)
 

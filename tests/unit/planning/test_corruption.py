@@ -14,7 +14,7 @@ from holdfast.planning.backups.corruption import (
     has_unequal_members,
 )
 from holdfast.planning.backups.member_choice import choose_member
-from holdfast.planning.restores.quorum import tally
+from holdfast.planning.restores.inspection.quorum import tally
 
 
 def at(number: int, applied: int, revision: int, **fields: object) -> MemberStatus:

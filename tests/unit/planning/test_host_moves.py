@@ -14,8 +14,8 @@ from builders.moves import Move, backup_of, blank, recorded
 from builders.restore_shapes import PKI, Shape
 from holdfast.models.node import Inventory
 from holdfast.models.restore import RestorePlan
-from holdfast.planning.restores.node_objects import KnownNodes, with_nodes
-from holdfast.planning.restores.restore_advice import rerun_command
+from holdfast.planning.restores.hosts.node_objects import KnownNodes, with_nodes
+from holdfast.planning.restores.outcomes.restore_advice import rerun_command
 from holdfast.planning.text.chat_command import parse_command
 
 ONE, THREE, EXTERNAL = Shape(1), Shape(), Shape(external=True)

@@ -21,7 +21,7 @@ from holdfast.planning.outages.diagnosis import OutageFacts, diagnose_outage
 from holdfast.planning.outages.node_health import InspectedNode
 from holdfast.planning.outages.plan_findings import check_repairs
 from holdfast.planning.outages.without_stack import Login, Workstation, without_stack
-from holdfast.planning.restores.source_choice import data_on_nodes
+from holdfast.planning.restores.source.source_choice import data_on_nodes
 
 REPORTS = Path(__file__).parents[2] / "data/outage-reports.jsonl.xz"
 HARMLESS = ("load", "Pod Security enforced", "a cordoned node", "a harmless flag")

@@ -4,7 +4,7 @@ import pytest
 
 from builders.messages import mentions
 from holdfast.models.run import ErrorInfo
-from holdfast.planning.restores.restore_advice import STEP_LABEL, with_step
+from holdfast.planning.restores.outcomes.restore_advice import STEP_LABEL, with_step
 
 
 def failure(message: str) -> ErrorInfo:

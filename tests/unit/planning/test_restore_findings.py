@@ -26,10 +26,10 @@ from builders.restore_shapes import (
 from holdfast.models.etcd import EndpointFailure
 from holdfast.models.node import Certificate
 from holdfast.models.restore import RestoreMode
-from holdfast.planning.restores.observed_cluster import ChosenBackup, ObservedCluster
-from holdfast.planning.restores.restore_findings import OVERRIDABLE, emergency_findings, restore_findings
-from holdfast.planning.restores.restore_node_checks import WAL_BYTES
-from holdfast.planning.restores.restore_quota import check_quota
+from holdfast.planning.restores.checks.restore_findings import OVERRIDABLE, emergency_findings, restore_findings
+from holdfast.planning.restores.checks.restore_node_checks import WAL_BYTES
+from holdfast.planning.restores.execution.restore_quota import check_quota
+from holdfast.planning.restores.inspection.observed_cluster import ChosenBackup, ObservedCluster
 
 SHAPE = Shape()
 HEALTHY = etcd_facts(*(status(number, version=VERSION) for number in (1, 2, 3)))

@@ -25,14 +25,14 @@ from builders.restore_shapes import (
 )
 from holdfast.models.restore import CHANGE_PHASES, RestoreMode, RestorePlan
 from holdfast.node import restore_script
-from holdfast.planning.restores.observed_cluster import (
+from holdfast.planning.restores.execution.restore_plan import MIN_REVISION_BUMP, REVISIONS_PER_S, plan_restore
+from holdfast.planning.restores.inspection.observed_cluster import (
     ChosenBackup,
     ObservedCluster,
     cluster_from_backup,
     with_restored_layout,
 )
-from holdfast.planning.restores.replace_plan import plan_replacement
-from holdfast.planning.restores.restore_plan import MIN_REVISION_BUMP, REVISIONS_PER_S, plan_restore
+from holdfast.planning.restores.plan.replace_plan import plan_replacement
 
 MODES: tuple[RestoreMode, ...] = ("etcd", "full", "one-first", "new-hosts")
 SHAPES = [

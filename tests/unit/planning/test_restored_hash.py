@@ -9,7 +9,7 @@ from holdfast.etcd.format.inventory import read_summary
 from holdfast.etcd.format.source import BytesSource
 from holdfast.models.database import DatabaseSummary
 from holdfast.models.etcd import HashKV
-from holdfast.planning.restores.restored_hash import hash_after_restore
+from holdfast.planning.restores.execution.restored_hash import hash_after_restore
 
 
 def summary(database: bytes) -> DatabaseSummary:

@@ -16,9 +16,9 @@ from holdfast.etcd.format.trailer import TRAILER_BYTES
 from holdfast.local.etcd_binaries import etcd_binary, etcd_version
 from holdfast.models.plan import Finding
 from holdfast.models.restore import RestoreMode, RestorePlan
-from holdfast.planning.restores.gate import restored_revision
-from holdfast.planning.restores.replace_plan import plan_replacement
-from holdfast.planning.restores.restore_plan import plan_restore, revision_bump
+from holdfast.planning.restores.approvals.gate import restored_revision
+from holdfast.planning.restores.execution.restore_plan import plan_restore, revision_bump
+from holdfast.planning.restores.plan.replace_plan import plan_replacement
 from holdfast.planning.runbooks.runbook import Buckets, runbook
 from holdfast.planning.runbooks.runbook_blocks import revision_bump_block
 

@@ -26,12 +26,12 @@ from holdfast.planning.outages.node_health import InspectedNode
 from holdfast.planning.outages.plan_findings import check_repairs
 from holdfast.planning.outages.safety import safe_cure
 from holdfast.planning.outages.without_stack import Login, Workstation, without_stack
-from holdfast.planning.restores.copy_snapshots import (
+from holdfast.planning.restores.inspection.observed_cluster import ObservedCluster
+from holdfast.planning.restores.source.copy_snapshots import (
     own_snapshot_findings,
 )
-from holdfast.planning.restores.observed_cluster import ObservedCluster
-from holdfast.planning.restores.remainder import remainder_of
-from holdfast.planning.restores.restore_loss import describe_remainder
+from holdfast.planning.restores.source.remainder import remainder_of
+from holdfast.planning.restores.source.restore_loss import describe_remainder
 
 
 @cache

@@ -17,7 +17,7 @@ from holdfast.models.cluster import ClusterSpec
 from holdfast.models.node import NodeSurvey
 from holdfast.models.restore import ChangeRequest, RestorePlan
 from holdfast.planning.node_facts import merge_etcd_reports
-from holdfast.planning.restores.observed_cluster import ChosenBackup, ObservedCluster
+from holdfast.planning.restores.inspection.observed_cluster import ChosenBackup, ObservedCluster
 from holdfast.planning.runbooks.runbook import runbook
 
 ONE = Shape(1)

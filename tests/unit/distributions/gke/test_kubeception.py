@@ -22,13 +22,13 @@ from holdfast.distributions import distribution_of, planner_of
 from holdfast.distributions.gke.kubeception import GkeKubeception
 from holdfast.distributions.gke.kubeception_survey import FORMAT, control_plane_of
 from holdfast.engine.backups.backup_runbook import runbook_of_backup
-from holdfast.engine.restore.observe import transport_of
+from holdfast.engine.restore.inspection.observe import transport_of
 from holdfast.errors import PermanentError, RefusedError
 from holdfast.facts.sections import sections
 from holdfast.models.cluster import ClusterSpec, GkectlSpec
 from holdfast.models.node import NodeSurvey
 from holdfast.models.restore import ChangeRequest, RestoreFacts
-from holdfast.planning.restores.observed_cluster import ChosenBackup, ObservedCluster
+from holdfast.planning.restores.inspection.observed_cluster import ChosenBackup, ObservedCluster
 
 ONE, THREE = Shape(1), Shape(3)
 GOLDEN = Path(__file__).resolve().parents[3] / "data" / "golden" / "restore-plan-kubeception.txt"

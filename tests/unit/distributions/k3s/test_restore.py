@@ -23,16 +23,16 @@ from holdfast.distributions.k3s.moved_servers import cleanup_hints
 from holdfast.distributions.k3s.restore import ServerTask, restore_steps
 from holdfast.distributions.k3s.runbook import K3sRunbookText
 from holdfast.distributions.k3s.survey import JOIN_URL
-from holdfast.engine.restore.step_states import past_no_return
+from holdfast.engine.restore.records.step_states import past_no_return
 from holdfast.errors import HoldfastError, RefusedError
 from holdfast.models.cluster import ClusterSpec
 from holdfast.models.differences import ClusterComparison, Difference
 from holdfast.models.node import EtcdLayout, NodeSurvey
 from holdfast.models.restore import CHANGE_PHASES, ChangeRequest, RestorePlan
 from holdfast.planning.naming import TOKEN_BUNDLE
-from holdfast.planning.restores.members import member_report
-from holdfast.planning.restores.observed_cluster import ChosenBackup, ObservedCluster
-from holdfast.planning.restores.restore_task import RestoreTask, TaskNode
+from holdfast.planning.restores.execution.restore_task import RestoreTask, TaskNode
+from holdfast.planning.restores.inspection.observed_cluster import ChosenBackup, ObservedCluster
+from holdfast.planning.restores.plan.members import member_report
 from holdfast.transports.memory import MemoryTransport
 
 THREE = Shape(3)

@@ -16,15 +16,15 @@ from builders.services import services_with
 from builders.specs import cluster_spec
 from holdfast.distributions import distribution_of, planner_of
 from holdfast.distributions.k3s.sqlite import FORMAT, sqlite_layout
-from holdfast.engine.restore.step_states import past_no_return
+from holdfast.engine.restore.records.step_states import past_no_return
 from holdfast.errors import HoldfastError
 from holdfast.models.database import SqliteDatabase
 from holdfast.models.etcd import EndpointFailure, EtcdFacts
 from holdfast.models.node import NodeSurvey
 from holdfast.models.restore import CHANGE_PHASES, ChangeRequest, RestorePlan
 from holdfast.planning.node_facts import merge_etcd_reports, without_stray_sqlite
-from holdfast.planning.restores.observed_cluster import ChosenBackup, ObservedCluster
-from holdfast.planning.restores.restore_loss import written_since
+from holdfast.planning.restores.inspection.observed_cluster import ChosenBackup, ObservedCluster
+from holdfast.planning.restores.source.restore_loss import written_since
 from holdfast.transports.memory import MemoryTransport
 
 ONE = Shape(1)

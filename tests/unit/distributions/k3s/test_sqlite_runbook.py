@@ -22,7 +22,7 @@ from holdfast.distributions.k3s.sqlite import sqlite_layout
 from holdfast.local.machines.kine import Kine
 from holdfast.models.database import SqliteDatabase
 from holdfast.models.restore import ChangeRequest, RestorePlan
-from holdfast.planning.restores.observed_cluster import ObservedCluster
+from holdfast.planning.restores.inspection.observed_cluster import ObservedCluster
 from holdfast.planning.runbooks.runbook_blocks import MANUAL_DIR, blocks_of
 
 # Moves the files that precede $STOP_AT and then fails, as if the machine had lost power.

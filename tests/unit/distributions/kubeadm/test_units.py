@@ -15,7 +15,7 @@ from holdfast.distributions.kubeadm.survey import node_findings
 from holdfast.facts.sections import sections
 from holdfast.models.node import EtcdUnit, NodeSurvey
 from holdfast.models.restore import RestoreMode, RestorePlan
-from holdfast.planning.restores.observed_cluster import ChosenBackup, ObservedCluster
+from holdfast.planning.restores.inspection.observed_cluster import ChosenBackup, ObservedCluster
 
 DRIVER = Kubeadm()
 UNITS = "/etc/systemd/system"

@@ -16,7 +16,7 @@ from holdfast.distributions.openshift.csr_plan import api_host
 from holdfast.engine.restore.stages.node_plan import findings_of
 from holdfast.errors import RefusedError
 from holdfast.models.restore import ChangeRequest
-from holdfast.planning.restores.observed_cluster import ObservedCluster
+from holdfast.planning.restores.inspection.observed_cluster import ObservedCluster
 from holdfast.planning.runbooks.runbook import runbook
 
 REQUEST = ChangeRequest(cluster="prod-1", csrs=True, nodes=("worker-3",))

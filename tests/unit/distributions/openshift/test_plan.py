@@ -16,7 +16,7 @@ from holdfast.errors import RefusedError
 from holdfast.models.cluster import SshTransport
 from holdfast.models.openshift import OpenShiftView
 from holdfast.models.restore import ChangeRequest, RestorePlan
-from holdfast.planning.restores.observed_cluster import ChosenBackup, ObservedCluster
+from holdfast.planning.restores.inspection.observed_cluster import ChosenBackup, ObservedCluster
 
 GOLDEN = Path(__file__).resolve().parents[3] / "data" / "golden"
 

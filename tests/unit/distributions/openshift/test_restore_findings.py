@@ -12,7 +12,7 @@ from holdfast.distributions import planner_of
 from holdfast.models.openshift import OpenShiftView
 from holdfast.models.plan import Finding
 from holdfast.models.restore import ChangeRequest, RestoreFacts
-from holdfast.planning.restores.observed_cluster import ChosenBackup, ObservedCluster
+from holdfast.planning.restores.inspection.observed_cluster import ChosenBackup, ObservedCluster
 
 
 def findings(

@@ -17,7 +17,7 @@ from holdfast.engine.backups.backup_runbook import runbook_of_backup
 from holdfast.errors import RefusedError
 from holdfast.models.node import ApiServerLayout, EtcdLayout, NodeSurvey
 from holdfast.models.restore import ChangeRequest, RestoreFacts
-from holdfast.planning.restores.observed_cluster import ChosenBackup, ObservedCluster
+from holdfast.planning.restores.inspection.observed_cluster import ChosenBackup, ObservedCluster
 
 THREE = Shape(3)
 SSL = "/etc/kubernetes/ssl"

@@ -96,7 +96,7 @@ def show_requests(cluster: Cluster, node: Nodes = ()) -> CsrReport:
 def plan_restore(cluster: Cluster, body: Annotated[RestoreWish, JsonBody]) -> Preview:
     from holdfast.engine.restore.started import preview
     from holdfast.planning.naming import backup_id, run_id
-    from holdfast.planning.restores.rancher_plan import rancher_arguments
+    from holdfast.planning.restores.execution.rancher_plan import rancher_arguments
 
     current_request().require("view")
     if body.objects:  # this function can read cluster credentials, so it must not also read snapshots

@@ -152,7 +152,7 @@ def start_restore(
 @router.get("/clusters/<cluster>/restores/<run>", summary="Show the plan, its approval and each step", tags=_TAGS)
 def show_restore(cluster: Cluster, run: Run) -> RestoreStatus:
     from holdfast.engine.object_restore.results import abridged
-    from holdfast.engine.restore.run_state import change_status
+    from holdfast.engine.restore.records.run_state import change_status
     from holdfast.engine.runs import starting_record
 
     current_request().require("view")

@@ -65,9 +65,9 @@ def _report(folder: "DataFolder", execution: Execution, *, as_json: bool) -> int
 
 
 def _is_rolled_back(folder: "DataFolder", record: "RunRecord") -> bool:
-    from holdfast.engine.restore.journal import Journal
-    from holdfast.engine.restore.rollback import is_rolled_back
-    from holdfast.engine.restore.run_state import find_plan, run_of
+    from holdfast.engine.restore.records.journal import Journal
+    from holdfast.engine.restore.records.rollback import is_rolled_back
+    from holdfast.engine.restore.records.run_state import find_plan, run_of
 
     run = run_of(record)
     plan = find_plan(folder.services, run, record)

@@ -73,7 +73,7 @@ def find_and_show(
     """Find a point in the continuous log or a member's write-ahead log, and describe it on stderr."""
     from holdfast.engine.continuous.merged import await_point
     from holdfast.engine.continuous.points import SAME_COMMAND
-    from holdfast.engine.restore.wal_reading import find_wal_point
+    from holdfast.engine.restore.source.wal_reading import find_wal_point
     from holdfast.planning.continuous.merges import merge_overrides
 
     services, allowed = session.services, merge_overrides(map(str, allow or ()))

@@ -14,7 +14,7 @@ if TYPE_CHECKING:
     from holdfast.distributions.base import Distribution
     from holdfast.models.base import StoredModel
     from holdfast.planning.node_failures import FailureInfo
-    from holdfast.planning.restores.planner import Planner
+    from holdfast.planning.restores.plan.planner import Planner
 
     # Built on first access (`__getattr__`).
     ALL: tuple[Distribution, ...]
@@ -156,7 +156,7 @@ def _all() -> "tuple[Distribution, ...]":
 
 def _failures() -> "dict[str, FailureInfo]":
     from holdfast.planning import node_failures
-    from holdfast.planning.restores import restore_failures
+    from holdfast.planning.restores.execution import restore_failures
 
     failures = node_failures.FAILURES | restore_failures.FAILURES
     for distribution in _all():

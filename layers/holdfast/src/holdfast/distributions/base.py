@@ -38,8 +38,8 @@ from holdfast.planning.edits.splices import FileEdit, edits_variable
 from holdfast.planning.node_failures import FailureInfo
 from holdfast.planning.outages.controls import NodeControls, etcdctl_line
 from holdfast.planning.outages.manual_steps import ManualSteps
-from holdfast.planning.restores.planner import BackupOnlyPlanner, Planner
-from holdfast.planning.restores.rounds import Round
+from holdfast.planning.restores.execution.rounds import Round
+from holdfast.planning.restores.plan.planner import BackupOnlyPlanner, Planner
 from holdfast.planning.runbooks.runbook import RunbookText
 from holdfast.planning.timeouts import BUNDLE_S, RESTORE_FACTS_S, snapshot_timeout_s
 
@@ -316,7 +316,7 @@ class Distribution(ABC):
         return ()
 
     # Maps each script that switches one of the cluster's guards off to the script that switches it on again. If a run
-    # fails between the two, the engine runs the second one (engine/restore/guards.py).
+    # fails between the two, the engine runs the second one (engine/restore/execution/guards.py).
     guard_scripts: Mapping[str, str] = {}
 
     def unreverted_changes(self, plan: RestorePlan, journal: StepJournal) -> tuple[str, ...]:

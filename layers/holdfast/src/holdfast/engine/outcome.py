@@ -16,7 +16,7 @@ from holdfast.engine.catalogue.standing import standings_of
 from holdfast.engine.catalogue.uploads import remove_uploads
 from holdfast.engine.nodes.stop_node_steps import stop_node_steps
 from holdfast.engine.remote_diagnosis import with_verdict
-from holdfast.engine.restore.diagnosis import diagnose_cluster
+from holdfast.engine.restore.inspection.diagnosis import diagnose_cluster
 from holdfast.engine.run_spec import pin_run_storage, spec_of_run
 from holdfast.engine.services import Services
 from holdfast.errors import HoldfastError, PermanentError

@@ -60,8 +60,8 @@ class DatabaseSummary(StoredModel):
     # applied. None only if a compaction was in progress and there are no live keys.
     hash_kv: HashKV | None
     # CRC-32C over the name of the bbolt bucket `key`, followed by the records of the live keys.
-    # planning/restores/restored_hash.py uses it to predict the HashKV after a revision bump. None in reports from older
-    # releases, or if a compaction removed the last record.
+    # planning/restores/execution/restored_hash.py uses it to predict the HashKV after a revision bump. None in
+    # reports from older releases, or if a compaction removed the last record.
     living_crc: int | None = None
     # The UID of the namespace kube-system. "" in reports from older releases, or if it is missing or encrypted.
     cluster_uid: str = Field(default="", exclude_if=lambda value: not value)

@@ -251,9 +251,9 @@ class RestoreStep(Model):
     # The rollback script, run with the same variables; "" if none is needed or possible.
     undo: str = ""
     no_return: bool = False  # the point of no return: once this step starts, the run cannot be rolled back
-    agree: tuple[str, ...] = ()  # checks that compare the nodes' reports (planning/restores/agreement.py)
+    agree: tuple[str, ...] = ()  # checks that compare the nodes' reports (planning/restores/execution/agreement.py)
     # If set, the script runs in rounds. The value names the logic that derives each round's variables from the previous
-    # round's report (planning/restores/rounds.py).
+    # round's report (planning/restores/execution/rounds.py).
     rounds: Literal["", "csrs", "configmaps"] = ""
     by_hand: str = ""  # what a runbook shows instead of the script; "" to show the script itself
 
@@ -304,7 +304,7 @@ class RestorePlan(Model):
     hosts: HostPlan | None = Field(default=None, exclude_if=lambda value: value is None)
     # The instance id of each node, if they were found by their tags. No other machine takes part.
     instances: dict[str, str] = Field(default_factory=dict, exclude_if=lambda value: not value)
-    # What the nodes do while the run waits for approval, if the cluster is down (planning/restores/preparation.py).
+    # What the nodes do before the approval, if the cluster is down (planning/restores/approvals/preparation.py).
     preparation: RestoreStep | None = Field(default=None, exclude_if=lambda value: value is None)
 
     rancher: RancherPlan | None = Field(default=None, exclude_if=lambda value: value is None)  # if Rancher restores

@@ -88,7 +88,7 @@ CALLS: Mapping[str, Mapping[str, Former]] = {
     "holdfast.engine.nodes.observe": {
         "ClusterObservation.__init__": Former("self etcd findings surveys nodes", _unusable)
     },
-    "holdfast.engine.restore.step_states": {
+    "holdfast.engine.restore.records.step_states": {
         "past_no_return": Former("plan journal", lambda old: {"entries": old["journal"]})
     },
     "holdfast.node": {
@@ -106,11 +106,11 @@ CALLS: Mapping[str, Mapping[str, Former]] = {
             "layout", lambda old: {"etcdctl": partial(distribution_on(old["layout"]).etcdctl, old["layout"])}
         ),
     },
-    "holdfast.planning.restores.four_eyes": {"person_name": _renamed("arn", "name")},
-    "holdfast.planning.restores.member_planner": {
+    "holdfast.planning.restores.approvals.four_eyes": {"person_name": _renamed("arn", "name")},
+    "holdfast.planning.restores.plan.member_planner": {
         "MemberPlanner.__init__": Former("self", lambda _: {"driver": _distribution("kubeadm")})
     },
-    "holdfast.planning.restores.members": {
+    "holdfast.planning.restores.plan.members": {
         "member_report": Former(
             "spec observed now file_backups=", lambda old: {"planner": _distribution(old["spec"].driver).planner}
         )
@@ -118,21 +118,27 @@ CALLS: Mapping[str, Mapping[str, Former]] = {
     "holdfast.planning.node_facts": {
         "unusable_nodes": Former("surveys expected_bytes", lambda _: {"why_unusable": _why_unusable})
     },
-    "holdfast.planning.restores.replace_findings": {
+    "holdfast.planning.restores.checks.replace_findings": {
         "replacement_findings": _with_cluster_driver("spec observed node request now")
     },
-    "holdfast.planning.restores.replace_plan": {"plan_replacement": _with_cluster_driver("spec observed node request")},
-    "holdfast.planning.restores.restore_backup_checks": {
+    "holdfast.planning.restores.plan.replace_plan": {
+        "plan_replacement": _with_cluster_driver("spec observed node request")
+    },
+    "holdfast.planning.restores.checks.restore_backup_checks": {
         "check_bundles": _with_cluster_driver("spec observed backup request"),
         "check_certificates": _with_cluster_driver("spec observed backup request now"),
         "check_expiries": Former("expiries now", lambda _: {"hint": _distribution("kubeadm").renewal_hint}),
     },
-    "holdfast.planning.restores.restore_findings": {
+    "holdfast.planning.restores.checks.restore_findings": {
         "restore_findings": _with_cluster_driver("spec observed backup request now")
     },
-    "holdfast.planning.restores.restore_nodes": {"task_node": Former("driver survey facts files", _bundle_arguments)},
-    "holdfast.planning.restores.restore_plan": {"plan_restore": _with_cluster_driver("spec observed backup request")},
-    "holdfast.planning.restores.observed_cluster": {
+    "holdfast.planning.restores.execution.restore_nodes": {
+        "task_node": Former("driver survey facts files", _bundle_arguments)
+    },
+    "holdfast.planning.restores.execution.restore_plan": {
+        "plan_restore": _with_cluster_driver("spec observed backup request")
+    },
+    "holdfast.planning.restores.inspection.observed_cluster": {
         "cluster_from_backup": Former("driver backup", lambda old: {"assumed_facts": old["driver"].assumed_facts})
     },
     "holdfast.planning.runbooks.runbook": {

@@ -2,7 +2,72 @@
 
 from collections.abc import Mapping
 
+# The modules that were grouped into packages, by their former parent and their package.
+_GROUPED = {
+    "holdfast.engine.restore": {
+        "records": """
+            gate_facts history journal lost_record markers outlived plan_signature rollback run_state started_stage
+            step_states stored_copies
+        """,
+        "inspection": """
+            acceptance diagnosis observe outage serving stored_state
+        """,
+        "present": """
+            emergency later_mixture mixture stored_records undoes
+        """,
+        "approvals": """
+            approval approval_summary break_glass console impact
+        """,
+        "execution": """
+            final_check gate gate_keys guards phase preparation rancher_steps remaining_steps snapshot_check steps
+        """,
+        "outcomes": """
+            follow follow_up_backup outcome
+        """,
+        "source": """
+            divergence log_replay node_copies node_data point source_search wal_copy wal_point wal_reading
+        """,
+        "plan": """
+            plan_inputs rancher_planner stored_bundles
+        """,
+    },
+    "holdfast.planning.restores": {
+        "inspection": """
+            history membership observed_cluster quorum restore_transport
+        """,
+        "hosts": """
+            cloud_names cluster_api differences host_identity host_moves host_pairs member_move node_objects
+        """,
+        "execution": """
+            agreement data_steps lost_nodes member_steps rancher_plan renewal restore_failures restore_nodes
+            restore_plan restore_quota restore_task restored_hash rounds second_copy
+        """,
+        "checks": """
+            advised_restore backup_doubts host_plan lost_data move_findings replace_findings restore_backup_checks
+            restore_findings restore_node_checks restore_version_checks
+        """,
+        "plan": """
+            member_planner members planner replace_plan restore_only_planner restore_scope
+        """,
+        "source": """
+            copy_choice copy_list copy_snapshots kept_answers remainder restore_loss rivals source_choice
+            source_rank wal_points
+        """,
+        "approvals": """
+            four_eyes gate preparation
+        """,
+        "outcomes": """
+            restore_advice restored_data
+        """,
+    },
+}
 MODULES: Mapping[str, tuple[str, ...]] = {
+    **{
+        f"{parent}.{name}": (f"{parent}.{package}.{name}",)
+        for parent, packages in _GROUPED.items()
+        for package, names in packages.items()
+        for name in names.split()
+    },
     "holdfast.credentials.saved": ("holdfast.credentials.decoding",),
     "holdfast.distributions.gke.kubeception_words": ("holdfast.distributions.gke.kubeception_runbook",),
     "holdfast.rancher.by_action": ("holdfast.rancher.v3_operations",),
@@ -14,9 +79,9 @@ MODULES: Mapping[str, tuple[str, ...]] = {
     "holdfast.engine.chat.board": ("holdfast.engine.chat.live_message",),
     "holdfast.engine.chat.looks": ("holdfast.engine.chat.queries",),
     "holdfast.engine.keyed": ("holdfast.engine.idempotency",),
-    "holdfast.engine.restore.alone": ("holdfast.engine.restore.break_glass",),
+    "holdfast.engine.restore.alone": ("holdfast.engine.restore.approvals.break_glass",),
     "holdfast.engine.restore.on_behalf": ("holdfast.engine.restore.authorized",),
-    "holdfast.engine.restore.price": ("holdfast.engine.restore.impact",),
+    "holdfast.engine.restore.price": ("holdfast.engine.restore.approvals.impact",),
     "holdfast.facts.frames": ("holdfast.facts.sections",),
     "holdfast.engine.admin_kubeconfig": ("holdfast.engine.registry.admin_kubeconfig",),
     "holdfast.engine.adoption": ("holdfast.engine.backups.adoption",),
@@ -80,7 +145,7 @@ MODULES: Mapping[str, tuple[str, ...]] = {
     "holdfast.engine.usable_snapshots": ("holdfast.engine.backups.usable_snapshots",),
     "holdfast.engine.verification": ("holdfast.engine.backups.verification",),
     "holdfast.engine.version_watch": ("holdfast.engine.backups.version_watch",),
-    "holdfast.planning.agreement": ("holdfast.planning.restores.agreement",),
+    "holdfast.planning.agreement": ("holdfast.planning.restores.execution.agreement",),
     "holdfast.planning.backup_days": ("holdfast.planning.lifecycle.backup_days",),
     "holdfast.planning.backup_plan": ("holdfast.planning.backups.backup_plan",),
     "holdfast.planning.bucket_policy": ("holdfast.planning.installation.bucket_policy",),
@@ -91,23 +156,23 @@ MODULES: Mapping[str, tuple[str, ...]] = {
     "holdfast.planning.cron": ("holdfast.planning.schedules.cron",),
     "holdfast.planning.cron_fields": ("holdfast.planning.schedules.cron_fields",),
     "holdfast.planning.cron_in_month": ("holdfast.planning.schedules.cron_in_month",),
-    "holdfast.planning.data_steps": ("holdfast.planning.restores.data_steps",),
+    "holdfast.planning.data_steps": ("holdfast.planning.restores.execution.data_steps",),
     "holdfast.planning.eventbridge_cron": ("holdfast.planning.schedules.eventbridge_cron",),
     "holdfast.planning.failure": ("holdfast.planning.text.failure",),
     "holdfast.planning.few_names": ("holdfast.planning.text.name_lists",),
     "holdfast.planning.figures": ("holdfast.planning.text.figures",),
     "holdfast.planning.firings": ("holdfast.planning.schedules.firings",),
-    "holdfast.planning.four_eyes": ("holdfast.planning.restores.four_eyes",),
+    "holdfast.planning.four_eyes": ("holdfast.planning.restores.approvals.four_eyes",),
     "holdfast.planning.freshness": ("holdfast.planning.schedules.freshness",),
     "holdfast.planning.groups": ("holdfast.planning.schedules.groups",),
     "holdfast.planning.installation_findings": ("holdfast.planning.installation.installation_findings",),
     "holdfast.planning.last_runs": ("holdfast.planning.text.last_runs",),
-    "holdfast.planning.lost_nodes": ("holdfast.planning.restores.lost_nodes",),
+    "holdfast.planning.lost_nodes": ("holdfast.planning.restores.execution.lost_nodes",),
     "holdfast.planning.markdown": ("holdfast.planning.runbooks.markdown",),
     "holdfast.planning.member_choice": ("holdfast.planning.backups.member_choice",),
-    "holdfast.planning.member_planner": ("holdfast.planning.restores.member_planner",),
-    "holdfast.planning.member_steps": ("holdfast.planning.restores.member_steps",),
-    "holdfast.planning.members": ("holdfast.planning.restores.members",),
+    "holdfast.planning.member_planner": ("holdfast.planning.restores.plan.member_planner",),
+    "holdfast.planning.member_steps": ("holdfast.planning.restores.execution.member_steps",),
+    "holdfast.planning.members": ("holdfast.planning.restores.plan.members",),
     "holdfast.planning.metrics": ("holdfast.planning.text.metrics",),
     "holdfast.planning.needs": ("holdfast.planning.backups.node_requirements",),
     "holdfast.planning.network_ways": ("holdfast.planning.installation.network_routes",),
@@ -116,27 +181,27 @@ MODULES: Mapping[str, tuple[str, ...]] = {
     "holdfast.planning.oldest_release": ("holdfast.planning.backups.oldest_release",),
     "holdfast.planning.own_snapshots": ("holdfast.planning.backups.own_snapshots",),
     "holdfast.planning.parts": ("holdfast.planning.backups.parts",),
-    "holdfast.planning.planner": ("holdfast.planning.restores.planner",),
+    "holdfast.planning.planner": ("holdfast.planning.restores.plan.planner",),
     "holdfast.planning.preflight": ("holdfast.planning.backups.preflight",),
-    "holdfast.planning.quorum": ("holdfast.planning.restores.quorum",),
-    "holdfast.planning.replace_findings": ("holdfast.planning.restores.replace_findings",),
-    "holdfast.planning.replace_plan": ("holdfast.planning.restores.replace_plan",),
+    "holdfast.planning.quorum": ("holdfast.planning.restores.inspection.quorum",),
+    "holdfast.planning.replace_findings": ("holdfast.planning.restores.checks.replace_findings",),
+    "holdfast.planning.replace_plan": ("holdfast.planning.restores.plan.replace_plan",),
     "holdfast.planning.resource_findings": ("holdfast.planning.installation.resource_findings",),
-    "holdfast.planning.restore_backup_checks": ("holdfast.planning.restores.restore_backup_checks",),
-    "holdfast.planning.restore_end": ("holdfast.planning.restores.restore_advice",),
-    "holdfast.planning.restore_failures": ("holdfast.planning.restores.restore_failures",),
-    "holdfast.planning.restore_findings": ("holdfast.planning.restores.restore_findings",),
-    "holdfast.planning.restore_loss": ("holdfast.planning.restores.restore_loss",),
-    "holdfast.planning.restore_node_checks": ("holdfast.planning.restores.restore_node_checks",),
-    "holdfast.planning.restore_nodes": ("holdfast.planning.restores.restore_nodes",),
-    "holdfast.planning.restore_plan": ("holdfast.planning.restores.restore_plan",),
-    "holdfast.planning.restore_seen": ("holdfast.planning.restores.observed_cluster",),
-    "holdfast.planning.restore_task": ("holdfast.planning.restores.restore_task",),
-    "holdfast.planning.restore_version_checks": ("holdfast.planning.restores.restore_version_checks",),
-    "holdfast.planning.restored_hash": ("holdfast.planning.restores.restored_hash",),
-    "holdfast.planning.restoring_planner": ("holdfast.planning.restores.restore_only_planner",),
+    "holdfast.planning.restore_backup_checks": ("holdfast.planning.restores.checks.restore_backup_checks",),
+    "holdfast.planning.restore_end": ("holdfast.planning.restores.outcomes.restore_advice",),
+    "holdfast.planning.restore_failures": ("holdfast.planning.restores.execution.restore_failures",),
+    "holdfast.planning.restore_findings": ("holdfast.planning.restores.checks.restore_findings",),
+    "holdfast.planning.restore_loss": ("holdfast.planning.restores.source.restore_loss",),
+    "holdfast.planning.restore_node_checks": ("holdfast.planning.restores.checks.restore_node_checks",),
+    "holdfast.planning.restore_nodes": ("holdfast.planning.restores.execution.restore_nodes",),
+    "holdfast.planning.restore_plan": ("holdfast.planning.restores.execution.restore_plan",),
+    "holdfast.planning.restore_seen": ("holdfast.planning.restores.inspection.observed_cluster",),
+    "holdfast.planning.restore_task": ("holdfast.planning.restores.execution.restore_task",),
+    "holdfast.planning.restore_version_checks": ("holdfast.planning.restores.checks.restore_version_checks",),
+    "holdfast.planning.restored_hash": ("holdfast.planning.restores.execution.restored_hash",),
+    "holdfast.planning.restoring_planner": ("holdfast.planning.restores.plan.restore_only_planner",),
     "holdfast.planning.retention": ("holdfast.planning.lifecycle.retention",),
-    "holdfast.planning.rounds": ("holdfast.planning.restores.rounds",),
+    "holdfast.planning.rounds": ("holdfast.planning.restores.execution.rounds",),
     "holdfast.planning.runbook": ("holdfast.planning.runbooks.runbook",),
     "holdfast.planning.runbook_blocks": ("holdfast.planning.runbooks.runbook_blocks",),
     "holdfast.planning.runbook_prepare": ("holdfast.planning.runbooks.runbook_prepare",),
@@ -171,20 +236,20 @@ MODULES: Mapping[str, tuple[str, ...]] = {
     "holdfast.drivers.kubeadm.processes": ("holdfast.distributions.kubeadm.member",),
     "holdfast.drivers.kubeadm.restart_steps": (
         "holdfast.distributions.kubeadm.steps",
-        "holdfast.planning.restores.data_steps",
-        "holdfast.planning.restores.member_steps",
+        "holdfast.planning.restores.execution.data_steps",
+        "holdfast.planning.restores.execution.member_steps",
     ),
     "holdfast.drivers.kubeadm.restore": ("holdfast.distributions.kubeadm.restore",),
     "holdfast.drivers.kubeadm.restore_facts": ("holdfast.distributions.kubeadm.values",),
     "holdfast.drivers.kubeadm.restore_steps": (
         "holdfast.distributions.kubeadm.steps",
-        "holdfast.planning.restores.data_steps",
-        "holdfast.planning.restores.member_steps",
+        "holdfast.planning.restores.execution.data_steps",
+        "holdfast.planning.restores.execution.member_steps",
     ),
     "holdfast.drivers.kubeadm.restore_values": (
         "holdfast.distributions.kubeadm.values",
-        "holdfast.planning.restores.data_steps",
-        "holdfast.planning.restores.member_steps",
+        "holdfast.planning.restores.execution.data_steps",
+        "holdfast.planning.restores.execution.member_steps",
     ),
     "holdfast.drivers.kubeadm.survey": ("holdfast.distributions.kubeadm.survey",),
     "holdfast.drivers.needs": ("holdfast.planning.backups.node_requirements",),
@@ -202,7 +267,7 @@ MODULES: Mapping[str, tuple[str, ...]] = {
     "holdfast.drivers.openshift.shared_steps": ("holdfast.distributions.openshift.shared_steps",),
     "holdfast.drivers.openshift.survey": ("holdfast.distributions.openshift.survey",),
     "holdfast.drivers.registry": ("holdfast.distributions",),
-    "holdfast.drivers.restore": ("holdfast.planning.restores.restore_task",),
+    "holdfast.drivers.restore": ("holdfast.planning.restores.execution.restore_task",),
     "holdfast.drivers.timeouts": ("holdfast.planning.timeouts",),
     "holdfast.engine.accepting": ("holdfast.engine.catalogue.suspicion",),
     "holdfast.engine.at_work": ("holdfast.engine.leases",),
@@ -213,17 +278,17 @@ MODULES: Mapping[str, tuple[str, ...]] = {
     "holdfast.engine.looking": ("holdfast.engine.nodes.observe",),
     "holdfast.engine.reading": ("holdfast.engine.catalogue.catalog",),
     "holdfast.engine.relaying": ("holdfast.engine.overview.notices",),
-    "holdfast.engine.restore.afterwards": ("holdfast.engine.restore.follow_up_backup",),
-    "holdfast.engine.restore.again": ("holdfast.engine.restore.run_state",),
-    "holdfast.engine.restore.approving": ("holdfast.engine.restore.approval",),
-    "holdfast.engine.restore.ending": ("holdfast.engine.restore.outcome",),
-    "holdfast.engine.restore.following": ("holdfast.engine.restore.follow",),
+    "holdfast.engine.restore.afterwards": ("holdfast.engine.restore.outcomes.follow_up_backup",),
+    "holdfast.engine.restore.again": ("holdfast.engine.restore.records.run_state",),
+    "holdfast.engine.restore.approving": ("holdfast.engine.restore.approvals.approval",),
+    "holdfast.engine.restore.ending": ("holdfast.engine.restore.outcomes.outcome",),
+    "holdfast.engine.restore.following": ("holdfast.engine.restore.outcomes.follow",),
     "holdfast.engine.restore.guard": ("holdfast.distributions.openshift.shared_steps",),
-    "holdfast.engine.restore.looking": ("holdfast.engine.restore.observe",),
-    "holdfast.engine.restore.ownership": ("holdfast.engine.restore.run_state",),
+    "holdfast.engine.restore.looking": ("holdfast.engine.restore.inspection.observe",),
+    "holdfast.engine.restore.ownership": ("holdfast.engine.restore.records.run_state",),
     "holdfast.engine.restore.starting": ("holdfast.engine.restore.commands",),
-    "holdfast.engine.restore.status": ("holdfast.engine.restore.run_state",),
-    "holdfast.engine.restore.stored": ("holdfast.engine.restore.run_state",),
+    "holdfast.engine.restore.status": ("holdfast.engine.restore.records.run_state",),
+    "holdfast.engine.restore.stored": ("holdfast.engine.restore.records.run_state",),
     "holdfast.engine.starting": ("holdfast.engine.backups.start_backup",),
     "holdfast.engine.watching": ("holdfast.engine.runs",),
     "holdfast.facts.csr": ("holdfast.distributions.openshift.csr_request",),
@@ -247,7 +312,7 @@ MODULES: Mapping[str, tuple[str, ...]] = {
     "holdfast.planning.openshift_restore_plan": ("holdfast.distributions.openshift.plan",),
     "holdfast.planning.openshift_version_checks": ("holdfast.distributions.openshift.host_checks",),
     "holdfast.planning.openshift_versions": ("holdfast.distributions.openshift.api",),
-    "holdfast.planning.planners": ("holdfast.distributions", "holdfast.planning.restores.planner"),
+    "holdfast.planning.planners": ("holdfast.distributions", "holdfast.planning.restores.plan.planner"),
     "holdfast.planning.retention_periods": ("holdfast.planning.lifecycle.retention",),
     "holdfast.planning.retention_words": ("holdfast.planning.lifecycle.retention",),
     "holdfast.planning.runbook_openshift": ("holdfast.distributions.openshift.runbook",),

@@ -195,26 +195,28 @@ PARAMETERS: Mapping[str, Mapping[str, Mapping[str, str]]] = {
     "holdfast.engine.registry.etcd_client": {"decode_input": {"form": "secret_format", "nothing": "empty_message"}},
     "holdfast.engine.registry.managed_clusters": {"register_managed": {"found": "clusters", "keep": "save"}},
     "holdfast.engine.registry.unfinished": {"UnfinishedRun": {"at_work": "is_running", "what": "status_text"}},
-    "holdfast.engine.restore.approval": {
+    "holdfast.engine.restore.approvals.approval": {
         "approve": {"typed": "confirmation", "alone": "self_approval_reason", "before": "on_checks_passed"},
         "plan_to_approve": {"found": "status"},
     },
     "holdfast.engine.restore.authorized": {"approve_for": {"typed": "confirmation", "alone": "self_approval_reason"}},
     "holdfast.engine.restore.commands": {"next_steps": {"found": "status"}},
-    "holdfast.engine.restore.emergency": {"begin": {"made": "plans"}, "emergency_plan": {"seen": "observed"}},
-    "holdfast.engine.restore.observe": {"observe_for_restore": {"seen": "poll", "as_it_is": "omit_backup_layout"}},
-    "holdfast.engine.restore.phase": {"advance": {"work": "state"}},
-    "holdfast.engine.restore.run_state": {"public_status": {"found": "status"}},
+    "holdfast.engine.restore.present.emergency": {"begin": {"made": "plans"}, "emergency_plan": {"seen": "observed"}},
+    "holdfast.engine.restore.inspection.observe": {
+        "observe_for_restore": {"seen": "poll", "as_it_is": "omit_backup_layout"}
+    },
+    "holdfast.engine.restore.execution.phase": {"advance": {"work": "state"}},
+    "holdfast.engine.restore.records.run_state": {"public_status": {"found": "status"}},
     "holdfast.engine.restore.stages.node_plan": {
         "findings_of": {"seen": "observed", "saved": "emergency_backup"},
         "plan_of": {"seen": "observed", "saved": "emergency_backup"},
     },
     "holdfast.engine.restore.started": {"start": {"look": "poll"}},
-    "holdfast.engine.restore.step_states": {
+    "holdfast.engine.restore.records.step_states": {
         "past_no_return": {"noted": "entries"},
         "step_states": {"noted": "entries"},
     },
-    "holdfast.engine.restore.steps": {
+    "holdfast.engine.restore.execution.steps": {
         "StepRunner": {"looks": "poll_count", "without": "skipped_nodes", "stays_until": "wait_until"},
         "step_error": {"doing": "label"},
     },
@@ -291,21 +293,21 @@ PARAMETERS: Mapping[str, Mapping[str, Mapping[str, str]]] = {
     "holdfast.planning.lifecycle.catalog_key": {"Catalog": {"strangers": "unrecognized"}},
     "holdfast.planning.lifecycle.retention": {"is_older_than": {"than": "reference"}},
     "holdfast.planning.naming": {"scheduled_run_id": {"when": "schedule_key"}},
-    "holdfast.planning.restores.member_planner": {
+    "holdfast.planning.restores.plan.member_planner": {
         "MemberPlanner.findings": {"seen": "observed"},
         "MemberPlanner.plan": {"seen": "observed"},
     },
-    "holdfast.planning.restores.member_steps": {
+    "holdfast.planning.restores.execution.member_steps": {
         "count_keys": {"at": "revision"},
         "etcd_ready": {"at": "revision"},
         "etcd_ready_variables": {"asked": "member_count", "at": "revision"},
     },
-    "holdfast.planning.restores.members": {
+    "holdfast.planning.restores.plan.members": {
         "member_report": {"seen": "observed", "files": "file_backups"},
         "nodes_without_files": {"seen": "observed"},
     },
-    "holdfast.planning.restores.observed_cluster": {"node_names": {"seen": "observed"}},
-    "holdfast.planning.restores.planner": {
+    "holdfast.planning.restores.inspection.observed_cluster": {"node_names": {"seen": "observed"}},
+    "holdfast.planning.restores.plan.planner": {
         "BackupOnlyPlanner.findings": {"seen": "observed"},
         "BackupOnlyPlanner.plan": {"seen": "observed"},
         "Cause": {"word": "keyword"},
@@ -314,7 +316,7 @@ PARAMETERS: Mapping[str, Mapping[str, Mapping[str, str]]] = {
         "Planner.member_name": {"seen": "observed"},
         "Planner.plan": {"seen": "observed"},
     },
-    "holdfast.planning.restores.replace_findings": {
+    "holdfast.planning.restores.checks.replace_findings": {
         "QuorumForecast": {
             "gone": "outgoing",
             "staying": "remaining",
@@ -324,8 +326,8 @@ PARAMETERS: Mapping[str, Mapping[str, Mapping[str, str]]] = {
         "forecast_quorum": {"seen": "observed"},
         "replacement_findings": {"seen": "observed"},
     },
-    "holdfast.planning.restores.replace_plan": {"plan_replacement": {"seen": "observed"}},
-    "holdfast.planning.restores.restore_advice": {
+    "holdfast.planning.restores.plan.replace_plan": {"plan_replacement": {"seen": "observed"}},
+    "holdfast.planning.restores.outcomes.restore_advice": {
         "with_advice": {
             "begun": "started",
             "past": "past_no_return",
@@ -333,7 +335,7 @@ PARAMETERS: Mapping[str, Mapping[str, Mapping[str, str]]] = {
             "half": "rollback_started",
         }
     },
-    "holdfast.planning.restores.restore_backup_checks": {
+    "holdfast.planning.restores.checks.restore_backup_checks": {
         "check_bundles": {"seen": "observed"},
         "check_certificates": {"seen": "observed"},
         "check_encryption_keys": {"seen": "observed"},
@@ -341,12 +343,12 @@ PARAMETERS: Mapping[str, Mapping[str, Mapping[str, str]]] = {
         "check_kubernetes_versions": {"seen": "observed"},
         "check_member_names": {"seen": "observed"},
     },
-    "holdfast.planning.restores.restore_findings": {
+    "holdfast.planning.restores.checks.restore_findings": {
         "emergency_findings": {"seen": "observed", "made": "backup_id"},
         "restore_findings": {"seen": "observed"},
     },
-    "holdfast.planning.restores.restore_loss": {"written_since": {"seen": "observed"}},
-    "holdfast.planning.restores.restore_node_checks": {
+    "holdfast.planning.restores.source.restore_loss": {"written_since": {"seen": "observed"}},
+    "holdfast.planning.restores.checks.restore_node_checks": {
         "check_disk_space": {"seen": "observed"},
         "check_etcd_tools": {"seen": "observed"},
         "check_cluster_health": {"seen": "observed"},
@@ -359,19 +361,19 @@ PARAMETERS: Mapping[str, Mapping[str, Mapping[str, str]]] = {
         "check_reachability": {"seen": "observed"},
         "check_revision_reuse": {"seen": "observed"},
     },
-    "holdfast.planning.restores.restore_nodes": {
+    "holdfast.planning.restores.execution.restore_nodes": {
         "node_with_files": {"files": "backup"},
         "restore_nodes": {"seen": "observed"},
         "task_node": {"brought": "bundled_pods"},
     },
-    "holdfast.planning.restores.restore_only_planner": {
+    "holdfast.planning.restores.plan.restore_only_planner": {
         "RestoreOnlyPlanner.check_restore": {"seen": "observed"},
         "RestoreOnlyPlanner.findings": {"seen": "observed"},
         "RestoreOnlyPlanner.plan": {"seen": "observed"},
         "RestoreOnlyPlanner.build_plan": {"seen": "observed"},
     },
-    "holdfast.planning.restores.restore_plan": {"plan_restore": {"seen": "observed"}},
-    "holdfast.planning.restores.restore_task": {
+    "holdfast.planning.restores.execution.restore_plan": {"plan_restore": {"seen": "observed"}},
+    "holdfast.planning.restores.execution.restore_task": {
         "TaskNode": {
             "manifests": "static_pod_dir",
             "running": "current_pods",
@@ -379,13 +381,13 @@ PARAMETERS: Mapping[str, Mapping[str, Mapping[str, str]]] = {
             "odd_name": "name_override",
         }
     },
-    "holdfast.planning.restores.restore_version_checks": {
+    "holdfast.planning.restores.checks.restore_version_checks": {
         "check_etcd_versions": {"seen": "observed"},
         "check_removed_flags": {"seen": "observed"},
         "check_images": {"seen": "observed"},
         "check_tool_versions": {"seen": "observed"},
     },
-    "holdfast.planning.restores.rounds": {"Round": {"told": "report"}},
+    "holdfast.planning.restores.execution.rounds": {"Round": {"told": "report"}},
     "holdfast.planning.runbooks.runbook": {
         "buckets_of": {"own_snapshots": "default_snapshots", "own_secrets": "default_secrets"},
         "runbook": {"words": "text", "lost_files": "lost_files_plan"},

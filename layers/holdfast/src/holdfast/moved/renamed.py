@@ -439,24 +439,27 @@ RENAMED: Mapping[str, Mapping[str, str]] = {
         "UnfinishedRun.at_work": "is_running",
         "UnfinishedRun.what": "status_text",
     },
-    "holdfast.engine.restore.approval": {
+    "holdfast.engine.restore.approvals.approval": {
         "ask": "request_approval",
         "how_to_answer": "approval_hint",
         "ASKED_FOR": "APPROVAL_TIMEOUT",
         "until_when": "deadline_text",
         "accept": "accept_approval",
     },
-    "holdfast.engine.restore.break_glass": {"needs_two": "needs_second_person", "reason_alone": "break_glass_reason"},
+    "holdfast.engine.restore.approvals.break_glass": {
+        "needs_two": "needs_second_person",
+        "reason_alone": "break_glass_reason",
+    },
     "holdfast.engine.restore.commands": {"request_of": "change_request"},
-    "holdfast.engine.restore.emergency": {
+    "holdfast.engine.restore.present.emergency": {
         "Emergency": "EmergencyPlans",
         "forget_urls": "clear_urls",
         "give_up": "abandon",
         "take": "poll",
     },
-    "holdfast.engine.restore.follow": {"ChangeSeen": "ObservedChange", "ObservedChange.at_work": "is_running"},
-    "holdfast.engine.restore.impact": {"price": "estimate_impact", "UNCOUNTED": "UNKNOWN_LOSS"},
-    "holdfast.engine.restore.journal": {
+    "holdfast.engine.restore.outcomes.follow": {"ChangeSeen": "ObservedChange", "ObservedChange.at_work": "is_running"},
+    "holdfast.engine.restore.approvals.impact": {"price": "estimate_impact", "UNCOUNTED": "UNKNOWN_LOSS"},
+    "holdfast.engine.restore.records.journal": {
         "EVERYBODY": "ALL_NODES",
         "refuse_taken_back": "refuse_rollback_begun",
         "Journal.goes_back": "rollback_started",
@@ -464,20 +467,20 @@ RENAMED: Mapping[str, Mapping[str, str]] = {
         "Journal.note": "append",
         "Journal.still_down": "still_down_warnings",
     },
-    "holdfast.engine.restore.observe": {
+    "holdfast.engine.restore.inspection.observe": {
         "look_at_cluster": "observe_for_restore",
         "chosen_backup": "load_chosen_backup",
         "newest_files": "newest_backup_for_node",
         "stored_backup": "load_backup_for_display",
     },
-    "holdfast.engine.restore.outcome": {"stop_untold": "stop_unreported"},
-    "holdfast.engine.restore.phase": {
+    "holdfast.engine.restore.outcomes.outcome": {"stop_untold": "stop_unreported"},
+    "holdfast.engine.restore.execution.phase": {
         "FOR_A_BACKUP": "WAITING_FOR_BACKUP",
         "going_back": "steps_to_undo",
         "is_taken_back": "is_rolled_back",
         "under_way": "current_step_name",
     },
-    "holdfast.engine.restore.run_state": {
+    "holdfast.engine.restore.records.run_state": {
         "plan_if_sound": "plan_if_intact",
         "at_work": "run_in_progress_error",
         "refuse_overtaken": "refuse_superseded",
@@ -490,12 +493,12 @@ RENAMED: Mapping[str, Mapping[str, str]] = {
         "load_bound": "load_and_check_hash",
         "put_bound": "put_with_hash",
     },
-    "holdfast.engine.restore.step_states": {
+    "holdfast.engine.restore.records.step_states": {
         "Noted": "JournalEntry",
         "lasting_failures": "unresolved_failures",
         "StepState.of": "nodes_in",
     },
-    "holdfast.engine.restore.steps": {
+    "holdfast.engine.restore.execution.steps": {
         "told": "step_error",
         "STAYS": "WAIT_WINDOW",
         "STAY_S": "POLL_WAIT_S",
@@ -767,8 +770,8 @@ RENAMED: Mapping[str, Mapping[str, str]] = {
     },
     "holdfast.planning.node_facts": {"assemble": "merge_etcd_reports"},
     "holdfast.planning.node_failures": {"Meaning": "FailureInfo", "meanings": "failures_by_code"},
-    "holdfast.planning.restores.agreement": {"check": "check_agreement"},
-    "holdfast.planning.restores.data_steps": {
+    "holdfast.planning.restores.execution.agreement": {"check": "check_agreement"},
+    "holdfast.planning.restores.execution.data_steps": {
         "on": "node_command",
         "needed": "unless_empty",
         "places": "data_paths",
@@ -776,22 +779,22 @@ RENAMED: Mapping[str, Mapping[str, str]] = {
         "bundle": "bundle_variables",
         "snapshot": "snapshot_variables",
     },
-    "holdfast.planning.restores.four_eyes": {"person": "person_name"},
-    "holdfast.planning.restores.member_planner": {"no_csrs": "csrs_unsupported_error"},
-    "holdfast.planning.restores.member_steps": {
+    "holdfast.planning.restores.approvals.four_eyes": {"person": "person_name"},
+    "holdfast.planning.restores.plan.member_planner": {"no_csrs": "csrs_unsupported_error"},
+    "holdfast.planning.restores.execution.member_steps": {
         "access": "etcd_access_variables",
         "api": "api_variables",
         "new_member": "rebuild_variables",
         "ready": "etcd_ready_variables",
         "owner": "owner_variables",
     },
-    "holdfast.planning.restores.observed_cluster": {
+    "holdfast.planning.restores.inspection.observed_cluster": {
         "RestoreSeen": "ObservedCluster",
         "expected": "survey_after_restore",
         "restored": "with_restored_layout",
         "seen_in_backup": "cluster_from_backup",
     },
-    "holdfast.planning.restores.planner": {
+    "holdfast.planning.restores.plan.planner": {
         "BackupsAlone": "BackupOnlyPlanner",
         "no_plan": "no_plan_error",
         "refused": "refusal_error",
@@ -800,7 +803,7 @@ RENAMED: Mapping[str, Mapping[str, str]] = {
         "Planner.restores": "is_supported_restore",
         "Cause.word": "keyword",
     },
-    "holdfast.planning.restores.replace_findings": {
+    "holdfast.planning.restores.checks.replace_findings": {
         "Course": "QuorumForecast",
         "course": "forecast_quorum",
         "shape": "target_layout",
@@ -809,12 +812,12 @@ RENAMED: Mapping[str, Mapping[str, str]] = {
         "QuorumForecast.removed": "after_removal",
         "QuorumForecast.staying": "remaining",
     },
-    "holdfast.planning.restores.restore_advice": {
+    "holdfast.planning.restores.outcomes.restore_advice": {
         "advice": "with_advice",
         "at_step": "with_step",
         "innermost": "innermost_error",
     },
-    "holdfast.planning.restores.restore_backup_checks": {
+    "holdfast.planning.restores.checks.restore_backup_checks": {
         "EXPIRES": "MIN_CERTIFICATE_VALIDITY",
         "bundles": "check_bundles",
         "certificates": "check_certificates",
@@ -826,12 +829,12 @@ RENAMED: Mapping[str, Mapping[str, str]] = {
         "state": "check_backup_state",
         "versions": "check_etcd_versions",
     },
-    "holdfast.planning.restores.restore_findings": {
+    "holdfast.planning.restores.checks.restore_findings": {
         "LIFTABLE": "OVERRIDABLE",
         "not_saved": "emergency_backup_failed",
         "ordered": "override_and_sort",
     },
-    "holdfast.planning.restores.restore_node_checks": {
+    "holdfast.planning.restores.checks.restore_node_checks": {
         "TIMES": "DISK_SPACE_FACTOR",
         "strangers": "check_unlisted_members",
         "workers": "check_revision_reuse",
@@ -846,15 +849,15 @@ RENAMED: Mapping[str, Mapping[str, str]] = {
         "unfinished": "check_unfinished_restores",
         "unreachable": "check_reachability",
     },
-    "holdfast.planning.restores.restore_nodes": {"WITH_FILES": "FILE_RESTORING_MODES"},
-    "holdfast.planning.restores.restore_only_planner": {
+    "holdfast.planning.restores.execution.restore_nodes": {"WITH_FILES": "FILE_RESTORING_MODES"},
+    "holdfast.planning.restores.plan.restore_only_planner": {
         "named": "describe_request",
         "RestoringPlanner": "RestoreOnlyPlanner",
         "RestoreOnlyPlanner.against": "check_restore",
         "RestoreOnlyPlanner.plan_of": "build_plan",
     },
-    "holdfast.planning.restores.restore_plan": {"BUMP": "MIN_REVISION_BUMP"},
-    "holdfast.planning.restores.restore_task": {
+    "holdfast.planning.restores.execution.restore_plan": {"BUMP": "MIN_REVISION_BUMP"},
+    "holdfast.planning.restores.execution.restore_task": {
         "report": "report_step",
         "RestoreDriver.kubelet_certificate": "kubelet_certificate_hint",
         "MemberRestorer.renewal": "renewal_hint",
@@ -863,13 +866,13 @@ RENAMED: Mapping[str, Mapping[str, str]] = {
         "TaskNode.running": "current_pods",
         "TaskNode.wanted": "desired_pods",
     },
-    "holdfast.planning.restores.restore_version_checks": {
+    "holdfast.planning.restores.checks.restore_version_checks": {
         "flags": "check_removed_flags",
         "images": "check_images",
         "tools_fit": "check_tool_versions",
         "versions": "check_etcd_versions",
     },
-    "holdfast.planning.restores.rounds": {"Round.told": "report"},
+    "holdfast.planning.restores.execution.rounds": {"Round.told": "report"},
     "holdfast.planning.runbooks.markdown": {"prose": "escape_markdown"},
     "holdfast.planning.runbooks.runbook": {"RunbookWords": "RunbookText", "RunbookText.second_time": "restoring_again"},
     "holdfast.planning.runbooks.runbook_blocks": {

@@ -163,7 +163,7 @@ def index_backups(
     from holdfast.engine.catalogue.damage import report_indexed_damage
     from holdfast.engine.catalogue.suspicion import record_acceptances
     from holdfast.engine.objects import indexing
-    from holdfast.engine.restore.markers import rebuild_restore_markers
+    from holdfast.engine.restore.records.markers import rebuild_restore_markers
 
     def announce(manifest: "Manifest") -> None:
         echo(console(stderr=True), f"indexing {manifest.backup_id} ({human_bytes(manifest.snapshot.size)})")

@@ -11,7 +11,7 @@ if TYPE_CHECKING:
     from rich.status import Status
     from rich.text import Text
 
-    from holdfast.engine.restore.follow import ObservedChange
+    from holdfast.engine.restore.outcomes.follow import ObservedChange
     from holdfast.engine.runs import Observation
     from holdfast.models.backup import BackupEntry, VerificationReport
     from holdfast.models.restore import RestorePlan

@@ -217,6 +217,6 @@ def diff(
 
 
 def _reads_wal(session: Session, cluster: str) -> bool:
-    from holdfast.engine.restore.wal_point import reads_wal  # reading a backup need not load it
+    from holdfast.engine.restore.source.wal_point import reads_wal  # reading a backup need not load it
 
     return reads_wal(session.services, cluster)

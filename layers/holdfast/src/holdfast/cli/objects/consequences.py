@@ -13,7 +13,7 @@ from holdfast.cli.point_backup import readable_backup
 from holdfast.engine.continuous.points import resolve_point
 from holdfast.engine.live.connection import connect_to_list
 from holdfast.engine.objects.snapshot import Snapshot
-from holdfast.engine.restore.undoes import REVISION_PREFIX, Comparison, Moment
+from holdfast.engine.restore.present.undoes import REVISION_PREFIX, Comparison, Moment
 from holdfast.models.continuous import RecoveryTarget
 from holdfast.models.undoes import Undoes
 from holdfast.planning.undoes.section import NOTHING_FOUND, full_list

@@ -40,7 +40,7 @@ def history(
 ) -> None:
     """Show every version of an object in the log: when, by which manager, and which fields."""
     from holdfast.engine.continuous.history import object_history
-    from holdfast.engine.restore.wal_point import reads_wal
+    from holdfast.engine.restore.source.wal_point import reads_wal
     from holdfast.planning.continuous.targets import split_object
 
     kind, own_namespace, object_name = split_object(" ".join(name))
@@ -72,7 +72,7 @@ def _in_member_log(
     """Return None if that fails, but a continuous log is left from before it was turned off."""
     from holdfast.engine.continuous.history_points import history_objects
     from holdfast.engine.continuous.timeline import read_timeline
-    from holdfast.engine.restore.wal_reading import open_member_history
+    from holdfast.engine.restore.source.wal_reading import open_member_history
     from holdfast.errors import HoldfastError
 
     try:

@@ -20,8 +20,8 @@ def ask_and_approve(
 
     Raises InvalidInputError `approval_unattended` without a terminal, and the same errors as `approve`.
     """
-    from holdfast.engine.restore.approval import approve, plan_to_approve, recovery_notes
-    from holdfast.engine.restore.follow import wait_for_plan
+    from holdfast.engine.restore.approvals.approval import approve, plan_to_approve, recovery_notes
+    from holdfast.engine.restore.outcomes.follow import wait_for_plan
     from holdfast.planning.undoes.section import danger_count
 
     services = session.services
@@ -54,7 +54,7 @@ def ask_and_approve(
 
 def may_approve(session: Session) -> bool:
     """Return whether the user at this terminal may approve their own run."""
-    from holdfast.engine.restore.break_glass import needs_second_person
+    from holdfast.engine.restore.approvals.break_glass import needs_second_person
 
     return session.is_interactive() and not session.as_json and not needs_second_person(session.services, "")
 

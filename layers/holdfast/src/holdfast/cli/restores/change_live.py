@@ -17,18 +17,18 @@ from rich.table import Column, Table
 from rich.text import Text
 
 from holdfast.cli.output.render import echo, human_seconds, moment
-from holdfast.engine.restore.approval import approval_hint, deadline_text
-from holdfast.engine.restore.final_check import FINAL_CHECK
-from holdfast.engine.restore.follow import ObservedChange
-from holdfast.engine.restore.gate import BACKING_UP, INSPECTING
-from holdfast.engine.restore.phase import WAITING_FOR_BACKUP
-from holdfast.engine.restore.point import MERGING
-from holdfast.engine.restore.serving import SERVING_CHECK
-from holdfast.engine.restore.source_search import REPLAYING, SAVING, VERIFYING
-from holdfast.engine.restore.started_stage import BACKING_UP_FIRST, PLANNING
-from holdfast.engine.restore.step_states import State, StepState, step_states
+from holdfast.engine.restore.approvals.approval import approval_hint, deadline_text
+from holdfast.engine.restore.execution.final_check import FINAL_CHECK
+from holdfast.engine.restore.execution.gate import BACKING_UP, INSPECTING
+from holdfast.engine.restore.execution.phase import WAITING_FOR_BACKUP
+from holdfast.engine.restore.inspection.serving import SERVING_CHECK
+from holdfast.engine.restore.outcomes.follow import ObservedChange
+from holdfast.engine.restore.records.started_stage import BACKING_UP_FIRST, PLANNING
+from holdfast.engine.restore.records.step_states import State, StepState, step_states
+from holdfast.engine.restore.source.point import MERGING
+from holdfast.engine.restore.source.source_search import REPLAYING, SAVING, VERIFYING
 from holdfast.models.restore import CHANGE_PHASES, CONTROL_PLANE_PHASES
-from holdfast.planning.restores.lost_nodes import describe_unreachable
+from holdfast.planning.restores.execution.lost_nodes import describe_unreachable
 from holdfast.planning.text.step_labels import STATE_LABELS
 
 if TYPE_CHECKING:

@@ -15,15 +15,15 @@ from holdfast.cli.restores.change_live import (
     wait_reason,
 )
 from holdfast.cli.restores.object_view import restored_objects
+from holdfast.engine.restore.approvals.impact import estimate_impact, point_facts
 from holdfast.engine.restore.commands import next_steps
-from holdfast.engine.restore.impact import estimate_impact, point_facts
-from holdfast.engine.restore.step_states import StepState, step_states, unresolved_failures
+from holdfast.engine.restore.records.step_states import StepState, step_states, unresolved_failures
 from holdfast.planning.text.step_labels import STATE_LABELS
 
 if TYPE_CHECKING:
     from rich.console import RenderableType
 
-    from holdfast.engine.restore.run_state import ChangeStatus
+    from holdfast.engine.restore.records.run_state import ChangeStatus
     from holdfast.models.restore import StepRecord
 
 

@@ -13,7 +13,7 @@ from holdfast.cli.output.render import console, print_result
 from holdfast.cli.restores.approval import may_approve, offer_approval
 
 if TYPE_CHECKING:
-    from holdfast.engine.restore.follow import ObservedChange
+    from holdfast.engine.restore.outcomes.follow import ObservedChange
     from holdfast.models.approval import ApprovalRequest
     from holdfast.models.restore import RestorePlan, StepRecord
     from holdfast.models.run import Outcome, RunRecord
@@ -67,9 +67,9 @@ def follow_to_end(
 ) -> EndedRun:
     """Show a run's progress until it ends. `on_question` is called as soon as it needs approval."""
     from holdfast.cli.restores.change_live import show_change
-    from holdfast.engine.restore.follow import follow_change
-    from holdfast.engine.restore.journal import Journal
-    from holdfast.engine.restore.run_state import run_of
+    from holdfast.engine.restore.outcomes.follow import follow_change
+    from holdfast.engine.restore.records.journal import Journal
+    from holdfast.engine.restore.records.run_state import run_of
 
     session.has_followed_run = True
     observations = follow_change(

@@ -13,8 +13,8 @@ from holdfast.cli.restores.object_view import planned_objects
 from holdfast.cli.restores.verdict import is_in_summary
 from holdfast.models.restore import CHANGE_PHASES
 from holdfast.models.text import sanitize
-from holdfast.planning.restores.restore_advice import rerun_command
-from holdfast.planning.restores.source_choice import NEWER_ON_NODES
+from holdfast.planning.restores.outcomes.restore_advice import rerun_command
+from holdfast.planning.restores.source.source_choice import NEWER_ON_NODES
 
 if TYPE_CHECKING:
     from rich.console import RenderableType

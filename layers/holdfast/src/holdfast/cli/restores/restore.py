@@ -277,8 +277,8 @@ def started_lines(started: "StartedRun") -> "Iterator[str]":
 def status(context: typer.Context, run: RunArgument, cluster: ClusterOption = None) -> None:
     """Show the steps and errors of a run, and what to do next."""
     from holdfast.cli.restores.change_view import status_view
-    from holdfast.engine.restore.lost_record import explained_status
-    from holdfast.engine.restore.run_state import public_status
+    from holdfast.engine.restore.records.lost_record import explained_status
+    from holdfast.engine.restore.records.run_state import public_status
 
     session = session_of(context)
     run_status = explained_status(session.services, *resolve_run(session, run, cluster, skip_backups=True))
@@ -336,7 +336,7 @@ def abort(
 ) -> None:
     """Stop a run and roll back its changes. Not possible after the point of no return."""
     from holdfast.engine.restore.commands import abort_change
-    from holdfast.engine.restore.remaining_steps import steps_if_aborted
+    from holdfast.engine.restore.execution.remaining_steps import steps_if_aborted
 
     session = session_of(context)
     services = session.services
@@ -374,7 +374,7 @@ def _print_steps(
 
 def _new_approval_lines(session: "Session", cluster: str, run: str) -> tuple[str, ...]:
     """Return the lines for a run that needs a new approval because its record was lost, or ()."""
-    from holdfast.engine.restore.run_state import find_record, needs_new_approval
+    from holdfast.engine.restore.records.run_state import find_record, needs_new_approval
 
     if not needs_new_approval(find_record(session.services, cluster, run)):
         return ()
@@ -404,7 +404,7 @@ def resume(
     """Resume a failed run from where it stopped."""
     from holdfast.cli.restores.change_watch import watch_change
     from holdfast.engine.restore.commands import resume_change
-    from holdfast.engine.restore.remaining_steps import steps_if_resumed
+    from holdfast.engine.restore.execution.remaining_steps import steps_if_resumed
 
     session = session_of(context)
     cluster, run = resolve_run(session, run, cluster, skip_backups=True, mutating=True)
@@ -425,7 +425,7 @@ def resume(
 
 
 def _resumed_lines(session: "Session", cluster: str, run: str) -> tuple[str, ...]:
-    from holdfast.engine.restore.run_state import APPROVAL, find_record
+    from holdfast.engine.restore.records.run_state import APPROVAL, find_record
 
     record = find_record(session.services, cluster, run)
     if record and APPROVAL in record.bound:

@@ -6,15 +6,15 @@ from typing import TYPE_CHECKING
 from rich.text import Text
 
 from holdfast.cli.output.render import key_value_table
-from holdfast.engine.restore.impact import estimate_impact
+from holdfast.engine.restore.approvals.impact import estimate_impact
 from holdfast.planning.lifecycle.data_loss import CLUSTER_LOST_DATA
 from holdfast.planning.lifecycle.falls import RESTORE_CANDIDATE
 from holdfast.planning.outages.plan_findings import OUTAGE_CAUSE
-from holdfast.planning.restores.backup_doubts import PASSED_OVER
-from holdfast.planning.restores.restore_loss import NEWER_IN_LOG, WRITTEN_SINCE
-from holdfast.planning.restores.restore_scope import NODES_LEFT_OUT
-from holdfast.planning.restores.rivals import HISTORIES_DIVERGED
-from holdfast.planning.restores.source_choice import NEWER_ON_NODES
+from holdfast.planning.restores.checks.backup_doubts import PASSED_OVER
+from holdfast.planning.restores.plan.restore_scope import NODES_LEFT_OUT
+from holdfast.planning.restores.source.restore_loss import NEWER_IN_LOG, WRITTEN_SINCE
+from holdfast.planning.restores.source.rivals import HISTORIES_DIVERGED
+from holdfast.planning.restores.source.source_choice import NEWER_ON_NODES
 
 if TYPE_CHECKING:
     from rich.console import RenderableType

@@ -16,13 +16,13 @@ from holdfast.planning.backups.member_choice import quorum_lost
 from holdfast.planning.backups.node_requirements import tools_problem
 from holdfast.planning.etcd_versions import can_bump_revision
 from holdfast.planning.naming import initial_cluster_token
-from holdfast.planning.restores import restore_backup_checks as backup_checks
-from holdfast.planning.restores import restore_node_checks as node_checks
-from holdfast.planning.restores import restore_version_checks as version_checks
-from holdfast.planning.restores.observed_cluster import ChosenBackup, ObservedCluster
-from holdfast.planning.restores.planner import RunDetails, no_plan_error
-from holdfast.planning.restores.restore_only_planner import RestoreOnlyPlanner, describe_request
-from holdfast.planning.restores.restore_plan import plan_restore
+from holdfast.planning.restores.checks import restore_backup_checks as backup_checks
+from holdfast.planning.restores.checks import restore_node_checks as node_checks
+from holdfast.planning.restores.checks import restore_version_checks as version_checks
+from holdfast.planning.restores.execution.restore_plan import plan_restore
+from holdfast.planning.restores.inspection.observed_cluster import ChosenBackup, ObservedCluster
+from holdfast.planning.restores.plan.planner import RunDetails, no_plan_error
+from holdfast.planning.restores.plan.restore_only_planner import RestoreOnlyPlanner, describe_request
 from holdfast.planning.text.figures import human_bytes
 
 

@@ -13,8 +13,8 @@ from holdfast.models.cluster import GkectlSpec
 from holdfast.models.node import NodeSurvey
 from holdfast.models.restore import NodeCommand, RestoreFacts, RestoreStep
 from holdfast.planning import etcdctl
-from holdfast.planning.restores import data_steps
-from holdfast.planning.restores.restore_task import RestoreTask, report_step
+from holdfast.planning.restores.execution import data_steps
+from holdfast.planning.restores.execution.restore_task import RestoreTask, report_step
 from holdfast.planning.timeouts import API_READY_S, DRAIN_S, ETCD_READY_S, PODS_S, TIMEOUT_MARGIN_S, snapshot_timeout_s
 
 # The timeout for a volume to detach from one node and attach to another.

@@ -18,13 +18,13 @@ from holdfast.models.node import NodeSurvey
 from holdfast.models.plan import Finding, refuse, warn
 from holdfast.models.restore import ChangeRequest, NodeCommand, RestorePlan, RestoreStep
 from holdfast.planning.naming import parse_backup_id
-from holdfast.planning.restores import restore_backup_checks as backup_checks
-from holdfast.planning.restores import restore_node_checks as node_checks
-from holdfast.planning.restores.observed_cluster import ChosenBackup, ObservedCluster
-from holdfast.planning.restores.planner import RunDetails, no_plan_error, refusal_error
-from holdfast.planning.restores.restore_only_planner import RestoreOnlyPlanner
-from holdfast.planning.restores.restore_plan import plan_from_backup
-from holdfast.planning.restores.restore_task import report_step
+from holdfast.planning.restores.checks import restore_backup_checks as backup_checks
+from holdfast.planning.restores.checks import restore_node_checks as node_checks
+from holdfast.planning.restores.execution.restore_plan import plan_from_backup
+from holdfast.planning.restores.execution.restore_task import report_step
+from holdfast.planning.restores.inspection.observed_cluster import ChosenBackup, ObservedCluster
+from holdfast.planning.restores.plan.planner import RunDetails, no_plan_error, refusal_error
+from holdfast.planning.restores.plan.restore_only_planner import RestoreOnlyPlanner
 from holdfast.planning.timeouts import TIMEOUT_MARGIN_S, snapshot_timeout_s
 
 # Keys in a workstation's NodeSurvey.own: gkectl's version, the kubeconfig's path, and whether that file is readable.

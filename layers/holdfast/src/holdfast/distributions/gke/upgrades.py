@@ -11,9 +11,9 @@ from holdfast.models.cluster import ClusterSpec
 from holdfast.models.node import NodeSurvey
 from holdfast.models.plan import Finding, refuse, warn
 from holdfast.models.restore import ChangeRequest
-from holdfast.planning.restores.member_planner import MemberPlanner
-from holdfast.planning.restores.observed_cluster import ChosenBackup, ObservedCluster
-from holdfast.planning.restores.restore_findings import override_and_sort
+from holdfast.planning.restores.checks.restore_findings import override_and_sort
+from holdfast.planning.restores.inspection.observed_cluster import ChosenBackup, ObservedCluster
+from holdfast.planning.restores.plan.member_planner import MemberPlanner
 
 # An upgrade that takes longer than expected also shows as ERROR, even though it is still running.
 _UNFINISHED = {

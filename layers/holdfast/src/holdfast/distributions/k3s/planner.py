@@ -30,16 +30,21 @@ from holdfast.models.restore import ChangeRequest, NodeCommand, RestoreMode, Res
 from holdfast.planning.backups.node_requirements import tools_problem
 from holdfast.planning.etcd_versions import is_newer, same_minor
 from holdfast.planning.naming import TOKEN_BUNDLE
-from holdfast.planning.restores import restore_backup_checks as backup_checks
-from holdfast.planning.restores import restore_node_checks as node_checks
-from holdfast.planning.restores.differences import WITH_OWN_FILES
-from holdfast.planning.restores.host_pairs import HostPair, pair_hosts, with_current_names
-from holdfast.planning.restores.observed_cluster import ChosenBackup, ObservedCluster, node_names, with_restored_layout
-from holdfast.planning.restores.planner import RunDetails, no_plan_error
-from holdfast.planning.restores.restore_findings import override_and_sort
-from holdfast.planning.restores.restore_only_planner import RestoreOnlyPlanner, describe_request
-from holdfast.planning.restores.restore_plan import plan_from_backup
-from holdfast.planning.restores.restore_task import RestoreTask, TaskNode, settings_of
+from holdfast.planning.restores.checks import restore_backup_checks as backup_checks
+from holdfast.planning.restores.checks import restore_node_checks as node_checks
+from holdfast.planning.restores.checks.restore_findings import override_and_sort
+from holdfast.planning.restores.execution.restore_plan import plan_from_backup
+from holdfast.planning.restores.execution.restore_task import RestoreTask, TaskNode, settings_of
+from holdfast.planning.restores.hosts.differences import WITH_OWN_FILES
+from holdfast.planning.restores.hosts.host_pairs import HostPair, pair_hosts, with_current_names
+from holdfast.planning.restores.inspection.observed_cluster import (
+    ChosenBackup,
+    ObservedCluster,
+    node_names,
+    with_restored_layout,
+)
+from holdfast.planning.restores.plan.planner import RunDetails, no_plan_error
+from holdfast.planning.restores.plan.restore_only_planner import RestoreOnlyPlanner, describe_request
 
 _FORM_EMPTY_CLUSTER = (
     "Install the new servers with the backup's token (`token:` in their configuration), let them form an empty "

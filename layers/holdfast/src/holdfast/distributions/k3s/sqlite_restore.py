@@ -15,9 +15,9 @@ from holdfast.distributions.k3s.survey import CLUSTER_INIT, DATASTORE, JOINS
 from holdfast.models.node import NodeSurvey
 from holdfast.models.plan import Finding, refuse, warn
 from holdfast.models.restore import ChangePhase, RestorePlan, RestoreStep
-from holdfast.planning.restores import data_steps
-from holdfast.planning.restores.observed_cluster import ObservedCluster
-from holdfast.planning.restores.restore_task import report_step
+from holdfast.planning.restores.execution import data_steps
+from holdfast.planning.restores.execution.restore_task import report_step
+from holdfast.planning.restores.inspection.observed_cluster import ObservedCluster
 from holdfast.planning.timeouts import API_READY_S, TIMEOUT_MARGIN_S, UNIT_S, snapshot_timeout_s
 
 _INSTALL = "k3s/install_db"

@@ -19,8 +19,8 @@ from holdfast.models.hosts import LOCAL_HOSTS
 from holdfast.models.restore_reports import ConfigMapsReport
 from holdfast.models.settings import Setting, SettingsFile
 from holdfast.planning.edits.splices import FileEdit, edits_variable, written
-from holdfast.planning.restores.host_identity import host_of
-from holdfast.planning.restores.rounds import Round
+from holdfast.planning.restores.execution.rounds import Round
+from holdfast.planning.restores.hosts.host_identity import host_of
 
 _CLUSTER_INFO, _KUBEADM = "kube-public/cluster-info", "kube-system/kubeadm-config"
 # Each ConfigMap, and its entry that has addresses.

@@ -22,11 +22,11 @@ from holdfast.models.restore import RestoreFacts, RestorePlan, RestoreStep
 from holdfast.models.restore_reports import ConfigMapsReport
 from holdfast.planning.outages.controls import NodeControls
 from holdfast.planning.outages.manual_steps import ManualSteps
-from holdfast.planning.restores.host_plan import keep_off_warning
-from holdfast.planning.restores.member_planner import MemberPlanner
-from holdfast.planning.restores.restore_nodes import FILE_RESTORING_MODES
-from holdfast.planning.restores.restore_task import ReplaceTask, RestoreTask
-from holdfast.planning.restores.rounds import Round
+from holdfast.planning.restores.checks.host_plan import keep_off_warning
+from holdfast.planning.restores.execution.restore_nodes import FILE_RESTORING_MODES
+from holdfast.planning.restores.execution.restore_task import ReplaceTask, RestoreTask
+from holdfast.planning.restores.execution.rounds import Round
+from holdfast.planning.restores.plan.member_planner import MemberPlanner
 from holdfast.planning.timeouts import SURVEY_S
 
 

@@ -10,9 +10,9 @@ from holdfast.planning.edits.members import joining, member_files, starting_empt
 from holdfast.planning.edits.moves import pointing_to_api
 from holdfast.planning.edits.splices import FileEdit, combined
 from holdfast.planning.edits.steps import edit_on, edit_step
-from holdfast.planning.restores.data_steps import Nodes
-from holdfast.planning.restores.host_moves import Relocation
-from holdfast.planning.restores.restore_task import TaskNode, have_settings
+from holdfast.planning.restores.execution.data_steps import Nodes
+from holdfast.planning.restores.execution.restore_task import TaskNode, have_settings
+from holdfast.planning.restores.hosts.host_moves import Relocation
 
 
 def edit_bundles(

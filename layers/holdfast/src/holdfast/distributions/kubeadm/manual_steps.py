@@ -12,7 +12,7 @@ from holdfast.planning.outages.node_state import COMPONENTS, ETCD
 from holdfast.planning.outages.repairs import Nodes, Repair, on_nodes, with_effects
 from holdfast.planning.outages.restarts import quietly, stop_containers
 from holdfast.planning.outages.safety import kept_nodes
-from holdfast.planning.restores.restore_plan import MIN_REVISION_BUMP
+from holdfast.planning.restores.execution.restore_plan import MIN_REVISION_BUMP
 
 _IMAGE = "/var/lib/etcd-image"
 

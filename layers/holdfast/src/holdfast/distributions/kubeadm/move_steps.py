@@ -1,4 +1,4 @@
-"""The steps that put a kubeadm control plane on other machines (planning/restores/host_moves.py maps them).
+"""The steps that put a kubeadm control plane on other machines (planning/restores/hosts/host_moves.py maps them).
 
 The files are adapted while they are still in the run's folder, so a failure leaves the machine as it was.
 """
@@ -11,9 +11,12 @@ from holdfast.models.restore import ChangePhase, NodeCommand, RestoreStep
 from holdfast.planning.edits.addresses import current_server
 from holdfast.planning.edits.moves import MovedFiles, is_control_plane, pointing_to_api
 from holdfast.planning.edits.steps import with_edits
-from holdfast.planning.restores.data_steps import Nodes, data_paths, node_command, unless_empty
-from holdfast.planning.restores.differences import kubernetes_name
-from holdfast.planning.restores.host_identity import (
+from holdfast.planning.restores.execution.data_steps import Nodes, data_paths, node_command, unless_empty
+from holdfast.planning.restores.execution.member_steps import api_variables
+from holdfast.planning.restores.execution.restore_task import TaskNode, have_settings
+from holdfast.planning.restores.execution.second_copy import check_alone_step
+from holdfast.planning.restores.hosts.differences import kubernetes_name
+from holdfast.planning.restores.hosts.host_identity import (
     HostMove,
     authorities_of,
     former_hosts,
@@ -21,10 +24,7 @@ from holdfast.planning.restores.host_identity import (
     missing_ca_keys,
     url_hosts,
 )
-from holdfast.planning.restores.host_moves import Relocation
-from holdfast.planning.restores.member_steps import api_variables
-from holdfast.planning.restores.restore_task import TaskNode, have_settings
-from holdfast.planning.restores.second_copy import check_alone_step
+from holdfast.planning.restores.hosts.host_moves import Relocation
 from holdfast.planning.timeouts import TIMEOUT_MARGIN_S
 
 

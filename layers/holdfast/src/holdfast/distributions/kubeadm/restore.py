@@ -13,11 +13,11 @@ from collections.abc import Iterable, Sequence
 from holdfast.distributions.kubeadm import file_steps, move_steps, steps, values
 from holdfast.models.node import EtcdUnit
 from holdfast.models.restore import ChangePhase, RestoreStep
-from holdfast.planning.restores import data_steps, member_steps
-from holdfast.planning.restores.data_steps import data_paths, node_command
-from holdfast.planning.restores.member_steps import etcd_access_variables, initial_cluster
-from holdfast.planning.restores.renewal import renew_certificates
-from holdfast.planning.restores.restore_task import ReplaceTask, RestoreTask, TaskNode, report_step
+from holdfast.planning.restores.execution import data_steps, member_steps
+from holdfast.planning.restores.execution.data_steps import data_paths, node_command
+from holdfast.planning.restores.execution.member_steps import etcd_access_variables, initial_cluster
+from holdfast.planning.restores.execution.renewal import renew_certificates
+from holdfast.planning.restores.execution.restore_task import ReplaceTask, RestoreTask, TaskNode, report_step
 from holdfast.planning.timeouts import ETCD_READY_S, TIMEOUT_MARGIN_S
 
 OptionalSteps = Iterable[RestoreStep | None]

@@ -10,9 +10,9 @@ from holdfast.distributions.kubeadm import values
 from holdfast.distributions.kubeadm.values import API, CONTROLLERS
 from holdfast.models.restore import NodeCommand, RestoreStep
 from holdfast.planning.etcdctl import CONTAINER
-from holdfast.planning.restores import member_steps
-from holdfast.planning.restores.data_steps import Nodes, data_paths, node_command, unless_empty
-from holdfast.planning.restores.restore_task import TaskNode, have_settings
+from holdfast.planning.restores.execution import member_steps
+from holdfast.planning.restores.execution.data_steps import Nodes, data_paths, node_command, unless_empty
+from holdfast.planning.restores.execution.restore_task import TaskNode, have_settings
 from holdfast.planning.timeouts import (
     API_READY_S,
     DRAIN_S,

@@ -10,8 +10,8 @@ from holdfast.models.restore import PodFile, RestoreFacts
 from holdfast.models.settings import NodeSettings
 from holdfast.planning.etcd_versions import can_bump_revision
 from holdfast.planning.etcdctl import CONTAINER
-from holdfast.planning.restores import member_steps
-from holdfast.planning.restores.restore_task import TaskNode
+from holdfast.planning.restores.execution import member_steps
+from holdfast.planning.restores.execution.restore_task import TaskNode
 from holdfast.planning.timeouts import API_READY_S, PODS_S, RESTORE_FACTS_S, UNIT_S, snapshot_timeout_s
 
 API, CONTROLLERS = "kube-apiserver", ("kube-controller-manager", "kube-scheduler")

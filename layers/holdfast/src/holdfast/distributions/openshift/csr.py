@@ -36,7 +36,7 @@ from holdfast.models.csr import (
 )
 from holdfast.models.restore import StepRecord
 from holdfast.models.text import sanitize
-from holdfast.planning.restores.rounds import Round
+from holdfast.planning.restores.execution.rounds import Round
 from holdfast.planning.text.name_lists import join_first
 
 BOOTSTRAPPER = "system:serviceaccount:openshift-machine-config-operator:node-bootstrapper"

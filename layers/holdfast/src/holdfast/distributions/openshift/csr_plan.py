@@ -19,10 +19,10 @@ from holdfast.models.csr import CLIENT_SIGNER, SERVING_SIGNER, CsrPage, Verdict
 from holdfast.models.node import NodeSurvey
 from holdfast.models.plan import Finding, info, refuse
 from holdfast.models.restore import ChangePhase, ChangeRequest, NodeCommand, RestorePlan, RestoreStep
-from holdfast.planning.restores import restore_node_checks as node_checks
-from holdfast.planning.restores.observed_cluster import ObservedCluster
-from holdfast.planning.restores.planner import refusal_error
-from holdfast.planning.restores.restore_findings import override_and_sort
+from holdfast.planning.restores.checks import restore_node_checks as node_checks
+from holdfast.planning.restores.checks.restore_findings import override_and_sort
+from holdfast.planning.restores.inspection.observed_cluster import ObservedCluster
+from holdfast.planning.restores.plan.planner import refusal_error
 from holdfast.planning.timeouts import TIMEOUT_MARGIN_S
 
 # API_TIMEOUT_S is how long a round waits for the API. A wave ends after QUIET_S without new requests, or after

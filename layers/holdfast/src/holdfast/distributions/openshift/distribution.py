@@ -43,7 +43,7 @@ from holdfast.planning.backups.node_requirements import why_unusable
 from holdfast.planning.backups.version_watch import Release
 from holdfast.planning.outages.controls import NodeControls
 from holdfast.planning.outages.manual_steps import ManualSteps
-from holdfast.planning.restores.rounds import Round
+from holdfast.planning.restores.execution.rounds import Round
 from holdfast.planning.timeouts import BUNDLE_S, RESTORE_FACTS_S, snapshot_timeout_s
 
 NAME = "openshift"

@@ -1,6 +1,6 @@
 """Error codes of the OpenShift scripts.
 
-See also planning/node_failures.py and planning/restores/restore_failures.py. Most backup codes correspond to messages
+See also planning/node_failures.py and restore_failures.py. Most backup codes correspond to messages
 from the vendor's script, which scripts/openshift_backup.sh recognizes. If a restore or replacement script fails, it
 does no damage and can be run again.
 """

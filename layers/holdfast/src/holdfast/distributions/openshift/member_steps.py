@@ -21,7 +21,7 @@ from holdfast.distributions.openshift.shared_steps import (
     node_command,
 )
 from holdfast.models.restore import RestoreStep
-from holdfast.planning.restores.restore_task import report_step
+from holdfast.planning.restores.execution.restore_task import report_step
 from holdfast.planning.timeouts import ETCD_READY_S, TIMEOUT_MARGIN_S, snapshot_timeout_s
 
 OptionalSteps = Iterable[RestoreStep | None]

@@ -22,10 +22,7 @@ from holdfast.models.openshift import OpenShiftCluster
 from holdfast.models.plan import Finding, info, refuse, warn
 from holdfast.models.restore import ChangeRequest, RestoreFacts, RestorePlan
 from holdfast.planning.backups.corruption import corrupt_members, has_unattributed_corruption
-from holdfast.planning.restores.observed_cluster import ObservedCluster, node_names
-from holdfast.planning.restores.planner import no_plan_error
-from holdfast.planning.restores.quorum import healthy_voters
-from holdfast.planning.restores.replace_findings import (
+from holdfast.planning.restores.checks.replace_findings import (
     check_disk_space,
     forecast_quorum,
     joining_members,
@@ -34,10 +31,13 @@ from holdfast.planning.restores.replace_findings import (
     unreachable_peer,
     unreachable_target,
 )
-from holdfast.planning.restores.restore_findings import override_and_sort
-from holdfast.planning.restores.restore_node_checks import check_root_access, check_unfinished_restores
-from holdfast.planning.restores.restore_nodes import task_node
-from holdfast.planning.restores.restore_task import TaskNode
+from holdfast.planning.restores.checks.restore_findings import override_and_sort
+from holdfast.planning.restores.checks.restore_node_checks import check_root_access, check_unfinished_restores
+from holdfast.planning.restores.execution.restore_nodes import task_node
+from holdfast.planning.restores.execution.restore_task import TaskNode
+from holdfast.planning.restores.inspection.observed_cluster import ObservedCluster, node_names
+from holdfast.planning.restores.inspection.quorum import healthy_voters
+from holdfast.planning.restores.plan.planner import no_plan_error
 
 TOPOLOGIES = REPLACEABLE_TOPOLOGIES
 _RESTORE_HINT = (

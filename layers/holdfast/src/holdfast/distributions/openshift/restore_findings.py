@@ -16,10 +16,10 @@ from holdfast.models.plan import Finding, info, refuse
 from holdfast.models.restore import ChangeRequest
 from holdfast.objects.key_names import missing_keys
 from holdfast.planning.backups.encryption_keys import bundled_keys, needed_keys
-from holdfast.planning.restores import restore_backup_checks as backup_checks
-from holdfast.planning.restores import restore_node_checks as node_checks
-from holdfast.planning.restores.observed_cluster import ChosenBackup, ObservedCluster
-from holdfast.planning.restores.restore_findings import override_and_sort
+from holdfast.planning.restores.checks import restore_backup_checks as backup_checks
+from holdfast.planning.restores.checks import restore_node_checks as node_checks
+from holdfast.planning.restores.checks.restore_findings import override_and_sort
+from holdfast.planning.restores.inspection.observed_cluster import ChosenBackup, ObservedCluster
 
 
 def openshift_restore_findings(

@@ -22,7 +22,7 @@ from holdfast.distributions.openshift.shared_steps import (
     node_command,
 )
 from holdfast.models.restore import RestoreStep
-from holdfast.planning.restores.restore_task import TaskNode, report_step
+from holdfast.planning.restores.execution.restore_task import TaskNode, report_step
 from holdfast.planning.timeouts import API_READY_S, NODE_READY_S, PODS_S, TIMEOUT_MARGIN_S, snapshot_timeout_s
 
 

@@ -13,7 +13,7 @@ from holdfast.distributions.openshift.survey import DATA_DIR
 from holdfast.models.backup import Compression
 from holdfast.models.openshift import Generation
 from holdfast.models.restore import ChangePhase, NodeCommand, RestorePlan, RestoreStep
-from holdfast.planning.restores.restore_task import TaskNode
+from holdfast.planning.restores.execution.restore_task import TaskNode
 from holdfast.planning.timeouts import PODS_S, TIMEOUT_MARGIN_S
 
 # The survey makes a dozen API queries. It starts no new query after QUERIES_S, and each times out after 15 s.

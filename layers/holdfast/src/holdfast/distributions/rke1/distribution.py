@@ -26,8 +26,8 @@ from holdfast.planning.etcd_versions import can_bump_revision
 from holdfast.planning.etcdctl import CONTAINER
 from holdfast.planning.outages.controls import ETCDCTL_OF_CONTAINER, NodeControls, etcdctl_line
 from holdfast.planning.outages.manual_steps import ManualSteps
-from holdfast.planning.restores.restore_nodes import DATA_DIR
-from holdfast.planning.restores.restore_task import RestoreTask
+from holdfast.planning.restores.execution.restore_nodes import DATA_DIR
+from holdfast.planning.restores.execution.restore_task import RestoreTask
 from holdfast.planning.timeouts import RESTORE_FACTS_S, SURVEY_S
 
 REPORTS: dict[str, type[StoredModel]] = {

@@ -16,15 +16,15 @@ from holdfast.models.node import NodeSurvey
 from holdfast.models.plan import Finding, refuse, warn
 from holdfast.models.restore import ChangeRequest, RestoreMode, RestorePlan
 from holdfast.planning.naming import initial_cluster_token
-from holdfast.planning.restores import restore_backup_checks as backup_checks
-from holdfast.planning.restores import restore_node_checks as node_checks
-from holdfast.planning.restores import restore_version_checks as version_checks
-from holdfast.planning.restores.differences import WITH_OWN_FILES
-from holdfast.planning.restores.observed_cluster import ChosenBackup, ObservedCluster
-from holdfast.planning.restores.planner import RunDetails, refusal_error
-from holdfast.planning.restores.restore_only_planner import RestoreOnlyPlanner, describe_request
-from holdfast.planning.restores.restore_plan import plan_restore
-from holdfast.planning.restores.restore_task import MemberRestorer
+from holdfast.planning.restores.checks import restore_backup_checks as backup_checks
+from holdfast.planning.restores.checks import restore_node_checks as node_checks
+from holdfast.planning.restores.checks import restore_version_checks as version_checks
+from holdfast.planning.restores.execution.restore_plan import plan_restore
+from holdfast.planning.restores.execution.restore_task import MemberRestorer
+from holdfast.planning.restores.hosts.differences import WITH_OWN_FILES
+from holdfast.planning.restores.inspection.observed_cluster import ChosenBackup, ObservedCluster
+from holdfast.planning.restores.plan.planner import RunDetails, refusal_error
+from holdfast.planning.restores.plan.restore_only_planner import RestoreOnlyPlanner, describe_request
 
 _USE_RKE = "restore the Holdfast backup with rke: see docs/distributions/rke1.md."
 _REPLACE_HINT = "Replace the host with rke: edit cluster.yml, then run rke up. See docs/distributions/rke1.md."

@@ -7,9 +7,9 @@ policies. The scripts in scripts/restore/ stop and start the containers by name.
 from collections.abc import Iterable, Sequence
 
 from holdfast.models.restore import NodeCommand, RestoreStep
-from holdfast.planning.restores import data_steps, member_steps
-from holdfast.planning.restores.data_steps import node_command, unless_empty
-from holdfast.planning.restores.restore_task import RestoreTask, TaskNode, report_step
+from holdfast.planning.restores.execution import data_steps, member_steps
+from holdfast.planning.restores.execution.data_steps import node_command, unless_empty
+from holdfast.planning.restores.execution.restore_task import RestoreTask, TaskNode, report_step
 from holdfast.planning.timeouts import API_READY_S, DRAIN_S, TIMEOUT_MARGIN_S
 
 # RKE1's container names (rancher/rke: services/services.go).

@@ -15,7 +15,7 @@ from holdfast.models.cluster import ClusterSpec
 from holdfast.models.restore import ChangeRequest, RestoreMode, RestorePlan
 from holdfast.models.run import BackupRun
 from holdfast.planning.naming import RUNBOOK, backup_key
-from holdfast.planning.restores.observed_cluster import ChosenBackup, cluster_from_backup
+from holdfast.planning.restores.inspection.observed_cluster import ChosenBackup, cluster_from_backup
 from holdfast.planning.runbooks.objects_runbook import objects_runbook
 from holdfast.planning.runbooks.runbook import Buckets, runbook
 

@@ -26,7 +26,7 @@ from holdfast.etcd.wal.log import FILE_NAME, MemberLog, read_log
 from holdfast.etcd.wal.salvage import NOTHING_EXACT, ONE_HISTORY_HINT, Base, NothingExactError, Salvaged, salvage
 from holdfast.models.salvage import SalvageReport
 from holdfast.models.text import sanitize
-from holdfast.planning.restores.source_rank import Position
+from holdfast.planning.restores.source.source_rank import Position
 
 _LOG_FILE = re.compile(rf"(?:^|/|: )({FILE_NAME.pattern})$")
 # A database that the leader has sent keeps its own name until etcd applies it.

@@ -15,7 +15,7 @@ from holdfast.models.salvage import SalvageReport
 from holdfast.planning.lifecycle.catalog_key import identity_digest
 from holdfast.planning.lifecycle.rewinds import predecessors_of
 from holdfast.planning.lifecycle.standing import is_bumped
-from holdfast.planning.restores.history import history_prefix, last_serial, parse_history
+from holdfast.planning.restores.inspection.history import history_prefix, last_serial, parse_history
 from holdfast.storage.base import ObjectReader
 
 # A smaller database is kept in memory as a whole, so that many of its records can be compared.

@@ -14,7 +14,7 @@ from holdfast.planning.lifecycle.retention import age_reference_time
 from holdfast.planning.lifecycle.rewinds import KEPT_DAYS
 from holdfast.planning.lifecycle.standing import verified_entries
 from holdfast.planning.naming import copied_backup, reveal_key, reveals_prefix
-from holdfast.planning.restores.history import history_prefix, parse_dropped
+from holdfast.planning.restores.inspection.history import history_prefix, parse_dropped
 from holdfast.storage.base import ObjectReader
 
 # How long a run that has not succeeded keeps its backup, so that it can be resumed or planned again.

@@ -9,7 +9,7 @@ from holdfast.errors import PermanentError, RefusedError, none_on
 from holdfast.models.backup import Manifest
 from holdfast.models.plan import BackupPlan
 from holdfast.planning.naming import EMERGENCY_PLAN, RUN_PLAN, run_key
-from holdfast.planning.restores.observed_cluster import ChosenBackup
+from holdfast.planning.restores.inspection.observed_cluster import ChosenBackup
 from holdfast.storage.base import ObjectReader
 
 

@@ -24,7 +24,7 @@ from holdfast.planning.continuous.keys import log_prefix
 from holdfast.planning.lifecycle.retention import floor, successors
 from holdfast.planning.lifecycle.standing import is_verified, standings
 from holdfast.planning.naming import backup_of_folder, mixtures_prefix, reveals_prefix, uploads_prefix
-from holdfast.planning.restores.history import history_prefix
+from holdfast.planning.restores.inspection.history import history_prefix
 from holdfast.storage.base import ObjectReader
 
 # The maximum number of backups to check individually. Beyond that, all objects are listed.

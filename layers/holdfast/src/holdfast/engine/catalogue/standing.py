@@ -22,7 +22,7 @@ from holdfast.models.backup import BackupEntry
 from holdfast.models.plan import Finding, warn
 from holdfast.planning.lifecycle.standing import Latest, Standing, choose_latest, is_restorable, standings
 from holdfast.planning.naming import parse_backup_id
-from holdfast.planning.restores.backup_doubts import STANDING_UNKNOWN, doubt_warnings, passed_over_findings
+from holdfast.planning.restores.checks.backup_doubts import STANDING_UNKNOWN, doubt_warnings, passed_over_findings
 from holdfast.storage.base import ObjectReader
 
 

@@ -11,16 +11,16 @@ from holdfast.chat.dialogs import approval, refusal
 from holdfast.engine.chat.answers import error_message
 from holdfast.engine.chat.run_message import brief_status, impact_lines
 from holdfast.engine.permission import authorize
-from holdfast.engine.restore.approval import plan_to_approve
+from holdfast.engine.restore.approvals.approval import plan_to_approve
 from holdfast.engine.restore.authorized import approve_for, decline_for
-from holdfast.engine.restore.run_state import ChangeStatus
+from holdfast.engine.restore.records.run_state import ChangeStatus
 from holdfast.engine.services import Services
 from holdfast.engine.short_ids import resolve_run_id
 from holdfast.errors import HoldfastError, InvalidInputError, RefusedError
 from holdfast.models.access import Caller
 from holdfast.models.restore import RestorePlan
 from holdfast.planning.access import break_glass_rule, format_caller, person_of
-from holdfast.planning.restores.four_eyes import refuse_own_request
+from holdfast.planning.restores.approvals.four_eyes import refuse_own_request
 from holdfast.planning.text.chat_command import normalize_id
 from holdfast.planning.text.figures import minute
 

@@ -9,13 +9,13 @@ from collections.abc import Callable, Iterator
 from holdfast.chat.blocks import Button, Markup, Message, format_markup, message
 from holdfast.chat.dialogs import APPROVE
 from holdfast.engine.chat.hints import hint_line
-from holdfast.engine.restore.approval import recovery_notes
-from holdfast.engine.restore.approval_summary import plan_facts
+from holdfast.engine.restore.approvals.approval import recovery_notes
+from holdfast.engine.restore.approvals.approval_summary import plan_facts
+from holdfast.engine.restore.approvals.impact import estimate_impact
 from holdfast.engine.restore.commands import next_steps
-from holdfast.engine.restore.impact import estimate_impact
-from holdfast.engine.restore.journal import Journal, Mark
-from holdfast.engine.restore.run_state import ChangeStatus, find_approval, find_plan, run_of
-from holdfast.engine.restore.step_states import State, step_states
+from holdfast.engine.restore.records.journal import Journal, Mark
+from holdfast.engine.restore.records.run_state import ChangeStatus, find_approval, find_plan, run_of
+from holdfast.engine.restore.records.step_states import State, step_states
 from holdfast.engine.run_spec import pin_run_storage
 from holdfast.engine.services import Services
 from holdfast.models.approval import ApprovalRequest
@@ -23,7 +23,7 @@ from holdfast.models.restore import RestorePlan
 from holdfast.models.run import Outcome, RunRecord
 from holdfast.notify.message import body
 from holdfast.planning.access import parse_caller, person_of
-from holdfast.planning.restores.lost_nodes import describe_unreachable
+from holdfast.planning.restores.execution.lost_nodes import describe_unreachable
 from holdfast.planning.text.figures import human_bytes, human_seconds, minute
 from holdfast.planning.text.step_labels import JOB_NAMES
 from holdfast.planning.undoes.section import danger_count

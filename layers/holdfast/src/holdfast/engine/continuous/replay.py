@@ -37,7 +37,7 @@ from holdfast.models.salvage import SalvageReport
 from holdfast.planning.backups.parts import part_size
 from holdfast.planning.continuous.keys import timeline_id
 from holdfast.planning.naming import SNAPSHOT, backup_key, backup_prefix, merged_backup_id, parse_backup_id
-from holdfast.planning.restores.source_rank import Position
+from holdfast.planning.restores.source.source_rank import Position
 
 
 def replay_snapshot(services: Services, state: BackupState, request: ReplayRequest, work_dir: Path) -> BackupState:

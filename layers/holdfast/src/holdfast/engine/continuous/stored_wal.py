@@ -12,7 +12,7 @@ from holdfast.etcd.wal.history import replayed_history
 from holdfast.etcd.wal.log import MemberLog
 from holdfast.models.backup import SnapshotObject
 from holdfast.models.replay import ReplayedPoint
-from holdfast.planning.restores.source_rank import Position
+from holdfast.planning.restores.source.source_rank import Position
 from holdfast.storage.base import ObjectReader
 
 

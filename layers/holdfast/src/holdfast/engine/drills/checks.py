@@ -13,7 +13,7 @@ from holdfast.models.drill import DrillCheck
 from holdfast.objects.stored import StoredObject
 from holdfast.planning.drills.tools import upstream_version, version_order
 from holdfast.planning.drills.verdict import compare, compare_counts, skipped
-from holdfast.planning.restores.restored_hash import hash_after_restore
+from holdfast.planning.restores.execution.restored_hash import hash_after_restore
 from holdfast.testbed.base import ApiServer, RestoredEtcd
 
 _PROBE_KEY = b"/holdfast/drill"

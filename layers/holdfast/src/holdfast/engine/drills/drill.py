@@ -46,7 +46,7 @@ from holdfast.planning.drills.tools import add_command, upstream_version
 from holdfast.planning.drills.verdict import compare, skipped
 from holdfast.planning.etcd_versions import can_bump_revision
 from holdfast.planning.naming import MANIFEST, backup_key, initial_cluster_token, parse_backup_id
-from holdfast.planning.restores.restore_plan import revision_bump
+from holdfast.planning.restores.execution.restore_plan import revision_bump
 from holdfast.planning.text.figures import human_bytes
 from holdfast.planning.text.listing import describe_gaps
 from holdfast.testbed.base import RestoredEtcd, Testbed

@@ -40,7 +40,7 @@ from holdfast.planning.naming import (
     run_key,
 )
 from holdfast.planning.object_restore.summary import cli_arguments
-from holdfast.planning.restores.rancher_plan import rancher_arguments
+from holdfast.planning.restores.execution.rancher_plan import rancher_arguments
 from holdfast.planning.schedules.freshness import CLOCK_SKEW
 from holdfast.storage.base import LockState, ObjectReader
 

@@ -13,8 +13,8 @@ from holdfast.errors import HoldfastError, RefusedError
 from holdfast.models.cluster import ClusterSpec
 from holdfast.models.csr import CsrPage, CsrReport, Verdict
 from holdfast.models.run import Pending
-from holdfast.planning.restores.member_planner import csrs_unsupported_error
-from holdfast.planning.restores.restore_transport import require_restore_transport
+from holdfast.planning.restores.inspection.restore_transport import require_restore_transport
+from holdfast.planning.restores.plan.member_planner import csrs_unsupported_error
 from holdfast.transports.base import Transport
 
 

@@ -33,7 +33,7 @@ from holdfast.planning.installation.tagged_machines import (
 )
 from holdfast.planning.node_facts import ETCD_CLUSTERS_DIFFER
 from holdfast.planning.outages.node_state import has_responded
-from holdfast.planning.restores.restore_transport import require_restore_transport
+from holdfast.planning.restores.inspection.restore_transport import require_restore_transport
 from holdfast.transports.base import expedite
 
 _LIST_THEM = (

@@ -14,8 +14,8 @@ from holdfast.errors import HoldfastError
 from holdfast.models.cluster import ClusterSpec
 from holdfast.models.members import MemberReport
 from holdfast.models.run import Pending
-from holdfast.planning.restores.members import member_report
-from holdfast.planning.restores.observed_cluster import ObservedCluster
+from holdfast.planning.restores.inspection.observed_cluster import ObservedCluster
+from holdfast.planning.restores.plan.members import member_report
 from holdfast.planning.text.listing import objects_only_error
 
 _SAME_IN_STACK = ("cluster_unknown", "id_ambiguous", "objects_only")

@@ -14,7 +14,7 @@ from holdfast.models.command import Command, CommandResult
 from holdfast.models.node import NodeStep, StepFailure
 from holdfast.models.text import sanitize
 from holdfast.planning.naming import step_key
-from holdfast.planning.restores.lost_nodes import UNREACHABLE_TIMEOUT
+from holdfast.planning.restores.execution.lost_nodes import UNREACHABLE_TIMEOUT
 from holdfast.transports.base import Running, Transport, connect_in_parallel, runs_in_parallel
 
 # Queries give up after this many failed polls, so that a backup can continue without a node that is down.

@@ -19,9 +19,9 @@ from holdfast.models.restore import RestoreFacts
 from holdfast.models.run import Pending
 from holdfast.planning.backups.backup_plan import plan_backup
 from holdfast.planning.naming import backup_id, run_id
-from holdfast.planning.restores.observed_cluster import ObservedCluster
+from holdfast.planning.restores.inspection.observed_cluster import ObservedCluster
+from holdfast.planning.restores.inspection.restore_transport import require_restore_transport
 from holdfast.planning.restores.rehearsal import rehearse
-from holdfast.planning.restores.restore_transport import require_restore_transport
 from holdfast.planning.waiting import next_wait
 
 _STAGE = "facts"

@@ -21,7 +21,7 @@ from holdfast.engine.object_restore.source_access import require_source_access
 from holdfast.engine.object_restore.writer import LiveWriter
 from holdfast.engine.objects.snapshot import Snapshot
 from holdfast.engine.objects.stored_backup import open_backup
-from holdfast.engine.restore.run_state import load_and_check_hash, load_plan, put_with_hash, run_of
+from holdfast.engine.restore.records.run_state import load_and_check_hash, load_plan, put_with_hash, run_of
 from holdfast.engine.services import Services
 from holdfast.errors import PermanentError, RefusedError
 from holdfast.models.base import StoredModel
@@ -56,9 +56,9 @@ from holdfast.planning.object_restore.undelete import (
     uses_encryption,
     with_deleted_keys,
 )
-from holdfast.planning.restores.observed_cluster import ChosenBackup
-from holdfast.planning.restores.restore_backup_checks import check_backup_state, check_signature
-from holdfast.planning.restores.restore_findings import override_and_sort
+from holdfast.planning.restores.checks.restore_backup_checks import check_backup_state, check_signature
+from holdfast.planning.restores.checks.restore_findings import override_and_sort
+from holdfast.planning.restores.inspection.observed_cluster import ChosenBackup
 
 # Dry runs that would start after this time are marked as deferred, so that an invocation ends in time.
 _MAX_PLANNING_TIME = timedelta(seconds=180)

@@ -12,7 +12,7 @@ from typing import Any, Literal
 
 from holdfast.engine.live.cluster import Object
 from holdfast.engine.object_restore.selection import Selection
-from holdfast.engine.restore.run_state import load_and_check_hash, put_with_hash, run_of
+from holdfast.engine.restore.records.run_state import load_and_check_hash, put_with_hash, run_of
 from holdfast.engine.services import Services
 from holdfast.errors import RefusedError, none_on
 from holdfast.models.base import StoredModel

@@ -180,7 +180,9 @@ def _check_cluster(
         place = place_in_queue(services.clusters.readable()[0], spec) if spec.schedule and spec.schedule.group else 0
         result = freshness(spec, complete, findings, suspicions, now, past, queued_behind=place)
     if result.suspicious:
-        from holdfast.engine.restore.diagnosis import diagnose_cluster  # `holdfast status` must start quickly
+        from holdfast.engine.restore.inspection.diagnosis import (
+            diagnose_cluster,  # `holdfast status` must start quickly
+        )
 
         ranked = standings_of(reader, judged, now)
         loss = diagnose_cluster(reader, spec, ranked, services=services)

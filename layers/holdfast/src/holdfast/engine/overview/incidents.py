@@ -7,9 +7,9 @@ from functools import partial
 from holdfast.engine.continuous.cluster_log import ClusterLog
 from holdfast.engine.continuous.incidents import history_incidents, range_incidents
 from holdfast.engine.continuous.past_objects import PastObjects
-from holdfast.engine.restore.observe import load_chosen_backup
-from holdfast.engine.restore.wal_point import reads_wal
-from holdfast.engine.restore.wal_reading import open_member_history
+from holdfast.engine.restore.inspection.observe import load_chosen_backup
+from holdfast.engine.restore.source.wal_point import reads_wal
+from holdfast.engine.restore.source.wal_reading import open_member_history
 from holdfast.engine.services import Services
 from holdfast.errors import HoldfastError
 from holdfast.models.timeline import IncidentReport

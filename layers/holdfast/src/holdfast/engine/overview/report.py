@@ -13,10 +13,10 @@ from holdfast.engine.objects.find import recent_deletions
 from holdfast.engine.optional_services import restore_executions
 from holdfast.engine.overview.freshness import THREADS, LogCheck, log_check, registered_specs
 from holdfast.engine.overview.status import CHANGE_UNFINISHED, cluster_status, severity_key, unreadable_status
-from holdfast.engine.restore.acceptance import restore_refusal
-from holdfast.engine.restore.journal import Journal
-from holdfast.engine.restore.run_state import owning_execution, plan_if_intact, run_of
-from holdfast.engine.restore.step_states import StepState, step_states
+from holdfast.engine.restore.inspection.acceptance import restore_refusal
+from holdfast.engine.restore.records.journal import Journal
+from holdfast.engine.restore.records.run_state import owning_execution, plan_if_intact, run_of
+from holdfast.engine.restore.records.step_states import StepState, step_states
 from holdfast.engine.run_spec import pin_run_storage
 from holdfast.engine.runs import Observation, none_if_run_unknown
 from holdfast.engine.services import Services
@@ -31,7 +31,7 @@ from holdfast.models.text import sanitize
 from holdfast.planning.lifecycle.backup_days import DAYS, backup_days
 from holdfast.planning.naming import parse_backup_id
 from holdfast.planning.object_restore.summary import cli_arguments
-from holdfast.planning.restores.lost_nodes import describe_unreachable
+from holdfast.planning.restores.execution.lost_nodes import describe_unreachable
 from holdfast.planning.schedules.schedule import schedule_request
 from holdfast.planning.text.step_labels import JOB_NAMES
 

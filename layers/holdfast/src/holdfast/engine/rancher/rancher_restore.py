@@ -28,7 +28,7 @@ from holdfast.models.rancher_restore import RancherRequest
 from holdfast.models.restore_options import Allowance
 from holdfast.planning.backups.backup_plan import raise_if_refused
 from holdfast.planning.naming import parse_backup_id
-from holdfast.planning.restores.restore_findings import override_and_sort
+from holdfast.planning.restores.checks.restore_findings import override_and_sort
 from holdfast.rancher.base import Rancher
 from holdfast.rancher.models import ManagedCluster, Operation, RancherSnapshot
 from holdfast.rancher.operation_requests import OPERATIONS

@@ -11,7 +11,7 @@ from holdfast.engine.catalogue.merged_retention import bundles_used_by
 from holdfast.engine.catalogue.signing import load_signed, signature_state
 from holdfast.engine.catalogue.standing import read_standings
 from holdfast.engine.recovery.source import Folder, Source
-from holdfast.engine.restore.run_state import EMERGENCY, PLAN
+from holdfast.engine.restore.records.run_state import EMERGENCY, PLAN
 from holdfast.engine.services import Services
 from holdfast.errors import HoldfastError, RefusedError, TransientError
 from holdfast.models.backup import BackupEntry, Manifest

@@ -17,8 +17,8 @@ from holdfast.engine.drills.records import load_record, sign_record, write_recor
 from holdfast.engine.recovery.interrupted import is_behind
 from holdfast.engine.recovery.log import copy_records, missing_log
 from holdfast.engine.recovery.source import Folder, Source
-from holdfast.engine.restore.plan_signature import plan_signature, sign_plan
-from holdfast.engine.restore.run_state import PLAN
+from holdfast.engine.restore.records.plan_signature import plan_signature, sign_plan
+from holdfast.engine.restore.records.run_state import PLAN
 from holdfast.engine.services import Services
 from holdfast.errors import DamagedError, HoldfastError, none_on
 from holdfast.models.backup import Manifest
@@ -29,7 +29,7 @@ from holdfast.planning.continuous.keys import signature_key
 from holdfast.planning.drills.record_key import drills_prefix, parse_record_key
 from holdfast.planning.lifecycle.catalog_key import backup_keys_prefix, catalog_prefix, hold_key, is_restore_key
 from holdfast.planning.naming import MANIFEST, backup_key, backup_of_bundle_key, backup_prefix, run_key
-from holdfast.planning.restores.history import history_prefix
+from holdfast.planning.restores.inspection.history import history_prefix
 from holdfast.signing.base import Signing
 from holdfast.storage.base import ObjectInfo, ObjectReader, ObjectWriter
 

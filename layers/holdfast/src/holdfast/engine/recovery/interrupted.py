@@ -3,11 +3,11 @@
 from pydantic import ValidationError
 
 from holdfast.engine.catalogue.catalog import read_or_none
-from holdfast.engine.restore.journal import Journal
-from holdfast.engine.restore.lost_record import reported_success
-from holdfast.engine.restore.outlived import later_backup
-from holdfast.engine.restore.rollback import is_rolled_back, is_step_finished
-from holdfast.engine.restore.run_state import PLAN, find_record, record_lost_error
+from holdfast.engine.restore.records.journal import Journal
+from holdfast.engine.restore.records.lost_record import reported_success
+from holdfast.engine.restore.records.outlived import later_backup
+from holdfast.engine.restore.records.rollback import is_rolled_back, is_step_finished
+from holdfast.engine.restore.records.run_state import PLAN, find_record, record_lost_error
 from holdfast.engine.services import Services
 from holdfast.errors import PermanentError
 from holdfast.models.recovery import InterruptedRun

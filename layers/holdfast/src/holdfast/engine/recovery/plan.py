@@ -13,7 +13,7 @@ from holdfast.engine.recovery.interrupted import find_interrupted, is_behind
 from holdfast.engine.recovery.log import missing_log, with_log
 from holdfast.engine.recovery.source import Folder, Source, is_cluster_id, last_configuration, recorded_subjects
 from holdfast.engine.registry.clusters import secret_readers
-from holdfast.engine.restore.run_state import PLAN
+from holdfast.engine.restore.records.run_state import PLAN
 from holdfast.engine.services import Services
 from holdfast.errors import HoldfastError, InvalidInputError, PermanentError
 from holdfast.models.access import AccessSpec

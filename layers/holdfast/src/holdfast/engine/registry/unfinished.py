@@ -101,7 +101,7 @@ def find_unfinished(services: Services, records: Iterable[RunRecord], *, abandon
 def _running_status(services: Services, record: RunRecord, *, is_superseded: bool = False) -> tuple[str, str] | None:
     """Return the status and a hint for a running change, or None if its execution has ended."""
     # The restore engine is imported only for clusters that have had a restore: `holdfast status` must start quickly.
-    from holdfast.engine.restore.run_state import owning_execution
+    from holdfast.engine.restore.records.run_state import owning_execution
 
     if record.outcome is not None:
         return None
@@ -121,7 +121,7 @@ def _running_status(services: Services, record: RunRecord, *, is_superseded: boo
 
 
 def _can_roll_back(services: Services, record: RunRecord) -> bool:
-    from holdfast.engine.restore.run_state import refuse_past_no_return
+    from holdfast.engine.restore.records.run_state import refuse_past_no_return
 
     try:
         refuse_past_no_return(services, record)
@@ -136,10 +136,10 @@ def _can_roll_back(services: Services, record: RunRecord) -> bool:
 
 def _halfway_status(services: Services, record: RunRecord) -> tuple[str, str] | None:
     """Return the status and a hint for a run that ended halfway, otherwise None."""
-    from holdfast.engine.restore.journal import Journal
-    from holdfast.engine.restore.rollback import is_rolled_back
-    from holdfast.engine.restore.run_state import PLAN, plan_if_intact, record_lost_error, run_of
-    from holdfast.engine.restore.step_states import past_no_return
+    from holdfast.engine.restore.records.journal import Journal
+    from holdfast.engine.restore.records.rollback import is_rolled_back
+    from holdfast.engine.restore.records.run_state import PLAN, plan_if_intact, record_lost_error, run_of
+    from holdfast.engine.restore.records.step_states import past_no_return
     from holdfast.engine.run_spec import pin_run_storage
 
     run = run_of(record)

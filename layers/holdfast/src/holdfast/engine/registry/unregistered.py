@@ -6,7 +6,7 @@ from dataclasses import dataclass
 
 from holdfast import node
 from holdfast.distributions import MARKER_PATHS, REMNANT_PATHS, distribution_of
-from holdfast.engine.restore.outage import inspect_hosts
+from holdfast.engine.restore.inspection.outage import inspect_hosts
 from holdfast.engine.services import Services
 from holdfast.errors import HoldfastError, InvalidInputError
 from holdfast.models.cluster import ClusterSpec
@@ -17,7 +17,7 @@ from holdfast.models.run import Pending
 from holdfast.planning.outages.controls import NodeControls
 from holdfast.planning.outages.node_health import InspectedNode
 from holdfast.planning.outages.without_stack import Login, Workstation, without_stack
-from holdfast.planning.restores.members import member_report
+from holdfast.planning.restores.plan.members import member_report
 
 _MARKERS = (*MARKER_PATHS, *REMNANT_PATHS)
 

@@ -9,14 +9,14 @@ from dataclasses import replace
 
 from holdfast.distributions import planner_of
 from holdfast.engine.catalogue.listed_once import with_catalog_listed_once
-from holdfast.engine.restore.observe import observed_in
-from holdfast.engine.restore.outage import inspect_hosts
-from holdfast.engine.restore.outage import with_outage as with_outage
-from holdfast.engine.restore.source_search import preview_source
+from holdfast.engine.restore.inspection.observe import observed_in
+from holdfast.engine.restore.inspection.outage import inspect_hosts
+from holdfast.engine.restore.inspection.outage import with_outage as with_outage
+from holdfast.engine.restore.inspection.stored_state import newest_with_files
+from holdfast.engine.restore.source.source_search import preview_source
 from holdfast.engine.restore.stages.base import DryRun, Job
 from holdfast.engine.restore.stages.runner import run_stages
 from holdfast.engine.restore.started import PLANNING_STAGES
-from holdfast.engine.restore.stored_state import newest_with_files
 from holdfast.engine.services import Services
 from holdfast.errors import HoldfastError, RefusedError
 from holdfast.models.cluster import ClusterSpec
@@ -25,7 +25,7 @@ from holdfast.models.plan import Finding, refuse
 from holdfast.models.restore import ChangeRequest, NodeAnswers
 from holdfast.models.run import Pending
 from holdfast.planning.outages.accepted_restore import alternatives, with_accepted, with_refusal
-from holdfast.planning.restores.observed_cluster import ChosenBackup, ObservedCluster
+from holdfast.planning.restores.inspection.observed_cluster import ChosenBackup, ObservedCluster
 
 
 def diagnose_hosts(

@@ -10,9 +10,9 @@ from typing import Literal
 from holdfast.engine.idempotency import scoped_key
 from holdfast.engine.objects.reveal import permit_reveal
 from holdfast.engine.permission import authorize, authorize_change
-from holdfast.engine.restore.approval import approve, decline
+from holdfast.engine.restore.approvals.approval import approve, decline
 from holdfast.engine.restore.commands import abort_change, resume_change, start_change
-from holdfast.engine.restore.run_state import find_record, plan_if_intact, run_of
+from holdfast.engine.restore.records.run_state import find_record, plan_if_intact, run_of
 from holdfast.engine.run_spec import pin_run_storage
 from holdfast.engine.services import Services
 from holdfast.models.access import Caller

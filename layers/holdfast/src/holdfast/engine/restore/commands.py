@@ -10,13 +10,13 @@ from pydantic import ValidationError
 from holdfast.engine.idempotency import start_once
 from holdfast.engine.object_restore.source_access import record_source_access
 from holdfast.engine.optional_services import restore_executions
-from holdfast.engine.restore.acceptance import require_spec_allows
-from holdfast.engine.restore.approval import approval_hint, decline, recovery_notes
-from holdfast.engine.restore.journal import Journal
-from holdfast.engine.restore.outcome import stop_unreported
-from holdfast.engine.restore.outlived import refuse_outlived
-from holdfast.engine.restore.rollback import is_rolled_back, refuse_rolled_back, rolled_back_error
-from holdfast.engine.restore.run_state import (
+from holdfast.engine.restore.approvals.approval import approval_hint, decline, recovery_notes
+from holdfast.engine.restore.inspection.acceptance import require_spec_allows
+from holdfast.engine.restore.outcomes.outcome import stop_unreported
+from holdfast.engine.restore.records.journal import Journal
+from holdfast.engine.restore.records.outlived import refuse_outlived
+from holdfast.engine.restore.records.rollback import is_rolled_back, refuse_rolled_back, rolled_back_error
+from holdfast.engine.restore.records.run_state import (
     ChangeStatus,
     find_plan,
     find_record,
@@ -29,7 +29,7 @@ from holdfast.engine.restore.run_state import (
     run_in_progress_error,
     run_of,
 )
-from holdfast.engine.restore.step_states import past_no_return
+from holdfast.engine.restore.records.step_states import past_no_return
 from holdfast.engine.run_spec import pin_run_storage
 from holdfast.engine.runs import none_if_run_unknown
 from holdfast.engine.services import Services

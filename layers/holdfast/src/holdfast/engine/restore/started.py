@@ -5,10 +5,10 @@ from datetime import datetime
 from typing import Any
 
 from holdfast.engine.catalogue.listed_once import with_catalog_listed_once
-from holdfast.engine.restore.acceptance import require_spec_allows
-from holdfast.engine.restore.console import resolved_request
-from holdfast.engine.restore.lost_record import rebuilt_record
-from holdfast.engine.restore.run_state import resume_or_abort
+from holdfast.engine.restore.approvals.console import resolved_request
+from holdfast.engine.restore.inspection.acceptance import require_spec_allows
+from holdfast.engine.restore.records.lost_record import rebuilt_record
+from holdfast.engine.restore.records.run_state import resume_or_abort
 from holdfast.engine.restore.stages import (
     backup,
     consequences,

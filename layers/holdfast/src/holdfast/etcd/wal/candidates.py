@@ -16,7 +16,7 @@ from holdfast.etcd.format.source import PageSource
 from holdfast.etcd.wal.alignment import is_merged
 from holdfast.etcd.wal.log import MemberLog, Run
 from holdfast.etcd.wal.writes import Writes
-from holdfast.planning.restores.source_rank import Position, newest
+from holdfast.planning.restores.source.source_rank import Position, newest
 
 
 @dataclass(eq=False)

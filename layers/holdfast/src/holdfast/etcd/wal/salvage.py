@@ -47,7 +47,7 @@ from holdfast.etcd.wal.rescue import Rescue, requires_login
 from holdfast.etcd.wal.store import Store
 from holdfast.etcd.wal.writes import Writes
 from holdfast.models.salvage import KeyDoubt, RestoredCluster, SalvageReport
-from holdfast.planning.restores.source_rank import Position, newest
+from holdfast.planning.restores.source.source_rank import Position, newest
 from holdfast.planning.text.salvage import object_name
 
 NOTHING_EXACT = "salvage_impossible"

@@ -4,8 +4,8 @@ import time
 
 from holdfast.engine.continuous.timeline import read_timeline
 from holdfast.engine.registry.clusters import apply_cluster
-from holdfast.engine.restore.approval import approve
-from holdfast.engine.restore.follow import follow_change
+from holdfast.engine.restore.approvals.approval import approve
+from holdfast.engine.restore.outcomes.follow import follow_change
 from holdfast.engine.services import Services
 from holdfast.errors import DamagedError, PermanentError
 from holdfast.local.demo.restore_run import APPROVED_BY, start_and_plan, successful_outcome

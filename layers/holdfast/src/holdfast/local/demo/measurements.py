@@ -2,7 +2,7 @@
 
 from collections.abc import Iterator
 
-from holdfast.engine.restore.journal import ALL_NODES
+from holdfast.engine.restore.records.journal import ALL_NODES
 from holdfast.errors import DamagedError
 from holdfast.local.demo.backups import ProvenBackup
 from holdfast.local.demo.figures import DemoFigures, PhaseTime, PostRestoreBackup, Recovery

@@ -3,9 +3,9 @@
 import time
 
 from holdfast.engine.object_restore.results import results_of
-from holdfast.engine.restore.approval import approve
-from holdfast.engine.restore.follow import follow_change
-from holdfast.engine.restore.run_state import change_status
+from holdfast.engine.restore.approvals.approval import approve
+from holdfast.engine.restore.outcomes.follow import follow_change
+from holdfast.engine.restore.records.run_state import change_status
 from holdfast.engine.services import Services
 from holdfast.errors import DamagedError
 from holdfast.local.demo.restore_run import APPROVED_BY, start_and_plan, successful_outcome

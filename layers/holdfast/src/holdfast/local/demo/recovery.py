@@ -4,9 +4,9 @@ import time
 from collections.abc import Callable
 
 from holdfast.engine.backups.verification import load_report
-from holdfast.engine.restore.approval import approve
-from holdfast.engine.restore.follow import follow_change
-from holdfast.engine.restore.run_state import change_status
+from holdfast.engine.restore.approvals.approval import approve
+from holdfast.engine.restore.outcomes.follow import follow_change
+from holdfast.engine.restore.records.run_state import change_status
 from holdfast.engine.services import Services
 from holdfast.local.demo.backups import ProvenBackup
 from holdfast.local.demo.figures import Recovery

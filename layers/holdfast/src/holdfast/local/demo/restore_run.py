@@ -4,7 +4,7 @@ import time
 import uuid
 
 from holdfast.engine.restore.commands import start_change
-from holdfast.engine.restore.follow import ObservedChange, follow_change
+from holdfast.engine.restore.outcomes.follow import ObservedChange, follow_change
 from holdfast.engine.services import Services
 from holdfast.errors import PermanentError
 from holdfast.local.demo.view import DemoView

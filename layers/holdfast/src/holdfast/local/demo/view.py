@@ -3,7 +3,7 @@
 from collections.abc import Iterable
 from typing import Protocol
 
-from holdfast.engine.restore.follow import ObservedChange
+from holdfast.engine.restore.outcomes.follow import ObservedChange
 from holdfast.engine.runs import Observation
 from holdfast.models.backup import BackupEntry, VerificationReport
 from holdfast.models.restore import RestorePlan

@@ -9,7 +9,7 @@ from holdfast.models.hosts import url_host
 from holdfast.models.node import NodeSurvey
 from holdfast.models.plan import Finding, warn
 from holdfast.planning.backups.node_findings import unlisted_voters
-from holdfast.planning.restores.host_identity import host_of
+from holdfast.planning.restores.hosts.host_identity import host_of
 
 
 def with_update_advice(

@@ -9,7 +9,7 @@ from holdfast.models.etcd import EtcdHead
 from holdfast.models.run import RunRecord
 from holdfast.planning.etcd_versions import is_newer
 from holdfast.planning.naming import parse_backup_id, scheduled_run_id
-from holdfast.planning.restores.restore_plan import MIN_REVISION_BUMP
+from holdfast.planning.restores.execution.restore_plan import MIN_REVISION_BUMP
 
 _FIRST_RETRY, _MAX_DOUBLINGS = timedelta(minutes=2), 7
 # How many backups in a day start without a pause.

@@ -7,8 +7,8 @@ from holdfast.models.plan import Finding, refuse, warn
 from holdfast.planning.backups.cluster_findings import RESTORE_BLOCKED
 from holdfast.planning.edits.members import join_problem
 from holdfast.planning.edits.moves import MovedFiles
-from holdfast.planning.restores.host_moves import Relocation
-from holdfast.planning.restores.restore_task import settings_of
+from holdfast.planning.restores.execution.restore_task import settings_of
+from holdfast.planning.restores.hosts.host_moves import Relocation
 
 _UNSUPPORTED = "restore_layout_unsupported"
 _JOIN_HINT = "Set --initial-advertise-peer-urls in the pod's command, or in a unit or environment file below /etc."

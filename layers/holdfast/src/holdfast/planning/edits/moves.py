@@ -11,9 +11,9 @@ from holdfast.models.settings import HIDDEN, NodeSettings, Setting, SettingsFile
 from holdfast.planning.edits.addresses import current_server, with_hosts
 from holdfast.planning.edits.members import Files, member_files
 from holdfast.planning.edits.splices import FileEdit, combined
-from holdfast.planning.restores.differences import kubernetes_name
-from holdfast.planning.restores.host_identity import HostMove, host_of, url_hosts
-from holdfast.planning.restores.host_moves import Relocation
+from holdfast.planning.restores.hosts.differences import kubernetes_name
+from holdfast.planning.restores.hosts.host_identity import HostMove, host_of, url_hosts
+from holdfast.planning.restores.hosts.host_moves import Relocation
 
 _KUBELET = "kubelet.conf"
 # These may point to the machine's own API server.

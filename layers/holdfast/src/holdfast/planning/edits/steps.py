@@ -5,8 +5,8 @@ from typing import Literal
 
 from holdfast.models.restore import ChangePhase, NodeCommand, RestoreStep
 from holdfast.planning.edits.splices import FileEdit, edits_variable
-from holdfast.planning.restores.data_steps import data_paths
-from holdfast.planning.restores.restore_task import TaskNode
+from holdfast.planning.restores.execution.data_steps import data_paths
+from holdfast.planning.restores.execution.restore_task import TaskNode
 from holdfast.planning.timeouts import TIMEOUT_MARGIN_S
 
 

@@ -16,7 +16,7 @@ from holdfast.models.node import NodeEtcd, NodeSurvey
 from holdfast.models.plan import Finding, warn
 from holdfast.models.tags import MAX_MACHINES, TaggedInstance
 from holdfast.planning.lifecycle.catalog_key import identity_digest
-from holdfast.planning.restores.host_identity import host_of, is_blank
+from holdfast.planning.restores.hosts.host_identity import host_of, is_blank
 
 _RETIRED_AFTER = timedelta(days=7)
 _LABEL = re.compile(r"[a-z0-9](?:[a-z0-9-]{0,61}[a-z0-9])?")

@@ -22,7 +22,7 @@ from holdfast.models.plan import Finding, refuse
 from holdfast.planning.backups.suspicion import MIN_KEYS_RATIO, accept_command
 from holdfast.planning.lifecycle.standing import Standing, choose_latest
 from holdfast.planning.naming import parse_backup_id
-from holdfast.planning.restores.advised_restore import advised_restore
+from holdfast.planning.restores.checks.advised_restore import advised_restore
 from holdfast.planning.text.figures import moment, plural
 
 CLUSTER_LOST_DATA = "cluster_lost_data"

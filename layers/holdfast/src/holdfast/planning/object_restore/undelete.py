@@ -17,7 +17,7 @@ from holdfast.planning.continuous.times import format_time
 from holdfast.planning.object_restore.generated import ROUTINE_RESOURCES
 from holdfast.planning.object_restore.key_patterns import matches_key
 from holdfast.planning.object_restore.summary import format_names
-from holdfast.planning.restores.observed_cluster import ChosenBackup
+from holdfast.planning.restores.inspection.observed_cluster import ChosenBackup
 
 
 def deleted_name(target: RecoveryTarget) -> str:

@@ -4,8 +4,8 @@ from collections.abc import Sequence
 
 from holdfast.models.health import AdvisedRestore, CureCommand, Diagnosis
 from holdfast.models.plan import Finding
-from holdfast.planning.restores.advised_restore import advised_restore
-from holdfast.planning.restores.planner import Planner
+from holdfast.planning.restores.checks.advised_restore import advised_restore
+from holdfast.planning.restores.plan.planner import Planner
 
 _ABOUT_THE_MODE = ("mode_unsupported", "layout_unknown")
 

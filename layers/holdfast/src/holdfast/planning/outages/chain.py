@@ -14,7 +14,7 @@ from holdfast.planning.outages.changes import is_within
 from holdfast.planning.outages.controls import needed_ports
 from holdfast.planning.outages.node_state import API, COMPONENTS, CONDITIONS, CONTROLLERS, ETCD, NodeState, address_in
 from holdfast.planning.outages.proof import combined_proof
-from holdfast.planning.restores.observed_cluster import ObservedCluster
+from holdfast.planning.restores.inspection.observed_cluster import ObservedCluster
 from holdfast.planning.text.figures import minute
 from holdfast.planning.text.name_lists import join_first
 

@@ -26,8 +26,8 @@ from holdfast.planning.outages.verdict import (
     restore_command,
     restore_verdict,
 )
-from holdfast.planning.restores.advised_restore import advised_restore
-from holdfast.planning.restores.source_choice import disagrees_with_peers
+from holdfast.planning.restores.checks.advised_restore import advised_restore
+from holdfast.planning.restores.source.source_choice import disagrees_with_peers
 from holdfast.planning.text.figures import human_bytes
 from holdfast.planning.text.name_lists import join_all
 

@@ -33,9 +33,9 @@ from holdfast.planning.outages.verdict import (
     recheck_command,
     repair_verdict,
 )
-from holdfast.planning.restores.advised_restore import advised_restore
-from holdfast.planning.restores.restore_node_checks import check_unfinished_restores
-from holdfast.planning.restores.restore_scope import are_unreachable_members_running
+from holdfast.planning.restores.checks.advised_restore import advised_restore
+from holdfast.planning.restores.checks.restore_node_checks import check_unfinished_restores
+from holdfast.planning.restores.plan.restore_scope import are_unreachable_members_running
 from holdfast.planning.text.name_lists import join_all
 
 __all__ = ["OutageFacts", "diagnose_outage"]

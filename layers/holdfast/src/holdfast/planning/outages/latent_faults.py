@@ -10,7 +10,7 @@ from holdfast.facts.inventory import flag_mark
 from holdfast.models.node import NodeSurvey
 from holdfast.planning.edits.members import TRUE_VALUES, member_files, without_force
 from holdfast.planning.edits.splices import combined, edit_command
-from holdfast.planning.restores.observed_cluster import ObservedCluster
+from holdfast.planning.restores.inspection.observed_cluster import ObservedCluster
 
 _FORCED = {flag_mark("force-new-cluster", value) for value in TRUE_VALUES}
 

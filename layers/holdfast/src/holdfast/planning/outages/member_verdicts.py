@@ -24,8 +24,8 @@ from holdfast.planning.outages.verdict import (
     replace_command,
     restore_verdict,
 )
-from holdfast.planning.restores.quorum import quorum_of
-from holdfast.planning.restores.restore_scope import are_unreachable_members_running, gone_nodes
+from holdfast.planning.restores.inspection.quorum import quorum_of
+from holdfast.planning.restores.plan.restore_scope import are_unreachable_members_running, gone_nodes
 from holdfast.planning.text.name_lists import join_all
 
 

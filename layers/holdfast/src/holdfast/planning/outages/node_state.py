@@ -17,13 +17,13 @@ from holdfast.models.restore_source import OwnHistory
 from holdfast.planning.backups.corruption import diverged_members, has_unattributed_corruption, has_unequal_members
 from holdfast.planning.outages.changes import Change, changes_since, is_network_file, is_within
 from holdfast.planning.outages.controls import PEER_CERTIFICATE, NodeControls, has_api_server, is_loopback
-from holdfast.planning.restores.host_identity import is_blank
-from holdfast.planning.restores.membership import UnseenMember, host_of
-from holdfast.planning.restores.observed_cluster import ChosenBackup, ObservedCluster
-from holdfast.planning.restores.replace_findings import forecast_quorum
-from holdfast.planning.restores.restore_node_checks import WAL_BYTES
-from holdfast.planning.restores.restore_scope import has_lost_files
-from holdfast.planning.restores.source_choice import history_problem
+from holdfast.planning.restores.checks.replace_findings import forecast_quorum
+from holdfast.planning.restores.checks.restore_node_checks import WAL_BYTES
+from holdfast.planning.restores.hosts.host_identity import is_blank
+from holdfast.planning.restores.inspection.membership import UnseenMember, host_of
+from holdfast.planning.restores.inspection.observed_cluster import ChosenBackup, ObservedCluster
+from holdfast.planning.restores.plan.restore_scope import has_lost_files
+from holdfast.planning.restores.source.source_choice import history_problem
 
 ETCD, API = "etcd", "kube-apiserver"
 CONTROLLERS = ("kube-controller-manager", "kube-scheduler")

@@ -13,8 +13,8 @@ from holdfast.planning.outages.repairs import Nodes
 from holdfast.planning.outages.unseen import (
     beyond_reach,
 )
-from holdfast.planning.restores.observed_cluster import ObservedCluster
-from holdfast.planning.restores.quorum import Tally
+from holdfast.planning.restores.inspection.observed_cluster import ObservedCluster
+from holdfast.planning.restores.inspection.quorum import Tally
 from holdfast.planning.runbooks.runbook import Buckets
 
 

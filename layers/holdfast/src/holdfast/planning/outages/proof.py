@@ -6,7 +6,7 @@ from holdfast.facts.inventory import flag_mark
 from holdfast.models.health import Proof
 from holdfast.models.node import NodeSurvey
 from holdfast.planning.outages.node_state import CONTROLLERS, NodeState
-from holdfast.planning.restores.observed_cluster import ObservedCluster
+from holdfast.planning.restores.inspection.observed_cluster import ObservedCluster
 
 _BEST_FIRST = ("passed", "failed", "absent", "unknown")
 

@@ -16,7 +16,7 @@ from holdfast.planning.outages.changes import is_within
 from holdfast.planning.outages.node_health import InspectedNode
 from holdfast.planning.outages.node_state import API, COMPONENTS, ETCD
 from holdfast.planning.outages.restarts import quietly, restart, show_log, start_stopped, stop_containers
-from holdfast.planning.restores.observed_cluster import ChosenBackup, ObservedCluster
+from holdfast.planning.restores.inspection.observed_cluster import ChosenBackup, ObservedCluster
 from holdfast.planning.runbooks.runbook import Buckets
 from holdfast.planning.runbooks.runbook_blocks import is_in_folder
 from holdfast.planning.text.figures import minute

@@ -8,7 +8,7 @@ from holdfast.planning.node_facts import main_etcd
 from holdfast.planning.outages.node_health import InspectedNode
 from holdfast.planning.outages.repairs import Nodes
 from holdfast.planning.outages.unseen import may_hide_quorum, may_work_unseen
-from holdfast.planning.restores.replace_findings import COMPARE_MANUALLY
+from holdfast.planning.restores.checks.replace_findings import COMPARE_MANUALLY
 from holdfast.planning.text.name_lists import join_all
 
 

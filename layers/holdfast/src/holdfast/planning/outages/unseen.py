@@ -2,9 +2,9 @@
 
 from holdfast.planning.outages.node_health import InspectedNode
 from holdfast.planning.outages.repairs import Nodes
-from holdfast.planning.restores.membership import UnseenMember
-from holdfast.planning.restores.quorum import quorum_of
-from holdfast.planning.restores.restore_scope import are_unreachable_members_running
+from holdfast.planning.restores.inspection.membership import UnseenMember
+from holdfast.planning.restores.inspection.quorum import quorum_of
+from holdfast.planning.restores.plan.restore_scope import are_unreachable_members_running
 
 # With this many members in sight, silent addresses in old files are taken for machines that were retired.
 _USUAL_MEMBERS = 3

@@ -10,9 +10,13 @@ from holdfast.planning.outages.evidence import names
 from holdfast.planning.outages.node_health import InspectedNode
 from holdfast.planning.outages.outage_facts import OutageFacts, are_all_blank, highest_revision, with_only_a_log
 from holdfast.planning.outages.repairs import Nodes, Repair
-from holdfast.planning.restores.advised_restore import advised_restore
-from holdfast.planning.restores.copy_snapshots import adoption_command, describe_own_snapshot, newest_own_snapshot
-from holdfast.planning.restores.membership import UnseenMember
+from holdfast.planning.restores.checks.advised_restore import advised_restore
+from holdfast.planning.restores.inspection.membership import UnseenMember
+from holdfast.planning.restores.source.copy_snapshots import (
+    adoption_command,
+    describe_own_snapshot,
+    newest_own_snapshot,
+)
 from holdfast.planning.text.figures import minute
 from holdfast.planning.text.name_lists import join_all
 

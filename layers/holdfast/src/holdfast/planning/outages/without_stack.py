@@ -14,14 +14,14 @@ from holdfast.planning.outages.node_health import InspectedNode
 from holdfast.planning.outages.repairs import Nodes, Repair
 from holdfast.planning.outages.safety import safe_cure
 from holdfast.planning.outages.unseen import without_host
-from holdfast.planning.restores.copy_choice import choose_copy
-from holdfast.planning.restores.copy_list import reported_copies
-from holdfast.planning.restores.copy_snapshots import (
+from holdfast.planning.restores.inspection.observed_cluster import ObservedCluster
+from holdfast.planning.restores.source.copy_choice import choose_copy
+from holdfast.planning.restores.source.copy_list import reported_copies
+from holdfast.planning.restores.source.copy_snapshots import (
     describe_own_snapshot,
     newest_own_snapshot,
 )
-from holdfast.planning.restores.observed_cluster import ObservedCluster
-from holdfast.planning.restores.source_choice import disagrees_with_peers
+from holdfast.planning.restores.source.source_choice import disagrees_with_peers
 from holdfast.planning.text.figures import age, minute
 from holdfast.planning.text.name_lists import join_all
 

@@ -4,7 +4,7 @@ import re
 from collections.abc import Iterator
 
 from holdfast.models.health import ClusterState, IdleWorkload, NodeCondition, TroubledPod
-from holdfast.planning.restores.observed_cluster import ObservedCluster
+from holdfast.planning.restores.inspection.observed_cluster import ObservedCluster
 from holdfast.planning.text.figures import plural
 
 # kubelet's reasons for a container that it cannot keep running.

@@ -13,9 +13,9 @@ from holdfast.models.restore import ChangeRequest, RestoreFacts, RestoreMode
 from holdfast.planning.backups.cluster_findings import RESTORE_BLOCKED, RESTORE_LIMITED
 from holdfast.planning.edits.findings import rehearse_edits
 from holdfast.planning.outages.plan_findings import check_repairs
-from holdfast.planning.restores.member_planner import MemberPlanner
-from holdfast.planning.restores.observed_cluster import ChosenBackup, ObservedCluster
-from holdfast.planning.restores.planner import Planner
+from holdfast.planning.restores.inspection.observed_cluster import ChosenBackup, ObservedCluster
+from holdfast.planning.restores.plan.member_planner import MemberPlanner
+from holdfast.planning.restores.plan.planner import Planner
 
 # The refusals that depend on the disaster: on what is left by then, or on the backup that is chosen.
 DEPENDS_ON_DISASTER = frozenset(

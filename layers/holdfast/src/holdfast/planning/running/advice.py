@@ -5,7 +5,7 @@ from collections.abc import Collection, Iterator
 
 from holdfast.models.applications import Names, ServingFaults
 from holdfast.models.health import Diagnosis
-from holdfast.planning.restores.node_objects import chosen_labels
+from holdfast.planning.restores.hosts.node_objects import chosen_labels
 from holdfast.planning.text.figures import plural
 from holdfast.planning.text.name_lists import join_first
 

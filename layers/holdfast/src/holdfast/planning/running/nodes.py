@@ -7,7 +7,7 @@ from holdfast.objects.editing import Edits
 from holdfast.objects.etcd_key import SYSTEM_NAMESPACE, ParsedKey
 from holdfast.planning.object_restore.manifest import Object, dig
 from holdfast.planning.object_restore.workloads import entries
-from holdfast.planning.restores.node_objects import chosen_labels, is_transient_taint
+from holdfast.planning.restores.hosts.node_objects import chosen_labels, is_transient_taint
 from holdfast.planning.running.kinds import NODE_PASSWORD, Role, kinds_with
 from holdfast.planning.running.records import METADATA, Mix, Records, condition_of, effective_edits, labels_of, uid_of
 from holdfast.planning.undoes.changes import is_terminating

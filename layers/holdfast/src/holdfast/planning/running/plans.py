@@ -5,9 +5,9 @@ from datetime import datetime
 from holdfast.models.applications import Applications, Mixture
 from holdfast.models.restore import NodeCommand, RestorePlan, RestoreStep
 from holdfast.planning.continuous.merges import MAX_BASE_BYTES
-from holdfast.planning.restores.gate import restored_revision
-from holdfast.planning.restores.planner import Planner
-from holdfast.planning.restores.restore_plan import revision_bump
+from holdfast.planning.restores.approvals.gate import restored_revision
+from holdfast.planning.restores.execution.restore_plan import revision_bump
+from holdfast.planning.restores.plan.planner import Planner
 from holdfast.planning.text.figures import plural
 from holdfast.planning.text.name_lists import join_all
 

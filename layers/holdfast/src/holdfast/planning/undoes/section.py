@@ -9,7 +9,7 @@ from holdfast.models.restore import RestorePlan
 from holdfast.models.text import sanitize
 from holdfast.models.undoes import Consequence, Undoes
 from holdfast.objects.etcd_key import ParsedKey
-from holdfast.planning.restores.node_objects import KnownNodes, with_nodes
+from holdfast.planning.restores.hosts.node_objects import KnownNodes, with_nodes
 from holdfast.planning.text.figures import plural
 from holdfast.planning.text.name_lists import join_first
 from holdfast.planning.undoes.changes import Effect, StoredState

@@ -2,13 +2,13 @@
 
 from dataclasses import replace
 
-from holdfast.engine.restore.plan_inputs import backup_for
-from holdfast.engine.restore.point import preview_point, with_log_facts
+from holdfast.engine.restore.plan.plan_inputs import backup_for
+from holdfast.engine.restore.source.point import preview_point, with_log_facts
+from holdfast.engine.restore.source.wal_point import dry_run_error, needs_wal
 from holdfast.engine.restore.stages.base import DryRun, Job, Stage, Waiting
-from holdfast.engine.restore.wal_point import dry_run_error, needs_wal
 from holdfast.models.continuous import RecoveryTarget
 from holdfast.models.restore import StartedPoll
-from holdfast.planning.restores.observed_cluster import ChosenBackup
+from holdfast.planning.restores.inspection.observed_cluster import ChosenBackup
 
 
 def _load(job: Job, _: Waiting | None) -> None:

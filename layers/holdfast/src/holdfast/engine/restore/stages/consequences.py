@@ -1,7 +1,7 @@
 """Keep the facts of the newest known state, and list what the restore undoes (undoes.py)."""
 
+from holdfast.engine.restore.present.undoes import add_undoes
 from holdfast.engine.restore.stages.base import Job, Stage, Waiting
-from holdfast.engine.restore.undoes import add_undoes
 
 
 def _add(job: Job, _: Waiting | None) -> None:

@@ -2,7 +2,7 @@
 
 from dataclasses import dataclass, replace
 
-from holdfast.engine.restore import emergency
+from holdfast.engine.restore.present import emergency
 from holdfast.engine.restore.stages.base import Job, Stage, Waiting
 from holdfast.errors import HoldfastError
 from holdfast.models.etcd import EndpointFailure
@@ -10,7 +10,7 @@ from holdfast.models.plan import BackupPlan
 from holdfast.models.restore import RestorePlan
 from holdfast.models.run import BackupState
 from holdfast.planning.backups.backup_plan import raise_if_refused
-from holdfast.planning.restores.restore_findings import emergency_backup_failed, override_and_sort
+from holdfast.planning.restores.checks.restore_findings import emergency_backup_failed, override_and_sort
 from holdfast.planning.waiting import wait_for_save
 
 

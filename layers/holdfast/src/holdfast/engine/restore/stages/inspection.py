@@ -3,16 +3,16 @@
 from dataclasses import dataclass, field
 from typing import ClassVar
 
-from holdfast.engine.restore.history import with_history
-from holdfast.engine.restore.observe import observed_in
-from holdfast.engine.restore.plan_inputs import observe_for_plan, with_stored_facts
+from holdfast.engine.restore.inspection.observe import observed_in
+from holdfast.engine.restore.plan.plan_inputs import observe_for_plan, with_stored_facts
+from holdfast.engine.restore.records.history import with_history
 from holdfast.engine.restore.stages.base import Job, Stage, Waiting, stored
 from holdfast.models.etcd import EndpointFailure
 from holdfast.models.node import NodeStep
 from holdfast.models.restore import RestoreFacts, StartedPoll
 from holdfast.models.run import Pending
-from holdfast.planning.restores.kept_answers import can_plan_with
-from holdfast.planning.restores.restore_scope import gone_nodes
+from holdfast.planning.restores.plan.restore_scope import gone_nodes
+from holdfast.planning.restores.source.kept_answers import can_plan_with
 
 
 @dataclass(frozen=True, kw_only=True)

@@ -1,13 +1,13 @@
 """Take the cluster's lease, make sure that the run has a record, and read the run's copy of the cluster's spec."""
 
 from holdfast.engine.leases import lease_cluster, take_lease
-from holdfast.engine.restore.acceptance import require_spec_allows
-from holdfast.engine.restore.point import MERGING
-from holdfast.engine.restore.run_state import LEASE_DURATION, record_of, require_ownership
+from holdfast.engine.restore.inspection.acceptance import require_spec_allows
+from holdfast.engine.restore.records.run_state import LEASE_DURATION, record_of, require_ownership
+from holdfast.engine.restore.records.started_stage import BACKING_UP_FIRST, PLANNING
+from holdfast.engine.restore.source.point import MERGING
 from holdfast.engine.restore.stages.base import Job, Stage, Waiting
 from holdfast.engine.restore.stages.source import may_need_source
 from holdfast.engine.restore.stages.wal_point import needs_replay
-from holdfast.engine.restore.started_stage import BACKING_UP_FIRST, PLANNING
 from holdfast.engine.run_spec import spec_of_run
 from holdfast.models.run import Progress
 

@@ -2,7 +2,7 @@
 
 from dataclasses import dataclass
 
-from holdfast.engine.restore.point import poll_merge
+from holdfast.engine.restore.source.point import poll_merge
 from holdfast.engine.restore.stages.base import Job, Stage, Waiting
 from holdfast.models.restore import StartedPoll
 

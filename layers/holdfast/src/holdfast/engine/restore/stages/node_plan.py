@@ -4,14 +4,14 @@ from datetime import datetime
 
 from holdfast.distributions import planner_of
 from holdfast.engine.nodes.machines import left_out_machines
-from holdfast.engine.restore.plan_inputs import (
+from holdfast.engine.restore.plan.plan_inputs import (
     changes_etcd,
     plan_emergency_backup,
     with_remainder,
     with_scope,
 )
+from holdfast.engine.restore.plan.stored_bundles import check_stored_bundles
 from holdfast.engine.restore.stages.base import Job, Stage, Waiting
-from holdfast.engine.restore.stored_bundles import check_stored_bundles
 from holdfast.errors import RefusedError
 from holdfast.models.change_tasks import RestoreBackup
 from holdfast.models.cluster import ClusterSpec
@@ -21,24 +21,24 @@ from holdfast.models.etcd import EndpointFailure
 from holdfast.models.plan import BackupPlan, Finding
 from holdfast.models.restore import ChangeRequest, ChangeRun, RestorePlan
 from holdfast.planning.outages.plan_findings import check_repairs, with_outage_cause
-from holdfast.planning.restores.advised_restore import advised_restore
-from holdfast.planning.restores.backup_doubts import corruption_warnings
-from holdfast.planning.restores.differences import check_comparison
-from holdfast.planning.restores.gate import assumptions_of
-from holdfast.planning.restores.lost_data import with_lost_data
-from holdfast.planning.restores.observed_cluster import ChosenBackup, ObservedCluster, node_names
-from holdfast.planning.restores.preparation import with_preparation
-from holdfast.planning.restores.restore_advice import PLAN_OUTDATED
-from holdfast.planning.restores.restore_findings import emergency_findings, override_and_sort
-from holdfast.planning.restores.restore_loss import written_since
-from holdfast.planning.restores.restore_nodes import FILE_RESTORING_MODES
-from holdfast.planning.restores.restore_quota import check_quota
-from holdfast.planning.restores.restore_scope import (
+from holdfast.planning.restores.approvals.gate import assumptions_of
+from holdfast.planning.restores.approvals.preparation import with_preparation
+from holdfast.planning.restores.checks.advised_restore import advised_restore
+from holdfast.planning.restores.checks.backup_doubts import corruption_warnings
+from holdfast.planning.restores.checks.lost_data import with_lost_data
+from holdfast.planning.restores.checks.restore_findings import emergency_findings, override_and_sort
+from holdfast.planning.restores.execution.restore_nodes import FILE_RESTORING_MODES
+from holdfast.planning.restores.execution.restore_quota import check_quota
+from holdfast.planning.restores.hosts.differences import check_comparison
+from holdfast.planning.restores.inspection.observed_cluster import ChosenBackup, ObservedCluster, node_names
+from holdfast.planning.restores.outcomes.restore_advice import PLAN_OUTDATED
+from holdfast.planning.restores.plan.restore_scope import (
     left_out_findings,
     returned_nodes,
 )
-from holdfast.planning.restores.rivals import divergence_findings
-from holdfast.planning.restores.source_choice import (
+from holdfast.planning.restores.source.restore_loss import written_since
+from holdfast.planning.restores.source.rivals import divergence_findings
+from holdfast.planning.restores.source.source_choice import (
     as_prediction,
     newer_data_findings,
 )

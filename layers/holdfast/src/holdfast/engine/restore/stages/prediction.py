@@ -1,12 +1,12 @@
 """If the nodes' data was not read, predict from their reports which source a run would choose."""
 
-from holdfast.engine.restore.divergence import preview_divergence
-from holdfast.engine.restore.source_search import observe_for_source, preview_source
+from holdfast.engine.restore.source.divergence import preview_divergence
+from holdfast.engine.restore.source.source_search import observe_for_source, preview_source
 from holdfast.engine.restore.stages.base import Job, Stage, stored
 from holdfast.engine.restore.stages.inspection import Inspecting
 from holdfast.engine.restore.stages.source import lacks_source
 from holdfast.models.restore import StartedPoll
-from holdfast.planning.restores.kept_answers import answers_to_keep
+from holdfast.planning.restores.source.kept_answers import answers_to_keep
 
 
 def _predict(job: Job, state: Inspecting | None) -> Inspecting | None:

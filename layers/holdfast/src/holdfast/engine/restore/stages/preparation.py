@@ -2,7 +2,7 @@
 
 from dataclasses import dataclass
 
-from holdfast.engine.restore.preparation import poll_preparation, start_preparation
+from holdfast.engine.restore.execution.preparation import poll_preparation, start_preparation
 from holdfast.engine.restore.stages.base import Job, Stage, Waiting
 from holdfast.models.node import NodeStep
 from holdfast.models.restore import ChangeRun

@@ -1,6 +1,6 @@
 """Plan a restore that Rancher carries out."""
 
-from holdfast.engine.restore.rancher_planner import poll_rancher_plan
+from holdfast.engine.restore.plan.rancher_planner import poll_rancher_plan
 from holdfast.engine.restore.stages.base import Job, Stage, stored
 from holdfast.engine.restore.stages.inspection import Inspecting
 from holdfast.models.restore import StartedPoll

@@ -3,14 +3,14 @@
 from dataclasses import dataclass
 
 from holdfast.distributions import planner_of
-from holdfast.engine.restore.source_search import poll_source
+from holdfast.engine.restore.source.source_search import poll_source
 from holdfast.engine.restore.stages.base import Job, Stage, stored
 from holdfast.engine.restore.stages.inspection import Inspecting
 from holdfast.models.restore import StartedPoll
 from holdfast.models.restore_source import SourceSearch
-from holdfast.planning.restores.kept_answers import answers_to_keep
-from holdfast.planning.restores.observed_cluster import ObservedCluster
-from holdfast.planning.restores.source_choice import needs_source
+from holdfast.planning.restores.inspection.observed_cluster import ObservedCluster
+from holdfast.planning.restores.source.kept_answers import answers_to_keep
+from holdfast.planning.restores.source.source_choice import needs_source
 
 
 @dataclass(frozen=True, kw_only=True)

@@ -3,14 +3,14 @@
 from dataclasses import dataclass, replace
 
 from holdfast.distributions import planner_of
-from holdfast.engine.restore.node_copies import begin_copies, waiting_plans
-from holdfast.engine.restore.node_data import is_reading, poll_reading, with_saved_copies
+from holdfast.engine.restore.source.node_copies import begin_copies, waiting_plans
+from holdfast.engine.restore.source.node_data import is_reading, poll_reading, with_saved_copies
 from holdfast.engine.restore.stages.base import Job, Stage, Waiting
 from holdfast.models.plan import BackupPlan
 from holdfast.models.restore_source import NodeCopy, SourceSearch
-from holdfast.planning.restores.gate import rewinds_data
-from holdfast.planning.restores.remainder import data_to_save
-from holdfast.planning.restores.source_choice import is_saved_in, with_saved_data
+from holdfast.planning.restores.approvals.gate import rewinds_data
+from holdfast.planning.restores.source.remainder import data_to_save
+from holdfast.planning.restores.source.source_choice import is_saved_in, with_saved_data
 
 
 @dataclass(frozen=True, kw_only=True)

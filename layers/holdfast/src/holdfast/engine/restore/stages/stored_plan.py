@@ -1,8 +1,8 @@
 """Store and sign the plan, and release the lease, so that backups can run while the plan awaits approval."""
 
 from holdfast.distributions import distribution_of
-from holdfast.engine.restore.plan_signature import sign_plan
-from holdfast.engine.restore.run_state import PLAN, RUNBOOK, put_with_hash
+from holdfast.engine.restore.records.plan_signature import sign_plan
+from holdfast.engine.restore.records.run_state import PLAN, RUNBOOK, put_with_hash
 from holdfast.engine.restore.stages.base import Job, Stage, Waiting
 from holdfast.planning.naming import run_key
 from holdfast.planning.runbooks.runbook import runbook

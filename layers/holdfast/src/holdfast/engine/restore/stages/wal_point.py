@@ -3,15 +3,15 @@
 from dataclasses import dataclass
 
 from holdfast.engine.nodes.machines import untrusted_failures
-from holdfast.engine.restore.history import backup_revision
+from holdfast.engine.restore.records.history import backup_revision
+from holdfast.engine.restore.source.wal_point import NO_POINT, WalPointJob, needs_wal, prefers_wal
 from holdfast.engine.restore.stages.base import Job, Stage, stored
 from holdfast.engine.restore.stages.inspection import Inspecting
-from holdfast.engine.restore.wal_point import NO_POINT, WalPointJob, needs_wal, prefers_wal
 from holdfast.errors import PermanentError, RefusedError
 from holdfast.models.restore import StartedPoll
 from holdfast.models.restore_source import WalPoint
-from holdfast.planning.restores.restore_scope import without_nodes
-from holdfast.planning.restores.wal_points import continued, not_continued
+from holdfast.planning.restores.plan.restore_scope import without_nodes
+from holdfast.planning.restores.source.wal_points import continued, not_continued
 
 
 @dataclass(frozen=True, kw_only=True)

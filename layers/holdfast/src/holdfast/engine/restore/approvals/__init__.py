@@ -1,0 +1,1 @@
+"""Show a plan, and record who approves it."""

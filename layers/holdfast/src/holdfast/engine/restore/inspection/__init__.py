@@ -1,0 +1,1 @@
+"""Ask the nodes for their state, and diagnose it."""

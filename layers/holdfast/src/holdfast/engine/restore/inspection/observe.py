@@ -1,0 +1,308 @@
+"""The first half of the Started state: collect facts about the nodes, their etcd members and the backup."""
+
+from collections.abc import Callable, Iterable, Sequence
+from contextlib import closing
+from dataclasses import replace
+from datetime import datetime
+
+from holdfast.distributions import distribution_of
+from holdfast.distributions.base import Distribution
+from holdfast.engine.catalogue.plans import describe_backup, describe_unchecked, read_backup_plan
+from holdfast.engine.catalogue.signing import load_signed
+from holdfast.engine.catalogue.standing import read_standings, standing_findings
+from holdfast.engine.drills.history import failed_drill_of
+from holdfast.engine.nodes.machines import untrusted_failures
+from holdfast.engine.nodes.node_facts import NodeReports, begin_survey, inspect_nodes
+from holdfast.engine.nodes.node_steps import MAX_ATTEMPTS, new_step, parse_step_report, poll_short_steps
+from holdfast.engine.restore.inspection.diagnosis import diagnose_cluster, log_end
+from holdfast.engine.services import Services
+from holdfast.errors import HoldfastError, PermanentError, TransientError
+from holdfast.models.backup import Manifest
+from holdfast.models.cluster import ClusterSpec, SshTransport, SsmTransport
+from holdfast.models.command import Command
+from holdfast.models.etcd import EndpointFailure
+from holdfast.models.node import NodeSurvey
+from holdfast.models.plan import BackupPlan
+from holdfast.models.restore import NodeAnswers, RestoreFacts, StartedPoll
+from holdfast.models.run import Pending
+from holdfast.planning.lifecycle.falls import candidate_findings
+from holdfast.planning.lifecycle.standing import Standing
+from holdfast.planning.node_facts import main_etcd, stray_failures
+from holdfast.planning.outages.controls import peer_variables, probe_variables
+from holdfast.planning.outages.node_state import has_responded
+from holdfast.planning.restores.checks.lost_data import live_sample
+from holdfast.planning.restores.hosts.host_moves import map_hosts
+from holdfast.planning.restores.inspection.membership import digests_in, listed_by_peers, peers_in
+from holdfast.planning.restores.inspection.observed_cluster import ChosenBackup, ObservedCluster
+from holdfast.planning.restores.inspection.restore_transport import require_restore_transport
+from holdfast.planning.waiting import next_wait
+from holdfast.transports.base import Transport, expedite
+
+PHASE = "Started"
+# Errors that rule out one backup, but not the others.
+_UNUSABLE_BACKUP_CODES = (
+    "backup_plan_changed",
+    "backup_of_other_cluster",
+    "backup_unknown",
+    "manifest_invalid",
+    "manifest_newer",
+    "manifest_signature_invalid",
+)
+
+
+def transport_of(spec: ClusterSpec) -> SshTransport | SsmTransport:
+    """Return the transport. Raises RefusedError `restore_needs_nodes` unless it is ssh or ssm."""
+    return require_restore_transport(spec)
+
+
+def observe_for_restore(
+    services: Services,
+    spec: ClusterSpec,
+    run_id: str,
+    poll: StartedPoll | None,
+    backup: ChosenBackup | None,
+    *,
+    omit_backup_layout: bool = False,
+    only_diagnoses: bool = False,
+    skips_tool: bool = False,
+    unreachable: tuple[EndpointFailure, ...] = (),
+    lists_landmarks: bool = False,
+    found: Pending | None = None,
+) -> StartedPoll | ObservedCluster:
+    """Poll the nodes once. Unreachable nodes are listed in `failures`; this raises only if all are unreachable.
+
+    A new host has no etcd yet, and so no layout (the member's URLs and file paths). It is inspected with the layout
+    that the backup recorded for the node of the same name. The result includes that layout too, unless
+    `omit_backup_layout` is set.
+
+    If the caller `only_diagnoses`, neither several etcd clusters nor nodes that respond without a survey are an error.
+    `skips_tool` saves opening etcd's image where etcd responds, and leaves `etcd_tool` and `tool_bumps` unset there.
+    `unreachable` has the failures of the nodes that the same command has already given up on. `found` is the
+    result of a `MachineSurvey`. If it has reports, they take the place of the survey.
+    """
+    driver = distribution_of(spec.driver).for_cluster(spec)
+    transport_spec = transport_of(spec)
+    now = services.clock()
+    with closing(expedite(services.nodes(transport_spec))) as transport:
+        surveyed = poll.told if poll else None
+        if poll is None or surveyed is None:
+            pending = poll.nodes if poll else _first_poll(transport, run_id, now, unreachable, found)
+            reports = inspect_nodes(
+                transport,
+                driver,
+                run_id,
+                pending,
+                services.clock,
+                contents=True,
+                is_urgent=True,
+                landmarks=lists_landmarks,
+            )
+            if isinstance(reports, Pending):
+                return StartedPoll(wait_s=reports.wait_s, since=poll.since if poll else now, nodes=reports)
+            if not reports.surveys and not (only_diagnoses and any(map(has_responded, reports.failures))):
+                raise reports.no_response_error()
+            surveyed = Pending(
+                stage="told",
+                wait_s=1,
+                since=now,
+                surveys=reports.surveys,
+                etcds=reports.etcds,
+                failures=reports.failures,
+                machines=found.machines if found else {},
+            )
+            steps = tuple(new_step(survey.node, run_id, PHASE, "facts", now) for survey in reports.surveys)
+            poll = StartedPoll(wait_s=1, since=now, told=surveyed, steps=steps)
+        surveys = {survey.node: survey for survey in _surveys_with_layout(surveyed, backup)}
+
+        def command(node_name: str) -> Command:
+            query = _facts_command(driver, surveys[node_name], surveyed, backup, skips_tool)
+            if backup is None or not driver.planner.moves_hosts:
+                return query
+            return replace(query, values={**query.values, **_new_machine_values(driver, node_name, surveyed, backup)})
+
+        polled = poll_short_steps(transport, poll.steps, command, services.clock, wait_for_node=False)
+    facts, failures = dict(poll.facts), list(poll.failures)
+    attempts = {step.node: step.attempt for step in poll.steps}
+    for node_name, result in polled.done.items():
+        try:
+            facts[node_name] = parse_step_report(node_name, result, RestoreFacts)
+        except TransientError as error:
+            if attempts[node_name] < MAX_ATTEMPTS:
+                retry = new_step(node_name, run_id, PHASE, "facts", now, attempt=attempts[node_name] + 1)
+                polled.waiting.append(retry)
+            else:
+                failures.append(EndpointFailure.of(node_name, error))
+        except HoldfastError as error:
+            failures.append(EndpointFailure.of(node_name, error))
+    failures += [EndpointFailure.of(node_name, error) for node_name, error in sorted(polled.failed.items())]
+    if polled.waiting:
+        wait = next_wait((now - poll.since).total_seconds())
+        steps = tuple(polled.waiting)
+        changes = {"wait_s": wait, "steps": steps, "facts": facts, "failures": tuple(failures)}
+        return poll.model_copy(update=changes)
+    answers = NodeAnswers(at=services.clock(), surveyed=surveyed, facts=facts, failures=tuple(failures))
+    return observed_in(answers, None if omit_backup_layout else backup, tolerates_split=only_diagnoses)
+
+
+def _first_poll(
+    transport: Transport, run_id: str, now: datetime, unreachable: tuple[EndpointFailure, ...], found: Pending | None
+) -> Pending:
+    if found and found.surveys:
+        return found
+    return begin_survey(transport, run_id, now, tuple(dict.fromkeys((*unreachable, *untrusted_failures(found)))))
+
+
+def observed_in(answers: NodeAnswers, backup: ChosenBackup | None, *, tolerates_split: bool = False) -> ObservedCluster:
+    """Interpret the nodes' answers. Hosts without etcd get their layout from `backup`."""
+    observed = _observed_cluster(answers.surveyed, answers.facts, answers.failures, backup, tolerates_split)
+    return replace(observed, answers=answers)
+
+
+def _facts_command(
+    driver: Distribution, survey: NodeSurvey, surveyed: Pending, backup: ChosenBackup | None, skips_tool: bool
+) -> Command:
+    """Have the node report its health along with its facts."""
+    command = driver.restore_facts(survey)
+    if not driver.planner.nodes_are_hosts:
+        return command
+    responds = any(each.node == survey.node for each in surveyed.etcds)
+    before = backup.survey_of(survey.node) if backup else None
+    more = probe_variables(driver.controls(survey), survey, responds, surveyed.surveys, before) | {"sums_wal": "1"}
+    more |= peer_variables(driver.controls(survey), survey, surveyed, backup.surveys if backup else ())
+    more["has_no_leader"] = "1" if _has_no_leader(surveyed) else ""
+    more["skips_tool"] = "1" if skips_tool and responds else ""  # the tool checks a stopped member's database
+    return replace(command, values={**command.values, **more})
+
+
+def _new_machine_values(driver: Distribution, node: str, surveyed: Pending, backup: ChosenBackup) -> dict[str, str]:
+    """Have a machine that may take another's place look for etcd's image and data, and for the old machines."""
+    members = tuple(member for each in surveyed.etcds for member in each.members)
+    relocation = map_hosts(ObservedCluster(surveyed.surveys, {}, members=members), backup, ())
+    move = next((each for each in relocation.moves if each.now.node == node), None)
+    if move is None or not (move.is_moved or move.now.topology == "none"):
+        return {}
+    layout = driver.restore_facts(_with_layout(move.now, move.template)).values if move.now.topology == "none" else {}
+    return {**layout, "former_urls": " ".join(relocation.outside_urls)}
+
+
+def _has_no_leader(surveyed: Pending) -> bool:
+    """Return whether every member is known to be stopped or without a leader. A failed query alone proves neither."""
+    members = {each.node for each in surveyed.surveys if each.etcd}
+    stopped = {each.endpoint for each in surveyed.failures if each.code == "node_etcd_not_running"}
+    leaderless = {each.node for each in surveyed.etcds if each.status.leader_id == "0" and not each.status.is_sqlite}
+    unknown = {each.endpoint for each in surveyed.failures} - {each.node for each in surveyed.surveys}
+    if len(unknown) > len(members):  # they may have a quorum of their own
+        return False
+    return bool(members) and members <= stopped | leaderless
+
+
+def _surveys_with_layout(surveyed: Pending, backup: ChosenBackup | None) -> tuple[NodeSurvey, ...]:
+    """Return the surveys, with the backup's layout for hosts that have no etcd."""
+    recorded = {survey.node: survey for survey in (backup.plan.surveys if backup and backup.plan else ())}
+    return tuple(
+        survey if survey.etcd or survey.node not in recorded else _with_layout(survey, recorded[survey.node])
+        for survey in surveyed.surveys
+    )
+
+
+def _with_layout(survey: NodeSurvey, recorded: NodeSurvey) -> NodeSurvey:
+    """Combine the backup's layout with the host's tools, free space and clock."""
+    layout_fields = ("topology", "etcd", "apiserver", "kubernetes_version")
+    changes = {name: getattr(recorded, name) for name in layout_fields}
+    return survey.model_copy(update=changes | {"static_pod_path": survey.static_pod_path or recorded.static_pod_path})
+
+
+def _observed_cluster(
+    surveyed: Pending,
+    facts: dict[str, RestoreFacts],
+    failures: tuple[EndpointFailure, ...],
+    backup: ChosenBackup | None,
+    tolerates_split: bool,
+) -> ObservedCluster:
+    etcds, failures = surveyed.etcds, (*surveyed.failures, *failures)
+    if tolerates_split:
+        etcds, failures = main_etcd(etcds), (*failures, *stray_failures(etcds))
+    reports = NodeReports(surveyed.surveys, etcds, failures, ())
+    etcd = reports.etcd if reports.etcds else None
+    members = (etcd.members if etcd else ()) or listed_by_peers(etcd, peers_in(facts))
+    etcd = etcd.model_copy(update={"members": members, "digests": digests_in(facts, reports.nodes)}) if etcd else None
+    return ObservedCluster(
+        surveys=_surveys_with_layout(surveyed, backup),
+        reported=surveyed.surveys,
+        facts=facts,
+        etcd=etcd,
+        members=members,
+        nodes=reports.nodes,
+        failures=etcd.failures if etcd else failures,
+        etcds=surveyed.etcds,
+        contents={each.status.member_id: each.contents for each in main_etcd(etcds) if each.contents},
+    )
+
+
+def with_diagnosis(
+    services: Services, spec: ClusterSpec, observed: ObservedCluster, ranked: Sequence[Standing] | None = None
+) -> ObservedCluster:
+    """Compare the members with the backups (`ranked`, if already read), to find out whether the data is lost."""
+    now = services.clock()
+    if ranked is None:
+        ranked = read_standings(services.reader, spec.id, now, drills=False)
+    loss = diagnose_cluster(services.reader, spec, ranked, live_sample(observed, now), services=services)
+    is_healthy = observed.voters().has_quorum and loss is None
+    candidates = candidate_findings(
+        ranked, now, lambda: None if loss else log_end(services, spec), is_healthy=is_healthy
+    )
+    return replace(observed, lost_data=loss, candidates=candidates)
+
+
+def load_chosen_backup(services: Services, cluster_id: str, backup_id: str) -> ChosenBackup:
+    """Load a backup for a restore, verifying the manifest's signature first.
+
+    Raises PermanentError `backup_unknown`, and the same errors as `load_signed`.
+    """
+    backup = describe_backup(services.reader, load_signed(services, cluster_id, backup_id))
+    return replace(backup, failed_drill=failed_drill_of(services.reader, cluster_id, backup_id, services.clock()))
+
+
+def load_backup_for_plan(services: Services, cluster_id: str, backup_id: str) -> ChosenBackup:
+    """Like `load_chosen_backup`, but also compare the backup with the cluster's others."""
+    backup = load_chosen_backup(services, cluster_id, backup_id)
+    if backup.point:
+        return backup
+    return replace(backup, standing=standing_findings(services.reader, cluster_id, backup_id, services.clock()))
+
+
+def load_backup_for_display(services: Services, cluster_id: str, backup_id: str) -> ChosenBackup:
+    """Load a backup for display, without verifying its signature."""
+    return describe_unchecked(services.reader, cluster_id, backup_id)
+
+
+def newest_backup_for_node(services: Services, cluster_id: str, node: str) -> ChosenBackup | None:
+    """Return the newest backup that has the node's files, or None. Unverified and misdated ones come last."""
+    ranked = read_standings(services.reader, cluster_id, services.clock(), drills=False)
+    candidates = [each for each in ranked if each.entry.state not in ("unsealed", "damaged")]
+    # A loss of data says nothing against the node's files, and an older backup may have outdated keys.
+    candidates.sort(key=lambda each: (not each.is_usable, each.has("future_dated")))
+    return load_first_usable(
+        services, candidates, lambda backup: bool(backup.bundle_of(node) and backup.survey_of(node))
+    )
+
+
+def load_first_usable(
+    services: Services, candidates: Iterable[Standing], fits: Callable[[ChosenBackup], bool]
+) -> ChosenBackup | None:
+    """Return the first backup that `fits`, skipping those whose manifest, signature or plan is unusable."""
+    for standing in candidates:
+        try:
+            backup = load_chosen_backup(services, standing.entry.cluster_id, standing.backup_id)
+        except PermanentError as error:
+            if error.code not in _UNUSABLE_BACKUP_CODES:
+                raise
+            continue
+        if fits(backup):
+            return backup
+    return None
+
+
+def load_backup_plan(services: Services, manifest: Manifest) -> BackupPlan | None:
+    """Load a backup's plan. Raises the same errors as `read_backup_plan`."""
+    return read_backup_plan(services.reader, manifest)

@@ -1,0 +1,155 @@
+"""Find out what is not serving: at the end of a restore, and for a diagnosis.
+
+Like the final check, this is no step of the plan. It runs again in a resumed run, and never fails one.
+"""
+
+from collections.abc import Callable, Sequence
+from contextlib import closing
+from dataclasses import replace
+
+from holdfast import node
+from holdfast.distributions import planner_of
+from holdfast.engine.nodes.host_query import query_host
+from holdfast.engine.nodes.node_steps import new_step, parse_step_report, poll_short_steps
+from holdfast.engine.objects.changed_objects import State
+from holdfast.engine.objects.stored_backup import open_backup
+from holdfast.engine.restore.inspection.observe import transport_of
+from holdfast.engine.restore.records.history import read_history
+from holdfast.engine.restore.records.journal import ALL_NODES, Journal
+from holdfast.engine.services import Services
+from holdfast.errors import HoldfastError
+from holdfast.models.applications import ServingFaults
+from holdfast.models.cluster import ClusterSpec
+from holdfast.models.command import Command
+from holdfast.models.restore import ChangePending, RestorePlan, StepRecord
+from holdfast.models.run import Pending
+from holdfast.planning.object_restore.manifest import dig
+from holdfast.planning.object_restore.workloads import entries
+from holdfast.planning.outages.workloads import cluster_state
+from holdfast.planning.restores.approvals.gate import restored_revision
+from holdfast.planning.restores.execution.member_steps import api_server_variables
+from holdfast.planning.restores.inspection.history import last_serial
+from holdfast.planning.restores.inspection.observed_cluster import ObservedCluster
+from holdfast.planning.running.advice import serving_advice, with_serving_advice
+from holdfast.planning.timeouts import TIMEOUT_MARGIN_S
+from holdfast.transports.base import Transport, expedite
+
+# The name of the check, in the run's progress and in its journal.
+SERVING_CHECK = "serving-check"
+_WORKLOADS = ("deployments", "statefulsets", "daemonsets")
+_AFTER_RESTORE_S, _IN_DIAGNOSIS_S = 28, 6
+_AFTERMATH_S = 24 * 3600
+
+
+def poll_serving_check(
+    services: Services, transport: Transport, plan: RestorePlan, journal: Journal, pending: ChangePending | None
+) -> ChangePending | None:
+    """Poll once. Return None when the result is in the journal, or if the plan has no such check."""
+    planner = planner_of(plan.driver)
+    if not _may_have_workloads(plan) or (access := planner.api_access(plan)) is None:
+        return None
+    now = services.clock()
+    attempt = sum(mark.node == ALL_NODES for mark in journal) + 1  # nodes keep the result of an earlier attempt
+    step = new_step(access.node, plan.run_id, "Finished", SERVING_CHECK, now, attempt=attempt)
+    pending = pending or ChangePending(step=SERVING_CHECK, wait_s=1, since=now, steps=(step,))
+    command = _command(access.values, restored_revision(plan), _AFTER_RESTORE_S)
+    polled = poll_short_steps(transport, pending.steps, lambda _: command, services.clock, wait_for_node=False)
+    if polled.waiting:
+        return pending.model_copy(update={"steps": tuple(polled.waiting)})
+    try:
+        if polled.failed:
+            raise polled.failed[access.node]
+        faults = parse_step_report(access.node, polled.done[access.node], ServingFaults)
+        warnings = list(serving_advice(faults, planner.kubelet_restart(), _never_ready(services, plan, faults)))
+    except HoldfastError as error:
+        warnings = [_not_checked(error.message)]
+    record = StepRecord(
+        step=SERVING_CHECK,
+        node=ALL_NODES,
+        attempt=attempt,
+        status="done",
+        at=services.clock(),
+        started_at=pending.since,
+        report={"warnings": warnings},
+    )
+    journal.append(record)
+    return None
+
+
+def serving_warnings(plan: RestorePlan | None, records: Sequence[StepRecord]) -> tuple[str, ...]:
+    """Return the first warnings of an outcome. `records` are oldest first."""
+    if reports := [record.report for record in records if record.step == SERVING_CHECK]:
+        return tuple(reports[-1].get("warnings", ()))
+    if plan and plan.applications and any(map(plan.counts.get, _WORKLOADS)):
+        return (_not_checked("the vendor's procedure has no such step"),)
+    return ()
+
+
+def with_applications_checked(
+    services: Services, spec: ClusterSpec, observed: ObservedCluster, query_id: str, wait: Callable[[Pending], None]
+) -> ObservedCluster:
+    """Add the same advice to a diagnosis. That takes another command, so only after a restore or a sign of trouble."""
+    diagnosis, state = observed.diagnosis, cluster_state(observed)
+    working = {name for name, facts in observed.facts.items() if facts.health and facts.health.cluster}
+    survey = next((each for each in observed.surveys if each.node in working and each.apiserver), None)
+    if not (diagnosis and state and survey and survey.apiserver and survey.apiserver.ca):
+        return observed
+    was_restored = _was_just_restored(services, spec.id)
+    if not (state.conditions or diagnosis.cause == "webhook_down" or was_restored):
+        return observed
+    command = _command(api_server_variables(survey.apiserver), 0, _IN_DIAGNOSIS_S)
+    try:
+        with closing(expedite(services.nodes(transport_of(spec)))) as transport:
+            result = query_host(
+                transport, survey.node, command, look_id=query_id, name="facts", clock=services.clock, wait=wait
+            )
+        faults = parse_step_report(survey.node, result, ServingFaults)
+        restart = planner_of(spec.driver).kubelet_restart()
+        diagnosis = with_serving_advice(diagnosis, faults, restart, was_restored=was_restored)
+    except HoldfastError as error:
+        diagnosis = diagnosis.model_copy(update={"notes": (*diagnosis.notes, _not_checked(error.message))})
+    return replace(observed, diagnosis=diagnosis)
+
+
+def _was_just_restored(services: Services, cluster_id: str) -> bool:
+    """A restore's serial is its Unix time."""
+    return services.clock().timestamp() - last_serial(read_history(services.reader, cluster_id)) < _AFTERMATH_S
+
+
+def _command(access: dict[str, str], since: int, limit_s: int) -> Command:
+    values = {name: value for name, value in access.items() if name.startswith("api_")}
+    values |= {"since": str(since), "limit_s": str(limit_s)}
+    return Command(
+        node.restore_script("serving"), values, timeout_s=limit_s + TIMEOUT_MARGIN_S, poll_wait_s=_IN_DIAGNOSIS_S
+    )
+
+
+def _may_have_workloads(plan: RestorePlan) -> bool:
+    """A backup that is unverified, or has another --etcd-prefix, has no counts by resource."""
+    return plan.applications is not None and (len(plan.counts) < 2 or any(map(plan.counts.get, _WORKLOADS)))
+
+
+def _not_checked(reason: str) -> str:
+    return f"the applications were not checked ({reason}). To check them: kubectl get nodes,pods -A -o wide"
+
+
+def _never_ready(services: Services, plan: RestorePlan, faults: ServingFaults) -> set[str]:
+    """Return what was reported, but had no ready pod in the backup either. Return nothing if that cannot be read."""
+    reported, found = {*faults.idle.first, *faults.unconfirmed.first}, set(faults.services.first)
+    if not ((reported or found) and plan.backup_id):
+        return set()
+    try:
+        with open_backup(services, plan.cluster_id, plan.backup_id, report_download=False) as snapshot:
+            for stored in State(snapshot).select(_WORKLOADS):
+                resource, namespace, name = stored.parsed_key or ("", "", "")
+                if (label := f"{namespace}/{resource.removesuffix('s')}/{name}") in reported:
+                    status = stored.decoded()[0].get("status")
+                    if not (dig(status, "readyReplicas") or dig(status, "numberReady")):
+                        found.add(label)
+            for stored in State(snapshot).select(["endpoints"]) if faults.services.first else ():
+                label = "/".join((stored.parsed_key or ("", "", ""))[1:])
+                if label in found and any(each.get("addresses") for each in entries(stored.decoded()[0], "subsets")):
+                    found.remove(label)
+    except HoldfastError:
+        return set()
+    return found

@@ -1,0 +1,95 @@
+"""What is stored of a cluster: the yardstick for the data and the files on its nodes."""
+
+from collections.abc import Sequence
+
+from holdfast.engine.catalogue.catalog import UNUSABLE_MANIFEST, load_manifest
+from holdfast.engine.catalogue.standing import read_standings
+from holdfast.engine.restore.inspection.observe import load_first_usable
+from holdfast.engine.restore.records.history import backup_revision, read_history
+from holdfast.engine.restore.records.stored_copies import list_stored_copies
+from holdfast.engine.services import Services
+from holdfast.errors import PermanentError
+from holdfast.models.cluster import ClusterSpec
+from holdfast.models.data_copy import DataCopy
+from holdfast.models.node import NodeSurvey
+from holdfast.models.restore_source import OwnHistory, RestoreSource
+from holdfast.planning.lifecycle.standing import Standing
+from holdfast.planning.restores.execution.restore_plan import MIN_REVISION_BUMP
+from holdfast.planning.restores.inspection.observed_cluster import ChosenBackup, ObservedCluster
+from holdfast.planning.restores.source.copy_choice import choose_copy
+from holdfast.planning.restores.source.source_choice import newest_of_own_history, stored_alternative
+
+
+def newest_with_files(
+    services: Services, spec: ClusterSpec, ranked: Sequence[Standing] | None = None
+) -> ChosenBackup | None:
+    """Return the newest backup of the cluster's own history that has secrets bundles, preferably of all nodes."""
+    if ranked is None:
+        ranked = read_standings(services.reader, spec.id, services.clock(), drills=False)
+    usable = [each for each in ranked if each.is_usable and not each.entry.emergency]
+    # A reinstalled cluster has other keys than the data that is being restored.
+    usable.sort(
+        key=lambda each: (bool(each.loss and each.loss.is_wipe), each.has("missing_bundle"), each.has("future_dated"))
+    )
+    return load_first_usable(services, usable, lambda backup: bool(backup.manifest.bundles and backup.surveys))
+
+
+def best_stored(
+    services: Services,
+    spec: ClusterSpec,
+    ranked: Sequence[Standing],
+    observed: ObservedCluster,
+    *,
+    reads_log: bool = False,
+) -> RestoreSource | None:
+    """Return the source if the nodes have no sound data, or None. `reads_log` is as for `list_stored_copies`."""
+    copies = list_stored_copies(services, spec, ranked, observed.lost_data, reads_log=reads_log)
+    backup = choose_copy(each for each in copies if each.backup).source
+    if backup is None:
+        return None
+    try:
+        load_manifest(services.reader, spec.id, backup.name)
+    except PermanentError as error:  # no verification has noticed it yet
+        if error.code not in UNUSABLE_MANIFEST:
+            raise
+        others = [each for each in ranked if each.backup_id != backup.name]
+        older = best_stored(services, spec, others, observed, reads_log=reads_log)
+        rejected = f"backup {backup.name} cannot be read: {error.message}"
+        return older.model_copy(update={"rejected": (rejected, *older.rejected)}) if older else None
+    source = _source_among(spec.id, copies)
+    replays = {each.backup_id for each in ranked if each.has("uncommitted")}
+    if source and source.backup in replays:  # members that lacked its writes may have run on
+        displaced = _source_among(spec.id, [each for each in copies if each.name not in replays])
+        return source.model_copy(update={"alternatives": stored_alternative(spec.id, displaced)})
+    return source
+
+
+def _source_among(cluster_id: str, copies: Sequence[DataCopy]) -> RestoreSource | None:
+    best = choose_copy(copies).source
+    if best is None:
+        return None
+    if best.backup:
+        return RestoreSource(kind="backup", backup=best.backup)
+    alternatives = stored_alternative(cluster_id, _source_among(cluster_id, [each for each in copies if each.backup]))
+    return RestoreSource(kind="log", target=best.target, revision=best.revision, alternatives=alternatives)
+
+
+def own_history(
+    services: Services, cluster_id: str, ranked: Sequence[Standing], in_log: int, current: Sequence[NodeSurvey] = ()
+) -> OwnHistory:
+    """`in_log` is the last revision in the continuous log, or 0. `current` are the nodes' present surveys."""
+    newest = newest_of_own_history(ranked)
+    if newest is None:
+        return OwnHistory()
+    revision = max(in_log, newest.entry.revision or backup_revision(services.reader, cluster_id, newest.backup_id))
+    restores = read_history(services.reader, cluster_id)
+    if restores and newest.entry.next_restore and restores[-1].revision >= MIN_REVISION_BUMP:
+        return OwnHistory(revision=restores[-1].revision)  # no backup shows that restore yet
+    if not restores or revision >= MIN_REVISION_BUMP:
+        return OwnHistory(revision=revision)
+    backup = load_first_usable(services, [newest], lambda _: True)
+    members = backup.manifest.database.members if backup else ()
+    # An emergency backup has surveys only of the nodes that were reachable then.
+    surveys = {each.node: each for each in (*current, *(backup.surveys if backup else ())) if each.etcd}
+    nodes = (node for node, each in surveys.items() if each.etcd and each.etcd.name in members)
+    return OwnHistory(revision=revision, nodes=tuple(nodes))

@@ -1,0 +1,233 @@
+"""Build the snapshot that keeps the applications running: the backup, with the changes of planning/running.
+
+The changes form one transaction at the raised revision, so a plain restore of the file needs no bump, and whatever
+precedes that revision is the backup's. A mixture has no manifest and no entry in the catalogue. The plan has its hash.
+"""
+
+import logging
+from collections import Counter
+from collections.abc import Callable, Iterator, Sequence
+from contextlib import ExitStack
+from dataclasses import dataclass
+from datetime import datetime, timedelta
+from functools import partial
+from pathlib import Path
+from tempfile import TemporaryFile, gettempdir
+
+from holdfast.engine.backups.readback import database_in, open_database
+from holdfast.engine.backups.transfer import transfer_snapshot
+from holdfast.engine.catalogue.signing import load_signed
+from holdfast.engine.continuous.log import open_log
+from holdfast.engine.continuous.merging import read_after
+from holdfast.engine.restore.present.stored_records import StoredRecords, timed
+from holdfast.engine.restore.records.history import read_history
+from holdfast.engine.services import Services
+from holdfast.errors import HoldfastError, TransientError
+from holdfast.etcd.format.events import put_event, record_key
+from holdfast.etcd.format.head import read_head
+from holdfast.etcd.format.inventory import read_summary
+from holdfast.etcd.format.merge import merge, merged_records
+from holdfast.etcd.format.record import TOMBSTONE_KEY_BYTES
+from holdfast.etcd.format.trailer import TRAILER_BYTES
+from holdfast.etcd.format.writer import Record, write_snapshot
+from holdfast.models.applications import Applications, Mixture, PodCounts
+from holdfast.models.restore import RestorePlan
+from holdfast.objects.etcd_key import ParsedKey
+from holdfast.planning.backups.parts import part_size
+from holdfast.planning.continuous.merges import MAX_BASE_BYTES, merge_overrides
+from holdfast.planning.naming import mixture_key
+from holdfast.planning.restores.execution.restore_plan import mixture_of
+from holdfast.planning.restores.hosts.node_objects import is_lost_machine
+from holdfast.planning.running.kinds import Role, kinds_with
+from holdfast.planning.running.plans import mixture_revision, with_applications
+from holdfast.planning.running.records import DoubtError, UnusableStateError
+from holdfast.planning.running.selection import Selection, effects_of_exact, select_running
+from holdfast.planning.text.figures import human_bytes
+from holdfast.planning.undoes.changes import Effect, StoredState
+
+# Counted from the start of a function's call, which times out after five minutes.
+TIME_LIMIT = timedelta(seconds=255)
+_BLOCK_BYTES = 4 << 20
+_ATTEMPTS = 3
+# What the comparison says about such a record no longer holds if the selection has changed it.
+_DECIDED = ("secrets", *kinds_with(Role.IDENTITY, Role.VOLUME, Role.CLAIM))
+_LOG = logging.getLogger(__name__)
+
+
+@dataclass(frozen=True)
+class MixResult:
+    """`added` are the objects that are kept although the backup lacks them, or has another version.
+
+    `effects` are those of the selection. With `is_unusable`, the newer state is at fault, and an older one may do.
+    """
+
+    applications: Applications
+    added: frozenset[ParsedKey] = frozenset()
+    effects: Sequence[Effect] = ()
+    is_unusable: bool = False
+
+
+def mix(
+    services: Services,
+    plan: RestorePlan,
+    restored: StoredState,
+    newest: StoredState,
+    until: datetime,
+    *,
+    stores: bool,
+    is_current: bool = True,
+) -> MixResult:
+    """Select the records and, with `stores`, upload the mixture. After any failure, the restore is exact.
+
+    Unless the newest state `is_current`, the cluster has run on after it.
+    """
+    try:
+        work = partial(_Mixer.mix, restored=restored, newest=newest, stores=stores, is_current=is_current)
+        return _with_retries(services, plan, until, work)
+    except DoubtError as error:
+        reason, is_unusable = str(error), isinstance(error, UnusableStateError)
+    except Exception as error:  # noqa: BLE001 - a fault in the selection must not block a restore
+        cause = _cause(error)
+        _LOG.warning("warning: could not combine the backup with %s: %s", newest, cause)
+        reason = f"the backup could not be combined with {newest} ({cause})"
+        is_unusable = isinstance(error, HoldfastError)
+    return MixResult(Applications(exact_because=reason, basis=str(newest)), is_unusable=is_unusable)
+
+
+def inspect_exact(
+    services: Services,
+    plan: RestorePlan,
+    restored: StoredState,
+    newest: StoredState | None,
+    until: datetime,
+    *,
+    is_current: bool,
+) -> tuple[list[Effect], list[str]]:
+    """Return the stale locks and interrupted Services of an exact restore, and the plan's gaps. Raises nothing."""
+    if len(plan.counts) > 1 and not plan.counts.get("pods"):  # an unverified backup has no counts by resource
+        return [], []
+    effects: list[Effect] = []
+    unknown = "which leaders and Services an exact restore disturbs"
+    try:
+        with ExitStack() as stack:
+            mixer = _Mixer(services, plan, until, stack)
+            backup = mixer.open(restored)
+            effects = effects_of_exact(backup, None, is_current=False)
+            if newest:
+                unknown = "which Services lose their endpoints"
+                effects = effects_of_exact(backup, mixer.open(newest), is_current=is_current)
+    except Exception as error:  # noqa: BLE001 - as in `mix`
+        return effects, [f"Not known: {unknown} ({error if isinstance(error, DoubtError) else _cause(error)})."]
+    return effects, []
+
+
+def with_raised_snapshot(services: Services, plan: RestorePlan, restored: StoredState, until: datetime) -> RestorePlan:
+    """Have an exact restore load a mixture without changes. After any failure, the plan keeps its warning."""
+    try:
+        mixture = _with_retries(services, plan, until, lambda mixer: mixer.raise_revision(restored))
+    except Exception as error:  # noqa: BLE001 - as in `mix`
+        _LOG.warning("warning: could not raise the revision of %s: %s", restored, _cause(error))
+        return plan
+    return with_applications(plan, (plan.applications or Applications()).model_copy(update={"mixture": mixture}))
+
+
+def _with_retries[T](services: Services, plan: RestorePlan, until: datetime, work: "Callable[[_Mixer], T]") -> T:
+    attempt = 1
+    while True:
+        try:
+            with ExitStack() as stack:
+                return work(_Mixer(services, plan, until, stack))
+        except TransientError:
+            if attempt == _ATTEMPTS or services.clock() > until:
+                raise
+            attempt += 1
+
+
+def _cause(error: Exception) -> str:
+    """Another error's message might quote a value."""
+    return error.code if isinstance(error, HoldfastError) else type(error).__name__
+
+
+class _Mixer:
+    def __init__(self, services: Services, plan: RestorePlan, until: datetime, stack: ExitStack) -> None:
+        self._services, self._plan, self._until, self._stack = services, plan, until, stack
+
+    def mix(self, restored: StoredState, newest: StoredState, *, stores: bool, is_current: bool) -> MixResult:
+        backup, present = self.open(restored), self.open(newest)
+        is_lost = partial(is_lost_machine, self._plan.hosts)
+        selection = select_running(backup, present, is_lost, is_current=is_current)
+        is_needed = selection.changes or self._plan.mixture  # an outdated mixture must be replaced in any case
+        applications = Applications(
+            basis=str(newest),
+            pods=selection.pods,
+            not_kept=dict(selection.not_kept),
+            mixture=self._store(backup, present, selection) if stores and is_needed else None,
+            has_leaders=selection.has_leaders,
+        )
+        added = (key for key in selection.changes if key not in backup or key.resource in _DECIDED)
+        return MixResult(applications, frozenset(added), selection.effects)
+
+    def raise_revision(self, restored: StoredState) -> Mixture:
+        backup = self.open(restored)
+        return self._store(backup, backup, Selection({}, PodCounts(), {}))
+
+    def _check_time(self, _done: int = 0) -> None:
+        if self._services.clock() > self._until:
+            raise DoubtError("the running pods could not be read in time")
+
+    def open(self, state: StoredState) -> StoredRecords:
+        """Download the whole snapshot, because only that can be compared with its signed manifest."""
+        services, plan = self._services, self._plan
+        signed = load_signed(services, plan.cluster_id, state.backup)
+        if signed.signature == "missing" and "manifest_unsigned" not in plan.allowed:
+            raise UnusableStateError(f"{state} is not signed")
+        if signed.manifest.listing:
+            raise UnusableStateError(f"{state} was taken through the Kubernetes API")
+        if signed.manifest.snapshot.raw_size > MAX_BASE_BYTES:
+            raise DoubtError(f"the database is larger than {human_bytes(MAX_BASE_BYTES)}")
+        download = open_database(services.reader, signed.manifest.snapshot, Path(gettempdir()), self._check_time)
+        if state.revision <= signed.manifest.database.revision:
+            return StoredRecords(self._stack.enter_context(download), self._check_time)
+        log = open_log(services, plan.cluster_id, state.timeline, merge_overrides(plan.allowed))
+        file = self._stack.enter_context(TemporaryFile())  # noqa: SIM115 - the stack closes it
+        with download as base:
+            events = timed(log.newest_first(read_after(base, log), state.revision), self._check_time)
+            merge(file, base, events, revision=state.revision, lease_ttls={})
+        return StoredRecords(database_in(file), self._check_time)
+
+    def _store(self, backup: StoredRecords, present: StoredRecords, selection: Selection) -> Mixture:
+        services, plan = self._services, self._plan
+        known = [
+            read_head(present.source).revision,
+            plan.assumes.datastore.revision if plan.assumes and plan.assumes.datastore else 0,
+            *(each.revision for each in read_history(services.reader, plan.cluster_id)),
+        ]
+        revision = mixture_revision(plan, max(known), services.clock())
+        with TemporaryFile() as file:
+            records = timed(_records(backup, present, selection, revision), self._check_time)
+            write_snapshot(file, records, revision=revision, base=backup.source)
+            size = file.tell()
+            file.seek(size - TRAILER_BYTES)
+            summary = read_summary(database_in(file), file.read().hex(), size, lambda *_: self._check_time())
+            file.seek(0)
+            snapshot = transfer_snapshot(
+                iter(partial(file.read, _BLOCK_BYTES), b""),
+                services.writer,
+                mixture_key(plan.cluster_id, plan.run_id, summary.sha256),
+                part_bytes=part_size(size),
+                clock=services.clock,
+                progress=self._check_time,
+            )
+        return mixture_of(snapshot, summary, Counter(key.resource for key in sorted(selection.changes)))
+
+
+def _records(backup: StoredRecords, present: StoredRecords, selection: Selection, revision: int) -> Iterator[Record]:
+    """Yield the mixture's records, newest first."""
+    stored_keys = {key: (backup if key in backup else present).stored_key(key) for key in selection.changes}
+    written = [(key, version) for key in sorted(stored_keys) if (version := selection.changes[key])]
+    for position, (key, version) in reversed(list(enumerate(written))):
+        yield put_event(stored_keys[key], version.value(key), revision, sub=position).record
+    replaced = set(stored_keys.values())
+    for place, data in merged_records(backup.source, (), read_head(backup.source).revision):
+        if len(place) != TOMBSTONE_KEY_BYTES and record_key(data) not in replaced:
+            yield place, data

@@ -1,0 +1,1 @@
+"""What is stored of a run: its plan, journal and history, and how far it has got."""

@@ -1,0 +1,89 @@
+"""Copy a member's write-ahead log to the store, for a command that only reads. This takes no lease and is no run.
+
+The copy lies among the uploads for imports, so retention removes it after a day.
+"""
+
+import secrets
+from collections.abc import Callable
+from contextlib import closing
+
+from holdfast.distributions import distribution_of
+from holdfast.engine.backups.node_snapshot import ScratchKeys, poll_node_snapshot
+from holdfast.engine.nodes.machines import find_machines
+from holdfast.engine.restore.inspection.observe import observe_for_restore, transport_of
+from holdfast.engine.restore.present.emergency import is_final
+from holdfast.engine.services import Services
+from holdfast.errors import HoldfastError, RefusedError
+from holdfast.models.backup import SnapshotObject
+from holdfast.models.cluster import ClusterSpec
+from holdfast.models.etcd import EtcdFacts
+from holdfast.models.plan import BackupPlan, MemberChoice
+from holdfast.models.replay import CopiedLog
+from holdfast.models.restore import StartedPoll
+from holdfast.models.run import BackupRun, BackupState
+from holdfast.planning.backups.backup_plan import plan_backup
+from holdfast.planning.backups.parts import node_part_size
+from holdfast.planning.naming import backup_id, run_id, upload_key
+from holdfast.planning.restores.inspection.observed_cluster import ObservedCluster
+from holdfast.planning.restores.source.source_choice import NodeData
+from holdfast.planning.restores.source.wal_points import log_to_copy
+
+
+def copy_log(services: Services, cluster_id: str, sleep: Callable[[float], None]) -> CopiedLog:
+    """Copy the best log that can be read. Raises RefusedError `point_unrecoverable`, or the transport's errors."""
+    spec = find_machines(services, services.clusters.get(cluster_id), lambda pending: sleep(pending.wait_s))[0]
+    query = f"log-{secrets.token_hex(6)}"
+    observed = observe_for_restore(services, spec, query, None, None, skips_tool=True)
+    while isinstance(observed, StartedPoll):
+        sleep(observed.wait_s)
+        observed = observe_for_restore(services, spec, query, observed, None, skips_tool=True)
+    failed: dict[str, str] = {}
+    while data := log_to_copy(observed, without=failed):
+        try:
+            archive = _upload(services, spec, _plan(services, spec, observed, data), sleep)
+        except HoldfastError as error:
+            if not is_final(error):
+                raise
+            failed[data.node] = f"the write-ahead log of {data.node} could not be copied: {error.message}"
+        else:
+            return CopiedLog(node=data.node, archive=archive)
+    text = "; ".join(failed.values()) or f"{spec.id} has no continuous log, and no reachable node has a write-ahead log"
+    raise RefusedError("point_unrecoverable", text, hint=f"Check the nodes: holdfast member status {spec.id}")
+
+
+def _plan(services: Services, spec: ClusterSpec, observed: ObservedCluster, data: NodeData) -> BackupPlan:
+    now = services.clock()
+    name = backup_id(now, "manual", secrets.token_hex(8))
+    member = MemberChoice(endpoint=data.file or "", member_id="", name=data.node, version="", reason="", node=data.node)
+    facts = EtcdFacts(cluster_id="", statuses=())
+    plan = plan_backup(
+        spec,
+        facts,
+        member,
+        findings=(),
+        surveys=observed.surveys,
+        run_id=run_id(spec.id, name),
+        backup=name,
+        kind="manual",
+        now=now,
+    )
+    sizes = {"expected_bytes": data.size, "part_bytes": node_part_size(data.size)}
+    return plan.model_copy(update={**sizes, "database_file": data.file})
+
+
+def _upload(services: Services, spec: ClusterSpec, plan: BackupPlan, sleep: Callable[[float], None]) -> SnapshotObject:
+    keys = ScratchKeys(upload_key(spec.id, f"{plan.run_id}.wal"), upload_key(spec.id, f"{plan.run_id}.urls"))
+    run = BackupRun(
+        run_id=plan.run_id, cluster_id=spec.id, backup_id=plan.backup_id, kind="manual", started_at=plan.made_at
+    )
+    state = BackupState(run=run)
+    try:
+        with closing(services.nodes(transport_of(spec))) as transport:
+            while state.snapshot is None:
+                if state.pending:
+                    sleep(state.pending.wait_s)
+                state = poll_node_snapshot(services, transport, distribution_of(spec.driver), plan, state, scratch=keys)
+    except HoldfastError:
+        services.writer.abort_uploads(keys.upload)  # which also voids its URLs
+        raise
+    return state.snapshot

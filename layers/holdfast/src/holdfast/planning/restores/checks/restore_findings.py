@@ -1,0 +1,104 @@
+"""All checks that run before a restore changes anything. docs/reference/restore.md lists them."""
+
+from collections.abc import Iterator
+from datetime import datetime
+from typing import get_args
+
+from holdfast.models.cluster import ClusterSpec
+from holdfast.models.etcd import EndpointFailure
+from holdfast.models.plan import Finding, info, refuse
+from holdfast.models.restore import Allowance, ChangeRequest
+from holdfast.planning.backups.node_findings import check_api_permissions, sort_findings
+from holdfast.planning.restores.checks import restore_backup_checks as backup_checks
+from holdfast.planning.restores.checks import restore_node_checks as node_checks
+from holdfast.planning.restores.checks import restore_version_checks as version_checks
+from holdfast.planning.restores.execution.restore_nodes import FILE_RESTORING_MODES
+from holdfast.planning.restores.execution.restore_task import RestoreDriver
+from holdfast.planning.restores.inspection.observed_cluster import ChosenBackup, ObservedCluster
+
+OVERRIDABLE: frozenset[str] = frozenset(get_args(Allowance))
+
+
+def restore_findings(
+    driver: RestoreDriver,
+    spec: ClusterSpec,
+    observed: ObservedCluster,
+    backup: ChosenBackup,
+    request: ChangeRequest,
+    now: datetime,
+) -> tuple[Finding, ...]:
+    """Check a restore. Findings are sorted by level, then in the order of the checks."""
+    return override_and_sort(request.allow, _run_checks(driver, spec, observed, backup, request, now))
+
+
+def _run_checks(
+    driver: RestoreDriver,
+    spec: ClusterSpec,
+    observed: ObservedCluster,
+    backup: ChosenBackup,
+    request: ChangeRequest,
+    now: datetime,
+) -> Iterator[Finding]:
+    yield from backup_checks.check_backup_state(backup)
+    yield from backup_checks.check_signature(backup)
+    yield from node_checks.check_reachability(spec, observed, backup)
+    yield from node_checks.check_data_ownership(observed)
+    yield from node_checks.check_root_access(observed)
+    yield from check_api_permissions(observed.surveys)
+    yield from node_checks.check_unfinished_restores(observed)
+    yield from backup_checks.check_bundles(driver, spec, observed, backup, request)
+    yield from node_checks.check_layouts(observed, backup, request)
+    yield from node_checks.check_mode(observed, backup, request)
+    yield from version_checks.check_etcd_versions(observed, backup, request)
+    yield from version_checks.check_tool_versions(observed, backup, request)
+    yield from version_checks.check_images(observed, backup, request)
+    yield from version_checks.check_removed_flags(observed, backup, request)
+    yield from node_checks.check_etcd_tools(observed, backup, request)
+    yield from backup_checks.check_encryption_keys(observed, backup, request)
+    yield from backup_checks.check_certificates(driver, observed, backup, request, now)
+    yield from node_checks.check_disk_space(observed, backup, request)
+    yield from node_checks.check_cluster_health(observed, spec.id)
+    yield from backup_checks.check_member_names(observed, backup)
+    yield from node_checks.check_unlisted_members(observed)
+    if request.mode not in FILE_RESTORING_MODES:
+        yield from backup_checks.check_kubernetes_versions(observed, backup)
+    yield from node_checks.check_revision_reuse(observed, observed.facts)
+
+
+def emergency_findings(
+    observed: ObservedCluster, backup_id: str | None, failure: EndpointFailure | None, allow: tuple[Allowance, ...]
+) -> tuple[Finding, ...]:
+    """Return findings about the emergency backup, given its id if it succeeded or its error if it failed."""
+    if backup_id is not None:
+        return ()
+    if observed.etcd is None or not observed.etcd.statuses:
+        text = "no member responds, so no emergency backup can be taken"
+        if any(facts.db_size for facts in observed.facts.values()):
+            text = "no member responds, so an emergency backup is possible only from a readable database file"
+        return (info("no_emergency_snapshot", text),)
+    return override_and_sort(allow, (emergency_backup_failed(failure),))
+
+
+def emergency_backup_failed(failure: EndpointFailure | None) -> Finding:
+    reason = f"{failure.code}: {failure.message}" if failure else "reason unknown"
+    return refuse(
+        "no_emergency_snapshot",
+        f"the members still respond, but the emergency backup failed: {reason}",
+        "The cause may be temporary: start another run, and fix the cause if it fails again. To accept losing "
+        "everything written since the last backup: --allow no_emergency_snapshot.",
+    )
+
+
+def override_and_sort(
+    allow: tuple[Allowance, ...], findings: Iterator[Finding] | tuple[Finding, ...]
+) -> tuple[Finding, ...]:
+    """Sort findings by level, turning the refusals that `allow` overrides into warnings."""
+    return sort_findings(
+        _overridden(finding) if finding.code in OVERRIDABLE & set(allow) else finding for finding in findings
+    )
+
+
+def _overridden(finding: Finding) -> Finding:
+    if finding.level != "refuse":
+        return finding
+    return finding.model_copy(update={"level": "warn", "text": f"{finding.text} (allowed)", "hint": ""})

@@ -1,0 +1,1 @@
+"""A plan's steps, and how their results are judged."""

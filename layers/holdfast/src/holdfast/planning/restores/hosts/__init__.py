@@ -1,0 +1,1 @@
+"""Match the backup's machines and Nodes with those that are there now."""

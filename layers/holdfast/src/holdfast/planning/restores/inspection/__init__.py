@@ -1,0 +1,1 @@
+"""What the nodes have reported, and the quorum that follows from it."""

@@ -1,0 +1,197 @@
+"""The state observed before a restore: nodes, etcd and the backup."""
+
+from collections.abc import Callable, Mapping
+from dataclasses import dataclass, field
+
+from holdfast.models.backup import Manifest, SecretsBundle, State, VerificationReport
+from holdfast.models.cluster import ClusterSpec
+from holdfast.models.continuous import RecoveryPoint
+from holdfast.models.data_loss import LostData
+from holdfast.models.etcd import EndpointFailure, EtcdFacts, Member
+from holdfast.models.health import Diagnosis
+from holdfast.models.node import MemberContents, NodeEtcd, NodeSurvey
+from holdfast.models.plan import BackupPlan, Finding
+from holdfast.models.restore import NodeAnswers, RestoreFacts, RestoreMode
+from holdfast.models.restore_source import RestoreSource
+from holdfast.models.signature import SignatureState
+from holdfast.planning.restores.inspection.membership import UnseenMember, has_proved_quorum, peers_in, unseen_members
+from holdfast.planning.restores.inspection.quorum import Tally, quorum_of, tally
+
+
+@dataclass(frozen=True)
+class ChosenBackup:
+    """The backup to restore.
+
+    `state` is the state shown in the backup listing. `plan` is the backup's plan, which includes the node surveys if
+    the backup used a node transport. `signature` and `manifest_sha256` describe the manifest.
+    """
+
+    state: State
+    manifest: Manifest
+    verified: VerificationReport | None = None
+    plan: BackupPlan | None = None
+    signature: SignatureState = "unchecked"
+    manifest_sha256: str = ""
+    failed_drill: str = ""  # the id of its last conclusive drill, if that drill failed
+    point: RecoveryPoint | None = None  # set for a merged backup
+    unmerged: bool = False  # in a dry run, the base stands in for a point that has no backup yet
+    on_current_timeline: bool = False  # the log has been unbroken since the point, so no restore came in between
+    notes: tuple[Finding, ...] = ()  # about the continuous log
+    standing: tuple[Finding, ...] = ()  # how it compares with the cluster's other backups
+    source: RestoreSource | None = None  # set if Holdfast chose it
+
+    @property
+    def is_own_data(self) -> bool:
+        """Whether this run has just saved it from the nodes."""
+        return self.source is not None and self.source.is_own_data
+
+    @property
+    def keeps_files(self) -> bool:
+        """Whether the bundles supply only the files that are missing. The others may be newer, like the data."""
+        return self.source is not None and self.source.keeps_files
+
+    def bundle_of(self, node: str) -> SecretsBundle | None:
+        return next((bundle for bundle in self.manifest.bundles if bundle.node == node), None)
+
+    @property
+    def surveys(self) -> tuple[NodeSurvey, ...]:
+        return self.plan.surveys if self.plan else ()
+
+    def survey_of(self, node: str) -> NodeSurvey | None:
+        """Return the node's survey at the time of the backup."""
+        return next((survey for survey in self.surveys if survey.node == node), None)
+
+    def was_worker(self, node: str) -> bool:
+        before = self.survey_of(node)
+        return before is not None and before.topology == "none"
+
+
+@dataclass(frozen=True)
+class ObservedCluster:
+    """The current state of the nodes and of etcd.
+
+    A node that is missing from `surveys` or `facts` has an entry in `failures`, with its name as the endpoint. `etcd`
+    is None if no member responded. `members` is the newest known member list, possibly empty. `nodes` maps the ids of
+    responding members to their nodes, and `contents` to what they hold. `lost_data` is set if the cluster was
+    diagnosed as having lost its data.
+    """
+
+    surveys: tuple[NodeSurvey, ...]
+    facts: Mapping[str, RestoreFacts]
+    etcd: EtcdFacts | None = None
+    members: tuple[Member, ...] = ()
+    failures: tuple[EndpointFailure, ...] = field(default=())
+    nodes: Mapping[str, str] = field(default_factory=dict)
+    contents: Mapping[str, MemberContents] = field(default_factory=dict)
+    lost_data: LostData | None = None
+    last_restore: int = 0  # the serial of the newest entry in the restore history (history.py)
+    highest_revision: int = 0  # in that history and in the newest backups
+    reported: tuple[NodeSurvey, ...] = ()  # the original `surveys`, if hosts without etcd got the backup's layout
+    candidates: tuple[Finding, ...] = ()  # the backups on both sides of an unaccepted fall in size
+    etcds: tuple[NodeEtcd, ...] = ()  # each node's own report, before members with the same id are merged
+    diagnosis: Diagnosis | None = None  # planning/outages/diagnosis.py
+    answers: NodeAnswers | None = field(default=None, compare=False, repr=False)  # what the above was made from
+
+    @property
+    def reported_surveys(self) -> tuple[NodeSurvey, ...]:
+        """The surveys as the nodes reported them."""
+        return self.reported or self.surveys
+
+    def survey_of(self, node: str) -> NodeSurvey | None:
+        return next((survey for survey in self.surveys if survey.node == node), None)
+
+    def voters(self) -> Tally:
+        """Count etcd's voters, including those that work where Holdfast cannot log in."""
+        seen, unseen = self.seen_voters(), [each for each in self.unseen_members() if each.is_voter]
+        voters = seen.voters or len(unseen)
+        working = sum(each.state == "working" for each in unseen)
+        healthy = seen.healthy + working
+        if working or any(has_proved_quorum(each) for each in self.etcds if each.node in self.nodes.values()):
+            # A leader shows that enough voters work, although not which.
+            possible = seen.healthy + sum(each.may_work or each.state == "silent" for each in unseen)
+            healthy = max(healthy, min(quorum_of(voters), possible))
+        return Tally(voters, healthy)
+
+    def unseen_members(self) -> tuple[UnseenMember, ...]:
+        """Return the members without a status of their own. Only nodes can tell anything about them."""
+        if self.etcd and not self.etcds:
+            return ()
+        return unseen_members(self.member_list(), self.etcds, peers_in(self.facts))
+
+    def seen_voters(self) -> Tally:
+        """Count only the voters that have reported as healthy.
+
+        Without a member list, each node or endpoint that runs etcd or is unreachable is a voter.
+        """
+        etcd = self.etcd
+        if etcd is None or not etcd.statuses:
+            return Tally(voters=0, healthy=0)
+        reached = sum(survey.etcd is not None for survey in self.surveys) or len(etcd.statuses)
+        unreached = {each.endpoint for each in self.failures if self.survey_of(each.endpoint) is None}
+        return tally(etcd.model_copy(update={"members": self.member_list()}), member_nodes=reached + len(unreached))
+
+    def member_list(self) -> tuple[Member, ...]:
+        return self.members or (self.etcd.members if self.etcd else ())
+
+
+def node_names(spec: ClusterSpec, observed: ObservedCluster) -> tuple[str, ...]:
+    """Return the nodes in the cluster file, or the discovered nodes if the file lists none."""
+    return spec.transport.node_names or tuple(survey.node for survey in observed.surveys)
+
+
+def survey_after_restore(mode: RestoreMode, survey: NodeSurvey, backup: ChosenBackup) -> NodeSurvey:
+    """Return the node's survey as it will be after the restore.
+
+    In modes that restore the manifests, the layout comes from the backup; tools and disks are always the current ones.
+    """
+    before = backup.survey_of(survey.node)
+    if mode not in ("full", "new-hosts") or before is None:
+        return _with_peer_urls(survey, survey)
+    if backup.keeps_files:
+        kept = {"etcd": survey.etcd or before.etcd, "apiserver": survey.apiserver or before.apiserver}
+        before = before.model_copy(update=kept)
+    return with_restored_layout(survey, before)
+
+
+def with_restored_layout(survey: NodeSurvey, before: NodeSurvey) -> NodeSurvey:
+    """Return the current survey with the layout from `before`, the node's survey at the time of the backup."""
+    restored = survey.model_copy(
+        update={
+            "topology": before.topology,
+            "etcd": before.etcd,
+            "etcd_problem": "",
+            "etcd_unit": before.etcd_unit or survey.etcd_unit,
+            "events_unit": before.events_unit,
+            "apiserver": before.apiserver,
+            "static_pod_path": before.static_pod_path,
+            "bundle_paths": before.bundle_paths,
+            "node_name": before.node_name or survey.node_name,
+            "kubelet_files": before.kubelet_files,
+            "boot_units": before.boot_units,
+            "settings": before.settings,
+        }
+    )
+    return _with_peer_urls(restored, survey)
+
+
+def _with_peer_urls(layout: NodeSurvey, current: NodeSurvey) -> NodeSurvey:
+    """Take the peer URLs from the node if the layout has none, as in older backups of an etcd without flags.
+
+    Those backups also lack etcd's settings, so the node's own are the ones that etcd will start with.
+    """
+    if layout.etcd is None or layout.etcd.peer_urls:
+        return layout
+    urls = next((each.peer_urls for each in (current.etcd, current.etcd_unit) if each and each.peer_urls), ())
+    return layout.model_copy(update={"etcd": layout.etcd.model_copy(update={"peer_urls": urls})})
+
+
+def cluster_from_backup(
+    assumed_facts: Callable[[NodeSurvey, str], RestoreFacts], backup: ChosenBackup
+) -> ObservedCluster:
+    """Predict what a restore would observe, for the runbook stored with a backup.
+
+    `assumed_facts` is the distribution's `MemberRestorer.assumed_facts`.
+    """
+    surveys = backup.plan.surveys if backup.plan else ()
+    version = backup.manifest.source.etcd_version
+    return ObservedCluster(surveys=surveys, facts={survey.node: assumed_facts(survey, version) for survey in surveys})

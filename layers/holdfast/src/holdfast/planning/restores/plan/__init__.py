@@ -1,0 +1,1 @@
+"""The planners, which put checks and steps together."""

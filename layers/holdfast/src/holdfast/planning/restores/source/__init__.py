@@ -1,0 +1,1 @@
+"""Which copy of the data is restored, and which are lost."""

@@ -1,0 +1,52 @@
+"""The copies of the data that a distribution's servers have saved on their own disks."""
+
+import shlex
+from collections.abc import Iterator
+from datetime import datetime
+
+from holdfast.models.data_copy import DataCopy
+from holdfast.models.node import OwnSnapshot
+from holdfast.models.plan import Finding, warn
+from holdfast.planning.naming import parse_backup_id
+from holdfast.planning.restores.inspection.observed_cluster import ChosenBackup, ObservedCluster
+from holdfast.planning.text.figures import minute
+
+
+def newest_own_snapshot(observed: ObservedCluster, after: datetime | None = None) -> OwnSnapshot | None:
+    """Only its date is known until it is read."""
+    found = (each for survey in observed.reported_surveys for each in survey.own_snapshots if each.size)
+    newer = (each for each in found if after is None or each.taken_at > after)
+    return max(newer, key=lambda each: each.taken_at, default=None)
+
+
+def describe_own_snapshot(snapshot: OwnSnapshot) -> str:
+    return f"{snapshot.node} has its own snapshot of {minute(snapshot.taken_at)}"
+
+
+def adoption_command(cluster_id: str, snapshot: OwnSnapshot) -> str:
+    return f"holdfast backup adopt {cluster_id} {shlex.quote(snapshot.name)} --wait"
+
+
+def _ahead_of(observed: ObservedCluster, backup: ChosenBackup) -> OwnSnapshot | None:
+    """Return a snapshot that is newer than a restore's source, unless the running cluster has its writes too."""
+    if backup.is_own_data or (observed.voters().has_quorum and not observed.lost_data):
+        return None
+    reached = backup.point.at if backup.point else parse_backup_id(backup.manifest.backup_id)[0]
+    return newest_own_snapshot(observed, reached)
+
+
+def own_snapshot_copies(observed: ObservedCluster, backup: ChosenBackup | None) -> Iterator[DataCopy]:
+    """It becomes a source only once it is adopted and verified."""
+    if backup and (snapshot := _ahead_of(observed, backup)):
+        yield DataCopy(
+            kind="snapshot", name=snapshot.node, condition="unread", objection="unproved", stored_at=snapshot.taken_at
+        )
+
+
+def own_snapshot_findings(cluster_id: str, observed: ObservedCluster, backup: ChosenBackup) -> Iterator[Finding]:
+    if snapshot := _ahead_of(observed, backup):
+        yield warn(
+            "newer_own_snapshot",
+            f"{describe_own_snapshot(snapshot)}, which is newer than this restore's source",
+            f"To use it, decline this plan, and plan again after: {adoption_command(cluster_id, snapshot)}",
+        )
