@@ -155,7 +155,7 @@ RESTORED = AS_IN_THE_BACKUP | {name: CHANGED[name] for name in ("manual", "rollo
 
 def set_up(production: Production) -> None:
     cluster, kubectl = production.cluster, production.kubectl
-    storage = {"provisioner": "kubernetes.io/no-provisioner", "allowVolumeExpansion": True}
+    storage: dict[str, Any] = {"provisioner": "kubernetes.io/no-provisioner", "allowVolumeExpansion": True}
     cluster.apply(_DEFINITION, obj("StorageClass", "disks", apiVersion="storage.k8s.io/v1", **storage))
     kubectl("create namespace shop")
     kubectl("create serviceaccount recreated")

@@ -9,7 +9,7 @@ from builders.undoes import Object
 from holdfast.planning.running.selection import effects_of_exact
 
 W1 = node("w1")
-SETTINGS = {"containers": [{"name": "app", "envFrom": [{"secretRef": {"name": "login"}}]}]}
+SETTINGS: Object = {"containers": [{"name": "app", "envFrom": [{"secretRef": {"name": "login"}}]}]}
 
 
 def state(owner: Object, first: int, login: str = "b2xk", count: int | None = None) -> list[Object]:
@@ -28,7 +28,8 @@ def autoscaler(lowest: int = 1, highest: int = 5) -> Object:
 
 @pytest.mark.parametrize("kind", ["Deployment", "StatefulSet", "DaemonSet"])
 def test_pods_with_an_overwritten_secret_are_marked_for_a_rolling_update(kind: str) -> None:
-    owner = workload(kind, **({} if kind == "DaemonSet" else {"replicas": 2}))
+    spec: Object = {} if kind == "DaemonSet" else {"replicas": 2}
+    owner = workload(kind, **spec)
     now = state(owner, 11, "bmV3")
     result = Mixed(state(owner, 1), now)
     assert (result.counts, result.selection.effects, result[owner]) == ({"roll_back": 2}, (), owner)
