@@ -216,6 +216,20 @@ def test_encrypted_and_damaged_objects_are_counted(scene: UndoScene) -> None:
     )
 
 
+def test_a_flood_of_changes_is_cut_short_and_hides_no_kind_that_matters_more(
+    scene: UndoScene, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setattr("holdfast.engine.restore.present.undoes._MAX_CANDIDATES", 3)
+    flood = [obj(kind, f"shop/n{number}") for kind in ("ConfigMap", "Service") for number in range(10)]
+    scene.put(ADMIN, *flood)
+    backup = scene.back_up()
+    scene.delete(ADMIN, *flood)
+    undoes = undoes_of(scene.plan(backup=backup, exact=True))
+    assert REGAINS in undoes.model_dump_json()
+    assert not undoes.complete
+    assert "before all configmaps, services were checked" in undoes.gaps[0]
+
+
 def test_unreadable_backup_does_not_fail_the_run(scene: UndoScene) -> None:
     RestrictedBucket.install(scene.services, denied="objects.index")
     undoes = undoes_of(scene.plan())

@@ -1,6 +1,7 @@
 """Read the objects that the rules in planning/undoes need, within limits of time and memory."""
 
 import re
+import sys
 from collections import Counter
 from collections.abc import Callable, Iterable, Iterator, Mapping
 from dataclasses import dataclass, field
@@ -66,6 +67,7 @@ class Limits(NamedTuple):
     objects: float = float("inf")
     size: float = float("inf")
     is_late: Callable[[], bool] = lambda: False
+    candidates: int = sys.maxsize  # how many changed keys to choose from
 
 
 class _Pair(NamedTuple):
@@ -110,15 +112,20 @@ class ObjectReading:
     def changes(self, old: State, new: State) -> list[ObjectChange]:
         """Return the changed objects that a rule may apply to."""
         self._unlisted.update(old.snapshot.gaps, new.snapshot.gaps)
-        ranked, others = [], []
+        ranked, others, room = list[tuple[int, _Pair]](), list[_Pair](), self._limits.candidates
         for pair in _pairs(old, new):
             self.created[pair.parsed.resource] += pair.old is None
             rank = reading_rank(pair.parsed, existed=pair.old is not None, exists=pair.new is not None)
             if rank is not None:
                 ranked.append((rank, pair))
-            elif pair.old:
+                if len(ranked) > 2 * room:
+                    self._keep_first(ranked)
+            elif pair.old and len(others) < room:
                 others.append(pair)
-        chosen = self._within_limits(pair for _, pair in sorted(ranked, key=lambda each: (each[0], each[1].parsed)))
+            elif pair.old:
+                self._unchecked.add(pair.parsed.resource)
+        self._keep_first(ranked)
+        chosen = self._within_limits(pair for _, pair in ranked)
         changes = self._decode_pairs(old, new, chosen)
         owners = {uid.encode() for uid in revocable_uids(changes)}
         others = [pair for pair in others if pair.new or owners]
@@ -174,6 +181,11 @@ class ObjectReading:
                 if (before := self._decode(stored)) and _version(before) != _version(after):
                     yield ObjectChange(key, before, after)
         yield from (ObjectChange(key, {}, after) for key, after in live.items())
+
+    def _keep_first(self, ranked: list[tuple[int, _Pair]]) -> None:
+        ranked.sort(key=lambda each: (each[0], each[1].parsed))
+        self._unchecked.update(pair.parsed.resource for _, pair in ranked[self._limits.candidates :])
+        del ranked[self._limits.candidates :]
 
     def _within_limits(self, pairs: Iterable[_Pair]) -> list[_Pair]:
         chosen, size = list[_Pair](), 0
@@ -238,17 +250,21 @@ class ObjectReading:
 
 def _pairs(old: State, new: State) -> Iterator[_Pair]:
     """Yield both versions of each key that differs."""
-    entries: dict[bytes, tuple[Entry | None, Entry | None]] = {}
-    if old.snapshot is not new.snapshot:
-        changed = changed_keys(old.snapshot, new.snapshot, READ, everything=False)
-        entries = {each.key: (each.old, each.new) for each in changed}
-    if logged := (old.events.keys() | new.events.keys()) - entries.keys():
-        entries |= dict.fromkeys(logged, (None, None))
-        entries |= {each.key: (each, each) for each in old.snapshot.entries(READ) if each.key in logged}
-    for key, (before, after) in entries.items():
+    for key, before, after in _touched_entries(old, new):
         versions = old.version(key, before), new.version(key, after)
         if versions[0] != versions[1] and (parsed := old.snapshot.parse_key(key)):
             yield _Pair(key, parsed, *versions)
+
+
+def _touched_entries(old: State, new: State) -> Iterator[tuple[bytes, Entry | None, Entry | None]]:
+    logged = old.events.keys() | new.events.keys()
+    if old.snapshot is not new.snapshot:
+        for changed in changed_keys(old.snapshot, new.snapshot, READ, everything=False):
+            logged.discard(changed.key)
+            yield changed.key, changed.old, changed.new
+    if logged:
+        stored = {each.key: each for each in old.snapshot.entries(READ) if each.key in logged}
+        yield from ((key, stored.get(key), stored.get(key)) for key in logged)
 
 
 def _may_be_certificate(secret: StoredObject) -> bool:

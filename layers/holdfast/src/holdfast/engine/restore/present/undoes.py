@@ -63,6 +63,8 @@ _TIME_LIMIT, _LOG_TIME_LIMIT = timedelta(seconds=60), timedelta(seconds=35)
 _OVERTIME = timedelta(seconds=25)
 # Decoded objects take about ten times their stored size.
 _MAX_OBJECTS, _MAX_BYTES = 20_000, 64_000_000
+# A changed key takes about 1 KB, and a million may have changed.
+_MAX_CANDIDATES = 100_000
 # How many of the newest unverified backups are checked for being an emergency backup.
 _MAX_UNVERIFIED = 5
 # Names a point as the second argument of `holdfast object diff --consequences`.
@@ -295,9 +297,8 @@ class Comparison:
         self._services, self._spec, self._now, self._allow = services, spec, now, merge_overrides(allow)
         self._open_snapshot, self._timer = cache(open_snapshot), timer
         # Decoding stops a little earlier than reading, which cannot return a partial result.
-        self._limits = (
-            Limits(_MAX_OBJECTS, _MAX_BYTES, partial(timer.is_past, _TIME_LIMIT * 0.9)) if timer else Limits()
-        )
+        is_late = partial(timer.is_past, _TIME_LIMIT * 0.9) if timer else None
+        self._limits = Limits(_MAX_OBJECTS, _MAX_BYTES, is_late, _MAX_CANDIDATES) if is_late else Limits()
         self._states: dict[Moment, State] = {}
         self._passed_over: tuple[Standing, ...] = ()
         self._stored_states = cache(self._find_stored_states)
