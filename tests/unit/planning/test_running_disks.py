@@ -88,6 +88,17 @@ def test_a_scale_down_cannot_delete_a_later_disk(when_scaled: str, after: str) -
     assert result.named("volume_retained") == ["second"] * (after == "Retain")
 
 
+@pytest.mark.parametrize("replicas", [1, 2])
+def test_a_scale_down_cannot_delete_a_disk_that_the_backup_has_too(replicas: int) -> None:
+    db = workload("StatefulSet", name="b", persistentVolumeClaimRetentionPolicy={"whenScaled": "Delete"})
+    volume, claim = disk("second", "data-b-1")
+    users = [pod("b-1", db, **using("data-b-1"))] * (replicas - 1)
+    result = mixed([db, volume, claim], [changed(db, "spec replicas", replicas), *users, volume, claim])
+    assert (policy(result[volume]), result.named("volume_retained")) == (
+        ("Retain", ["second"]) if users else ("Delete", [])
+    )
+
+
 def test_a_volume_whose_namespace_disappears_is_reserved_for_its_claim() -> None:
     result = Mixed([], [*BASE, *LIVE])
     reference = result[LIVE[0]]["spec"]["claimRef"]

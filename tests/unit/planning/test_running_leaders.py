@@ -143,6 +143,50 @@ def test_a_member_with_a_stateful_set_of_its_own_stays() -> None:
     assert [result[each] for each in later] == later
 
 
+@pytest.mark.parametrize("volume", ["hostPath", "persistentVolumeClaim", "emptyDir"])
+def test_an_operators_later_deployment_stays_if_it_has_a_disk(volume: str) -> None:
+    cluster = cloudnative_pg(1)[0]
+    member = changed(workload(name="mon-d"), "spec template spec volumes", [{"name": "data", volume: {}}])
+    member["metadata"] |= owned_by(cluster)
+    later = [member, revision(member), pod("mon-d-1", member, number=9)]
+    result = Mixed([cluster, *BASE], [cluster, *later, *BASE])
+    stays = volume != "emptyDir"
+    assert [bool(result[each]) for each in later] == [stays] * 3
+    assert result.named("pods_outdated") == ["shop/mon-d"] * stays
+
+
+@pytest.mark.parametrize(("leader", "replicas"), [(1, 2), (2, 3)])
+def test_a_scale_down_does_not_stop_the_leader(leader: int, replicas: int) -> None:
+    third = pod("pg-2", MEMBERS, number=3, **using("data-pg-2"))
+    lock = changed(patroni(0, "ConfigMap")[0], "metadata annotations leader", f"pg-{leader}")
+    later = [*patroni(0, "ConfigMap"), lock, third, changed(MEMBERS, "spec replicas", 3)]
+    result = Mixed(patroni(0, "ConfigMap"), later)
+    assert result[MEMBERS]["spec"]["replicas"] == replicas
+    assert result.named("pods_outdated") == ["shop/pg"] * (replicas == 3)
+
+
+def test_a_role_stays_although_the_template_has_that_label() -> None:
+    owner = changed(MEMBERS, "spec template metadata labels", {"app": "a", "role": "replica"})
+    result = Mixed([*patroni(0), owner], [*patroni(1), owner])
+    assert [result[each]["metadata"]["labels"]["role"] for each in patroni(0)[2:4]] == ["replica", "primary"]
+
+
+def stolon(master: str) -> list[Object]:
+    """The record comes first. It calls its members by ids of its own."""
+    spec = {"standbyConfig": {"primaryConninfo": "password=secret"}}
+    annotations = {
+        "control-plane.alpha.kubernetes.io/leader": json.dumps({"holderIdentity": "91aa7090"}),
+        "stolon-clusterdata": json.dumps({"cluster": {"spec": spec, "status": {"master": master}}}),
+    }
+    return [named("ConfigMap", "shop/stolon", {"annotations": annotations}), *patroni(0)[2:]]
+
+
+def test_a_lock_that_names_no_pod_stays() -> None:
+    result = Mixed(stolon("5c1e"), stolon("77d0"))
+    assert (result[stolon("5c1e")[0]], result.selection.effects) == (stolon("77d0")[0], ())
+    assert result.selection.has_leaders
+
+
 def test_a_rollout_keeps_serving_from_its_active_revision_until_its_controller_switches() -> None:
     before, (owner, *now) = rollout(1), rollout(2)
     result = Mixed(before, [owner, *now])
@@ -169,6 +213,7 @@ def test_a_selector_stays_only_if_it_names_the_leader(label: str, expected: str)
         (patroni(0), patroni(1), "shop/pg-0"),
         (patroni(0, "ConfigMap"), patroni(1, "ConfigMap"), "shop/pg-0"),
         (cloudnative_pg(1), cloudnative_pg(2), "shop/db-1"),
+        (stolon("5c1e"), stolon("77d0"), "shop/5c1e"),
         (cloudnative_pg(1, has_lease=False), cloudnative_pg(2, has_lease=False), "shop/db-1"),
     ],
 )

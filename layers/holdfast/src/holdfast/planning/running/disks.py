@@ -5,7 +5,7 @@ Source: Kubernetes' `pkg/controller/volume/persistentvolume/pv_controller.go`.
 """
 
 from bisect import bisect_left
-from collections.abc import Iterator
+from collections.abc import Collection, Iterator
 from itertools import takewhile
 
 from holdfast.objects.editing import Edits
@@ -43,7 +43,8 @@ class DiskSelection:
             if _volume_key(old) != _volume_key(new) and _volume_key(new) in mix.newest:
                 (self.moved if self._waits_for(old) else self.replaced).add(key)
 
-    def select(self) -> None:
+    def select(self, used: Collection[ParsedKey] = ()) -> None:
+        """`used` are the claims of the newest state's pods."""
         mix = self._mix
         for key in self._claims:
             self._select_claim(key, mix.backup.read(key), mix.newest.read(key))
@@ -53,6 +54,8 @@ class DiskSelection:
                 self._select_deleted_volume(key, handles)
             elif key not in self._decided:
                 self._select_other_volume(key)
+        for key in sorted(each for each in used if self._is_scaled_away(each)):
+            self._retain(key, _volume_key(mix.read(key)))
         self._select_companions()
 
     def _waits_for(self, claim: Object) -> bool:
@@ -99,12 +102,15 @@ class DiskSelection:
             edits |= _NOT_DELETED | {"metadata.finalizers": dig(old, "metadata", "finalizers")}
         self._mix.keep(key, effective_edits(new, edits))
         volume = _volume_key(new)
-        is_at_risk = not (old or is_terminating(new)) and self._may_be_deleted(key, new)
-        if is_at_risk and _policy(self._mix.newest.read(volume)) != "Retain":
-            self._keep_volume(volume, {_POLICY: "Retain"})
-            self._name(volume, f"the restored owner of claim {_path(key)} may delete that claim")
-        else:
-            self._keep_volume(volume, {}, is_wanted=bool(old))
+        self._keep_volume(volume, {}, is_wanted=bool(old))
+        if not (old or is_terminating(new)) and self._may_be_deleted(key, new):
+            self._retain(key, volume)
+
+    def _retain(self, claim: ParsedKey, volume: ParsedKey) -> None:
+        if _policy(self._mix.read(volume)) not in ("Retain", ""):
+            self._mix.edit(volume, {_POLICY: "Retain"})
+            reason = f"the restored owner of claim {_path(claim)} may delete that claim"
+            self._name(volume, reason, None if volume in self._mix.newest else self._mix.backup)
 
     def _may_be_deleted(self, key: ParsedKey, claim: Object) -> bool:
         """Return whether the restored controllers may take a later claim for the remains of a scale-down."""
@@ -113,11 +119,17 @@ class DiskSelection:
             owner = find_owner(mix.backup, owner_of(reference, key.namespace))
             if owner and "." in owner.resource and _spec(mix.backup, owner) != _spec(mix.newest, owner):
                 return True
+        return self._is_scaled_away(key)
+
+    def _is_scaled_away(self, key: ParsedKey) -> bool:
+        """Return whether the restored StatefulSet deletes the claim along with its pod."""
         name, _, ordinal = key.name.rpartition("-")
         for position in (each for each, character in enumerate(name) if character == "-" and ordinal.isdecimal()):
-            spec = _spec(mix.backup, ParsedKey("statefulsets", key.namespace, name[position + 1 :]))
+            owner = ParsedKey("statefulsets", key.namespace, name[position + 1 :])
+            spec = self._mix.read(owner).get("spec", {}) if self._mix.backup.is_readable(owner) else {}
             if dig(spec, "persistentVolumeClaimRetentionPolicy", "whenScaled") == "Delete":
-                return bool(int(ordinal) >= (dig(spec, "ordinals", "start") or 0) + spec.get("replicas", 1))
+                first = dig(spec, "ordinals", "start") or 0
+                return not first <= int(ordinal) < first + spec.get("replicas", 1)
         return False
 
     def _give_back(self, key: ParsedKey, claim: Object) -> None:

@@ -22,11 +22,13 @@ _CONTENTS = ("data", "binaryData")
 
 
 def current_leaders(mix: Mix, now: Pods) -> set[ParsedKey]:
-    """Return the pods that lead an application with data in the newest state."""
+    """Return the pods that lead an application with data in the newest state, or may."""
     owners = {pod.owner for pod in now.values() if pod.claims}
     operators = {key for owner in owners for key in controllers(mix.newest, owner) if "." in key.resource}
-    locks = filter(None, (read_lock(mix, mix.newest, key) for key in (*possible_locks(mix), *operators)))
-    return {lock.holder for lock in locks if lock.holder in now and _guards_data(lock, now[lock.holder])}
+    locks = [lock for key in (*possible_locks(mix), *operators) if (lock := read_lock(mix, mix.newest, key))]
+    aliased = {lock.key.namespace for lock in locks if lock.has_alias}
+    named = {lock.holder for lock in locks if lock.holder in now and _guards_data(lock, now[lock.holder])}
+    return named | {key for key, pod in now.items() if key.namespace in aliased and pod.claims}
 
 
 def _guards_data(lock: Lock, holder: Pod) -> bool:
@@ -55,7 +57,7 @@ def select_leaders(mix: Mix, running: Pods, moved: Collection[ParsedKey] = ()) -
 
 def _is_fact(mix: Mix, lock: Lock, running: Pods, moved: Collection[ParsedKey]) -> bool:
     """A released lock is a fact too, and so is one whose holder restarts on the same disk."""
-    if lock.holder in moved:
+    if lock.holder in moved or (lock.has_alias and any(each.namespace == lock.key.namespace for each in moved)):
         return False
     if lock.key not in mix.newest:
         return lock.holder in running and not _has_contents(mix.backup.read(lock.key))
@@ -110,11 +112,16 @@ def stale_locks(mix: Mix, kept: Collection[ParsedKey] = (), *, is_current: bool)
         lock, now = read_lock(mix, records, key), read_lock(mix, mix.newest, key)
         if lock is None or lock.holder in reported or (is_current and now and now.holder == lock.holder):
             continue
+        successor = now.holder if now and now.holder != lock.holder else None
+        if lock.has_alias:
+            if successor or sum(bool(pod.claims) for pod in members.of(records, key.namespace)) > 1:
+                yield _danger(lock, "", successor)
+            continue
         records = records if lock.holder in records else mix.backup if lock.holder in mix.backup else mix.newest
-        holder, successor = read_pod(records, lock.holder), now.holder if now and now.holder != lock.holder else None
+        holder = read_pod(records, lock.holder)
         if _guards_data(lock, holder) and (successor or members.has_peer(records, holder, lock)):
             reported.add(lock.holder)
-            yield _danger(lock, holder, successor)
+            yield _danger(lock, holder.node, successor)
 
 
 class _Members:
@@ -148,23 +155,25 @@ def _operators(records: Records, members: _Members) -> list[ParsedKey]:
     return sorted({key for owner in owners for key in controllers(records, owner) if "." in key.resource})
 
 
-def _danger(lock: Lock, holder: Pod, successor: ParsedKey | None) -> Effect:
-    _, namespace, name = holder.key
+def _danger(lock: Lock, node: str, successor: ParsedKey | None) -> Effect:
+    _, namespace, name = lock.holder
     doubt = f"although {successor.name} has led since" if successor else "which may no longer be true"
     text = (
         f"{lock.key.resource} {namespace}/{lock.key.name} will name {name} as the leader, {doubt}. "
         f"If {name} is behind, it takes over and the other members erase their newer data"
     )
-    pods = shlex.join(("crictl", "pods", "--quiet", "--namespace", namespace, "--name", f"^{name}$"))
-    machine = f"{holder.node or 'its machine'} and wherever else it runs"
+    pod = "POD" if lock.has_alias else name
+    pods = shlex.join(("crictl", "pods", "--quiet", "--namespace", namespace, "--name", f"^{pod}$"))
+    machine = f"{node or 'its machine'} and wherever else it runs"
+    hint = f"find out which POD the application calls {name}, " if lock.has_alias else ""
     return Effect(
         "leader_stale",
         text,
         f"If you stopped {name}, wait until the member with the newest data leads, or promote that member. Then start "
         f"kubelet again. Otherwise check at once who leads: kubectl get pods --show-labels -n {namespace}",
         to_prepare=(
-            f"Before you approve, ask the application who leads. Unless that is {name}, stop kubelet on {machine}, "
-            f"and then stop the pod there: crictl stopp $({pods})"
+            f"Before you approve, ask the application who leads. Unless that is {name}, {hint}stop kubelet on "
+            f"{machine}, and then stop the pod there: crictl stopp $({pods})"
         ),
         name=f"{namespace}/{name}",
     )

@@ -1,7 +1,7 @@
 """Recognize the records that say which pod leads, without knowing the application.
 
-Sources: client-go's `tools/leaderelection`, Patroni's `dcs/kubernetes.py`, and CloudNativePG's `ClusterStatus` and
-`primary_lease.go`.
+Sources: client-go's `tools/leaderelection`, Patroni's `dcs/kubernetes.py`, Stolon's `store/k8s.go`, and
+CloudNativePG's `ClusterStatus` and `primary_lease.go`.
 """
 
 import json
@@ -18,16 +18,23 @@ from holdfast.planning.running.records import METADATA, Mix, Records, annotation
 
 _WANTED = {**METADATA, "ConfigMap": {"metadata"}, "LeaseSpec": {"holderIdentity"}}
 _LEADER_FIELD = re.compile(r"leader|primary|master|holder", re.IGNORECASE)
+# A plan shows the alias, so it must not be taken from a setting such as `primaryConninfo`, which has a password.
+_ALIAS_FIELD, _ALIAS = re.compile(r"^(leader|primary|master)$"), re.compile(r"[\w.-]{1,63}")
 _ELECTION = "control-plane.alpha.kubernetes.io/leader"
+_APPLIED = "kubectl.kubernetes.io/last-applied-configuration"
 
 
 class Lock(NamedTuple):
-    """`holder` is a pod. An election is client-go's, which stateless controllers use too."""
+    """`holder` is a pod. An election is client-go's, which stateless controllers use too.
+
+    If the lock `has_alias`, the holder's name is the application's own, and any pod with a claim may be meant.
+    """
 
     key: ParsedKey
     holder: ParsedKey
     labels: dict[str, str]
     is_election: bool = False
+    has_alias: bool = False
 
 
 def possible_locks(mix: Mix) -> Iterator[ParsedKey]:
@@ -53,6 +60,19 @@ def read_lock(mix: Mix, records: Records, key: ParsedKey) -> Lock | None:
         for pod in (key._replace(resource="pods", name=each) for each in (name, re.split(r"[_.]", name)[0])):
             if pod in mix.newest or pod in mix.backup:
                 return Lock(key, pod, labels_of(obj), is_election)
+    return _aliased_lock(key, obj)
+
+
+def _aliased_lock(key: ParsedKey, obj: Object) -> Lock | None:
+    """Stolon's supervisors keep their view of the cluster as JSON, beside the record of their own election."""
+    annotations = annotations_of(obj)
+    if annotations.pop(_ELECTION, None) is None:
+        return None
+    annotations.pop(_APPLIED, None)
+    for value in annotations.values():
+        with suppress(ValueError, RecursionError):
+            if name := next(filter(_ALIAS.fullmatch, _leaders_in(json.loads(value), _ALIAS_FIELD)), ""):
+                return Lock(key, key._replace(resource="pods", name=name), labels_of(obj), has_alias=True)
     return None
 
 
@@ -64,11 +84,11 @@ def _elected(obj: Object) -> str:
     return ""
 
 
-def _leaders_in(fields: object) -> Iterator[str]:
+def _leaders_in(fields: object, pattern: re.Pattern[str] = _LEADER_FIELD) -> Iterator[str]:
     for name, value in fields.items() if isinstance(fields, dict) else ():
         if not isinstance(value, str):
-            yield from _leaders_in(value)
-        elif _LEADER_FIELD.search(name):
+            yield from _leaders_in(value, pattern)
+        elif pattern.search(name):
             yield value
 
 

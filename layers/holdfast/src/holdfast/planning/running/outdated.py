@@ -60,3 +60,18 @@ def name_outdated(workload: Owner, pods: list[Pod], *, is_template: bool, is_pau
         command = shlex.join(("kubectl", "delete", "pod", pods[0].key.name, *scope))
         to_do = f"{condition} them one at a time and a leader last, starting with: {command}"
     return Effect("pods_outdated", text, to_do, name=f"{workload.namespace}/{workload.name}")
+
+
+def name_surplus_leader(workload: Owner, leader: Pod, wanted: int) -> Effect:
+    path = f"{workload.namespace}/{workload.name}"
+    text = f"StatefulSet {path} keeps its newer replica count, because {leader.key.name} may lead"
+    scale = ("kubectl", "scale", f"statefulset/{workload.name}", f"--replicas={wanted}", "-n", workload.namespace)
+    to_do = f"An operator may still scale it down. Switch over to one of the first pods, then: {shlex.join(scale)}"
+    return Effect("pods_outdated", text, to_do, name=path)
+
+
+def name_later_member(workload: Owner) -> Effect:
+    path = f"{workload.namespace}/{workload.name}"
+    text = f"{workload.kind} {path} is newer than the backup. It stays for its data, but its operator may not know it"
+    command = shlex.join(("kubectl", "describe", f"{workload.kind.lower()}/{workload.name}", "-n", workload.namespace))
+    return Effect("pods_outdated", text, f"Compare the operator's members with the application's: {command}", name=path)

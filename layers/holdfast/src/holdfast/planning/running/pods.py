@@ -6,7 +6,7 @@ The latter cannot be left to their controllers: a webhook whose own pods are gon
 from collections import Counter, defaultdict
 from collections.abc import Collection
 from dataclasses import dataclass, field, replace
-from functools import cache, partial
+from functools import cache, cached_property, partial
 
 from holdfast.objects.etcd_key import ParsedKey
 from holdfast.planning.object_restore.manifest import Object, dig
@@ -14,7 +14,15 @@ from holdfast.planning.object_restore.workloads import entries
 from holdfast.planning.running.endpoints import ChangedSelectors
 from holdfast.planning.running.kinds import Role, kinds_with
 from holdfast.planning.running.nodes import NodeNames
-from holdfast.planning.running.outdated import SETTINGS, is_rewound, name_outdated, outdated_labels, outdated_template
+from holdfast.planning.running.outdated import (
+    SETTINGS,
+    is_rewound,
+    name_later_member,
+    name_outdated,
+    name_surplus_leader,
+    outdated_labels,
+    outdated_template,
+)
 from holdfast.planning.running.owners import find_owner, reparenting
 from holdfast.planning.running.pod_facts import Owner, Pod, Pods
 from holdfast.planning.running.records import METADATA, Mix, annotations_of, effective_edits, labels_of, uid_of
@@ -84,12 +92,21 @@ class PodSelection:
                 groups[self._workloads.original(workload)].now.append(pod)
             else:
                 self.fates["restart" if old and old.is_active else "stop"] += 1
+        for key in sorted(self._now.keys() & self._places.leaders):
+            self._spare_leader(self._now[key])
         for workload, group in groups.items():
             self._select_group(workload, group)
         for workload, replicas in self._workloads.autoscaled.items():
             if target := find_owner(self._mix.backup, workload):
                 self._mix.edit(target, {"spec.replicas": replicas})
         self._keep_identities()
+
+    def _spare_leader(self, pod: Pod) -> None:
+        """A scale-down that stops the leader causes a failover to a member that may be behind."""
+        found = self._workloads.of(pod, self._mix.newest)
+        workload = self._workloads.original(found) if found else None
+        if workload and (wanted := self._workloads.make_room(workload, pod)):
+            self.effects.append(name_surplus_leader(workload, pod, wanted))
 
     def _keep_survivor(self, old: Pod, pod: Pod) -> None:
         """The backup has this very pod, but perhaps from before it got its address, or its role."""
@@ -117,7 +134,17 @@ class PodSelection:
         if old.labels == pod.labels or old.owner is None:
             return pod.labels
         template = labels_of(dig(self._workloads.in_backup(old.owner), "spec", "template") or {})
-        return pod.labels | {name: value for name, value in old.labels.items() if name in template}
+        peers = self._before_by_owner[old.owner]
+        # An operator may turn one of the template's labels into a role, whose value then differs between the pods.
+        common = (name for name in template if len({each.labels.get(name) for each in peers}) == 1)
+        return pod.labels | {name: old.labels[name] for name in common if name in old.labels}
+
+    @cached_property
+    def _before_by_owner(self) -> dict[Owner | None, list[Pod]]:
+        found = defaultdict[Owner | None, list[Pod]](list)
+        for pod in self._before.values():
+            found[pod.owner].append(pod)
+        return found
 
     def _select_group(self, workload: Owner, group: _Group) -> None:
         restored = self._workloads.restored(workload) if group.now or self._has_changed(workload, group) else {}
@@ -155,6 +182,7 @@ class PodSelection:
                 kept.append((pod.key, course))
         if kept and self._workloads.is_later_member(workload) and (key := find_owner(self._mix.newest, workload)):
             self._mix.keep(key)
+            self.effects.append(name_later_member(workload))
         return kept
 
     def _keep_pod(self, workload: Owner, pod: Pod) -> None:

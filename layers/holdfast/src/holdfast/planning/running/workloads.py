@@ -19,6 +19,7 @@ from holdfast.planning.undoes.changes import is_terminating
 
 _REVISION_WITHOUT_DATA = {**METADATA, "ControllerRevision": {"metadata", "revision"}}
 _ONLY_METADATA = {**METADATA, "ControllerRevision": {"metadata"}, "Pod": {"metadata"}, "ReplicaSet": {"metadata"}}
+_DISKS = {"persistentVolumeClaim", "hostPath"}
 # Pods are judged workload by workload.
 _CACHED_OBJECTS = 64
 
@@ -60,17 +61,36 @@ class Workloads:
         return found if replicas is None else found | {"spec": found["spec"] | {"replicas": replicas}}
 
     def is_later_member(self, workload: Owner) -> bool:
-        """Return whether an operator has added this StatefulSet to a resource of the backup. It may lead by now."""
-        if (workload.group, workload.kind) != ("apps", "StatefulSet") or find_owner(self._mix.backup, workload):
+        """Return whether an operator has added this workload with data to a resource of the backup. It may lead."""
+        is_known = workload.group == "apps" and workload.kind in ("StatefulSet", "Deployment")
+        if not is_known or find_owner(self._mix.backup, workload):
             return False
         member = self._read(self._mix.newest, workload)
+        volumes = entries(member, "spec", "template", "spec", "volumes")
+        if workload.kind == "Deployment" and not any(each.keys() & _DISKS for each in volumes):
+            return False
         operator = controller_of(member, workload.namespace)
         return operator is not None and not is_terminating(member) and bool(self.in_backup(operator))
 
     @cached_property
     def autoscaled(self) -> dict[Owner, int]:
-        """The replica counts that autoscalers have changed, by the backup's workload."""
+        """The replica counts that autoscalers have changed or `make_room` has kept, by the backup's workload."""
         return autoscaled_replicas(self._mix)
+
+    def make_room(self, workload: Owner, pod: Pod) -> int | None:
+        """Keep a StatefulSet's newer replica count if the backup's would stop just some pods, and this one among them.
+
+        Returns the count that would have been restored.
+        """
+        restored, newest = (
+            self.restored(workload),
+            self._read(self._mix.newest, self.of(pod, self._mix.newest) or workload),
+        )
+        wanted, now = dig(restored, "spec", "replicas"), dig(newest, "spec", "replicas")
+        if not (wanted and now and is_surplus(restored, pod)) or now <= wanted:
+            return None
+        self.autoscaled[workload] = now
+        return int(wanted)
 
     def course(self, workload: Owner, pod: Pod) -> Course:
         restored = self.in_backup(workload)
