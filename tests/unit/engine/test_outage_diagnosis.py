@@ -191,6 +191,15 @@ def test_a_lost_encryption_configuration_is_taken_from_the_bundle_and_blocks_a_r
     assert run_started_state(site.services, backup=site.backup, mode="full", allow=["cluster_healthy"]).steps
 
 
+def test_an_unknown_fault_beside_a_damaged_member_ends_with_a_restore_that_is_accepted(site: Site) -> None:
+    site.break_nodes(ALL, **SOUND)
+    site.break_nodes({"n2"}, data="damaged")
+    verdict = site.verdict
+    assert "Nothing shows that the data is bad" not in verdict.advice
+    assert "holdfast restore run prod-1 --wait" in f"{verdict.advice} {verdict.commands[-1].line}"
+    assert site.run("restore", "plan", "prod-1").code == 0
+
+
 def test_a_webhooks_name_stays_one_word_of_the_command(site: Site) -> None:
     owner = "validatingwebhookconfiguration/a;reboot"
     site.nodes.health = {"n1": {"webhook": "policy.example", "webhook_configuration": owner}}

@@ -252,6 +252,21 @@ def test_a_server_whose_member_was_removed_is_not_just_restarted(removed: str, c
     assert InspectedNode("n3", observed, base.backup, controls, OwnHistory(), base.now).fault.cause == cause
 
 
+def test_a_member_that_was_added_again_onto_its_old_data_is_replaced() -> None:
+    base, others = healthy(), only("n1", "n2")
+    assert others.etcd
+    members = tuple(each.model_copy(update={"name": ""}) if each.name == "n3" else each for each in others.etcd.members)
+    facts = RestoreFacts(data_exists=True, data_free=2**40, health=HealthProbe(data="sound", revision=10**7))
+    observed = replace(
+        others,
+        surveys=base.observed.surveys,
+        facts={**others.facts, "n3": facts},
+        etcd=others.etcd.model_copy(update={"members": members}),
+    )
+    node = InspectedNode("n3", observed, base.backup, nodes_of(observed)[0].controls, OwnHistory(), base.now)
+    assert (node.fault.cause, "added again" in node.fault.text) == ("member_missing", True)
+
+
 def test_an_expired_certificate_in_kubelets_kubeconfig_stops_no_control_plane() -> None:
     path = "/etc/kubernetes/kubelet.conf"
     file = read_settings_file(path, "kubeconfig", "users: [{user: {client-certificate-data: `9`}}]\n")

@@ -284,6 +284,8 @@ def _data(node: NodeState) -> Iterator[Fault]:
         yield Fault(cause="data_damaged", text="etcd's data is damaged on {nodes}", detail=detail)
     elif node.is_unlisted:
         yield Fault(cause="member_missing", text="etcd has no member on {nodes}")
+    elif node.has_former_members_data:
+        yield Fault(cause="member_missing", text="etcd's member on {nodes} was added again, but has the old one's data")
     else:
         yield Fault(cause="data_damaged", text="etcd has lost its data on {nodes}", detail=detail)
 

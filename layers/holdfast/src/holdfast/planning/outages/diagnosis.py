@@ -105,7 +105,10 @@ def _repair_nodes(facts: OutageFacts, cause: Cause) -> Verdict | None:
     if not nodes:
         return None
     repair = repairs.repair_of(cause, nodes, facts.spec, facts.buckets)
-    if cause == "unknown":
+    if cause == "unknown" and not facts.voters.has_quorum and any(node.has_bad_data for node in facts.nodes):
+        restore = f"A restore saves the nodes' data, and uses the newest: {advised_restore(facts.spec.id)}"
+        repair = replace(repair, advice=f"{repair.advice} If the quorum does not return, restore.", with_stack=restore)
+    elif cause == "unknown":
         cure = "replace the member" if facts.voters.has_quorum else "restore"
         advice = f"Nothing shows that the data is bad. {repair.advice} Only if it shows damage, {cure}."
         if facts.voters.has_quorum:

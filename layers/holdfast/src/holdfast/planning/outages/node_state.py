@@ -328,7 +328,13 @@ class NodeState:
     @property
     def has_bad_data(self) -> bool:
         """Whether there is evidence against the member's data or membership. Nothing else justifies replacing it."""
-        return self.is_damaged or (self.is_etcd_silent and (self.data in ("none", "empty") or self.is_unlisted))
+        is_useless = self.data in ("none", "empty") or self.is_unlisted or self.has_former_members_data
+        return self.is_damaged or (self.is_etcd_silent and is_useless)
+
+    @property
+    def has_former_members_data(self) -> bool:
+        """Whether its member was added, but exits before it has ever joined, although the node has a database."""
+        return self.member is not None and not self.member.name and self.data == "intact" and not self.is_running(ETCD)
 
     @property
     def api(self) -> Literal["up", "unready", "down", "unknown", "absent"]:

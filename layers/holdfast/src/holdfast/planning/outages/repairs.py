@@ -15,7 +15,7 @@ from holdfast.planning.naming import parse_backup_id
 from holdfast.planning.outages.changes import is_within
 from holdfast.planning.outages.node_health import InspectedNode
 from holdfast.planning.outages.node_state import API, COMPONENTS, ETCD
-from holdfast.planning.outages.restarts import quietly, restart, show_log, start_stopped, stop_containers
+from holdfast.planning.outages.restarts import quietly, restart, show_log, start_stopped, stop_containers, stop_pods
 from holdfast.planning.restores.inspection.observed_cluster import ChosenBackup, ObservedCluster
 from holdfast.planning.runbooks.runbook import Buckets
 from holdfast.planning.runbooks.runbook_blocks import is_in_folder
@@ -35,7 +35,6 @@ _FORMER = "/root/former-files"
 # kubeadm's kubeconfigs end in .conf too, and kubelet's .pem files include a key.
 _PLAIN_FILES = (".crt", ".pub", ".yaml", ".yml", ".json", ".env")
 _UNIT_FOLDERS = ("/etc/systemd", "/etc/default", "/etc/sysconfig")
-_BREAK_GLASS = "Only the stack's BreakGlassRole may read the backup's files."
 
 
 @dataclass(frozen=True)
@@ -384,7 +383,7 @@ def _fetch_files(nodes: Nodes, spec: ClusterSpec, buckets: Buckets) -> Repair:
         commands += _extract(node.name, files, _recoverable_files(node), "/", spec, buckets)
     advice = (
         f"Take them from the backup of {minute(parse_backup_id(files.manifest.backup_id)[0])}. If a file has changed "
-        f"since, as after a key rotation, copy it from a node that still has it instead. {_BREAK_GLASS}"
+        f"since, as after a key rotation, copy it from a node that still has it instead.{_who_may_read(buckets)}"
     )
     return Repair(advice, (*commands, *on_nodes(nodes, _start_with_files)))
 
@@ -403,14 +402,26 @@ def _fetch_own_certificates(nodes: Nodes, spec: ClusterSpec, buckets: Buckets) -
     for node in nodes:
         commands += _extract(node.name, files, pairs(node), "/", spec, buckets, overwrites=True)
     taken = minute(parse_backup_id(files.manifest.backup_id)[0])
-    advice = f"Replace them with each node's own, from the backup of {taken}, and restart etcd. {_BREAK_GLASS}"
+    advice = f"Replace them with each node's own, from the backup of {taken}, and restart etcd.{_who_may_read(buckets)}"
     return Repair(advice, (*commands, *on_nodes(nodes, lambda node: restart(node, ETCD))))
+
+
+def _who_may_read(buckets: Buckets) -> str:
+    return "" if is_in_folder(buckets.secrets) else " Only the stack's BreakGlassRole may read the backup's files."
 
 
 def _start_with_files(node: InspectedNode) -> Iterator[str]:
     """The test keeps a failed download from stopping a service that still works without its files."""
     if node.controls.restart:
-        yield f"ls -d {shlex.join(node.missing_files)} >/dev/null && {{ {node.controls.restart}; }}"
+        lines = filter(None, (_release_deleted_mounts(node), node.controls.restart))
+        yield f"ls -d {shlex.join(node.missing_files)} >/dev/null && {{ {'; '.join(lines)}; }}"
+
+
+def _release_deleted_mounts(node: InspectedNode) -> str:
+    """A container goes on seeing the folder that was deleted, and not the new one of that name."""
+    folders = PurePosixPath(node.layout.ca).parents if node.layout and node.layout.container else ()
+    is_mounted = any(PurePosixPath(path) in folders for path in node.missing_files)
+    return stop_pods(node, *COMPONENTS) if is_mounted and not node.probe.missing_images else ""
 
 
 def _recoverable_files(node: InspectedNode) -> list[str]:
@@ -443,7 +454,7 @@ def _with_former_files(repair: Repair, node: InspectedNode, spec: ClusterSpec, b
     commands = [CureCommand(line=line) for line in buckets.store]
     commands.append(CureCommand(line=f"mkdir -p -m 700 {_FORMER}", nodes=own))
     commands += _extract(node.name, backup, plain, _FORMER, spec, buckets)
-    advice += f" For comparison, the download puts {node.name}'s former files into {_FORMER}. {_BREAK_GLASS}"
+    advice += f" For comparison, the download puts {node.name}'s former files into {_FORMER}.{_who_may_read(buckets)}"
     removal = CureCommand(line=f"rm -r {_FORMER}  # once you have compared them", nodes=own)
     return Repair(advice, (*commands, *repair.commands, removal))
 

@@ -40,14 +40,20 @@ def restart(node: InspectedNode, *components: str) -> Iterator[str]:
     """Yield the commands that restart the components. Restarting kubelet alone would leave them running."""
     can_start = not node.probe.missing_images and not any(map(node.health.has, _OBSTACLES))
     sources = {name: _source(node, name) for name in components if name in COMPONENTS and can_start}
-    if pods := [name for kind, name in sources.values() if kind == "pod"]:
-        yield stop_containers(node, pods)
+    if stop := stop_pods(node, *sources):
+        yield stop
     for kind, name in (source for each, source in sources.items() if node.is_running(each)):
         if kind == "docker":
             yield f"docker restart {name} >/dev/null"
         elif kind == "unit":
             yield f"systemctl restart --no-block {shlex.quote(name)}"
     yield start_stopped(node)
+
+
+def stop_pods(node: InspectedNode, *components: str) -> str:
+    """Return the command that stops those of the components that run in pods, or ""."""
+    pods = [name for kind, name in (_source(node, each) for each in components) if kind == "pod"]
+    return stop_containers(node, pods) if pods else ""
 
 
 def stop_containers(node: InspectedNode, names: list[str]) -> str:
