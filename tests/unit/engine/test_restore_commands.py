@@ -53,6 +53,15 @@ def test_an_abort_past_the_point_of_no_return_is_refused_and_the_restore_continu
     assert list(services.restore_executions.payloads) == [RUN]
 
 
+def test_aborting_a_run_that_another_one_blocked_leads_to_that_one() -> None:
+    services = services_with()
+    begin(services)
+    end(services, code="unfinished_restore", phase="Started")
+    with pytest.raises(RefusedError) as raised:
+        abort(services)
+    assert (raised.value.code, raised.value.hint) == ("unfinished_restore", "Mend it.")
+
+
 def test_an_abort_that_the_swap_overtakes_does_not_promise_a_rollback() -> None:
     services = running()
 

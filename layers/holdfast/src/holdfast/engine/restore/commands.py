@@ -119,8 +119,8 @@ def abort_change(
     """Stop a run and roll it back. Return None if it had no plan yet, or was awaiting approval.
 
     The run's record is marked first, so no step starts after that. If the run is past its point of no return, raises
-    RefusedError `past_no_return` and does not stop the run. Raises `nothing_to_resume` if the run succeeded, and
-    `run_taken_back` if it was already rolled back.
+    RefusedError `past_no_return` and does not stop the run. Raises `nothing_to_resume` if the run succeeded,
+    `run_taken_back` if it was already rolled back, and `unfinished_restore` if another run was in its way.
 
     If the run's record is lost, the rollback needs a new approval, as in `resume_change`.
     """
@@ -139,6 +139,9 @@ def abort_change(
         return None
     refuse_past_no_return(services, record)
     if record.outcome is not None:
+        if (error := record.outcome.error) and error.code == "unfinished_restore":
+            text = f"the run {run} changed nothing, because it was refused: {error.message}"
+            raise RefusedError("unfinished_restore", text, hint=error.hint)
         if find_plan(services, run_of(record), record) is None and not _has_journal(services, cluster_id, run):
             return None
         _refuse_rolled_back(services, record)
