@@ -3,6 +3,7 @@
 import json
 import os
 import shutil
+import time
 from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 
@@ -59,10 +60,39 @@ def test_concurrent_first_commands_agree_on_one_signing_key(tmp_path: Path) -> N
         assert len(set(pool.map(public_key, range(6)))) == 1
 
 
-def test_a_folder_with_other_files_is_left_alone(tmp_path: Path) -> None:
-    (tmp_path / "thesis.tex").touch()
-    assert on(tmp_path, "status -o json").error["code"] == "directory_not_empty"
-    assert [each.name for each in tmp_path.iterdir()] == ["thesis.tex"]
+@pytest.mark.parametrize(
+    ("name", "code"),
+    [
+        ("thesis.tex", "directory_not_empty"),
+        ("state/terraform.tfstate", "directory_not_empty"),
+        ("signing-key.pem", "signing_key_unusable"),
+    ],
+)
+def test_a_folder_with_other_files_is_left_alone(tmp_path: Path, name: str, code: str) -> None:
+    (tmp_path / name).parent.mkdir(exist_ok=True)
+    (tmp_path / name).touch()
+    tmp_path.chmod(0o755)
+    before = set(tmp_path.rglob("*"))
+    assert on(tmp_path, "status -o json").error["code"] == code
+    assert (set(tmp_path.rglob("*")), tmp_path.stat().st_mode & 0o777) == (before, 0o755)
+
+
+def test_an_unknown_home_folder_is_named() -> None:
+    assert on(Path("~no-such-user/data"), "status -o json").error["code"] == "file_failed"
+
+
+def test_a_person_is_told_that_printed_commands_lack_the_folder(root: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    def note() -> str:
+        return holdfast("cluster", "list", "--data", str(root), on_prompt=str).stderr
+
+    assert f"export HOLDFAST_DATA={root}" in note()
+    monkeypatch.setenv("HOLDFAST_DATA", f"{root}/")
+    assert note() == ""
+
+
+def test_a_person_sees_the_outcome_without_wait(root: Path) -> None:
+    result = holdfast("backup", "run", "prod-1", "--data", str(root), while_waiting=[lambda: time.sleep(0.1)] * 300)
+    assert (result.code, result.stderr.count("secret_not_found"), "failed in" in result.stdout) == (1, 1, True)
 
 
 def test_a_command_and_an_embedded_stack_exclude_each_other(root: Path) -> None:

@@ -76,13 +76,19 @@ class Session:
         """The data folder that the options select. `main` closes it."""
         from pathlib import Path
 
+        from holdfast.errors import PermanentError
         from holdfast.planning.text.safe_text import printable
         from holdfast.standalone.folder import DataFolder
 
         if os.environ.get("HOLDFAST_FOUR_EYES", "no") != "no":
             self.require_aws("the four-eyes rule", "Unset HOLDFAST_FOUR_EYES: whoever owns the folder can approve.")
+        try:
+            root = Path(self.options.data or "").expanduser().resolve()
+        except RuntimeError:
+            text = f"cannot use the folder {self.options.data}: there is no such home folder"
+            raise PermanentError("file_failed", text, hint="Pass the folder's full path.") from None
         folder = DataFolder(
-            Path(self.options.data or "").expanduser().resolve(),
+            root,
             lambda text: typer.echo(printable(text), err=True),
             profile=self.options.profile,
             region=self.options.region,
@@ -94,6 +100,11 @@ class Session:
     @property
     def has_open_folder(self) -> bool:
         return "folder" in vars(self)
+
+    @property
+    def always_follows(self) -> bool:
+        """On a data folder, a command waits for its run anyway, so a person is shown the outcome too."""
+        return bool(self.options.data) and not self.as_json
 
     def require_aws(self, subject: str, hint: str = "") -> None:
         """Raise RefusedError `needs_aws` if a data folder is in use."""

@@ -1,6 +1,8 @@
 """The end of a command on a data folder, whose runs live only as long as its process."""
 
 import json
+import os
+import shlex
 from typing import TYPE_CHECKING
 
 import typer
@@ -8,6 +10,7 @@ import typer
 from holdfast.cli.errors import FAILED, OK, REFUSED, show_error
 from holdfast.executions.sqlite import Execution
 from holdfast.planning.text.name_lists import summarize
+from holdfast.planning.text.safe_text import printable
 
 if TYPE_CHECKING:
     from holdfast.models.run import RunRecord
@@ -31,20 +34,21 @@ def finish_runs(folder: "DataFolder", *, is_reported: bool, as_json: bool) -> in
     codes = [_report(folder, each, as_json=as_json) for each in unreported]
     for change in changes:
         if backup := json.loads(runner.table.get(change)["output"] or "{}").get("followed_by"):
-            _report(folder, Execution("backup", backup), as_json=as_json)
+            _report(folder, Execution("backup", backup), as_json=as_json, subject="the backup after the restore")
     return max(codes, key=(OK, REFUSED, FAILED).index, default=OK)
 
 
-def _report(folder: "DataFolder", execution: Execution, *, as_json: bool) -> int:
+def _report(folder: "DataFolder", execution: Execution, *, as_json: bool, subject: str = "") -> int:
     from holdfast.engine.runs import none_if_run_unknown
 
     row = folder.runner.table.get(execution)
     request = json.loads(row["input"])
-    if execution.machine == "fleet" or row["status"] == "RUNNING":
+    if execution.machine == "fleet":
         return OK
-    if row["status"] == "SUCCEEDED":
-        if not as_json:
-            typer.echo(f"{execution.name} has succeeded", err=True)
+    if row["status"] in ("RUNNING", "SUCCEEDED"):
+        state = "waits for approval" if row["status"] == "RUNNING" else "has succeeded"
+        if not as_json and (row["status"] == "SUCCEEDED" or execution.machine == "restore"):
+            typer.echo(f"{subject or execution.name} {state}", err=True)
         return OK
     runs, cluster = folder.services.runs, request["cluster"]
     record = none_if_run_unknown(lambda: runs.get(cluster, execution.name))
@@ -72,6 +76,14 @@ def _is_rolled_back(folder: "DataFolder", record: "RunRecord") -> bool:
     run = run_of(record)
     plan = find_plan(folder.services, run, record)
     return plan is None or is_rolled_back(plan, Journal(folder.services, run))
+
+
+def remind_of_folder(folder: "DataFolder") -> None:
+    """Printed commands have no `--data`, so a pasted one would go to another installation."""
+    exported = os.environ.get("HOLDFAST_DATA")
+    if not exported or os.path.realpath(os.path.expanduser(exported)) != str(folder.root):  # noqa: PTH111
+        export = f"export HOLDFAST_DATA={shlex.quote(str(folder.root))}"
+        typer.echo(printable(f"note: before you paste a command that Holdfast has printed, run: {export}"), err=True)
 
 
 def report_interrupted(folder: "DataFolder") -> None:

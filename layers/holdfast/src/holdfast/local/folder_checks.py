@@ -37,8 +37,14 @@ def ensure_signing_key(files: DataFiles, progress: Callable[[str], None]) -> Non
 
 
 def refuse_other_files(folder: Path) -> None:
-    names = {each.name for each in folder.iterdir()} - {STAGING, STATE, "lost+found"}
-    if names and SIGNING_KEY not in names:
+    """Raises before anything is changed, also if another program's files have our names."""
+    names = {each.name for each in folder.iterdir()} - {STAGING, "lost+found"}
+    state = {each.name for each in (folder / STATE).glob("*")}
+    is_known = not state.isdisjoint(("holdfast.db", "processes"))
+    if SIGNING_KEY in names:
+        if not is_known:
+            read_signing_key(folder)
+    elif names - {STATE} or (state and not is_known):
         raise InvalidInputError(
             "directory_not_empty",
             f"{folder} is not empty, and has no {SIGNING_KEY} of a data folder",

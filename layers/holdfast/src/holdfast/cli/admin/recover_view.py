@@ -17,7 +17,7 @@ if TYPE_CHECKING:
 
 
 def plan_view(plan: RecoveryPlan) -> "Iterator[RenderableType]":
-    yield f"source: {plan.source or "the stack's own bucket"}"
+    yield f"source: {plan.source or "this installation's own store"}"
     for cluster in plan.clusters:
         if cluster.spec or cluster.folder is not None or cluster.interrupted:
             yield ""

@@ -87,7 +87,7 @@ def run_backup(
     started = start_manual(
         session.services, cluster, secrets.token_hex(8), force=force, requester=caller(session.services), name=name
     )
-    if wait:
+    if wait or session.always_follows:
         watch_backup(session, cluster, started.run_id, just_started=True)
         return
     print_result(

@@ -11,7 +11,12 @@ if TYPE_CHECKING:
 
 
 def applied_lines(
-    spec: "ClusterSpec", applied: "ApplyResult", fields: Sequence[str] = (), *, dry_run: bool = False
+    spec: "ClusterSpec",
+    applied: "ApplyResult",
+    fields: Sequence[str] = (),
+    *,
+    dry_run: bool = False,
+    on_aws: bool = True,
 ) -> list[str]:
     """Describe what was done to a cluster. `fields` are those that a dry run would change."""
     change = "repaired" if applied.drift and applied.change == "unchanged" else applied.change
@@ -22,8 +27,9 @@ def applied_lines(
     if applied.monthly_cost is not None:
         when = " once it resumes" if spec.continuous and spec.continuous.paused else ""
         cost = f"about ${applied.monthly_cost:.2f} a month{when}, at AWS's prices"
+        cost = cost if on_aws else "it needs `holdfast scheduler` to keep running"
         lines.append(f"continuous backup: {continuous_summary(spec)}; {cost}")
-    lines += [f"  {note}" for note in applied.cost_notes]
+    lines += [f"  {note}" for note in applied.cost_notes if on_aws]
     if applied.weakened:
         lines.append("this file weakens the cluster's protection:")
         lines += [f"  {each.field}: {each.text}" for each in applied.weakened]

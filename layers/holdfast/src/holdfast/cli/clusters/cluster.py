@@ -91,19 +91,19 @@ def apply(
 def _apply_one(session: Session, spec: "ClusterSpec", *, replace: bool, abandon: str, dry_run: bool) -> None:
     from holdfast.engine.registry.clusters import apply_cluster, preview_apply
 
-    abandon = _resolve_abandoned_run(session, spec.id, abandon)
+    abandon, on_aws = _resolve_abandoned_run(session, spec.id, abandon), not session.options.data
     if dry_run:
         planned, fields = preview_apply(session.services, spec, replace=replace, abandon=abandon)
         _warn(_later_warnings(spec, planned))
         print_result(
             {"applied": planned, "fields": fields, "dry_run": True},
-            lambda: [*applied_lines(spec, planned, fields, dry_run=True), NOTHING_CHANGED],
+            lambda: [*applied_lines(spec, planned, fields, dry_run=True, on_aws=on_aws), NOTHING_CHANGED],
             as_json=session.as_json,
         )
         return
     applied = apply_cluster(session.services, spec, replace=replace, abandon=abandon)
     _warn(_later_warnings(spec, applied))
-    print_result({"applied": applied}, lambda: applied_lines(spec, applied), as_json=session.as_json)
+    print_result({"applied": applied}, lambda: applied_lines(spec, applied, on_aws=on_aws), as_json=session.as_json)
 
 
 def _apply_batch(
@@ -118,7 +118,9 @@ def _apply_batch(
     for spec, (applied, fields) in zip(specs, results, strict=True):
         for text in _later_warnings(spec, applied):
             warned.setdefault(text, []).append(spec.id)
-        lines += applied_lines(spec, applied, fields if dry_run else (), dry_run=dry_run)
+        lines += applied_lines(
+            spec, applied, fields if dry_run else (), dry_run=dry_run, on_aws=not session.options.data
+        )
     for text, cluster_ids in warned.items():
         _warn([text], summarize(cluster_ids))
     clusters = [{"applied": applied, "fields": fields} for applied, fields in results]

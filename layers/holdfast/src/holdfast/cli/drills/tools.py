@@ -94,7 +94,7 @@ def _listing(stored: "list[StoredTool]", missing: "list[MissingTool]") -> "Itera
     columns = ("TOOL", "VERSION", "ARCH", "SIZE", "SHA256")
     yield table(columns, rows, right=("SIZE",), wide=("SHA256",)) if rows else "no releases are stored"
     for need in missing:
-        purpose = "Required on AWS" if need.name == "etcd" else "Optional (adds the API server check)"
+        purpose = "Required" if need.name == "etcd" else "Optional (adds the API server check)"
         yield ""
         yield f"{purpose} for {join_first(need.clusters, 5)}:"
         yield f"  {add_command(need.name, need.version)}"

@@ -314,7 +314,7 @@ def approve(
             as_json=session.as_json,
         )
         return
-    if wait:
+    if wait or session.always_follows:
         watch_change(session, cluster, run)
         return
     is_rebuilt = session.services.runs.get(cluster, run).recovery is not None
@@ -414,7 +414,7 @@ def resume(
     with spinner(f"resuming {run}"):
         started = resume_change(session.services, cluster, run, sleep=session.sleep, unsigned_plan=unsigned_plan)
     approval = _new_approval_lines(session, cluster, run)
-    if wait:
+    if wait or (session.always_follows and not approval):
         watch_change(
             session, cluster, run, execution=started.execution, just_started=True, prompt_for_approval=bool(approval)
         )
