@@ -381,3 +381,12 @@ def test_outcome_points_to_the_changes_since_the_plan() -> None:
     assert task.endswith(
         f"holdfast object diff {CLUSTER} {cluster.backup} {cluster.emergency_backups[-1]} --consequences"
     )
+
+
+def test_a_secret_comes_back_from_the_last_emergency_backup(scene: UndoScene) -> None:
+    cluster = gated_cluster()
+    outcome = cluster.execute(lambda: cluster.wait(hours=1, writes=5))
+    run, plan = run_of(cluster.services.runs.get(CLUSTER, outcome.run_id)), scene.plan()
+    assert plan.emergency != cluster.emergency_backups[-1]
+    (task,) = (each for each in follow_up_tasks(cluster.services, run, plan) if "secrets/login" in each)
+    assert f"holdfast object restore {CLUSTER} {cluster.emergency_backups[-1]} --allow" in task

@@ -266,6 +266,9 @@ def follow_up_tasks(services: Services, run: ChangeRun, plan: RestorePlan | None
     tasks = tuple(to_do_list(plan.undoes, failed))
     if plan.backup_id and (later := later_backups(services, run)):
         command = _list_command(plan.cluster_id, plan.backup_id, later[-1])
+        # The plan's commands would bring back a version that has been replaced since.
+        older, newer = (f"holdfast object restore {plan.cluster_id} {each} " for each in (plan.emergency, later[-1]))
+        tasks = tuple(each.replace(older, newer) for each in tasks)
         tasks += (f"the restore also undid what changed after the plan was made. Check that for dangers: {command}",)
     return tasks
 
