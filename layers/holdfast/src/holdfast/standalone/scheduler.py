@@ -11,6 +11,7 @@ from typing import TYPE_CHECKING, Any
 from holdfast.errors import HoldfastError, TransientError
 from holdfast.models.schedule import CONTINUOUS_PURPOSES
 from holdfast.planning.schedules.due import due_firing
+from holdfast.planning.text.failure import AWS_ERRORS
 from holdfast.wiring.folder import SLACK_SECRET, WEBHOOK_SECRET
 
 if TYPE_CHECKING:
@@ -199,4 +200,5 @@ class Scheduler:
             self._log(f"{execution.name} succeeded")
         elif row["status"] != "RUNNING":
             self.failures += 1
-            self._log(f"{execution.name} failed: error[{row['error']}]: {row['cause']}")
+            code = AWS_ERRORS[row["error"]][0] if row["error"] in AWS_ERRORS else row["error"]
+            self._log(f"{execution.name} failed: error[{code}]: {row['cause']}")
