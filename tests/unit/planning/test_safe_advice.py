@@ -11,6 +11,7 @@ from typing import Any
 import pytest
 
 from builders.recorded_outages import Recording, read_recordings
+from builders.specs import cluster_spec
 from holdfast.distributions import distribution_of
 from holdfast.facts.etcdctl import last_error_line
 from holdfast.facts.inventory import flag_mark
@@ -24,6 +25,7 @@ from holdfast.planning.node_facts import main_etcd
 from holdfast.planning.outages.diagnosis import OutageFacts, diagnose_outage
 from holdfast.planning.outages.node_health import InspectedNode
 from holdfast.planning.outages.plan_findings import check_repairs
+from holdfast.planning.outages.repairs import repair_of
 from holdfast.planning.outages.safety import safe_cure
 from holdfast.planning.outages.without_stack import Login, Workstation, without_stack
 from holdfast.planning.restores.inspection.observed_cluster import ObservedCluster
@@ -32,6 +34,7 @@ from holdfast.planning.restores.source.copy_snapshots import (
 )
 from holdfast.planning.restores.source.remainder import remainder_of
 from holdfast.planning.restores.source.restore_loss import describe_remainder
+from holdfast.planning.runbooks.runbook import Buckets
 
 
 @cache
@@ -265,6 +268,17 @@ def test_a_member_that_was_added_again_onto_its_old_data_is_replaced() -> None:
     )
     node = InspectedNode("n3", observed, base.backup, nodes_of(observed)[0].controls, OwnHistory(), base.now)
     assert (node.fault.cause, "added again" in node.fault.text) == ("member_missing", True)
+
+
+@pytest.mark.parametrize(("missing", "stops"), [("/etc/kubernetes/pki", True), ("/etc/kubernetes/pki/sa.key", False)])
+def test_containers_are_restarted_only_if_the_folder_that_they_mount_was_deleted(missing: str, stops: bool) -> None:
+    base = healthy()
+    facts = base.observed.facts["n1"].model_copy(update={"health": HealthProbe(client="crictl")})
+    observed = replace(base.observed, facts={**base.observed.facts, "n1": facts})
+    node = InspectedNode("n1", observed, base.backup, nodes_of(observed)[0].controls, OwnHistory(), base.now)
+    vars(node)["missing_files"] = (missing,)
+    commands = repair_of("files_missing", [node], cluster_spec(), Buckets()).commands
+    assert ("crictl stop" in commands[-1].line) == stops
 
 
 def test_an_expired_certificate_in_kubelets_kubeconfig_stops_no_control_plane() -> None:
