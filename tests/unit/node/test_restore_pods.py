@@ -84,6 +84,14 @@ def test_pods_are_stopped_for_a_kubelet_that_has_never_reached_an_api_server(nod
     assert node.run_ok("stop_pods", patience_s="0") == {"stopped": list(PODS)}
 
 
+def test_etcd_is_not_stopped_for_a_run_that_was_rolled_back_elsewhere(node: RestoreNode) -> None:
+    node.run_ok("stop_pods", pods=f"kube-apiserver {node.manifests}/kube-apiserver.yaml")
+    node.run_ok("put_pods_back", pods=f"kube-apiserver {node.manifests}/kube-apiserver.yaml")
+    node.stubs = {"crictl": 'case "$*" in *--help) echo --label ;; "ps --name "*) echo 77 ;; esac'}
+    assert node.run("stop_pods", pods=f"etcd {node.manifests}/etcd.yaml").code == "restore_file_changed"
+    assert (file_names(node.manifests), node.aside.exists()) == (FILES, False)
+
+
 def test_kubelet_is_restarted_only_once_for_a_pod_that_stays_down(node: RestoreNode) -> None:
     calls = node.crash_loop()
     node.stubs |= {"crictl": "exit 0", "ctr": "exit 0"}

@@ -41,6 +41,13 @@ kubelet_runs() { # it may be restarting, which systemd delays by ten seconds
 [ -z "${needs_kubelet:-}" ] || kubelet_runs ||
 	give_up kubelet_not_active "kubelet is not running, so it could not start the pods again"
 find_running etcd || give_up restore_runtime_silent "none of crictl, ctr and docker responds on this node"
+# The API server is stopped before etcd, which creates $aside. A rollback from a copy of the run's journal removes it.
+if [ ! -d "$aside" ] && [ "$(pod_names)" = '"etcd"' ]; then
+	etcd_manifest=${pods#etcd }
+	if [ -f "${etcd_manifest%/*}/kube-apiserver.yaml" ] && find_running kube-apiserver && [ -n "$found" ]; then
+		give_up restore_file_changed "the API server's manifest is back, so this run has been rolled back on this node"
+	fi
+fi
 output=$(mkdir -p "$aside" 2>&1 && chmod 700 "$aside" 2>&1) || stopped_by restore_tool_failed "creating $aside" "$output"
 move_pods out
 forget_at_s=$(($(uptime_s) + ${patience_s:-55}))
