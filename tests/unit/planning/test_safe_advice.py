@@ -24,11 +24,12 @@ from holdfast.models.settings import NodeSettings
 from holdfast.planning.node_facts import main_etcd
 from holdfast.planning.outages.diagnosis import OutageFacts, diagnose_outage
 from holdfast.planning.outages.node_health import InspectedNode
-from holdfast.planning.outages.plan_findings import check_repairs
+from holdfast.planning.outages.plan_findings import check_repairs, cure_hint
 from holdfast.planning.outages.repairs import repair_of
 from holdfast.planning.outages.safety import safe_cure
 from holdfast.planning.outages.without_stack import Login, Workstation, without_stack
 from holdfast.planning.restores.inspection.observed_cluster import ObservedCluster
+from holdfast.planning.restores.plan.restore_scope import choose_mode
 from holdfast.planning.restores.source.copy_snapshots import (
     own_snapshot_findings,
 )
@@ -224,6 +225,38 @@ def advice_without_layout(facts: RestoreFacts, **survey: object) -> Diagnosis:
     verdict = diagnose_outage(OutageFacts(healthy().spec, observed, nodes))
     logins = {each.name: Login(each.name) for each in nodes}
     return without_stack(verdict, nodes, driver.manual_steps, Workstation(logins))
+
+
+@pytest.mark.parametrize("wal_size", [0, 64_000_000])
+def test_a_moved_folder_with_a_log_is_compared_before_anyone_goes_back(wal_size: int) -> None:
+    facts = RestoreFacts(data_exists=True, data_free=2**40, wal_size=wal_size, health=HealthProbe(data="damaged"))
+    surveys = tuple(
+        each.model_copy(update={"etcd": each.etcd.model_copy(update={"host_data_dir": "/var/lib/new"})})
+        for each in healthy().observed.surveys
+        if each.etcd
+    )
+    verdict = diagnose(ObservedCluster(surveys, {each.node: facts for each in surveys}))
+    assert (verdict.cause, "Either place may have" in verdict.advice) == ("data_misplaced", bool(wal_size))
+    assert ("/var/lib/etcd/member/wal/*.wal /var/lib/new/member/wal/*.wal" in verdict.commands[0].line) == bool(
+        wal_size
+    )
+    assert "loses no data" not in cure_hint(verdict, "prod-1")
+
+
+@pytest.mark.parametrize(
+    ("is_emptied", "replaced", "mode"),
+    [(True, ("ca.crt", "sa.key"), "full"), (True, ("sa.key",), "etcd"), (False, ("ca.crt", "sa.key"), "etcd")],
+)
+def test_a_cluster_that_was_set_up_again_gets_its_keys_back(is_emptied: bool, replaced: tuple[str], mode: str) -> None:
+    base = healthy()
+    survey = base.observed.surveys[0]
+    assert survey.inventory
+    files = survey.inventory.files | {f"/etc/kubernetes/pki/{name}": "1:1" for name in replaced}
+    survey = survey.model_copy(update={"inventory": survey.inventory.model_copy(update={"files": files})})
+    loss: Any = object() if is_emptied else None
+    observed = replace(base.observed, surveys=(survey,), reported=(survey,), lost_data=loss)
+    request = ChangeRequest(cluster="prod-1")
+    assert choose_mode(distribution_of("kubeadm").planner, observed, base.backup, base.backup, request) == mode
 
 
 def test_the_stale_member_of_a_reinstalled_machine_is_removed() -> None:

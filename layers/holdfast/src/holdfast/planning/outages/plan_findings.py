@@ -50,6 +50,8 @@ def _reworded(finding: Finding, observed: ObservedCluster, diagnosis: Diagnosis,
 
 def cure_hint(diagnosis: Diagnosis, cluster_id: str) -> str:
     """Return the cure as a hint, which has room for one command."""
+    if diagnosis.cause == "data_misplaced":
+        return f"To find out which place has the newest data: holdfast member status {cluster_id}"
     if diagnosis.cure == "repair" and diagnosis.cause not in TWO_HISTORIES:
         return f"A repair loses no data. For the commands: holdfast member status {cluster_id}"
     if len(diagnosis.commands) > 1:

@@ -207,6 +207,16 @@ def _find_data(nodes: Nodes) -> Repair:
             "The current data is beneath the mount point, so mounting the disk would hide it. Remove the disk from "
             "/etc/fstab, or stop one member at a time and move its data there."
         )
+    if any(map(_has_rival_data, nodes)):
+        advice = (
+            "Either place may have the newer data, so delete neither, and compare when their logs were last written. "
+            "Only if the former place's log is newer, put the mount or the setting back, and restart the control plane."
+        )
+        return Repair(
+            advice,
+            on_nodes(nodes, _show_logs),
+            with_stack="Otherwise, restore or replace the member with --allow node_needs_repair.",
+        )
     advice = "The data may be safe where it was. Put the mount or the setting back, and restart the control plane."
     for node in nodes:
         if node.status and node.layout:
@@ -219,6 +229,19 @@ def _find_data(nodes: Nodes) -> Repair:
         with_stack="Only if the old place is gone for good, restore or replace the member with "
         "--allow node_needs_repair.",
     )
+
+
+def _has_rival_data(node: InspectedNode) -> bool:
+    """The data may have been moved on purpose, and the former place left behind as it was."""
+    return bool(node.facts and node.facts.wal_size) and node.data in ("intact", "unchecked", "damaged")
+
+
+def _show_logs(node: InspectedNode) -> Iterator[str]:
+    layouts = (node.layout, node.before.etcd if node.before else None)
+    if folders := sorted({shlex.quote(each.host_data_dir) for each in layouts if each}):
+        yield f"ls -lt --full-time {' '.join(f'{each}/member/wal/*.wal' for each in folders)}"
+    if len(folders) < 2:
+        yield from _show_mounts(node)
 
 
 def _show_prefix(node: InspectedNode) -> Iterator[str]:

@@ -2,6 +2,7 @@
 
 from collections.abc import Iterable, Iterator
 from dataclasses import replace
+from pathlib import PurePosixPath
 
 from holdfast.models.cluster import ClusterSpec
 from holdfast.models.etcd import EndpointFailure
@@ -18,6 +19,7 @@ from holdfast.planning.restores.plan.planner import Planner
 NODES_LEFT_OUT = "nodes_left_out"
 # The errors of a machine that is off or gone. One that rejects Holdfast's key, for example, is still running.
 _GONE = ("node_unreachable", "ssm_node_unknown")
+_IDENTITY_FILES = frozenset(("ca.crt", "sa.key"))
 
 
 def nodes_to_leave_out(observed: ObservedCluster, backup: ChosenBackup) -> tuple[str, ...]:
@@ -69,7 +71,20 @@ def choose_mode(
     if request.mode != "etcd" or with_files is None:
         return request.mode
     lacks_keys = any(each.level == "refuse" for each in check_encryption_keys(observed, backup, request))
+    lacks_keys = lacks_keys or _was_set_up_again(observed, files)
     return with_files if (lacks_keys and with_files == "full") or _has_lost_files(observed, files) else "etcd"
+
+
+def _was_set_up_again(observed: ObservedCluster, files: ChosenBackup) -> bool:
+    """An emptied cluster whose CA and signing key are both new is another one, which the workers do not trust."""
+    for now in observed.reported_surveys if observed.lost_data else ():
+        before = files.survey_of(now.node)
+        if before and before.inventory and now.inventory:
+            old, new = before.inventory.files, now.inventory.files
+            changed = {PurePosixPath(path).name for path in old.keys() & new.keys() if old[path] != new[path]}
+            if changed >= _IDENTITY_FILES:
+                return True
+    return False
 
 
 def _has_lost_files(observed: ObservedCluster, files: ChosenBackup) -> bool:
