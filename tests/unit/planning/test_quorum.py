@@ -69,6 +69,13 @@ def codes(before: ObservedCluster, node: str = "n3", shape: Shape | None = None)
     return [(finding.level, finding.code) for finding in result]
 
 
+def test_no_restore_is_advised_while_the_only_member_is_healthy() -> None:
+    shape = Shape(members=1)
+    findings = replacement_findings(KUBEADM, spec(shape), observed_cluster(shape), "n1", replacement("n1"), NOW)
+    (hint,) = (each.hint for each in findings if each.code == "quorum_would_be_lost")
+    assert hint.endswith("holdfast member status prod-1")
+
+
 def cluster(members: int, *down: int) -> tuple[Shape, ObservedCluster]:
     shape = Shape(members=members)
     alive = [number for number in range(1, members + 1) if number not in down]

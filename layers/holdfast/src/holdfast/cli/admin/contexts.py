@@ -91,7 +91,7 @@ def _settings(context: "NamedContext") -> dict[str, Any]:
 
 def _view(contexts: "Contexts", values: list[dict[str, Any]]) -> "Iterator[RenderableType]":
     if not values:
-        yield "no contexts; to add one: holdfast context add NAME --stack … --profile … --region …"
+        yield "no contexts; to add one: holdfast context add NAME, with --data … or --stack … --profile … --region …"
         return
     marks = ("*" if each["name"] == contexts.current else "" for each in values)
     fields = max(values, key=len)

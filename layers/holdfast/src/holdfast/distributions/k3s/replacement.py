@@ -90,7 +90,7 @@ class Replacement:
                 yield checks.unreachable_peer(observed, each)
         yield from check_root_access(observed)
         yield from check_unfinished_restores(observed)
-        yield from checks.quorum_loss(node, forecast, f"Restore the cluster: holdfast restore run {spec.id} --wait")
+        yield from checks.quorum_loss(node, forecast, checks.quorum_hint(spec.id, observed))
         yield from checks.check_member_health(observed, node, forecast)
         yield from checks.joining_members(forecast, "Wait until it has joined, or delete its Node.")
         if self._now and self._layout:

@@ -247,7 +247,7 @@ def load_runbook(reader: ObjectReader, cluster_id: str, backup: str) -> str:
             "runbook_unknown",
             f"backup {backup} of {cluster_id} has no runbook",
             hint="Follow docs/runbooks/restore-by-hand.md. A backup has its own runbook only if it was taken by "
-            "running commands on the nodes.",
+            "running commands on the nodes, and is no emergency backup.",
         )
     return body.decode()
 

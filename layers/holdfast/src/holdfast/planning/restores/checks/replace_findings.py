@@ -42,7 +42,6 @@ from holdfast.planning.text.figures import human_bytes
 
 COMPARE_MANUALLY = "First check that they are equal, with `etcdctl endpoint hashkv --cluster --rev REVISION`."
 _UNEQUAL = "members_unequal"
-_RESTORE_HINT = "Recover more voting members, or restore the cluster: holdfast restore run {} --wait"
 _REPLACE_MANUALLY = (
     "Replace the member manually with etcdctl: remove it, clear its data, add it as a learner, start it and promote it."
 )
@@ -127,7 +126,7 @@ def replacement_findings(
         *check_root_access(observed),
         *check_api_permissions(observed.surveys),
         *check_unfinished_restores(observed),
-        *quorum_loss(node, forecast, _RESTORE_HINT.format(spec.id)),
+        *quorum_loss(node, forecast, quorum_hint(spec.id, observed)),
         *check_member_health(observed, node, forecast),
         *joining_members(forecast, "Start and promote it, or remove it: etcdctl member remove ID."),
         *_check_layout(observed, node, backup),
@@ -164,6 +163,13 @@ def unreachable_peer(observed: ObservedCluster, node: str) -> Finding:
         why_unreachable(observed, node),
         "Make the node reachable: until then, its member counts as unhealthy.",
     )
+
+
+def quorum_hint(cluster_id: str, observed: ObservedCluster) -> str:
+    """A restore is refused while the cluster has a quorum."""
+    if observed.voters().has_quorum:
+        return f"The quorum needs this member. For advice: holdfast member status {cluster_id}"
+    return f"Recover more voting members, or restore the cluster: {advised_restore(cluster_id)}"
 
 
 def quorum_loss(node: str, forecast: QuorumForecast | None, hint: str) -> Iterator[Finding]:
