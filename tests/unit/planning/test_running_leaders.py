@@ -165,6 +165,16 @@ def test_a_scale_down_does_not_stop_the_leader(leader: int, replicas: int) -> No
     assert result.named("pods_outdated") == ["shop/pg"] * (replicas == 3)
 
 
+def test_the_scale_down_that_is_left_to_a_person_deletes_no_disk() -> None:
+    owner = changed(MEMBERS, "spec persistentVolumeClaimRetentionPolicy", {"whenScaled": "Delete"})
+    lock = changed(patroni(0, "ConfigMap")[0], "metadata annotations leader", "pg-2")
+    third = [pod("pg-2", owner, number=3, **using("data-pg-2")), *disk("third", "data-pg-2")]
+    before = [*patroni(0, "ConfigMap"), owner]
+    result = Mixed(before, [*before, lock, *third, changed(owner, "spec replicas", 3)])
+    assert result[third[1]]["spec"]["persistentVolumeReclaimPolicy"] == "Retain"
+    assert (result[owner]["spec"]["replicas"], result.named("volume_retained")) == (3, ["third"])
+
+
 def test_a_role_stays_although_the_template_has_that_label() -> None:
     owner = changed(MEMBERS, "spec template metadata labels", {"app": "a", "role": "replica"})
     result = Mixed([*patroni(0), owner], [*patroni(1), owner])

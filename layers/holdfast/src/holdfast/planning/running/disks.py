@@ -35,6 +35,7 @@ class DiskSelection:
         self._mix = mix
         self._claims = list(filter(mix.differs, mix.keys_of(_CLAIMS)))
         self._decided: set[ParsedKey] = set()
+        self._spared: Collection[ParsedKey] = ()
         self.effects: list[Effect] = []
         self.moved: set[ParsedKey] = set()
         self.replaced: set[ParsedKey] = set()
@@ -43,9 +44,9 @@ class DiskSelection:
             if _volume_key(old) != _volume_key(new) and _volume_key(new) in mix.newest:
                 (self.moved if self._waits_for(old) else self.replaced).add(key)
 
-    def select(self, used: Collection[ParsedKey] = ()) -> None:
-        """`used` are the claims of the newest state's pods."""
-        mix = self._mix
+    def select(self, used: Collection[ParsedKey] = (), spared: Collection[ParsedKey] = ()) -> None:
+        """`used` are the claims of the newest state's pods. The `spared` StatefulSets will be scaled down later."""
+        mix, self._spared = self._mix, spared
         for key in self._claims:
             self._select_claim(key, mix.backup.read(key), mix.newest.read(key))
         handles = self._live_handles()
@@ -126,7 +127,8 @@ class DiskSelection:
         name, _, ordinal = key.name.rpartition("-")
         for position in (each for each, character in enumerate(name) if character == "-" and ordinal.isdecimal()):
             owner = ParsedKey("statefulsets", key.namespace, name[position + 1 :])
-            spec = self._mix.read(owner).get("spec", {}) if self._mix.backup.is_readable(owner) else {}
+            read = self._mix.backup.read if owner in self._spared else self._mix.read
+            spec = read(owner).get("spec", {}) if self._mix.backup.is_readable(owner) else {}
             if dig(spec, "persistentVolumeClaimRetentionPolicy", "whenScaled") == "Delete":
                 first = dig(spec, "ordinals", "start") or 0
                 return not first <= int(ordinal) < first + spec.get("replicas", 1)

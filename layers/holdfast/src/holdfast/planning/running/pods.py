@@ -72,6 +72,7 @@ class PodSelection:
         self._selectors = ChangedSelectors(mix)
         self.running: Pods = {}
         self.stopping, self.in_turn = set[ParsedKey](), set[ParsedKey]()
+        self.spared = set[ParsedKey]()  # the StatefulSets whose scale-down is left to a person
         self.fates, self.reasons = Counter[str](), Counter[str]()
         self.effects: list[Effect] = []
 
@@ -106,6 +107,7 @@ class PodSelection:
         found = self._workloads.of(pod, self._mix.newest)
         workload = self._workloads.original(found) if found else None
         if workload and (wanted := self._workloads.make_room(workload, pod)):
+            self.spared.add(ParsedKey("statefulsets", workload.namespace, workload.name))
             self.effects.append(name_surplus_leader(workload, pod, wanted))
 
     def _keep_survivor(self, old: Pod, pod: Pod) -> None:

@@ -57,7 +57,7 @@ def select_running(
     disks, leaders = DiskSelection(mix), current_leaders(mix, now)
     pods = PodSelection(mix, select_nodes(mix, is_lost), before, now, DataPlaces(disks.moved, disks.replaced, leaders))
     pods.select()
-    disks.select({claim for pod in now.values() for claim in pod.claims})
+    disks.select({claim for pod in now.values() for claim in pod.claims}, pods.spared)
     moved = {pod.key for pod in (*before.values(), *now.values()) if not disks.moved.isdisjoint(pod.claims)}
     kept = select_leaders(mix, pods.running, moved)
     select_endpoints(mix, pods.running)
