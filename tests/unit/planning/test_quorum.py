@@ -70,8 +70,8 @@ def codes(before: ObservedCluster, node: str = "n3", shape: Shape | None = None)
 
 
 def test_no_restore_is_advised_while_the_only_member_is_healthy() -> None:
-    shape = Shape(members=1)
-    findings = replacement_findings(KUBEADM, spec(shape), observed_cluster(shape), "n1", replacement("n1"), NOW)
+    shape, observed = cluster(1)
+    findings = replacement_findings(KUBEADM, spec(shape), observed, "n1", replacement("n1"), NOW)
     (hint,) = (each.hint for each in findings if each.code == "quorum_would_be_lost")
     assert hint.endswith("holdfast member status prod-1")
 

@@ -228,7 +228,7 @@ def advice_without_layout(facts: RestoreFacts, **survey: object) -> Diagnosis:
 
 
 @pytest.mark.parametrize("wal_size", [0, 64_000_000])
-def test_a_moved_folder_with_a_log_is_compared_before_anyone_goes_back(wal_size: int) -> None:
+def test_a_moved_folder_with_a_log_is_read_before_anyone_goes_back(wal_size: int) -> None:
     facts = RestoreFacts(data_exists=True, data_free=2**40, wal_size=wal_size, health=HealthProbe(data="damaged"))
     surveys = tuple(
         each.model_copy(update={"etcd": each.etcd.model_copy(update={"host_data_dir": "/var/lib/new"})})
@@ -237,9 +237,7 @@ def test_a_moved_folder_with_a_log_is_compared_before_anyone_goes_back(wal_size:
     )
     verdict = diagnose(ObservedCluster(surveys, {each.node: facts for each in surveys}))
     assert (verdict.cause, "Either place may have" in verdict.advice) == ("data_misplaced", bool(wal_size))
-    assert ("/var/lib/etcd/member/wal/*.wal /var/lib/new/member/wal/*.wal" in verdict.commands[0].line) == bool(
-        wal_size
-    )
+    assert ("restore run nodes --allow node_needs_repair --wait" in verdict.advice) == bool(wal_size)
     assert "loses no data" not in cure_hint(verdict, "prod-1")
 
 

@@ -51,7 +51,9 @@ def _reworded(finding: Finding, observed: ObservedCluster, diagnosis: Diagnosis,
 def cure_hint(diagnosis: Diagnosis, cluster_id: str) -> str:
     """Return the cure as a hint, which has room for one command."""
     if diagnosis.cause == "data_misplaced":
-        return f"To find out which place has the newest data: holdfast member status {cluster_id}"
+        return f"The former place may have data that a backup lacks. First read: holdfast member status {cluster_id}"
+    if diagnosis.cause == "unknown" and any(node.data.state == "failed" for node in diagnosis.nodes):
+        return f"For the cure and its commands: holdfast member status {cluster_id}"
     if diagnosis.cure == "repair" and diagnosis.cause not in TWO_HISTORIES:
         return f"A repair loses no data. For the commands: holdfast member status {cluster_id}"
     if len(diagnosis.commands) > 1:

@@ -16,6 +16,7 @@ from holdfast.planning.outages.changes import is_within
 from holdfast.planning.outages.node_health import InspectedNode
 from holdfast.planning.outages.node_state import API, COMPONENTS, ETCD
 from holdfast.planning.outages.restarts import quietly, restart, show_log, start_stopped, stop_containers, stop_pods
+from holdfast.planning.restores.checks.advised_restore import advised_restore
 from holdfast.planning.restores.inspection.observed_cluster import ChosenBackup, ObservedCluster
 from holdfast.planning.runbooks.runbook import Buckets
 from holdfast.planning.runbooks.runbook_blocks import is_in_folder
@@ -207,15 +208,14 @@ def _find_data(nodes: Nodes) -> Repair:
             "The current data is beneath the mount point, so mounting the disk would hide it. Remove the disk from "
             "/etc/fstab, or stop one member at a time and move its data there."
         )
-    if any(map(_has_rival_data, nodes)):
-        advice = (
-            "Either place may have the newer data, so delete neither, and compare when their logs were last written. "
-            "Only if the former place's log is newer, put the mount or the setting back, and restart the control plane."
-        )
+    if (files := nodes[0].files) and any(map(_has_rival_data, nodes)) and not nodes[0].observed.voters().has_quorum:
+        restore = advised_restore(files.manifest.cluster_id, allow=["node_needs_repair"])
         return Repair(
-            advice,
-            on_nodes(nodes, _show_logs),
-            with_stack="Otherwise, restore or replace the member with --allow node_needs_repair.",
+            "Either place may have the newer data, so delete neither. Put the mount or the setting back only if the "
+            "cluster has never served its objects from the present place.",
+            on_nodes(nodes, _show_mounts),
+            with_stack="A restore's plan shows that. Approve it if its source is a node's database or write-ahead log, "
+            f"and otherwise decline it and go back: {restore}",
         )
     advice = "The data may be safe where it was. Put the mount or the setting back, and restart the control plane."
     for node in nodes:
@@ -234,14 +234,6 @@ def _find_data(nodes: Nodes) -> Repair:
 def _has_rival_data(node: InspectedNode) -> bool:
     """The data may have been moved on purpose, and the former place left behind as it was."""
     return bool(node.facts and node.facts.wal_size) and node.data in ("intact", "unchecked", "damaged")
-
-
-def _show_logs(node: InspectedNode) -> Iterator[str]:
-    layouts = (node.layout, node.before.etcd if node.before else None)
-    if folders := sorted({shlex.quote(each.host_data_dir) for each in layouts if each}):
-        yield f"ls -lt --full-time {' '.join(f'{each}/member/wal/*.wal' for each in folders)}"
-    if len(folders) < 2:
-        yield from _show_mounts(node)
 
 
 def _show_prefix(node: InspectedNode) -> Iterator[str]:

@@ -61,7 +61,7 @@ _PERMANENT: dict[str, str] = {
     ),
     "restore_disk_full": "Free up disk space on the node.",
     "restore_etcd_still_runs": "Find that process with `fuser` and stop it.",
-    "restore_file_changed": "Undo that change. Before the point of no return, you can start a new run instead.",
+    "restore_file_changed": "Before the point of no return, start a new run. After it, undo that change.",
     "restore_layout_unsupported": (
         "Fix the node's layout, or restore the node manually (docs/runbooks/restore-by-hand.md)."
     ),
