@@ -86,7 +86,7 @@ def test_a_first_backup_without_kube_system_is_doubted() -> None:
 
 def test_every_refusal_of_a_restore_is_found_by_a_backup_or_depends_on_the_disaster() -> None:
     root, codes = Path(package.__file__).parent, set()
-    patterns = ("planning/restores/*.py", "planning/outages/plan_findings.py", "distributions/*/*.py")
+    patterns = ("planning/restores/*/*.py", "planning/outages/plan_findings.py", "distributions/*/*.py")
     for file in (file for pattern in patterns for file in root.glob(pattern)):
         if not re.match(r"replace|csr|backup_findings|distribution", file.name):  # these check other jobs
             text = file.read_text()
