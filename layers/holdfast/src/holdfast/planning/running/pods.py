@@ -69,7 +69,7 @@ class PodSelection:
         self._mix, self._nodes, self._before, self._workloads = mix, nodes, before, Workloads(mix)
         self._now = {key: pod for key, pod in now.items() if pod.is_active and pod.node in nodes.present}
         self._places, self._is_rewound = places or DataPlaces(), cache(partial(is_rewound, mix))
-        self._selectors = ChangedSelectors(mix)
+        self._selectors, self._common_labels = ChangedSelectors(mix), cache(self._find_common_labels)
         self.running: Pods = {}
         self.stopping, self.in_turn = set[ParsedKey](), set[ParsedKey]()
         self.spared = set[ParsedKey]()  # the StatefulSets whose scale-down is left to a person
@@ -135,11 +135,12 @@ class PodSelection:
         """Return the backup's values for the template's labels, and the newest for all others, such as a role."""
         if old.labels == pod.labels or old.owner is None:
             return pod.labels
-        template = labels_of(dig(self._workloads.in_backup(old.owner), "spec", "template") or {})
-        peers = self._before_by_owner[old.owner]
-        # An operator may turn one of the template's labels into a role, whose value then differs between the pods.
-        common = (name for name in template if len({each.labels.get(name) for each in peers}) == 1)
-        return pod.labels | {name: old.labels[name] for name in common if name in old.labels}
+        return pod.labels | {name: old.labels[name] for name in self._common_labels(old.owner) if name in old.labels}
+
+    def _find_common_labels(self, owner: Owner) -> list[str]:
+        """An operator may turn one of the template's labels into a role, whose value then differs between the pods."""
+        template = labels_of(dig(self._workloads.in_backup(owner), "spec", "template") or {})
+        return [name for name in template if len({each.labels.get(name) for each in self._before_by_owner[owner]}) == 1]
 
     @cached_property
     def _before_by_owner(self) -> dict[Owner | None, list[Pod]]:
