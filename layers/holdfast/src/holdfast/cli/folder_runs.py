@@ -43,11 +43,10 @@ def _report(folder: "DataFolder", execution: Execution, *, as_json: bool, subjec
 
     row = folder.runner.table.get(execution)
     request = json.loads(row["input"])
-    if execution.machine == "fleet":
+    if execution.machine == "fleet" or (row["status"] == "RUNNING" and execution.machine != "restore"):
         return OK
-    if row["status"] in ("RUNNING", "SUCCEEDED"):
-        state = "waits for approval" if row["status"] == "RUNNING" else "has succeeded"
-        if not as_json and (row["status"] == "SUCCEEDED" or execution.machine == "restore"):
+    if state := {"RUNNING": "waits for approval", "SUCCEEDED": "has succeeded"}.get(row["status"]):
+        if not as_json:
             typer.echo(f"{subject or execution.name} {state}", err=True)
         return OK
     runs, cluster = folder.services.runs, request["cluster"]
