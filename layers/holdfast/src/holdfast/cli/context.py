@@ -81,7 +81,7 @@ class Session:
         from holdfast.standalone.folder import DataFolder
 
         if os.environ.get("HOLDFAST_FOUR_EYES", "no") != "no":
-            self.require_aws("the four-eyes rule", "Unset HOLDFAST_FOUR_EYES: whoever owns the folder can approve.")
+            self.require_aws("the four-eyes rule", "Unset HOLDFAST_FOUR_EYES: the folder's owner approves restores.")
         try:
             root = Path(self.options.data or "").expanduser().resolve()
         except RuntimeError:

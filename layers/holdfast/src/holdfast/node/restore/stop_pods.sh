@@ -41,7 +41,7 @@ kubelet_runs() { # it may be restarting, which systemd delays by ten seconds
 [ -z "${needs_kubelet:-}" ] || kubelet_runs ||
 	give_up kubelet_not_active "kubelet is not running, so it could not start the pods again"
 find_running etcd || give_up restore_runtime_silent "none of crictl, ctr and docker responds on this node"
-# The API server is stopped before etcd, which creates $aside. A rollback from a copy of the run's journal removes it.
+# Stopping the API server creates $aside before etcd is stopped. A rollback from another copy of the journal removes it.
 if [ ! -d "$aside" ] && [ "$(pod_names)" = '"etcd"' ]; then
 	etcd_manifest=${pods#etcd }
 	if [ -f "${etcd_manifest%/*}/kube-apiserver.yaml" ] && find_running kube-apiserver && [ -n "$found" ]; then

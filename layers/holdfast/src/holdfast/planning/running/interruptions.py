@@ -1,4 +1,4 @@
-"""Name the Services that lose all their endpoints, whoever manages their pods."""
+"""Name the Services that lose all their endpoints, regardless of which controller manages their pods."""
 
 from collections import defaultdict
 from collections.abc import Collection, Iterator
