@@ -46,18 +46,20 @@ def run_seed(seed: int) -> Result:
     Each story leaves out some topics, dwells on two, and has its own weights. A story in which few kinds of things
     happen often gets further than one in which everything happens rarely (swarm testing). With a negative seed, the
     clusters have continuous backup. Every fourth seed is an ordinary life without faults, which ends in emergencies.
-    Every eighth is a short one of three hosts, which ends in an outage in which their data differs.
+    Every eighth is a short one of three hosts, which ends in an outage in which their data differs. In every seventh,
+    a reinstalled cluster has another certificate authority.
     """
     rng = random.Random(seed)
     clusters, hosts, keep = rng.choice(_FLEETS), rng.choice((1, 1, 3)), rng.choice((1, 1, 2, 3))
     bumps, slow, group = (rng.random() < chance for chance in (0.9, 0.4, 0.5))
-    setup = Setup(clusters, hosts, keep, bumps, slow, group and len(clusters) > 1, log=seed < 0, uids=seed % 5 != 0)
+    traits = {"log": seed < 0, "uids": seed % 5 != 0, "keys": seed % 7 == 0}
+    setup = Setup(clusters, hosts, keep, bumps, slow, group and len(clusters) > 1, **traits)
     if seed % 8 == 0:
         return _play(
             Setup(hosts=3, keep=keep, bumps=bumps, slow=slow, log=seed < 0),
             partial(_short_life, rng, undeletes=seed % 16 == 8),
         )
-    topics, share = sorted({each.topic for each in EVENTS.values()} - {"always"}), rng.choice((0.2, 0.5, 0.8))
+    topics, share = sorted({each.topic for each in EVENTS.values()} - {"always", "keys"}), rng.choice((0.2, 0.5, 0.8))
     log_topics = [each for each in topics if each.startswith("log")]
     topics = [each for each in topics if each not in log_topics]
     emphasis: dict[str, float] = {"always": 1, "emergencies": 0.4}
@@ -70,6 +72,7 @@ def run_seed(seed: int) -> Result:
     is_ordinary = seed % 4 == 2
     if is_ordinary:
         emphasis = {"always": 1, "life": 2, "log": 1, "upkeep": 1, "emergencies": 5}
+    emphasis |= {"keys": 3} if setup.keys else {}
     events = [each for _, each in sorted(EVENTS.items()) if each.topic in emphasis]
     weights = {each.name: each.weight * emphasis[each.topic] * rng.choice((0.5, 1, 1, 2)) for each in events}
     interrupts = rng.choice((0.2, 0.6))

@@ -13,7 +13,8 @@ class Setup:
 
     `bumps` is whether etcd can raise its revision. `slow` nodes need more polls. With `group`, the schedule of the last
     cluster backs up all of them. With `log`, the clusters whose etcd is in reach have continuous backup.
-    `uids` is whether Holdfast can read the UID of kube-system, which it cannot if namespaces are encrypted.
+    `uids` is whether Holdfast can read the UID of kube-system, which it cannot if namespaces are encrypted. With
+    `keys`, each installation has its own certificate authority and records its machines, and no Secret is encrypted.
     """
 
     clusters: tuple[str, ...] = ("prod-1",)
@@ -24,6 +25,7 @@ class Setup:
     group: bool = False
     log: bool = False
     uids: bool = True
+    keys: bool = False
 
 
 @dataclass(frozen=True)

@@ -49,6 +49,17 @@ def test_nothing_that_precedes_a_resume_breaks_a_rule(script: str, meanwhile: st
     _play(*_TWO_BACKUPS, f"resume-late prod-1 script={script} meanwhile={meanwhile}")
 
 
+@pytest.mark.parametrize("days", [0, pytest.param(2, marks=pytest.mark.exhaustive)])
+@pytest.mark.parametrize("imports", EVENTS["reinstalled-with-a-snapshot"].choices["imports"])
+def test_no_order_of_imports_locks_the_workers_out_unasked(imports: str, days: int) -> None:
+    _play(
+        "setup prod-1 keys=1",
+        f"days-pass prod-1 days={days}",
+        f"reinstalled-with-a-snapshot prod-1 imports={imports}",
+        "days-pass prod-1 days=9",
+    )
+
+
 @pytest.mark.exhaustive
 @pytest.mark.parametrize("log", [0, 1])
 @pytest.mark.parametrize("source", ["advised", "latest"])

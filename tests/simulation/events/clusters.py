@@ -9,6 +9,7 @@ from simulation.model import decompress
 from simulation.tables import event
 from simulation.world.cluster import ETCD, USUAL_OBJECTS, Cluster
 from simulation.world.etcd import Etcd
+from simulation.world.keys import keys_of, published_authority
 from simulation.world.world import World
 
 
@@ -75,6 +76,8 @@ def restore_manually(world: World, cluster: Cluster, age: int) -> None:
     etcd = Etcd.restored(snapshot, tuple(cluster.hosts), cluster.new_key())
     _start_kubelets(cluster)
     cluster.replace_data(etcd)
+    if (number := cluster.installations.get(published_authority(etcd))) is not None:
+        cluster.set_keys(keys_of(number))
     cluster.model.restored(etcd, world.now)
 
 
@@ -125,6 +128,7 @@ def repair(_: World, cluster: Cluster) -> None:
     etcd.members = tuple(cluster.hosts)
     cluster.replace_data(etcd)
     cluster.set_encryption_keys(*cluster.hosts["n1"].encryption_keys)
+    cluster.set_keys(cluster.hosts["n1"].keys)
     for host in cluster.hosts.values():
         host.aside, host.has_kubelet = {}, True
     cluster.model.served(etcd)

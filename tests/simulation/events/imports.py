@@ -1,10 +1,17 @@
 """An operator imports a snapshot file."""
 
+import re
 from datetime import timedelta
 
+from simulation.events.clusters import reinstall
+from simulation.rules.advice import verdict_in
 from simulation.tables import event
 from simulation.world.cluster import Cluster
+from simulation.world.keys import pki_files, published_authority
+from simulation.world.terminal import Words, recommended_restores
 from simulation.world.world import World
+
+_MAX_ATTEMPTS = 4
 
 
 def _has_snapshots(_: World, cluster: Cluster) -> bool:
@@ -20,3 +27,70 @@ def import_file(world: World, cluster: Cluster, hours_old: int, file: str) -> No
     path.write_bytes({"snapshot": body, "db": body[:-32], "cut": body[:-700]}[file])
     taken_at = f"{world.now - age:%Y-%m-%dT%H:%M:%SZ}"
     world.terminal.type("backup", "import", cluster.id, str(path), "--taken-at", taken_at, "--name", "old", "--force")
+
+
+def _has_own_keys(_: World, cluster: Cluster) -> bool:
+    is_changing = any(each.status in ("running", "waiting") for each in cluster.model.restores.values())
+    if is_changing or not (cluster.has_keys and cluster.is_whole and cluster.etcd):
+        return False
+    keys, is_registered = cluster.hosts["n1"].keys, cluster.model.registration == "registered"
+    is_complete = len(cluster.etcd.members) == len(cluster.hosts) and bool(cluster.objects)
+    return is_registered and is_complete and keys is not None and keys.certificate == published_authority(cluster.etcd)
+
+
+@event(
+    "keys",
+    1,
+    _has_own_keys,
+    imports=("keys", "alone", "new", "alone,keys", "keys,alone", "alone,new", "new,keys", "keys,new"),
+)
+def reinstalled_with_a_snapshot(world: World, cluster: Cluster, imports: str) -> None:
+    """Someone runs `kubeadm init` on the lost machines. The operator imports one snapshot, and follows the hints.
+
+    Each import is of the snapshot `alone`, with its `keys`, or asks for `new` ones.
+    """
+    assert cluster.etcd
+    cluster.churn()
+    snapshot, pki = world.folder / "cronjob.db", world.folder / "pki"
+    snapshot.write_bytes(cluster.etcd.snapshot())
+    pki.mkdir(exist_ok=True)
+    for name, text in pki_files(cluster.installations[published_authority(cluster.etcd)]).items():
+        (pki / name).write_text(text)
+    command = ("backup", "import", cluster.id, str(snapshot), "--taken-at", f"{world.now:%FT%TZ}", "--force")
+    world.scheduler.pass_time(timedelta(minutes=5))
+    cluster.model.events.append("reinstall")
+    reinstall(world, cluster)
+    situation, backup = cluster.model.situation, "latest"
+    for kind in imports.split(","):
+        options = {"alone": (), "keys": ("--with", str(pki)), "new": ("--new-keys",)}[kind]
+        reply = world.terminal.type(*command, *options)
+        backup = reply.value.get("backup_id", backup)
+        world.scheduler.pass_time(timedelta(minutes=1))
+        world.scheduler.settle()
+    verdict = verdict_in(world.terminal.type("member", "status", cluster.id))
+    world.tell(f"{verdict.get('summary')}: {verdict.get('advice')}")
+    _restore_as_hinted(
+        world, cluster, next(iter(recommended_restores(verdict)), ("restore", "run", cluster.id, backup))
+    )
+    world.observe("snapshot restored", cluster=cluster, situation=situation, has_keys="keys" in imports)
+
+
+def _restore_as_hinted(world: World, cluster: Cluster, words: Words) -> None:
+    """Request a restore. After a refusal, take the first option or command of its hint."""
+    for _ in range(_MAX_ATTEMPTS):
+        request = world.terminal.run(*words)
+        world.scheduler.settle()
+        if request.code:
+            return
+        run = request.value["started"]["run_id"]
+        world.terminal.run("restore", "approve", run)
+        world.scheduler.settle()
+        with world.faults.suspended():
+            outcome = world.services.runs.get(cluster.id, run).outcome
+        if not (outcome and outcome.error and outcome.status == "refused"):
+            return
+        world.tell(outcome.error.hint)
+        if option := re.search(r"--mode full|--allow \w+", outcome.error.hint.partition("holdfast restore run")[0]):
+            words += tuple(option[0].split())
+        else:
+            words = next(iter(recommended_restores(outcome.error.hint)), words)

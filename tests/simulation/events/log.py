@@ -154,7 +154,8 @@ def restore_with_same_id(world: World, cluster: Cluster, source: str, age: int) 
 
 
 def _can_rotate(_: World, cluster: Cluster) -> bool:
-    return cluster.access == "ssh" and cluster.is_whole and any("/secrets/" in key for key in cluster.objects)
+    is_encrypted = cluster.access == "ssh" and not cluster.has_keys
+    return is_encrypted and cluster.is_whole and any("/secrets/" in key for key in cluster.objects)
 
 
 @event("log-keys", 4, _with_log(_is_left_alone, _can_rotate), name=("new", "reused", "reused"))

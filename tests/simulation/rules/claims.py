@@ -80,7 +80,7 @@ def a_restore_brings_back_the_backup(world: World, outcome: Outcome, had_faults:
         yield "restored-other-data", f"{restore.id} succeeded, but the cluster does not have {outcome.backup_id}"
     if restore.id not in model.replaced_by:
         yield "restored-nothing", f"{restore.id} succeeded without replacing any data"
-    needed = {each.data.split(b":")[4].decode() for key, each in etcd.keys.items() if "/secrets/" in key}
+    needed = {each.data.split(b":")[4].decode() for each in etcd.keys.values() if each.data.startswith(b"k8s:enc:")}
     missing = needed - set(cluster.hosts["n1"].encryption_keys)
     if missing and "encryption_key_missing" not in str(restore.told.get("findings")):
         yield "restored-unreadable", f"{restore.id} succeeded, but the Secrets need {sorted(missing)}"

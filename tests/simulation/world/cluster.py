@@ -10,6 +10,7 @@ from uuid import UUID
 from simulation.model import ClusterModel, count_lasting
 from simulation.story import Setup
 from simulation.world.etcd import Etcd, resource_of
+from simulation.world.keys import Keys, keys_of, machine_records
 
 # How Holdfast reaches a cluster: with commands on its nodes, through etcd's port, or through the Kubernetes API.
 type Access = Literal["ssh", "etcd", "api"]
@@ -36,6 +37,7 @@ class Host:
     crashed: bool = False
     has_kubelet: bool = True
     encryption_keys: tuple[str, ...] = ()
+    keys: Keys | None = None
     aside: dict[str, str] = field(default_factory=dict)
     work: dict[str, "RunFolder"] = field(default_factory=dict)
     prepared: dict[str, "RunFolder"] = field(default_factory=dict)
@@ -54,10 +56,16 @@ class RunFolder:
     swapped: bool = False
     bundle_keys: tuple[str, ...] | None = None
     old_keys: tuple[str, ...] | None = None
+    bundle_pki: Keys | None = None
+    old_pki: Keys | None = None
 
 
 class Cluster:
-    """Every change of the data is reported to `model`."""
+    """Every change of the data is reported to `model`.
+
+    `installations` has the number of each certificate authority that it has had. `rejoined` pairs a published authority
+    with one that the workers have joined in its place.
+    """
 
     def __init__(self, model: ClusterModel, access: Access, setup: Setup, clock: Callable[[], datetime]) -> None:
         self.id, self.model, self.access, self._clock = model.id, model, access, clock
@@ -65,6 +73,9 @@ class Cluster:
         self.hosts = {f"n{number}": Host(f"n{number}") for number in range(1, hosts + 1)}
         self.unlistable: set[str] = set()
         self._serial = 0
+        self.has_keys = setup.keys and access == "ssh"
+        self.installations: dict[str, int] = {}
+        self.rejoined: set[tuple[str, str]] = set()
         self.install(self.hosts, "etcd-cluster")
         self.fill(USUAL_OBJECTS)
 
@@ -98,7 +109,23 @@ class Cluster:
             self.set_encryption_keys(self.new_key())
         for key in _INSTALLED:
             etcd.write(f"/registry/{key}", self._value(f"/registry/{key}"), self._clock())
+        if self.has_keys:
+            self._record_machines(etcd, new_keys=new_keys)
         self.model.installed(etcd, self._clock())
+
+    def _record_machines(self, etcd: Etcd, *, new_keys: bool) -> None:
+        keys = self.hosts["n1"].keys
+        if new_keys or keys is None:
+            keys = keys_of(len(self.installations))
+            self.installations[keys.certificate] = len(self.installations)
+        self.set_keys(keys)
+        for name in etcd.members:
+            for key, value in machine_records(name, keys).items():
+                etcd.write(key, value, self._clock())
+
+    def set_keys(self, keys: Keys | None) -> None:
+        for host in self.hosts.values():
+            host.keys = keys
 
     def replace_data(self, etcd: Etcd) -> None:
         for host in self.hosts.values():
@@ -156,12 +183,17 @@ class Cluster:
     def _value(self, key: str) -> bytes:
         self._serial += 1
         _, _, resource, *namespace, name = key.split("/")
-        if resource == "secrets" and self.access == "ssh":
+        if resource == "secrets" and self.access == "ssh" and not self.has_keys:
             return f"k8s:enc:aescbc:v1:{self.hosts['n1'].encryption_keys[0]}:{self._serial}".encode()
         before = self.etcd.keys.get(key) if self.etcd else None
+        if before and b'"uid"' not in before.data:  # a machine's record
+            return before.data
         new_uid = str(UUID(int=self._serial)) if self._has_uids else f"unreadable-{self._serial}"
         uid = json.loads(before.data)["metadata"]["uid"] if before else new_uid
         metadata = {"name": name, "uid": uid, "labels": {"write": str(self._serial)}}
         metadata |= {"namespace": namespace[0]} if namespace else {}
+        if self.has_keys:
+            created = json.loads(before.data)["metadata"]["creationTimestamp"] if before else f"{self._clock():%FT%TZ}"
+            metadata["creationTimestamp"] = created
         version = "shop.example/v1" if resource == "carts" else "v1"
         return json.dumps({"apiVersion": version, "kind": _KINDS[resource], "metadata": metadata}).encode()

@@ -24,6 +24,7 @@ from holdfast.transports.memory import MemoryTransport
 from simulation.model import decompress
 from simulation.world.cluster import API, ETCD, PODS, Cluster, Host, RunFolder
 from simulation.world.etcd import Etcd, resource_of
+from simulation.world.keys import bundle_of, read_bundle
 
 type Report = dict[str, Any]
 type Values = Mapping[str, str]
@@ -85,9 +86,10 @@ class Nodes(MemoryTransport):
         self.full_disks: set[str] = set()  # the hosts that have no room for a copy of their data
         self.corrupt: dict[tuple[str, Etcd], Etcd] = {}  # what a host's member of an etcd has in its database instead
         self.raises_alarms = False  # whether etcd notices that
+        self.has_etcd_tool = True
         self._rebuilt: dict[str, Etcd] = {}
         self._surveys: dict[str, dict[str, str]] = {}
-        self._surveyed_files: dict[str, tuple[int, set[str]]] = {}  # each host's upgrades and missing manifests
+        self._surveyed_files: dict[str, tuple[object, ...]] = {}
 
     def database_of(self, host: Host) -> Etcd:
         assert host.data
@@ -130,16 +132,21 @@ class Nodes(MemoryTransport):
             captured = FakeNodes(self._services(), replacements=versions)
             output = captured.program(host.name, Command("", {"tool_names": ""}))
             self._surveys[host.name] = dict(sections(host.name, SURVEY, output))
-        self._surveyed_files[host.name] = self._upgrades, set(host.aside)
+        self._surveyed_files[host.name] = self._files_of(host)
         absent = [*_SLOW_SECTIONS] if host.runs(ETCD) else [*_SLOW_SECTIONS, "etcd 0"]
         absent += [f"manifest /etc/kubernetes/manifests/{pod}.yaml" for pod in host.aside]
         survey = {name: text for name, text in self._surveys[host.name].items() if not name.startswith(tuple(absent))}
         now = f"now={int(self._services().clock().timestamp()) + self.clock_offset_s}\n"
         survey["about"] = "".join(now if each[:4] == "now=" else each for each in survey["about"].splitlines(True))
+        if host.keys:
+            survey["inventory"] = "".join(f"{pod[:15]}\n" for pod in PODS) + host.keys.inventory
         return framed_output(SURVEY, survey)
 
+    def _files_of(self, host: Host) -> tuple[object, ...]:
+        return self._upgrades, set(host.aside), host.keys
+
     def _etcd(self, host: Host, values: Values) -> CommandResult:
-        if "surveyed_at" in values and self._surveyed_files.get(host.name) != (self._upgrades, set(host.aside)):
+        if "surveyed_at" in values and self._surveyed_files.get(host.name) != self._files_of(host):
             return CommandResult(3, "")  # node/unchanged.sh
         etcd, answers = host.data, {"version": f"etcdctl version: {self._version}\nAPI version: 3.5\n"}
         if etcd and host.runs(ETCD):
@@ -190,7 +197,7 @@ class Nodes(MemoryTransport):
         return uploader.program(host.name, command)
 
     def _bundle(self, host: Host, values: Values) -> Report:
-        body = json.dumps(host.encryption_keys).encode()
+        body = bundle_of(host.encryption_keys, host.keys)
         for name, content in (("bundle_url", body), ("certificates_url", b"# /etc/kubernetes/pki/ca.crt\n")):
             if self._services().secrets_grants.receive(values[name], content).status != 200:
                 raise ScriptError("upload_denied")
@@ -207,7 +214,7 @@ class Nodes(MemoryTransport):
             "db_size": 24_576 if host.data and host.name in self.readable_files else 0,
             "wal_size": 64_000_000 if host.data and host.name in self.readable_logs else 0,
             "data_free": 100 * 1024**3,
-            "etcd_tool": self._version,
+            "etcd_tool": self._version if self.has_etcd_tool else "",
             "tool_bumps": self.bumps,
             "tools": ["curl", "zstd", "gzip", "openssl", "tar", "systemctl", "crictl", "ctr", "flock"],
             "encryption_keys": _key_names(host),
@@ -261,7 +268,8 @@ class Nodes(MemoryTransport):
         response = self._services().secrets_grants.receive(values["bundle_url"], method="GET")
         if response.status != 200:
             raise ScriptError("download_gone")
-        _folder(host, values).bundle_keys = tuple(json.loads(response.body))
+        folder = _folder(host, values)
+        folder.bundle_keys, folder.bundle_pki = read_bundle(response.body)
         return {"files": 7}
 
     def _rebuild(self, host: Host, values: Values) -> Report:
@@ -309,14 +317,16 @@ class Nodes(MemoryTransport):
         if folder.bundle_keys is None:
             raise ScriptError("restore_bundle_missing")
         self._report("swap_files", values)
-        if values.get("only_missing") and host.encryption_keys:
+        if values.get("only_missing") and (host.encryption_keys or host.keys):
             return {"files": 7, "kept": 0}
         folder.old_keys, host.encryption_keys = folder.old_keys or host.encryption_keys, folder.bundle_keys
+        folder.old_pki, host.keys = folder.old_pki or host.keys, folder.bundle_pki
         return {"files": 7, "kept": 7}
 
     def _put_files_back(self, host: Host, values: Values) -> Report:
         folder = _folder(host, values)
         host.encryption_keys, folder.old_keys = folder.old_keys or host.encryption_keys, None
+        host.keys, folder.old_pki = folder.old_pki or host.keys, None
         return {"files": 7}
 
     def _swap(self, host: Host, values: Values) -> Report:
