@@ -164,6 +164,23 @@ def test_the_saved_file_of_a_stale_member_does_not_become_the_source_of_the_next
     assert life.has(work)
 
 
+def test_a_point_in_the_log_is_advised_only_if_the_planner_accepts_it(tmp_path: Path) -> None:
+    with cluster_life(tmp_path, log=True) as life:
+        life.wait(days=1)
+        work = life.create("configmaps/work", 3)
+        life.wait(minutes=5)
+        crash(life)
+
+        life.world.nodes.has_etcd_tool = False
+        blocked = life.text("member", "status", CLUSTER)
+        assert "not possible yet" in blocked
+        assert "holdfast restore run" not in blocked
+
+        life.world.nodes.has_etcd_tool = True
+        life.follow(life.text("member", "status", CLUSTER))
+        assert life.has(work)
+
+
 def test_a_saved_stale_member_does_not_hide_the_log(tmp_path: Path) -> None:
     with cluster_life(tmp_path, log=True) as life:
         life.world.nodes.readable_files = {"n1"}

@@ -6,6 +6,7 @@ the continuous log, so a backup stands in for its point.
 
 from collections.abc import Callable
 from dataclasses import replace
+from functools import partial
 
 from holdfast.distributions import planner_of
 from holdfast.engine.catalogue.listed_once import with_catalog_listed_once
@@ -20,7 +21,7 @@ from holdfast.engine.restore.started import PLANNING_STAGES
 from holdfast.engine.services import Services
 from holdfast.errors import HoldfastError, RefusedError
 from holdfast.models.cluster import ClusterSpec
-from holdfast.models.health import AdvisedRestore
+from holdfast.models.health import AdvisedRestore, Diagnosis
 from holdfast.models.plan import Finding, refuse
 from holdfast.models.restore import ChangeRequest, NodeAnswers
 from holdfast.models.restore_source import RestoreSource
@@ -48,23 +49,31 @@ def _with_accepted_advice(services: Services, spec: ClusterSpec, observed: Obser
     diagnosis, answers = observed.diagnosis, observed.answers
     if not (diagnosis and answers):
         return observed
-    advised = diagnosis.commands[0].restore if diagnosis.commands else None
-    candidates = alternatives(advised, planner_of(spec.driver)) if advised else []
-    if not (candidates or diagnosis.move):
+    services, spec = with_catalog_listed_once(services, spec.id), spec.with_instances(answers.surveyed.machines)
+    refusal_of = partial(_refusal, services, spec, _with_tools(answers))
+    try:
+        if diagnosis.commands and (advised := diagnosis.commands[0].restore):
+            diagnosis = _with_accepted_restore(diagnosis, spec, advised, refusal_of)
+        elif diagnosis.move and (refusal := refusal_of(diagnosis.move)):
+            diagnosis = without_move(diagnosis, spec.id, refusal)
+    except HoldfastError:  # a run may read what the diagnosis cannot
         return observed
-    services, refusals = with_catalog_listed_once(services, spec.id), []
-    spec = spec.with_instances(answers.surveyed.machines)
-    for each in candidates or filter(None, [diagnosis.move]):
-        try:
-            refusal = _refusal(services, spec, _with_tools(answers), each)
-        except HoldfastError:  # a run may read what the diagnosis cannot
-            return observed
+    return replace(observed, diagnosis=diagnosis)
+
+
+def _with_accepted_restore(
+    diagnosis: Diagnosis,
+    spec: ClusterSpec,
+    advised: AdvisedRestore,
+    refusal_of: Callable[[AdvisedRestore], Finding | None],
+) -> Diagnosis:
+    refusals = []
+    for each in alternatives(advised, planner_of(spec.driver)):
+        refusal = refusal_of(each)
         if refusal is None:
-            return replace(observed, diagnosis=with_accepted(diagnosis, spec.id, each)) if advised else observed
+            return with_accepted(diagnosis, spec.id, each)
         refusals.append(refusal)
-    if not advised:
-        return replace(observed, diagnosis=without_move(diagnosis, spec.id, refusals[0]))
-    return replace(observed, diagnosis=with_refusal(diagnosis, spec.id, refusals))
+    return with_refusal(diagnosis, spec.id, refusals)
 
 
 def _refusal(services: Services, spec: ClusterSpec, answers: NodeAnswers, advised: AdvisedRestore) -> Finding | None:
