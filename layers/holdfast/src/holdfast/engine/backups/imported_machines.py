@@ -24,9 +24,11 @@ def imported_machines(
         text = "the cluster's own keys are among these files, so it needs no new ones"
         raise InvalidInputError("companion_invalid", text, hint="Omit --new-keys.")
     contents = (*given.items(), *((name, read()) for name, read in loose.items() if read and _may_be_settings(name)))
-    configs = {name: text for name, text in contents if _keyring(text)}
-    keyrings = filter(None, map(_keyring, configs.values()))
-    keyring = Keyring((key for each in keyrings for key in each.keys), "the companion")
+    configs, keyrings = {}, {}
+    for name, content in contents:
+        if found := _keyring(content):
+            configs[name], keyrings[name] = content, found
+    keyring = Keyring((key for each in keyrings.values() for key in each.keys), "the companion")
 
     def objects(keys: re.Pattern[bytes]) -> Iterator[StoredObject]:
         for each in (each for each in live_keys(source) if keys.fullmatch(each.key)):
@@ -38,7 +40,7 @@ def imported_machines(
     machines = driver.imported_machines(imported)
     named = (each.apiserver.encryption_config for each in machines.surveys if each.apiserver and machines.bundles)
     for name in configs.keys() & {*named, *machines.used}:
-        _require_right_keys(name, configs[name], samples)
+        _require_right_keys(name, keyrings[name], samples)
     if new_keys and not machines.bundles:
         text = "--new-keys needs a snapshot of a kubeadm cluster whose etcd ran in static pods"
         hint = "Omit --new-keys, set up an empty cluster as you did the lost one, and restore onto that."
@@ -48,14 +50,13 @@ def imported_machines(
 
 def _encrypted_samples(source: PageSource) -> list[LiveKey]:
     """Return one value for each encryption key."""
-    return list({encryption_of(each.value): each for each in live_keys(source) if encryption_of(each.value)}.values())
+    return list({label: each for each in live_keys(source) if (label := encryption_of(each.value))}.values())
 
 
-def _require_right_keys(name: str, text: bytes, samples: list[LiveKey]) -> None:
+def _require_right_keys(name: str, keyring: Keyring, samples: list[LiveKey]) -> None:
     """A restore compares only the keys' names, which a newly written configuration is likely to repeat."""
-    keys = parse_encryption_config(text, name).keys
     for sample in samples:
-        candidates = [key for key in keys if sample.value.startswith(key.prefix)]
+        candidates = [key for key in keyring.keys if sample.value.startswith(key.prefix)]
         if candidates and not any(key.decrypt(sample.key, sample.value) for key in candidates):
             raise InvalidInputError(
                 "companion_invalid",
