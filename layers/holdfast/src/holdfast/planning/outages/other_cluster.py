@@ -39,7 +39,7 @@ def set_up_again(facts: OutageFacts) -> Verdict | None:
     problem = f"this is a new cluster, which lacks the data in the imported snapshot of {minute(entry.taken_at)}"
     advice = (
         f"To keep the new cluster, take a backup of it: holdfast backup run {facts.spec.id} --wait. "
-        "To replace it with the old one:"
+        "Otherwise, replace it with the old one."
     )
     allow = ("cluster_healthy", "cluster_mismatch") if facts.can_move else ("cluster_healthy",)
     command = _despite_quorum(restore_command(facts, *allow, backup=entry.backup_id))
