@@ -20,11 +20,9 @@ from builders.slow_tests import is_slow
 from builders.strict_copies import reject_unknown_fields
 from holdfast.local.etcd_binaries import ENV_VAR, etcd_binary
 
-# Keep the developer's own Holdfast contexts from affecting the tests.
+# Each test process has its own contexts. builders/__init__.py hides the developer's other settings.
 _CONFIG_HOME = TemporaryDirectory(prefix="holdfast-tests-", ignore_cleanup_errors=True)
 os.environ["XDG_CONFIG_HOME"] = _CONFIG_HOME.name
-# A search for credentials must never reach the machine's metadata service.
-os.environ["AWS_EC2_METADATA_DISABLED"] = "true"
 # The test processes already use every core. With one thread, Go programs such as etcdctl start in half the CPU time.
 os.environ["GOMAXPROCS"] = "1"
 # No test downloads etcd. The default, 3.5.1, is the harder case: it cannot bump revisions, and backups warn about it.

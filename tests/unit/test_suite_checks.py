@@ -1,9 +1,14 @@
 """The checks that apply to every test: roles' permissions, `model_copy`, and the list of skips."""
 
+import os
+import subprocess
+import sys
+from pathlib import Path
 from typing import Any
 
 import pytest
 
+from builders.embedded import PROJECT
 from builders.role_checks import Request, RoleServices
 from builders.services import services_with
 from builders.skips import VARIABLE, Skips
@@ -20,6 +25,21 @@ def test_root(number):
 def test_known():
     raise AssertionError
 """
+
+
+def test_the_developers_own_data_folder_and_profile_are_out_of_reach(tmp_path: Path) -> None:
+    script = (
+        "from builders.command_line import holdfast; from builders.services import services_with; "
+        "from builders.specs import cluster_spec; import builders.s3_server; "
+        "print(holdfast('cluster', 'list', services=services_with(cluster_spec())).stdout)"
+    )
+    own = {"HOLDFAST_DATA": str(tmp_path / "real"), "AWS_PROFILE": "gone"}
+    environment = own | {"PATH": os.environ["PATH"], "HOME": str(tmp_path), "PYTHONPATH": str(PROJECT / "tests")}
+
+    result = subprocess.run([sys.executable, "-c", script], env=environment, capture_output=True, text=True)
+
+    assert "prod-1" in result.stdout, result.stderr
+    assert not (tmp_path / "real").exists()
 
 
 def test_a_request_that_the_role_does_not_allow_is_recorded() -> None:
