@@ -57,9 +57,15 @@ help: ## list the targets
 
 setup: .venv/.installed ## create .venv and install the package
 
-$(UV): requirements/uv.txt
+# Environments hold absolute paths. In a clone that was copied, they would run the original's source.
+PLACE := .tools/place-$(firstword $(shell pwd -P | cksum))
+$(PLACE):
+	@rm -rf .tools/place-* .venv .tools/uv .tools/sam .tools/awscli .local/env
+	@mkdir -p .tools && touch $@
+
+$(UV): requirements/uv.txt $(PLACE)
 	.ci/uv.sh .tools/uv $(PYTHON)
-	@touch $@
+	@test -x $@ && touch $@
 
 # With compiled modules, the CLI starts in a third of the time.
 .venv/.installed: $(UV) requirements/development.txt pyproject.toml
@@ -121,7 +127,7 @@ lint-quick: setup tools
 	$(BIN)/ruff format --check --quiet .
 	$(BIN)/ruff check --quiet .
 	$(BIN)/lint-imports --no-logo
-	shellcheck .ci/run .ci/no-services/* $$(git ls-files '*.sh')
+	shellcheck .ci/run .ci/no-services/* $$(find .ci bench docs layers tests -name '*.sh')
 
 lint-template: .build/template-linted
 

@@ -5,6 +5,9 @@
 set -eu
 folder=$1
 pinned=$(dirname "$0")/../requirements/uv.txt
+# These would install uv outside FOLDER.
+export PIP_USER=no
+unset PIP_TARGET PIP_PREFIX PIP_ROOT
 
 install() { # PIP…: a command that installs packages
 	PIP_ROOT_USER_ACTION=ignore "$@" --quiet --disable-pip-version-check --require-hashes -r "$pinned"

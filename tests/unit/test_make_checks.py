@@ -77,6 +77,22 @@ def test_the_first_part_of_the_tests_installs_only_plain_tools_and_fetches_no_se
     assert set(re.findall(r"^\.ci/(\w+)\.sh", commands, re.MULTILINE)) == {"platform", "system", "tools", "uv"}
 
 
+def test_a_copied_clone_is_set_up_again(tmp_path: Path) -> None:
+    stale = tmp_path / "copy/.venv/.installed"
+    stale.parent.mkdir(parents=True)
+    for name in ("requirements", ".tools"):
+        (tmp_path / "copy" / name).mkdir()
+    for name in ("Makefile", "pyproject.toml", "requirements/uv.txt", "requirements/development.txt"):
+        shutil.copy2(PROJECT / name, tmp_path / "copy" / name)
+    for path in (*(PROJECT / ".tools").glob("place-*"), Path("uv/bin/uv")):
+        stamp = tmp_path / "copy/.tools" / (path.name if path.is_absolute() else path)
+        stamp.parent.mkdir(parents=True, exist_ok=True)
+        stamp.touch()
+    stale.touch()
+
+    assert "venv" in make(tmp_path, "--dry-run", "--directory=" + str(tmp_path / "copy"), "setup").stdout
+
+
 def test_a_tool_that_cannot_be_unpacked_is_named(tmp_path: Path) -> None:
     result = make(tmp_path, f"--eval=some: ; @.ci/tools.sh {tmp_path}/bin sh absent", "some")
 
