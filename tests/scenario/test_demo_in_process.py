@@ -21,6 +21,7 @@ def run_demo(home: Path, *options: str, path: str = os.environ["PATH"]) -> subpr
     environment = {name: value for name, value in os.environ.items() if not name.startswith("HOLDFAST_")}
     environment |= {"HOLDFAST_LOCAL_HOME": str(home), ENV_VAR: os.environ[ENV_VAR], "PATH": path}
     environment["HOLDFAST_LOCAL_ENVS"] = str(home / "env")
+    environment |= {"https_proxy": "http://127.0.0.1:9", "no_proxy": "localhost,127.0.0.1"}  # as in an office
     return subprocess.run(
         [*PROGRAM, *options], cwd=PROJECT, env=environment, capture_output=True, text=True, timeout=570
     )

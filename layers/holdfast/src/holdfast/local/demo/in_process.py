@@ -17,6 +17,7 @@ from holdfast.engine.registry.clusters import apply_cluster
 from holdfast.engine.runs import POLL_S
 from holdfast.engine.services import Services
 from holdfast.errors import PermanentError
+from holdfast.executions.processes import Processes
 from holdfast.local.demo import user_namespace, workspace
 from holdfast.local.demo.backups import ProvenBackup, back_up, back_up_again
 from holdfast.local.demo.data_recovery import lose_and_recover
@@ -31,7 +32,9 @@ from holdfast.local.demo.ssh_server import ssh_server
 from holdfast.local.demo.story import DemoResult, LoadSpec
 from holdfast.local.demo.view import DemoView
 from holdfast.local.demo.workspace import CLUSTER_ID, Folder
+from holdfast.local.folder_checks import STATE
 from holdfast.local.machines.keys import host_key
+from holdfast.models.drill_schedule import DrillSpec
 from holdfast.pages.fleet import fleet_page
 
 _SSH_SECRET = f"holdfast/{CLUSTER_ID}/ssh"
@@ -61,6 +64,8 @@ def run_in_process(view: DemoView, load_spec: LoadSpec, open_installation: OpenI
     no_nodes_reason = user_namespace.why_no_nodes()
     with termination_as_interrupt(), workspace.exclusive(folder), ExitStack() as cleanup:
         _delete_data(folder)
+        page = folder.home.path / "fleet.html"
+        page.unlink(missing_ok=True)
         cleanup.callback(_delete_data, folder)
         source = _start_cluster(view, folder, cleanup, None if no_nodes_reason else KubeadmScene)
         transport, secret_name, secret = _open_access(source, cleanup)
@@ -70,9 +75,13 @@ def run_in_process(view: DemoView, load_spec: LoadSpec, open_installation: OpenI
         view.step("Register the cluster and its schedule in a data folder")
         installation.secret_writer.put(secret_name, SecretStr(secret), replace=False)
         workspace.write_cluster_file(folder, source, KubeadmScene.driver, transport)
-        applied = apply_cluster(services, load_spec(folder.cluster_file))
+        # The scheduler would start a drill at certain times of the hour, for which this demo has no tools.
+        spec = load_spec(folder.cluster_file).model_copy(update={"drill": DrillSpec(paused=True)})
+        applied = apply_cluster(services, spec)
         view.note(f"cluster {applied.cluster_id} {applied.change}: a backup every 6 hours, starting now")
 
+        if isinstance(source, KubeadmScene):
+            source.wait_for_heartbeats()
         backup = back_up(view, services, folder, source, installation.run_schedules)
         recovery = backup_after = data_recovery = None
         if isinstance(source, KubeadmScene):
@@ -80,7 +89,6 @@ def run_in_process(view: DemoView, load_spec: LoadSpec, open_installation: OpenI
             backup_after = back_up_again(view, services, folder, source, recovery.followed_by)
         elif not isinstance(source, Scene):
             data_recovery = lose_and_recover(view, services, folder, source, backup)
-        page = folder.home.path / "fleet.html"
         page.write_text(fleet_page(fleet_report(services)), encoding="utf-8")
     figures = figures_of(
         KubeadmScene, backup, recovery, backup_after, None, no_nodes_reason, time.monotonic() - started
@@ -101,6 +109,7 @@ def _data_folder(folder: Folder) -> Path:
 def _delete_data(folder: Folder) -> None:
     with signals_ignored():
         workspace.clean_work(folder)
+        Processes(_data_folder(folder) / STATE / "processes").remove_dead()  # a killed demo's temporary files
         shutil.rmtree(_data_folder(folder), ignore_errors=True)
 
 

@@ -2,6 +2,8 @@
 
 from collections.abc import Iterator, Sequence
 from contextlib import contextmanager
+from datetime import UTC, datetime, timedelta
+from functools import partial
 from pathlib import Path
 
 from holdfast.errors import HoldfastError, PermanentError
@@ -47,6 +49,12 @@ class KubeadmScene(Scene):
 
     def client(self) -> EtcdCluster:
         return self._cluster.client()
+
+    def wait_for_heartbeats(self) -> None:
+        """A write-ahead log continues only a backup that has some of its writes."""
+        since = datetime.now(UTC) - timedelta(minutes=1)
+        for node in self.nodes:
+            wait_for(partial(ConfigMaps(node).has_heartbeat, since), f"a heartbeat of {node.name}", API_TIMEOUT_S)
 
     def add_config_map(self) -> None:
         """Create the ConfigMap `ADDED`."""

@@ -3,6 +3,7 @@
 import http.client
 import json
 import ssl
+from datetime import datetime
 from typing import Any
 
 from holdfast.errors import PermanentError
@@ -40,6 +41,16 @@ class ConfigMaps:
             return self._request("GET", "/readyz")[0] == http.HTTPStatus.OK
         except PermanentError:
             return False
+
+    def has_heartbeat(self, since: datetime) -> bool:
+        """Return whether this node's kubelet has renewed its lease."""
+        path = f"/apis/coordination.k8s.io/v1/namespaces/kube-node-lease/leases/{self._node.name}"
+        try:
+            lease = self._parse(*self._request("GET", path))
+        except PermanentError:  # the API server is still starting
+            return False
+        renewed = lease.get("spec", {}).get("renewTime")
+        return renewed is not None and datetime.fromisoformat(renewed) >= since
 
     def _parse(self, status: int, response: bytes) -> dict[str, Any]:
         if status not in (http.HTTPStatus.OK, http.HTTPStatus.CREATED):

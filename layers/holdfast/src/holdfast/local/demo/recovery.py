@@ -64,7 +64,7 @@ def approve_and_restore(
     # Skip observations that still show the approval request, which stays on record briefly after it is answered.
     observed = view.change(each for each in observations if each.question is None)
     outcome = successful_outcome(observed, folder)
-    view.step("The cluster is back: check its objects and compare its members with the backup")
+    view.step("The cluster is back: check its objects and compare its members")
     records = change_status(services, CLUSTER_ID, run_id).records
     report = load_report(services.reader, CLUSTER_ID, plan.backup_id or backup_id)
     recovery = recovery_of(
@@ -77,7 +77,8 @@ def approve_and_restore(
         view.note(f"{recovery.gone}, created after the backup, is gone; {recovery.back}, deleted after it, is restored")
     members = ", ".join(f"{node} {each.hash}" for node, each in recovery.hashes.items())
     if expected := recovery.hash_backup:
-        view.note(f"HashKV at revision {recovery.revision}: {members}; expected from the backup: {expected.hash}")
+        basis = "the backup" if request.backup else "the backup and the logs"
+        view.note(f"HashKV at revision {recovery.revision}: {members}; expected from {basis}: {expected.hash}")
     else:
         view.note(f"HashKV: {members}; not compared with the backup, whose revision this etcd is too old to hash")
     if note := scene.run_extra_checks():

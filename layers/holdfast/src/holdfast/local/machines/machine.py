@@ -187,9 +187,11 @@ class Machine:
         command = ["setpriv", "--pdeathsig", "KILL", "unshare", "--mount", "--uts", "--pid", "--fork"]
         command += ["--kill-child=KILL", str(_BOOT), str(self.root), self.name, str(etcd_binary("etcd").parent)]
         command += [sys.base_prefix, str(PACKAGE)]
+        # The machine's programs call only addresses on this host, which a proxy could not reach.
+        environment = {name: value for name, value in os.environ.items() if not name.lower().endswith("_proxy")}
         with (self.folder / "boot.log").open("ab") as log:
             self._process = subprocess.Popen(  # noqa: S603 - our own script and arguments
-                command, stdin=subprocess.DEVNULL, stdout=log, stderr=log, start_new_session=True
+                command, stdin=subprocess.DEVNULL, stdout=log, stderr=log, env=environment, start_new_session=True
             )
 
     def wait_until_up(self) -> None:
