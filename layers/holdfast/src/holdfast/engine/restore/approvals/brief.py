@@ -56,7 +56,7 @@ def plan_brief(plan: RestorePlan, zone: tzinfo | None = UTC, *, verbose: bool = 
         ("lost", lost),
         *facts.items(),
         ("stops", stops),
-        *_other_findings(plan),
+        *_other_findings(plan, verbose),
         ("to do", to_do),
     )
     return ((label, text) for label, text in rows if text)
@@ -212,7 +212,7 @@ def _task_text(finding: Finding) -> str:
     return finding.hint if finding.code == "revisions_repeat" else _with_hint(finding)
 
 
-def _other_findings(plan: RestorePlan) -> Iterator[tuple[str, str]]:
+def _other_findings(plan: RestorePlan, verbose: bool) -> Iterator[tuple[str, str]]:
     """Yield the warnings, and the notes that advise something or name objects that are left out."""
     for each in plan.findings:
         if each.level == "refuse" or each.code in _IN_IMPACT or _is_for_the_operator(each):
@@ -224,6 +224,8 @@ def _other_findings(plan: RestorePlan) -> Iterator[tuple[str, str]]:
             yield "warning", f"[{each.code}] etcd is running with a quorum (allowed)"  # `lost` has the consequence
         elif each.level == "warn":
             yield "warning", f"[{each.code}] {_with_hint(each)}"
+        elif each.code == "distribution_ended" and not verbose:
+            continue  # it is not about this run
         elif each.hint or plan.objects or plan.point:
             yield "note", f"[{each.code}] {_with_hint(each)}"
 
