@@ -49,10 +49,13 @@ def _with_accepted_advice(services: Services, spec: ClusterSpec, observed: Obser
     diagnosis, answers = observed.diagnosis, observed.answers
     if not (diagnosis and answers):
         return observed
+    advised = diagnosis.commands[0].restore if diagnosis.commands else None
+    if not (advised or diagnosis.move):
+        return observed
     services, spec = with_catalog_listed_once(services, spec.id), spec.with_instances(answers.surveyed.machines)
     refusal_of = partial(_refusal, services, spec, _with_tools(answers))
     try:
-        if diagnosis.commands and (advised := diagnosis.commands[0].restore):
+        if advised:
             diagnosis = _with_accepted_restore(diagnosis, spec, advised, refusal_of)
         elif diagnosis.move and (refusal := refusal_of(diagnosis.move)):
             diagnosis = without_move(diagnosis, spec.id, refusal)
