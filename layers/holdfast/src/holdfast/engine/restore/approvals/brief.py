@@ -31,6 +31,8 @@ _IN_IMPACT = (
     *(WRITTEN_SINCE, NEWER_IN_LOG, NEWER_ON_NODES, HISTORIES_DIVERGED),
     *(NODES_LEFT_OUT, CLUSTER_LOST_DATA, OUTAGE_CAUSE, _OVERWRITTEN),
 )
+# The notes that are not about this run.
+_UNRELATED = ("distribution_ended",)
 # The labels of the facts that add to what is restored.
 _SCOPE = (
     *("point", "avoids", "selection", "objects", "files", "instances"),
@@ -214,8 +216,9 @@ def _task_text(finding: Finding) -> str:
 
 def _other_findings(plan: RestorePlan, verbose: bool) -> Iterator[tuple[str, str]]:
     """Yield the warnings, and the notes that advise something or name objects that are left out."""
+    hidden = _IN_IMPACT if verbose else (*_IN_IMPACT, *_UNRELATED)
     for each in plan.findings:
-        if each.level == "refuse" or each.code in _IN_IMPACT or _is_for_the_operator(each):
+        if each.level == "refuse" or each.code in hidden or _is_for_the_operator(each):
             continue
         if is_about_standing(each):
             if each.hint and each.level == "warn":
@@ -224,8 +227,6 @@ def _other_findings(plan: RestorePlan, verbose: bool) -> Iterator[tuple[str, str
             yield "warning", f"[{each.code}] etcd is running with a quorum (allowed)"  # `lost` has the consequence
         elif each.level == "warn":
             yield "warning", f"[{each.code}] {_with_hint(each)}"
-        elif each.code == "distribution_ended" and not verbose:
-            continue  # it is not about this run
         elif each.hint or plan.objects or plan.point:
             yield "note", f"[{each.code}] {_with_hint(each)}"
 
