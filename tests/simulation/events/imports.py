@@ -49,21 +49,13 @@ def reinstalled_with_a_snapshot(world: World, cluster: Cluster, imports: str) ->
 
     Each import is of the snapshot `alone`, with its `keys`, or asks for `new` ones.
     """
-    assert cluster.etcd
-    cluster.churn()
-    snapshot, pki = world.folder / "cronjob.db", world.folder / "pki"
-    snapshot.write_bytes(cluster.etcd.snapshot())
-    pki.mkdir(exist_ok=True)
-    for name, text in pki_files(cluster.installations[published_authority(cluster.etcd)]).items():
-        (pki / name).write_text(text)
-    command = ("backup", "import", cluster.id, str(snapshot), "--taken-at", f"{world.now:%FT%TZ}", "--force")
+    commands = _save_snapshot(world, cluster)
     world.scheduler.pass_time(timedelta(minutes=5))
     cluster.model.events.append("reinstall")
     reinstall(world, cluster)
     situation, backup = cluster.model.situation, "latest"
     for kind in imports.split(","):
-        options = {"alone": (), "keys": ("--with", str(pki)), "new": ("--new-keys",)}[kind]
-        reply = world.terminal.type(*command, *options)
+        reply = world.terminal.type(*commands[kind])
         backup = reply.value.get("backup_id", backup)
         world.scheduler.pass_time(timedelta(minutes=1))
         world.scheduler.settle()
@@ -73,6 +65,29 @@ def reinstalled_with_a_snapshot(world: World, cluster: Cluster, imports: str) ->
         world, cluster, next(iter(recommended_restores(verdict)), ("restore", "run", cluster.id, backup))
     )
     world.observe("snapshot restored", cluster=cluster, situation=situation, has_keys="keys" in imports)
+
+
+@event("keys", 1, _has_own_keys, imports=("keys,new", "keys,alone", "new,keys"))
+def snapshots_are_archived(world: World, cluster: Cluster, imports: str) -> None:
+    """The operator imports successive snapshots, and restores none of them."""
+    for kind in imports.split(","):
+        if _has_own_keys(world, cluster):
+            world.terminal.type(*_save_snapshot(world, cluster)[kind])
+        world.scheduler.pass_time(timedelta(minutes=1))
+        world.scheduler.settle()
+
+
+def _save_snapshot(world: World, cluster: Cluster) -> dict[str, Words]:
+    """Save a snapshot and the cluster's keys. Return the command for each kind of import."""
+    assert cluster.etcd
+    cluster.churn()
+    snapshot, pki = world.folder / "cronjob.db", world.folder / "pki"
+    snapshot.write_bytes(cluster.etcd.snapshot())
+    pki.mkdir(exist_ok=True)
+    for name, text in pki_files(cluster.installations[published_authority(cluster.etcd)]).items():
+        (pki / name).write_text(text)
+    command = ("backup", "import", cluster.id, str(snapshot), "--taken-at", f"{world.now:%FT%TZ}", "--force")
+    return {"alone": command, "keys": (*command, "--with", str(pki)), "new": (*command, "--new-keys")}
 
 
 def _restore_as_hinted(world: World, cluster: Cluster, words: Words) -> None:

@@ -1,6 +1,7 @@
-"""Rule 11, for the workers: a restored cluster has the keys that they trust, unless its approver gave those up."""
+"""Rules 1 and 11, for the workers: the keys that they trust are kept and restored, unless an approver gave them up."""
 
 from holdfast.models.run import Outcome
+from simulation.model import Backup, ClusterModel
 from simulation.tables import EXPECTED, Violations, rule
 from simulation.world.cluster import Cluster
 from simulation.world.keys import published_authority, read_bundle
@@ -46,8 +47,22 @@ def a_snapshot_is_no_dead_end(world: World, cluster: Cluster, situation: int, ha
         yield "imported-keys-not-used", "the operator has imported the keys, but had to give them up"
 
 
+@rule(1, "removal")
+def new_keys_do_not_displace_the_clusters_own(world: World, model: ClusterModel, backup: Backup) -> Violations:
+    own = world.clusters[model.id].installations.keys()
+    if not (
+        world.model.is_pristine and backup.is_imported and backup.verified_at and own & _authorities(model, backup)
+    ):
+        return
+    rivals = (each for each in model.present() if each is not backup and each.kind == backup.kind)
+    if not any(own & _authorities(model, each) for each in rivals):
+        yield "displaced-by-new-keys", f"{backup.id} is removed in favour of backups without the cluster's keys"
+
+
 def _has_stored_keys(cluster: Cluster, published: str) -> bool:
-    model = cluster.model
-    names = (name for each in model.present() if each.verified_at for name in each.bundles if name in model.bundles)
-    stored = (read_bundle(model.bundles[name].body)[1] for name in names)
-    return any(each and each.certificate == published for each in stored)
+    return any(published in _authorities(cluster.model, each) for each in cluster.model.present() if each.verified_at)
+
+
+def _authorities(model: ClusterModel, backup: Backup) -> set[str]:
+    stored = (read_bundle(model.bundles[name].body)[1] for name in backup.bundles if name in model.bundles)
+    return {each.certificate for each in stored if each}

@@ -35,6 +35,9 @@ from holdfast.local.machines.kubeadm_files import (
     apiserver_manifest,
     encryption_config,
 )
+from holdfast.models.retention import RetentionSpec
+from holdfast.planning.lifecycle.retention import decide
+from holdfast.planning.lifecycle.standing import newest_with_fallbacks
 from holdfast.planning.restores.checks.restore_backup_checks import check_bundles
 from holdfast.planning.restores.inspection.observed_cluster import ChosenBackup, ObservedCluster
 
@@ -48,10 +51,10 @@ class Site:
         self.folder, self.spec = folder, cluster_spec()
         self.services, authorities = services_with(self.spec), Authorities()
         self.files = node_files(authorities, N1, encryption_key=encryption_key)
-        records = records_of(N1, self.files) | records_of(
+        self.records = records_of(N1, self.files) | records_of(
             N2, node_files(authorities, N2, encryption_key=encryption_key)
         )
-        self.snapshot = dated_snapshot(MARCH, more=records)
+        self.snapshot = dated_snapshot(MARCH, more=self.records)
 
     def save(self, files: Mapping[str, str], place: str = "copy") -> Path:
         for path, text in files.items():
@@ -218,6 +221,22 @@ def test_new_keys_are_created_only_on_request_and_never_preferred(site: Site) ->
     assert site.start(folder, "--new-keys").error["code"] == "companion_invalid"
     own = site.imported(folder)
     assert [files_for(site.services, site.spec, each).manifest for each in (bare, new)] == [own.manifest] * 2
+
+
+def test_imports_with_new_keys_do_not_displace_the_only_copy_of_the_clusters_own(site: Site) -> None:
+    own, newer = site.imported(site.save(site.below(PKI))).manifest.backup_id, []
+    for day in (1, 2):
+        site.snapshot = dated_snapshot(MARCH + timedelta(days=day), more=site.records)
+        newer.append(site.imported(site.save({}, "alone"), "--new-keys").manifest.backup_id)
+    site.services.clock.advance(timedelta(days=8))
+    ranked = read_standings(site.services.reader, "prod-1", site.services.clock())
+
+    verdicts = decide(
+        [each.entry for each in ranked], RetentionSpec(keep_last=1, keep_at_least=1), now=site.services.clock()
+    )
+
+    assert {each.backup_id for each in verdicts if each.keep} == {own, newer[-1]}
+    assert newest_with_fallbacks(ranked, 1, with_bundles={own, *newer}) == {own, newer[-1]}
 
 
 @pytest.mark.parametrize(("name", "release", "count"), [("134-a", "v1.34.3", 1), ("a", "v1.20.2", 3)])

@@ -254,6 +254,7 @@ class BackupEntry(Model):
     diverged_from: str = Field(default="", exclude=True)  # as in its verification report
     lacks_cluster: bool = Field(default=False, exclude=True)  # it has no namespace kube-system
     without_quorum: bool = Field(default=False, exclude=True)  # the members had no leader then, or disagreed
+    has_new_keys: bool = Field(default=False, exclude=True)  # an import whose bundles lack the cluster's own keys
 
     @property
     def may_lag(self) -> bool:

@@ -7,6 +7,7 @@
     <cluster>/catalog/<backup>.v.warned                                            it warns about the cluster
     <cluster>/catalog/<backup>.v.leaderless                                        no quorum agreed on its data
     <cluster>/catalog/<backup>.v.no-cluster                                        it has no namespace kube-system
+    <cluster>/catalog/<backup>.v.new-keys                                          imported with newly created keys
     <cluster>/catalog/<backup>.v.<inexact|uncommitted>                             the cluster may never have had it
     <cluster>/catalog/<backup>.v.diverged-<backup>                                 it lacks writes of that backup
     <cluster>/catalog/<backup>.<s|v>.name-<name>                                   its name, if it has one
@@ -67,6 +68,8 @@ _EMERGENCY = re.compile(r"[svd]\.emergency")
 _WARNED = re.compile(r"v\.warned")
 _LEADERLESS = "v.leaderless"
 _NO_CLUSTER = "v.no-cluster"
+_NEW_KEYS = "v.new-keys"
+_FLAGS = {_LEADERLESS: "without_quorum", _NO_CLUSTER: "lacks_cluster", _NEW_KEYS: "has_new_keys"}
 _PROVISIONAL = re.compile(r"v\.(inexact|uncommitted)")
 _ACCEPTED_FALL = re.compile(rf"fell-{_NUMBER}\.accept")
 _HOLD, _ACCEPT = "hold", "accept"
@@ -164,6 +167,7 @@ def entry_keys(entry: BackupEntry) -> tuple[str, ...]:
         entry.has_warnings and "v.warned",
         entry.without_quorum and _LEADERLESS,
         entry.lacks_cluster and _NO_CLUSTER,
+        entry.has_new_keys and _NEW_KEYS,
         entry.provisional and f"v.{entry.provisional}",
         entry.diverged_from and f"v.diverged-{entry.diverged_from}",
         entry.name and f"{_letter(entry)}.name-{entry.name}",
@@ -246,8 +250,8 @@ def _parse_marker(marker: str) -> dict[str, object]:
         return {"provisional": provisional[1]}
     if diverged := _DIVERGED.fullmatch(marker):
         return {"diverged_from": diverged[1]}
-    if marker in (_LEADERLESS, _NO_CLUSTER):
-        return {"without_quorum" if marker == _LEADERLESS else "lacks_cluster": True}
+    if marker in _FLAGS:
+        return {_FLAGS[marker]: True}
     if _WARNED.fullmatch(marker):
         return {"has_warnings": True}
     return {"emergency": True} if _EMERGENCY.fullmatch(marker) else {}

@@ -104,9 +104,12 @@ class Standing:
         """The doubts in a form that can be compared. Backups that lack different things have different doubts.
 
         An imported backup lacks the nodes' layout and files. That is no doubt, but it displaces only other imports.
+        One with new keys displaces only others with new keys, because an older one may have the cluster's own.
         """
         lacks = {"missing_kinds": self.entry.gaps_digest, "missing_bundle": self.entry.bundle_gaps}
         origin = [("imported", "")] if self.entry.imported_at else []
+        if self.entry.has_new_keys:
+            origin.append(("new_keys", ""))
         return frozenset([*((doubt.code, lacks.get(doubt.code, "")) for doubt in self.doubts), *origin])
 
     def may_displace(self, other: "Standing") -> bool:
@@ -324,10 +327,12 @@ def newest_with_fallbacks(ranked: Sequence[Standing], count: int, *, with_bundle
     `with_bundles` has the ids of those that have a secrets bundle. An emergency backup has none, and no doubt for it.
     """
     usable = [each for each in ranked if each.is_usable]
+    with_own_keys = [each for each in usable if each.backup_id in with_bundles and not each.entry.has_new_keys]
     fallbacks = (
         (each for each in usable if each.can_be_latest),
         (each for each in usable if each.can_be_latest and not each.has("failed_drill")),
         (each for each in usable if each.can_be_latest and each.backup_id in with_bundles),
+        (each for each in with_own_keys if each.can_be_latest),
         (each for each in usable if each.can_be_latest and not each.entry.imported_at),
         (each for each in usable if not each.doubts),
         (each for each in usable if not each.doubts and each.backup_id in with_bundles),
