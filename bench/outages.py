@@ -1,6 +1,6 @@
 """Cause common outages on a real three-node kubeadm cluster, and follow the advice of `holdfast member status`.
 
-python -m bench.outages [NAME ...]     as root, after `make before-tests`; each outage takes about five minutes
+python -m bench.outages [NAME ...]     as root, after `make before-rest`; each outage takes about five minutes
 python -m bench.outages --seed 1 --count 30    generated outages, on one cluster; about a minute each
 python -m bench.outages --reported             four harmless states and twelve reported outages, on one cluster
 

@@ -19,7 +19,7 @@ final checks.
 A failed run is not cleaned up: the manifests are in /etc/kubernetes/holdfast-RUN or by-hand-ID, and the old data is
 in /var/lib/etcd.holdfast-RUN or etcd.by-hand-ID.
 
-python -m bench.restore --whole [--baseline CHECKOUT]      as root, after `make before-tests`; 3 minutes a restore
+python -m bench.restore --whole [--baseline CHECKOUT]      as root, after `make before-rest`; 3 minutes a restore
 
 This starts a cluster of its own, and times `restore run ID --wait` from the moment it is typed, with an immediate
 approval, until the first acknowledged write and until it returns. `--source` selects what the outage leaves:
@@ -32,11 +32,11 @@ Up to the first write, it also counts the round trips to one node, the calls of 
 `--transport folder` uses SSH and a data folder instead of the stack; its command also waits for the following backup.
 With `--baseline`, `ratio_to_baseline` compares each time until the first write with the baseline's on its stack.
 
-python -m bench.restore --move      as root, after `make before-tests`; 4 minutes a round
+python -m bench.restore --move      as root, after `make before-rest`; 4 minutes a round
 
 This times `restore run ID --new-hosts --wait` after the loss of three machines, with the old addresses and with others.
 
-python -m bench.restore --serving      as root, after `make before-tests`; 12 minutes a round
+python -m bench.restore --serving      as root, after `make before-rest`; 12 minutes a round
 
 This counts the seconds in which Services fail, if a worker was replaced and a Deployment updated after the backup.
 """
