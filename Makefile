@@ -1,6 +1,10 @@
 # On a fresh machine, start with `make demo` or `make test`. `make help` lists the other targets.
 SHELL := /bin/sh
 .DEFAULT_GOAL := help
+# All paths are relative, so in a home folder, `clean` would remove ~/.local.
+ifeq ($(wildcard layers/holdfast),)
+$(error run make in Holdfast's clone, or use: make -C CLONE $(MAKECMDGOALS))
+endif
 PYTHON ?= python3.13
 UV := .tools/uv/bin/uv
 SAM := .tools/sam/bin/sam
@@ -60,7 +64,8 @@ setup: .venv/.installed ## create .venv and install the package
 # Environments hold absolute paths. In a clone that was copied, they would run the original's source.
 PLACE := .tools/place-$(firstword $(shell pwd -P | cksum))
 $(PLACE):
-	@rm -rf .tools/place-* .venv .tools/uv .tools/sam .tools/awscli .local/env
+	@if [ -n "$(wildcard .tools/place-*)" ]; then echo "This clone was moved or copied: recreating .venv."; rm -rf .venv; fi
+	@rm -rf .tools/place-* .tools/uv .tools/sam .tools/awscli .local/env
 	@mkdir -p .tools && touch $@
 
 $(UV): requirements/uv.txt $(PLACE)
@@ -240,5 +245,5 @@ bench: setup ## benchmark a 400 MB backup
 build: $(SAM) ## run sam build without a container
 	PATH="$(CURDIR)/.tools/uv/bin:$$PATH" SAM_CLI_TELEMETRY=0 AWS_DEFAULT_REGION=eu-west-1 $(SAM) build --template template.yaml
 
-clean: ## remove environments, builds and the embedded stack's state
-	rm -rf .venv .tools .build .aws-sam .local
+clean: ## stop the embedded stack, and remove its state, the environments and the builds
+	@.ci/clean.sh

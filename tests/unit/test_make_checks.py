@@ -10,6 +10,8 @@ import pytest
 
 from builders.embedded import PROJECT
 
+SOURCE = "layers/holdfast/source"
+
 
 def make(folder: Path, *arguments: str, **programs: str) -> subprocess.CompletedProcess[str]:
     """Run make with stand-ins for `programs`, and with the folder's os-release and dpkg database."""
@@ -80,8 +82,8 @@ def test_the_first_part_of_the_tests_installs_only_plain_tools_and_fetches_no_se
 def test_a_copied_clone_is_set_up_again(tmp_path: Path) -> None:
     stale = tmp_path / "copy/.venv/.installed"
     stale.parent.mkdir(parents=True)
-    for name in ("requirements", ".tools"):
-        (tmp_path / "copy" / name).mkdir()
+    for name in ("requirements", ".tools", "layers/holdfast"):
+        (tmp_path / "copy" / name).mkdir(parents=True)
     for name in ("Makefile", "pyproject.toml", "requirements/uv.txt", "requirements/development.txt"):
         shutil.copy2(PROJECT / name, tmp_path / "copy" / name)
     for path in (*(PROJECT / ".tools").glob("place-*"), Path("uv/bin/uv")):
@@ -91,6 +93,46 @@ def test_a_copied_clone_is_set_up_again(tmp_path: Path) -> None:
     stale.touch()
 
     assert "venv" in make(tmp_path, "--dry-run", "--directory=" + str(tmp_path / "copy"), "setup").stdout
+
+
+def make_among(folder: Path, files: list[str], *arguments: str, **programs: str) -> tuple[str, list[str]]:
+    """Run the Makefile in a folder with these files. Return its errors, and the files that it removed."""
+    for name in files:
+        (folder / name).parent.mkdir(parents=True, exist_ok=True)
+        (folder / name).touch()
+    (folder / ".ci").symlink_to(PROJECT / ".ci")
+    result = make(folder, f"--directory={folder}", f"--file={PROJECT}/Makefile", *arguments, **programs)
+    return result.stderr, [name for name in files if not (folder / name).exists()]
+
+
+@pytest.mark.parametrize("markers", [[], [".tools/place-1"]])
+def test_only_a_copied_clone_loses_its_environment(tmp_path: Path, markers: list[str]) -> None:
+    files = [SOURCE, ".venv/mine", *markers]
+    errors, removed = make_among(tmp_path, files, "PLACE=.tools/place-2", ".tools/place-2")
+
+    assert (errors, ".venv/mine" in removed) == ("", bool(markers))
+
+
+@pytest.mark.parametrize(
+    ("files", "advice"),
+    [
+        ([".local/share/keyrings/login"], "make -C"),
+        ([SOURCE, ".local/my data/signing-key.pem"], ".local/my data is a data folder"),
+        ([SOURCE, ".local/stack.json"], "may still be running"),
+    ],
+)
+def test_clean_spares_a_home_a_data_folder_and_a_busy_stack(tmp_path: Path, files: list[str], advice: str) -> None:
+    errors, removed = make_among(tmp_path, [*files, ".venv/mine"], "clean", holdfast="exit 1")
+
+    assert (advice in errors, removed) == (True, [])
+
+
+def test_clean_stops_the_stacks_before_it_removes_their_state(tmp_path: Path) -> None:
+    files = [".local/stack.json", ".local/demo/stack.json", ".local/demo-in-process/data/signing-key.pem"]
+    holdfast = '[ "$*" = "local down" ] && ls "$HOLDFAST_LOCAL_HOME/stack.json" >>stopped'
+
+    assert make_among(tmp_path, [SOURCE, *files], "clean", holdfast=holdfast) == ("", files)
+    assert (tmp_path / "stopped").read_text().split() == files[:2]
 
 
 def test_a_tool_that_cannot_be_unpacked_is_named(tmp_path: Path) -> None:
