@@ -8,14 +8,23 @@ import os
 from tempfile import TemporaryDirectory
 
 _IS_HIDDEN = "TESTS_HIDE_OWN_INSTALLATION"
+# Prefixes of variables. With ETCD_WAL_DIR, a test's etcd would write to the log of a real one. Git's hooks set GIT_DIR.
 _INSTALLATION = ("HOLDFAST_DATA", "HOLDFAST_CONTEXT", "HOLDFAST_STACK", "HOLDFAST_OUTPUT", "HOLDFAST_RANCHER_TOKEN")
+_PROGRAMS = ("ETCD", "GIT_DIR", "GIT_INDEX_FILE", "GIT_WORK_TREE", "AWS_ENDPOINT_URL")
 _ACCOUNT = ("AWS_PROFILE", "AWS_DEFAULT_PROFILE", "AWS_ACCESS_KEY_ID", "AWS_SECRET_ACCESS_KEY", "AWS_SESSION_TOKEN")
+
+
+def _hide(*prefixes: str) -> None:
+    for name in [each for each in os.environ if each.startswith(prefixes)]:
+        del os.environ[name]
+
 
 # A process that a test starts keeps what that test has set.
 if _IS_HIDDEN not in os.environ:
-    # The way to a real cluster may lead through AWS.
-    for _name in _INSTALLATION + (() if "HOLDFAST_E2E_KUBECONFIG" in os.environ else _ACCOUNT):
-        os.environ.pop(_name, None)
+    _hide(*_INSTALLATION, *_PROGRAMS)
+    if "HOLDFAST_E2E_KUBECONFIG" not in os.environ:  # the connection to a real cluster may need AWS
+        _hide(*_ACCOUNT)
+        os.environ |= {"AWS_CONFIG_FILE": os.devnull, "AWS_SHARED_CREDENTIALS_FILE": os.devnull}
     _CONFIG_HOME = TemporaryDirectory(prefix="holdfast-tests-", ignore_cleanup_errors=True)  # without their contexts
     os.environ |= {"XDG_CONFIG_HOME": _CONFIG_HOME.name, _IS_HIDDEN: "yes"}
     # A search for credentials must never reach the machine's metadata service.

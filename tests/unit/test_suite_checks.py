@@ -42,6 +42,23 @@ def test_the_developers_own_data_folder_and_profile_are_out_of_reach(tmp_path: P
     assert not (tmp_path / "real").exists()
 
 
+def test_the_developers_own_etcd_and_aws_endpoints_are_out_of_reach(tmp_path: Path) -> None:
+    script = (
+        "import builders, boto3, subprocess; subprocess.run('env'); "
+        "print(boto3.client('dynamodb', 'eu-west-1').meta.endpoint_url)"
+    )
+    (tmp_path / ".aws").mkdir()
+    (tmp_path / ".aws/config").write_text("[default]\nendpoint_url = http://own.example\n")
+    own = dict.fromkeys(("ETCD_WAL_DIR", "ETCDCTL_ENDPOINTS", "AWS_ENDPOINT_URL_DYNAMODB"), "http://own.example")
+    environment = own | {
+        "HOME": str(tmp_path),
+        "PYTHONPATH": str(PROJECT / "tests"),
+        "AWS_EC2_METADATA_DISABLED": "true",
+    }
+
+    assert "own.example" not in subprocess.check_output([sys.executable, "-c", script], env=environment, text=True)
+
+
 def test_a_request_that_the_role_does_not_allow_is_recorded() -> None:
     services: Any = RoleServices(services_with(), "BackupRetainFunction")
     services.writer.put("prod-1/trimmed.json", b"{}")
