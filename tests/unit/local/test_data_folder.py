@@ -1,6 +1,7 @@
 """Which folders `holdfast local up --data` accepts, and how it writes to them."""
 
 import os
+import subprocess
 from io import BytesIO
 from pathlib import Path
 
@@ -35,6 +36,18 @@ def test_the_next_start_keeps_the_key_and_cleans_up(files: DataFiles, tmp_path: 
 
     assert (files.read(SIGNING_KEY), list(files.names(STAGING))) == (key, [])
     assert {each.stat().st_mode & 0o777 for each in (files.root, *files.root.rglob("*"))} == {0o600, 0o700}
+
+
+def test_git_neither_commits_nor_cleans_a_folder_in_its_work_tree(tmp_path: Path) -> None:
+    tree, lines = tmp_path / "clone", list[str]()
+    subprocess.run(["git", "init", "--quiet", tree], check=True)
+
+    data_folder.prepare(tree / "backups", embedded.home(tmp_path / "home"), lines.append)
+
+    assert subprocess.check_output(["git", "add", "--all", "--dry-run"], cwd=tree) == b""
+    subprocess.run(["git", "clean", "-fdq"], cwd=tree, check=True)
+    assert (tree / "backups" / SIGNING_KEY).exists()
+    assert f"out of the Git repository {tree}" in lines[-1]
 
 
 def test_a_folder_with_other_files_is_left_as_it_is(tmp_path: Path) -> None:

@@ -34,6 +34,14 @@ def ensure_signing_key(files: DataFiles, progress: Callable[[str], None]) -> Non
     key = generate_private_key(SECP256R1())
     files.write(SIGNING_KEY, key.private_bytes(Encoding.PEM, PrivateFormat.PKCS8, NoEncryption()))
     progress(f"{files.root} is a new data folder, without backups")
+    _hide_from_git(files, progress)
+
+
+def _hide_from_git(files: DataFiles, progress: Callable[[str], None]) -> None:
+    """Keep the clusters' keys out of commits. Only in a work tree, because some backup tools honour .gitignore too."""
+    if tree := next((each for each in files.root.resolve().parents if (each / ".git").exists()), None):
+        files.write(".gitignore", b"*\n")
+        progress(f"warning: move this folder out of the Git repository {tree}, where `git clean -x` would delete it")
 
 
 def refuse_other_files(folder: Path) -> None:
