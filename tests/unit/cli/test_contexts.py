@@ -9,11 +9,14 @@ from typing import Any
 import pytest
 
 from builders.command_line import holdfast
+from builders.services import services_with
+from builders.specs import cluster_spec
 from holdfast.cli.admin.contexts import apply_context
 from holdfast.cli.files.context_file import NamedContext, add_context, parse_contexts, remove_context, use_context
 from holdfast.cli.options import GlobalOptions
 from holdfast.cli.selected_context import OVERRIDING_VARIABLES
 from holdfast.errors import InvalidInputError
+from holdfast.local.stack import StackInfo
 
 EDITED = """# Ours. Ask the platform team before you change it.
 current = prod
@@ -84,6 +87,20 @@ def test_aws_context_is_never_used_with_an_embedded_stack(file: Path) -> None:
     with pytest.raises(InvalidInputError) as caught:
         place(context="prod", environment={"AWS_ENDPOINT_URL": "http://127.0.0.1:4566"})
     assert caught.value.code == "context_contradicted"
+
+
+def test_the_stacks_export_line_deselects_a_real_installation(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    for name in ("HOLDFAST_DATA", "HOLDFAST_CONTEXT", "HOLDFAST_STACK"):
+        monkeypatch.setenv(name, str(tmp_path / "real"))
+    services = services_with(cluster_spec())
+    stack = StackInfo(stack_id="1", pid=1, port=4566, started_at=services.clock(), iam="record", outputs={})
+
+    for assignment in stack.export_line.split()[1:]:
+        name, value = assignment.split("=")
+        monkeypatch.setenv(name, value)
+
+    assert "prod-1" in holdfast("cluster", "list", services=services).stdout
+    assert not (tmp_path / "real").exists()
 
 
 SAVED = {

@@ -19,6 +19,7 @@ from holdfast.local import deploy, environments, localstack, locks, processes, p
 from holdfast.local.home import Home
 
 ACCOUNT = "000000000000"
+INSTALLATION_VARIABLES = ("HOLDFAST_CONTEXT", "HOLDFAST_DATA", "HOLDFAST_STACK")
 IamMode = Literal["record", "enforce"]
 
 
@@ -59,7 +60,9 @@ class StackInfo(BaseModel):
 
     @property
     def export_line(self) -> str:
-        return "export " + " ".join(f"{name}={value}" for name, value in self.environment.items())
+        """The command that points the user's shell at this stack, and clears its choice of another installation."""
+        cleared = {name: "" for name in INSTALLATION_VARIABLES if os.environ.get(name)}
+        return "export " + " ".join(f"{name}={value}" for name, value in (self.environment | cleared).items())
 
 
 def up(

@@ -37,7 +37,8 @@ def doctor(context: typer.Context) -> None:
     from holdfast.engine.recovery.losses import lost_clusters
 
     session = session_of(context)
-    session.require_aws("holdfast doctor", "Check the folder and the nodes: holdfast cluster check ID")
+    hint = "For AWS, omit --data or unset HOLDFAST_DATA. To check the folder and the nodes: holdfast cluster check ID"
+    session.require_aws("holdfast doctor", hint)
     clusters = _clusters(session)
     stack, probe = session.options.stack, account_of(session.options).installation
     with spinner(f"checking the stack {stack}"):

@@ -56,8 +56,6 @@ def up(
     options = session_of(context).parsed_options
     if data is None and options.data and "data" in options.explicit:
         data = Path(options.data)
-    elif options.data and "data" not in options.explicit:
-        typer.echo("warning: commands do not use this stack until you run: unset HOLDFAST_DATA", err=True)
     running = stack.up(find(), progress_printer(), port=port, parameters={"HttpApi": "yes"}, data=data)
     if running.data is None:  # on stderr, because stdout is often filtered for the variables
         typer.echo("Nothing is kept when this stack stops. To keep backups: holdfast local up --data FOLDER", err=True)

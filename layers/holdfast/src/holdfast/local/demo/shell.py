@@ -12,7 +12,7 @@ from holdfast.local.demo.kubeadm import KubeadmScene
 from holdfast.local.demo.workspace import CLUSTER_ID, Folder
 from holdfast.local.etcd_binaries import etcd_binary
 from holdfast.local.machines.kubeadm_files import PKI
-from holdfast.local.stack import StackInfo
+from holdfast.local.stack import INSTALLATION_VARIABLES, StackInfo
 
 # It has no schedule, which would start backups in the middle of the tutorial.
 CLUSTER_YAML = f"""\
@@ -23,7 +23,7 @@ transport:
   nodes:
 """
 # These would point a command at another installation than the demo's.
-_OTHER_INSTALLATIONS = ("AWS_", "HOLDFAST_CONTEXT", "HOLDFAST_DATA", "HOLDFAST_STACK")
+_OTHER_INSTALLATIONS = ("AWS_", *INSTALLATION_VARIABLES)
 
 
 def cluster_file(instances: Mapping[str, str]) -> str:
