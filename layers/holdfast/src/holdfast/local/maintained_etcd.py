@@ -25,7 +25,7 @@ def fetch_etcd(project: Path, progress: Callable[[str], None], mirror: str | Non
 
     A failure is remembered, so that later starts do not wait for the same timeouts. `mirror` replaces GitHub.
     """
-    folder = project / ".tools" / "etcd"  # `make test` uses the same folder
+    folder = project / ".tools" / "etcd"  # `make test-rest` uses the same folder
     failures = folder.with_name("etcd-unavailable.txt")
     with locks.acquire(folder.with_name("etcd.lock")):
         if _is_complete(folder):

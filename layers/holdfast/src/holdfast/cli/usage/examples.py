@@ -80,7 +80,7 @@ EXAMPLES = {
     "run show": "holdfast run show latest",
     "run watch": "holdfast run watch latest",
     "runbook": "holdfast runbook prod-1 latest > restore.md",
-    "scheduler": "holdfast scheduler --data ~/holdfast --once",
+    "scheduler": "holdfast scheduler --data ~/holdfast-data --once",
     "snapshot diff": "holdfast snapshot diff monday.db tuesday.db -n shop",
     "snapshot salvage": "holdfast snapshot salvage n1/ n2/ n3/ --base snapshot.db --out salvaged.db",
     "snapshot get": "holdfast snapshot get snapshot.db deploy/web -n shop -o yaml",
