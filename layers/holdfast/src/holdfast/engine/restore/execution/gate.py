@@ -27,7 +27,7 @@ from holdfast.engine.restore.records.gate_facts import (
 )
 from holdfast.engine.restore.records.history import backup_revision, record_dropped, record_restore
 from holdfast.engine.restore.records.journal import Journal
-from holdfast.engine.restore.records.kept_surveys import find_surveys
+from holdfast.engine.restore.records.kept_surveys import find_authorities, find_surveys
 from holdfast.engine.restore.records.rollback import is_step_finished
 from holdfast.engine.restore.records.run_state import (
     EMERGENCY,
@@ -53,6 +53,7 @@ from holdfast.planning.restores.approvals.gate import (
     GateFacts,
     Verdict,
     decide,
+    nodes_with_other_authority,
     rewinds_data,
     why_source_is_outdated,
 )
@@ -189,6 +190,7 @@ class Gate:
             changed_logs=differences.changed_logs,
             working_peers=differences.working_peers,
             refilled=differences.refilled,
+            rekeyed=nodes_with_other_authority(find_authorities(services, self._run, self._record), reports.surveys),
         )
         resuming = past_no_return(self._plan, self._journal)  # any other run was judged when it was resumed
         facts = gather_facts(services, self._plan, self._journal, self._record, resuming=resuming, inspection=seen)

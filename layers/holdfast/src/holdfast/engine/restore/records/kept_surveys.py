@@ -1,13 +1,16 @@
 """The surveys from which a plan was made. After an immediate approval, the gate only has the nodes confirm them.
 
-They merely save time: if they cannot be stored or read, the gate surveys the nodes again.
+They merely save time: without them, the gate surveys the nodes again. The file also has the nodes'
+certificate authorities, which the gate compares. Release 0.7 could not read a plan that had them.
 """
 
 import logging
 
+from pydantic import Field
+
 from holdfast.engine.restore.records.run_state import load_and_check_hash, put_with_hash
 from holdfast.engine.services import Services
-from holdfast.errors import HoldfastError
+from holdfast.errors import HoldfastError, TransientError
 from holdfast.models.base import StoredModel
 from holdfast.models.node import NodeSurvey
 from holdfast.models.restore import ChangeRun
@@ -18,22 +21,44 @@ _LOG = logging.getLogger(__name__)
 
 
 class _Surveys(StoredModel):
-    surveys: tuple[NodeSurvey, ...]
+    surveys: tuple[NodeSurvey, ...] = ()
+    authorities: dict[str, tuple[str, ...]] = Field(default_factory=dict)
 
 
-def store_surveys(services: Services, run: ChangeRun, surveys: tuple[NodeSurvey, ...]) -> None:
+def store_surveys(
+    services: Services,
+    run: ChangeRun,
+    surveys: tuple[NodeSurvey, ...],
+    authorities: dict[str, tuple[str, ...]] | None = None,
+) -> None:
+    """Raises the store's errors only if there are `authorities`, which the gate cannot find out later."""
+    kept = _Surveys(surveys=surveys, authorities=authorities or {})
     try:
-        put_with_hash(services, run, _NAME, _Surveys(surveys=surveys).model_dump_json().encode())
+        put_with_hash(services, run, _NAME, kept.model_dump_json().encode())
     except HoldfastError as error:
+        if authorities:
+            raise
         _LOG.warning("warning: the surveys of %s were not stored: %s", run.run_id, error)
 
 
 def find_surveys(services: Services, run: ChangeRun, record: RunRecord) -> tuple[NodeSurvey, ...]:
     """Return () if there are none, or if they are not those whose hash the record has."""
+    return _load(services, run, record).surveys
+
+
+def find_authorities(services: Services, run: ChangeRun, record: RunRecord) -> dict[str, tuple[str, ...]]:
+    """Return the plan's `assumed_authorities`, or {} in the same cases as `find_surveys`."""
+    return _load(services, run, record).authorities
+
+
+def _load(services: Services, run: ChangeRun, record: RunRecord) -> _Surveys:
+    """Raises TransientError, so that a brief outage of the store does not skip the comparison."""
     if _NAME not in record.bound:
-        return ()
+        return _Surveys()
     try:
-        return _Surveys.model_validate_json(load_and_check_hash(services, run, _NAME, record)).surveys
+        return _Surveys.model_validate_json(load_and_check_hash(services, run, _NAME, record))
+    except TransientError:
+        raise
     except HoldfastError as error:
         _LOG.warning("warning: the surveys of %s were not read: %s", run.run_id, error)
-        return ()
+        return _Surveys()

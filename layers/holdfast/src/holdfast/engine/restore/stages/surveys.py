@@ -3,13 +3,17 @@
 from holdfast.engine.restore.inspection.observe import transport_of
 from holdfast.engine.restore.records.kept_surveys import store_surveys
 from holdfast.engine.restore.stages.base import Job, Stage, Waiting
+from holdfast.planning.restores.approvals.gate import assumed_authorities
 from holdfast.planning.restores.source.kept_answers import surveys_to_keep
 
 
 def _keep(job: Job, _: Waiting | None) -> None:
     nodes = [each.name for each in transport_of(job.spec).nodes]
-    if job.observed and (surveys := surveys_to_keep(job.observed, nodes)):
-        store_surveys(job.services, job.run, surveys)
+    if job.observed is None:
+        return
+    surveys, authorities = surveys_to_keep(job.observed, nodes), assumed_authorities(job.observed, job.plan)
+    if surveys or authorities:
+        store_surveys(job.services, job.run, surveys, authorities)
 
 
 STAGE = Stage(_keep, lambda job: job.observed and job.plan.assumes, writes=True)

@@ -20,6 +20,7 @@ has happened since the plan was made, and what the run then does:
 - a cluster that was down or wiped has restarted empty: backs it up and continues.
 - another restore began, the cluster id or members changed, the revision or Raft index fell, or the key of the backup's
   Secrets was removed: is refused.
+- a node whose keys the restore keeps has another certificate authority, as after `kubeadm init`: is refused.
 - the cluster, or the member to replace, has recovered: is refused.
 - the nodes are unreachable, or etcd went down with more than five minutes of unsaved writes: waits two minutes, then is
   refused.
@@ -33,13 +34,14 @@ since, or if it ended over a day ago without stopping anything. After that point
 that was started again.
 """
 
-from collections.abc import Mapping
+from collections.abc import Collection, Iterable, Mapping
 from dataclasses import dataclass
 from datetime import datetime, timedelta
 from typing import Literal
 
 from holdfast.models.data_copy import DataCopy
 from holdfast.models.gate import Assumptions, Datastore
+from holdfast.models.node import NodeSurvey
 from holdfast.models.restore import RestoreFacts, RestorePlan
 from holdfast.objects.key_names import missing_keys
 from holdfast.planning.backups.encryption_keys import needed_keys
@@ -90,7 +92,7 @@ class Inspection:
     `changed_logs` are the nodes whose write-ahead log differs from the one that the plan saw. `returned` are the
     member nodes that the plan leaves out as unreachable, but that respond again. `working_peers` are the addresses of
     members that have a leader, although no member has reported through its node. `refilled` are the nodes that have
-    a database or a log which they lacked when the plan was made.
+    a database or a log which they lacked when the plan was made. `rekeyed` are those of `nodes_with_other_authority`.
     """
 
     assumed: Datastore | None
@@ -104,6 +106,7 @@ class Inspection:
     returned: tuple[str, ...] = ()
     working_peers: tuple[str, ...] = ()
     refilled: tuple[str, ...] = ()
+    rekeyed: tuple[str, ...] = ()
 
 
 @dataclass(frozen=True)
@@ -159,7 +162,11 @@ def decide(plan: RestorePlan, facts: GateFacts) -> Verdict:
         return _wait_or_refuse(seen, f"cannot be compared with the plan: no report from {', '.join(seen.unseen)}")
     if seen.lost_keys is None and facts.stage != "irreversible":
         return _wait_or_refuse(seen, "cannot be compared with the plan: a node does not report its encryption keys")
-    if seen.lost_keys and (facts.stage != "irreversible" or (seen.datastore and seen.datastore.has_quorum)):
+    can_stop = facts.stage != "irreversible" or (seen.datastore and seen.datastore.has_quorum)
+    if seen.rekeyed and can_stop:
+        nodes = ", ".join(seen.rekeyed)
+        return Verdict("refuse", f"has a different certificate authority on {nodes} than when the plan was made")
+    if seen.lost_keys and can_stop:
         return Verdict("refuse", f"no longer has the key of the backup's Secrets: {', '.join(seen.lost_keys)}")
     if seen.returned and facts.stage in ("new", "prepared"):
         return Verdict("refuse", f"has {', '.join(seen.returned)} back, whose data the plan leaves out")
@@ -182,6 +189,25 @@ def assumptions_of(observed: ObservedCluster, plan: RestorePlan, backup: ChosenB
         wal_sums={node: facts.wal_sum for node, facts in observed.facts.items() if facts.wal_sum},
         without_log=_without_log(observed) if rewinds_data(plan) and not observed.etcds else {},
     )
+
+
+def assumed_authorities(observed: ObservedCluster, plan: RestorePlan) -> dict[str, tuple[str, ...]]:
+    """Return the fingerprints of the certificate authorities that a restore leaves in place, by node."""
+    if plan.job != "restore":
+        return {}
+    return _authorities(each for each in observed.reported_surveys if each.node not in plan.bundle_keys)
+
+
+def nodes_with_other_authority(
+    assumed: Mapping[str, Collection[str]], surveys: Iterable[NodeSurvey]
+) -> tuple[str, ...]:
+    """Return the nodes that have none of their `assumed_authorities` left. A rotation begins by adding one."""
+    held = _authorities(surveys)
+    return tuple(node for node in assumed if node in held and set(held[node]).isdisjoint(assumed[node]))
+
+
+def _authorities(surveys: Iterable[NodeSurvey]) -> dict[str, tuple[str, ...]]:
+    return {each.node: each.inventory.authorities for each in surveys if each.inventory and each.inventory.authorities}
 
 
 def _without_log(observed: ObservedCluster) -> dict[str, int]:
