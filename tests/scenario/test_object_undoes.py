@@ -14,6 +14,7 @@ from builders.control_plane import ControlPlane, control_plane, running_controll
 from builders.real_etcd import restore
 from builders.restore_node import RestoreNode
 from builders.undoes import RBAC, Object, UndoScene, binding, obj, pod_template, undo_scene
+from holdfast.engine.backups.unpacking import decompress
 from holdfast.errors import PermanentError
 from holdfast.local.pki import issue_ca
 from holdfast.models.credentials import KubernetesAccess
@@ -38,6 +39,7 @@ class History:
     routine: RestorePlan
     plain: RestorePlan
     guarded: RestorePlan
+    mixed: RestorePlan  # the default; `plain` and `guarded` are exact
 
 
 def write(plane: ControlPlane, method: str, path: str, body: Object | None = None) -> Object:
@@ -158,12 +160,16 @@ def history(tmp_path_factory: pytest.TempPathFactory) -> History:
         change_dangerously(plane)
         hold(scene, plane)
     tokens = {name: each["status"]["token"] for name, each in requests.items()}
-    return History(folder, tokens, slot, routine, scene.plan(), scene.plan(prevent_dangers=True))
+    plain, guarded, mixed = scene.plan(exact=True), scene.plan(exact=True, prevent_dangers=True), scene.plan()
+    assert mixed.mixture
+    stored = scene.services.reader.read(mixed.mixture.snapshot.key)
+    (folder / "mixture.db").write_bytes(b"".join(decompress([stored])))
+    return History(folder, tokens, slot, routine, plain, guarded, mixed)
 
 
 @contextmanager
 def restored(history: History, plan: RestorePlan) -> Iterator[ControlPlane]:
-    """Restore the backup, start the API server, run the plan's writes, and start the controllers."""
+    """Restore the plan's snapshot, start the API server, run the plan's writes, and start the controllers."""
     folder, ca = history.folder / plan.run_id, issue_ca()
     (history.folder / "ledger").mkdir(exist_ok=True)
     folder.mkdir()
@@ -171,7 +177,8 @@ def restored(history: History, plan: RestorePlan) -> Iterator[ControlPlane]:
     admin = ca.issue_client(group="system:masters")
     for name, text in (("ca.crt", ca.certificate), ("admin.crt", admin.certificate), ("admin.key", admin.key)):
         (folder / name).write_text(text)
-    assert restore(history.folder / "backup.db", folder / "etcd").returncode == 0
+    snapshot = history.folder / ("mixture.db" if plan.mixture else "backup.db")
+    assert restore(snapshot, folder / "etcd").returncode == 0
     with control_plane(folder, "--client-ca-file=ca.crt") as plane:
         files = {"api_ca": "apiserver.crt", "api_cert": "admin.crt", "api_key": "admin.key"}
         access = {name: str(folder / file) for name, file in files.items()} | {"api_url": plane.server}
@@ -194,6 +201,12 @@ def follow(plane: ControlPlane, task: str) -> None:
     output = ""
     for command in task[task.index("kubectl ") :].split(" | "):
         output = plane.kubectl(*shlex.split(command)[1:], stdin=output)
+
+
+def release_ledger(plane: ControlPlane) -> None:
+    write(plane, "DELETE", f"{CORE}/persistentvolumeclaims/ledger")
+    ledger = "/api/v1/persistentvolumes/ledger"
+    plane.wait_until(lambda: plane.get(ledger)["status"]["phase"] == "Released", "the release of the ledger")
 
 
 def test_routine_changes_give_no_danger_and_at_most_five_lines(history: History) -> None:
@@ -236,6 +249,14 @@ def test_each_danger_happens_as_predicted(history: History) -> None:
         plane.wait_until(lambda: not plane.get("/api/v1/namespaces/archive"), "the deletion of the namespace")
 
 
+def test_by_default_a_retained_disk_is_in_no_danger(history: History) -> None:
+    assert "ledger" not in dict(describe_undoes(undoes_of(history.mixed)))["danger"]
+    with restored(history, history.mixed) as plane:
+        release_ledger(plane)
+        assert plane.get("/api/v1/persistentvolumes/ledger")["spec"]["persistentVolumeReclaimPolicy"] == "Retain"
+        assert (history.folder / "ledger").exists()
+
+
 def test_option_prevents_the_worst(history: History) -> None:
     def wait_for_controllers(name: str) -> None:
         add_due_cron_job(plane, name, history.slot)
@@ -245,9 +266,7 @@ def test_option_prevents_the_worst(history: History) -> None:
     with restored(history, history.guarded) as plane:
         plane.wait_until(lambda: not with_access(plane, history.tokens), "the revocations")
         assert plane.get(f"{CORE}/serviceaccounts/recreated")
-        write(plane, "DELETE", f"{CORE}/persistentvolumeclaims/ledger")
-        ledger = "/api/v1/persistentvolumes/ledger"
-        plane.wait_until(lambda: plane.get(ledger)["status"]["phase"] == "Released", "the release of the ledger")
+        release_ledger(plane)
         wait_for_controllers("first")
         assert (pods_of(plane, "migrate"), has_run(plane, "invoices")) == ([], False)
         for task in to_do_list(undoes_of(history.guarded), {}):
