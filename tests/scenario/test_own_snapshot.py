@@ -62,6 +62,22 @@ def test_the_old_keys_come_back_after_kubeadm_init(site: OwnSnapshotSite) -> Non
     assert len(owner.typed) == 5
 
 
+def test_kubeadm_init_outdates_a_waiting_plan_that_would_keep_the_keys(site: OwnSnapshotSite) -> None:
+    owner = site.owner(site.save())
+    site.node.run("sh", "-c", POWER_CUT.replace("count=2", "count=200"))
+    owner.wait_for("damaged")
+    owner.register_and_import("kubernetes")
+    owner.type("holdfast restore run my-cluster latest")
+    site.node.run("kubeadm", "reset", "--force", timeout_s=300)
+    site.cluster.network.create_cluster(site.node, controlPlaneEndpoint="")
+
+    output = owner.type("holdfast restore approve latest --confirm my-cluster")
+
+    assert "different certificate authority" in output
+    owner.restore(owner.type("holdfast member status my-cluster"))
+    site.assert_serves()
+
+
 def test_the_log_continues_an_old_snapshot(site: OwnSnapshotSite) -> None:
     owner = site.owner(site.save())
     site.cluster.kubectl("create configmap after-the-snapshot")
