@@ -13,6 +13,7 @@ from builders.services import services_with
 from builders.specs import cluster_spec
 from holdfast.cli.admin.contexts import apply_context
 from holdfast.cli.files.context_file import NamedContext, add_context, parse_contexts, remove_context, use_context
+from holdfast.cli.learn.local import stack_json
 from holdfast.cli.options import GlobalOptions
 from holdfast.cli.selected_context import OVERRIDING_VARIABLES
 from holdfast.errors import InvalidInputError
@@ -89,14 +90,17 @@ def test_aws_context_is_never_used_with_an_embedded_stack(file: Path) -> None:
     assert caught.value.code == "context_contradicted"
 
 
-def test_the_stacks_export_line_deselects_a_real_installation(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+@pytest.mark.parametrize("output", ["text", "json"])
+def test_the_stacks_export_line_deselects_a_real_installation(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch, output: str
+) -> None:
     for name in ("HOLDFAST_DATA", "HOLDFAST_CONTEXT", "HOLDFAST_STACK"):
         monkeypatch.setenv(name, str(tmp_path / "real"))
     services = services_with(cluster_spec())
     stack = StackInfo(stack_id="1", pid=1, port=4566, started_at=services.clock(), iam="record", outputs={})
 
-    for assignment in stack.export_line.split()[1:]:
-        name, value = assignment.split("=")
+    exported = dict(each.split("=") for each in stack.export_line.split()[1:])
+    for name, value in (exported if output == "text" else stack_json(stack)["environment"]).items():
         monkeypatch.setenv(name, value)
 
     assert "prod-1" in holdfast("cluster", "list", services=services).stdout

@@ -59,10 +59,13 @@ class StackInfo(BaseModel):
         }
 
     @property
+    def user_environment(self) -> dict[str, str]:
+        """`environment`, and an empty value for each variable with which the user has selected another installation."""
+        return self.environment | {name: "" for name in INSTALLATION_VARIABLES if os.environ.get(name)}
+
+    @property
     def export_line(self) -> str:
-        """The command that points the user's shell at this stack, and clears its choice of another installation."""
-        cleared = {name: "" for name in INSTALLATION_VARIABLES if os.environ.get(name)}
-        return "export " + " ".join(f"{name}={value}" for name, value in (self.environment | cleared).items())
+        return "export " + " ".join(f"{name}={value}" for name, value in self.user_environment.items())
 
 
 def up(

@@ -69,7 +69,7 @@ def demo(
         with ConsoleView(console(stderr=session.as_json)) as view:
             demo_run = run_demo(view, load_cluster_spec, keep=keep, distribution=distribution)
     kept = (
-        {"environment": demo_run.running_stack.environment, "home": str(demo_run.folder.home.path)}
+        {"environment": demo_run.running_stack.user_environment, "home": str(demo_run.folder.home.path)}
         if demo_run.running_stack
         else None
     )

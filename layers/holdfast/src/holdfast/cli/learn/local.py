@@ -97,7 +97,7 @@ def stack_json(running: "StackInfo") -> dict[str, Any]:
         **running.model_dump(),
         "endpoint": running.endpoint,
         "api": running.api,
-        "environment": running.environment,
+        "environment": running.user_environment,
     }
 
 
