@@ -10,6 +10,7 @@ import hashlib
 import logging
 from dataclasses import replace
 from datetime import datetime
+from functools import cached_property
 
 from holdfast.distributions import distribution_of
 from holdfast.distributions.base import Distribution
@@ -27,7 +28,7 @@ from holdfast.engine.restore.records.gate_facts import (
 )
 from holdfast.engine.restore.records.history import backup_revision, record_dropped, record_restore
 from holdfast.engine.restore.records.journal import Journal
-from holdfast.engine.restore.records.kept_surveys import find_authorities, find_surveys
+from holdfast.engine.restore.records.kept_surveys import KeptSurveys, find_surveys
 from holdfast.engine.restore.records.rollback import is_step_finished
 from holdfast.engine.restore.records.run_state import (
     EMERGENCY,
@@ -143,6 +144,10 @@ class Gate:
             raise ValueError("the gate has no transport")
         return self._transport
 
+    @cached_property
+    def _kept(self) -> KeptSurveys:
+        return find_surveys(self._services, self._run, self._record)
+
     def _can_destroy_data(self) -> bool:
         steps = (step for step in self._plan.steps if step.no_return)
         return not all(is_step_finished(self._journal, step, undo=False) for step in steps)
@@ -190,7 +195,7 @@ class Gate:
             changed_logs=differences.changed_logs,
             working_peers=differences.working_peers,
             refilled=differences.refilled,
-            rekeyed=nodes_with_other_authority(find_authorities(services, self._run, self._record), reports.surveys),
+            rekeyed=nodes_with_other_authority(self._kept.authorities, reports.surveys),
         )
         resuming = past_no_return(self._plan, self._journal)  # any other run was judged when it was resumed
         facts = gather_facts(services, self._plan, self._journal, self._record, resuming=resuming, inspection=seen)
@@ -236,7 +241,7 @@ class Gate:
         """Return the plan's surveys, if it has only just been made and this is the run's first execution."""
         is_untouched = self._run.execution == self._run.run_id and stage_of(self._plan, self._journal) in _UNTOUCHED
         if is_untouched and is_approved_at_once(self._plan.made_at, self._services.clock()):
-            return find_surveys(self._services, self._run, self._record)
+            return self._kept.surveys
         return ()
 
     def _begin_backup(self, poll: GatePoll, reports: NodeReports, assumed: Datastore | None) -> ChangePending | None:

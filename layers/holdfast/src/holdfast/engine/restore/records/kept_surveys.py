@@ -20,7 +20,7 @@ _NAME = "surveys.json"
 _LOG = logging.getLogger(__name__)
 
 
-class _Surveys(StoredModel):
+class KeptSurveys(StoredModel):
     surveys: tuple[NodeSurvey, ...] = ()
     authorities: dict[str, tuple[str, ...]] = Field(default_factory=dict)
 
@@ -32,7 +32,7 @@ def store_surveys(
     authorities: dict[str, tuple[str, ...]] | None = None,
 ) -> None:
     """Raises the store's errors only if there are `authorities`, which the gate cannot find out later."""
-    kept = _Surveys(surveys=surveys, authorities=authorities or {})
+    kept = KeptSurveys(surveys=surveys, authorities=authorities or {})
     try:
         put_with_hash(services, run, _NAME, kept.model_dump_json().encode())
     except HoldfastError as error:
@@ -41,24 +41,17 @@ def store_surveys(
         _LOG.warning("warning: the surveys of %s were not stored: %s", run.run_id, error)
 
 
-def find_surveys(services: Services, run: ChangeRun, record: RunRecord) -> tuple[NodeSurvey, ...]:
-    """Return () if there are none, or if they are not those whose hash the record has."""
-    return _load(services, run, record).surveys
+def find_surveys(services: Services, run: ChangeRun, record: RunRecord) -> KeptSurveys:
+    """Return an empty result if there are none, or if they are not those whose hash the record has.
 
-
-def find_authorities(services: Services, run: ChangeRun, record: RunRecord) -> dict[str, tuple[str, ...]]:
-    """Return the plan's `assumed_authorities`, or {} in the same cases as `find_surveys`."""
-    return _load(services, run, record).authorities
-
-
-def _load(services: Services, run: ChangeRun, record: RunRecord) -> _Surveys:
-    """Raises TransientError, so that a brief outage of the store does not skip the comparison."""
+    Raises TransientError, so that a brief outage of the store does not skip the comparison of the authorities.
+    """
     if _NAME not in record.bound:
-        return _Surveys()
+        return KeptSurveys()
     try:
-        return _Surveys.model_validate_json(load_and_check_hash(services, run, _NAME, record))
+        return KeptSurveys.model_validate_json(load_and_check_hash(services, run, _NAME, record))
     except TransientError:
         raise
     except HoldfastError as error:
         _LOG.warning("warning: the surveys of %s were not read: %s", run.run_id, error)
-        return _Surveys()
+        return KeptSurveys()
