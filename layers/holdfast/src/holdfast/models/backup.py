@@ -146,6 +146,11 @@ class Manifest(StoredModel):
     salvage: SalvageReport | None = Field(default=None, exclude_if=lambda value: value is None)
 
     @property
+    def has_new_keys(self) -> bool:
+        """Whether it was imported with newly created keys instead of the cluster's own."""
+        return any(each.has_new_keys for each in self.bundles)
+
+    @property
     def nodes_without_bundle(self) -> tuple[str, ...]:
         """The nodes that failed to upload their secrets bundle. Earlier releases recorded them only in `warnings`."""
         failures = (each.removeprefix(NO_BUNDLE) for each in self.warnings if each.startswith(NO_BUNDLE))

@@ -200,7 +200,7 @@ def _verified_entry(manifest: Manifest, report: VerificationReport) -> BackupEnt
         "has_warnings": bool(report.cluster_warnings),
         "without_quorum": any(each.code in ("quorum_lost", "corrupt_alarm") for each in manifest.cluster_warnings),
         "lacks_cluster": any(each.code == NO_CLUSTER for each in report.cluster_warnings),
-        "has_new_keys": any(each.has_new_keys for each in manifest.bundles),
+        "has_new_keys": manifest.has_new_keys,
         "diverged_from": report.diverged_from,
         "identity": identity_digest(database.cluster_uid),
         # A listing through the API is not the database of any revision.

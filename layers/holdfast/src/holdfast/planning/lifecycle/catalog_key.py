@@ -65,11 +65,16 @@ _IMPORT = re.compile(r"[svd]\.imported-([0-9]{10})")
 _LASTING = re.compile(rf"v\.lasting-{_NUMBER}\.([0-9]{{1,19}})")
 _DIVERGED = re.compile(r"v\.diverged-([0-9A-Za-z-]+)")
 _EMERGENCY = re.compile(r"[svd]\.emergency")
-_WARNED = re.compile(r"v\.warned")
+_WARNED = "v.warned"
 _LEADERLESS = "v.leaderless"
 _NO_CLUSTER = "v.no-cluster"
 _NEW_KEYS = "v.new-keys"
-_FLAGS = {_LEADERLESS: "without_quorum", _NO_CLUSTER: "lacks_cluster", _NEW_KEYS: "has_new_keys"}
+_FLAGS = {
+    _WARNED: "has_warnings",
+    _LEADERLESS: "without_quorum",
+    _NO_CLUSTER: "lacks_cluster",
+    _NEW_KEYS: "has_new_keys",
+}
 _PROVISIONAL = re.compile(r"v\.(inexact|uncommitted)")
 _ACCEPTED_FALL = re.compile(rf"fell-{_NUMBER}\.accept")
 _HOLD, _ACCEPT = "hold", "accept"
@@ -164,7 +169,7 @@ def entry_keys(entry: BackupEntry) -> tuple[str, ...]:
         entry.identity and f"v.uid-{entry.identity}.{entry.revision}",
         entry.lasting_keys is not None and f"v.lasting-{entry.lasting_keys}.{entry.revision}",
         entry.emergency and f"{_letter(entry)}.emergency",
-        entry.has_warnings and "v.warned",
+        entry.has_warnings and _WARNED,
         entry.without_quorum and _LEADERLESS,
         entry.lacks_cluster and _NO_CLUSTER,
         entry.has_new_keys and _NEW_KEYS,
@@ -252,8 +257,6 @@ def _parse_marker(marker: str) -> dict[str, object]:
         return {"diverged_from": diverged[1]}
     if marker in _FLAGS:
         return {_FLAGS[marker]: True}
-    if _WARNED.fullmatch(marker):
-        return {"has_warnings": True}
     return {"emergency": True} if _EMERGENCY.fullmatch(marker) else {}
 
 

@@ -66,7 +66,7 @@ class ChosenBackup:
 
     @property
     def has_new_keys(self) -> bool:
-        return any(each.has_new_keys for each in self.manifest.bundles)
+        return self.manifest.has_new_keys
 
     @property
     def has_keys(self) -> bool:
