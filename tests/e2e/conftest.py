@@ -58,10 +58,18 @@ def product(tmp_path_factory: pytest.TempPathFactory, site_lifetime: contextlib.
             # Tests send these events themselves. The hourly one would record the chat tests' temporary access file,
             # and once that file is deleted, the API would deny every request.
             for rule in ("ScheduleDrillsFunctionTick", "EvidenceFunctionHourly"):
-                deployed.client("events").disable_rule(Name=physical_id(deployed, rule))
+                _remove_targets(deployed, physical_id(deployed, rule))
             yield deployed
         finally:
             stack.down(home)
+
+
+def _remove_targets(product: Product, rule: str) -> None:
+    """LocalStack 4.14.0 keeps firing a scheduled rule after DisableRule, but not one that has no targets."""
+    events = product.client("events")
+    targets = events.list_targets_by_rule(Rule=rule)["Targets"]
+    removed = events.remove_targets(Rule=rule, Ids=[each["Id"] for each in targets])
+    assert removed["FailedEntryCount"] == 0, removed
 
 
 @pytest.fixture(scope="package")
