@@ -111,8 +111,9 @@ def test_without_a_newer_state_the_commands_of_the_outcome_bring_the_services_ba
     cluster.replace_worker()
     scene.lose_control_plane()
 
-    unregistered, unlabelled, silent, *others = warnings = scene.restore("--new-hosts")
+    keep_off, unregistered, unlabelled, silent, *others = warnings = scene.restore("--new-hosts")
 
+    assert keep_off.startswith("never start the old n1"), warnings
     assert any(each.startswith("not confirmed: default/deployment/web") for each in others), warnings
     assert cluster.worker.name in unregistered, warnings
     cluster.worker.run(*unregistered.rpartition(": ")[2].split())
