@@ -50,14 +50,16 @@ class Operator:
         else:
             self.stranger.follow(verdict)
 
-    def follow_until_healthy(self, verdict: Diagnosis, has_stack: bool) -> None:
-        """Follow a cure of several rounds. Programs that are only starting get time to do so."""
+    def follow_until_healthy(self, verdict: Diagnosis, has_stack: bool) -> str:
+        """Follow a cure of several rounds, and return their advice. Programs that are starting get time to do so."""
+        advice = []
         for _ in range(4):
+            advice.append(verdict.advice)
             self.follow(verdict, has_stack)
             eventually(self.site.is_whole, 45)
             verdict = self.verdict("", has_stack)
             if verdict.cure == "none":
-                return
+                return " ".join(advice)
         pytest.fail(f"the advice does not end: {verdict}")
 
     def saved_databases(self) -> bytes:
@@ -77,6 +79,13 @@ class Operator:
         for name in lost:
             del self.site.writer.acknowledged[name]
         return lost
+
+
+def missing_from_salvage(data: Path, names: list[str], folder: Path) -> list[str]:
+    snapshot = folder / "salvaged.db"
+    assert holdfast("snapshot", "salvage", str(data), "--out", str(snapshot)).code == 0
+    saved = snapshot.read_bytes()
+    return [name for name in names if name.encode() not in saved]
 
 
 @pytest.fixture(scope="module")
@@ -181,17 +190,23 @@ def test_a_voter_that_never_started_is_named_with_and_without_a_quorum(operator:
 
 
 @three_nodes
-def test_a_leftover_force_flag_does_not_survive_the_cure(operator: Operator) -> None:
+def test_a_leftover_force_flag_does_not_survive_the_cure(operator: Operator, tmp_path: Path) -> None:
+    """If n2 and n3 keep their quorum, n1 runs alone, and acknowledges writes of its own until the cure stops it."""
     site, first = operator.site, operator.site.nodes[:1]
     manifest = first[0].path(f"{MANIFESTS}/etcd.yaml")
     forced = re.sub(r"(?m)^( *- )etcd$", r"\g<0>\n\1--force-new-cluster", manifest.read_text())
     site.run(site.nodes, f"systemctl stop kubelet; {signal_containers('KILL', 'kube-apiserver')}")
+    before = set(site.writer.acknowledged)
     site.reboot(site.nodes, lambda _: manifest.write_text(forced))
 
-    operator.follow_until_healthy(operator.verdict("force-new-cluster", has_stack=False), has_stack=False)
+    advice = operator.follow_until_healthy(operator.verdict("force-new-cluster", has_stack=False), has_stack=False)
 
     site.reboot(first)
-    assert operator.lost_writes() == []
+    lost = operator.lost_writes()
+    assert before.isdisjoint(lost)
+    if lost:
+        assert "written only on n1 leaves the cluster" in advice
+        assert missing_from_salvage(max(first[0].path(DISK).glob("old-*")), lost, tmp_path) == []
     assert len(site.cluster.etcdctl("member", "list")["members"]) == 3
 
 
@@ -265,6 +280,4 @@ def test_a_member_that_was_restored_alone_is_saved_and_rejoins(
     lost = operator.lost_writes()
     operator.verdict("is healthy|control plane works", has_stack)
     (kept,) = re.findall(r"is kept in (\S+)\.", verdict.advice)
-    assert holdfast("snapshot", "salvage", str(first.path(kept)), "--out", f"{tmp_path}/n1.db").code == 0
-    saved = (tmp_path / "n1.db").read_bytes()
-    assert [name for name in ("/busy", *lost) if name.encode() not in saved] == []
+    assert missing_from_salvage(first.path(kept), ["/busy", *lost], tmp_path) == []
