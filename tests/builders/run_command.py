@@ -24,6 +24,7 @@ from holdfast.local import nodes
 from holdfast.local.home import Home
 from holdfast.local.machines.machine import Machine
 from holdfast.local.plugin.ssm_commands import RunCommands, SsmApiError
+from holdfast.local.plugin.ssm_nodes import instance_information
 from holdfast.models.cluster import SsmTransport
 from holdfast.models.command import Command, CommandResult
 from holdfast.transports.base import Running
@@ -47,6 +48,7 @@ class RunCommandServer:
     calls: list[str] = field(default_factory=list)
     errors: dict[str, deque[tuple[str, int]]] = field(default_factory=dict)
     changes: deque[dict[str, Any]] = field(default_factory=deque)
+    registrations: Path = field(default_factory=Path)
 
     def fail_next(self, operation: str, *codes: str, status: int = 400) -> None:
         self.errors.setdefault(operation, deque()).extend((code, status) for code in codes)
@@ -79,12 +81,15 @@ class RunCommandServer:
             case "CancelCommand":
                 self.core.cancel(request["CommandId"], request.get("InstanceIds"))
                 return {}
+            case "DescribeInstanceInformation":
+                return instance_information(self.registrations, request)
         raise AssertionError(operation)
 
 
 @contextmanager
 def run_command_server(stack_home: Home, *, speed: float = 1.0, hidden_s: float = 0.05) -> Iterator[RunCommandServer]:
-    service = RunCommandServer(RunCommands(stack_home.nodes, speed=speed, hidden_s=hidden_s))
+    core = RunCommands(stack_home.nodes, speed=speed, hidden_s=hidden_s)
+    service = RunCommandServer(core, registrations=stack_home.nodes)
     server = ThreadingHTTPServer(("127.0.0.1", 0), partial(_Handler, service))
     server.daemon_threads = True
     service.url = f"http://127.0.0.1:{server.server_address[1]}"

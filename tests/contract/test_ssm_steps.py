@@ -343,6 +343,12 @@ def test_unregistered_instance_is_unknown(ssm: SsmScene) -> None:
     assert step_error(ssm, "nobody", COUNT).code == "ssm_node_unknown"
 
 
+def test_terminated_instance_is_unknown_although_the_tag_condition_denies_it(ssm: SsmScene) -> None:
+    nodes.deregister(ssm.home, ssm.instance)
+    ssm.server.fail_next("SendCommand", "AccessDeniedException")
+    assert step_error(ssm, "nobody", COUNT).code == "ssm_node_unknown"
+
+
 def test_login_banner_is_reported_as_unreadable_output(ssm: SsmScene) -> None:
     ssm.server.change_next({"StandardOutputContent": "Welcome!\n"})
     assert step_error(ssm, "banner", COUNT).code == "node_output_unreadable"

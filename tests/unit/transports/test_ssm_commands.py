@@ -106,6 +106,38 @@ def test_unknown_instance_is_reported_with_the_region_and_a_command_to_run(clien
     assert "describe-instance-information --region eu-central-1" in error.hint
 
 
+@pytest.mark.parametrize(
+    ("lookup", "expected"),
+    [
+        ([[]], "ssm_node_unknown"),
+        (["InvalidInstanceId"], "ssm_node_unknown"),
+        ([[INSTANCE]], "node_access_denied"),
+        ([[], [INSTANCE]], "node_access_denied"),
+        (["AccessDeniedException"], "node_access_denied"),
+        ([[], "ThrottlingException"], "node_access_denied"),
+    ],
+)
+def test_a_denied_instance_is_gone_only_if_the_service_confirms_it(
+    client: Any, lookup: list[list[str] | str], expected: str
+) -> None:
+    """`lookup` has the ids on each page of the listing, or the page's error."""
+    with Stubber(client) as stub:
+        stub.add_client_error("send_command", "AccessDeniedException")
+        request: dict[str, Any] = {"Filters": [{"Key": "InstanceIds", "Values": [INSTANCE]}]}
+        for number, page in enumerate(lookup, 1):
+            token = {"NextToken": str(number)} if number < len(lookup) else {}
+            if isinstance(page, str):
+                stub.add_client_error("describe_instance_information", page, expected_params=request)
+            else:
+                listing = {"InstanceInformationList": [{"InstanceId": each} for each in page]}
+                stub.add_response("describe_instance_information", listing | token, request)
+            request = request | token
+        with pytest.raises(PermanentError) as error:
+            RunCommand(client).send("n1", INSTANCE, "true", comment="c", timeout_s=60)
+        stub.assert_no_pending_responses()
+    assert error.value.code == expected
+
+
 def test_access_denied_hint_names_the_required_permissions_and_tag(client: Any) -> None:
     hint = send_error(client, "AccessDeniedException").hint
     assert all(word in hint for word in ("ssm:SendCommand", "ssm:GetCommandInvocation", "holdfast=node"))

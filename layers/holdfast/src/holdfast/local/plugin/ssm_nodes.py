@@ -47,7 +47,7 @@ def managed_node(folder: Path, instance: str) -> ManagedNode | None:
 
 
 def instance_information(folder: Path, request: Mapping[str, Any], place: str = "") -> dict[str, Any]:
-    """Answer DescribeInstanceInformation. Only tag filters are emulated, and any other matches nothing."""
+    """Answer DescribeInstanceInformation. Only filters by id or tag are emulated; any other matches nothing."""
     after = request.get("NextToken", "")
     nodes = filter(None, (managed_node(folder, each.stem) for each in sorted(folder.glob("*.json"))))
     filters = request.get("Filters", ())
@@ -62,6 +62,8 @@ def instance_information(folder: Path, request: Mapping[str, Any], place: str = 
 
 
 def _matches(node: ManagedNode, wanted: Mapping[str, Any]) -> bool:
+    if wanted["Key"] == "InstanceIds":
+        return node.instance in wanted["Values"]
     if wanted["Key"] == "tag-key":
         return not node.tags.keys().isdisjoint(wanted["Values"])
     return any(wanted["Key"] == f"tag:{key}" and value in wanted["Values"] for key, value in node.tags.items())

@@ -11,7 +11,7 @@ import re
 from dataclasses import dataclass
 from typing import Any, Literal
 
-from botocore.exceptions import ClientError
+from botocore.exceptions import BotoCoreError, ClientError
 
 from holdfast.aws import error_code, error_text
 from holdfast.errors import HoldfastError, PermanentError
@@ -89,7 +89,10 @@ class RunCommand:
                 )
             except ClientError as error:
                 if error_code(error) == "InvalidInstanceId":
-                    raise self._unknown_instance(where, instance, error) from error
+                    raise self._unknown_instance(where, instance, error_text(error)) from error
+                # A terminated instance loses its tags, so the policy's condition on them denies the command.
+                if error_code(error) == "AccessDeniedException" and self._is_unlisted(instance):
+                    raise self._unknown_instance(where, instance, "it is not listed as a managed node") from error
                 raise
         return str(response["Command"]["CommandId"])
 
@@ -116,12 +119,26 @@ class RunCommand:
         with translate_errors(f"cancel a command on {where}", _DENIED_HINT):
             self._client.cancel_command(CommandId=command_id, InstanceIds=[instance])
 
-    def _unknown_instance(self, where: str, instance: str, error: ClientError) -> HoldfastError:
+    def _is_unlisted(self, instance: str) -> bool:
+        """Return whether Systems Manager confirms that it has no such running node. A failed lookup proves nothing."""
+        request: dict[str, Any] = {"Filters": [{"Key": "InstanceIds", "Values": [instance]}]}
+        try:
+            while not (page := self._client.describe_instance_information(**request))["InstanceInformationList"]:
+                if not page.get("NextToken"):
+                    return True
+                request["NextToken"] = page["NextToken"]
+        except ClientError as error:
+            return error_code(error) == "InvalidInstanceId"
+        except BotoCoreError:
+            return False
+        return False
+
+    def _unknown_instance(self, where: str, instance: str, reason: str) -> HoldfastError:
         region = self._client.meta.region_name
         listing = f"aws ssm describe-instance-information --region {region}"
         return PermanentError(
             "ssm_node_unknown",
-            f"{where}: Systems Manager in {region} has no running node {instance}: {error_text(error)}",
+            f"{where}: Systems Manager in {region} has no running node {instance}: {reason}",
             hint=f"Check that the machine is running, its agent is registered ({listing}), and its instance profile "
             "or hybrid activation has AmazonSSMManagedInstanceCore.",
         )
