@@ -269,6 +269,39 @@ def test_a_server_whose_member_was_removed_is_not_just_restarted(removed: str, c
     assert InspectedNode("n3", observed, base.backup, controls, OwnHistory(), base.now).fault.cause == cause
 
 
+def without_members(*dropped: str, has_data: bool = True) -> ObservedCluster:
+    """Return a cluster that went on without some members, and has overtaken their revision."""
+    whole = healthy().observed
+    others = only(*(each.node for each in whole.surveys if each.node not in dropped))
+    assert others.etcd
+    members = tuple(each for each in others.etcd.members if each.name not in dropped)
+    probe = HealthProbe(data="sound", revision=others.etcds[0].status.revision - 1) if has_data else HealthProbe()
+    facts = RestoreFacts(data_exists=has_data, data_free=2**40, health=probe)
+    return replace(
+        others,
+        surveys=whole.surveys,
+        facts={**others.facts, **dict.fromkeys(dropped, facts)},
+        etcd=others.etcd.model_copy(update={"members": members}),
+    )
+
+
+@pytest.mark.parametrize(("dropped", "data"), [(("n3",), "intact"), (("n2", "n3"), "unknown")])
+def test_members_that_a_forced_start_may_have_dropped_may_have_newer_data(dropped: tuple[str, ...], data: str) -> None:
+    observed = without_members(*dropped)
+    verdict, nodes = diagnose(observed), nodes_of(observed)
+    workstation = Workstation({node.name: Login(node.name) for node in nodes})
+    manual = without_stack(verdict, nodes, distribution_of("kubeadm").manual_steps, workstation)
+    assert (verdict.cause, verdict.cure, verdict.data) == ("member_missing", "replace_member", data)
+    assert ("n2 and n3 may have writes" in verdict.summary) == (data == "unknown")
+    for advice in (verdict.advice, manual.advice):
+        assert (advice.count("may have writes"), "have all the data" in advice) == (1, False)
+
+
+def test_a_removed_member_without_data_has_nothing_to_salvage() -> None:
+    verdict = diagnose(without_members("n3", has_data=False))
+    assert (verdict.cure, verdict.data, "salvage" in verdict.advice) == ("replace_member", "intact", False)
+
+
 def test_a_member_that_was_added_again_onto_its_old_data_is_replaced() -> None:
     base, others = healthy(), only("n1", "n2")
     assert others.etcd

@@ -165,6 +165,8 @@ def lost_member(facts: OutageFacts) -> Verdict | None:
         return None
     first, cause = lost[0], lost[0].fault.cause
     advice = "Replace its member. The others have all the data, so do not restore a backup."
+    if first.is_left_behind:
+        advice = "Replace its member. The others have a quorum, so do not restore a backup."
     if first.has_diverged:
         advice = f"Replace its member. What was written only on {first.name} leaves the cluster."
     if cause == "node_unreachable":

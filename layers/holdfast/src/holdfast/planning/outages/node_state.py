@@ -394,6 +394,15 @@ class NodeState:
         """Whether etcd's member list is known, and has no member for this node."""
         return self.member is None and bool(self.observed.member_list())
 
+    @property
+    def is_left_behind(self) -> bool:
+        """Whether etcd went on without this member, whose database may have writes that the others lack.
+
+        A member that was removed looks like one that `--force-new-cluster` dropped. Their revisions prove nothing,
+        because the others soon overtake it.
+        """
+        return self.is_unlisted and self.status is None and self.data in ("intact", "unchecked", "stale")
+
     @cached_property
     def data(self) -> _NodeData:
         probe, status = self.probe, self.status

@@ -15,7 +15,7 @@ from holdfast.planning.outages.unseen import (
     beyond_reach,
 )
 from holdfast.planning.restores.inspection.observed_cluster import ObservedCluster
-from holdfast.planning.restores.inspection.quorum import Tally
+from holdfast.planning.restores.inspection.quorum import Tally, quorum_of
 from holdfast.planning.runbooks.runbook import Buckets
 
 
@@ -69,11 +69,14 @@ def are_all_blank(facts: OutageFacts) -> bool:
 
 
 def judge_data(facts: OutageFacts) -> tuple[DataState, str]:
-    """Data is lost only if every member's was read."""
+    """Data is lost only if every member's was read. It is not known to be intact if a majority was left behind."""
     state, text = judge_reachable_data(facts)
     is_unread = any(node.should_run_etcd and not node.is_reachable for node in facts.nodes)
     if state == "lost" and (is_unread or any(not each.is_unstarted for each in beyond_reach(facts.nodes))):
         return "unknown", f"{text}, but the other members' data was not read"
+    left = [node for node in facts.nodes if node.is_left_behind]
+    if state == "intact" and len(left) >= quorum_of(sum(node.should_run_etcd for node in facts.nodes)):
+        return "unknown", f"{names(left)} may have writes that the cluster lacks"
     return state, text
 
 

@@ -29,6 +29,12 @@ def safe_cure(verdict: Diagnosis, nodes: Nodes, recheck: CureCommand) -> Diagnos
         changes = {"cure": "repair", "advice": advice, "manual_advice": "", "commands": (recheck,)}
         return verdict.model_copy(update=changes)
     sentences = [verdict.advice, *_places(verdict.commands)]
+    left = [node.name for node in nodes if node.is_left_behind]
+    if left and (verdict.cause, verdict.cure) == ("member_missing", "replace_member"):
+        sentences.append(
+            f"If etcd was started with --force-new-cluster, the old data of {join_all(left)} may have writes that the "
+            "cluster lacks. To get those objects back, use `holdfast snapshot salvage` and `holdfast snapshot get`."
+        )
     if verdict.cure == "replace_member" and nodes and has_uncompared_members(nodes[0].observed.etcd):
         sentences.append(f"The hashes of the members that stay could not be compared. {COMPARE_MANUALLY}")
     return verdict.model_copy(update={"advice": " ".join(sentences)})
