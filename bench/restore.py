@@ -36,7 +36,7 @@ python -m bench.restore --move      as root, after `make before-rest`; 4 minutes
 
 This times `restore run ID --new-hosts --wait` after the loss of three machines, with the old addresses and with others.
 
-python -m bench.restore --serving      as root, after `make before-rest`; 12 minutes a round
+python -m bench.restore --serving      as root, after `make before-rest`; 15 minutes a round
 
 This counts the seconds in which Services fail, if a worker was replaced and a Deployment updated after the backup.
 """
@@ -139,6 +139,7 @@ def _restore_and_check(lab: Lab, backed_up: str, method: Callable[[], Timing], c
         raise BenchError("the cluster's objects do not match the backup after the restore")
     if restoring.ready_nodes() < len(restoring.cluster.nodes):
         raise BenchError("not every node is Ready")
+    lab.wait_for_backups()
     for node in restoring.cluster.nodes:  # remove the old data, which would fill the disk over several rounds
         restoring.cluster.ssh(node, "".join(f"rm -rf -- '{folder}'\n" for folder in timing.old_data_dirs))
     return timing

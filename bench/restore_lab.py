@@ -72,6 +72,13 @@ class Lab:
             raise BenchError(f"the run ended {execution['status']}: {execution.get('error')} {execution.get('cause')}")
         return execution
 
+    def wait_for_backups(self) -> None:
+        """Wait for the backup that follows a restore. It holds the cluster's lease, and would slow the next restore."""
+        machine = self.restoring.info.outputs["StateMachineArn"]
+        listing = self.step_functions.list_executions(stateMachineArn=machine, statusFilter="RUNNING")
+        for execution in listing["executions"]:
+            self.wait_for_end(execution["executionArn"])
+
     def wipe(self) -> None:
         """Delete every member's data, and kill etcd and the API servers.
 
