@@ -121,17 +121,14 @@ class RunCommand:
 
     def _is_unlisted(self, instance: str) -> bool:
         """Return whether Systems Manager confirms that it has no such running node. A failed lookup proves nothing."""
-        request: dict[str, Any] = {"Filters": [{"Key": "InstanceIds", "Values": [instance]}]}
+        paginator = self._client.get_paginator("describe_instance_information")
+        pages = paginator.paginate(Filters=[{"Key": "InstanceIds", "Values": [instance]}])
         try:
-            while not (page := self._client.describe_instance_information(**request))["InstanceInformationList"]:
-                if not page.get("NextToken"):
-                    return True
-                request["NextToken"] = page["NextToken"]
+            return not any(page["InstanceInformationList"] for page in pages)
         except ClientError as error:
             return error_code(error) == "InvalidInstanceId"
         except BotoCoreError:
             return False
-        return False
 
     def _unknown_instance(self, where: str, instance: str, reason: str) -> HoldfastError:
         region = self._client.meta.region_name
