@@ -15,7 +15,7 @@ from builders.fake_node_backups import CLUSTER
 from builders.gated_cluster import ALL_NODES, GatedCluster
 from builders.http_api import HttpApi
 from builders.restore_machine import Stopped
-from builders.running import named, node, owned_by, pod, revision, workload
+from builders.running import named, node, owned_by, pod, revision, using, workload
 from builders.undoes import UndoScene, obj, undo_scene
 from holdfast.distributions import distribution_of
 from holdfast.engine.backups.readback import open_database
@@ -30,11 +30,13 @@ from holdfast.engine.restore.records.run_state import run_of
 from holdfast.errors import TransientError
 from holdfast.etcd.format.head import read_head
 from holdfast.etcd.format.live import live_keys
+from holdfast.models.advice import Task, Urgency
 from holdfast.models.restore import RestorePlan
 from holdfast.models.run import Outcome
 from holdfast.planning.naming import backup_prefix, mixtures_prefix, run_key
 from holdfast.planning.restores.approvals.gate import restored_revision
 from holdfast.planning.restores.outcomes.restore_advice import rerun_command
+from holdfast.planning.restores.outcomes.tasks import rank_sentences
 from holdfast.planning.runbooks.runbook import runbook
 from holdfast.planning.running.selection import select_running
 from holdfast.planning.text.chat_command import parse_command
@@ -155,6 +157,35 @@ def test_without_a_newer_state_the_plan_says_that_newer_pods_stop(scene: UndoSce
     assert line_of(scene.plan()) == "pods that are newer than the backup will stop, because no newer state is known"
 
 
+def _scene_with_a_lock() -> UndoScene:
+    scene, members = undo_scene(), workload("StatefulSet", name="pg", replicas=2)
+    pods = (pod(f"pg-{n}", members, number=n + 1, **using(f"data-pg-{n}")) for n in range(2))
+    scene.put(node("w1"), members, *pods, named("ConfigMap", "shop/pg", {"annotations": {"leader": "pg-0"}}))
+    scene.back_up()
+    scene.nodes.etcd_down = ALL_NODES
+    return scene
+
+
+def test_if_the_backup_is_the_newest_state_its_lock_comes_back_without_a_holder() -> None:
+    scene = _scene_with_a_lock()
+    plan = scene.plan()
+    assert json.loads(contents(scene, plan)["configmaps/shop/pg"])["metadata"]["annotations"] == {}
+    assert plan.mixture
+    assert plan.mixture.changed == {"configmaps": 1}
+    assert plan.undoes
+    assert (plan.undoes.dangers, list(to_do_list(plan.undoes, {}))) == ((), [])
+    assert "configmaps shop/pg (was pg-0)" in dict(estimate_impact(plan))["undoes"]
+
+
+def test_an_exact_restore_keeps_the_holder_and_puts_its_task_before_all_others() -> None:
+    plan = _scene_with_a_lock().plan(exact=True)
+    assert plan.undoes
+    assert plan.mixture is None
+    reconnect = Task("restart kubelet", "each worker", Urgency.RECONNECT)
+    tasks, _ = rank_sentences([reconnect, *to_do_list(plan.undoes, {})])
+    assert "leave kubelet on w1 stopped" in tasks[0]
+
+
 def test_a_later_backup_is_the_newest_state_of_a_cluster_that_is_down(scene: UndoScene) -> None:
     scene.back_up()
     scene.nodes.etcd_down = ALL_NODES
@@ -245,7 +276,8 @@ def test_the_plan_and_the_outcome_name_a_lock_that_may_be_stale(scene: UndoScene
     plan = scene.plan(exact=case == "exact")
     assert plan.undoes
     danger, tasks = dict(estimate_impact(plan)).get("danger", ""), "\n".join(to_do_list(plan.undoes, {}))
-    assert ("Before you approve" in danger, "start kubelet again" in tasks) == (case != "default",) * 2
+    assert ("Before you approve" in danger, "start kubelet again" in tasks) == (case == "exact",) * 2
+    assert ("without a holder" in dict(estimate_impact(plan))["undoes"]) == case.startswith("down")
 
 
 def test_the_outcome_repeats_the_command_for_a_secret_that_goes_back(scene: UndoScene) -> None:

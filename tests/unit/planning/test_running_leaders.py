@@ -22,7 +22,7 @@ from builders.running import (
     workload,
 )
 from builders.undoes import Object
-from holdfast.planning.running.selection import effects_of_exact
+from holdfast.planning.running.selection import effects_of_exact, select_locks
 
 BASE = [named("Namespace", "shop"), node("w1")]
 SCOPE = {"application": "patroni", "cluster-name": "pg"}
@@ -230,11 +230,55 @@ def test_a_selector_stays_only_if_it_names_the_leader(label: str, expected: str)
 def test_a_lock_that_may_be_stale_is_one_danger(backup: list[Object], later: list[Object], leader: str) -> None:
     assert exact(backup, None) == exact(backup, later) == [leader]
     assert exact(backup, backup) == []
-    assert Mixed(later, backup, is_current=False).named("leader_stale") == [leader]
 
 
-def test_the_lock_of_a_deleted_database_is_a_danger() -> None:
-    assert Mixed(patroni(0), BASE).named("leader_stale") == ["shop/pg-0"]
+@pytest.mark.parametrize(
+    ("backup", "later", "leader"),
+    [
+        (stolon("5c1e"), stolon("77d0"), "shop/5c1e"),
+        (cloudnative_pg(1), cloudnative_pg(2), "shop/db-1"),
+        (cloudnative_pg(1, has_lease=False), cloudnative_pg(2, has_lease=False), "shop/db-1"),
+    ],
+)
+def test_a_record_that_cannot_be_emptied_stays_a_danger(backup: list[Object], later: list[Object], leader: str) -> None:
+    result = Mixed(later, backup, is_current=False)
+    assert (result.named("leader_stale"), result.named("leader_released")) == ([leader], [])
+    assert not select_locks(records(backup), None, is_current=False).changes
+
+
+@pytest.mark.parametrize("kind", ["Endpoints", "ConfigMap"])
+@pytest.mark.parametrize("newest", ["outdated", "deleted"])
+def test_a_lock_that_may_be_stale_comes_back_without_a_holder(kind: str, newest: str) -> None:
+    lock = changed(patroni(0, kind)[0], "metadata annotations optime", "83886080")
+    backup = [*patroni(0, kind), lock]
+    result = Mixed(backup, backup, is_current=False) if newest == "outdated" else Mixed(backup, BASE)
+    assert result[lock] == changed(lock, "metadata annotations", {"optime": "83886080"})
+    assert (len(result.named("leader_released")), result.named("leader_stale")) == (1, [])
+
+
+def test_every_record_of_a_former_leader_is_released_and_the_plan_names_it_once() -> None:
+    sync = named("Endpoints", "shop/pg-sync", {"annotations": {"leader": "pg-0", "sync_standby": "pg-1"}})
+    result = Mixed([*patroni(0), sync], [*patroni(0), sync], is_current=False)
+    assert result[sync]["metadata"]["annotations"] == {"sync_standby": "pg-1"}
+    assert result.named("leader_released") == ["endpoints shop/pg (was pg-0)"]
+
+
+def test_an_election_of_members_with_data_is_released_as_client_go_does_it() -> None:
+    record = {"holderIdentity": "pg-0_5c0f7a0e", "leaderTransitions": 3}
+    lease = named("Lease", "shop/pg", apiVersion="coordination.k8s.io/v1", spec=record)
+    name = "control-plane.alpha.kubernetes.io/leader"
+    older = named("ConfigMap", "shop/pg", {"annotations": {name: json.dumps(record)}})
+    state = [lease, older, *patroni(0)[2:]]
+    result = Mixed(state, state, is_current=False)
+    assert result[lease]["spec"] == {"leaderTransitions": 3}
+    assert json.loads(result[older]["metadata"]["annotations"][name]) == record | {"holderIdentity": ""}
+
+
+def test_the_advice_stops_no_kubelet_that_runs_the_control_plane() -> None:
+    machine = changed(node("w1"), "metadata labels", {"node-role.kubernetes.io/control-plane": ""})
+    (danger,) = effects_of_exact(records([*patroni(0), machine]), None, is_current=False)
+    assert "switch over to pg-0" in danger.to_prepare
+    assert "stop kubelet" not in danger.to_prepare
 
 
 def test_a_lone_member_has_no_stale_lock() -> None:

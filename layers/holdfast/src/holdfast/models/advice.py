@@ -10,6 +10,7 @@ WORKSTATION = "your workstation"
 class Urgency(IntEnum):
     """The order in which to do the tasks. The journal stores these values."""
 
+    FENCE = 0  # a kubelet that must stay stopped during the other tasks
     RECONNECT = 1  # machines that cannot reach the API
     DANGER = 2  # data or access is at risk
     REGISTER = 3  # kubelets without a Node

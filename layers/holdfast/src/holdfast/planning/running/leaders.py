@@ -1,4 +1,4 @@
-"""Keep who leads, and name the locks that may be stale.
+"""Keep who leads, and release the locks that may be stale.
 
 A replica that finds its name in a lock promotes itself, however far behind it is. The true primary then discards its
 own commits to follow it.
@@ -13,6 +13,9 @@ A restore keeps:
 - The status of the custom resources that own running pods. If the spec goes back, the generation rises, so that the
   operator notices.
 
+If it is unknown who leads, a lock comes back without its holder, and the application elects by its own data. Only where
+that is impossible, or the restore is to be exact, does the plan leave it to the operator to stop the former leader.
+
 The Leases of controllers without a claim raise no warning.
 """
 
@@ -20,17 +23,28 @@ import shlex
 from collections import defaultdict
 from collections.abc import Collection, Iterator
 from functools import cache
+from typing import NamedTuple
 
 from holdfast.objects.editing import Edits
 from holdfast.objects.etcd_key import ParsedKey
 from holdfast.planning.object_restore.manifest import Object, dig
-from holdfast.planning.running.locks import Lock, possible_locks, read_lock
+from holdfast.planning.running.locks import Lock, possible_locks, read_lock, without_holder
 from holdfast.planning.running.owners import controllers, reparenting
 from holdfast.planning.running.pod_facts import Pod, Pods, read_pod
 from holdfast.planning.running.records import Mix, Records, effective_edits, labels_of, uid_of
 from holdfast.planning.undoes.changes import Effect
 
 _CONTENTS = ("data", "binaryData")
+_CONTROL_PLANE_ROLES = ("node-role.kubernetes.io/control-plane", "node-role.kubernetes.io/master")
+
+
+class _StaleLock(NamedTuple):
+    """`release` is empty if the lock cannot be released. `node` is the holder's, if that is known."""
+
+    lock: Lock
+    release: Edits
+    node: str
+    successor: ParsedKey | None
 
 
 def current_leaders(mix: Mix, now: Pods) -> set[ParsedKey]:
@@ -116,24 +130,44 @@ def stale_locks(mix: Mix, kept: Collection[ParsedKey] = (), *, is_current: bool)
 
     `kept` is the result of `select_leaders`. Unless the newest state `is_current`, its own leaders are in doubt too.
     """
-    members, reported = _Members(), set()
+    return (_danger(mix, locks[0]) for locks in _stale_by_holder(mix, kept, is_current))
+
+
+def release_stale_locks(mix: Mix, kept: Collection[ParsedKey] = (), *, is_current: bool) -> list[Effect]:
+    """Like `stale_locks`, but remove a holder from the restored data if all the records that name it allow that."""
+    effects = []
+    for locks in _stale_by_holder(mix, kept, is_current):
+        if not all(each.release for each in locks):
+            effects.append(_danger(mix, next(each for each in locks if not each.release)))
+            continue
+        for each in locks:
+            mix.edit(each.lock.key, each.release)
+        key, holder = locks[0].lock.key, locks[0].lock.holder
+        effects.append(Effect("leader_released", f"{key.resource} {key.namespace}/{key.name} (was {holder.name})"))
+    return effects
+
+
+def _stale_by_holder(mix: Mix, kept: Collection[ParsedKey], is_current: bool) -> list[list[_StaleLock]]:
+    """An application may name its leader in several records, as Patroni does with synchronous replication."""
+    members, found = _Members(), defaultdict[ParsedKey, list[_StaleLock]](list)
     for key in (*possible_locks(mix), *_operators(mix.backup, members)):
         if is_current and (key in kept or not mix.differs(key)):
             continue
         records = mix.newest if key in kept else mix.backup
         lock, now = read_lock(mix, records, key), read_lock(mix, mix.newest, key)
-        if lock is None or lock.holder in reported or (is_current and now and now.holder == lock.holder):
+        if lock is None or (is_current and now and now.holder == lock.holder):
             continue
         successor = now.holder if now and now.holder != lock.holder else None
+        release = without_holder(records, lock)
         if lock.has_alias:
             if successor or sum(bool(pod.claims) for pod in members.of(records, key.namespace)) > 1:
-                yield _danger(lock, "", successor)
+                found[lock.holder].append(_StaleLock(lock, release, "", successor))
             continue
         records = records if lock.holder in records else mix.backup if lock.holder in mix.backup else mix.newest
         holder = read_pod(records, lock.holder)
         if _guards_data(lock, holder) and (successor or members.has_peer(records, holder, lock)):
-            reported.add(lock.holder)
-            yield _danger(lock, holder.node, successor)
+            found[lock.holder].append(_StaleLock(lock, release, holder.node, successor))
+    return list(found.values())
 
 
 class _Members:
@@ -167,25 +201,31 @@ def _operators(records: Records, members: _Members) -> list[ParsedKey]:
     return sorted({key for owner in owners for key in controllers(records, owner) if "." in key.resource})
 
 
-def _danger(lock: Lock, node: str, successor: ParsedKey | None) -> Effect:
+def _danger(mix: Mix, stale: _StaleLock) -> Effect:
+    lock, node, successor = stale.lock, stale.node, stale.successor
     _, namespace, name = lock.holder
     doubt = f"although {successor.name} has led since" if successor else "which may no longer be true"
     text = (
         f"{lock.key.resource} {namespace}/{lock.key.name} will name {name} as the leader, {doubt}. "
         f"If {name} is behind, it takes over and the other members erase their newer data"
     )
+    ask = f"Before you approve, ask the application who leads. Unless that is {name}, "
+    check = f"at once who leads: kubectl get pods --show-labels -n {namespace}"
+    if not labels_of(mix.backup.read(ParsedKey("nodes", "", node))).keys().isdisjoint(_CONTROL_PLANE_ROLES):
+        advice = f"switch over to {name}, or copy the leader's data. The restore needs kubelet on {node}"
+        return Effect("leader_stale", text, f"Check {check}", to_prepare=ask + advice, name=f"{namespace}/{name}")
     pod = "POD" if lock.has_alias else name
     pods = shlex.join(("crictl", "pods", "--quiet", "--namespace", namespace, "--name", f"^{pod}$"))
-    machine = f"{node or 'its machine'} and wherever else it runs"
+    machine = node or "its machine"
     hint = f"find out which POD the application calls {name}, " if lock.has_alias else ""
     return Effect(
         "leader_stale",
         text,
-        f"If you stopped {name}, wait until the member with the newest data leads, or promote that member. Then start "
-        f"kubelet again. Otherwise check at once who leads: kubectl get pods --show-labels -n {namespace}",
+        f"If you stopped {name}, leave kubelet on {machine} stopped until the member with the newest data leads, or "
+        f"promote that member. Do the other tasks meanwhile. Then start kubelet again. Otherwise check {check}",
         to_prepare=(
-            f"Before you approve, ask the application who leads. Unless that is {name}, {hint}stop kubelet on "
-            f"{machine}, and then stop the pod there: crictl stopp $({pods})"
+            f"{ask}{hint}stop kubelet on {machine} and wherever else it runs, and then stop the pod there: "
+            f"crictl stopp $({pods})"
         ),
         name=f"{namespace}/{name}",
     )

@@ -13,6 +13,7 @@ from collections.abc import Iterator
 from contextlib import suppress
 from typing import NamedTuple
 
+from holdfast.objects.editing import Edits
 from holdfast.objects.etcd_key import ParsedKey
 from holdfast.planning.object_restore.manifest import Object, dig
 from holdfast.planning.object_restore.workloads import entries
@@ -59,11 +60,37 @@ def read_lock(mix: Mix, records: Records, key: ParsedKey) -> Lock | None:
     else:
         names, is_election = [*_leaders_in(annotations_of(obj)), *_only_target(records, key, obj)], False
     for name in names:
-        # An identity may continue with a random part, or with the pod's domain.
-        for pod in (key._replace(resource="pods", name=each) for each in (name, re.split(r"[_.]", name)[0])):
+        for pod in (key._replace(resource="pods", name=each) for each in _pod_names(name)):
             if pod in mix.newest or pod in mix.backup:
                 return Lock(key, pod, labels_of(obj), is_election)
     return _aliased_lock(key, obj)
+
+
+def _pod_names(identity: str) -> tuple[str, str]:
+    """An identity may continue with a random part, or with the pod's domain."""
+    return identity, re.split(r"[_.]", identity)[0]
+
+
+def without_holder(records: Records, lock: Lock) -> Edits:
+    """Return the edits that release a lock as its holder would, or none if the record is more than a lock.
+
+    An operator's status, a view of the cluster as JSON, and an address alone have no state that means "released".
+    """
+    if lock.has_alias or "." in lock.key.resource:
+        return {}
+    obj = records.read(lock.key, _WANTED)
+    if obj["kind"] == "Lease":
+        return {"spec.holderIdentity": None}
+    annotations = annotations_of(obj)
+    if lock.is_election:
+        record = json.loads(annotations[_ELECTION]) | {"holderIdentity": ""}
+        return {"metadata.annotations": annotations | {_ELECTION: json.dumps(record)}}
+    others = {
+        name: value
+        for name, value in annotations.items()
+        if not (_LEADER_FIELD.search(name) and lock.holder.name in _pod_names(value))
+    }
+    return {} if others == annotations else {"metadata.annotations": others}
 
 
 def _aliased_lock(key: ParsedKey, obj: Object) -> Lock | None:

@@ -20,7 +20,7 @@ from holdfast.planning.running.doubts import find_doubts, is_other_cluster
 from holdfast.planning.running.endpoints import select_endpoints
 from holdfast.planning.running.interruptions import interrupted_services
 from holdfast.planning.running.kinds import Role, kinds_with
-from holdfast.planning.running.leaders import current_leaders, select_leaders, stale_locks
+from holdfast.planning.running.leaders import current_leaders, release_stale_locks, select_leaders, stale_locks
 from holdfast.planning.running.nodes import select_nodes
 from holdfast.planning.running.pod_facts import Pod, Pods, read_pods
 from holdfast.planning.running.pods import DataPlaces, PodSelection
@@ -68,7 +68,7 @@ def select_running(
     _select_allocations(mix, pods.running)
     staying = {key: pod for key, pod in pods.running.items() if key not in pods.stopping}
     effects = (
-        *stale_locks(mix, kept, is_current=is_current),
+        *release_stale_locks(mix, kept, is_current=is_current),
         *disks.effects,
         *interrupted_services(mix, now, staying, pods.in_turn),
         *pods.effects,
@@ -84,6 +84,15 @@ def effects_of_exact(backup: Records, newest: Records | None, *, is_current: boo
     before, now = read_pods(mix)
     staying = {key: old for key, old in before.items() if key in now and _container(old) == _container(now[key])}
     return [*stale_locks(mix, is_current=is_current), *interrupted_services(mix, now, staying)]
+
+
+def select_locks(backup: Records, newest: Records | None, *, is_current: bool) -> Selection:
+    """Return the only changes to a restore that cannot keep the facts: the locks that may be stale are released."""
+    if newest is None or is_other_cluster(Mix(backup, newest)):
+        newest, is_current = backup, False
+    mix = Mix(backup, newest)
+    effects = release_stale_locks(mix, is_current=is_current)
+    return Selection(mix.changes, PodCounts(), {}, effects)
 
 
 def _container(pod: Pod) -> tuple[object, ...]:

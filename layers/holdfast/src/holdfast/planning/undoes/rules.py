@@ -46,9 +46,10 @@ class Rule(NamedTuple):
 
 # planning/running finds some effects while it selects records, so no command lists them later.
 _UNLISTED = 25
+LEADER_STALE = "leader_stale"
 # In the order in which they are shown.
 RULES = {
-    "leader_stale": Rule("danger", shown=_UNLISTED),
+    LEADER_STALE: Rule("danger", shown=_UNLISTED),
     "disk_swapped": Rule("danger", shown=_UNLISTED),
     "retain_lost": Rule("danger", prevention="keep-retain"),
     REVOKED: Rule("danger", prevention="repeat-revocations"),
@@ -57,6 +58,12 @@ RULES = {
     "job_repeats": Rule("danger", prevention="suspend-jobs"),
     "disk_gone": Rule("danger"),
     "machine_forgotten": Rule("danger"),
+    "leader_released": Rule(
+        "warning",
+        "locks that may be stale come back without a holder: {}. Patroni then elects the member with the newest data; "
+        "another application may elect whichever comes first",
+        shown=_UNLISTED,
+    ),
     "service_interrupted": Rule(
         "warning", "Services lose all their endpoints until new pods are ready: {}", shown=_UNLISTED, task=True
     ),

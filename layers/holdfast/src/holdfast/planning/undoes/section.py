@@ -15,7 +15,7 @@ from holdfast.planning.text.figures import plural
 from holdfast.planning.text.name_lists import join_first
 from holdfast.planning.undoes.changes import Effect, StoredState
 from holdfast.planning.undoes.prevention import UNSENT, obstacle, preventable, with_prevention
-from holdfast.planning.undoes.rules import RULES, in_order
+from holdfast.planning.undoes.rules import LEADER_STALE, RULES, in_order
 
 NOTHING_FOUND = "nothing that Holdfast knows to be harmful"
 PREDATES_COMPARISON = "Not compared: an earlier release made this plan."
@@ -143,6 +143,8 @@ def to_do_list(undoes: Undoes, failed: Mapping[str, str]) -> Iterator[str]:
         elif status:
             cause = "timed out" if status == "000" else f"failed with HTTP {status}"
             yield _danger(f"{each.text} (preventing it {cause}). {each.to_do}")
+        elif each.code == LEADER_STALE:
+            yield Task(_sentences(each.text, each.to_do), urgency=Urgency.FENCE)
         elif not each.prevented_at:
             yield _danger(_sentences(each.text, each.to_do))
         elif each.to_resume:

@@ -45,7 +45,7 @@ from holdfast.planning.restores.hosts.node_objects import is_lost_machine
 from holdfast.planning.running.kinds import Role, kinds_with
 from holdfast.planning.running.plans import mixture_revision, with_applications
 from holdfast.planning.running.records import DoubtError, UnusableStateError
-from holdfast.planning.running.selection import Selection, effects_of_exact, select_running
+from holdfast.planning.running.selection import Selection, effects_of_exact, select_locks, select_running
 from holdfast.planning.text.figures import human_bytes
 from holdfast.planning.undoes.changes import Effect, StoredState
 
@@ -125,6 +125,28 @@ def inspect_exact(
     return effects, []
 
 
+def release_locks(
+    services: Services,
+    plan: RestorePlan,
+    restored: StoredState,
+    newest: StoredState | None,
+    until: datetime,
+    *,
+    stores: bool,
+    is_current: bool,
+) -> tuple[Mixture | None, Sequence[Effect]] | None:
+    """Return the backup without the holders of its stale locks, and what the plan says of those. None after a failure.
+
+    There is a mixture only with `stores`, and if a lock can be released.
+    """
+    try:
+        work = partial(_Mixer.release_locks, restored=restored, newest=newest, stores=stores, is_current=is_current)
+        return _with_retries(services, plan, until, work)
+    except Exception as error:  # noqa: BLE001 - as in `mix`
+        _LOG.warning("warning: could not release the locks in %s: %s", restored, _cause(error))
+        return None
+
+
 def with_raised_snapshot(services: Services, plan: RestorePlan, restored: StoredState, until: datetime) -> RestorePlan:
     """Have an exact restore load a mixture without changes. After any failure, the plan keeps its warning."""
     try:
@@ -170,6 +192,14 @@ class _Mixer:
         )
         added = (key for key in selection.changes if key not in backup or key.resource in _DECIDED)
         return MixResult(applications, frozenset(added), selection.effects)
+
+    def release_locks(
+        self, restored: StoredState, newest: StoredState | None, *, stores: bool, is_current: bool
+    ) -> tuple[Mixture | None, Sequence[Effect]]:
+        backup, present = self.open(restored), self.open(newest) if newest else None
+        selection = select_locks(backup, present, is_current=is_current)
+        mixture = self._store(backup, present or backup, selection) if stores and selection.changes else None
+        return mixture, selection.effects
 
     def raise_revision(self, restored: StoredState) -> Mixture:
         backup = self.open(restored)

@@ -28,7 +28,14 @@ from holdfast.engine.objects.snapshot import Snapshot
 from holdfast.engine.objects.stored_backup import open_backup
 from holdfast.engine.restore.inspection.observe import newest_backup_for_node
 from holdfast.engine.restore.present.emergency import later_backups
-from holdfast.engine.restore.present.mixture import TIME_LIMIT, MixResult, inspect_exact, mix, with_raised_snapshot
+from holdfast.engine.restore.present.mixture import (
+    TIME_LIMIT,
+    MixResult,
+    inspect_exact,
+    mix,
+    release_locks,
+    with_raised_snapshot,
+)
 from holdfast.engine.restore.records.history import backup_revision, read_history
 from holdfast.engine.restore.records.journal import Journal
 from holdfast.engine.restore.records.run_state import PLAN
@@ -57,7 +64,7 @@ from holdfast.planning.text.figures import age, minute
 from holdfast.planning.undoes.changes import Changes, ObjectChange, Present
 from holdfast.planning.undoes.earlier_restores import EarlierRestores, restores_between, with_unrecorded_restores
 from holdfast.planning.undoes.prevention import SCRIPT, failed_paths, unsent_paths
-from holdfast.planning.undoes.rules import effects_in_backup, effects_of, is_other_cluster
+from holdfast.planning.undoes.rules import LEADER_STALE, effects_in_backup, effects_of, is_other_cluster
 from holdfast.planning.undoes.section import Assessment, to_do_list, with_effects, with_undoes, without_kept
 
 # The Started function has 300 s, of which unreachable nodes can take three minutes. Reading a long log may use only
@@ -204,6 +211,16 @@ def _keep_and_compare(
         if kept.applications.exact_requested or kept.applications.exact_because:
             limit = min(services.clock() + _TIME_LIMIT, until + _OVERTIME)
             effects, gaps = inspect_exact(services, plan, restored, newest, limit, is_current=newest == emergency)
+            others = [each for each in effects if each.code != LEADER_STALE]
+            may_release = not (kept.applications.exact_requested or planner_of(spec.driver).why_unmodified(plan))
+            if may_release and len(others) < len(effects):
+                known = None if gaps else newest
+                released = release_locks(
+                    services, plan, restored, known, limit, stores=not is_preview, is_current=known == emergency
+                )
+                if released:
+                    kept = replace(kept, applications=kept.applications.model_copy(update={"mixture": released[0]}))
+                    effects = [*released[1], *others]
         timer.restart(until + _OVERTIME)
         found = with_effects(comparison.with_newest(restored, emergency), effects, gaps)
     if is_postponed:
