@@ -11,7 +11,11 @@ from holdfast.planning.running.selection import select_running
 
 SYSTEM = obj("Namespace", "kube-system", {"uid": "first"})
 _IRREGULAR = {"Endpoints": "endpoints", "BlockAffinity": "blockaffinities", "CiliumIdentity": "ciliumidentities"}
-_BUILT_IN_GROUPS = ("", "apps", "batch", "autoscaling", "coordination.k8s.io", "discovery.k8s.io", "storage.k8s.io")
+_IRREGULAR["IPAddress"] = "ipaddresses"
+_BUILT_IN_GROUPS: tuple[str, ...] = (
+    *("", "apps", "batch", "autoscaling", "coordination.k8s.io", "discovery.k8s.io", "storage.k8s.io"),
+    *("admissionregistration.k8s.io", "networking.k8s.io", "rbac.authorization.k8s.io"),
+)
 
 
 def named(kind: str, path: str, meta: Object | None = None, **fields: Any) -> Object:
@@ -125,10 +129,11 @@ class Mixed:
 
     def __init__(self, backup: list[Object], newest: list[Object], *, is_current: bool = True) -> None:
         self.selection = select_running(records(backup), records(newest), is_current=is_current)
-        self.objects = {key_of(each): each for each in backup}
+        self.objects, newer = ({key_of(each): each for each in state} for state in (backup, newest))
         for key, version in self.selection.changes.items():
             if version:
-                self.objects[key] = json.loads(version.value(key))
+                value = version.value(key)
+                self.objects[key] = json.loads(value) if value.startswith(b"{") else newer[key]
             else:
                 del self.objects[key]
         self.counts = self.selection.pods.model_dump(exclude_defaults=True)

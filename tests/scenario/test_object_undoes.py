@@ -225,7 +225,7 @@ def test_plan_names_each_danger(history: History) -> None:
         "ClusterRole reader allows again: list *",
         "Namespace archive will be deleted",
         f"CronJob shop/invoices repeats its run of {history.slot:%Y-%m-%d %H:%M}",
-        "Job shop/migrate runs again",
+        "Job shop/migrate may run again",
         "claim shop/scratch returns without its disk",
     )
     assert [each for each in expected if each not in text] == []

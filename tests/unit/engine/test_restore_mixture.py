@@ -15,11 +15,12 @@ from builders.fake_node_backups import CLUSTER
 from builders.gated_cluster import ALL_NODES, GatedCluster
 from builders.http_api import HttpApi
 from builders.restore_machine import Stopped
-from builders.running import named, node, owned_by, pod, revision, using, workload
+from builders.running import changed, named, node, owned_by, pod, revision, using, workload
 from builders.undoes import UndoScene, obj, undo_scene
 from holdfast.distributions import distribution_of
 from holdfast.engine.backups.readback import open_database
 from holdfast.engine.catalogue.catalog import load_manifest, newest_verified
+from holdfast.engine.restore.approvals.brief import plan_brief
 from holdfast.engine.restore.approvals.impact import estimate_impact
 from holdfast.engine.restore.present.later_mixture import plan_in_effect
 from holdfast.engine.restore.present.mixture import TIME_LIMIT, mix, with_raised_snapshot
@@ -46,6 +47,7 @@ from holdfast.storage.memory import MemoryBucket
 
 OLD, NEW = workload(), workload(version=2)
 SETTINGS = obj("ConfigMap", "shop/settings")
+POOL = named("NodePool", "default", apiVersion="karpenter.sh/v1")
 SECOND = pod("second", NEW, "w2", number=2, hostname="swordfish")
 
 
@@ -53,7 +55,7 @@ SECOND = pod("second", NEW, "w2", number=2, hostname="swordfish")
 def scene() -> UndoScene:
     """After the backup, w2 has replaced w1, version 2 was rolled out, and a ConfigMap was deleted."""
     scene = undo_scene()
-    scene.put(node("w1"), OLD, revision(OLD), pod("first", OLD), SETTINGS)
+    scene.put(node("w1"), OLD, revision(OLD), pod("first", OLD), SETTINGS, POOL)
     scene.back_up()
     scene.delete(node("w1"), pod("first", OLD), SETTINGS)
     scene.put(node("w2"), NEW, revision(NEW), SECOND)
@@ -297,11 +299,30 @@ def test_a_damaged_pod_makes_the_restore_exact(scene: UndoScene) -> None:
 
 @pytest.mark.parametrize("exact", [False, True])
 def test_a_later_machine_is_in_danger_unless_its_record_is_kept(scene: UndoScene, exact: bool) -> None:
-    claim = named("NodeClaim", "later", apiVersion="karpenter.sh/v1")
+    claim = named("NodeClaim", "later", owned_by(POOL), apiVersion="karpenter.sh/v1")
     scene.put(claim, node("w2", owned_by(claim)))
     undoes = scene.plan(exact=exact).undoes
     assert undoes
     assert [each.code for each in undoes.dangers] == ["machine_forgotten"] * exact
+
+
+def test_the_plan_counts_and_lists_what_operators_made_and_does_not_claim_to_undo_it() -> None:
+    scene, queue = undo_scene(), named("Queue", "shop/orders", apiVersion="queue.example/v1")
+    job = named("Job", "shop/setup", owned_by(queue), spec={"suspend": False})
+    member = changed(workload(name="member"), "metadata ownerReferences", owned_by(queue)["ownerReferences"])
+    scene.put(named("Namespace", "shop"), queue, job)
+    scene.back_up()
+    scene.delete(job)
+    scene.put(member)
+
+    plan = scene.plan()
+
+    assert {"deployments/shop/member", "jobs/shop/setup"} & contents(scene, plan).keys() == {"deployments/shop/member"}
+    assert plan.undoes
+    assert plan.undoes.consequences == ()
+    assert dict(plan_brief(plan))["stays"].startswith("2 objects that operators have made")
+    listed = dict(plan_brief(plan, verbose=True))["stays"].splitlines()[1:]
+    assert listed == ["deployments shop/member (new)", "jobs shop/setup (removed)"]
 
 
 def test_a_late_approval_keeps_the_pods_of_the_gates_backup(scene: UndoScene, cluster: GatedCluster) -> None:

@@ -119,12 +119,24 @@ def test_a_disk_that_was_imported_again_cannot_be_deleted_through_its_old_volume
     assert policy(result[OLD[0]]) == "Retain"
 
 
-def test_a_storage_drivers_records_follow_their_volume() -> None:
-    old, live, other = (
-        named("Replica", f"shop/{name}-r-1a2b", apiVersion="longhorn.io/v1beta2") for name in ("old", "live", "lively")
-    )
-    result = mixed([*OLD, old], [*LIVE, live, other])
-    assert [result[each] for each in (old, live, other)] == [{}, live, {}]
+@pytest.mark.parametrize("prefix", ["", "handle-"])
+def test_a_storage_drivers_records_follow_their_volume(prefix: str) -> None:
+    def driver(name: str, replica: str = "a") -> list[Object]:
+        record = named("Volume", f"shop/{prefix}{name}", apiVersion="longhorn.io/v1beta2")
+        return [
+            record,
+            named("Replica", f"shop/{name}-r-{replica}", owned_by(record), apiVersion="longhorn.io/v1beta2"),
+        ]
+
+    def state(name: str, replica: str = "a") -> list[Object]:
+        volume, claim = disk(name, "data")
+        return [*driver(name, replica), changed(volume, "spec csi volumeHandle", prefix + name), claim]
+
+    result = mixed(state("old"), [*state("live"), *driver("lively")])
+    assert [result[each] for each in (*driver("old"), *driver("lively"))] == [{}] * 4
+    assert [result[each] for each in driver("live")] == driver("live")
+    rebuilt = mixed(state("old"), state("old", "b"))
+    assert [bool(rebuilt[driver("old", each)[1]]) for each in "ab"] == [False, True]
 
 
 def _random_disks(chance: random.Random) -> list[Object]:

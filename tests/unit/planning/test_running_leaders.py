@@ -143,18 +143,6 @@ def test_a_member_with_a_stateful_set_of_its_own_stays() -> None:
     assert [result[each] for each in later] == later
 
 
-@pytest.mark.parametrize("volume", ["hostPath", "persistentVolumeClaim", "emptyDir"])
-def test_an_operators_later_deployment_stays_if_it_has_a_disk(volume: str) -> None:
-    cluster = cloudnative_pg(1)[0]
-    member = changed(workload(name="mon-d"), "spec template spec volumes", [{"name": "data", volume: {}}])
-    member["metadata"] |= owned_by(cluster)
-    later = [member, revision(member), pod("mon-d-1", member, number=9)]
-    result = Mixed([cluster, *BASE], [cluster, *later, *BASE])
-    stays = volume != "emptyDir"
-    assert [bool(result[each]) for each in later] == [stays] * 3
-    assert result.named("pods_outdated") == ["shop/mon-d"] * stays
-
-
 @pytest.mark.parametrize(("leader", "replicas"), [(1, 2), (2, 3)])
 def test_a_scale_down_does_not_stop_the_leader(leader: int, replicas: int) -> None:
     third = pod("pg-2", MEMBERS, number=3, **using("data-pg-2"))
@@ -202,9 +190,8 @@ def test_a_rollout_keeps_serving_from_its_active_revision_until_its_controller_s
     result = Mixed(before, [owner, *now])
     assert (result[owner]["spec"], result[owner]["status"]) == (before[0]["spec"], owner["status"])
     assert str(result[owner]["metadata"]["generation"]) != owner["status"]["observedGeneration"]
-    assert [result[each]["spec"]["replicas"] for each in (before[2], now[1])] == [0, 2]
-    assert [result[each] for each in (now[0], *now[2:])] == [now[0], *now[2:]]
-    assert (result.named("service_interrupted"), result.named("pods_outdated")) == ([], ["shop/web"])
+    assert [result[each] for each in now] == now
+    assert (result.named("service_interrupted"), result.named("operator_decides")) == ([], ["Rollout shop/web"])
 
 
 @pytest.mark.parametrize(("label", "expected"), [("pod-name", "pg-1"), ("role", "pg-0")])

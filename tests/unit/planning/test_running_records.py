@@ -209,7 +209,8 @@ def test_an_operators_pod_is_kept_and_named_if_its_resource_goes_back() -> None:
     backup, later = [W1, old, pod("db-1", old)], pod("db-2", old)
     unchanged, changed = Mixed(backup, [W1, old, later]), Mixed(backup, [W1, new, later])
     assert unchanged.pods == changed.pods == {"db-2-1": "Running w1"}
-    assert (unchanged.named("pods_outdated"), changed.named("pods_outdated")) == ([], ["shop/db"])
+    assert (unchanged.named("operator_decides"), changed.named("operator_decides")) == ([], ["Database shop/db"])
+    assert (unchanged.counts, changed.counts) == ({"keep_running": 1}, {"left_to_operator": 1})
 
 
 def test_attachments_and_drivers_come_from_the_same_state_as_the_pods() -> None:

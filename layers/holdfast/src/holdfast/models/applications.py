@@ -15,6 +15,11 @@ class PodCounts(Model):
     roll_back: int = Field(default=0, description="A rolling update replaces them.")
     restart: int = Field(default=0, description="They stop before their successors run.")
     stop: int = 0
+    left_to_operator: int = Field(
+        default=0,
+        description="Their operator's resource goes back, so that operator decides whether they stop.",
+        exclude_if=lambda value: not value,
+    )
     come_back: int = Field(default=0, description="Further pods of the backup's workloads, which no longer run.")
 
 
@@ -25,6 +30,13 @@ class Mixture(Model):
     hash_kv: HashKV
     counts: dict[str, int] = Field(description="The keys of each resource.")
     changed: dict[str, int] = Field(description="The records of each resource that differ from the backup.")
+
+
+class Names(StoredModel):
+    """The `first` of `count` names."""
+
+    count: int = 0
+    first: tuple[SafeText, ...] = ()
 
 
 class Applications(Model):
@@ -43,13 +55,11 @@ class Applications(Model):
         description="Whether a lock says who leads an application with data.",
         exclude_if=lambda value: not value,
     )
-
-
-class Names(StoredModel):
-    """The `first` of `count` names."""
-
-    count: int = 0
-    first: tuple[SafeText, ...] = ()
+    operated: Names = Field(
+        default_factory=Names,
+        description="The objects that operators have made, changed or removed since the backup. They stay as they are.",
+        exclude_if=lambda value: not value.count,
+    )
 
 
 class ServingFaults(StoredModel):
@@ -58,6 +68,7 @@ class ServingFaults(StoredModel):
     idle: Names = Field(default_factory=Names)  # the workloads that want pods, and have no ready one
     unconfirmed: Names = Field(default_factory=Names)  # those whose pods are ready only according to the restored data
     services: Names = Field(default_factory=Names)  # those without a ready pod, as NAMESPACE/NAME
+    blocked: Names = Field(default_factory=Names)  # the workloads that lack pods, and have failed to create one
     silent: Names = Field(default_factory=Names)  # Nodes
     unregistered: Names = Field(default_factory=Names)  # kubelets
     requests: Names = Field(default_factory=Names)  # for serving certificates, as NODE/REQUEST

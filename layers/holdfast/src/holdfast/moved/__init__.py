@@ -14,7 +14,7 @@ from typing import Any
 
 from holdfast.moved.calls import CALLS, wrap_calls
 from holdfast.moved.keywords import wrap_keywords
-from holdfast.moved.members import add_former_members
+from holdfast.moved.members import MovedMethod, add_former_members
 from holdfast.moved.modules import MODULES as MODULES
 from holdfast.moved.names import NAMES as NAMES
 from holdfast.moved.parameters import PARAMETERS
@@ -103,6 +103,10 @@ def _add_former_names(module: ModuleType) -> None:
             members.setdefault(owner, {})[member] = new
     for owner, renamed in members.items():
         add_former_members(getattr(module, owner), renamed)
+    for old, location in NAMES.items():
+        owner, _, member = old.removeprefix(f"{module.__name__}:").rpartition(".")
+        if owner and old.startswith(f"{module.__name__}:"):
+            setattr(getattr(module, owner), member, MovedMethod(f"{owner}.{member}", location))
     module.__class__ = _ForwardingModule
 
 

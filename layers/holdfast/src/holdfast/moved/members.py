@@ -1,5 +1,6 @@
 """Keep the former names of methods, properties and fields working: to use them, and to override them in a subclass."""
 
+import importlib
 import warnings
 from typing import Any
 
@@ -32,6 +33,19 @@ class _Alias:
 
     def _warn(self) -> None:
         warnings.warn(f"{self._old} is {self._new} now", DeprecationWarning, stacklevel=3)
+
+
+class MovedMethod:
+    """A method that is now the function at `location`, given as `module:name`."""
+
+    def __init__(self, old: str, location: str) -> None:
+        self._old, self._location = old, location
+
+    def __get__(self, instance: object, owner: type) -> Any:
+        if instance is not None:
+            warnings.warn(f"{self._old} is {self._location.replace(':', '.')} now", DeprecationWarning, stacklevel=2)
+        module, _, name = self._location.partition(":")
+        return getattr(importlib.import_module(module), name).__get__(instance, owner)
 
 
 def add_former_members(owner: type, renamed: dict[str, str]) -> None:

@@ -2,7 +2,7 @@
 
 from collections.abc import Mapping
 
-# Maps the old `module:name` to the new one.
+# Maps the old `module:name` to the new one. `Class.name` is a method, which has become a function that takes `self`.
 NAMES: Mapping[str, str] = {
     "holdfast.engine.restore.started:findings_of": "holdfast.engine.restore.stages.node_plan:findings_of",
     "holdfast.engine.restore.started:plan_of": "holdfast.engine.restore.stages.node_plan:plan_of",
@@ -10,6 +10,8 @@ NAMES: Mapping[str, str] = {
     "holdfast.engine.restore.started_stage:stage_of": "holdfast.moved.of_started:stage_of",
     "holdfast.drivers.kubeadm.restart_steps:report": "holdfast.planning.restores.execution.restore_task:report_step",
     "holdfast.drivers.openshift.shared_steps:report": "holdfast.planning.restores.execution.restore_task:report_step",
+    "holdfast.planning.running.outdated:name_later_member": "holdfast.moved.of_running:name_later_member",
+    "holdfast.planning.running.workloads:Workloads.is_later_member": "holdfast.moved.of_running:is_later_member",
     "holdfast.handler:tracer": "holdfast.moved.tracing:tracer",
     "holdfast.drivers.base:Driver": "holdfast.distributions.base:Distribution",
     "holdfast.drivers.etcdctl:access": "holdfast.moved.of_openshift:access",

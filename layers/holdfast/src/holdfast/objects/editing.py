@@ -94,6 +94,9 @@ def _encode(messages: Messages, type_name: str, content: Any) -> int | bytes:
         return base64.b64decode(content)
     if type_name == "quantity":
         return _on_wire(1, str(content).encode())
+    if type_name == "intstr":
+        is_text = isinstance(content, str)
+        return _on_wire(1, int(is_text)) + (_on_wire(3, content.encode()) if is_text else _on_wire(2, content))
     if type_name == "time":
         return _on_wire(1, int(datetime.fromisoformat(content).timestamp()))
     message = messages.get(type_name)

@@ -30,6 +30,7 @@ PLAINTEXT_PREFIXES = (_PROTOBUF, b'{"', SELF_DESCRIBED)
 # The metadata fields that a listing shows: name, namespace, uid, creation and deletion timestamps, labels.
 _LISTING_FIELDS = frozenset((1, 3, 5, 8, 9, 11))
 _BRIEF_FIELDS = _LISTING_FIELDS | {7, 12, 13}  # generation, annotations, owner references
+_OWNERSHIP_FIELDS = {5: "uid", 9: "deletionTimestamp", 13: "ownerReferences"}
 
 
 @dataclass(frozen=True, slots=True)
@@ -136,6 +137,12 @@ class StoredObject:
     def brief_metadata(self) -> dict[str, Any]:
         """Return the metadata of a value that is not encrypted. It may lack managedFields, which are slow to decode."""
         return self._identity(_BRIEF_FIELDS)[2]
+
+    def ownership(self) -> dict[str, Any]:
+        """Return the kind, version, UID, owners and deletion time of a value that is not encrypted."""
+        api_version, kind, meta = self._identity(frozenset(_OWNERSHIP_FIELDS))
+        wanted = {name: meta[name] for name in _OWNERSHIP_FIELDS.values() if name in meta}
+        return {"apiVersion": api_version, "kind": kind, "metadata": wanted}
 
     def defined_kind(self) -> str:
         """Return the kind that this CustomResourceDefinition defines."""

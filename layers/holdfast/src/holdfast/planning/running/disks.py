@@ -21,14 +21,13 @@ result after the restore:
 The generic ephemeral volume of a pod that stops is deleted with that pod, as always.
 """
 
-from bisect import bisect_left
-from collections.abc import Collection, Iterator
-from itertools import takewhile
+from collections.abc import Collection
 
 from holdfast.objects.editing import Edits
 from holdfast.objects.etcd_key import ParsedKey
 from holdfast.planning.object_restore.manifest import Object, dig
 from holdfast.planning.object_restore.workloads import entries
+from holdfast.planning.running.companions import records_of
 from holdfast.planning.running.doubts import is_redefined
 from holdfast.planning.running.kinds import Role, kinds_with
 from holdfast.planning.running.owners import find_owner, reparenting
@@ -74,7 +73,7 @@ class DiskSelection:
                 self._select_other_volume(key)
         for key in sorted(each for each in used if self._is_scaled_away(each)):
             self._retain(key, _volume_key(mix.read(key)))
-        self._select_companions()
+        self._drop_companions()
 
     def _waits_for(self, claim: Object) -> bool:
         """Return whether a claim of the backup can have its volume back, with the data on it."""
@@ -236,24 +235,13 @@ class DiskSelection:
         to_do = f"If its data is not needed, delete the disk, then: {volume.kubectl('delete')}"
         self.effects.append(Effect("volume_retained", text, to_do, name=key.name))
 
-    def _select_companions(self) -> None:
+    def _drop_companions(self) -> None:
+        """operated.py keeps those of the live volumes."""
         mix = self._mix
-        for resource in kinds_with(Role.OF_VOLUME):
-            keys = sorted(mix.keys_of(resource), key=lambda key: key.name)
-            if not keys or is_redefined(mix, resource):
-                continue
-            for volume in mix.keys_of(_VOLUMES):
-                if volume in mix.newest or mix.version(volume) is None:
-                    for key in _named_after(keys, volume.name):
-                        if mix.has_namespace(key.namespace):
-                            mix.keep(key)
-
-
-def _named_after(keys: list[ParsedKey], name: str) -> Iterator[ParsedKey]:
-    """`keys` are sorted by name."""
-    candidates = (keys[each] for each in range(bisect_left(keys, name, key=lambda key: key.name), len(keys)))
-    similar = takewhile(lambda key: key.name.startswith(name), candidates)
-    return (key for key in similar if key.name[len(name) :][:1] in ("", "-"))
+        dropped = (key for key in mix.backup.keys_of(_VOLUMES) if mix.version(key) is None)
+        for key in records_of(mix.backup, dropped):
+            if key not in mix.newest and not is_redefined(mix, key.resource):
+                mix.drop(key)
 
 
 def _volume_key(claim: Object) -> ParsedKey:

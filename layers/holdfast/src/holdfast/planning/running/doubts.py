@@ -73,7 +73,7 @@ def _kubelet_releases(records: Records) -> set[str]:
 
 
 def _changed_allocators(mix: Mix) -> Iterator[str]:
-    for resource in kinds_with(Role.OF_NODE, Role.OF_POD, Role.ALLOCATION, Role.MACHINE):
+    for resource in kinds_with(Role.OF_NODE, Role.OF_POD, Role.ALLOCATION):
         if mix.keys_of(resource) and is_redefined(mix, resource):
             yield f"{resource} was installed, removed or upgraded after the backup"
     for resource in POOLS:

@@ -1,6 +1,7 @@
 """Point each Service at the pods that keep running. kube-proxy reads these records long before a controller starts."""
 
 from collections import defaultdict
+from collections.abc import Collection
 from dataclasses import dataclass, field
 
 from holdfast.objects.editing import Edits
@@ -43,9 +44,12 @@ class ChangedSelectors:
         return labels
 
 
-def select_endpoints(mix: Mix, running: Pods) -> None:
-    """A Service without a selector keeps the endpoints that name running pods. People wrote any others."""
-    changed = {key.namespace for key in mix.changes if key.resource == "pods"}
+def select_endpoints(mix: Mix, running: Pods, operated: Collection[ParsedKey] = ()) -> None:
+    """A Service without a selector keeps the endpoints that name running pods. People wrote any others.
+
+    `operated` are the records that the backup has already taken from the newest state.
+    """
+    changed = {key.namespace for key in (*mix.changes, *operated) if key.resource in ("pods", "services", "endpoints")}
     changed |= {key.namespace for key in filter(mix.differs, mix.keys_of("endpoints"))}
     _keep_steered_selectors(mix, running)
     for resource in kinds_with(Role.ENDPOINTS):

@@ -1,6 +1,6 @@
 """Name the Services that lose all their endpoints, regardless of which controller manages their pods."""
 
-from collections import defaultdict
+from collections import Counter, defaultdict
 from collections.abc import Collection, Iterator
 
 from holdfast.objects.etcd_key import ParsedKey
@@ -43,8 +43,27 @@ def interrupted_services(mix: Mix, now: Pods, staying: Pods, in_turn: Collection
         served = before.select(key.namespace, new) if new else _targets(mix.newest.read(endpoints), ready)
         remaining = after.select(key.namespace, restored) if restored else _targets(mix.read(endpoints), serving)
         is_external = not restored and not remaining and _has_other_targets(mix.read(endpoints))
-        if served and not is_external and len(remaining) <= 1 and all(each in in_turn for each in remaining):
+        # With a local traffic policy, a Node's clients have only that Node's pod.
+        is_local = "Local" in (dig(mix.read(key), "spec", f"{each}TrafficPolicy") for each in ("internal", "external"))
+        per_place = Counter(serving[each].node if is_local else "" for each in remaining)
+        lone = (each for each in remaining if per_place[serving[each].node if is_local else ""] == 1)
+        if served and not is_external and (not remaining or any(each in in_turn for each in lone)):
             yield Effect("service_interrupted", f"{key.namespace}/{key.name}")
+
+
+def vanishing_services(mix: Mix) -> Iterator[Effect]:
+    """Yield the later Services. Those of a later namespace are named with it."""
+    for key in mix.newest.keys_of("services"):
+        if mix.version(key) is None and mix.has_namespace(key.namespace):
+            yield Effect("service_vanishes", f"{key.namespace}/{key.name}")
+
+
+def services_of(mix: Mix, pods: Collection[Pod]) -> dict[ParsedKey, list[ParsedKey]]:
+    """Return the restored Services that select any of these pods, with those pods."""
+    labelled, namespaces = _Labelled(pods), {pod.key.namespace for pod in pods}
+    keys = (key for key in mix.backup.keys_of("services") if key.namespace in namespaces)
+    selectors = ((key, dig(mix.read(key), "spec", "selector")) for key in keys)
+    return {key: found for key, each in selectors if each and (found := labelled.select(key.namespace, each))}
 
 
 def _addresses(endpoints: Object) -> list[Object]:

@@ -1,7 +1,7 @@
 """The table of the kinds that record facts: what runs, where data lies and who leads.
 
-Every other kind is restored exactly. The exception is a workload, which keeps an autoscaler's replica count and, if it
-is an operator's, its status.
+It has only what no owner reference can tell: operated.py keeps what an operator made. All else goes back, apart from an
+autoscaler's replica count and what running pods rely on: addresses.py, permissions.py and trust.py.
 """
 
 from enum import Enum, auto
@@ -13,14 +13,14 @@ class Role(Enum):
     REVISION = auto()  # lets a workload's controller roll its kept pods back
     ENDPOINTS = auto()
     OF_NODE = auto()  # named after its Node
-    MACHINE = auto()  # owns a Node, whose machine is terminated without it
+    MACHINE = auto()  # named after its Node too, but people configure it, so only a later Node's stays
     ATTACHMENT = auto()
     OF_POD = auto()  # named after its pod
     ALLOCATION = auto()  # one record may cover many pods, so the whole kind is kept
     IDENTITY = auto()  # a running pod names it by its UID
     VOLUME = auto()
     CLAIM = auto()
-    OF_VOLUME = auto()  # a storage driver's own record, whose name starts with its volume's
+    OF_VOLUME = auto()  # a storage driver's own record, named after its volume or that volume's handle
     LOCK = auto()  # may name the pod that leads; Endpoints can too
 
 
@@ -40,13 +40,13 @@ KINDS: dict[str, Role] = {
     "resourceclaims": Role.IDENTITY,
     "persistentvolumes": Role.VOLUME,
     "persistentvolumeclaims": Role.CLAIM,
-    **{f"{kind}.longhorn.io": Role.OF_VOLUME for kind in ("volumes", "engines", "replicas", "volumeattachments")},
+    "volumes.longhorn.io": Role.OF_VOLUME,
     "lvmvolumes.local.openebs.io": Role.OF_VOLUME,
     "zfsvolumes.zfs.openebs.io": Role.OF_VOLUME,
     "logicalvolumes.topolvm.io": Role.OF_VOLUME,
     "csinodes": Role.OF_NODE,
     "volumeattachments": Role.ATTACHMENT,
-    "nodeclaims.karpenter.sh": Role.MACHINE,
+    "nodes.longhorn.io": Role.MACHINE,
     "ciliumnodes.cilium.io": Role.OF_NODE,
     "ciliumendpoints.cilium.io": Role.OF_POD,
     "ciliumendpointslices.cilium.io": Role.ALLOCATION,

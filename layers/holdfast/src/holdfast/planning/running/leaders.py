@@ -27,9 +27,9 @@ from typing import NamedTuple
 
 from holdfast.objects.editing import Edits
 from holdfast.objects.etcd_key import ParsedKey
-from holdfast.planning.object_restore.manifest import Object, dig
+from holdfast.planning.object_restore.manifest import Object
 from holdfast.planning.running.locks import Lock, possible_locks, read_lock, without_holder
-from holdfast.planning.running.owners import controllers, reparenting
+from holdfast.planning.running.owners import controllers, keep_operators_part, reparenting
 from holdfast.planning.running.pod_facts import Pod, Pods, read_pod
 from holdfast.planning.running.records import Mix, Records, effective_edits, labels_of, uid_of
 from holdfast.planning.undoes.changes import Effect
@@ -76,7 +76,7 @@ def select_leaders(mix: Mix, running: Pods, moved: Collection[ParsedKey] = ()) -
     for key in (each for each in others if each.namespace in namespaces and mix.newest.is_readable(each)):
         _keep_if_companion(mix, key, labels)
     for key in {each for owner in {pod.owner for pod in running.values()} for each in controllers(mix.newest, owner)}:
-        if "." in key.resource and mix.differs(key) and mix.backup.is_readable(key) and _keep_status(mix, key):
+        if "." in key.resource and mix.differs(key) and mix.backup.is_readable(key) and keep_operators_part(mix, key):
             kept.add(key)
     return kept
 
@@ -107,18 +107,6 @@ def _keep_if_companion(mix: Mix, key: ParsedKey, labels: Collection[tuple[str, f
     is_alike = bool(labels_of(new)) and (key.namespace, frozenset(labels_of(new).items())) in labels
     if is_alike and not (_has_contents(new) or new.get("subsets")) and uid_of(new) != uid_of(mix.backup.read(key)):
         mix.keep(key, reparenting(mix, key))
-
-
-def _keep_status(mix: Mix, key: ParsedKey) -> bool:
-    """The generation follows the newest one, so that the operator notices that the spec went back."""
-    old, new = mix.backup.read(key), mix.newest.read(key)
-    if old["apiVersion"] != new["apiVersion"]:
-        return False
-    edits: Edits = {"status": new.get("status")}
-    if isinstance(generation := dig(new, "metadata", "generation"), int):
-        edits = {**edits, "metadata.generation": generation + (mix.read(key).get("spec") != new.get("spec"))}
-    mix.edit(key, effective_edits(old, edits))
-    return True
 
 
 def _has_contents(obj: Object) -> bool:

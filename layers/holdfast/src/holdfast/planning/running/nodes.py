@@ -50,7 +50,6 @@ def select_nodes(mix: Mix, is_lost: Callable[[str, Object], bool]) -> NodeNames:
             mix.keep(key)
         elif _machine_state(node) != _machine_state(before[name]):
             mix.keep(key, effective_edits(node, _settings(before[name], node)))
-        _keep_machine(mix, node)
     used = {each for node in now.values() for each in _pod_ranges(node)}
     for name in names.left:
         mix.restore(ParsedKey("nodes", "", name), _as_silent(before[name], used))
@@ -101,24 +100,6 @@ def _pod_ranges(obj: Object) -> set[str]:
     pooled = (each for pool in entries(spec, "ipam", "pools", "allocated") for each in pool.get("cidrs") or ())
     listed = dig(spec, "podCIDRs") or dig(spec, "ipam", "podCIDRs") or [dig(spec, "podCIDR")]
     return set(filter(None, (*listed, *pooled)))
-
-
-def _keep_machine(mix: Mix, node: Object) -> None:
-    """A claim whose pool the backup lacks would be collected as garbage, so the plan names that danger instead."""
-    for owner in entries(node, "metadata", "ownerReferences"):
-        key = _owner_key(owner)
-        if key.resource not in kinds_with(Role.MACHINE) or key not in mix.newest:
-            continue
-        if dig(mix.backup.read(key), "status", "nodeName"):
-            continue
-        pools = entries(mix.newest.read(key), "metadata", "ownerReferences")
-        if all(uid_of(mix.backup.read(_owner_key(each))) == each.get("uid") for each in pools):
-            mix.keep(key)
-
-
-def _owner_key(owner: Object) -> ParsedKey:
-    group = str(owner.get("apiVersion")).partition("/")[0]
-    return ParsedKey(f"{str(owner.get('kind')).lower()}s.{group}", "", str(owner.get("name")))
 
 
 def _select_companions(mix: Mix, resource: str, names: NodeNames) -> None:

@@ -75,10 +75,3 @@ def name_surplus_leader(workload: Owner, leader: Pod, wanted: int) -> Effect:
     scale = ("kubectl", "scale", f"statefulset/{workload.name}", f"--replicas={wanted}", "-n", workload.namespace)
     to_do = f"An operator may still scale it down. Switch over to one of the first pods, then: {shlex.join(scale)}"
     return Effect("pods_outdated", text, to_do, name=path)
-
-
-def name_later_member(workload: Owner) -> Effect:
-    path = f"{workload.namespace}/{workload.name}"
-    text = f"{workload.kind} {path} is newer than the backup. It stays for its data, but its operator may not know it"
-    command = shlex.join(("kubectl", "describe", f"{workload.kind.lower()}/{workload.name}", "-n", workload.namespace))
-    return Effect("pods_outdated", text, f"Compare the operator's members with the application's: {command}", name=path)

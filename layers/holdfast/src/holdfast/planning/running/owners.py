@@ -1,13 +1,18 @@
 """Follow owner references, and repair those of kept records: the garbage collector deletes what has lost its owners."""
 
+import re
 from collections.abc import Iterator
 
 from holdfast.objects.editing import Edits
 from holdfast.objects.etcd_key import ParsedKey
+from holdfast.planning.object_restore.manifest import dig
 from holdfast.planning.object_restore.workloads import entries
+from holdfast.planning.running.authors import operators_annotations
 from holdfast.planning.running.pod_facts import Owner, controller_of, owner_of
-from holdfast.planning.running.records import Mix, Records, uid_of
+from holdfast.planning.running.records import Mix, Records, annotations_of, effective_edits, uid_of
+from holdfast.planning.undoes.changes import DEFINITIONS
 
+API_SERVICES = "apiservices.apiregistration.k8s.io"
 # References can form a circle.
 _MAX_DEPTH = 5
 
@@ -17,7 +22,7 @@ def find_owner(records: Records, owner: Owner) -> ParsedKey | None:
 
     A reference has the kind, and a key the plural. An irregular plural is found by reading the group's objects.
     """
-    plural = f"{owner.kind.lower()}s"
+    plural = _plural(owner.kind.lower())
     custom = sorted(each for each in records.resources if each.partition(".")[2] == owner.group and "." in each)
     regular = f"{plural}.{owner.group}" if custom else plural
     for resource in [regular] if regular in records.resources else custom:
@@ -28,6 +33,17 @@ def find_owner(records: Records, owner: Owner) -> ParsedKey | None:
     return None
 
 
+def _plural(kind: str) -> str:
+    if kind == "endpoints":
+        return kind
+    return re.sub(r"(?<=[^aeiou])y$", "ie", kind) + ("es" if kind.endswith("s") else "s")
+
+
+def is_custom(resource: str) -> bool:
+    """The key of a built-in object has no API group, apart from these two."""
+    return "." in resource and resource not in (DEFINITIONS, API_SERVICES)
+
+
 def controllers(records: Records, owner: Owner | None) -> Iterator[ParsedKey]:
     """Yield an owner, its controller and so on, as far as they can be read."""
     for _ in range(_MAX_DEPTH):
@@ -36,6 +52,24 @@ def controllers(records: Records, owner: Owner | None) -> Iterator[ParsedKey]:
             return
         yield key
         owner = controller_of(records.read(key), key.namespace)
+
+
+def keep_operators_part(mix: Mix, key: ParsedKey) -> bool:
+    """Restore a custom resource as `kubectl apply` would, so that its operator notices that the spec went back.
+
+    Operators compare the spec with their status, the generation, or an annotation of their own. Returns False if the
+    two states have different versions.
+    """
+    old, new = mix.backup.read(key), mix.newest.read(key)
+    if old["apiVersion"] != new["apiVersion"]:
+        return False
+    names, before, now = operators_annotations(old) | operators_annotations(new), *map(annotations_of, (old, new))
+    annotations = {name: before[name] for name in before.keys() - names} | {name: now[name] for name in names & {*now}}
+    edits = {"status": new.get("status"), "metadata.annotations": annotations}
+    if isinstance(generation := dig(new, "metadata", "generation"), int):
+        edits["metadata.generation"] = generation + (mix.read(key).get("spec") != new.get("spec"))
+    mix.edit(key, effective_edits(old, edits))
+    return True
 
 
 def reparenting(mix: Mix, key: ParsedKey) -> Edits:

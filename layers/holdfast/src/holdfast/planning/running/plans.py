@@ -1,16 +1,23 @@
 """Make a plan restore a mixture in place of its backup, and describe what happens to the applications."""
 
+from collections.abc import Collection
 from datetime import datetime
+from heapq import nsmallest
 
-from holdfast.models.applications import Applications, Mixture
+from holdfast.models.applications import Applications, Mixture, Names
 from holdfast.models.restore import NodeCommand, RestorePlan, RestoreStep
+from holdfast.objects.etcd_key import ParsedKey
+from holdfast.objects.kinds import kind_of
+from holdfast.objects.masking import masked_name
 from holdfast.planning.continuous.merges import MAX_BASE_BYTES
 from holdfast.planning.restores.approvals.gate import restored_revision
 from holdfast.planning.restores.execution.restore_plan import revision_bump
 from holdfast.planning.restores.plan.planner import Planner
+from holdfast.planning.running.records import Records
 from holdfast.planning.text.figures import plural
 from holdfast.planning.text.name_lists import join_all
 
+_MAX_LISTED = 1000
 NO_NEWER_STATE = "no newer state is known"
 _NEWER_PODS_STOP = "pods that are newer than the backup will stop"
 
@@ -84,6 +91,25 @@ def _command_for(command: NodeCommand, mixture: Mixture) -> NodeCommand:
     return NodeCommand(node=command.node, values={name: values.get(name, old) for name, old in command.values.items()})
 
 
+def name_operated(keys: Collection[ParsedKey], backup: Records, newest: Records) -> Names:
+    """Return the plan's list. Pods come last, because they are the most."""
+    names = []
+    for key in nsmallest(_MAX_LISTED, keys, key=lambda each: (each.resource == "pods", each)):
+        change = "new" if key not in backup else "changed" if key in newest else "removed"
+        path = "/".join(filter(None, (key.namespace, masked_name(kind_of(key.resource), key.name))))
+        names.append(f"{key.resource} {path} ({change})")
+    return Names(count=len(keys), first=tuple(names))
+
+
+def describe_operated(operated: Names, *, verbose: bool) -> str:
+    """Return the plan's lines on what operators have made."""
+    text = f"{plural(operated.count, 'object')} that operators have made, changed or removed since the backup"
+    if not verbose:
+        return f"{text} (--verbose lists them)"
+    more = operated.count - len(operated.first)
+    return "\n".join((f"{text}:", *operated.first, *([f"and {more} more"] if more else ())))
+
+
 def describe_applications(applications: Applications) -> str:
     """Return the plan's line."""
     pods = applications.pods
@@ -100,7 +126,7 @@ def describe_applications(applications: Applications) -> str:
         "roll back": pods.roll_back,
         "restart": pods.restart,
         "stop": pods.stop,
-    }
+    } | ({"left to their operators": pods.left_to_operator} if pods.left_to_operator else {})
     fates = ", ".join(f"{count} {fate}" for fate, count in counts.items())
     text = f"of {plural(sum(counts.values()), 'pod')} in {applications.basis}: {fates}"
     if pods.come_back:

@@ -1,6 +1,7 @@
 """Keep the pods that work, and bring back those of the backup that no kept pod replaces.
 
-The latter cannot be left to their controllers: a webhook whose own pods are gone would admit none of them.
+The latter cannot be left to their controllers: a webhook whose own pods are gone would admit none of them. What an
+operator made is the same in both states by now (operated.py), and is only counted and named here.
 
 What happened since the backup, and the result after the restore:
 
@@ -12,13 +13,12 @@ What happened since the backup, and the result after the restore:
 - a StatefulSet grew, and one of the added pods leads: that count stays, and is named.
 - a Service's selector changed with the template's labels: the pods get the former labels, and stay in the Service until
   they are replaced.
-- a workload was created: it is gone, and its pods stop; a StatefulSet or a Deployment with a disk that an operator
-  added to a resource of the backup stays, and is named.
+- a workload was created: it is gone, and its pods stop.
 - a workload was deleted: it is back, and its pods start again.
 - a workload was deleted and created again: the backup's adopts its pods; if the selector, `serviceName` or the claim
   templates' names differ, they stop.
 - a Job's pod, or one without a controller, was created: it stops.
-- a worker joined: it keeps its Node, Karpenter's NodeClaim, and its node password on K3s and RKE2.
+- a worker joined: it keeps its Node, and its node password on K3s and RKE2.
 - a Node was deleted: it is back without pods, and gets none unless its kubelet reports in.
 - a Node's labels, taints or cordon changed: they are the backup's.
 
@@ -28,7 +28,7 @@ a claim and the backup's template and settings stays even then, because it may b
 """
 
 from collections import Counter, defaultdict
-from collections.abc import Collection
+from collections.abc import Collection, Mapping
 from dataclasses import dataclass, field, replace
 from functools import cache, cached_property, partial
 
@@ -41,7 +41,6 @@ from holdfast.planning.running.nodes import NodeNames
 from holdfast.planning.running.outdated import (
     SETTINGS,
     is_rewound,
-    name_later_member,
     name_outdated,
     name_surplus_leader,
     outdated_labels,
@@ -82,20 +81,38 @@ class DataPlaces:
     leaders: Collection[ParsedKey] = ()
 
 
+@dataclass(frozen=True)
+class OperatedPods:
+    """The pods that stay as an operator left them, with the backup's of the same name, and those that it may stop."""
+
+    originals: Mapping[ParsedKey, Pod | None] = field(default_factory=dict)
+    undecided: Collection[ParsedKey] = ()
+
+
 class PodSelection:
     """After `select`, `running` has the pods that kubelet leaves alone, and `fates` the fields of a `PodCounts`.
 
     Of the running pods, the controllers stop those in `stopping` at once, and those `in_turn` one at a time, each
-    before its successor starts. `reasons` counts why newer pods of the backup's workloads are not kept.
+    before its successor starts. The `outdated` ones differ from what the restored workload would start.
+    `reasons` counts why newer pods of the backup's workloads are not kept.
     """
 
-    def __init__(self, mix: Mix, nodes: NodeNames, before: Pods, now: Pods, places: DataPlaces | None = None) -> None:
+    def __init__(
+        self,
+        mix: Mix,
+        nodes: NodeNames,
+        before: Pods,
+        now: Pods,
+        places: DataPlaces | None = None,
+        operated: OperatedPods | None = None,
+    ) -> None:
+        self._operated = operated or OperatedPods()
         self._mix, self._nodes, self._before, self._workloads = mix, nodes, before, Workloads(mix)
         self._now = {key: pod for key, pod in now.items() if pod.is_active and pod.node in nodes.present}
         self._places, self._is_rewound = places or DataPlaces(), cache(partial(is_rewound, mix))
         self._selectors, self._common_labels = ChangedSelectors(mix), cache(self._find_common_labels)
         self.running: Pods = {}
-        self.stopping, self.in_turn = set[ParsedKey](), set[ParsedKey]()
+        self.stopping, self.in_turn, self.outdated = set[ParsedKey](), set[ParsedKey](), set[ParsedKey]()
         self.spared = set[ParsedKey]()  # the StatefulSets whose scale-down is left to a person
         self.fates, self.reasons = Counter[str](), Counter[str]()
         self.effects: list[Effect] = []
@@ -139,7 +156,7 @@ class PodSelection:
         if not (old.is_service and old.is_active):
             self.running[pod.key] = old
             if not pod.is_static:
-                self.fates["keep_running" if old.images == pod.images else "restart"] += 1
+                self.fates[self._fate(pod.key, Course.KEEPS) if old.images == pod.images else "restart"] += 1
             if old.images != pod.images and not pod.is_static:
                 self.stopping.add(pod.key)
             return
@@ -196,7 +213,9 @@ class PodSelection:
 
     def _has_changed(self, workload: Owner, group: _Group) -> bool:
         """Most workloads have not, and need not be decoded."""
-        return workload in self._workloads.autoscaled or any(self._mix.differs(pod.key) for pod in group.before)
+        keys = [pod.key for pod in group.before]
+        is_operated = any(key in self._operated.originals for key in keys)
+        return is_operated or workload in self._workloads.autoscaled or any(map(self._mix.differs, keys))
 
     def _keep_newer(self, workload: Owner, pods: list[Pod]) -> list[tuple[ParsedKey, Course]]:
         kept = []
@@ -207,9 +226,6 @@ class PodSelection:
             else:
                 self._keep_pod(workload, pod)
                 kept.append((pod.key, course))
-        if kept and self._workloads.is_later_member(workload) and (key := find_owner(self._mix.newest, workload)):
-            self._mix.keep(key)
-            self.effects.append(name_later_member(workload))
         return kept
 
     def _keep_pod(self, workload: Owner, pod: Pod) -> None:
@@ -233,7 +249,7 @@ class PodSelection:
 
     def _has_other_settings(self, pod: Pod) -> bool:
         """A container that has run since before the backup has read the backup's settings, if any."""
-        old = self._before.get(pod.key)
+        old = self._operated.originals.get(pod.key, self._before.get(pod.key))
         if old and (old.uid, old.restarts) == (pod.uid, pod.restarts):
             return False
         return any(self._is_rewound(key) for key in pod.needs if key.resource in SETTINGS)
@@ -241,7 +257,7 @@ class PodSelection:
     def _replace_outdated(self, workload: Owner, restored: Object, courses: dict[ParsedKey, Course]) -> set[ParsedKey]:
         """Have a rolling update replace the pods with other settings, and name the outdated pods that none would.
 
-        Updates `courses`, and returns the ReplicaSets to mark. A leader or a lone member is left to the operator.
+        Updates `courses`, and returns the ReplicaSets to mark. A leader, a lone pod or an operator's is only named.
         """
         pods = [self.running[key] for key in courses]
         unknown = [pod for pod in pods if courses[pod.key] is Course.UNKNOWN or self._has_other_images(pod)]
@@ -249,7 +265,8 @@ class PodSelection:
         is_delicate = stops_first(restored) and (len(pods) == 1 or any(key in self._places.leaders for key in courses))
         marked = set()
         for pod in stale:
-            if is_delicate or self._workloads.strategy(workload, pod) is not Course.ROLLS_BACK:
+            is_left = is_delicate or pod.key in self._operated.originals
+            if is_left or self._workloads.strategy(workload, pod) is not Course.ROLLS_BACK:
                 continue
             courses[pod.key] = Course.ROLLS_BACK
             if workload.kind == "Deployment":
@@ -271,9 +288,8 @@ class PodSelection:
     def _keep_identities(self) -> None:
         """A pod's token and devices are valid only for the very account and claims that it started with."""
         mix, resources = self._mix, kinds_with(Role.IDENTITY)
-        used = {
-            key for pod in self.running.values() if pod.is_service for key in pod.needs if key.resource in resources
-        }
+        pods = (pod for pod in self.running.values() if pod.is_service or pod.key in self._operated.originals)
+        used = {key for pod in pods for key in pod.needs if key.resource in resources}
         for key in (each for each in used if mix.differs(each) and mix.newest.is_readable(each)):
             uid = uid_of(mix.newest.read(key))
             if key.resource == "serviceaccounts" and mix.backup.is_readable(key):
@@ -360,10 +376,13 @@ class PodSelection:
                 edits["metadata.annotations"] = annotations | counts
             mix.edit(key, edits)
 
+    def _fate(self, key: ParsedKey, course: Course) -> str:
+        return _FATES.get(course, "left_to_operator" if key in self._operated.undecided else "keep_running")
+
     def _count(self, restored: Object, courses: dict[ParsedKey, Course], not_kept: int, returning: int) -> None:
         """Count a workload's pods. The controller stops those beyond the restored number of replicas."""
         ordered = sorted(courses, key=lambda key: (is_surplus(restored, self.running[key]), courses[key].value))
-        fates = [_FATES.get(courses[key], "keep_running") for key in ordered]
+        fates = [self._fate(key, courses[key]) for key in ordered]
         total = len(fates) + not_kept
         fates += ["restart"] * (not_kept if restored else 0)
         if isinstance(replicas := dig(restored, "spec", "replicas"), int):
@@ -371,6 +390,7 @@ class PodSelection:
         self.fates.update(fates)
         self.fates["stop"] += total - len(fates)
         self.fates["come_back"] += max(returning - fates.count("restart"), 0)
+        self.outdated.update(key for key, course in courses.items() if course is not Course.KEEPS)
         for key, course in courses.items():
             if replicas == 0 or course is Course.RECREATES or is_surplus(restored, self.running[key]):
                 self.stopping.add(key)

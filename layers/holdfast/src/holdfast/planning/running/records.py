@@ -58,6 +58,11 @@ class Records:
     def differs(self, other: "Records", key: ParsedKey) -> bool:
         return self.digest(key) != other.digest(key)
 
+    def changed_keys(self, other: "Records", resource: str, limit: int) -> list[ParsedKey] | None:
+        """Return the keys whose records differ, or None if they are more than `limit`."""
+        keys = [key for key in sorted({*self.keys_of(resource), *other.keys_of(resource)}) if self.differs(other, key)]
+        return keys if len(keys) <= limit else None
+
     def digest(self, key: ParsedKey) -> object:
         """Return None if there is no such object."""
         return self._digests.get(key)
@@ -68,15 +73,50 @@ class Records:
 
     def read(self, key: ParsedKey, wanted: Wanted = METADATA, shared: SharedParts | None = None) -> Object:
         """Return the object, or {} if there is none. Raises DoubtError if it is encrypted or damaged."""
+        return self._decode(key, lambda stored: stored.decoded(wanted, shared)[0])
+
+    def read_metadata(self, key: ParsedKey) -> Object:
+        """Like `read`, but faster, and with only the kind, the version and what ties the object to others."""
+        return self._decode(key, lambda stored: stored.ownership())
+
+    def _decode(self, key: ParsedKey, decode: Callable[[StoredObject], Object]) -> Object:
         if key not in self:
             return {}
         stored = StoredObject(b"", 0, self.value(key))
         if stored.encryption:
             raise DoubtError(f"the cluster encrypts its {key.resource}")
         try:
-            return stored.decoded(wanted, shared)[0]
+            return decode(stored)
         except DamagedError as error:
             raise _undecodable(key) from error
+
+
+class Overlay(Records):
+    """The backup, with the records of `keys` as they are in the newest state, present or absent."""
+
+    def __init__(self, backup: Records, newest: Records, keys: Collection[ParsedKey]) -> None:
+        super().__init__({}, lambda key: self._source(key).value(key), backup.encryption_keys)
+        self._backup, self._newest, self._overlaid = backup, newest, keys
+        self._added = defaultdict[str, list[ParsedKey]](list)
+        for key in keys:
+            self._added[key.resource] += [] if key in backup else [key]
+
+    def _source(self, key: ParsedKey) -> Records:
+        return self._newest if key in self._overlaid else self._backup
+
+    def __contains__(self, key: ParsedKey) -> bool:
+        return key in self._source(key)
+
+    @property
+    def resources(self) -> set[str]:
+        return self._backup.resources | self._added.keys()
+
+    def keys_of(self, resource: str) -> list[ParsedKey]:
+        keys = self._backup.keys_of(resource)
+        return sorted(filter(self.__contains__, (*keys, *self._added[resource]))) if resource in self._added else keys
+
+    def digest(self, key: ParsedKey) -> object:
+        return self._source(key).digest(key)
 
 
 class Version(NamedTuple):

@@ -1,30 +1,34 @@
 """Decide which records a restore keeps from the newest known state, and which of the backup's it drops.
 
 etcd holds intentions, and facts: what runs, where data lies and who leads. If the facts are rewound too, kubelet kills
-every newer pod at once, claims lose their disks, and databases get a former leader back. With the records of kinds.py
-in place, the controllers move from the facts to the backup's intentions.
+every newer pod at once, claims lose their disks, and databases get a former leader back. With what operators made
+(operated.py) and the records of kinds.py in place, the controllers move from the facts to the backup's intentions.
 
 The facts come from the newest known state, which is the run's emergency backup. If the cluster is down or emptied, it
 is the newest good backup or the end of the continuous log. If the gate takes another emergency backup, the run uses
 that one, and the outcome has the new counts and tasks.
 """
 
-from collections.abc import Callable, Mapping, Sequence
+from collections.abc import Callable, Collection, Mapping, Sequence
 from dataclasses import dataclass
 
 from holdfast.models.applications import PodCounts
 from holdfast.objects.etcd_key import ParsedKey
 from holdfast.planning.object_restore.manifest import Object
+from holdfast.planning.running.addresses import AddressSelection
 from holdfast.planning.running.disks import DiskSelection
 from holdfast.planning.running.doubts import find_doubts, is_other_cluster
 from holdfast.planning.running.endpoints import select_endpoints
-from holdfast.planning.running.interruptions import interrupted_services
+from holdfast.planning.running.interruptions import interrupted_services, vanishing_services
 from holdfast.planning.running.kinds import Role, kinds_with
 from holdfast.planning.running.leaders import current_leaders, release_stale_locks, select_leaders, stale_locks
 from holdfast.planning.running.nodes import select_nodes
+from holdfast.planning.running.operated import OperatedObjects
+from holdfast.planning.running.permissions import select_permissions
 from holdfast.planning.running.pod_facts import Pod, Pods, read_pods
-from holdfast.planning.running.pods import DataPlaces, PodSelection
-from holdfast.planning.running.records import DoubtError, Mix, Records, UnusableStateError, Version
+from holdfast.planning.running.pods import DataPlaces, OperatedPods, PodSelection
+from holdfast.planning.running.records import DoubtError, Mix, Overlay, Records, UnusableStateError, Version
+from holdfast.planning.running.trust import select_trust
 from holdfast.planning.undoes.changes import Effect
 
 
@@ -33,6 +37,7 @@ class Selection:
     """`changes` are those of `Mix`. `not_kept` counts the newer pods by the reason why they are not kept.
 
     `effects` are what the plan must name. `has_leaders` means that a failover would make the selection harmful.
+    `operated` are the records that stay as an operator left them.
     """
 
     changes: Mapping[ParsedKey, Version | None]
@@ -40,6 +45,7 @@ class Selection:
     not_kept: Mapping[str, int]
     effects: Sequence[Effect] = ()
     has_leaders: bool = False
+    operated: Collection[ParsedKey] = ()
 
 
 def select_running(
@@ -54,26 +60,46 @@ def select_running(
     `is_lost` recognizes a Node whose machine has been lost since the newest state. Unless that state `is_current`, the
     cluster has run on after it.
     """
-    mix = Mix(backup, newest)
-    before, now = read_pods(mix)
-    if doubt := next(find_doubts(mix, before, now), ""):
-        raise UnusableStateError(doubt) if is_other_cluster(mix) else DoubtError(doubt)
+    states = Mix(backup, newest)
+    originals, now = read_pods(states)
+    if doubt := next(find_doubts(states, originals, now), ""):
+        raise UnusableStateError(doubt) if is_other_cluster(states) else DoubtError(doubt)
+    swapped = DiskSelection(states).moved
+    moved = {pod.key for pod in (*originals.values(), *now.values()) if not swapped.isdisjoint(pod.claims)}
+    operated = OperatedObjects(states, now, moved)
+
+    # From here on, the backup has what the operators made, so that no other rule touches it.
+    mix = Mix(Overlay(backup, newest, operated.staying), newest)
+    before = {key: (now if key in operated.staying else originals)[key] for key in mix.backup.keys_of("pods")}
+    replaced = {key: originals.get(key) for key in operated.staying & now.keys()}
+    undecided = {key for key, pod in now.items() if operated.is_undecided(pod)}
     disks, leaders = DiskSelection(mix), current_leaders(mix, now)
-    pods = PodSelection(mix, select_nodes(mix, is_lost), before, now, DataPlaces(disks.moved, disks.replaced, leaders))
+    places, nodes = DataPlaces(disks.moved, disks.replaced, leaders), select_nodes(mix, is_lost)
+    pods = PodSelection(mix, nodes, before, now, places, OperatedPods(replaced, undecided))
     pods.select()
     disks.select({claim for pod in now.values() for claim in pod.claims}, pods.spared)
-    moved = {pod.key for pod in (*before.values(), *now.values()) if not disks.moved.isdisjoint(pod.claims)}
     kept = select_leaders(mix, pods.running, moved)
-    select_endpoints(mix, pods.running)
+    operated.complete(mix)
+    select_endpoints(mix, pods.running, operated.staying)
     _select_allocations(mix, pods.running)
+
     staying = {key: pod for key, pod in pods.running.items() if key not in pods.stopping}
+    outdated = [pod for key, pod in staying.items() if key in pods.outdated or (key in undecided and key in replaced)]
     effects = (
         *release_stale_locks(mix, kept, is_current=is_current),
         *disks.effects,
+        *AddressSelection(states, operated.staying).select(mix),
+        *select_permissions(mix, outdated),
+        *select_trust(mix, staying),
         *interrupted_services(mix, now, staying, pods.in_turn),
+        *vanishing_services(mix),
         *pods.effects,
+        *operated.effects(),
     )
-    return Selection(mix.changes, PodCounts(**pods.fates), pods.reasons, effects, bool(leaders))
+    for key in operated.staying:
+        states.keep(key)
+    changes = {key: each for key, each in (states.changes | mix.changes).items() if each or key in backup}
+    return Selection(changes, PodCounts(**pods.fates), pods.reasons, effects, bool(leaders), operated.staying)
 
 
 def effects_of_exact(backup: Records, newest: Records | None, *, is_current: bool) -> list[Effect]:

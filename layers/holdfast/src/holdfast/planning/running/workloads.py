@@ -19,7 +19,6 @@ from holdfast.planning.undoes.changes import is_terminating
 
 _REVISION_WITHOUT_DATA = {**METADATA, "ControllerRevision": {"metadata", "revision"}}
 _ONLY_METADATA = {**METADATA, "ControllerRevision": {"metadata"}, "Pod": {"metadata"}, "ReplicaSet": {"metadata"}}
-_DISKS = {"persistentVolumeClaim", "hostPath"}
 # Pods are judged workload by workload.
 _CACHED_OBJECTS = 64
 
@@ -53,24 +52,9 @@ class Workloads:
         return {} if is_terminating(found) else found
 
     def restored(self, workload: Owner) -> Object:
-        """Like `in_backup`, but a later member of an operator's resource stays, and an autoscaler's count too."""
-        found = self.in_backup(workload)
-        if not found:
-            return self._read(self._mix.newest, workload) if self.is_later_member(workload) else {}
-        replicas = self.autoscaled.get(workload)
-        return found if replicas is None else found | {"spec": found["spec"] | {"replicas": replicas}}
-
-    def is_later_member(self, workload: Owner) -> bool:
-        """Return whether an operator has added this workload with data to a resource of the backup. It may lead."""
-        is_known = workload.group == "apps" and workload.kind in ("StatefulSet", "Deployment")
-        if not is_known or find_owner(self._mix.backup, workload):
-            return False
-        member = self._read(self._mix.newest, workload)
-        volumes = entries(member, "spec", "template", "spec", "volumes")
-        if workload.kind == "Deployment" and not any(each.keys() & _DISKS for each in volumes):
-            return False
-        operator = controller_of(member, workload.namespace)
-        return operator is not None and not is_terminating(member) and bool(self.in_backup(operator))
+        """Like `in_backup`, but with an autoscaler's count."""
+        found, replicas = self.in_backup(workload), self.autoscaled.get(workload)
+        return found if replicas is None or not found else found | {"spec": found["spec"] | {"replicas": replicas}}
 
     @cached_property
     def autoscaled(self) -> dict[Owner, int]:
@@ -94,8 +78,6 @@ class Workloads:
 
     def course(self, workload: Owner, pod: Pod) -> Course:
         restored = self.in_backup(workload)
-        if not restored:  # a later member
-            return Course.KEEPS
         if workload.group == "apps" and workload.kind in ("StatefulSet", "DaemonSet"):
             return self._course_by_revision(workload, restored, pod)
         if pod.owner and pod.owner.kind == "ReplicaSet" != workload.kind and dig(restored, "spec", "template", "spec"):

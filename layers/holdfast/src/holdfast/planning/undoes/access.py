@@ -242,6 +242,12 @@ def revocable_uids(changes: Iterable[ObjectChange]) -> set[str]:
     }
 
 
+def allows_more(role: Object, other: Object) -> bool:
+    """Return whether a role has a permission that the other lacks."""
+    granted = set(_permissions(entries(other, "rules")))
+    return not all(_is_covered(each, granted) for each in _permissions(entries(role, "rules")))
+
+
 def _applications(change: ObjectChange, accounts: Iterable[_Grant] = ()) -> set[str]:
     """Return the names that may tie an object to an application, as charts and manifests usually do."""
     release = dig(change.before, "metadata", "annotations", "meta.helm.sh/release-name")

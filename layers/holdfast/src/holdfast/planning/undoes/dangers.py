@@ -57,7 +57,8 @@ def job_repeats(change: ObjectChange, _: Changes) -> Iterator[Effect]:
     since = "was deleted" if not change.after else "was replaced" if change.is_recreated else "has finished"
     if dig(change.after, "spec", "suspend"):
         since = "was suspended"
-    text = f"{change.label} runs again, although it {since}"
+    # If kubelet still knows the Job's pod, it only reports that pod's result again.
+    text = f"{change.label} may run again, although it {since}"
     if "suspend" not in change.before["spec"]:  # before Kubernetes 1.22
         yield Effect("job_repeats", text, f"Stop it: {change.kubectl('delete')}")
     else:
@@ -135,7 +136,7 @@ def _is_repeated(cron_job: Object, ran: datetime, changes: Changes) -> bool:
 
 
 def _suspension(code: str, change: ObjectChange, text: str, *more: ApiWrite) -> Effect:
-    to_do = f"Check what it did twice. To suspend it: {change.patch_command(_SUSPEND)}"
+    to_do = f"Check whether it did anything twice. To suspend it: {change.patch_command(_SUSPEND)}"
     return Effect(
         code, text, to_do, (ApiWrite.of("PATCH", change.path, _SUSPEND), *more), change.patch_command(_RESUME)
     )

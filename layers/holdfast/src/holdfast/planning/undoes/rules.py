@@ -6,13 +6,14 @@ The dangers, by what happened since the backup, with their effect and whether `-
 - a claim was recreated, and its former volume retained: it gets that volume back. Preventable: no.
 - a volume became `Retain`, and the restore is exact: it is `Delete` again. Preventable: yes.
 - an account, binding, permission or token was removed: it works again. Preventable: yes.
-- a Job finished, or a CronJob ran: it runs again. Preventable: yes.
+- a Job finished, or a CronJob ran: it may run again. Preventable: yes.
 - a claim's `Delete` volume was deleted: the claim has no disk. Preventable: no.
 - Karpenter or Cluster API added a machine, whose record is not kept: the machine may be terminated or abandoned.
   Preventable: no.
 - an object that was being deleted was recreated: it is deleted. Preventable: no.
 
-Warnings cover Services, outdated pods, volumes, Secrets, images, custom resources, load balancers, policies and nodes.
+Warnings cover Services, outdated pods, operators, kept permissions and trust, volumes, Secrets, images, custom
+resources, load balancers, policies and nodes.
 """
 
 from collections import Counter
@@ -67,6 +68,21 @@ RULES = {
     "service_interrupted": Rule(
         "warning", "Services lose all their endpoints until new pods are ready: {}", shown=_UNLISTED, task=True
     ),
+    "service_moves": Rule("warning", "clients of these Services may fail: {}", shown=_UNLISTED, task=True),
+    "permission_lost": Rule(
+        "warning", "newer pods lose permissions, and may fail until they are replaced: {}", shown=_UNLISTED, task=True
+    ),
+    "operator_decides": Rule(
+        "warning", "these resources go back, and their operators decide what stops: {}", shown=_UNLISTED, task=True
+    ),
+    "owners_unread": Rule("warning", "too many have changed to read their owners, so all go back: {}"),
+    "permission_kept": Rule("warning", "newer permissions stay: {}", shown=_UNLISTED, task=True),
+    "trust_kept": Rule(
+        "warning",
+        "these also trust the running pods' certificates, until you apply their manifests again: {}",
+        shown=_UNLISTED,
+        task=True,
+    ),
     "pods_outdated": Rule("warning", shown=_UNLISTED, one_by_one=True, task=True),
     "volume_retained": Rule("warning", shown=_UNLISTED, one_by_one=True, task=True),
     "volume_forgotten": Rule("warning", "new volumes are forgotten, and their disks orphaned: {}", task=True),
@@ -83,6 +99,7 @@ RULES = {
     "certificate_expired": Rule("warning", "Secrets hold expired certificates: {}"),
     "image_reverts": Rule("note", "images go back: {}"),
     "namespace_vanishes": Rule("note", "new namespaces disappear: {}"),
+    "service_vanishes": Rule("note", "new Services disappear: {}", shown=_UNLISTED),
     "pods_stop": Rule("note", "new workloads disappear, and their pods stop: {}"),
 }
 NEVER_READ = ("events", "leases", "pods")

@@ -12,14 +12,19 @@ from holdfast.models.undoes import Consequence, Undoes
 from holdfast.objects.etcd_key import ParsedKey
 from holdfast.planning.restores.hosts.node_objects import KnownNodes, with_nodes
 from holdfast.planning.text.figures import plural
-from holdfast.planning.text.name_lists import join_first
-from holdfast.planning.undoes.changes import Effect, StoredState
+from holdfast.planning.text.name_lists import join_all, join_first
+from holdfast.planning.undoes.changes import Effect, Prevention, StoredState
 from holdfast.planning.undoes.prevention import UNSENT, obstacle, preventable, with_prevention
 from holdfast.planning.undoes.rules import LEADER_STALE, RULES, in_order
 
 NOTHING_FOUND = "nothing that Holdfast knows to be harmful"
 PREDATES_COMPARISON = "Not compared: an earlier release made this plan."
 _OPTION = "--prevent-dangers"
+_PURPOSES: dict[Prevention, str] = {
+    "keep-retain": "protect those volumes",
+    "repeat-revocations": "revoke that access again",
+    "suspend-jobs": "suspend those Jobs",
+}
 _NAMES_PER_RULE = 5
 _MAX_TEXT = 1000
 
@@ -123,8 +128,13 @@ def describe_undoes(undoes: Undoes) -> Iterator[tuple[str, str]]:
     lines = [each.text for each in undoes.consequences if each.level != "danger"]
     if undoes.complete and not undoes.consequences:
         lines.append(NOTHING_FOUND)
-    full = [f"Full list: {undoes.list_command}"] if undoes.list_command and undoes.dangers else []
+    full = [f"Full list: {undoes.list_command}"] if undoes.list_command and _has_listed_dangers(undoes) else []
     yield "undoes", "\n".join((*lines, *_coverage(undoes), *full))
+
+
+def _has_listed_dangers(undoes: Undoes) -> bool:
+    """Only a comparison finds the dangers that the command lists. The selection's need none."""
+    return any(each.code not in (LEADER_STALE, "disk_swapped") for each in undoes.dangers)
 
 
 def danger_count(undoes: Undoes | None) -> str:
@@ -191,12 +201,10 @@ def _prevention_lines(undoes: Undoes) -> Iterator[str]:
     elif undoes.prevention_requested and not prevented:
         doubt = "" if undoes.complete else ", but not everything was compared"
         yield f"no danger was found that {_OPTION} can prevent{doubt}"
-    elif not undoes.prevention_requested and any(_is_preventable(each.code) for each in undoes.dangers):
-        yield f"to protect those volumes, revoke that access again and suspend those Jobs, start a run with {_OPTION}"
-
-
-def _is_preventable(code: str) -> bool:
-    return code in RULES and RULES[code].prevention is not None
+    elif not undoes.prevention_requested:
+        possible = {RULES[each.code].prevention for each in undoes.dangers if each.code in RULES}
+        if purposes := [purpose for name, purpose in _PURPOSES.items() if name in possible]:
+            yield f"to {join_all(purposes)}, start a run with {_OPTION}"
 
 
 def _undoes(assessment: Assessment, consequences: Sequence[Consequence]) -> Undoes:

@@ -21,6 +21,7 @@ from holdfast.planning.restores.plan.restore_scope import NODES_LEFT_OUT
 from holdfast.planning.restores.source.restore_loss import NEWER_IN_LOG, WRITTEN_SINCE
 from holdfast.planning.restores.source.rivals import HISTORIES_DIVERGED
 from holdfast.planning.restores.source.source_choice import NEWER_ON_NODES
+from holdfast.planning.running.plans import describe_operated
 from holdfast.planning.text.name_lists import join_all
 
 type _Facts = dict[str, str]
@@ -49,6 +50,8 @@ def plan_brief(plan: RestorePlan, zone: tzinfo | None = UTC, *, verbose: bool = 
         facts |= _short_forms(plan)
         for label in _reasons(plan):
             facts.pop(label, None)
+    elif plan.applications and "stays" in facts:
+        facts["stays"] = describe_operated(plan.applications.operated, verbose=True)
     restores = _restores(plan, facts, verbose)
     scope = [(label, facts.pop(label)) for label in _SCOPE if label in facts]
     lost, stops, to_do = _lost(plan, facts), _stops(plan, facts, verbose), _to_do(plan, facts)

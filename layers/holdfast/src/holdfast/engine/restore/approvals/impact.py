@@ -24,7 +24,7 @@ from holdfast.planning.restores.plan.restore_scope import NODES_LEFT_OUT
 from holdfast.planning.restores.source.restore_loss import NEWER_IN_LOG, WRITTEN_SINCE, describe_remainder
 from holdfast.planning.restores.source.rivals import HISTORIES_DIVERGED
 from holdfast.planning.restores.source.source_choice import NEWER_ON_NODES, describe_source
-from holdfast.planning.running.plans import describe_applications
+from holdfast.planning.running.plans import describe_applications, describe_operated
 from holdfast.planning.text.figures import age, human_bytes, human_seconds, minute
 from holdfast.planning.undoes.section import PREDATES_COMPARISON, describe_undoes
 
@@ -81,6 +81,8 @@ def estimate_impact(plan: RestorePlan, zone: tzinfo | None = UTC) -> Iterator[tu
         yield "downtime", _downtime(plan)
     if plan.applications:
         yield "pods", describe_applications(plan.applications)
+        if plan.applications.operated.count:
+            yield "stays", describe_operated(plan.applications.operated, verbose=False)
     if plan.preparation:
         yield "meanwhile", describe_preparation(plan.preparation)
     yield from _undoes(plan)

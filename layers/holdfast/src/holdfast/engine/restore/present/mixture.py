@@ -10,7 +10,7 @@ The plan has the mixture's counts, but none of its contents. Retention removes a
 
 import logging
 from collections import Counter
-from collections.abc import Callable, Iterator, Sequence
+from collections.abc import Callable, Collection, Iterator, Sequence
 from contextlib import ExitStack
 from dataclasses import dataclass
 from datetime import datetime, timedelta
@@ -43,7 +43,7 @@ from holdfast.planning.naming import mixture_key
 from holdfast.planning.restores.execution.restore_plan import mixture_of
 from holdfast.planning.restores.hosts.node_objects import is_lost_machine
 from holdfast.planning.running.kinds import Role, kinds_with
-from holdfast.planning.running.plans import mixture_revision, with_applications
+from holdfast.planning.running.plans import mixture_revision, name_operated, with_applications
 from holdfast.planning.running.records import DoubtError, UnusableStateError
 from holdfast.planning.running.selection import Selection, effects_of_exact, select_locks, select_running
 from holdfast.planning.text.figures import human_bytes
@@ -63,12 +63,14 @@ class MixResult:
     """`added` are the objects that are kept although the backup lacks them, or has another version.
 
     `effects` are those of the selection. With `is_unusable`, the newer state is at fault, and an older one may do.
+    `operated` are the objects that stay as an operator left them.
     """
 
     applications: Applications
     added: frozenset[ParsedKey] = frozenset()
     effects: Sequence[Effect] = ()
     is_unusable: bool = False
+    operated: Collection[ParsedKey] = ()
 
 
 def mix(
@@ -189,9 +191,10 @@ class _Mixer:
             not_kept=dict(selection.not_kept),
             mixture=self._store(backup, present, selection) if stores and is_needed else None,
             has_leaders=selection.has_leaders,
+            operated=name_operated(selection.operated, backup, present),
         )
         added = (key for key in selection.changes if key not in backup or key.resource in _DECIDED)
-        return MixResult(applications, frozenset(added), selection.effects)
+        return MixResult(applications, frozenset(added), selection.effects, operated=selection.operated)
 
     def release_locks(
         self, restored: StoredState, newest: StoredState | None, *, stores: bool, is_current: bool

@@ -48,6 +48,7 @@ from holdfast.models.base import is_merged
 from holdfast.models.cluster import ClusterSpec
 from holdfast.models.continuous import RecoveryPoint
 from holdfast.models.restore import ChangeRequest, ChangeRun, RestorePlan
+from holdfast.objects.etcd_key import ParsedKey
 from holdfast.planning.continuous.merges import merge_overrides
 from holdfast.planning.lifecycle.data_loss import CLUSTER_LOST_DATA
 from holdfast.planning.lifecycle.standing import Standing
@@ -222,7 +223,7 @@ def _keep_and_compare(
                     kept = replace(kept, applications=kept.applications.model_copy(update={"mixture": released[0]}))
                     effects = [*released[1], *others]
         timer.restart(until + _OVERTIME)
-        found = with_effects(comparison.with_newest(restored, emergency), effects, gaps)
+        found = with_effects(comparison.with_newest(restored, emergency, kept.operated), effects, gaps)
     if is_postponed:
         found = replace(found, basis=f"{found.basis} A run compares with its emergency backup.")
     return kept, found
@@ -338,13 +339,18 @@ class Comparison:
             if _attempt(str(present), partial(self._is_behind, restored, present), []) is False:
                 yield present
 
-    def with_newest(self, restored: Moment, emergency: Moment | None = None) -> Assessment:
-        """Compare with the best present that can be read, or else inspect the backup alone. Raises nothing."""
+    def with_newest(
+        self, restored: Moment, emergency: Moment | None = None, staying: Collection[ParsedKey] = ()
+    ) -> Assessment:
+        """Compare with the best present that can be read, or else inspect the backup alone. Raises nothing.
+
+        The restore undoes no change to the objects that are `staying`.
+        """
         problems: list[str] = []
         if not _attempt("the backup", lambda: self._state(restored), problems):
             return Assessment(f"Not compared: {problems[0]}.")
         for present in self._presents(restored, emergency, problems):
-            if found := _attempt(str(present), partial(self._with_moment, restored, present), problems):
+            if found := _attempt(str(present), partial(self._with_moment, restored, present, staying), problems):
                 gaps = (*found.gaps, *(f"Passed over: {each}." for each in problems))
                 return replace(found, gaps=gaps, nodes=self.known_nodes(restored, present), present=present)
         nothing = "no later backup can be trusted" if self._passed_over else "nothing newer can be read"
@@ -384,9 +390,10 @@ class Comparison:
         except _NotComparableError:
             return Assessment("Not compared: the running cluster was emptied, or is a different one.")
 
-    def _with_moment(self, restored: Moment, present: Moment) -> Assessment:
+    def _with_moment(self, restored: Moment, present: Moment, staying: Collection[ParsedKey] = ()) -> Assessment:
         reading = ObjectReading(self._limits)
-        objects = reading.changes(self._state(restored), self._state(present))
+        changed = reading.changes(self._state(restored), self._state(present))
+        objects = [each for each in changed if each.key not in staying]
         unknown = f"The last {age(max((self._now - present.at).total_seconds(), 0) // 1)} are unknown."
         is_current = present.is_emergency and not present.is_of_earlier_run
         basis = f"Compared with {present}. {'Later changes are not included.' if is_current else unknown}"

@@ -1,0 +1,112 @@
+"""What kept pods rely on: addresses, permissions and trust. scenario/test_reliance.py has requests judge the result."""
+
+from base64 import b64decode, b64encode
+from typing import Any
+
+import pytest
+
+from builders.running import Mixed, changed, named, node, pod, revision, service, workload
+from builders.undoes import RBAC, Object, binding
+
+BASE = [named("Namespace", "shop"), node("w1")]
+
+
+def release(version: int, **spec: Any) -> list[Object]:
+    """The pod comes first."""
+    owner = workload(version=version)
+    running = pod(f"web-{version}", owner, number=version, **spec)
+    return [running, owner, revision(owner), *service(running), *BASE]
+
+
+def exposed(number: int, name: str = "front") -> list[Object]:
+    """Return a Service, and the record of its address."""
+    address, ports = f"203.0.113.{number}", [{"port": 80, "protocol": "TCP", "nodePort": 30000 + number}]
+    spec = {"clusterIP": address, "clusterIPs": [address], "ports": ports}
+    record = named("IPAddress", address, apiVersion="networking.k8s.io/v1", spec={"parentRef": {"name": name}})
+    return [named("Service", f"shop/{name}", {"uid": f"{name}-{number}"}, spec=spec), record]
+
+
+def test_a_recreated_service_keeps_its_address_and_port() -> None:
+    old, new = exposed(1), exposed(2)
+    result = Mixed([*BASE, *old], [*BASE, *new])
+    assert (result[old[0]], result[old[1]], result[new[1]]) == (old[0] | {"spec": new[0]["spec"]}, {}, new[1])
+    assert result.selection.effects == ()
+
+
+def test_an_address_or_port_that_the_manifest_set_goes_back_and_is_named() -> None:
+    fields: Object = {"f:spec": {"f:clusterIP": {}, "f:ports": {'k:{"port":80,"protocol":"TCP"}': {"f:nodePort": {}}}}}
+    old = changed(exposed(1)[0], "metadata managedFields", [{"manager": "helm", "fieldsV1": fields}])
+    result = Mixed([*BASE, old], [*BASE, *exposed(2)])
+    assert (result[old], result.named("service_moves")) == (old, ["shop/front loses 203.0.113.2 and 30002"])
+
+
+def test_no_two_services_get_one_address() -> None:
+    backup = [*exposed(1), *exposed(2, "deleted")]
+    result = Mixed([*BASE, *backup], [*BASE, *exposed(2)])
+    assert [result[each] for each in backup] == backup
+    assert result.named("service_moves") == ["shop/front loses 203.0.113.2 and 30002"]
+
+
+def test_a_later_service_is_named() -> None:
+    assert Mixed(BASE, [*BASE, *exposed(1)]).named("service_vanishes") == ["shop/front"]
+
+
+@pytest.mark.parametrize(("policy", "is_named"), [("Cluster", False), ("Local", True)])
+def test_a_service_is_named_if_a_node_loses_its_only_local_pod(policy: str, is_named: bool) -> None:
+    def state(version: int) -> list[Object]:
+        owner = workload("DaemonSet", version)
+        pods = [pod(f"web-{version}{n}", owner, f"w{n}", number=10 * version + n) for n in (1, 2)]
+        front, *endpoints = service(*pods)
+        front = changed(front, "spec internalTrafficPolicy", policy)
+        return [*BASE, node("w2"), owner, revision(owner), *pods, front, *endpoints]
+
+    assert Mixed(state(1), state(2)).named("service_interrupted") == ["shop/web"] * is_named
+
+
+def role(*verbs: str) -> Object:
+    return named("Role", "shop/reader", rules=[{"apiGroups": [""], "resources": ["configmaps"], "verbs": verbs}])
+
+
+READER = binding("shop/reader", "", "shop/web", "mallory", meta={"uid": "reader"})
+READER["roleRef"] = {"apiGroup": RBAC, "kind": "Role", "name": "reader"}
+OLD, NEW = release(1, serviceAccountName="web"), release(2, serviceAccountName="web")
+
+
+def test_a_later_binding_belongs_to_the_outdated_pod_and_grants_nothing_to_others() -> None:
+    result = Mixed(OLD, [*NEW, READER, role("get")])
+    for each in (READER, role()):
+        assert [owner["uid"] for owner in result[each]["metadata"]["ownerReferences"]] == ["web-2-2"]
+    assert result[READER]["subjects"] == READER["subjects"][:1]
+    assert result.named("permission_kept") == ["RoleBinding shop/reader (until its pods are replaced)"]
+
+
+def test_a_pod_that_is_not_replaced_keeps_no_later_permission() -> None:
+    assert Mixed(OLD, [*OLD, READER, role("get")]).selection.changes == {}
+
+
+@pytest.mark.parametrize(
+    ("before", "now", "is_lost"),
+    [
+        ([], [binding("wide", "view", "shop/web")], True),
+        ([READER, role("get")], [READER, role("get", "list")], True),
+        ([READER, role("*")], [READER, role("get")], False),
+    ],
+)
+def test_any_other_permission_goes_back_and_its_service_is_named(
+    before: list[Object], now: list[Object], is_lost: bool
+) -> None:
+    result = Mixed([*OLD, *before], [*NEW, *now])
+    assert [result[each] for each in now] == (before or [{}])
+    assert (result.named("permission_lost"), result.named("permission_kept")) == (["Service shop/web"] * is_lost, [])
+
+
+@pytest.mark.parametrize(("name", "trusted"), [("web", b"old\nnew"), ("gone", b"old")])
+def test_a_webhook_trusts_both_authorities_while_a_pod_of_it_runs(name: str, trusted: bytes) -> None:
+    def guard(authority: bytes) -> Object:
+        client = {"service": {"namespace": "shop", "name": name}, "caBundle": b64encode(authority).decode()}
+        version = "admissionregistration.k8s.io/v1"
+        return named("ValidatingWebhookConfiguration", "guard", apiVersion=version, webhooks=[{"clientConfig": client}])
+
+    result = Mixed([*OLD, guard(b"old")], [*NEW, guard(b"new")])
+    assert b64decode(result[guard(b"")]["webhooks"][0]["clientConfig"]["caBundle"]) == trusted
+    assert result.named("trust_kept") == ["ValidatingWebhookConfiguration guard"] * (name == "web")
