@@ -11,6 +11,7 @@ from holdfast.cli.output.render import echo
 from holdfast.cli.restores.plan_view import plan_screen
 from holdfast.models.restore import RestorePlan
 from holdfast.models.run import Outcome
+from holdfast.planning.text.command_lines import split_commands
 
 _COLUMNS = 120
 
@@ -25,11 +26,16 @@ def outcome_lines(outcome: Outcome) -> list[str]:
 
 def assert_readable(plan: RestorePlan, outcome: Outcome) -> None:
     """The plan says what is restored, lost and stopped in 15 lines. The outcome starts with tasks, or has 6 lines."""
-    shown = plan_lines(plan)
+    shown = _prose(plan_lines(plan))
     assert len(shown) <= 15, "\n".join(shown)
     assert {"restores", "lost", "stops"} <= {line.partition(" ")[0] for line in shown}
-    shown = outcome_lines(outcome)
+    shown = _prose(outcome_lines(outcome))
     assert shown[0] == "To do:" if outcome.task_machines else len(shown) <= 6, "\n".join(shown)
+
+
+def _prose(lines: list[str]) -> list[str]:
+    """A command is read with the line that introduces it, so its own line does not count."""
+    return [line for line in lines if not next(split_commands(line)).is_command]
 
 
 def _lines(parts: Iterable[RenderableType]) -> list[str]:

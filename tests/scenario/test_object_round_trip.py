@@ -412,7 +412,7 @@ def test_workloads_that_do_not_become_ready_fail_the_run_with_the_reasons_from_k
     assert shown.code == 1
     assert '0 of 2 pods ready; CreateContainerConfigError: secret "login" not found' in shown.stdout
     assert shown.stdout.splitlines()[-1].endswith("but the application is not complete: 1 not ready")
-    assert "The application is not ready" in shown.stderr.splitlines()[-1]
+    assert "The application is not ready" in shown.stderr.splitlines()[-2]
 
     assert scene.restore(names=("secret/login",), namespace="shop").status == "succeeded"
     resumed = scene.execute(ChangeRequest(cluster=CLUSTER, resume=outcome.run_id))

@@ -4,6 +4,7 @@ import pytest
 import typer
 
 from builders.changes import RUN, TOKEN, begin, end, record_approval, wait_for_approval
+from builders.messages import inline
 from builders.services import MemoryServices, services_with
 from holdfast.cli.context import Session
 from holdfast.cli.restores.change_watch import watch_change
@@ -45,8 +46,8 @@ def test_any_other_answer_leaves_the_run_waiting(services: MemoryServices, capsy
     assert services.restore_executions.answers == {}
     shown = capsys.readouterr()
     assert "error[approval_mismatch]" in shown.err
-    assert f"to approve it later: holdfast restore approve {RUN}" in shown.err
-    assert f"to decline it: holdfast restore abort {RUN}" in shown.err
+    assert f"to approve it later: holdfast restore approve {RUN}" in inline(shown.err)
+    assert f"to decline it: holdfast restore abort {RUN}" in inline(shown.err)
 
 
 def test_with_four_eyes_the_requester_is_not_prompted(services: MemoryServices) -> None:

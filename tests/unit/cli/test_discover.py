@@ -146,7 +146,7 @@ def test_any_answer_but_yes_changes_nothing(scene: RancherScene) -> None:
     assert "register 1 cluster" in prompt
 
     result = scene.discover(on_prompt=person)
-    assert result.stdout == "1 cluster registered; to check one: holdfast cluster check prod-1\n"
+    assert result.stdout == "1 cluster registered; to check one:\n  holdfast cluster check prod-1\n"
     assert [each.id for each in scene.services.clusters.list()] == ["prod-1"]
 
 

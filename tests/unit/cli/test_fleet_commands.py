@@ -6,7 +6,7 @@ from collections.abc import Callable, Iterator
 import pytest
 
 from builders.command_line import holdfast
-from builders.messages import mentions
+from builders.messages import inline, mentions
 from builders.runs import failed, succeeded
 from builders.services import MemoryServices, services_with
 from builders.specs import cluster_spec
@@ -42,7 +42,7 @@ def test_several_clusters_start_together_and_the_watch_command_is_printed() -> N
     services = two()
     result = holdfast("backup", "all", services=services)
     (fleet,) = services.fleets.payloads
-    (line,) = result.stdout.splitlines()
+    (line,) = inline(result.stdout).splitlines()
     assert mentions(line, "2 clusters", "started", "2 at once", f"holdfast run watch {fleet}")
     shown = holdfast("run", "show", fleet, "-o", "json", services=services).value["fleet"]
     assert [(each["cluster_id"], each["status"]) for each in shown["backups"]] == [

@@ -6,7 +6,7 @@ import pytest
 
 from builders.backup_store import BackupStore, backup_store
 from builders.command_line import holdfast
-from builders.messages import mentions
+from builders.messages import inline, mentions
 from builders.specs import cluster_spec
 from holdfast.cli.output.render import age
 from holdfast.storage.faulty import Fault, FaultyBucket, access_denied
@@ -91,7 +91,7 @@ def test_one_cluster_can_be_selected_and_an_unknown_one_is_an_error(site: Backup
 def test_empty_registry_is_reported() -> None:
     result = holdfast("freshness", services=backup_store().services)
     assert result.code == 0
-    (line,) = result.stdout.splitlines()
+    (line,) = inline(result.stdout).splitlines()
     assert mentions(line, "no cluster", "holdfast cluster init")
 
 

@@ -2,7 +2,7 @@
 
 from builders.changes import BACKUP, RUN, TOKEN, begin, end, restore_plan, wait_for_approval
 from builders.command_line import holdfast
-from builders.messages import mentions
+from builders.messages import inline, mentions
 from builders.services import MemoryServices, services_with
 from holdfast.models.approval import Approval
 from holdfast.models.run import Progress
@@ -32,7 +32,7 @@ def test_approve_shows_the_plan_prompts_for_the_id_and_records_the_caller() -> N
     order = [result.stdout.index(text) for text in (f"prod-1 from {BACKUP}", "lost ", "stops ", f"{RUN} --verbose")]
     assert order == sorted(order)
     assert "next: Shutdown, stop-api on n1, n2, n3" in result.stdout
-    (abort,) = (line for line in result.stdout.splitlines() if f"holdfast restore abort {RUN}" in line)
+    (abort,) = (line for line in inline(result.stdout).splitlines() if f"holdfast restore abort {RUN}" in line)
     assert "swap" in abort
 
 

@@ -20,7 +20,7 @@ from builders.changes import (
 from builders.command_line import holdfast
 from builders.fake_node_restores import restorable_cluster
 from builders.fake_nodes import nodes_spec
-from builders.messages import mentions
+from builders.messages import inline, mentions
 from builders.runs import NOON, run_record
 from builders.services import MemoryServices, services_with
 from holdfast.engine.restore.execution.phase import WAITING_FOR_BACKUP
@@ -301,7 +301,7 @@ def test_run_with_wait_prints_a_line_for_each_phase_step_and_approval() -> None:
     begin(services)
     result = holdfast("run", "watch", RUN, services=services, while_waiting=[advance_run] * 4)
     assert result.code == 1
-    output = [line[21:] for line in result.stderr.splitlines() if line[19:20] == "Z"]
+    output = [line[21:] for line in inline(result.stderr).splitlines() if line[19:20] == "Z"]
     assert output[0] == "Started"
     assert any(line.startswith("Approval: ") and RUN in line for line in output)
     assert "Shutdown stop-api: Do stop-api (n1, n2, n3)" in output

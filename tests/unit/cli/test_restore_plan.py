@@ -9,7 +9,7 @@ from rich.console import Console
 from builders.changes import restore_plan
 from builders.command_line import CliResult, holdfast
 from builders.fake_node_restores import restorable_cluster
-from builders.messages import mentions
+from builders.messages import inline, mentions
 from builders.screens import plan_lines
 from builders.services import MemoryServices
 from holdfast.cli.output.render import echo
@@ -45,7 +45,7 @@ def test_dry_run_shows_every_step_and_changes_nothing() -> None:
     assert marks == sorted(marks)
     assert result.stdout.count(NO_RETURN_BANNER) == 1
     assert "       n2: name=n2 peer_urls=https://10.78.0.12:2380\n" in result.stdout
-    assert mentions(result.stdout.splitlines()[-1], "Nothing", "changed", "holdfast restore run prod-1 ")
+    assert mentions(inline(result.stdout).splitlines()[-1], "Nothing", "changed", "holdfast restore run prod-1 ")
     assert (objects(services), services.restore_executions.payloads) == (before, {})
     assert services.leases.holder("prod-1") is None
 
@@ -65,7 +65,7 @@ def test_the_plan_says_what_is_restored_lost_and_stopped_and_what_to_do() -> Non
     refused = planned(services, backup).stdout.splitlines()
     assert refused[0] == "refused: cluster_healthy"
     assert refused[1].startswith("why       the cluster is healthy")
-    verdict, *lines, last = planned(services, backup, "--allow", "cluster_healthy").stdout.splitlines()
+    verdict, *lines, last, _ = planned(services, backup, "--allow", "cluster_healthy").stdout.splitlines()
     rows = {line[:8].strip(): line[10:] for line in lines if line[0] != " "}
     assert (verdict, last.startswith("Nothing was changed")) == ("possible: no check blocks it", True)
     assert [each for each in rows if each in QUESTIONS] == QUESTIONS

@@ -3,7 +3,7 @@
 from datetime import timedelta
 
 from builders.command_line import holdfast
-from builders.messages import mentions
+from builders.messages import inline, mentions
 from builders.runs import BACKUP_ID, failed, run_record, succeeded
 from builders.services import MemoryServices, services_with
 from builders.specs import cluster_spec
@@ -89,7 +89,7 @@ def test_ctrl_c_while_watching_says_that_the_run_continues() -> None:
 
     result = holdfast("run", "watch", RUN, services=services, while_waiting=[interrupt])
     assert result.code == 130
-    hint, last = result.stderr.splitlines()
+    hint, last = inline(result.stderr).splitlines()
     assert mentions(hint, "continues", f"holdfast run watch {RUN}")
     assert last == "interrupted"
 

@@ -11,7 +11,7 @@ import pytest
 from builders import changes
 from builders.backup_store import BackupStore, backup_store
 from builders.command_line import holdfast
-from builders.messages import mentions
+from builders.messages import inline, mentions
 from builders.runs import failed, run_record, succeeded
 from builders.services import MemoryServices
 from builders.specs import cluster_spec
@@ -171,7 +171,7 @@ def test_unknown_cluster_and_empty_registry_are_reported() -> None:
     assert (unknown.code, unknown.error["code"]) == (1, "cluster_unknown")
     nothing = holdfast("status", services=backup_store().services)
     assert nothing.code == 0
-    (line,) = nothing.stdout.splitlines()
+    (line,) = inline(nothing.stdout).splitlines()
     assert mentions(line, "no cluster", "holdfast cluster init")
 
 

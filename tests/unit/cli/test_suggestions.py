@@ -31,4 +31,4 @@ def test_command_of_another_tool_suggests_the_equivalent(typed: str, meant: str)
 
 
 def test_other_unknown_command_suggests_the_help() -> None:
-    assert "hint: holdfast context --help" in holdfast("context", "xyzzy").stderr
+    assert "hint:\n    holdfast context --help" in holdfast("context", "xyzzy").stderr

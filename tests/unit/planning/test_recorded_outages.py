@@ -10,6 +10,7 @@ import pytest
 
 from builders.health_reports import PASSED_PROOFS
 from builders.recorded_outages import Recording, read_recordings
+from holdfast.cli.output.commands import laid_out
 from holdfast.distributions import distribution_of
 from holdfast.engine.restore.stages.node_plan import findings_of
 from holdfast.models.etcd import Alarm, EndpointFailure
@@ -269,3 +270,9 @@ def test_the_planner_accepts_each_replacement_that_a_verdict_advises() -> None:
     assert any(node for _, node in advised)
     for recording, node in (each for each in advised if each[1]):
         assert not _refusals(recording, ChangeRequest(cluster=recording.spec.id, replace=node)), recording.title
+
+
+def test_the_commands_of_a_cure_are_printed_unchanged() -> None:
+    lines = {f"  {command.line}" for each in recordings().values() for command in each.diagnose().commands}
+    assert lines
+    assert [line for line in lines if laid_out(line) != line] == []

@@ -76,8 +76,8 @@ class Session:
         """The data folder that the options select. `main` closes it."""
         from pathlib import Path
 
+        from holdfast.cli.output.render import print_note
         from holdfast.errors import PermanentError
-        from holdfast.planning.text.safe_text import printable
         from holdfast.standalone.folder import DataFolder
 
         if os.environ.get("HOLDFAST_FOUR_EYES", "no") != "no":
@@ -89,7 +89,7 @@ class Session:
             raise PermanentError("file_failed", text, hint="Pass the folder's full path.") from None
         folder = DataFolder(
             root,
-            lambda text: typer.echo(printable(text), err=True),
+            print_note,
             profile=self.options.profile,
             region=self.options.region,
         )
@@ -123,8 +123,10 @@ class Session:
 
     def note_detached(self, text: str) -> None:
         """After Ctrl-C, say that a run continues, unless it ends with this process."""
+        from holdfast.cli.output.render import print_note
+
         if not (self.has_open_folder and self.folder.runner.active):
-            typer.echo(text, err=True)
+            print_note(text)
 
     @property
     def as_json(self) -> bool:

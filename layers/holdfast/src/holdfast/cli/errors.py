@@ -1,4 +1,4 @@
-"""Error handling for the CLI: each error results in an exit code and two lines on standard error."""
+"""Error handling for the CLI: each error results in an exit code, a message and a hint on standard error."""
 
 import os
 import sys
@@ -7,6 +7,7 @@ from collections.abc import Callable
 
 import typer
 
+from holdfast.cli.output.commands import message_lines
 from holdfast.cli.output.text import json_text
 from holdfast.cli.usage.suggestions import suggest
 from holdfast.errors import HoldfastError, InvalidInputError, PermanentError, RefusedError
@@ -61,8 +62,10 @@ def show_error(code: str, family: str, message: str, hint: str, *, as_json: bool
     if hint:
         from holdfast.cli.learn.explain import replace_doc_paths
 
-        typer.secho("hint: ", fg=typer.colors.CYAN, err=True, nl=False)
-        typer.echo(_indented(replace_doc_paths(hint)), err=True)
+        lines = [*message_lines(printable(replace_doc_paths(hint)).rstrip("\n"))]
+        first = "" if lines[0][1] else f" {lines.pop(0)[0]}"
+        typer.secho("hint:", fg=typer.colors.CYAN, err=True, nl=False)
+        typer.echo("\n  ".join((first, *(line for line, _ in lines))), err=True)
 
 
 def _indented(text: str) -> str:
@@ -77,7 +80,7 @@ def _report_usage_error(error: typer.TyperException, *, as_json: bool) -> int:
     context = getattr(error, "ctx", None)
     path = context.command_path if context is not None else "holdfast"
     suggestion = suggest(message, path)
-    hint = f"did you mean {suggestion}? {path} --help lists all commands" if suggestion else f"{path} --help"
+    hint = f"did you mean {suggestion}? To list all commands: {path} --help" if suggestion else f"{path} --help"
     show_error("usage", InvalidInputError.family, message, hint, as_json=as_json)
     return USAGE
 

@@ -8,9 +8,9 @@ from typing import TYPE_CHECKING
 import typer
 
 from holdfast.cli.errors import FAILED, OK, REFUSED, show_error
+from holdfast.cli.output.render import print_note
 from holdfast.executions.sqlite import Execution
 from holdfast.planning.text.name_lists import summarize
-from holdfast.planning.text.safe_text import printable
 
 if TYPE_CHECKING:
     from holdfast.models.run import RunRecord
@@ -61,7 +61,7 @@ def _report(folder: "DataFolder", execution: Execution, *, as_json: bool, subjec
         return OK
     if request.get("abort") and error.code == "run_aborted" and record and _is_rolled_back(folder, record):
         if not as_json:
-            typer.echo(error.hint, err=True)
+            print_note(error.hint)
         return OK
     show_error(error.code, error.family, f"{execution.name}: {error.message}", error.hint, as_json=as_json)
     return REFUSED if record and record.status == "refused" else FAILED
@@ -82,10 +82,10 @@ def remind_of_folder(folder: "DataFolder") -> None:
     exported = os.environ.get("HOLDFAST_DATA")
     if not exported or os.path.realpath(os.path.expanduser(exported)) != str(folder.root):  # noqa: PTH111
         export = f"export HOLDFAST_DATA={shlex.quote(str(folder.root))}"
-        typer.echo(printable(f"note: before you paste a command that Holdfast has printed, run: {export}"), err=True)
+        print_note(f"note: before you paste a command that Holdfast has printed, run: {export}")
 
 
 def report_interrupted(folder: "DataFolder") -> None:
     if active := folder.runner.active:
         names = summarize([each.name for each in active])
-        typer.echo(f"stopped working on {names}; to see what to do next: holdfast status", err=True)
+        print_note(f"stopped working on {names}; to see what to do next: holdfast status")

@@ -24,7 +24,7 @@ def normalize_key(text: str) -> str:
     """
     key = private_key(text)
     if key.startswith("-----BEGIN OPENSSH"):
-        raise ValueError("is in OpenSSH format; convert it with ssh-keygen -p -N '' -m PKCS8 -f KEY")
+        raise ValueError("is in OpenSSH format; to convert it: ssh-keygen -p -N '' -m PKCS8 -f KEY")
     if is_encrypted(key):
         raise ValueError("is encrypted; remove the passphrase with openssl pkey -in KEY -out KEY.plain")
     return key

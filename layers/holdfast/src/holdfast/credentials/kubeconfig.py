@@ -20,7 +20,7 @@ from holdfast.models.pem import certificates
 type Section = Mapping[str, object]
 
 _REDACTED = ("REDACTED", "DATA+OMITTED", "<REDACTED>")
-_FLATTEN_HINT = "embed the files with kubectl config view --flatten --minify --raw"
+_FLATTEN_HINT = "embed the files: kubectl config view --flatten --minify --raw"
 _SERVICE_ACCOUNT_HINT = (
     "use a token or a client certificate; for EKS and other clusters with an auth plugin, use a ServiceAccount token"
 )

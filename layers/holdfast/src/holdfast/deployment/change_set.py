@@ -67,7 +67,7 @@ class ChangeSet:
             raise PermanentError(
                 "deploy_failed",
                 f"the stack is {stack['StackStatus']}:\n{failure_reasons(stack, events)}",
-                hint="fix the cause, then run `holdfast deploy --delete-failed`"
+                hint="fix the cause, then run: holdfast deploy --delete-failed"
                 if self.kind == "CREATE"
                 else "the update was rolled back; fix the cause and deploy again",
             )

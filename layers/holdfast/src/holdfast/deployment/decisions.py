@@ -73,7 +73,7 @@ def kind_of_change(name: str, stack: Mapping[str, Any] | None) -> ChangeKind:
         raise RefusedError(
             "stack_must_be_deleted",
             f"the stack {name} is {status} and can no longer be updated",
-            hint="delete and recreate it with `holdfast deploy --delete-failed`",
+            hint="delete and recreate it: holdfast deploy --delete-failed",
         )
     if status == "UPDATE_ROLLBACK_FAILED":
         raise RefusedError(

@@ -101,7 +101,7 @@ _BY_NAME: dict[str, Callable[[], "Distribution"]] = {
 # The drivers that back up only the database, each with a hint on how to restore it.
 _DATABASE_ONLY = {
     "kubernetes": "Restore its objects, into the same or a new cluster: holdfast object restore ID BACKUP -A --decrypt",
-    "rancher": "Restore it through Rancher (holdfast rancher restore ID), or set the driver to rke1, rke2 or k3s.",
+    "rancher": "Set the driver to rke1, rke2 or k3s, or restore it through Rancher: holdfast rancher restore ID",
     "other": "Download the snapshot (holdfast backup download), and restore it with etcdutl or the cluster's own tool.",
 }
 

@@ -99,8 +99,8 @@ class Distribution(ABC):
             "manages_no_clusters",
             f"{spec.id} is not an admin cluster that supports discovery",
             hint=(
-                "See docs/distributions for supported admin clusters. Register other clusters with holdfast cluster "
-                "apply -f FILE."
+                "See docs/distributions for supported admin clusters. Register other clusters: holdfast cluster "
+                "apply -f FILE"
             ),
         )
 

@@ -185,7 +185,7 @@ class GrpcEtcdCluster:
 
 def _all_endpoints_failed(errors: list[HoldfastError]) -> HoldfastError:
     reasons = [(error.code, error.message) for error in errors]
-    hint = "Fix the error shown for each endpoint, then run holdfast cluster check ID."
+    hint = "Fix the error shown for each endpoint, then run: holdfast cluster check ID"
     return combine_errors("etcd_no_endpoint_answers", reasons, errors, hint=hint)
 
 

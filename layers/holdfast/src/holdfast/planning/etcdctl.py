@@ -123,7 +123,7 @@ def read_facts(node_name: str, result: CommandResult, layout: EtcdLayout) -> Nod
         raise TransientError(
             "node_etcd_not_running",
             f"{node_name}: {problem[:400]}",
-            hint="Check `crictl ps -a` on the node: etcd may be restarting.",
+            hint="Check on the node whether etcd is restarting: crictl ps -a",
         )
     results = {
         name: CommandResult(

@@ -10,7 +10,7 @@ from holdfast.errors import DamagedError, HoldfastError, PermanentError, Refused
 FailureInfo = tuple[type[HoldfastError], str]
 
 _TRANSIENT: dict[str, str] = {
-    "node_etcd_not_running": "Run `crictl ps -a` on the node to see whether etcd is restarting.",
+    "node_etcd_not_running": "Check on the node whether etcd is restarting: crictl ps -a",
     "upload_gone": "If this persists, check whether a lifecycle rule or another run aborts the uploads.",
     "upload_part_rejected": "Check proxies between the node and the store if this persists.",
     "upload_unreachable": "Check the node's routes, firewall and proxy settings (HTTPS_PROXY, NO_PROXY).",

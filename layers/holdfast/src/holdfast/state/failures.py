@@ -21,7 +21,7 @@ def cluster_unknown(cluster_id: str) -> PermanentError:
     return NotRegisteredError(
         "cluster_unknown",
         f"there is no cluster {cluster_id}",
-        hint="list clusters with holdfast cluster list, or add one with holdfast cluster apply -f FILE",
+        hint="List the clusters: holdfast cluster list. Or add one: holdfast cluster apply -f FILE",
         cluster_ids=[cluster_id],
     )
 
@@ -58,7 +58,9 @@ def lease_lost(cluster_id: str, owner: str) -> RefusedError:
     return RefusedError(
         "lease_lost",
         f"run {owner} no longer holds the lease on {cluster_id}: it was stopped, or another run took over",
-        hint="for a backup, start a new one (leftovers are cleaned up); for a restore, run holdfast restore status RUN",
+        hint=(
+            "for a backup, start a new one (leftovers are cleaned up); for a restore, run: holdfast restore status RUN"
+        ),
     )
 
 

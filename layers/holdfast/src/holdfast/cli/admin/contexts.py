@@ -101,7 +101,7 @@ def _settings(context: "NamedContext") -> dict[str, Any]:
 
 def _view(contexts: "Contexts", values: list[dict[str, Any]]) -> "Iterator[RenderableType]":
     if not values:
-        yield "no contexts; to add one: holdfast context add NAME, with --data … or --stack … --profile … --region …"
+        yield "no contexts; to add one, with --data … or --stack … --profile … --region …: holdfast context add NAME"
         return
     marks = ("*" if each["name"] == contexts.current else "" for each in values)
     fields = max(values, key=len)

@@ -6,7 +6,7 @@ from typing import TYPE_CHECKING, Annotated
 import typer
 
 from holdfast.cli.context import Session, session_of
-from holdfast.cli.output.render import console, echo, key_value_table, print_result, table
+from holdfast.cli.output.render import console, echo, key_value_table, print_note, print_result, table
 
 if TYPE_CHECKING:
     from rich.console import RenderableType
@@ -118,7 +118,7 @@ def _execute(changes: "ChangeSet", progress: Callable[[str], None]) -> dict[str,
     try:
         return changes.execute(progress)
     except KeyboardInterrupt:
-        typer.echo("CloudFormation continues the deployment; to check it later: holdfast deploy", err=True)
+        print_note("CloudFormation continues the deployment; to check it later: holdfast deploy")
         raise
 
 

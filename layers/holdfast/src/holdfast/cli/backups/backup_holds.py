@@ -10,6 +10,7 @@ from holdfast.cli.context import session_of
 from holdfast.cli.ids import resolve_backup
 from holdfast.cli.output.render import console, echo, moment, print_result, table
 from holdfast.errors import InvalidInputError
+from holdfast.planning.text.command_lines import as_prose
 from holdfast.planning.text.figures import plural
 
 if TYPE_CHECKING:
@@ -50,7 +51,7 @@ def hold_backup(
             release = f"holdfast backup unhold {cluster} {backup}"
             echo(
                 console(stderr=True),
-                f"note: the reason was not changed; to change it: {release}, then hold the backup again",
+                f"note: the reason was not changed; to change it, hold the backup again after: {release}",
             )
     print_result(
         {"held": backup, **_affected_objects(outcome)},
@@ -111,7 +112,7 @@ def hold_line(hold: "Hold | None") -> str:
         return "no"
     who = f"by {hold.held_by}" if hold.held_by else "by a hold marker that was not written by `holdfast backup hold`"
     when = f" since {moment(hold.held_at)}" if hold.held_at else ""
-    return f"{who}{when}{f': {hold.reason}' if hold.reason else ''}"
+    return f"{who}{when}{f': {as_prose(hold.reason)}' if hold.reason else ''}"
 
 
 def locks_as_json(locks: "Sequence[ObjectLockStatus]") -> list[dict[str, Any]]:

@@ -13,6 +13,7 @@ from holdfast.cli.output.render import (
     moment,
     table,
 )
+from holdfast.planning.text.command_lines import as_prose
 from holdfast.planning.text.figures import duration_and_speed
 
 if TYPE_CHECKING:
@@ -75,7 +76,7 @@ def run_details(record: "RunRecord", *, with_error: bool = True) -> "Iterator[Re
     lines = [*_lines(record)]
     if with_error and record.outcome and record.outcome.error:
         error = record.outcome.error
-        lines += [("error", f"[{error.display_code}] {error.message}"), ("hint", error.hint or "-")]
+        lines += [("error", f"[{error.display_code}] {as_prose(error.message)}"), ("hint", error.hint or "-")]
     yield from _with_warnings(record.outcome, lines)
 
 
@@ -88,7 +89,7 @@ def change_outcome(outcome: "Outcome") -> "Iterator[RenderableType]":
 
 
 def task_lines(outcome: "Outcome | None") -> Iterator[str]:
-    """Yield what is left to do. The lines are not wrapped, so that their commands can be copied."""
+    """Yield what is left to do."""
     if outcome and outcome.numbered_tasks:
         yield from ("To do:", *outcome.numbered_tasks, "")
 

@@ -8,6 +8,7 @@ from typing import TYPE_CHECKING
 from rich.text import Text
 
 from holdfast.cli.output.render import console, human_bytes, key_value_table, table
+from holdfast.cli.output.table import Message
 from holdfast.cli.output.text import one_line
 
 if TYPE_CHECKING:
@@ -96,7 +97,7 @@ def finding_row(finding: "Finding", *, refuse_label: str = "refused") -> tuple[s
     return (
         Text(refuse_label if finding.level == "refuse" else label, style=style),
         finding.code,
-        Text(f"{finding.text}\n  {finding.hint}" if finding.hint else finding.text),
+        Message(f"{finding.text}\n  {finding.hint}" if finding.hint else finding.text),
     )
 
 

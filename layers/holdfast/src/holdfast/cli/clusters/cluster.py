@@ -19,6 +19,7 @@ from holdfast.cli.ids import resolve_cluster
 from holdfast.cli.options import GLOBAL_OPTIONS_HELP
 from holdfast.cli.output.render import console, echo, key_value_table, print_result, table
 from holdfast.errors import RefusedError
+from holdfast.planning.text.command_lines import as_prose
 from holdfast.planning.text.name_lists import summarize
 
 if TYPE_CHECKING:
@@ -204,7 +205,7 @@ def show(context: typer.Context, cluster: ClusterArgument) -> None:
                 (
                     ("id", spec.id),
                     ("driver", spec.driver),
-                    ("description", spec.description or "-"),
+                    ("description", as_prose(spec.description or "-")),
                     ("transport", _transport_summary(spec)),
                     ("addresses", "\n".join(spec.transport.addresses)),
                     ("credentials", getattr(spec.transport, "credentials", "-")),

@@ -23,6 +23,7 @@ from holdfast.cli.output.render import (
     human_bytes,
     key_value_table,
     moment,
+    print_note,
     print_result,
     table,
 )
@@ -317,7 +318,7 @@ def _follow(session: Session, selection: _Selection, operation: "Operation", *, 
             _now,
         )
     except KeyboardInterrupt:
-        typer.echo(f"Rancher continues; to follow it again: {selection.command('watch')}", err=True)
+        print_note(f"Rancher continues; to follow it again: {selection.command('watch')}")
         raise
     summary = f"the {_describe(operation)} of {selection.name} {progress.state} after {format_elapsed(started, _now())}"
     next_step = f". To back up the restored cluster: {selection.backup_command()}"

@@ -7,7 +7,7 @@ import typer
 from holdfast.cli.backups.run_view import report_outcome, run_details
 from holdfast.cli.context import Session
 from holdfast.cli.errors import USAGE
-from holdfast.cli.output.render import print_result
+from holdfast.cli.output.render import print_note, print_result
 from holdfast.cli.restores.approval import ask_and_approve
 from holdfast.cli.restores.change_watch import follow_to_end
 from holdfast.engine.restore.approvals.approval import decline
@@ -36,7 +36,7 @@ def restore_as_run(session: Session, request: ChangeRequest, confirmation: str |
             if error.code == "approval_mismatch":
                 decline(services, cluster, run, declined_by=services.identity.caller())
             else:
-                typer.echo(f"the run still needs approval: holdfast restore approve {run}", err=True)
+                print_note(f"the run still needs approval: holdfast restore approve {run}")
             raise
 
     ended = follow_to_end(session, cluster, run, just_started=True, on_question=approve if approves_alone else None)

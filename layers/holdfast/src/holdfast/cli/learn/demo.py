@@ -94,7 +94,7 @@ def _brief_summary(demo_run: "DemoResult") -> "Iterable[RenderableType]":
     yield ""
     yield f"Done in {human_seconds(figures.total_seconds)}{restore}."
     yield f"Fleet report (open it in a browser): {demo_run.page.as_uri()}"
-    yield "For the full demo, on an emulation of AWS: make demo-aws (without a clone: holdfast demo)"
+    yield "For the full demo, on an emulation of AWS: make demo-aws. Without a clone: holdfast demo"
 
 
 def _summary(demo_run: "DemoResult") -> "Iterable[RenderableType]":
@@ -120,7 +120,7 @@ def _summary(demo_run: "DemoResult") -> "Iterable[RenderableType]":
     suggestions = {
         f"holdfast snapshot inspect {shlex.quote(str(snapshot))}": "show the contents of a snapshot",
         f"holdfast demo{option} --keep": "run the demo again, and keep the stack running",
-        "holdfast demo --shell": "back up and restore it yourself (holdfast explain tutorial)",
+        "holdfast demo --shell": "back up and restore it yourself: holdfast explain tutorial",
         "holdfast local up": "start a stack of your own",
     }
     if demo_run.figures.not_shown:

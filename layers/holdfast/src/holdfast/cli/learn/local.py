@@ -10,7 +10,7 @@ import typer
 
 from holdfast.cli.context import session_of
 from holdfast.cli.options import GLOBAL_OPTIONS_HELP
-from holdfast.cli.output.render import key_value_table, moment, print_result
+from holdfast.cli.output.render import key_value_table, moment, print_note, print_result
 
 if TYPE_CHECKING:
     from rich.console import RenderableType
@@ -58,7 +58,7 @@ def up(
         data = Path(options.data)
     running = stack.up(find(), progress_printer(), port=port, parameters={"HttpApi": "yes"}, data=data)
     if running.data is None:  # on stderr, because stdout is often filtered for the variables
-        typer.echo("Nothing is kept when this stack stops. To keep backups: holdfast local up --data FOLDER", err=True)
+        print_note("Nothing is kept when this stack stops. To keep backups: holdfast local up --data FOLDER")
     else:
         typer.echo(_NO_TUNNEL.format(shlex.quote(str(running.data))), err=True)
     print_result({"stack": stack_json(running)}, lambda: _view(running), as_json=session_of(context).as_json)

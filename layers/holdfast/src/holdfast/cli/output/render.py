@@ -20,6 +20,7 @@ from datetime import datetime
 from typing import TYPE_CHECKING, Any
 
 from holdfast.cli.options import OUTPUT, OutputFormat
+from holdfast.cli.output.commands import laid_out
 from holdfast.cli.output.text import json_text, one_line
 from holdfast.planning.text.figures import age as age
 from holdfast.planning.text.figures import format_elapsed as format_elapsed
@@ -27,6 +28,7 @@ from holdfast.planning.text.figures import human_bytes as human_bytes
 from holdfast.planning.text.figures import human_seconds as human_seconds
 from holdfast.planning.text.figures import human_speed as human_speed
 from holdfast.planning.text.figures import moment as moment
+from holdfast.planning.text.safe_text import printable
 
 if TYPE_CHECKING:
     from rich.console import Console, RenderableType
@@ -81,12 +83,13 @@ def table(
 
 
 def key_value_table(pairs: Iterable[tuple[str, str]]) -> "FittedTable":
-    """Return a two-column table of names and values."""
+    """Return a two-column table of names and values. The commands in a value get lines of their own."""
     from rich.text import Text
 
-    from holdfast.cli.output.table import Column, FittedTable, as_cell
+    from holdfast.cli.output.table import Column, FittedTable, Message
 
-    return FittedTable((Column(), Column()), tuple((Text(name, style="dim"), as_cell(value)) for name, value in pairs))
+    rows = ((Text(name, style="dim"), Message(printable(value))) for name, value in pairs)
+    return FittedTable((Column(), Column()), tuple(rows))
 
 
 def print_result(value: Mapping[str, Any], human: Callable[[], Iterable["RenderableType"]], *, as_json: bool) -> None:
@@ -107,6 +110,12 @@ def print_result(value: Mapping[str, Any], human: Callable[[], Iterable["Rendera
         echo(screen, part)
 
 
+def print_note(message: str) -> None:
+    """Print a message to standard error."""
+    sys.stderr.write(laid_out(printable(message)) + "\n")
+    sys.stderr.flush()
+
+
 def spinner(text: str) -> "Status":
     """Return a context manager that shows a spinner on standard error, if that is a terminal."""
     from rich.text import Text
@@ -117,14 +126,16 @@ def spinner(text: str) -> "Status":
 def echo(screen: "Console", part: "RenderableType", *, indent: int = 0) -> None:
     """Print text or a table without wrapping lines that users may copy. Redirected output has no trailing spaces.
 
-    A string is always printed as one line; use a Text for several lines.
+    A string is printed as one line, except that its commands get lines of their own. A Text is printed as it is.
     """
     from rich.text import Text
 
     from holdfast.cli.output.table import FittedTable, Indented, as_cell
 
+    if isinstance(part, str):
+        part = one_line(part) if "\n" in part else laid_out(one_line(part))  # a line break may forge a hint
     if isinstance(part, str | Text):
-        part = as_cell(one_line(part) if isinstance(part, str) else part)
+        part = as_cell(part)
     if indent and isinstance(part, Text | FittedTable):
         part = Indented(part, indent)
     if screen.is_terminal:

@@ -1,4 +1,4 @@
-"""Tables that fit the width of a terminal without breaking words, so that ids can always be copied."""
+"""Tables that fit the width of a terminal without breaking words, so that ids and commands can be copied."""
 
 import re
 from collections.abc import Iterable, Iterator, Sequence
@@ -10,12 +10,17 @@ from rich.console import Console, ConsoleOptions, RenderResult
 from rich.measure import Measurement
 from rich.text import Text
 
+from holdfast.cli.output.commands import message_lines
 from holdfast.planning.text.safe_text import printable
 
 GAP = 2
 # A column with a cell wider than this is treated as prose: it wraps, but is never made narrower than this.
 PROSE_WIDTH = 30
-_WORD = re.compile(r"\s*\S+\s*")
+_WORD = re.compile(r"\s*(?:`[^`]*`|\S)+\s*")
+
+
+class Message(Text):
+    """A cell with Holdfast's own sentences, whose commands get lines of their own. It must be the last in its row."""
 
 
 @dataclass(frozen=True)
@@ -92,6 +97,8 @@ class FittedTable:
         cells = [
             (_wrap_cell(row[index], width), width, self.columns[index].right_aligned) for index, width in widths.items()
         ]
+        if isinstance(row[-1], Message) and next(message_lines(row[-1].plain))[1] and any(row[:-1]):
+            cells[-1][0].insert(0, Text())  # a command shares its line with no label
         for number in range(max(len(lines) for lines, _, _ in cells)):
             line = Text()
             for lines, width, right in cells:
@@ -114,7 +121,11 @@ class FittedTable:
                 labelled = Text.assemble("  ", (f"{column.name} ", "bold"), cell)
                 if not cell.plain.strip():
                     continue
-                if line is row[0] or line.cell_len + labelled.cell_len > available:
+                if isinstance(cell, Message):
+                    yield _no_wrap(line)
+                    *above, line = (Text("  ") + each for each in _wrap_cell(cell, available - 2))
+                    yield from map(_no_wrap, above)
+                elif line is row[0] or line.cell_len + labelled.cell_len > available:
                     yield _no_wrap(line)
                     line = labelled
                 else:
@@ -140,6 +151,8 @@ def as_cell(value: str | Text) -> Text:
     """Return the value as text, with control characters made visible."""
     if isinstance(value, str):
         return Text(printable(value))
+    if isinstance(value, Message):
+        return Message(printable(value.plain))
     cell = value.copy()
     cell.plain = printable(cell.plain)
     return cell
@@ -160,9 +173,12 @@ def _width_range(name: str, cells: Iterable[Text]) -> tuple[int, int]:
     return max(PROSE_WIDTH, *map(cell_len, words), 0), max_width
 
 
-def _wrap_cell(cell: Text, width: int) -> Sequence[Text]:
+def _wrap_cell(cell: Text, width: int) -> list[Text]:
+    if isinstance(cell, Message):
+        lines = ((Text(line), is_command) for line, is_command in message_lines(cell.plain))
+        return [part for line, is_command in lines for part in ((line,) if is_command else _wrap_line(line, width))]
     if "\n" not in cell.plain and cell.cell_len <= width:
-        return (cell,)
+        return [cell]
     return [part for line in cell.split("\n", allow_blank=True) for part in _wrap_line(line, width)]
 
 
@@ -175,7 +191,7 @@ def _wrap_line(line: Text, width: int) -> Iterator[Text]:
 
 
 def _breaks(line: str, width: int) -> Iterator[int]:
-    """Yield the positions at which to wrap a line: only between words, even if a word is too long."""
+    """Yield the positions at which to wrap a line: only between words, and not in `code`, even if it is too long."""
     begin = 0
     for word in _WORD.finditer(line):
         if word.start() > begin and cell_len(line[begin : word.end()].rstrip()) > width:

@@ -19,6 +19,7 @@ from holdfast.cli.restores.object_view import restored_objects
 from holdfast.engine.restore.approvals.impact import estimate_impact, point_facts
 from holdfast.engine.restore.commands import next_steps
 from holdfast.engine.restore.records.step_states import StepState, step_states, unresolved_failures
+from holdfast.planning.text.command_lines import as_prose
 from holdfast.planning.text.step_labels import STATE_LABELS
 
 if TYPE_CHECKING:
@@ -88,15 +89,15 @@ def _header(status: "ChangeStatus", states: tuple[StepState, ...]) -> Iterator[t
             if line := running_text(state, record.progress.away):
                 yield "now", line
             for node, message in node_messages(state, record.progress).items():
-                yield "", f"{node}: {message}"
+                yield "", f"{node}: {as_prose(message)}"
     if outcome and outcome.error:
-        yield "error", f"[{outcome.error.display_code}] {outcome.error.message}"
+        yield "error", f"[{outcome.error.display_code}] {as_prose(outcome.error.message)}"
     for warning in outcome.remarks if outcome else ():
         yield "warning", warning
 
 
 def _reason_suffix(reason: str) -> str:
-    return f", because: {reason}" if reason else ""
+    return f", because: {as_prose(reason)}" if reason else ""
 
 
 def _progress_count(status: "ChangeStatus") -> str:
@@ -133,6 +134,6 @@ def _failure(record: "StepRecord") -> "Iterator[RenderableType]":
     code = "" if record.exit_code is None else f", exit code {record.exit_code}"
     yield Text(f"{subject} {record.step}{where}, attempt {record.attempt}, {moment(record.at)}{code}", style="red")
     if record.error:
-        yield f"  [{record.error.code}] {record.error.message}"
+        yield f"  [{record.error.code}] {as_prose(record.error.message)}"
         if record.error.hint:
             yield f"  {record.error.hint}"

@@ -43,11 +43,13 @@ _FAILURES: dict[str, FailureInfo] = failures_by_code(
         },
         PermanentError: {
             "admin_cluster_refuses": f"See kubectl's error in the message. Fix it, {_RESUME}",
-            "volume_not_closed": f"Find the cause with kubectl describe pod. Fix it, {_RESUME}",
+            "volume_not_closed": f"Find the cause: kubectl describe pod. Fix it, {_RESUME}",
             "volume_not_opened": (
-                "Find the cause with kubectl describe pod. To use another image for these pods, set gkectl.etcd_image."
+                "Find the cause: kubectl describe pod. To use another image for these pods, set gkectl.etcd_image."
             ),
-            "workload_not_started": f"Find the cause with kubectl describe pod and the pods' logs. Fix it, {_RESUME}",
+            "workload_not_started": (
+                f"Find the cause in the pods' logs and events: kubectl describe pod. Fix it, {_RESUME}"
+            ),
             "workload_not_stopped": (
                 "If a pod's node is lost, delete that Node. Otherwise find what scales the workload back up. Fix it, "
                 f"{_RESUME}"

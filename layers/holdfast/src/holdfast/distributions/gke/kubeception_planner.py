@@ -152,15 +152,15 @@ def _check_state(plane: ControlPlane) -> Iterator[Finding]:
         yield refuse(
             "layout_unknown",
             "the namespace has no kube-apiserver workload, but all API servers must be stopped before etcd is restored",
-            "List the workloads with kubectl get statefulsets,deployments.",
+            "List the workloads: kubectl get statefulsets,deployments",
         )
     if plane.left:
         yield refuse(
             "unfinished_restore",
             f"utility pods left by run {', '.join(plane.left)} still mount the members' volumes",
             f"Finish that run first: holdfast restore resume {plane.left[0]}. You can also abort it if it has not "
-            "reached the point of no return. If the run no longer exists, run kubectl delete pod -l "
-            "app.kubernetes.io/managed-by=holdfast in the user cluster's namespace.",
+            "reached the point of no return. If the run no longer exists, run this in the user cluster's namespace: "
+            "kubectl delete pod -l app.kubernetes.io/managed-by=holdfast",
         )
     if plane.changing:
         yield refuse(

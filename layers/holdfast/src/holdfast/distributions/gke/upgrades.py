@@ -24,7 +24,7 @@ _UNFINISHED = {
 }
 # `gkectl update` also blocks a restore, because it changes nodes. Backups taken during an update remain usable.
 _CHANGING = _UNFINISHED | {"UPDATING": "UPDATING"}
-_CHECK_EVENTS = "Check the events with `gkectl describe admin` or `gkectl describe clusters`."
+_CHECK_EVENTS = "Check the admin cluster's events: gkectl describe admin. For user clusters: gkectl describe clusters"
 
 
 def upgrade_warnings(surveys: Iterable[NodeSurvey]) -> Iterator[Finding]:

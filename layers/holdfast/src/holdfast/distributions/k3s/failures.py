@@ -7,9 +7,7 @@ FAILURES = failures_by_code(
     {
         TransientError: {
             "native_snapshot_busy": "Wait for the other snapshot to finish: a server saves one at a time.",
-            "native_snapshot_missing": (
-                "Check the server's log for the cause (`journalctl -u k3s`, or `-u rke2-server`)."
-            ),
+            "native_snapshot_missing": "Check the server's log for the cause: journalctl -u k3s -u rke2-server",
         },
         PermanentError: {
             "server_reset_failed": "See the server's error in the message.",

@@ -171,7 +171,7 @@ class K3sPlanner(RestoreOnlyPlanner):
         yield warn(
             "revisions_repeat",
             "this restore cannot bump the revision, so the watches of agents and controllers may miss changes",
-            "After the restore, restart the agents (systemctl restart k3s-agent, or rke2-agent) and the operators.",
+            "After the restore, restart the operators, and the service k3s-agent or rke2-agent on each agent.",
         )
         if request.mode == "new-hosts" and (unknown := [pair.now.node for pair in pairs if not pair.now.addresses]):
             yield info(
@@ -353,8 +353,8 @@ def _check_rancher(
             "rancher_manages_nodes",
             f"{describe_rancher(observed.surveys)} manages {', '.join(managed)}, and would undo the restore",
             f"Restore through Rancher: holdfast rancher restore {spec.id} --rancher {url or 'URL'}. If Rancher is "
-            "gone for good, stop its agent on all nodes, including those without etcd (systemctl disable --now "
-            "rancher-system-agent), and plan again. Rancher can also restore this backup: see "
+            "gone for good, stop its agent on all nodes, including those without etcd: systemctl disable --now "
+            "rancher-system-agent. Then plan again. Rancher can also restore this backup: see "
             "docs/distributions/rancher.md#from-a-holdfast-backup.",
         )
         return

@@ -130,5 +130,5 @@ def check_sqlite(surveys: tuple[NodeSurvey, ...], facts: EtcdFacts) -> Iterator[
             yield warn(
                 "server_stopped",
                 "K3s is not running, so the backup has the state in which it stopped",
-                "Check `journalctl -u k3s` on the server.",
+                "Check the log on the server: journalctl -u k3s",
             )

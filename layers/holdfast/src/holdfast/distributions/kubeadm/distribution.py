@@ -54,7 +54,7 @@ class Kubeadm(Distribution):
     # Measured from the approval until every API server is ready again, on three nodes over SSH with a small database
     # (`python -m bench.restore`, see bench/README.md).
     api_downtime = "about a minute"
-    renewal_hint = "Renew them: kubeadm certs renew all, then restart the control plane's pods."
+    renewal_hint = "Renew them: kubeadm certs renew all. Then restart the control plane's pods."
     renewal_commands: tuple[str, ...] = ("kubeadm certs renew all",)
     kubelet_certificate_hint = "for example with kubeadm kubeconfig user --org system:nodes"
 

@@ -16,8 +16,8 @@ MIN_CLUSTER_AGE = timedelta(hours=24)
 _SETTLED = ("", "EncryptionCompleted", "DecryptionCompleted", "EncryptionDisabled")
 _MIGRATING = ("EncryptionInProgress", "DecryptionInProgress")
 _SCRIPT_MISSING_HINT = (
-    "Check `oc get co etcd`, and /etc/kubernetes/manifests on the host. The etcd operator installs the scripts with "
-    "the etcd pod."
+    "Check /etc/kubernetes/manifests on the host, and the operator: oc get co etcd. The etcd operator installs the "
+    "scripts with the etcd pod."
 )
 _FORCE_HINT = "`holdfast backup run ID --force` skips that check; such a backup may not be restorable."
 
@@ -76,7 +76,7 @@ def _topology(cluster: OpenShiftCluster) -> Iterator[Finding]:
                 if external
                 else ", which Holdfast does not recognize"
             ),
-            "Back up the cluster that hosts it." if external else "See `oc get infrastructure cluster -o yaml`.",
+            "Back up the cluster that hosts it." if external else "For details: oc get infrastructure cluster -o yaml",
         )
     elif cluster.topology == TWO_NODE_FENCING:
         yield info(
@@ -104,7 +104,7 @@ def _operators(cluster: OpenShiftCluster) -> Iterator[Finding]:
         yield refuse(
             "openshift_progressing",
             f"a rollout is in progress: {', '.join(progressing)}; a backup might mix two revisions",
-            f"Check `oc get co {' '.join(progressing)}`, and retry when none is progressing. {_FORCE_HINT}",
+            f"Retry when none is progressing: oc get co {' '.join(progressing)}. {_FORCE_HINT}",
             transient=True,
         )
     degraded = [each.name for each in cluster.operators if each.degraded == "True" or each.available == "False"]
@@ -112,7 +112,7 @@ def _operators(cluster: OpenShiftCluster) -> Iterator[Finding]:
         yield warn(
             "openshift_operator_degraded",
             f"cluster operators are degraded or unavailable: {', '.join(degraded)}",
-            f"See `oc describe co {' '.join(degraded)}`.",
+            f"For details: oc describe co {' '.join(degraded)}",
         )
 
 
@@ -162,7 +162,7 @@ def _upgrade(cluster: OpenShiftCluster) -> Iterator[Finding]:
             "openshift_upgrading",
             f"the cluster is upgrading to {cluster.version or 'another release'}, and a restore requires the exact "
             "release of the backup",
-            "Take another backup when `oc get clusterversion` shows that the upgrade has finished.",
+            "Take another backup when the upgrade has finished: oc get clusterversion",
         )
 
 
@@ -171,7 +171,7 @@ def _members(cluster: OpenShiftCluster) -> Iterator[Finding]:
         yield warn(
             "openshift_members_unavailable",
             f"the etcd operator reports unavailable members: {cluster.members_message or cluster.members_available}",
-            "Run `holdfast member status ID` for details and next steps.",
+            "For details and next steps: holdfast member status ID",
         )
 
 
@@ -181,7 +181,7 @@ def _nodes(cluster: OpenShiftCluster) -> Iterator[Finding]:
         yield warn(
             "openshift_node_not_ready",
             f"control-plane nodes that are not Ready: {', '.join(not_ready)}",
-            "Run `holdfast member status ID` for details and next steps.",
+            "For details and next steps: holdfast member status ID",
         )
 
 

@@ -100,8 +100,8 @@ def _checks(observed: ObservedCluster, request: ChangeRequest) -> Iterator[Findi
         yield refuse(
             "openshift_api_silent",
             "no reachable control-plane host has a responding API server",
-            "Check `crictl ps -a --name kube-apiserver` on a host. The API server needs an etcd quorum: check that "
-            "with holdfast member status.",
+            "Check the API server on a host: crictl ps -a --name kube-apiserver. It needs an etcd quorum: holdfast "
+            "member status ID",
         )
         return
     unknown = sorted(set(request.nodes) - _control_plane_nodes(host))

@@ -11,7 +11,7 @@ from holdfast.planning.node_failures import failures_by_code
 _FORCE_HINT = "`holdfast backup run CLUSTER --force` skips that check; such a backup is never verified."
 _TRANSIENT: dict[str, str] = {
     "openshift_progressing": (
-        f"Run `oc get co` to see which operator is progressing. Back up when it has finished. {_FORCE_HINT}"
+        f"See which operator is progressing: oc get co. Back up when it has finished. {_FORCE_HINT}"
     ),
 }
 _DAMAGED: dict[str, str] = {
@@ -33,13 +33,13 @@ _BACKUP_FAILURES: dict[str, str] = {
     "openshift_not_control_plane": "Check /etc/kubernetes/manifests: the host is not a healthy control-plane node.",
     "openshift_operators_unknown": f"Check that an API server is running. {_FORCE_HINT}",
     "openshift_pair_lost": "Run the backup again to recreate both files.",
-    "openshift_script_missing": "Check `oc get co etcd`: the operator installs the script with each etcd pod.",
+    "openshift_script_missing": "Check the operator, which installs the script with each etcd pod: oc get co etcd",
     "node_not_root": "Give the transport's user passwordless sudo, or connect as root.",
 }
-_DESCRIBE = "Check `oc describe machines.machine.openshift.io -n openshift-machine-api`"
+_DESCRIBE = "Check the Machines: oc describe machines.machine.openshift.io -n openshift-machine-api"
 _REFUSED: dict[str, str] = {
     "member_host_awaited": "Follow the steps in the message, in order.",
-    "member_returned": "Check again in a few minutes with holdfast member status. Nothing was removed.",
+    "member_returned": "Check again in a few minutes: holdfast member status ID. Nothing was removed.",
     "openshift_data_stray": (
         "Move the stray files out of /var/lib/etcd: they would make the vendor's script fail after etcd has stopped."
     ),
@@ -47,21 +47,21 @@ _REFUSED: dict[str, str] = {
 }
 _CHANGE_FAILURES: dict[str, str] = {
     "member_not_joined": (
-        "Check `oc get pods -n openshift-etcd` and `oc logs -n openshift-etcd-operator deploy/etcd-operator`. If a "
-        "member crashes on old data, replace it in a separate run."
+        "Check the pods: oc get pods -n openshift-etcd. Read the operator's log: oc logs -n openshift-etcd-operator "
+        "deploy/etcd-operator. If a member crashes on old data, replace it in a separate run."
     ),
-    "members_not_settled": "Check `oc get etcd cluster -o yaml`: it shows what the operator is waiting for.",
-    "openshift_api_silent": "Check `crictl ps -a --name kube-apiserver` on the host.",
-    "openshift_machine_not_ready": f"{_DESCRIBE}, and `oc get csr` for a new node that is waiting for its certificate.",
+    "members_not_settled": "See what the operator is waiting for: oc get etcd cluster -o yaml",
+    "openshift_api_silent": "Check the API server on the host: crictl ps -a --name kube-apiserver",
+    "openshift_machine_not_ready": f"{_DESCRIBE}. A new node may be waiting for its certificate: oc get csr",
     "openshift_machine_refused": "See the API's error in the message.",
     "openshift_machine_stays": f"{_DESCRIBE}. If the host is gone for good, remove the finalizer "
     "machine.machine.openshift.io from the Machine.",
     "openshift_machine_unknown": (
-        "The Machine was removed. Check `oc get machines.machine.openshift.io -n openshift-machine-api`, then make a "
-        "new plan."
+        "The Machine was removed. Check the others: oc get machines.machine.openshift.io -n openshift-machine-api. "
+        "Then make a new plan."
     ),
     "openshift_machine_unreadable": (
-        "Write the new manifest manually, and create it with oc apply -f. Then make a new plan."
+        "Write the new manifest manually, and create it: oc apply -f FILE. Then make a new plan."
     ),
 }
 

@@ -41,8 +41,8 @@ from holdfast.planning.restores.plan.planner import no_plan_error
 
 TOPOLOGIES = REPLACEABLE_TOPOLOGIES
 _RESTORE_HINT = (
-    "Recover more voting members. If that fails, restore from a surviving member's data (holdfast restore plan ID "
-    "--quorum) or from a backup (holdfast restore plan ID BACKUP)."
+    "Recover more voting members. If that fails, restore from a surviving member's data: holdfast restore plan ID "
+    "--quorum. Or restore from a backup: holdfast restore plan ID BACKUP"
 )
 
 
@@ -105,7 +105,8 @@ def _api_unreachable() -> Iterator[Finding]:
     yield refuse(
         "openshift_api_silent",
         "no API server reported the state of the nodes, Machines and etcd operator",
-        "On a control-plane host, check crictl ps -a --name kube-apiserver and its log in /var/log/pods.",
+        "On a control-plane host, check the API server's log in /var/log/pods, and its container: crictl ps -a "
+        "--name kube-apiserver",
     )
 
 

@@ -92,7 +92,7 @@ def _quorum_checks(spec: ClusterSpec, observed: ObservedCluster) -> Iterator[Fin
         yield info(
             "recovery_host",
             f"{chosen.node} has the newest surviving data, by raft index",
-            "Unreachable members will be removed. Replace lost hosts afterwards with holdfast member replace.",
+            "Unreachable members will be removed. Replace lost hosts afterwards: holdfast member replace ID NODE",
         )
 
 
@@ -164,8 +164,8 @@ def _prefer_quorum_restore(spec: ClusterSpec, observed: ObservedCluster, backup:
         "quorum_restore_instead",
         f"the quorum is lost, but {chosen.node} still has its data: a quorum restore keeps every write acknowledged "
         "there",
-        f"Run holdfast restore plan {spec.id} --quorum. To restore the backup anyway, for example to undo a deletion: "
-        "--allow quorum_restore_instead.",
+        f"Restore the quorum instead: holdfast restore plan {spec.id} --quorum. To restore the backup anyway, for "
+        "example to undo a deletion: --allow quorum_restore_instead.",
     )
 
 

@@ -7,11 +7,13 @@ FAILURES = failures_by_code(
     {
         PermanentError: {
             "container_missing": (
-                "Check `docker ps -a` on the node. Recreate a missing container with rke: see "
+                "Check the containers on the node: docker ps -a. Recreate a missing container with rke: see "
                 "docs/distributions/rke1.md."
             ),
-            "container_not_started": "Check `docker logs` of that container.",
-            "container_not_stopped": "Check `docker ps -a` and `journalctl -u docker` on the node.",
+            "container_not_started": "Check the log of that container: docker logs CONTAINER",
+            "container_not_stopped": (
+                "Check the containers on the node: docker ps -a. Read Docker's log: journalctl -u docker"
+            ),
         }
     }
 )

@@ -122,7 +122,7 @@ def _check_unfinished(observed: ObservedCluster) -> Iterator[Finding]:
                 f"{node} still has containers that were stopped by {', '.join(node_runs)}"
                 for node, node_runs in runs_by_node.items()
             ),
-            f"Finish that run first: holdfast restore resume {runs[0]}, or abort it if it is before its point of no "
+            f"Finish that run first: holdfast restore resume {runs[0]}. Or abort it if it is before its point of no "
             "return. If the run no longer exists, run docker update --restart=always and docker start for each "
             f"container listed in /etc/kubernetes/holdfast-{runs[0]}, then remove that folder.",
         )

@@ -46,7 +46,7 @@ class Source:
             except HoldfastError as error:
                 errors[candidate.member] = error
         failures = [(error.code, error.message) for error in errors.values()]
-        hint = f"Fix the error shown for each member, then run holdfast cluster check {self.spec.id}."
+        hint = f"Fix the error shown for each member, then run: holdfast cluster check {self.spec.id}"
         raise combine_errors("etcd_no_endpoint_answers", failures, list(errors.values()), hint=hint)
 
     def close(self) -> None:

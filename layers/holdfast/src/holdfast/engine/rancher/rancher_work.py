@@ -333,8 +333,8 @@ def _stuck_error(rancher: Rancher, cluster: ManagedCluster, work: Operation, pro
     else:
         text = f"phase {progress.phase} has not finished after {minutes} minutes{detail}"
         hint = (
-            "Rancher never times out. Fix the agent on the machine named in Rancher's message (see journalctl -u "
-            "rancher-system-agent), or delete that machine in Rancher if it is gone. Then resume watching: "
+            "Rancher never times out. Fix the agent on the machine named in Rancher's message: journalctl -u "
+            "rancher-system-agent. Or delete that machine in Rancher if it is gone. Then resume watching: "
             f"{_WATCH_COMMAND} ID."
         )
     if not progress.phase and work.kind == "restore":

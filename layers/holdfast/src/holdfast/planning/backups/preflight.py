@@ -113,7 +113,7 @@ def _nospace(facts: EtcdFacts) -> Iterator[Finding]:
         yield warn(
             "nospace_alarm",
             "a NOSPACE alarm is active: the cluster rejects writes until space is freed; snapshots still work",
-            "Compact, defragment each member, then `etcdctl alarm disarm`. For the commands: holdfast member status ID",
+            "Compact, defragment each member, then disarm the alarm. For the commands: holdfast member status ID",
         )
 
 
@@ -178,8 +178,8 @@ def _known_bugs(facts: EtcdFacts) -> Iterator[Finding]:
         yield warn(
             "etcd_version_flawed",
             _describe_bugs(facts, serious, serious=True),
-            f"Upgrade etcd. Until then, check that `etcdctl endpoint hashkv --cluster` shows equal hashes."
-            f"{_upgrade_prerequisites(serious)}",
+            "Upgrade etcd. Until then, check that the hashes are equal: etcdctl endpoint hashkv "
+            f"--cluster.{_upgrade_prerequisites(serious)}",
         )
     if others:
         yield info(
@@ -223,7 +223,7 @@ def _large_database(facts: EtcdFacts) -> Iterator[Finding]:
         yield warn(
             "database_large",
             f"the database file is {_gib(largest)}, more than etcd's suggested maximum of 8 GiB: restores are slow",
-            "See what uses the space with `holdfast snapshot inspect`, then compact and defragment.",
+            "See what uses the space: holdfast snapshot inspect FILE. Then compact and defragment.",
         )
 
 

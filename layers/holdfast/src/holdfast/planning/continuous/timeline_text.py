@@ -69,10 +69,10 @@ def _capture_findings(timeline: Timeline, lag: timedelta | None, spec: Continuou
     check = f"Check the cluster: holdfast status {cluster}"
     loss = next((gap for gap in timeline.gaps if gap.is_loss and gap.end is None), None)
     if spec is None:
-        hint = "To turn it on, add `continuous: true` to the cluster file, and run holdfast cluster apply."
+        hint = "To turn it on, add `continuous: true` to the cluster file, and apply it: holdfast cluster apply -f FILE"
         yield info("continuous_off", f"continuous backup is off for {cluster}", hint)
     elif spec.paused:
-        hint = "To resume it, remove `paused` from the cluster file, and run holdfast cluster apply."
+        hint = "To resume it, remove `paused` from the cluster file, and apply it: holdfast cluster apply -f FILE"
         yield warn("log_paused", "capture is paused, so newer writes cannot be recovered", hint)
     elif lag is None and loss is None:
         yield warn("log_not_started", "nothing has been captured yet", check)

@@ -20,7 +20,8 @@ _DELETE_KEYS = "If the cluster cannot list these objects either, delete their ke
 # Failed checks whose cause lies in the cluster, so that a new backup alone would fail too. By name and cause.
 _ADVICE = {
     ("health", "no_space"): (
-        "Free up space in etcd and run `etcdctl alarm disarm`, which a cluster restored from this backup also needs."
+        "Free up space in etcd, and disarm the alarm: etcdctl alarm disarm. A cluster restored from this backup "
+        "also needs that."
     ),
     ("decryption", ""): "Add the key to the cluster's EncryptionConfiguration, or replace the objects that need it.",
     ("values", "no_objects"): (

@@ -41,8 +41,8 @@ def _key(key: KeyState) -> Iterator[Finding]:
     hints = {
         "Disabled": enable,
         "PendingDeletion": (
-            f"Cancel the deletion, or all data encrypted with the key is lost: "
-            f"aws kms cancel-key-deletion --key-id {key.key}, then {enable}"
+            "Cancel the deletion, or all data encrypted with the key is lost: aws kms cancel-key-deletion --key-id "
+            f"{key.key} && {enable}"
         ),
     }
     until = f" until {key.deleted_at:%Y-%m-%d}, when it is deleted" if key.deleted_at else ""

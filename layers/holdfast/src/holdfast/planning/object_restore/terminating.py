@@ -62,7 +62,7 @@ def finish_deletion_hint(terminating: Sequence[ObjectEntry], volumes: Sequence[s
             + shlex.join(("kubectl", "patch", "pv", *(each.name for each in terminating), "-p", _NO_FINALIZERS))
         )
     if volumes is None:
-        risk = "Retain the volumes of any deleted claims first, which Holdfast could not check (kubectl get pv)"
+        risk = "Retain the volumes of any deleted claims first, which Holdfast could not check: kubectl get pv"
         return f"{risk}: kubectl patch pv NAME -p '{_RETAIN}'\n{finish}"
     if volumes:
         risk = f"Retain {summarize(volumes)} first, or Kubernetes may destroy the data when the deletion finishes"

@@ -208,8 +208,8 @@ def _late_findings(
     spec: ClusterSpec, state: FreshnessState, newest: ObservedBackup | None, expected: Expectation
 ) -> list[Finding]:
     hint = (
-        f"Check the last runs: holdfast run list {spec.id}; back up now: holdfast backup run {spec.id} --wait. "
-        "If no scheduled run has started, repair the schedule: holdfast cluster apply -f FILE"
+        f"Check the last runs: holdfast run list {spec.id}. Back up now: holdfast backup run {spec.id} --wait. If no "
+        "scheduled run has started, repair the schedule: holdfast cluster apply -f FILE"
     )
     if state == "unscheduled" and spec.group and newest and parse_backup_id(newest.backup_id)[1] == "recurring":
         text = f"scheduled backups have stopped, because the group {spec.group} has no schedule"

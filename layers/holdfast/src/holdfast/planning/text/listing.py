@@ -43,8 +43,10 @@ def objects_only_error(subject: str, cluster_id: str, backup: str | None = None)
     return RefusedError(
         "objects_only",
         f"{subject} the objects that the Kubernetes API serves, not etcd or the control plane",
-        hint=f"Restore the objects: holdfast object restore {cluster_id} {backup or 'latest'} -A --decrypt "
-        "(into a new cluster: add --into ID)",
+        hint=(
+            f"Restore the objects: holdfast object restore {cluster_id} {backup or 'latest'} -A --decrypt. For a new "
+            "cluster, add --into ID"
+        ),
     )
 
 

@@ -44,7 +44,7 @@ def rebuilt_record(services: Services, request: ChangeRequest, execution: str) -
     spec = none_on("cluster_unknown", lambda: services.clusters.get(cluster_id))
     if spec is None:
         text = f"the record of {run_id} is lost, and {cluster_id} is not registered"
-        raise PermanentError("cluster_unknown", text, hint="Run `holdfast recover` to register it.")
+        raise PermanentError("cluster_unknown", text, hint="To register it: holdfast recover")
     body = services.reader.read(run_key(cluster_id, run_id, PLAN))
     plan = _parse_plan(body, cluster_id, run_id)
     signed = _check_signature(services, request, plan, body)

@@ -67,8 +67,10 @@ def record_lost_error(cluster_id: str, run_id: str) -> RefusedError:
     return RefusedError(
         "run_record_lost",
         f"the table has lost the record of the run {run_id}; its plan and journal are in the bucket",
-        hint=f"If {cluster_id} is no longer registered, run holdfast recover. With a new approval, you can then resume "
-        f"or abort the run: holdfast restore resume {run}.",
+        hint=(
+            f"If {cluster_id} is no longer registered, run: holdfast recover. With a new approval, you can then "
+            f"resume or abort the run: holdfast restore resume {run}."
+        ),
     )
 
 

@@ -46,7 +46,7 @@ def refuse_own_request(requested_by: str, approved_by: str, access: AccessSpec |
                 f"requester {requested_by} and approver {approved_by} may be the same person: the access file has no "
                 f"person with the identity {name}",
                 hint=(
-                    f"Add {name} to a person in the access file, then run holdfast access apply -f FILE. Or have "
+                    f"Add {name} to a person in the access file, then run: holdfast access apply -f FILE. Or have "
                     f"another person approve the run {other_channel}."
                 ),
             )

@@ -40,7 +40,7 @@ from holdfast.planning.restores.inspection.observed_cluster import (
 from holdfast.planning.restores.inspection.quorum import Tally, healthy_voters, tally
 from holdfast.planning.text.figures import human_bytes
 
-COMPARE_MANUALLY = "First check that they are equal, with `etcdctl endpoint hashkv --cluster --rev REVISION`."
+COMPARE_MANUALLY = "First check that they are equal: etcdctl endpoint hashkv --cluster --rev REVISION"
 _UNEQUAL = "members_unequal"
 _REPLACE_MANUALLY = (
     "Replace the member manually with etcdctl: remove it, clear its data, add it as a learner, start it and promote it."

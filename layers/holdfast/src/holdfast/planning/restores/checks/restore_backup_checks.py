@@ -37,8 +37,8 @@ def check_backup_state(backup: ChosenBackup) -> Iterator[Finding]:
         yield refuse(
             "backup_damaged",
             f"{name} is marked as damaged",
-            "Choose another backup (holdfast backup list). If its objects were recovered, or Holdfast's first release "
-            "marked it, it may be intact: verify it again with holdfast backup verify.",
+            "Choose another backup: holdfast backup list. If its objects were recovered, or Holdfast's first "
+            "release marked it, it may be intact. To verify it again: holdfast backup verify ID BACKUP",
         )
     elif not is_verified(backup.state) or backup.verified is None:
         yield refuse(

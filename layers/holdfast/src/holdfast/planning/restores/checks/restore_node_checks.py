@@ -74,7 +74,7 @@ def check_unfinished_restores(observed: ObservedCluster) -> Iterator[Finding]:
                 f"{node} still has manifests that were moved aside by {', '.join(each)}"
                 for node, each in runs_by_node.items()
             ),
-            f"Finish that run first: holdfast restore resume {runs[0]}, or abort it if it has not reached its point "
+            f"Finish that run first: holdfast restore resume {runs[0]}. Or abort it if it has not reached its point "
             "of no return. If the run no longer exists, move the manifests back to the static pod folder manually.",
         )
 

@@ -78,7 +78,7 @@ def check_images(observed: ObservedCluster, backup: ChosenBackup, request: Chang
             "etcd_image_brought",
             "the backup's manifests use a different etcd image, and the restore will use it too: "
             + "; ".join(f"{node}: {image}" for node, image in from_bundle.items()),
-            "Make sure that the nodes have it (crictl pull IMAGE), or the run will fail and roll back.",
+            "Make sure that the nodes have it, or the run will fail and roll back: crictl pull IMAGE",
         )
 
 

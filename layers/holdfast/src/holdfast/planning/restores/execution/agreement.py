@@ -51,7 +51,7 @@ def _same_hash(step: RestoreStep, reports: Reports, plan: RestorePlan) -> None:
         raise PermanentError(
             "hash_differs",
             f"the members have different data: HashKV {_format_by_node(details)}",
-            hint="Do not start the API servers. Compare `etcdctl endpoint hashkv --cluster`.",
+            hint="Do not start the API servers. Compare the members' hashes: etcdctl endpoint hashkv --cluster",
         )
     if len(hashes) > 1 and any(int(report.get("alike", 0)) < len(reports) for report in reports.values()):
         raise PermanentError(

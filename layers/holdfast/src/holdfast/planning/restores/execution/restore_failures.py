@@ -21,7 +21,7 @@ _REFUSED: dict[str, str] = {
         "Shut those machines down for good, or list them in the cluster file if they are to stay in the cluster."
     ),
     "certificate_expires": "Renew the certificates with their authority, put them on the nodes, and use `--mode etcd`.",
-    "member_differs": "Check `etcdctl member list`: the members have changed since the plan. Make a new plan.",
+    "member_differs": "The members have changed, so make a new plan. To list them: etcdctl member list",
     "quorum_would_be_lost": "Recover more voting members first, or restore the cluster from a backup.",
 }
 _DAMAGED: dict[str, str] = {
@@ -33,7 +33,7 @@ _DAMAGED: dict[str, str] = {
 }
 _PERMANENT: dict[str, str] = {
     "api_forbidden": (
-        "Make `kubectl --kubeconfig /etc/kubernetes/admin.conf auth can-i '*' '*'` succeed on the node. "
+        "Make this succeed on the node: kubectl --kubeconfig /etc/kubernetes/admin.conf auth can-i '*' '*'. "
         "`holdfast cluster check` names the repair."
     ),
     "api_not_ready": "Check the API server's log in /var/log/pods on the node.",
@@ -47,14 +47,14 @@ _PERMANENT: dict[str, str] = {
     "download_plan_invalid": "Report this as a bug in Holdfast.",
     "download_refused": "See the store's error in the message.",
     "download_untrusted": "Make the node trust the CA of the store, or of the proxy that intercepts TLS.",
-    "etcd_not_ready": "Check etcd's log on each node (/var/log/pods, or `journalctl -u etcd`): all members must run.",
-    "hash_differs": (
-        "Do not start the API servers. Compare the members' hashes with `etcdctl endpoint hashkv --cluster`."
+    "etcd_not_ready": (
+        "All members must run. Check etcd's log on each node, in /var/log/pods or in the journal: journalctl -u etcd"
     ),
-    "kubelet_not_active": "Check `journalctl -u kubelet` on the node.",
+    "hash_differs": "Do not start the API servers. Compare the members' hashes: etcdctl endpoint hashkv --cluster",
+    "kubelet_not_active": "Check kubelet's log on the node: journalctl -u kubelet",
     "learner_not_promoted": "Check the new member's log: it must be able to reach the other members' peer URLs.",
     "member_change_failed": "See etcd's error in the message.",
-    "node_not_ready": "Check `journalctl -u kubelet` on the node: kubelet cannot reach the API.",
+    "node_not_ready": "Check on the node why kubelet cannot reach the API: journalctl -u kubelet",
     "restore_bundle_missing": "Find out what removed the bundle from the node during the restore.",
     "restore_data_in_the_way": (
         "Inspect the data that etcd wrote, then move it away: something started etcd during the restore."
@@ -71,14 +71,16 @@ _PERMANENT: dict[str, str] = {
         "Set --initial-cluster and --initial-cluster-state=existing in etcd's manifest or unit manually."
     ),
     "restore_nothing_rebuilt": "Find out what removed the new data from the node during the restore.",
-    "restore_pod_not_started": "Check `journalctl -u kubelet` and `crictl ps -a` on the node.",
+    "restore_pod_not_started": (
+        "Check kubelet's log on the node: journalctl -u kubelet. List its containers: crictl ps -a"
+    ),
     "restore_pod_still_runs": "Check that kubelet is running on the node: static pods do not stop without it.",
     "restore_rebuild_failed": "See the tool's error in the message.",
     "restore_runtime_silent": "Check that containerd or Docker is running, and that root can use its client.",
     "restore_snapshot_missing": "Find out what removed the snapshot from the node during the restore.",
     "restore_tool_failed": "See the tool's error in the message.",
     "restore_tool_missing": "Install etcdutl (or etcdctl, up to 3.5) on the node, in the same version as etcd.",
-    "restore_unit_failed": "Check the unit with `systemctl status` and `journalctl -u` on the node.",
+    "restore_unit_failed": "Check the unit on the node: systemctl status UNIT. Read its log: journalctl -u UNIT",
 }
 
 FAILURES = failures_by_code(

@@ -48,7 +48,7 @@ def check_quota(
     size = backup.manifest.snapshot.raw_size
     live = backup.verified.database.live_bytes if backup.verified else None
     needed = min(size, _PAGE_OVERHEAD * live) if reclaims and live is not None else size
-    earlier = f"choose an earlier backup (holdfast backup list {backup.manifest.cluster_id})"
+    earlier = f"choose an earlier backup: holdfast backup list {backup.manifest.cluster_id}"
     if 0 < quota <= needed and not (reclaims and live is None):
         raising = f"raise etcd's quota-backend-bytes to {2 * needed} on every member"
         if mode in FILE_RESTORING_MODES:
@@ -63,8 +63,8 @@ def check_quota(
         yield refuse(
             _CODE,
             f"{name} was taken under an etcd alarm, such as NOSPACE, which this distribution's restore brings back",
-            f"Either {earlier}, or pass --allow {_CODE} and, as soon as etcd has started, run etcdctl compact, "
-            "defrag and alarm disarm on it.",
+            f"Either {earlier}. Or pass --allow {_CODE} and, as soon as etcd has started, compact and defragment it, "
+            "and disarm its alarm.",
         )
     elif has_alarm(backup) or (reclaims and needs_space(backup, quota)):
         state = "was taken under an etcd alarm, such as NOSPACE" if has_alarm(backup) else "is close to etcd's quota"
