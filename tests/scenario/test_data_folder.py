@@ -140,10 +140,32 @@ def test_a_full_disk_fails_only_the_new_backup(cluster: KubeadmCluster, tmp_path
         user.shell("holdfast backup run prod-1 --wait")
 
 
+def test_continuous_backup_is_on_but_costs_nothing_until_a_scheduler_keeps_running(
+    cluster: KubeadmCluster, tmp_path: Path
+) -> None:
+    user = backed_up(cluster, tmp_path)
+    assert "\ncontinuous: true\n" in (user.folder / "prod-1.yaml").read_text()
+    assert "\n  holdfast scheduler\n" in user.shell("holdfast cluster apply -f prod-1.yaml")
+    user.shell("holdfast scheduler --once && holdfast scheduler --once")
+    assert "continuous backup is idle" in user.shell("holdfast status")
+    assert len(user.json("run list prod-1")["runs"]) == 1
+
+    with user.start("scheduler") as scheduler:
+        try:
+            wait_for(lambda: user.json("timeline prod-1").get("ranges"), "the log's first backup", 200)
+            wait_for(lambda: "succeeded" in (user.folder / "output").read_text(), "its comparison", 100)
+            assert "holdfast scheduler" not in user.shell("holdfast cluster apply -f prod-1.yaml")
+        finally:
+            scheduler.kill()
+    cluster.writer().put(KEY.encode(), b"{}")
+    user.shell("holdfast backup run prod-1 --wait")
+    assert user.json("status")["clusters"][0]["log"]["proof"] == "proved"  # by a capture in the backup's own process
+
+
 @pytest.mark.exhaustive
 def test_the_scheduler_captures_beside_other_commands(cluster: KubeadmCluster, tmp_path: Path) -> None:
     user = backed_up(cluster, tmp_path)
-    user.shell("echo 'continuous: {every: 10s}' >>prod-1.yaml && holdfast cluster apply -f prod-1.yaml")
+    user.shell("sed -i 's/^continuous: true/continuous: 10s/' prod-1.yaml && holdfast cluster apply -f prod-1.yaml")
 
     def newest_point() -> int:
         return max((each["last_revision"] for each in user.json("timeline prod-1").get("ranges", ())), default=0)

@@ -28,7 +28,7 @@ from holdfast.engine.chat.run_message import run_message
 from holdfast.engine.restore.approvals.approval import request_approval
 from holdfast.engine.restore.approvals.impact import estimate_impact
 from holdfast.engine.restore.outcomes.outcome import finish, stop_unreported
-from holdfast.engine.restore.present.undoes import Moment, assess, follow_up_tasks
+from holdfast.engine.restore.present.undoes import Moment, add_undoes, assess, follow_up_tasks
 from holdfast.engine.restore.records.run_state import run_of
 from holdfast.engine.restore.started import preview
 from holdfast.errors import PermanentError
@@ -79,6 +79,20 @@ def test_run_compares_with_its_emergency_backup_and_the_digest_covers_it(scene: 
     assert plan.model_copy(update={"undoes": None}).digest != plan.digest
     assert PASSWORD not in plan.model_dump_json()
     assert REGAINS in run(scene, *undoes_of(plan).list_command.split()[1:])
+
+
+@pytest.mark.parametrize(("minutes", "has_disks", "warns"), [(2, True, False), (60, True, True), (60, False, False)])
+def test_the_outcome_warns_of_ownerless_disks_if_the_newest_state_is_old(
+    minutes: int, has_disks: bool, warns: bool
+) -> None:
+    scene = undo_scene()
+    scene.put(volume("ledger-disk", "Delete") if has_disks else ADMIN)
+    scene.back_up()
+    plan = scene.plan()
+    assert "disks_unknown" not in codes(plan)  # its emergency backup is current
+    stopped = plan.model_copy(update={"emergency": None, "made_at": plan.made_at + timedelta(minutes=minutes)})
+    plan = add_undoes(scene.services, scene.services.clusters.get(CLUSTER), scene.request(), stopped)
+    assert any("may now have no owner" in each for each in to_do_list(undoes_of(plan), {})) == warns
 
 
 def test_plan_of_an_earlier_release_keeps_its_digest() -> None:

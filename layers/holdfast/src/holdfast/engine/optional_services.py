@@ -1,12 +1,20 @@
 """Access to services that a custom `Services`, written for an earlier release, may lack or know by a former name."""
 
-from typing import Any
+from typing import Any, Literal
 
 from holdfast.engine.services import Services
 from holdfast.executions.base import Executions, Function
 from holdfast.models.access import AccessSpec
 from holdfast.models.cluster import ClusterSpec
 from holdfast.notify.base import WebhookSender
+
+# Who captures a continuous log: schedules elsewhere, this machine, or at present nobody.
+type Capturing = Literal["remote", "local", "idle"]
+
+
+def capturing(services: Services) -> Capturing:
+    mode: Capturing = getattr(services, "capturing", "remote")
+    return mode
 
 
 def pin_storage(services: Services, spec: ClusterSpec) -> None:

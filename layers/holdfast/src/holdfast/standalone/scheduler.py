@@ -4,7 +4,7 @@ The jobs, and when each runs:
 
 - backups, each followed by retention: as the cluster file says, four clusters at a time. However many were missed, one
   is made up.
-- continuous capture: as the cluster file says, so use the unit and not cron.
+- continuous capture: as the cluster file says, if the scheduler runs often enough (schedules/attendance.py).
 - drills: every five minutes, those that are due are started.
 - the freshness check: every 15 minutes.
 - notifications: at once. A receiver that is unavailable is retried every minute for a day.
@@ -64,11 +64,19 @@ class Scheduler:
 
     def run_forever(self, sleep: Callable[[float], None]) -> None:
         """Raises OSError if the SQLite file is removed or replaced, because only a new process can rebuild it."""
+        try:
+            self._serve(sleep)
+        except KeyboardInterrupt:
+            self._services.attendance.leave()
+            raise
+
+    def _serve(self, sleep: Callable[[float], None]) -> None:
         while True:
             if not os.path.samestat(self._folder.database.path.stat(), self._file):
                 raise OSError(0, "the file was replaced; restart the scheduler", str(self._folder.database.path))
             pause = 1
             try:
+                self._services.attendance.serve()
                 self._start_schedules(self._services.clock())
                 self._start_checks()
                 self._start_deliveries()
@@ -80,7 +88,8 @@ class Scheduler:
     def run_once(self, sleep: Callable[[float], None]) -> None:
         """Run what is due now. The checks follow the backups, so that they do not report one that is being made up."""
         now = self._services.clock()
-        while self._start_schedules(now):
+        captures = self._services.attendance.visit(last_heartbeat(self._folder))
+        while self._start_schedules(now, captures=captures):
             sleep(1)
         for start in (self._start_checks, self._start_deliveries):
             self._wait()
@@ -92,12 +101,14 @@ class Scheduler:
             next(iter(jobs)).join()
         self._folder.runner.wait()
 
-    def _start_schedules(self, now: datetime) -> bool:
+    def _start_schedules(self, now: datetime, *, captures: bool = True) -> bool:
         """Fire each due schedule that has not fired since `now`. Returns whether a backup must wait for its turn."""
         self._is_due(_HEARTBEAT, timedelta(minutes=1))
         self._folder.runner.settle()
         is_waiting = False
         for schedule in self._services.schedules.enabled():
+            if schedule.request.purpose == "capture" and not captures:
+                continue
             firing = due_firing(*schedule, self._services.clock())
             if firing is None or (schedule.fired_at and now.replace(microsecond=0) <= schedule.fired_at < firing):
                 continue

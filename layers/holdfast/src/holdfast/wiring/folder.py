@@ -21,6 +21,7 @@ if TYPE_CHECKING:
     from holdfast.credentials.base import CredentialStore, DataKeys
     from holdfast.credentials.writer import SecretWriter
     from holdfast.database import Database
+    from holdfast.engine.optional_services import Capturing
     from holdfast.executions.base import Executions, Function
     from holdfast.executions.runner import Runner
     from holdfast.identity.base import Identity
@@ -30,6 +31,7 @@ if TYPE_CHECKING:
     from holdfast.models.store import StoreFacts
     from holdfast.notify.outbox import Outbox
     from holdfast.planning.runbooks.runbook import Buckets
+    from holdfast.schedules.attendance import Attendance
     from holdfast.schedules.sqlite import SqliteSchedules
     from holdfast.signing.base import Signing
     from holdfast.state.base import AccessFile, Captures, ClusterRegistry, FreshnessNotes, Leases
@@ -186,6 +188,16 @@ class FolderServices(AwsServices):
         from holdfast.schedules.sqlite import SqliteSchedules
 
         return SqliteSchedules(self._database, self.clock)
+
+    @cached_property
+    def attendance(self) -> Attendance:
+        from holdfast.schedules.attendance import Attendance
+
+        return Attendance(self._database, self.clock)
+
+    @property
+    def capturing(self) -> Capturing:
+        return "local" if self.attendance.is_expected else "idle"
 
     @cached_property
     def credentials(self) -> CredentialStore:

@@ -3,9 +3,10 @@
 from collections.abc import Sequence
 from typing import TYPE_CHECKING
 
-from holdfast.cli.clusters.schedule_view import continuous_summary, schedule_text
+from holdfast.cli.clusters.schedule_view import SCHEDULER_HINT, continuous_summary, schedule_text
 
 if TYPE_CHECKING:
+    from holdfast.cli.context import Session
     from holdfast.engine.registry.clusters import ApplyResult
     from holdfast.models.cluster import ClusterSpec
 
@@ -27,8 +28,7 @@ def applied_lines(
     if applied.monthly_cost is not None:
         when = " once it resumes" if spec.continuous and spec.continuous.paused else ""
         cost = f"about ${applied.monthly_cost:.2f} a month{when}, at AWS's prices"
-        cost = cost if on_aws else "it needs `holdfast scheduler` to keep running"
-        lines.append(f"continuous backup: {continuous_summary(spec)}; {cost}")
+        lines.append(f"continuous backup: {continuous_summary(spec)}" + (f"; {cost}" if on_aws else ""))
     lines += [f"  {note}" for note in applied.cost_notes if on_aws]
     if applied.weakened:
         lines.append("this file weakens the cluster's protection:")
@@ -36,6 +36,20 @@ def applied_lines(
     if fields:
         lines.append(f"fields that would change: {', '.join(fields)}")
     return lines
+
+
+def scheduler_lines(session: "Session", specs: Sequence["ClusterSpec"]) -> list[str]:
+    """Say so if nothing runs what the files schedule in a data folder."""
+    if not session.options.data:
+        return []
+    from holdfast.standalone.scheduler import is_neglected
+
+    if is_neglected(session.folder):
+        return ["warning: nothing runs the schedules, so no backup starts by itself", SCHEDULER_HINT]
+    has_log = any(each.continuous and not each.continuous.paused for each in specs)
+    if has_log and not session.folder.services.attendance.is_recent:
+        return ["note: continuous backup is idle, because no scheduler keeps running", SCHEDULER_HINT]
+    return []
 
 
 def without_file_lines(cluster_ids: Sequence[str]) -> list[str]:

@@ -8,7 +8,7 @@ from typing import TYPE_CHECKING, Annotated
 import typer
 
 from holdfast.cli.clusters import cluster_init
-from holdfast.cli.clusters.apply_view import applied_lines, without_file_lines
+from holdfast.cli.clusters.apply_view import applied_lines, scheduler_lines, without_file_lines
 from holdfast.cli.clusters.discover import discover
 from holdfast.cli.clusters.schedule_view import continuous_summary, schedule_summary, schedule_text
 from holdfast.cli.confirm_option import ConfirmOption
@@ -104,7 +104,8 @@ def _apply_one(session: Session, spec: "ClusterSpec", *, replace: bool, abandon:
         return
     applied = apply_cluster(session.services, spec, replace=replace, abandon=abandon)
     _warn(_later_warnings(spec, applied))
-    print_result({"applied": applied}, lambda: applied_lines(spec, applied, on_aws=on_aws), as_json=session.as_json)
+    lines = [*applied_lines(spec, applied, on_aws=on_aws), *scheduler_lines(session, [spec])]
+    print_result({"applied": applied}, lambda: lines, as_json=session.as_json)
 
 
 def _apply_batch(
@@ -125,9 +126,10 @@ def _apply_batch(
     for text, cluster_ids in warned.items():
         _warn([text], summarize(cluster_ids))
     clusters = [{"applied": applied, "fields": fields} for applied, fields in results]
+    closing = [NOTHING_CHANGED] if dry_run else scheduler_lines(session, specs)
     print_result(
         {"clusters": clusters, "without_file": without_file, "dry_run": dry_run},
-        lambda: [*lines, *without_file_lines(without_file), *([NOTHING_CHANGED] if dry_run else [])],
+        lambda: [*lines, *without_file_lines(without_file), *closing],
         as_json=session.as_json,
     )
 

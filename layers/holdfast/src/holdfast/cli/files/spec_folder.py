@@ -45,7 +45,10 @@ def _write(folder: Path, cluster_id: str, text: str, *, replace: bool = False) -
 
 def spec_text(spec: "ClusterSpec") -> str:
     """Return the cluster file as YAML, without default values."""
-    return _yaml(spec.model_dump(mode="json", exclude_defaults=True))
+    fields = spec.model_dump(mode="json", exclude_defaults=True)
+    if fields.get("continuous") == {}:
+        fields["continuous"] = True
+    return _yaml(fields)
 
 
 def _yaml(fields: dict[str, object]) -> str:

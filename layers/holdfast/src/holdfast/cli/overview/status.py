@@ -5,6 +5,7 @@ from typing import TYPE_CHECKING, Annotated
 
 import typer
 
+from holdfast.cli.clusters.schedule_view import SCHEDULER_HINT
 from holdfast.cli.context import Session, session_of
 from holdfast.cli.errors import FAILED
 from holdfast.cli.ids import GroupOption, selected_clusters
@@ -49,7 +50,7 @@ def _scheduler(session: Session) -> tuple[dict[str, object], tuple[str, ...]]:
     since = f"since {moment(last)}" if last else "yet"
     warning = (
         f"warning: nothing has run the schedules {since}, so no backup starts by itself",
-        "hint: Keep this running, for example under systemd: holdfast scheduler",
+        SCHEDULER_HINT,
         "",
     )
     return {"scheduler": {"last_run_at": last, "missing": neglected}}, warning if neglected else ()

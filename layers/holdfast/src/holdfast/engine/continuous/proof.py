@@ -23,15 +23,16 @@ from holdfast.engine.continuous.merging import has_key_change, read_after
 from holdfast.engine.continuous.timeline import read_stored_log, trust_in
 from holdfast.engine.leases import expire_lease
 from holdfast.engine.objects.stored_backup import download_snapshot
+from holdfast.engine.optional_services import capturing
 from holdfast.engine.run_spec import spec_of_run
 from holdfast.engine.services import Services
-from holdfast.errors import PermanentError, RefusedError, none_on
+from holdfast.errors import HoldfastError, PermanentError, RefusedError, none_on
 from holdfast.etcd.format.live_checksum import LiveChecksum, live_checksum
 from holdfast.etcd.format.merge import ForeignBaseError, merged_records
 from holdfast.models.backup import Manifest
 from holdfast.models.base import is_merged
 from holdfast.models.comparison import CompareState
-from holdfast.models.continuous import LogBase, LogFile, Timeline
+from holdfast.models.continuous import CaptureState, LogBase, LogFile, Timeline
 from holdfast.models.log_status import LogProof, ProofResult
 from holdfast.models.run import Pending
 from holdfast.planning.continuous.keys import log_key
@@ -58,7 +59,7 @@ def compare_backup(services: Services, state: CompareState, work_dir: Path) -> C
     spec = spec_of_run(services, state.run)
     if state.proof is None:
         state = compare_members(services, state, spec)
-        if state.pending or spec.continuous is None or spec.continuous.paused:
+        if state.pending or spec.continuous is None or spec.continuous.paused or capturing(services) == "idle":
             return state
     return _poll(services, state, spec.continuous.interval if spec.continuous else timedelta(), work_dir)
 
@@ -70,6 +71,8 @@ def _poll(services: Services, state: CompareState, interval: timedelta, work_dir
     since = state.pending.since if state.pending else now
     is_reached = has_reached(capture, manifest)
     wait_s = 0 if is_reached else wait_for_capture(capture, interval, since, now)
+    if wait_s and capturing(services) == "local":
+        wait_s, is_reached = 0, has_reached(_capture_now(services, run.cluster_id), manifest)
     pending = Pending(stage=_STAGE, wait_s=max(wait_s, 1), since=since)
     if state.proof is None:
         # The proof can take minutes, and does not touch the cluster. A restore must not have to wait for it.
@@ -88,6 +91,16 @@ def _poll(services: Services, state: CompareState, interval: timedelta, work_dir
         return state.model_copy(update={"pending": pending})
     proof = _prove(services, state.proof, manifest, work_dir, is_reached=is_reached)
     return _record(services, state, proof, None)
+
+
+def _capture_now(services: Services, cluster_id: str) -> CaptureState | None:
+    """Return None if it fails. The log's state then has the error, which `holdfast status` shows."""
+    from holdfast.engine.continuous.capture import capture_once  # a function on AWS need not load it
+
+    try:
+        return capture_once(services, cluster_id, start_backup=False)
+    except HoldfastError:
+        return None
 
 
 def _record(services: Services, state: CompareState, proof: LogProof, pending: Pending | None) -> CompareState:

@@ -9,6 +9,7 @@ from collections.abc import Iterable, Sequence
 from datetime import datetime
 
 from holdfast.engine.continuous.timeline import UNCHECKED, Trust, load_proof, read_stored_log
+from holdfast.engine.optional_services import capturing
 from holdfast.engine.services import Services
 from holdfast.errors import HoldfastError
 from holdfast.models.backup import BackupEntry
@@ -35,6 +36,7 @@ class LogChecker:
         self._services, self._reader, self._now = services, services.reader, services.clock()
         logged = [spec.id for spec in specs if spec.continuous]
         self._lists_logs = len(logged) <= MAX_LISTED_LOGS
+        self._is_idle = capturing(services) == "idle"
         self._captures: dict[str, CaptureState] | HoldfastError
         try:
             self._captures = _read_captures(services, logged)
@@ -59,7 +61,7 @@ class LogChecker:
                 survey = extend_survey(proofs[-1].survey if proofs else None, capture, self._now)
         except HoldfastError as error:
             return _unknown(error)
-        facts = LogFacts(spec.id, spec.continuous, capture, survey, proofs, next(iter(verified), None))
+        facts = LogFacts(spec.id, spec.continuous, capture, survey, proofs, next(iter(verified), None), self._is_idle)
         return assess_log(facts, self._now)
 
 

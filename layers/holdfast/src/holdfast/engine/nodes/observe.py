@@ -9,6 +9,7 @@ from holdfast.distributions import distribution_of
 from holdfast.distributions.base import Distribution
 from holdfast.engine.nodes.etcd_access import check_server_token, etcd_secret_name
 from holdfast.engine.nodes.node_facts import NodeReports, inspect_nodes, query_nodes
+from holdfast.engine.optional_services import capturing
 from holdfast.engine.services import Services
 from holdfast.etcd.base import EtcdCluster
 from holdfast.models.cluster import ClusterSpec, EtcdTransport, KubernetesTransport, NodeTransport, Transport
@@ -109,6 +110,8 @@ def observe_cluster(
 
 def _wal_reach_findings(services: Services, spec: ClusterSpec, reaches_s: Sequence[int]) -> Iterator[Finding]:
     """A member of a group may have a schedule of its own too. Either one may be frequent enough."""
+    if spec.continuous and capturing(services) == "idle":
+        spec = spec.model_copy(update={"continuous": None})
     own = list(check_wal_reach(spec, reaches_s, services.clock()))
     if reaches_s and spec.group and (own or spec.schedule is None):  # only then is it worth reading all the specs
         member = spec.model_copy(update={"schedule": None})

@@ -17,7 +17,7 @@ from holdfast.models.continuous import CaptureState, LogGap
 from holdfast.models.continuous_spec import ContinuousSpec
 from holdfast.models.freshness import Freshness
 from holdfast.models.log_status import LogProof, LogStatus, LogSurvey
-from holdfast.models.plan import Finding, refuse, warn
+from holdfast.models.plan import Finding, info, refuse, warn
 from holdfast.models.text import sanitize
 from holdfast.planning.continuous.heads import head_of
 from holdfast.planning.continuous.keys import parse_timeline_id
@@ -45,6 +45,7 @@ class LogFacts:
     survey: LogSurvey
     proofs: Sequence[LogProof]  # of the newest backups, newest first
     newest_backup: BackupEntry | None
+    is_idle: bool = False  # nothing is expected to run the captures
 
 
 def extend_survey(survey: LogSurvey | None, capture: CaptureState | None, now: datetime) -> LogSurvey:
@@ -77,6 +78,9 @@ def assess_log(facts: LogFacts, now: datetime) -> tuple[LogStatus, list[Finding]
     )
     if facts.spec.paused:
         return status, []
+    if facts.is_idle:
+        text = "continuous backup is idle, because no scheduler keeps running"
+        return status, [info("log_not_started", text, "To use it, keep this running: holdfast scheduler")]
     return status, [
         *_capture_findings(facts, status, now),
         *_gap_findings(facts.cluster_id, status, now, is_resuming=_has_resumed(facts.capture, now - _GRACE)),

@@ -48,6 +48,7 @@ class Rule(NamedTuple):
 # planning/running finds some effects while it selects records, so no command lists them later.
 _UNLISTED = 25
 LEADER_STALE = "leader_stale"
+DISKS_UNKNOWN = "disks_unknown"
 # In the order in which they are shown.
 RULES = {
     LEADER_STALE: Rule("danger", shown=_UNLISTED),
@@ -86,6 +87,12 @@ RULES = {
     "pods_outdated": Rule("warning", shown=_UNLISTED, one_by_one=True, task=True),
     "volume_retained": Rule("warning", shown=_UNLISTED, one_by_one=True, task=True),
     "volume_forgotten": Rule("warning", "new volumes are forgotten, and their disks orphaned: {}", task=True),
+    DISKS_UNKNOWN: Rule(
+        "warning",
+        "the newest known state is from {}, so disks that were created later may now have no owner. "
+        "Look for them in your storage system before you recreate their claims",
+        task=True,
+    ),
     "secret_reverts": Rule("warning", "Secrets go back to their old values: {}", task=True),
     "stateful_image_reverts": Rule("warning", "old code may meet migrated data in StatefulSets: {}"),
     "definition_reverts": Rule("warning", "custom resources go back: {}"),

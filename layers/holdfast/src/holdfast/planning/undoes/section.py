@@ -3,6 +3,7 @@
 from collections import Counter
 from collections.abc import Collection, Iterator, Mapping, Sequence
 from dataclasses import dataclass, field, replace
+from datetime import datetime, timedelta
 from itertools import groupby
 
 from holdfast.models.advice import Task, Urgency
@@ -11,11 +12,12 @@ from holdfast.models.text import sanitize
 from holdfast.models.undoes import Consequence, Undoes
 from holdfast.objects.etcd_key import ParsedKey
 from holdfast.planning.restores.hosts.node_objects import KnownNodes, with_nodes
-from holdfast.planning.text.figures import plural
+from holdfast.planning.text.command_lines import as_prose
+from holdfast.planning.text.figures import minute, plural
 from holdfast.planning.text.name_lists import join_all, join_first
 from holdfast.planning.undoes.changes import Effect, Prevention, StoredState
 from holdfast.planning.undoes.prevention import UNSENT, obstacle, preventable, with_prevention
-from holdfast.planning.undoes.rules import LEADER_STALE, RULES, in_order
+from holdfast.planning.undoes.rules import DISKS_UNKNOWN, LEADER_STALE, RULES, in_order
 
 NOTHING_FOUND = "nothing that Holdfast knows to be harmful"
 PREDATES_COMPARISON = "Not compared: an earlier release made this plan."
@@ -27,6 +29,8 @@ _PURPOSES: dict[Prevention, str] = {
 }
 _NAMES_PER_RULE = 5
 _MAX_TEXT = 1000
+_RECENT = timedelta(minutes=5)
+_STORAGE = ("persistentvolumes", "storageclasses")
 
 
 @dataclass(frozen=True)
@@ -58,6 +62,13 @@ def without_kept(assessment: Assessment, kept: Collection[ParsedKey]) -> Assessm
 def with_effects(assessment: Assessment, effects: Sequence[Effect], gaps: Sequence[str] = ()) -> Assessment:
     """Add what the selection of the running records has found."""
     return replace(assessment, effects=in_order((*effects, *assessment.effects)), gaps=(*assessment.gaps, *gaps))
+
+
+def with_unknown_disks(assessment: Assessment, plan: RestorePlan, known_until: datetime) -> Assessment:
+    """Warn if a cluster that has storage may have created disks since its newest known state."""
+    if plan.made_at - known_until <= _RECENT or not any(plan.counts.get(each) for each in _STORAGE):
+        return assessment
+    return with_effects(assessment, [Effect(DISKS_UNKNOWN, minute(known_until))])
 
 
 def tasks_of(effects: Sequence[Effect]) -> list[str]:
@@ -222,7 +233,7 @@ def _consequence(effect: Effect, *, is_prevented: bool = False) -> Consequence:
     return Consequence(
         level=rule.level,
         code=effect.code,
-        text=sanitize(rule.text.format(effect.subject), _MAX_TEXT),
+        text=sanitize(rule.text.format(as_prose(effect.subject)), _MAX_TEXT),
         to_do=sanitize(effect.to_do, 2 * _MAX_TEXT),
         prevented_at=effect.writes[0].path if is_prevented else "",
         to_resume=sanitize(effect.to_resume, _MAX_TEXT) if is_prevented else "",

@@ -66,7 +66,14 @@ from holdfast.planning.undoes.changes import Changes, ObjectChange, Present
 from holdfast.planning.undoes.earlier_restores import EarlierRestores, restores_between, with_unrecorded_restores
 from holdfast.planning.undoes.prevention import SCRIPT, failed_paths, unsent_paths
 from holdfast.planning.undoes.rules import LEADER_STALE, effects_in_backup, effects_of, is_other_cluster
-from holdfast.planning.undoes.section import Assessment, to_do_list, with_effects, with_undoes, without_kept
+from holdfast.planning.undoes.section import (
+    Assessment,
+    to_do_list,
+    with_effects,
+    with_undoes,
+    with_unknown_disks,
+    without_kept,
+)
 
 # The Started function has 300 s, of which unreachable nodes can take three minutes. Reading a long log may use only
 # part of the time, so that a backup can still take its place.
@@ -226,6 +233,9 @@ def _keep_and_compare(
         found = with_effects(comparison.with_newest(restored, emergency, kept.operated), effects, gaps)
     if is_postponed:
         found = replace(found, basis=f"{found.basis} A run compares with its emergency backup.")
+    elif emergency is None:
+        restored_at = plan.point.at if plan.point else restored.at
+        found = with_unknown_disks(found, plan, max(restored_at, newest.at) if newest else restored_at)
     return kept, found
 
 

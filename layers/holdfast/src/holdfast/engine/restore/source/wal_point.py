@@ -24,6 +24,7 @@ from holdfast.engine.continuous.timeline import read_timeline
 from holdfast.engine.idempotency import start_once
 from holdfast.engine.leases import take_lease
 from holdfast.engine.objects.stored_backup import open_backup
+from holdfast.engine.optional_services import capturing
 from holdfast.engine.restore.inspection.observe import load_first_usable, observe_for_restore
 from holdfast.engine.restore.records.run_state import LEASE_DURATION, PLAN
 from holdfast.engine.restore.source.log_replay import is_running
@@ -86,7 +87,9 @@ def _can_use_wal(services: Services, request: ChangeRequest) -> bool:
 def reads_wal(services: Services, cluster_id: str) -> bool:
     """Return whether the cluster's recent history is in its members' logs, and Holdfast can copy those."""
     spec = none_on("cluster_unknown", lambda: services.clusters.get(cluster_id))
-    if spec is None or spec.continuous or spec.objects_only or not spec.transport.can_restore:
+    if spec is None or spec.objects_only or not spec.transport.can_restore:
+        return False
+    if spec.continuous and capturing(services) != "idle":
         return False
     return planner_of(spec.driver).nodes_are_hosts
 

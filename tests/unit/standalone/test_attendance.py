@@ -1,0 +1,74 @@
+"""Which schedulers capture, and when a log that nothing captures is a fault."""
+
+from collections.abc import Iterator
+from contextlib import closing
+from datetime import UTC, datetime, timedelta
+from pathlib import Path
+
+import pytest
+
+from builders.command_line import holdfast
+from builders.data_folders import data_folder
+from builders.specs import cluster_spec
+from holdfast.database import Database
+from holdfast.engine.registry.clusters import apply_cluster
+from holdfast.schedules.attendance import Attendance
+
+
+class Machine:
+    def __init__(self, database: Database) -> None:
+        self.now = datetime(2026, 11, 20, tzinfo=UTC)
+        self.attendance = Attendance(database, lambda: self.now)
+        self._previous: datetime | None = None
+
+    def cron(self, seconds: int, times: int) -> list[bool]:
+        """Return whether each run captures."""
+        captures = []
+        for _ in range(times):
+            self.now += timedelta(seconds=seconds)
+            captures.append(self.attendance.visit(self._previous))
+            self._previous = self.now
+        return captures
+
+
+@pytest.fixture
+def machine(tmp_path: Path) -> Iterator[Machine]:
+    with closing(Database(tmp_path / "holdfast.db")) as database:
+        yield Machine(database)
+
+
+@pytest.mark.parametrize(("seconds", "times"), [(300, 20), (900, 5), (5, 5)])
+def test_occasional_runs_start_no_log(machine: Machine, seconds: int, times: int) -> None:
+    assert (any(machine.cron(seconds, times)), machine.attendance.is_expected) == (False, False)
+
+
+def test_cron_every_minute_captures_and_resumes_after_downtime(machine: Machine) -> None:
+    assert machine.cron(60, 5) == [False, False, False, True, True]
+    assert machine.cron(3600, 1) + machine.cron(60, 3) == [False, False, False, True]
+
+
+def test_a_killed_scheduler_is_missed_until_cron_takes_its_place(machine: Machine) -> None:
+    machine.attendance.serve()
+    machine.now += timedelta(days=1)
+    assert machine.attendance.is_expected
+    machine.cron(300, 1)
+    assert not machine.attendance.is_expected
+
+
+def test_a_scheduler_that_the_operator_has_stopped_is_not_missed(machine: Machine) -> None:
+    machine.attendance.serve()
+    machine.attendance.leave()
+    machine.now += timedelta(minutes=6)
+    assert not machine.attendance.is_expected
+
+
+def test_status_fails_for_a_log_only_if_something_should_capture_it(tmp_path: Path) -> None:
+    def levels() -> list[str]:
+        (cluster,) = holdfast("status", "-o", "json", "--data", str(tmp_path)).value["clusters"]
+        return [each["level"] for each in cluster["findings"] if each["code"].startswith("log_")]
+
+    with data_folder(tmp_path) as folder:
+        apply_cluster(folder.services, cluster_spec(continuous=True), check_credentials=False)
+        assert levels() == ["info"]
+        folder.services.attendance.serve()
+        assert levels() == ["refuse"]
