@@ -6,6 +6,7 @@ import time
 from collections.abc import Iterator
 from contextlib import contextmanager
 from pathlib import Path
+from typing import Any
 
 from builders.embedded import PROJECT
 from builders.undoes import RBAC, Object, obj
@@ -36,13 +37,14 @@ def why_no_patroni() -> str:
 class PatroniCluster:
     """The control plane is on n1, the client on w10, pg-0 on w11 and pg-1 on w12. pg-0 leads at first."""
 
-    def __init__(self, site: Site, folder: Path) -> None:
+    def __init__(self, site: Site, folder: Path, *, has_failsafe_mode: bool = True, **configuration: Any) -> None:
+        """`configuration` overrides fields of kubeadm's ClusterConfiguration."""
         self.site, self.network = site, PodNetwork(site, folder)
-        self.lab = self.network.create_cluster(self.network.machine("n1"))
+        self.lab = self.network.create_cluster(self.network.machine("n1"), **configuration)
         self.client, *self.workers = (self._join(f"w{number}") for number in (10, 11, 12))
         self._programs = f"/opt/patroni/{next(PATRONI.glob('usr/lib/postgresql/*/bin')).relative_to(PATRONI)}"
         volumes = [_volume(number, node) for number, node in enumerate(self.workers)]
-        items = [*volumes, *_access(), *_members(self._programs)]
+        items = [*volumes, *_access(), *_members(self._programs, has_failsafe_mode)]
         self.lab.nodes[0].write("/root/pg.json", json.dumps({"apiVersion": "v1", "kind": "List", "items": items}))
         self.kubectl("create -f /root/pg.json")
         self.address = self.kubectl("get service pg -o jsonpath={.spec.clusterIP}")
@@ -160,10 +162,10 @@ def _access() -> list[Object]:
     ]
 
 
-def _members(programs: str) -> list[Object]:
+def _members(programs: str, has_failsafe_mode: bool) -> list[Object]:
     """The shape is that of Patroni's own example: the Service has no selector, and its Endpoints are the lock."""
     rules = ["local all all trust", "host all all 0.0.0.0/0 trust", "host replication all 0.0.0.0/0 trust"]
-    settings = {"ttl": 30, "loop_wait": 2, "retry_timeout": 10, "failsafe_mode": True}
+    settings = {"ttl": 30, "loop_wait": 2, "retry_timeout": 10, "failsafe_mode": has_failsafe_mode}
     settings_of_postgresql = {"use_pg_rewind": True, "pg_hba": rules}
     configuration = {
         "scope": "pg",

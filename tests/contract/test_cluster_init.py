@@ -3,6 +3,7 @@
 import shlex
 import shutil
 from collections.abc import Iterator
+from contextlib import closing
 from pathlib import Path
 from typing import Any
 
@@ -190,6 +191,33 @@ def test_update_admits_the_same_key_on_a_new_node_and_keeps_the_other_settings(s
     assert isinstance(transport, SshTransport)
     assert (transport.node_names, transport.user, remote_user_ids(secrets, transport)) == (("n2",), "core", ["0"])
     assert file.read_text().endswith(settings)
+
+
+def test_update_lists_workers_apart_from_the_nodes_and_a_silent_one_blocks_nothing(
+    secrets: Any, cluster: KubeadmCluster, tmp_path: Path
+) -> None:
+    name, services, file = "holdfast/busy/ssh", MemoryServices(), tmp_path / "busy.yaml"
+    assert init("busy", "--ssh", "core@n1", "core@n2", folder=tmp_path).code == 0
+    services.credentials.put(name, secrets.get_secret_value(SecretId=name)["SecretString"])
+    with Node(tmp_path, "w8") as first, Node(tmp_path, "w9") as second:
+        kubeconfig = cluster.nodes[0].path("/etc/kubernetes/kubelet.conf").read_text()
+        for each in (first, second):
+            each.write("/etc/kubernetes/kubelet.conf", kubeconfig)
+        hosts = ("-F", str(Stranger(tmp_path / "laptop", [first, second]).folder / "config"), "--ssh", "w8", "w9")
+        update = ("cluster", "init", "busy", "--update", *hosts, "--write", str(tmp_path))
+        assert "workers: w8, w9" in holdfast(*update, services=services).stdout
+        listed = load_cluster_spec(file)
+        second.stop()
+
+        result = holdfast(*update, services=services)
+
+        assert (result.code, "the worker w9 was not added" in result.stderr) == (0, True), result.stderr
+        transport = load_cluster_spec(file).transport
+        assert isinstance(transport, SshTransport)
+        key = SecretsManagerCredentials(secrets).ssh_key(name)
+        with closing(SshNodes(transport, key, key)) as nodes:
+            assert (nodes.nodes, output_on(nodes, "w8", "id", "-u")) == (("n1", "n2"), "0")
+        assert load_cluster_spec(file) == listed
 
 
 @pytest.mark.exhaustive

@@ -2,9 +2,6 @@
 
 import os
 import shlex
-import subprocess
-import sys
-import sysconfig
 import tempfile
 from collections.abc import Iterator, Sequence
 from contextlib import ExitStack
@@ -13,12 +10,11 @@ from pathlib import Path
 import pytest
 import yaml
 
-from builders.embedded import PROJECT
 from builders.minio import minio_site, why_no_minio
 from builders.moving_cluster import MovingCluster
 from builders.s3_server import new_bucket
 from builders.stranger import POWER_CUT, Stranger
-from holdfast.local.commands import uv
+from builders.wheel import install_wheel
 from holdfast.local.machines.machine import Machine
 from lab.cluster import Site, why_no_kubernetes
 
@@ -60,28 +56,7 @@ def public() -> Iterator[Path]:
 
 @pytest.fixture(scope="module")
 def programs(public: Path) -> Path:
-    """Install the wheel. Its dependencies come from this environment, whose editable clone stays hidden."""
-    environment = public / "environment"
-
-    def run(*arguments: str | Path) -> None:
-        subprocess.run(
-            [uv(), "--quiet", "--offline", *arguments], check=True, env=os.environ | {"VIRTUAL_ENV": sys.prefix}
-        )
-
-    run("build", "--wheel", "--no-build-isolation", "--out-dir", public, PROJECT)
-    run("venv", "--python", sys.executable, environment)
-    run(
-        "pip",
-        "install",
-        "--no-deps",
-        "--compile-bytecode",
-        "--python",
-        environment / "bin/python",
-        *public.glob("*.whl"),
-    )
-    (packages,) = environment.glob("lib/*/site-packages")
-    (packages / "dependencies.pth").write_text(sysconfig.get_path("purelib") + "\n")
-    return environment / "bin"
+    return install_wheel(public)
 
 
 def forbid_forwarding(node: Machine) -> None:

@@ -3,11 +3,12 @@
 import json
 import re
 from textwrap import indent
+from typing import Any
 
 import pytest
 import yaml
 
-from holdfast.cli.files.node_list import with_node_list
+from holdfast.cli.files.node_list import with_node_list, with_worker_list
 from holdfast.errors import InvalidInputError
 
 NODES = [{"name": "n2", "host": "2001:db8::2"}, {"name": "n3", "host": "192.0.2.3"}]
@@ -32,6 +33,30 @@ def test_comments_and_other_settings_stay(old: str, newline: str) -> None:
     text = with_node_list(head + nodes + tail, "file", NODES)
     assert (text[: len(head)], yaml.safe_load(text)["transport"]["nodes"], text[-len(tail) :]) == (head, NODES, tail)
     assert "rack" not in text
+
+
+@pytest.mark.parametrize("newline", ["\n", "\r\n"])
+@pytest.mark.parametrize("workers", [NODES, []])
+@pytest.mark.parametrize(
+    "old",
+    [
+        " [{name: n1, host: a.example}]  # rack 1",
+        "\n  - name: n1\n    host: a.example",
+        "\n  - {name: n1, host: a.example}\n  workers: []",
+        "\n  - {name: n1, host: a.example}\n  workers:\n  - name: w1\n    host: b.example",
+    ],
+)
+def test_workers_are_added_replaced_or_removed_and_the_rest_stays(old: str, workers: list[Any], newline: str) -> None:
+    head, nodes, tail = (each.replace("\n", newline) for each in (HEAD, old, TAIL))
+    text = with_worker_list(head + nodes + tail, "file", workers)
+    transport = yaml.safe_load(text)["transport"]
+    assert (transport.get("workers", []), transport["nodes"]) == (workers, [{"name": "n1", "host": "a.example"}])
+    assert (text[: len(head)], text[-len(tail) :], "rack" in text) == (head, tail, "rack" in old)
+
+
+def test_workers_are_added_to_json_as_json() -> None:
+    text = json.dumps(yaml.safe_load(HEAD + " [{name: n1, host: a.example}]"), indent=2)
+    assert json.loads(with_worker_list(text, "file", NODES))["transport"]["workers"] == NODES
 
 
 def test_json_stays_json() -> None:

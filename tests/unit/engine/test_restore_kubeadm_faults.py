@@ -3,10 +3,12 @@
 tests/scenario/test_restore_faults.py also breaks each step on real nodes.
 """
 
+from datetime import timedelta
+
 import pytest
 
 from builders import restore_shapes as shapes
-from builders.broken_steps import FAILURE_MODES, FailureMode, FaultInjector, plan_restore, run_all_phases
+from builders.broken_steps import FAILURE_MODES, FailureMode, FaultInjector, _break_once, plan_restore, run_all_phases
 from builders.moves import Move, backup_of, blank
 from builders.phases import ready
 from holdfast.planning.restores.hosts.node_objects import KnownNodes, with_nodes
@@ -42,13 +44,31 @@ MOVE = Move.onto(backup_of(SHAPE), blank("m4"), blank("w5", node_name="w5"))
 MOVE_SCRIPTS = ("adapt_files", "check_alone", "update_nodes", "publish_address", "point_to_api")
 
 
-@pytest.mark.parametrize("way", FAILURE_MODES)
-@pytest.mark.parametrize("script", MOVE_SCRIPTS)
-def test_a_failed_step_of_a_move_is_rolled_back_or_resumed(script: str, way: FailureMode) -> None:
+def move_injector() -> FaultInjector:
     plan = with_nodes(plan_restore(MOVE.spec, MOVE.observed, MOVE.backup, shapes.request("new-hosts")), KnownNodes())[0]
     done = {"ready": True, "files": 1, "active": True}
     reports = {**RESTORE.reports, **dict.fromkeys((*MOVE_SCRIPTS, "fetch_bundle", "swap_files", "start_kubelet"), done)}
     reports["rebuild"] = {"members": ["a1"], "tool": "etcdutl", "owner": "0:0", "mode": "700"}
     reports["etcd_ready"] = ready() | {"voters": 1}
-    step = plan.step(script.replace("_", "-"))
-    FaultInjector(plan, MOVE.spec, reports).assert_recovers(step.name, step.commands[0].node, way)
+    return FaultInjector(plan, MOVE.spec, reports)
+
+
+@pytest.mark.parametrize("way", FAILURE_MODES)
+@pytest.mark.parametrize("script", MOVE_SCRIPTS[:-1])
+def test_a_failed_step_of_a_move_is_rolled_back_or_resumed(script: str, way: FailureMode) -> None:
+    injector = move_injector()
+    step = injector.plan.step(script.replace("_", "-"))
+    injector.assert_recovers(step.name, step.commands[0].node, way)
+
+
+@pytest.mark.parametrize("way", FAILURE_MODES)
+def test_a_worker_that_cannot_be_reconnected_does_not_keep_the_controllers_down(way: FailureMode) -> None:
+    injector = move_injector()
+    scene, step = injector.scene(), injector.plan.step("point-to-api")
+    _break_once(scene, step, "w5", way)
+    began = scene.services.clock()
+    run_all_phases(scene)
+    (record,) = (each for each in scene.journal.records() if (each.step, each.status) == (step.name, "done"))
+    assert ("the test says so" in str(record.report)) == (way != "is gone for a moment")
+    assert injector.finished_cases(scene) == set(injector.cases)
+    assert scene.services.clock() - began < timedelta(minutes=1)

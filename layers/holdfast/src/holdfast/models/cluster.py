@@ -274,11 +274,15 @@ def _unique_nodes[Node: (SshNode, SsmNode)](nodes: tuple[Node, ...], info: Valid
     return nodes
 
 
+MAX_WORKERS = 100
+
+
 class SshTransport(_Transport):
     """Commands on the nodes over SSH: as root, or through `sudo -n` for any other user.
 
     `nodes` are all hosts that run etcd or a control plane; the driver finds out what runs on each. `credentials` is a
-    secret with {"private_key": PEM, "passphrase": optional}.
+    secret with {"private_key": PEM, "passphrase": optional}. `workers` are contacted only to give them a new address of
+    the API.
     """
 
     kind: Literal["ssh"]
@@ -286,6 +290,13 @@ class SshTransport(_Transport):
     user: UserName
     credentials: SecretName
     jump: SshJump | None = None
+    workers: tuple[SshNode, ...] = Field(default=(), max_length=MAX_WORKERS, exclude_if=lambda value: not value)
+
+    @model_validator(mode="after")
+    def _check_workers(self, info: ValidationInfo) -> Self:
+        if self.workers:
+            _unique_nodes((*self.nodes, *self.workers), info)
+        return self
 
     @property
     def addresses(self) -> tuple[str, ...]:
@@ -312,7 +323,7 @@ class SshTransport(_Transport):
         return True
 
     def login_command(self, node: str) -> tuple[str, ...]:
-        host, jump = next(each for each in self.nodes if each.name == node), self.jump
+        host, jump = next(each for each in (*self.nodes, *self.workers) if each.name == node), self.jump
         words = ["ssh", *(("-p", str(host.port)) if host.port != _SSH_PORT else ())]
         if jump:
             address = f"[{jump.host}]" if ":" in jump.host else jump.host

@@ -71,6 +71,8 @@ class DatabaseSummary(StoredModel):
     lacks_kube_system: bool = Field(default=False, exclude_if=lambda value: not value)
     # Names by folder (objects/landmarks.py). Empty in reports from releases up to 0.5.0.
     landmarks: dict[str, tuple[str, ...]] = Field(default_factory=dict, exclude_if=lambda value: not value)
+    # The workers' addresses by name. None if the Nodes could not be read, and in reports from releases up to 0.8.0.
+    workers: dict[str, str] | None = Field(default=None, exclude_if=lambda value: value is None)
     # The next two are None in reports from releases up to 0.3.0.
     alarms: int | None = None  # the number of active alarms, which a restore brings back
     live_bytes: int | None = None  # the size of the live keys and their values

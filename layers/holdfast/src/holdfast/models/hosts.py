@@ -53,6 +53,11 @@ class HostPlan(Model):
     machines: tuple[PlannedHost, ...]
     retired: tuple[str, ...] = Field(default=(), description="The names of the machines that were replaced.")
     api_address: str = Field(default="", description="The API's new address, if the request set one.")
+    workers: tuple[str, ...] = Field(
+        default=(),
+        description="The machines under `transport.workers` that get the API's new address.",
+        exclude_if=lambda value: not value,
+    )
 
     @property
     def moved(self) -> tuple[PlannedHost, ...]:

@@ -233,6 +233,8 @@ class NodeCommand(Model):
     # The script's variables. Presigned URLs are added when the step runs (see RestoreStep.grant).
     values: dict[str, str] = Field(default_factory=dict)
     changes: tuple[str, ...] = Field(default=(), exclude_if=lambda value: not value)  # what `values["edits"]` means
+    # The run continues without this node if the command fails there, or the node is unreachable.
+    is_optional: bool = Field(default=False, exclude_if=lambda value: not value)
 
 
 class RestoreStep(Model):

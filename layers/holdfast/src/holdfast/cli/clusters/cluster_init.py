@@ -1,13 +1,15 @@
 """`holdfast cluster init`: inspect a cluster's hosts, then create its cluster file and secret.
 
 With `--update`, the caller must be able to read the secret of the cluster's key. Without the cluster's file, the
-command starts from the registered cluster. All hosts may be blank, for a restore with `--new-hosts`.
+command starts from the registered cluster. All hosts may be blank, for a restore with `--new-hosts`. Workers among them
+are added to `transport.workers`; if there are only workers, the nodes stay.
 """
 
 import shlex
 from collections.abc import Callable, Iterator, Sequence
 from dataclasses import dataclass
 from enum import StrEnum
+from functools import cache
 from pathlib import Path
 from typing import TYPE_CHECKING, Annotated
 
@@ -27,12 +29,11 @@ from holdfast.cli.clusters.root_shell import (
 from holdfast.cli.clusters.service_account import AdminKubeconfig, KubeContextOption, init_with_account
 from holdfast.cli.context import session_of
 from holdfast.cli.dry_run_option import NOTHING_CHANGED, DryRunOption
-from holdfast.cli.output.render import print_result, spinner
+from holdfast.cli.output.render import print_note, print_result, spinner
 from holdfast.cli.usage.examples import EXAMPLES
-from holdfast.errors import InvalidInputError, PermanentError
+from holdfast.errors import HoldfastError, InvalidInputError, PermanentError
 from holdfast.planning.text.figures import plural
-from holdfast.planning.text.name_lists import join_all
-from holdfast.planning.text.safe_text import printable
+from holdfast.planning.text.name_lists import join_all, summarize
 
 if TYPE_CHECKING:
     from holdfast.credentials.writer import SecretWriter
@@ -98,7 +99,8 @@ def init(
     eks_region: RegionOption = "",
     eks_profile: ProfileOption = "",
     update: Annotated[
-        bool, typer.Option("--update", help="Replace only the nodes of an existing cluster with these hosts.")
+        bool,
+        typer.Option("--update", help="Replace an existing cluster's nodes with these hosts, and add any workers."),
     ] = False,
 ) -> None:
     """Inspect a new cluster's hosts and write its cluster file.
@@ -183,10 +185,11 @@ def _update_nodes(
     context: typer.Context, path: Path, names: Sequence[str], options: Sequence[str], *, dry_run: bool
 ) -> None:
     from holdfast.cli.files.cluster_hints import CLUSTER
-    from holdfast.cli.files.node_list import replace_file, with_node_list
+    from holdfast.cli.files.node_list import replace_file, with_node_list, with_worker_list
     from holdfast.cli.files.spec_file import parse_cluster_spec
     from holdfast.cli.files.spec_folder import spec_text
     from holdfast.cli.files.spec_source import read_source
+    from holdfast.engine.registry.listed_workers import is_worker, merged_workers
     from holdfast.engine.registry.new_cluster import authorize_key, existing_key, ssh_node
     from holdfast.models.cluster import SshTransport
 
@@ -200,50 +203,99 @@ def _update_nodes(
             f"--update needs {cluster} over ssh, not {before.id} over {transport.kind}", ctx=context
         )
     key = existing_key(cluster, session.services.credentials.ssh_key(transport.credentials))
-    _, surveyed = _survey(context, names, before.driver, options, may_be_blank=True, is_update=True)
     kept_names = {(each.host, each.port): {"name": each.name} for each in transport.nodes}
-    nodes = []
-    for each in surveyed:
+
+    def entry(each: _SurveyedHost) -> dict[str, object]:
         address = each.address.host, each.address.port
-        nodes.append({**ssh_node(each.host, each.survey, *address), **kept_names.get(address, {})})
-    text = with_node_list(text, str(path), nodes)
+        return {**ssh_node(each.host, each.survey, *address), **kept_names.get(address, {})}
+
+    def authorize(each: _SurveyedHost) -> None:
+        if not dry_run:
+            authorize_key(each.name, transport.user, key, each.run, replace=False)
+
+    surveyed = _survey_for_update(context, before, names, options)
+    workers = [each for each in surveyed if is_worker(before, entry(each), each.survey)]
+    servers = [each for each in surveyed if each not in workers]
+    if servers:
+        _check_control_plane(before.driver, servers, may_be_blank=True, is_update=True)
+    nodes = list(map(entry, servers)) or [each.model_dump(mode="json") for each in transport.nodes]
+    text = with_worker_list(text, str(path), merged_workers(transport, nodes, ()))
+    text = with_node_list(text, str(path), nodes) if servers else text
+    for each in servers:
+        authorize(each)
+    added = []
+    for each in workers:
+        try:
+            authorize(each)
+            added.append(entry(each))
+        except HoldfastError as error:
+            _warn_of_worker(each.name, error)
+    text = with_worker_list(text, str(path), merged_workers(transport, nodes, added))
     spec = parse_cluster_spec(text, str(path))
     if not dry_run:
-        for each in surveyed:
-            authorize_key(each.name, transport.user, key, each.run, replace=False)
         replace_file(path, text)
-    option = " --replace" if set(transport.addresses).isdisjoint(spec.transport.addresses) else ""
-    change = f"{path}: {join_all(spec.transport.node_names)}, in place of {join_all(transport.node_names)}"
-    lines = [f"wrote {change}", "Next:", f"  holdfast cluster apply{option} -f {shlex.quote(str(path))}"]
     value = {"cluster": spec, "file": str(path), "secret": transport.credentials, "dry_run": dry_run}
-    print_result(
-        value, lambda: [f"would write {change}", NOTHING_CHANGED] if dry_run else lines, as_json=session.as_json
-    )
+    lines = _update_view(before, spec, path, is_blank=bool(servers) and _are_blank(servers), dry_run=dry_run)
+    print_result(value, lambda: lines, as_json=session.as_json)
+
+
+def _update_view(
+    before: "ClusterSpec", spec: "ClusterSpec", path: Path, *, is_blank: bool, dry_run: bool
+) -> Iterator[str]:
+    from holdfast.distributions import planner_of
+    from holdfast.models.cluster import SshTransport
+    from holdfast.planning.restores.checks.advised_restore import advised_restore
+
+    old, new = before.transport, spec.transport
+    change = f"{path}: {join_all(new.node_names)}"
+    if old.node_names != new.node_names or old.addresses != new.addresses:
+        change += f", in place of {join_all(old.node_names)}"
+    if isinstance(new, SshTransport) and new.workers:
+        change += f"; workers: {summarize(each.name for each in new.workers)}"
+    if dry_run:
+        yield from (f"would write {change}", NOTHING_CHANGED)
+        return
+    option = " --replace" if set(old.addresses).isdisjoint(new.addresses) else ""
+    yield from (f"wrote {change}", "Next:", f"  holdfast cluster apply{option} -f {shlex.quote(str(path))}")
+    if is_blank and "new-hosts" in planner_of(spec.driver).modes:
+        yield f"  {advised_restore(spec.id, new_hosts=True)}"
+
+
+def _survey_for_update(
+    context: typer.Context, spec: "ClusterSpec", names: Sequence[str], options: Sequence[str]
+) -> list[_SurveyedHost]:
+    """Log in and survey the hosts. One that fails is left out if it is known to be a worker."""
+    from holdfast.engine.registry.listed_workers import known_workers
+    from holdfast.engine.registry.new_cluster import read_host, survey_host
+    from holdfast.transports.own_ssh import own_ssh
+
+    ssh, surveyed = context.with_resource(own_ssh(names, options)), []
+    workers = cache(lambda: known_workers(session_of(context).services, spec))
+    for name in names:
+        settings = ssh.settings(name)
+        try:
+            address, run = destination(name, settings), open_shell(ssh, name)
+            with spinner(f"inspecting {name}"):
+                host, survey = read_host(name, run), survey_host(name, spec.driver, run, check=False)
+        except HoldfastError as error:
+            if len(names) == 1 or workers().isdisjoint((name.rpartition("@")[2], settings.get("hostname"))):
+                raise
+            _warn_of_worker(name, error)
+        else:
+            surveyed.append(_SurveyedHost(name, address, host, survey, run))
+    return surveyed
+
+
+def _warn_of_worker(name: str, error: HoldfastError) -> None:
+    warning = f"warning: the worker {name} was not added, so a restore cannot reconnect it: {error.message}"
+    print_note(warning)
 
 
 def _survey(
-    context: typer.Context,
-    names: Sequence[str],
-    driver: str,
-    options: Sequence[str],
-    *,
-    may_be_blank: bool = False,
-    is_update: bool = False,
+    context: typer.Context, names: Sequence[str], driver: str, options: Sequence[str], *, may_be_blank: bool = False
 ) -> tuple[str, tuple[_SurveyedHost, ...]]:
-    """Log in and survey the hosts, and detect the distribution if the user did not specify one.
-
-    `may_be_blank` accepts the replacements of a lost control plane: hosts of which none has any part of one. For a new
-    cluster, they must not be workers either.
-    """
-    from holdfast.engine.registry.new_cluster import (
-        driver_for,
-        omitted_members,
-        read_host,
-        require_control_plane,
-        require_member,
-        survey_host,
-    )
-    from holdfast.planning.restores.hosts.host_identity import is_blank
+    """Log in and survey the hosts, and detect the distribution if the user did not specify one."""
+    from holdfast.engine.registry.new_cluster import driver_for, read_host, survey_host
     from holdfast.transports.own_ssh import own_ssh
 
     ssh = context.with_resource(own_ssh(names, options))
@@ -253,21 +305,37 @@ def _survey(
         hosts = [read_host(name, run) for name, run in shells.items()]
         driver = driver or driver_for(hosts)
         surveys = [survey_host(name, driver, run, check=False) for name, run in shells.items()]
-        are_blank = may_be_blank and not any(each.etcd or each.apiserver for each in surveys)
-        are_blank = are_blank and (is_update or all(map(is_blank, surveys)))
-        if not are_blank:
-            for name, survey in zip(shells, surveys, strict=True):
-                require_control_plane(name, driver, survey)
-            require_member(surveys)
-        omitted = omitted_members(surveys, driver, shells)
-    if are_blank:
+    surveyed = tuple(map(_SurveyedHost, names, addresses, hosts, surveys, shells.values()))
+    _check_control_plane(driver, surveyed, may_be_blank=may_be_blank)
+    return driver, surveyed
+
+
+def _check_control_plane(
+    driver: str, surveyed: Sequence[_SurveyedHost], *, may_be_blank: bool, is_update: bool = False
+) -> None:
+    """Raise PermanentError `no_etcd_here` unless the hosts are a control plane.
+
+    `may_be_blank` accepts the replacements of a lost one: hosts of which none has any part of it. For a new cluster,
+    they must not be workers either.
+    """
+    from holdfast.engine.registry.new_cluster import omitted_members, require_control_plane, require_member
+    from holdfast.planning.restores.hosts.host_identity import is_blank
+
+    surveys, shells = [each.survey for each in surveyed], {each.name: each.run for each in surveyed}
+    if may_be_blank and _are_blank(surveyed) and (is_update or all(map(is_blank, surveys))):
         restore = "with --new-hosts" if is_update else "a snapshot"
-        warning = f"warning: there is no control plane on {join_all(names)}. Backups fail until you restore {restore}."
-        typer.echo(printable(warning), err=True)
+        names = join_all(list(shells))
+        warning = f"warning: there is no control plane on {names}. Backups fail until you restore {restore}."
+        print_note(warning)
+        return
+    for each in surveyed:
+        require_control_plane(each.name, driver, each.survey)
+    require_member(surveys)
+    with spinner("listing etcd's members"):
+        omitted = omitted_members(surveys, driver, shells)
     if omitted:
         warning = f"warning: etcd also has members on {join_all(omitted)}. A restore needs them: name them after --ssh."
-        typer.echo(printable(warning), err=True)
-    return driver, tuple(map(_SurveyedHost, names, addresses, hosts, surveys, shells.values()))
+        print_note(warning)
 
 
 def _are_blank(surveyed: Sequence[_SurveyedHost]) -> bool:

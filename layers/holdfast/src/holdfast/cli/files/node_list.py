@@ -1,4 +1,4 @@
-"""Replace the nodes in a cluster file, and leave the rest of its text as it is."""
+"""Replace the nodes or the workers in a cluster file, and leave the rest of its text as it is."""
 
 import json
 import re
@@ -15,23 +15,51 @@ from holdfast.errors import InvalidInputError, PermanentError
 
 def with_node_list(text: str, name: str, nodes: Sequence[Mapping[str, object]]) -> str:
     """Return the text with other `transport.nodes`. Raises the same errors as `parse_cluster_spec`."""
-    try:
-        root = yaml.compose(text, yaml.SafeLoader)
-        old = _value(_value(_value(root, "cluster") or root, "transport"), "nodes")  # `cluster show` wraps the fields
-    except yaml.YAMLError:
-        old = None
-    if not isinstance(old, yaml.SequenceNode):
-        raise InvalidInputError(
-            "cluster_spec_invalid",
-            f"{name}: transport.nodes is not a plain list in a single document, so it cannot be updated",
-            hint="Move the file away and run the command again, which then starts from the registered cluster.",
-        )
+    _, old = _transport_and_nodes(text, name)
     if old.flow_style:
         updated = text[: old.start_mark.index] + json.dumps(nodes) + text[old.end_mark.index :]
     else:
         updated = _with_block_list(text, old, nodes)
     parse_cluster_spec(updated, name)
     return updated
+
+
+def with_worker_list(text: str, name: str, workers: Sequence[Mapping[str, object]]) -> str:
+    """Return the text with other `transport.workers`. Raises the same errors as `with_node_list`."""
+    transport, nodes = _transport_and_nodes(text, name)
+    old = _value(transport, "workers")
+    if not (workers or old):
+        return text
+    if old is None and transport.flow_style:
+        updated = f'{text[: _end(nodes)]}, "workers": {json.dumps(workers)}{text[_end(nodes) :]}'
+    elif old is None:
+        indent = ("\r\n" if "\r\n" in text else "\n") + " " * transport.start_mark.column
+        lines = yaml.safe_dump({"workers": workers}, sort_keys=False).splitlines()
+        end = _line_end(text, _end(nodes))
+        updated = text[:end] + "".join(indent + line for line in lines) + text[end:]
+    elif isinstance(old, yaml.SequenceNode) and workers and not old.flow_style:
+        updated = _with_block_list(text, old, workers)
+    else:
+        key = next(key for key, value in transport.value if value is old)
+        updated = f"{text[: key.end_mark.index]}: {json.dumps(workers)}{text[_end(old) :]}"
+    parse_cluster_spec(updated, name)
+    return updated
+
+
+def _transport_and_nodes(text: str, name: str) -> tuple[yaml.MappingNode, yaml.SequenceNode]:
+    try:
+        root = yaml.compose(text, yaml.SafeLoader)
+        transport = _value(_value(root, "cluster") or root, "transport")  # `cluster show` wraps the fields
+    except yaml.YAMLError:
+        transport = None
+    nodes = _value(transport, "nodes")
+    if not (isinstance(transport, yaml.MappingNode) and isinstance(nodes, yaml.SequenceNode)):
+        raise InvalidInputError(
+            "cluster_spec_invalid",
+            f"{name}: transport.nodes is not a plain list in a single document, so it cannot be updated",
+            hint="Move the file away and run the command again, which then starts from the registered cluster.",
+        )
+    return transport, nodes
 
 
 def _with_block_list(text: str, old: yaml.SequenceNode, nodes: Sequence[Mapping[str, object]]) -> str:

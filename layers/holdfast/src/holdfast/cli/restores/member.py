@@ -1,5 +1,7 @@
 """`holdfast member`: show etcd members and replace a lost one."""
 
+from functools import partial
+from pathlib import Path
 from typing import TYPE_CHECKING, Annotated, cast
 
 import typer
@@ -9,13 +11,14 @@ from holdfast.cli.clusters.root_shell import IdentityOption, SshConfigOption, ca
 from holdfast.cli.context import Session, session_of
 from holdfast.cli.dry_run_option import DryRunOption
 from holdfast.cli.options import GLOBAL_OPTIONS_HELP
-from holdfast.cli.output.render import print_result
+from holdfast.cli.output.render import print_note, print_result
 from holdfast.cli.restores.restore import AllowOption, WaitOption, override_codes, start_run
 from holdfast.cli.usage.windows import require_posix
 
 if TYPE_CHECKING:
     from holdfast.engine.services import Services
     from holdfast.models.members import MemberReport
+    from holdfast.planning.outages.lost_machines import LostCluster
 
 _MAX_HOSTS = 30  # as in a cluster file
 
@@ -77,7 +80,21 @@ def _inspect_over_ssh(session: Session, hosts: list[str], options: tuple[str, ..
         cluster = detect_cluster(outputs, services.ssh.with_password)
         services.ssh.targets = {name: login.target for name, login in cluster.logins.items()}
         with wait_indicator() as wait:
-            return inspect_unregistered(cast("Services", services), cluster, options, wait=wait)
+            find_lost = partial(_lost_clusters, session) if session.options.data else None
+            return inspect_unregistered(cast("Services", services), cluster, options, wait=wait, find_lost=find_lost)
+
+
+def _lost_clusters(session: Session, driver: str) -> "list[LostCluster]":
+    """A diagnosis creates no data folder, and works without a sound one."""
+    from holdfast.engine.registry.lost_clusters import find_lost_clusters
+    from holdfast.errors import HoldfastError
+
+    try:
+        is_used = any(Path(session.options.data or "").expanduser().glob("*"))
+        return find_lost_clusters(session.services, driver) if is_used else []
+    except (HoldfastError, RuntimeError) as error:  # the latter for an unknown home folder
+        print_note(f"warning: cannot read the data folder's clusters: {error}")
+        return []
 
 
 @app.command(epilog=GLOBAL_OPTIONS_HELP)

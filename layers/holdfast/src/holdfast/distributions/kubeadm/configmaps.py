@@ -9,6 +9,7 @@ fails, the outcome names the ConfigMap. A runbook tells you to edit them with `k
 
 import json
 import re
+import shlex
 from collections.abc import Iterator, Mapping
 from dataclasses import dataclass
 
@@ -61,18 +62,25 @@ def after_round(values: Mapping[str, str], report: ConfigMapsReport) -> Round:
         f"put the address {endpoint} into the ConfigMap {each} manually: it could not be edited" for each in left
     ]
     if old:
-        moved = Task(f"the API is at {endpoint} now, not at {old}. Update your kubeconfigs", urgency=Urgency.RECONNECT)
+        text = f"the API is at {endpoint} now. Update each kubeconfig that has {old}: {_set_server(old, endpoint)}"
+        moved = Task(text, urgency=Urgency.RECONNECT)
         warnings += [Task(worker_advice(endpoint), "each worker", Urgency.RECONNECT), moved]
     return Round(stored_sentences([*warnings, *dict.fromkeys(report.warnings)]), None)
 
 
+def _set_server(old: str, new: str) -> str:
+    """Select the entry by its address, because the current context may be another cluster's."""
+    query = shlex.quote(f"jsonpath={{.clusters[?(@.cluster.server=={json.dumps(old)})].name}}")
+    return f'kubectl config set-cluster "$(kubectl config view -o {query})" --server {shlex.quote(new)}'
+
+
 def worker_advice(endpoint: str) -> str:
-    """Holdfast has not seen these files, so kubectl edits them."""
+    """Holdfast has not seen these files, so kubectl edits them. A kubelet that is stopped stays so."""
     cluster = "\"$($k view --minify -o 'jsonpath={.clusters[0].name}')\""
     return (
-        "on each worker that is not in the cluster file, and still uses the old address, run as root: "
+        "on each worker that still uses the old address, run as root: "
         f"k='kubectl --kubeconfig /etc/kubernetes/kubelet.conf config' && $k set-cluster {cluster} "
-        f"--server '{endpoint}' && systemctl restart kubelet"
+        f"--server '{endpoint}' && systemctl try-restart kubelet"
     )
 
 

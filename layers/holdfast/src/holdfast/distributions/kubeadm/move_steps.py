@@ -6,8 +6,8 @@ A second manifest of a control-plane pod, such as `etcd.yaml.bak`, is not instal
 
 A new address of the API goes into the API servers' certificates, the kubeconfigs, and the ConfigMaps `cluster-info`,
 `kube-proxy` and `kubeadm-config`. The pods of kube-proxy are restarted. Workers in the cluster file are updated, and
-the outcome has one command for the others, which needs `kubectl`. A kubeconfig that points to a proxy on `localhost` is
-left alone.
+the outcome has one command for those that stay silent, which needs `kubectl`. A kubeconfig that points to a proxy on
+`localhost` is left alone.
 """
 
 import shlex
@@ -170,6 +170,9 @@ def point_to_api(relocation: Relocation | None, nodes: Iterable[TaskNode]) -> Re
     values, staying = _address_values(relocation), [each for each in nodes if not each.bundle]
 
     def command(node: TaskNode) -> NodeCommand:
+        return edit(node).model_copy(update={"is_optional": node.is_worker})
+
+    def edit(node: TaskNode) -> NodeCommand:
         if not have_settings(staying):
             return node_command(node, values)
         edits = pointing_to_api(node.known_settings, relocation)

@@ -7,7 +7,8 @@ before `swap` can be rolled back.
 Members join as learners, which do not vote until they have caught up. Each step that changes the member list
 first checks that enough voters are healthy.
 
-- Workers in the cluster file only get a kubelet restart, and the API's address if that changes.
+- Listed workers get the API's new address before the controllers start, which would otherwise declare them dead. Those
+  under `transport.nodes` also get a kubelet restart. A worker's kubelet that is stopped stays so.
 - Static pods other than the control plane's, such as kube-vip, keepalived and haproxy, are never stopped.
 
 Everything stops before the swap. API servers, controllers and schedulers are killed after one second, so buffered audit
@@ -102,9 +103,9 @@ def _restart_control_plane(
         member_steps.count_keys(members, revision=task.revision + task.bump, size=task.raw_size),
         member_steps.reclaim_space(task, members),
         steps.start_api(task.run_id, api_nodes),
+        move_steps.point_to_api(task.relocation, (*task.nodes, *task.workers)),
         steps.start_controllers(task.run_id, api_nodes),
         move_steps.publish_address(task.run_id, task.relocation, task.former_hosts, task.nodes),
-        move_steps.point_to_api(task.relocation, task.nodes),
         steps.restart_kubelet(task.nodes),
         # Clean up before any check that could fail: the downloads contain every Secret in plain text.
         data_steps.tidy(task.run_id, [node for node in task.nodes if node.member or node.bundle]),
@@ -147,7 +148,7 @@ def replace_steps(task: ReplaceTask) -> tuple[RestoreStep, ...]:
             member_steps.etcd_ready([*task.others, task.node], voters=task.voters, revision=0),
             _titled(steps.start_api(task.run_id, target), f"Start the API server on {name}"),
             _titled(steps.start_controllers(task.run_id, target), f"Start the controllers and scheduler on {name}"),
-            move_steps.point_to_api(task.relocation, task.bystanders),
+            move_steps.point_to_api(task.relocation, (*task.bystanders, *task.workers)),
             move_steps.publish_address(task.run_id, task.relocation, (), (*task.others, *bystanders, task.node)),
             data_steps.tidy(task.run_id, target),
             member_steps.node_ready(target),

@@ -192,13 +192,16 @@ def start_controllers(run_id: str, nodes: Nodes) -> RestoreStep | None:
 
 
 def restart_kubelet(nodes: Nodes, *, name: str = "restart-kubelet", title: str = "") -> RestoreStep | None:
+    def command(node: TaskNode) -> NodeCommand:
+        return node_command(node, {"limit_s": str(TIMEOUT_MARGIN_S)}, {"if_running": "1"} if node.is_worker else {})
+
     return unless_empty(
         RestoreStep(
             name=name,
             phase="RestartCluster",
             title=title or "Restart the kubelets: their watches are ahead of the restored data",
             script="restart_kubelet",
-            commands=tuple(node_command(each, {"limit_s": str(TIMEOUT_MARGIN_S)}) for each in nodes if each.kubelet),
+            commands=tuple(command(each) for each in nodes if each.kubelet),
             timeout_s=2 * TIMEOUT_MARGIN_S,
             done_when="the kubelet service is active",
         )

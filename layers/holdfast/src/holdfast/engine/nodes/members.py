@@ -34,7 +34,7 @@ def inspect_here_or_in_stack(services: Services, cluster: str, *, wait: Callable
             if not in_stack.code.startswith("functions_"):
                 raise
             advice = f"With OperatorPolicy, the stack checks the cluster instead, but: {in_stack.message}"
-            error.hint = f"{error.hint.rstrip('.')}. {advice}".removeprefix(". ")
+            error.hint = f"{error.hint}\n{advice}".strip()
             raise error from in_stack
     nodes = report.verdict.nodes if report.verdict else ()
     if nodes and not any(each.reachable.state == "ok" for each in nodes):

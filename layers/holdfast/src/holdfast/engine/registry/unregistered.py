@@ -16,6 +16,7 @@ from holdfast.models.members import MemberReport
 from holdfast.models.restore_source import OwnHistory
 from holdfast.models.run import Pending
 from holdfast.planning.outages.controls import NodeControls
+from holdfast.planning.outages.lost_machines import LostCluster, onto_blank_machines
 from holdfast.planning.outages.node_health import InspectedNode
 from holdfast.planning.outages.without_stack import Login, Workstation, without_stack
 from holdfast.planning.restores.plan.members import member_report
@@ -71,9 +72,17 @@ def _node_name(target: str, taken: Mapping[str, Login]) -> str:
 
 
 def inspect_unregistered(
-    services: Services, cluster: DetectedCluster, ssh_options: Sequence[str], *, wait: Callable[[Pending], None]
+    services: Services,
+    cluster: DetectedCluster,
+    ssh_options: Sequence[str],
+    *,
+    wait: Callable[[Pending], None],
+    find_lost: Callable[[str], Sequence[LostCluster]] | None = None,
 ) -> MemberReport:
-    """Run the diagnosis of a registered cluster that has no backup, and give it cures that need no stack."""
+    """Run the diagnosis of a registered cluster that has no backup, and give it cures that need no stack.
+
+    If the user has a data folder, `find_lost` returns those of its clusters of a distribution that need new machines.
+    """
     # `services` reach the nodes by their names, so the addresses and the secret are never used.
     hosts = [{"name": name, "host": f"node-{number}.invalid"} for number, name in enumerate(cluster.logins)]
     transport = {"kind": "ssh", "user": "root", "credentials": "holdfast/unused", "nodes": hosts}
@@ -90,8 +99,9 @@ def inspect_unregistered(
     report = member_report(None, spec, observed, now)
     if report.verdict is None:
         return report
-    nodes, workstation = (
-        tuple(map(inspected, cluster.logins)),
-        Workstation(cluster.logins, tuple(ssh_options), driver.companion),
-    )
-    return report.model_copy(update={"verdict": without_stack(report.verdict, nodes, driver.manual_steps, workstation)})
+    nodes = tuple(map(inspected, cluster.logins))
+    workstation = Workstation(cluster.logins, tuple(ssh_options), driver.companion, has_folder=find_lost is not None)
+    verdict = without_stack(report.verdict, nodes, driver.manual_steps, workstation)
+    if find_lost and verdict.cure == "restore_backup" and all(node.is_blank for node in nodes):
+        verdict = onto_blank_machines(verdict, find_lost(spec.driver), workstation.targets, ssh_options)
+    return report.model_copy(update={"verdict": verdict})

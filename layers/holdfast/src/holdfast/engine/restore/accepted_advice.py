@@ -33,6 +33,9 @@ from holdfast.planning.outages.accepted_restore import (
     with_refusal,
     without_move,
 )
+from holdfast.planning.outages.lost_machines import with_workers_listed
+from holdfast.planning.restores.hosts.host_moves import map_hosts
+from holdfast.planning.restores.hosts.workers import new_endpoint, recorded_workers, unlisted_workers
 from holdfast.planning.restores.inspection.observed_cluster import ChosenBackup, ObservedCluster
 
 
@@ -59,9 +62,21 @@ def _with_accepted_advice(services: Services, spec: ClusterSpec, observed: Obser
             diagnosis = _with_accepted_restore(diagnosis, spec, advised, refusal_of)
         elif diagnosis.move and (refusal := refusal_of(diagnosis.move)):
             diagnosis = without_move(diagnosis, spec.id, refusal)
+        diagnosis = _with_workers(services, spec, observed, diagnosis)
     except HoldfastError:  # a run may read what the diagnosis cannot
         return observed
     return replace(observed, diagnosis=diagnosis)
+
+
+def _with_workers(services: Services, spec: ClusterSpec, observed: ObservedCluster, diagnosis: Diagnosis) -> Diagnosis:
+    """If the advised restore gives the API another address, have the workers listed first."""
+    advised = diagnosis.commands[0].restore if diagnosis.commands else None
+    if not (advised and advised.new_hosts and planner_of(spec.driver).moves_hosts):
+        return diagnosis
+    files = newest_with_files(services, spec)
+    if not (files and new_endpoint(map_hosts(observed, files, spec.transport.node_names))):
+        return diagnosis
+    return with_workers_listed(diagnosis, spec, unlisted_workers(spec, recorded_workers(files)))
 
 
 def _with_accepted_restore(

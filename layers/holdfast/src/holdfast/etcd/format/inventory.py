@@ -73,6 +73,7 @@ def read_summary(source: PageSource, sha256: str, size: int, on_leaf: OnLeaf | N
         cluster_uid=keyspace.cluster_uid,
         authorities=_authorities(keyspace),
         landmarks={folder: tuple(sorted(names)) for folder, names in sorted(keyspace.landmarks.items())},
+        workers=_workers(keyspace),
         lacks_kube_system=not keyspace.has_kube_system,
         alarms=counts.get(_ALARM, 0),
         live_bytes=keyspace.live_bytes,
@@ -86,6 +87,14 @@ def _authorities(keyspace: KeySpace) -> tuple[str, ...]:
     from holdfast.facts.certificates import authority_keys  # imported late, because it loads cryptography
 
     return authority_keys(keyspace.root_ca)[:_MAX_AUTHORITIES]
+
+
+def _workers(keyspace: KeySpace) -> dict[str, str] | None:
+    if not keyspace.nodes:
+        return None
+    from holdfast.objects.workers import worker_addresses  # imported late, because it loads the decoder's tables
+
+    return worker_addresses(keyspace.nodes)
 
 
 def _live_crc(keyspace: KeySpace) -> int:

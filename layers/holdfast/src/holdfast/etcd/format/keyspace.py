@@ -29,6 +29,7 @@ from holdfast.objects.etcd_key import DEFAULT_PREFIXES, namespace_prefix, outerm
 from holdfast.objects.key_names import ENCRYPTED, key_label
 
 MAX_NAMES = 10_000  # caps the number of resource names and of encryption key names, to bound memory use
+_MAX_NODE_BYTES = 100_000  # a usual one has 10 kB
 _RESOURCE = re.compile(
     rb"(/registry|/kubernetes\.io|/openshift\.io)/((?:services|ranges|oauth|[^/]*\.[^/]*)/[^/]+|[^/]+)", re.DOTALL
 )
@@ -61,6 +62,7 @@ class KeySpace:
         self._other_sizes: dict[str, list[int]] = {}
         self.has_kube_system = False
         self.landmarks: dict[str, list[str]] = {}
+        self.nodes: dict[str, bytes] = {}  # the stored values of those in `landmarks`
         self._namespace_prefixes: set[str] = set()
         self._encryption_keys: set[str] = set()
         self._kubernetes_keys: set[str] = set()
@@ -115,6 +117,8 @@ class KeySpace:
                 names = self.landmarks.setdefault(landmark[1].decode(), [])
                 if len(names) < landmarks.MAX_PER_FOLDER:
                     names.append(landmark[2].decode())
+                    if landmark[1] == b"minions" and value_end - value_start <= _MAX_NODE_BYTES:
+                        self.nodes[names[-1]] = bytes(data[value_start:value_end])
         elif folder := resource_folder(key):
             _add_size(self._other_sizes, folder, value_end - value_start)
         if b"/namespaces/" in key and len(self._namespace_prefixes) < MAX_NAMES:

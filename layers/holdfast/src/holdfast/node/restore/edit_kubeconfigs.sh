@@ -1,6 +1,6 @@
 # shellcheck shell=sh disable=SC2034,SC2154 # the caller sets the variables
-# Point this machine's kubeconfigs to the API's new address, and restart kubelet. Its pods keep running. The cluster
-# works by now, so a file that is not as planned causes only a warning. A failed write fails the step.
+# Point this machine's kubeconfigs to the API's new address, and restart kubelet if it runs. Its pods keep running.
+# The API works by now, so a file that is not as planned causes only a warning. A failed write fails the step.
 # Variables: edits, servers (words PATH=URL), former.
 true # library: edits
 true # library: leftovers
@@ -20,7 +20,7 @@ apply_edit() {
 }
 each_edit apply_edit
 if [ -e "$needs_restart" ]; then
-	systemctl restart kubelet </dev/null >&2 || warn "$(uname -n): kubelet did not restart: journalctl -u kubelet"
+	systemctl try-restart kubelet </dev/null >&2 || warn "$(uname -n): kubelet did not restart: journalctl -u kubelet"
 	rm -f "$needs_restart"
 fi
 name_leftovers_on_host "$folder"/*.conf

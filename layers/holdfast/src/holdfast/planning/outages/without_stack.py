@@ -52,14 +52,19 @@ class Workstation:
     logins: Mapping[str, Login]
     ssh_options: tuple[str, ...] = ()
     companion: str | None = None
+    has_folder: bool = False  # a data folder is selected
+
+    @property
+    def targets(self) -> list[str]:
+        """The hosts, as `cluster init` takes them."""
+        return ["localhost" if each.target == THIS_MACHINE else each.target for each in self.logins.values()]
 
     @property
     def snapshot_route(self) -> tuple[str, ...]:
         """The commands that have Holdfast restore a snapshot file. The last one shows the restore to run."""
-        targets = ["localhost" if each.target == THIS_MACHINE else each.target for each in self.logins.values()]
         return (
-            "export HOLDFAST_DATA=~/holdfast-data",
-            shlex.join(("holdfast", "cluster", "init", _CLUSTER, *self.ssh_options, "--ssh", *targets)),
+            *(() if self.has_folder else ("export HOLDFAST_DATA=~/holdfast-data",)),
+            shlex.join(("holdfast", "cluster", "init", _CLUSTER, *self.ssh_options, "--ssh", *self.targets)),
             f"holdfast cluster apply -f {_CLUSTER}.yaml",
             import_command(_CLUSTER, self.companion),
         )

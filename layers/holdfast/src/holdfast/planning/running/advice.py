@@ -97,7 +97,7 @@ def _without_ready_pod(idle: Names, services: Names, *, has_silent_nodes: bool) 
     if has_silent_nodes:
         subjects = (_listed(idle) if idle.first else "", listed_services and f"the Services {listed_services}")
         if names := "; ".join(filter(None, subjects)):
-            yield f"not confirmed: {names}. Only a silent Node can have a ready pod of theirs"
+            yield f"not confirmed: {names}. Their pods may be serving on a silent Node"
         return
     if idle.first:
         yield Task(

@@ -27,6 +27,7 @@ from typing import NamedTuple
 
 from holdfast.objects.editing import Edits
 from holdfast.objects.etcd_key import ParsedKey
+from holdfast.objects.workers import CONTROL_PLANE_ROLES
 from holdfast.planning.object_restore.manifest import Object
 from holdfast.planning.running.locks import Lock, possible_locks, read_lock, without_holder
 from holdfast.planning.running.owners import controllers, keep_operators_part, reparenting
@@ -35,7 +36,6 @@ from holdfast.planning.running.records import Mix, Records, effective_edits, lab
 from holdfast.planning.undoes.changes import Effect
 
 _CONTENTS = ("data", "binaryData")
-_CONTROL_PLANE_ROLES = ("node-role.kubernetes.io/control-plane", "node-role.kubernetes.io/master")
 
 
 class _StaleLock(NamedTuple):
@@ -199,7 +199,7 @@ def _danger(mix: Mix, stale: _StaleLock) -> Effect:
     )
     ask = f"Before you approve, ask the application who leads. Unless that is {name}, "
     check = f"at once who leads: kubectl get pods --show-labels -n {namespace}"
-    if not labels_of(mix.backup.read(ParsedKey("nodes", "", node))).keys().isdisjoint(_CONTROL_PLANE_ROLES):
+    if not labels_of(mix.backup.read(ParsedKey("nodes", "", node))).keys().isdisjoint(CONTROL_PLANE_ROLES):
         advice = f"switch over to {name}, or copy the leader's data. The restore needs kubelet on {node}"
         return Effect("leader_stale", text, f"Check {check}", to_prepare=ask + advice, name=f"{namespace}/{name}")
     pod = "POD" if lock.has_alias else name

@@ -43,7 +43,7 @@ class SshNodes:
         steps: str = STEPS_DIR,
     ) -> None:
         self._spec = transport
-        self._hosts = {node.name: node for node in transport.nodes}
+        self._hosts = {node.name: node for node in (*transport.nodes, *transport.workers)}
         self._key = private_key(key)
         self._jump_key = private_key(jump_key)
         self._deadlines = deadlines or SshDeadlines()
@@ -55,7 +55,7 @@ class SshNodes:
 
     @property
     def nodes(self) -> tuple[str, ...]:
-        return tuple(self._hosts)
+        return self._spec.node_names
 
     def connect(self, nodes: Sequence[str]) -> None:
         """Implement `connect_in_parallel` (transports/base.py)."""

@@ -193,7 +193,9 @@ def _stops(plan: RestorePlan, facts: _Facts, verbose: bool) -> str:
     is_exact = applications is not None and (applications.exact_requested or bool(applications.exact_because))
     if applications and _is_from_nodes(plan) and not (verbose or is_exact or applications.pods):
         pods = "any pod that is newer than the restored data" if plan.lost and plan.lost.copies else ""
-    return "\n".join(filter(None, (f"the Kubernetes API: {downtime}", pods)))
+    is_down = plan.assumes is not None and plan.assumes.datastore is None and not plan.rancher
+    api = "the Kubernetes API, which has no etcd now, stays down" if is_down else "the Kubernetes API"
+    return "\n".join(filter(None, (f"{api}: {downtime}", pods)))
 
 
 def _to_do(plan: RestorePlan, facts: _Facts) -> str:

@@ -10,7 +10,7 @@ from holdfast import distributions, node
 from holdfast.distributions import distribution_of
 from holdfast.engine.backups.node_snapshot import URL_LIFETIME_S
 from holdfast.engine.backups.urls import script_variables
-from holdfast.engine.nodes.node_steps import MAX_ATTEMPTS, new_step, parse_step_report, poll_steps
+from holdfast.engine.nodes.node_steps import MAX_ATTEMPTS, PollResult, new_step, parse_step_report, poll_steps
 from holdfast.engine.restore.records.journal import Journal, Status
 from holdfast.engine.restore.records.run_state import require_ownership, require_permission_to_start
 from holdfast.engine.services import Services
@@ -31,6 +31,9 @@ from holdfast.transports.steps import assignments
 # minute.
 POLL_WAIT_S = 10
 WAIT_WINDOW = timedelta(minutes=1)
+# In the report of a node that a step has gone on without: why.
+SKIPPED = "skipped"
+_OPTIONAL_MISSES = 2
 _NEVER = datetime.min.replace(tzinfo=UTC)
 
 
@@ -93,6 +96,7 @@ class StepRunner:
                 for node_name, result in polled.done.items()
                 if (step := self._record_result(_step_on(steps, node_name), result))
             ]
+            self._give_up_on_optional(polled)
             retries += [
                 step
                 for node_name, error in polled.failed.items()
@@ -113,6 +117,15 @@ class StepRunner:
             if waiting and not polled.done and not just_started:
                 return pending
         return None
+
+    def _is_optional(self, node_name: str) -> bool:
+        return any(each.is_optional for each in self.step.commands if each.node == node_name)
+
+    def _give_up_on_optional(self, polled: PollResult) -> None:
+        for step in [each for each in polled.waiting if each.node in polled.missed and self._is_optional(each.node)]:
+            if step.misses >= _OPTIONAL_MISSES:
+                polled.waiting.remove(step)
+                polled.failed[step.node] = polled.missed[step.node]
 
     def _blocking_commands(self, started_at: datetime) -> Callable[[str], Command]:
         """Return a function that builds each node's command for a blocking poll.
@@ -213,7 +226,11 @@ class StepRunner:
         tries = step.attempt - (self.journal.last_round(self.step.name, step.node) if self.step.rounds else 0)
         if isinstance(error, TransientError) and exit_code is not None and tries < MAX_ATTEMPTS:
             return self._begin_attempt(step.node, now)
-        self.failed.append(NodeFailure(step.node, error))
+        if self._is_optional(step.node):
+            report = {SKIPPED: f"the step {self.step.name} left out {error.message}"}
+            self.journal.append(self._record(step, "done", now).model_copy(update={"report": report}))
+        else:
+            self.failed.append(NodeFailure(step.node, error))
         return None
 
     def _record(self, step: NodeStep, status: Status, now: datetime) -> StepRecord:

@@ -15,6 +15,7 @@ from holdfast.engine.nodes.machines import untrusted_failures
 from holdfast.engine.nodes.node_facts import NodeReports, begin_survey, inspect_nodes
 from holdfast.engine.nodes.node_steps import MAX_ATTEMPTS, new_step, parse_step_report, poll_short_steps
 from holdfast.engine.restore.inspection.diagnosis import diagnose_cluster, log_end
+from holdfast.engine.restore.inspection.silence import silence_error
 from holdfast.engine.services import Services
 from holdfast.errors import HoldfastError, PermanentError, TransientError
 from holdfast.models.backup import Manifest
@@ -100,7 +101,7 @@ def observe_for_restore(
             if isinstance(reports, Pending):
                 return StartedPoll(wait_s=reports.wait_s, since=poll.since if poll else now, nodes=reports)
             if not reports.surveys and not (only_diagnoses and any(map(has_responded, reports.failures))):
-                raise reports.no_response_error()
+                raise silence_error(services, spec, reports, backup)
             surveyed = Pending(
                 stage="told",
                 wait_s=1,

@@ -65,8 +65,9 @@ def poll_serving_check(
             raise polled.failed[access.node]
         faults = parse_step_report(access.node, polled.done[access.node], ServingFaults)
         warnings = list(serving_advice(faults, planner.kubelet_restart(), _never_ready(services, plan, faults)))
+        report = stored_sentences(warnings) | {"silent": faults.silent.count}
     except HoldfastError as error:
-        warnings = [_not_checked(error.message)]
+        report = stored_sentences([_not_checked(error.message)])
     record = StepRecord(
         step=SERVING_CHECK,
         node=ALL_NODES,
@@ -74,7 +75,7 @@ def poll_serving_check(
         status="done",
         at=services.clock(),
         started_at=pending.since,
-        report=stored_sentences(warnings),
+        report=report,
     )
     journal.append(record)
     return None
@@ -87,6 +88,12 @@ def serving_warnings(plan: RestorePlan | None, records: Sequence[StepRecord]) ->
     if plan and plan.applications and any(map(plan.counts.get, _WORKLOADS)):
         return (_not_checked("the vendor's procedure has no such step"),)
     return ()
+
+
+def have_all_nodes_reported(records: Sequence[StepRecord]) -> bool:
+    """Return whether the check has seen every Node's kubelet reach the API. `records` are oldest first."""
+    reports = [record.report for record in records if record.step == SERVING_CHECK]
+    return bool(reports) and reports[-1].get("silent") == 0
 
 
 def with_applications_checked(

@@ -13,7 +13,8 @@ from holdfast.engine.nodes.stop_node_steps import stop_node_steps
 from holdfast.engine.object_restore.results import result_warnings
 from holdfast.engine.restore.execution.final_check import final_check_warnings
 from holdfast.engine.restore.execution.guards import switch_guards_on
-from holdfast.engine.restore.inspection.serving import serving_warnings
+from holdfast.engine.restore.execution.steps import SKIPPED
+from holdfast.engine.restore.inspection.serving import have_all_nodes_reported, serving_warnings
 from holdfast.engine.restore.outcomes.follow_up_backup import start_backup_after
 from holdfast.engine.restore.present.emergency import clear_urls, forward_command, later_backup_notes
 from holdfast.engine.restore.present.later_mixture import later_mixture_notes
@@ -69,6 +70,7 @@ from holdfast.planning.outages.plan_findings import OUTAGE_CAUSE
 from holdfast.planning.restores.approvals.gate import rewinds_data
 from holdfast.planning.restores.approvals.preparation import describe_leftovers
 from holdfast.planning.restores.checks.key_findings import KEYS_DIFFER, KEYS_RESTORED
+from holdfast.planning.restores.checks.worker_findings import WORKERS_LEFT_BEHIND
 from holdfast.planning.restores.execution.rancher_plan import rancher_notes
 from holdfast.planning.restores.outcomes.restore_advice import (
     PLAN_OUTDATED,
@@ -188,7 +190,8 @@ def finish(services: Services, run: ChangeRun) -> Outcome:
             *final_check_warnings(plan, records),
             *manual_tasks,
             *_undo_warnings(plan, forward),
-        )
+        ),
+        have_all_nodes_reported=have_all_nodes_reported(records),
     )
     outcome = Outcome(
         run_id=run.run_id,
@@ -221,7 +224,8 @@ def _plan_warnings(plan: RestorePlan | None) -> tuple[str, ...]:
 
 
 def _applies_after_run(finding: Finding) -> bool:
-    return finding.level == "warn" and finding.code not in (*PREDICTIONS, "cluster_healthy", KEYS_DIFFER, KEYS_RESTORED)
+    before_only = (*PREDICTIONS, "cluster_healthy", KEYS_DIFFER, KEYS_RESTORED, WORKERS_LEFT_BEHIND)
+    return finding.level == "warn" and finding.code not in before_only
 
 
 def _as_warning(finding: Finding) -> str:
@@ -246,6 +250,7 @@ def _step_warnings(services: Services, run: ChangeRun, plan: RestorePlan | None)
     for record in Journal(services, run).records_of(set(phases)) if phases else ():
         sentences = reported_sentences(record.report)
         warnings += sentences if phases[record.step] == "Finished" else as_tasks(sentences, record.node)
+        warnings += [str(record.report[SKIPPED])] if SKIPPED in record.report else []
     return tuple(warnings)
 
 

@@ -1,9 +1,11 @@
 """Check and plan a job that runs on the nodes: the distribution's planner, and the safeguards that all of them get."""
 
+from dataclasses import replace
 from datetime import datetime
 
 from holdfast.distributions import planner_of
 from holdfast.engine.nodes.machines import left_out_machines
+from holdfast.engine.restore.inspection.workers import observe_workers
 from holdfast.engine.restore.plan.plan_inputs import (
     changes_etcd,
     plan_emergency_backup,
@@ -58,6 +60,8 @@ def _plan(job: Job, _: Waiting | None) -> None:
     lost, source = with_remainder(services, spec, job.request, observed, job.backup, job.source)
     scope, job.request, backup = with_scope(services, spec, job.request, observed, job.backup, source)
     request = job.request
+    if not (job.dry_run and job.dry_run.is_diagnosis):
+        observed = replace(observed, workers=observe_workers(services, spec, request, backup, run.run_id))
     job.emergency = plan_emergency_backup(services, spec, request, observed, run)
     findings = findings_of(scope, observed, backup, request, job.emergency, job.now, lost)
     findings += tuple(left_out_machines(job.machines))

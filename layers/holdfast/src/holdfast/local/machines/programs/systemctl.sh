@@ -125,6 +125,11 @@ is-active)
 	done
 	exit $status
 	;;
+try-restart)
+	for unit in $units; do
+		! "$0" is-active --quiet "$unit" || "$0" restart "$unit" || exit
+	done
+	;;
 start | stop | restart)
 	for unit in $units; do
 		require_unit "$unit"

@@ -17,7 +17,7 @@ for name in kubelet bootstrap-kubelet admin super-admin; do
 	set_server "$file" "$server" "$new"
 done
 if [ -e "$needs_restart" ]; then
-	systemctl restart kubelet </dev/null >&2 || warn "$(uname -n): kubelet did not restart: journalctl -u kubelet"
+	systemctl try-restart kubelet </dev/null >&2 || warn "$(uname -n): kubelet did not restart: journalctl -u kubelet"
 	rm -f "$needs_restart"
 fi
 name_leftovers_on_host "$folder"/*.conf

@@ -9,8 +9,11 @@ from holdfast.planning.restores.checks.move_findings import holds_other_cluster
 from holdfast.planning.restores.hosts.differences import kubernetes_name
 from holdfast.planning.restores.hosts.host_identity import former_hosts, url_hosts
 from holdfast.planning.restores.hosts.host_moves import Relocation
+from holdfast.planning.restores.hosts.workers import workers_to_reconnect
 from holdfast.planning.restores.inspection.observed_cluster import ChosenBackup, ObservedCluster
-from holdfast.planning.text.name_lists import join_all
+from holdfast.planning.text.name_lists import join_all, join_first
+
+_MAX_NAMES = 10
 
 
 def hosts_after_move(relocation: Relocation, observed: ObservedCluster, backup: ChosenBackup) -> HostPlan:
@@ -28,7 +31,8 @@ def hosts_after_move(relocation: Relocation, observed: ObservedCluster, backup: 
         machines.append(machine)
     former = {kubernetes_name(each) for each in relocation.predecessors} if relocation.moved else set()
     retired = tuple(sorted(former - set(map(kubernetes_name, relocation.layouts))))
-    return HostPlan(machines=tuple(machines), retired=retired, api_address=relocation.api_address)
+    workers = tuple(each.node for each in workers_to_reconnect(relocation, observed))
+    return HostPlan(machines=tuple(machines), retired=retired, api_address=relocation.api_address, workers=workers)
 
 
 def hosts_as_they_are(observed: ObservedCluster, backup: ChosenBackup) -> HostPlan | None:
@@ -70,6 +74,8 @@ def describe_hosts(hosts: HostPlan) -> Iterator[tuple[str, str]]:
     """Yield (label, value) pairs for a plan's summary."""
     if hosts.moved:
         yield "machines", "\n".join(map(_describe, hosts.machines))
+    if hosts.workers:
+        yield "machines", f"workers that get the API's new address: {join_first(hosts.workers, _MAX_NAMES)}"
     if hosts.api_address:
         yield "API", f"clients will use https://{hosts.api_address}"
     elif any(each.has_api_server and each.replaces for each in hosts.moved):

@@ -25,6 +25,7 @@ from holdfast.planning.restores.hosts.differences import kubernetes_name
 from holdfast.planning.restores.hosts.host_identity import HostMove, authorities_of, host_of, missing_ca_keys, url_hosts
 from holdfast.planning.restores.hosts.host_moves import Relocation
 from holdfast.planning.restores.hosts.host_pairs import HostPair
+from holdfast.planning.restores.hosts.workers import new_endpoint
 from holdfast.planning.restores.inspection.observed_cluster import ChosenBackup, ObservedCluster
 from holdfast.planning.text.name_lists import join_all
 
@@ -44,7 +45,9 @@ def check_relocation(relocation: Relocation, observed: ObservedCluster, backup: 
     yield from _check_signing(relocation, observed)
     yield from _check_events(relocation)
     yield from _check_cloud_names(relocation)
-    if relocation.moved and (addresses := [each.apiserver.url for each in relocation.layouts if each.apiserver]):
+    addresses = [each.apiserver.url for each in relocation.layouts if each.apiserver]
+    is_called_directly = len(addresses) == 1 and new_endpoint(relocation) in addresses
+    if relocation.moved and addresses and not is_called_directly:
         servers = join_all([url.removeprefix("https://") for url in addresses])
         hint = "If a load balancer or DNS name leads to them, update it before you approve the run."
         yield info(HOSTS_REPLACED, f"the API servers will be at {servers}", hint)

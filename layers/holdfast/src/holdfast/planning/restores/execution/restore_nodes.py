@@ -6,6 +6,8 @@ from holdfast.models.backup import SecretsBundle
 from holdfast.models.node import NodeSurvey
 from holdfast.models.restore import PodFile, RestoreFacts, RestoreMode
 from holdfast.planning.restores.execution.restore_task import MemberRestorer, TaskNode, settings_of
+from holdfast.planning.restores.hosts.host_moves import Relocation
+from holdfast.planning.restores.hosts.workers import workers_to_reconnect
 from holdfast.planning.restores.inspection.observed_cluster import ChosenBackup, ObservedCluster, survey_after_restore
 
 # The data directory assumed for a node without an etcd member. The node's downloads are stored next to this directory.
@@ -20,6 +22,12 @@ def restore_nodes(
 ) -> tuple[TaskNode, ...]:
     """Return a task node for each survey, in order. Workers are included because their kubelets are restarted."""
     return tuple(_restore_node(driver, survey, observed, backup, mode) for survey in observed.surveys)
+
+
+def worker_nodes(relocation: Relocation | None, observed: ObservedCluster) -> tuple[TaskNode, ...]:
+    """Return the machines under `transport.workers` that have to follow the API."""
+    surveys = workers_to_reconnect(relocation, observed) if relocation else ()
+    return tuple(task_node(each, RestoreFacts()) for each in surveys)
 
 
 def _restore_node(

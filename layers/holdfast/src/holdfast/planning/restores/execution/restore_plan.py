@@ -11,7 +11,7 @@ from holdfast.models.plan import Finding
 from holdfast.models.restore import ChangeRequest, RestorePlan, RestoreStep
 from holdfast.objects.etcd_key import DEFAULT_PREFIXES
 from holdfast.planning.restores.execution.renewal import renewal_for
-from holdfast.planning.restores.execution.restore_nodes import restore_nodes
+from holdfast.planning.restores.execution.restore_nodes import restore_nodes, worker_nodes
 from holdfast.planning.restores.execution.restore_quota import needs_space, quota_after_restore
 from holdfast.planning.restores.execution.restore_task import MemberRestorer, RestoreTask, TaskNode
 from holdfast.planning.restores.execution.restored_hash import hash_after_restore
@@ -69,6 +69,7 @@ def plan_restore(
         keeps_files=backup.keeps_files,
         relocation=relocation,
         former_hosts=former_hosts,
+        workers=worker_nodes(relocation, observed),
     )
     return plan_from_backup(
         spec,

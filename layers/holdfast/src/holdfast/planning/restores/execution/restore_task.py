@@ -66,6 +66,10 @@ class TaskNode:
     kept_settings: NodeSettings | None = None
 
     @property
+    def is_worker(self) -> bool:
+        return not (self.member or self.apiserver or self.desired_pods or self.bundle)
+
+    @property
     def known_settings(self) -> NodeSettings:
         return self.settings or NodeSettings()
 
@@ -109,6 +113,7 @@ class RestoreTask:
     keeps_files: bool = False  # the bundles supply only the files that are missing
     relocation: Relocation | None = None  # in mode new-hosts
     former_hosts: tuple[str, ...] = ()  # the names and addresses of the backup's machines that have been replaced
+    workers: tuple[TaskNode, ...] = ()  # beside `nodes`: they only get the API's new address
 
 
 @dataclass(frozen=True)
@@ -134,6 +139,7 @@ class ReplaceTask:
     relocation: Relocation | None = None
     member_name: str = ""
     bystanders: tuple[TaskNode, ...] = ()
+    workers: tuple[TaskNode, ...] = ()  # as in `RestoreTask`
 
 
 class MemberRestorer(Protocol):

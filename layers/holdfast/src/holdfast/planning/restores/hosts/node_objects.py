@@ -29,6 +29,7 @@ from typing import Any
 from holdfast.models.hosts import HostPlan, PlannedHost
 from holdfast.models.plan import Finding, warn
 from holdfast.models.restore import NodeCommand, RestorePlan, RestoreStep
+from holdfast.objects.workers import CONTROL_PLANE_ROLES
 from holdfast.planning.object_restore.manifest import Object, dig
 from holdfast.planning.object_restore.workloads import entries
 from holdfast.planning.restores.hosts.cluster_api import with_cluster_api
@@ -38,9 +39,8 @@ from holdfast.planning.undoes.changes import is_terminating
 
 type Nodes = Mapping[str, Object]
 
-_ROLE = "node-role.kubernetes.io/control-plane"
-_ROLES = (_ROLE, "node-role.kubernetes.io/master")
-_ROLE_LABELS = (*_ROLES, "node.kubernetes.io/exclude-from-external-load-balancers")
+_ROLE = CONTROL_PLANE_ROLES[0]
+_ROLE_LABELS = (*CONTROL_PLANE_ROLES, "node.kubernetes.io/exclude-from-external-load-balancers")
 # What kubeadm gives a control-plane Node.
 _DEFAULT_NODE: Object = {
     "metadata": {"labels": {_ROLE: "", _ROLE_LABELS[-1]: ""}},
@@ -129,6 +129,8 @@ def _place(plan: RestorePlan) -> tuple[int, NodeCommand] | None:
     names = [step.name for step in plan.steps]
     # In a replacement, the scheduler keeps running, so the Node needs its taint before kubelet registers it.
     before, writer = ("start-kubelet", "publish-address") if plan.replaced else ("start-controllers", "write-watch")
+    if "point-to-api" in names and not plan.replaced:  # a kubelet that restarts would register its Node without labels
+        before = "point-to-api"
     if before not in names or writer not in names:
         return None
     return names.index(before), plan.step(writer).commands[0]
@@ -165,7 +167,7 @@ def _is_replaced(name: str, hosts: HostPlan, known: KnownNodes) -> bool:
 
 
 def _has_role(node: Object) -> bool:
-    return not _metadata(node, "labels").keys().isdisjoint(_ROLES)
+    return not _metadata(node, "labels").keys().isdisjoint(CONTROL_PLANE_ROLES)
 
 
 def _is_live(node: Object) -> bool:
@@ -222,7 +224,7 @@ def _from_role(machine: PlannedHost, known: KnownNodes) -> Object:
     taints = _taints(model)
     if machine.replaces not in peers:
         labels = {key: value for key, value in labels.items() if key in _ROLE_LABELS}
-        taints = [each for each in taints if each.get("key") in _ROLES]
+        taints = [each for each in taints if each.get("key") in CONTROL_PLANE_ROLES]
     annotations = {key: value for key, value in _metadata(model, "annotations").items() if key.endswith(_CRI_SOCKET)}
     return {
         "metadata": {"name": machine.name, "labels": labels, "annotations": annotations},

@@ -100,6 +100,15 @@ class ChosenBackup:
 
 
 @dataclass(frozen=True)
+class Workers:
+    """The addresses of the workers that a backup has `recorded`, by name, and the state of the listed ones."""
+
+    recorded: Mapping[str, str] = field(default_factory=dict)
+    surveys: tuple[NodeSurvey, ...] = ()
+    failures: tuple[EndpointFailure, ...] = ()
+
+
+@dataclass(frozen=True)
 class ObservedCluster:
     """The current state of the nodes and of etcd.
 
@@ -124,6 +133,7 @@ class ObservedCluster:
     etcds: tuple[NodeEtcd, ...] = ()  # each node's own report, before members with the same id are merged
     diagnosis: Diagnosis | None = None  # planning/outages/diagnosis.py
     answers: NodeAnswers | None = field(default=None, compare=False, repr=False)  # what the above was made from
+    workers: Workers = field(default_factory=Workers)  # only for the plan of a move
 
     @property
     def reported_surveys(self) -> tuple[NodeSurvey, ...]:

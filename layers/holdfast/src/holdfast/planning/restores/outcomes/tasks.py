@@ -20,20 +20,25 @@ _WORKERS = ("each worker", "each agent")
 _KEEP_OFF = ("nodes_left_out", "nodes_missing")
 
 
-def rank_sentences(sentences: Iterable[str]) -> tuple[tuple[str, ...], tuple[str, ...]]:
+def rank_sentences(
+    sentences: Iterable[str], *, have_all_nodes_reported: bool = False
+) -> tuple[tuple[str, ...], tuple[str, ...]]:
     """Return an outcome's `warnings` and `task_machines`. Equally urgent tasks, and the facts, keep their order."""
     distinct = {(each, each.machine if isinstance(each, Task) else ""): each for each in sentences}.values()
     tasks = sorted((each for each in distinct if isinstance(each, Task)), key=lambda each: each.urgency)
-    tasks = _with_cause_of_silence(tasks)
+    tasks = [each for each in _with_cause_of_silence(tasks) if not (have_all_nodes_reported and _reconnects(each))]
     facts = (each for each in distinct if not isinstance(each, Task))
     return tuple(map(str, (*tasks, *facts))), tuple(each.machine for each in tasks)
+
+
+def _reconnects(task: Task) -> bool:
+    return task.urgency == Urgency.RECONNECT and task.machine in _WORKERS
 
 
 def _with_cause_of_silence(tasks: list[Task]) -> list[Task]:
     """If workers have to be reconnected, the silent Nodes are the first to try that on, and need no other task."""
     silent = next((each for each in tasks if each.urgency == Urgency.SILENT), None)
-    reconnecting = (each for each in tasks if each.urgency == Urgency.RECONNECT)
-    cure = next((each for each in reconnecting if each.machine in _WORKERS), None)
+    cure = next(filter(_reconnects, tasks), None)
     if silent is None or cure is None:
         return tasks
     named = Task(f"not reported in yet: {silent.machine}; {cure}", silent.machine, Urgency.RECONNECT)

@@ -18,6 +18,7 @@ from holdfast.planning.restores.checks.key_findings import check_joining_keys
 from holdfast.planning.restores.checks.move_findings import check_moved_member, check_relocation
 from holdfast.planning.restores.checks.replace_findings import target_layout
 from holdfast.planning.restores.checks.restore_findings import override_and_sort, restore_findings
+from holdfast.planning.restores.checks.worker_findings import check_workers
 from holdfast.planning.restores.execution.restore_nodes import FILE_RESTORING_MODES
 from holdfast.planning.restores.execution.restore_plan import plan_restore
 from holdfast.planning.restores.execution.restore_task import RestoreDriver
@@ -76,6 +77,7 @@ class MemberPlanner(Planner):
         if backup and relocation:
             findings += check_relocation(relocation, observed, backup)
             findings += check_moved_files(relocation)
+            findings += check_workers(spec, relocation, observed)
             findings += check_moved_member(relocation, observed, backup) if request.replace else ()
             backup = relocation.applied_to(backup)
         if backup and request.backup:

@@ -14,7 +14,7 @@ from holdfast.planning.restores.checks.replace_findings import (
     target_layout,
 )
 from holdfast.planning.restores.execution.renewal import renewal_for
-from holdfast.planning.restores.execution.restore_nodes import node_with_files, task_node
+from holdfast.planning.restores.execution.restore_nodes import node_with_files, task_node, worker_nodes
 from holdfast.planning.restores.execution.restore_task import ReplaceTask, RestoreDriver, TaskNode
 from holdfast.planning.restores.hosts.host_moves import Relocation
 from holdfast.planning.restores.inspection.observed_cluster import ChosenBackup, ObservedCluster
@@ -69,7 +69,8 @@ def plan_replacement(
     if relocation:
         bystanders = tuple(task_node(each, observed.facts.get(each.node, RestoreFacts())) for each in relocation.others)
         name = forecast.outgoing.name if forecast.outgoing else ""
-        task = replace(task, relocation=relocation, member_name=name, bystanders=bystanders)
+        workers = worker_nodes(relocation, observed)
+        task = replace(task, relocation=relocation, member_name=name, bystanders=bystanders, workers=workers)
     return RestorePlan(
         job="replace-member",
         cluster_id=spec.id,

@@ -45,7 +45,11 @@ def nodes_to_leave_out(observed: ObservedCluster, backup: ChosenBackup) -> tuple
 
 def gone_nodes(observed: ObservedCluster) -> tuple[EndpointFailure, ...]:
     """Return the failures of the nodes that are off or gone."""
-    return tuple(each for each in observed.failures if each.code in _GONE and observed.survey_of(each.endpoint) is None)
+    return tuple(each for each in observed.failures if is_gone(each) and observed.survey_of(each.endpoint) is None)
+
+
+def is_gone(failure: EndpointFailure) -> bool:
+    return failure.code in _GONE
 
 
 def returned_nodes(source: RestoreSource | None, surveys: Iterable[NodeSurvey]) -> tuple[str, ...]:

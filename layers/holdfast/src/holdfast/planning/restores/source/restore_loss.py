@@ -138,10 +138,16 @@ def describe_remainder(lost: Remainder | None) -> list[str]:
     return lines
 
 
+def _position(copy: DataCopy) -> str:
+    if copy.kind == "log" and copy.stored_at:
+        return f"up to {moment(copy.stored_at)}"
+    return f"at revision {copy.revision}" if copy.revision else "revision unknown"
+
+
 def _details(copy: DataCopy) -> str:
     details = (
         _CONDITIONS.get(copy.condition),
-        f"at revision {copy.revision}" if copy.revision else "revision unknown",
+        _position(copy),
         copy.objection == "emptied" and "from after the loss",
         copy.is_diverged and "diverged",
         copy.is_on_node and copy.backup and f"saved as {copy.backup}",

@@ -1,0 +1,34 @@
+"""Turn "no machine responds" into a diagnosis (planning/outages/lost_machines.py words it)."""
+
+from holdfast.distributions import planner_of
+from holdfast.engine.catalogue.standing import read_standings
+from holdfast.engine.nodes.node_facts import NodeReports
+from holdfast.engine.restore.records.stored_copies import list_stored_copies
+from holdfast.engine.services import Services
+from holdfast.errors import HoldfastError
+from holdfast.models.cluster import ClusterSpec
+from holdfast.planning.outages.lost_machines import LostCluster, with_way_back
+from holdfast.planning.restores.inspection.observed_cluster import ChosenBackup
+from holdfast.planning.restores.plan.restore_scope import is_gone
+from holdfast.planning.restores.source.copy_choice import choose_copy
+
+
+def silence_error(
+    services: Services, spec: ClusterSpec, reports: NodeReports, backup: ChosenBackup | None
+) -> HoldfastError:
+    """Return the error for a survey to which no node has responded. A machine that rejects the key is not lost."""
+    error = reports.no_response_error()
+    if not (reports.failures and all(map(is_gone, reports.failures)) and planner_of(spec.driver).nodes_are_hosts):
+        return error
+    try:
+        return with_way_back(error, lost_cluster(services, spec, backup))
+    except HoldfastError:  # the nodes' error matters more than the store's
+        return error
+
+
+def lost_cluster(services: Services, spec: ClusterSpec, backup: ChosenBackup | None) -> LostCluster:
+    """`backup` has the cluster's machines."""
+    now = services.clock()
+    ranked = read_standings(services.reader, spec.id, now, drills=False)
+    newest = choose_copy(list_stored_copies(services, spec, ranked, None)).source
+    return LostCluster(spec, planner_of(spec.driver), backup, newest, now)

@@ -1,0 +1,55 @@
+"""Survey the machines under `transport.workers`, which Holdfast contacts only if the API's address may change."""
+
+from contextlib import closing
+
+from holdfast.distributions import distribution_of
+from holdfast.engine.nodes.node_steps import new_step, poll_short_steps
+from holdfast.engine.restore.inspection.stored_state import newest_with_files
+from holdfast.engine.services import Services
+from holdfast.errors import HoldfastError, TransientError
+from holdfast.models.cluster import ClusterSpec, SshTransport
+from holdfast.models.etcd import EndpointFailure
+from holdfast.models.restore import ChangeRequest
+from holdfast.planning.restores.hosts.workers import is_api_on_a_machine, recorded_workers
+from holdfast.planning.restores.inspection.observed_cluster import ChosenBackup, Workers
+from holdfast.transports.base import expedite
+
+# Each waits for up to ten seconds. The cluster is down meanwhile, so a worker that needs longer is left behind.
+_MAX_POLLS = 3
+
+
+def observe_workers(
+    services: Services, spec: ClusterSpec, request: ChangeRequest, backup: ChosenBackup | None, run_id: str
+) -> Workers:
+    """Return nothing unless the run may give the API another address. A worker's failure is part of the result."""
+    is_move = request.mode == "new-hosts" or request.replace
+    if not (backup and is_move and distribution_of(spec.driver).planner.moves_hosts):
+        return Workers()
+    if not (request.api_address or is_api_on_a_machine(backup.surveys)):
+        return Workers()
+    newest = backup if backup.point else newest_with_files(services, spec) or backup
+    recorded = recorded_workers(newest)
+    if not (isinstance(spec.transport, SshTransport) and spec.transport.workers):
+        return Workers(recorded)
+    return _survey(services, spec, spec.transport, run_id, recorded)
+
+
+def _survey(
+    services: Services, spec: ClusterSpec, hosts: SshTransport, run_id: str, recorded: dict[str, str]
+) -> Workers:
+    driver, began = distribution_of(spec.driver).for_cluster(spec), services.clock()
+    steps = tuple(new_step(each.name, run_id, "Started", "survey", began) for each in hosts.workers)
+    surveys, errors = [], dict[str, HoldfastError]()
+    with closing(expedite(services.nodes(hosts))) as transport:
+        for _ in range(_MAX_POLLS):
+            polled = poll_short_steps(transport, steps, lambda _: driver.survey(), services.clock, wait_for_node=False)
+            errors |= {**polled.failed, **polled.missed}
+            steps = tuple(each for each in polled.waiting if each.node not in errors)
+            for name, result in polled.done.items():
+                try:
+                    surveys.append(driver.read_survey(name, result, asked_at=began, read_at=services.clock()))
+                except HoldfastError as error:
+                    errors[name] = error
+    errors |= {each.node: TransientError("node_step_timeout", f"{each.node}: the survey timed out") for each in steps}
+    failures = tuple(EndpointFailure.of(name, error) for name, error in sorted(errors.items()))
+    return Workers(recorded, tuple(sorted(surveys, key=lambda each: each.node)), failures)

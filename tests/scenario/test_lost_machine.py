@@ -1,0 +1,243 @@
+"""The only control-plane machine of a real kubeadm is lost, and a blank one with another address replaces it.
+
+The operator has the installed wheel, starts at `member status`, and pastes what it prints. A client of the Services and
+a real Patroni judge the result.
+"""
+
+import json
+import os
+import shutil
+import time
+from collections.abc import Iterator, Mapping
+from contextlib import ExitStack, contextmanager
+from pathlib import Path
+
+import pytest
+from bench.restore_operator import operator_of
+
+from builders.embedded import PROJECT
+from builders.patroni import PatroniCluster, why_no_patroni
+from builders.serving_cluster import ServingCluster
+from builders.terminal_user import TerminalUser, commands_in
+from builders.undoes import Object, obj
+from builders.waiting import wait_for
+from builders.wheel import install_wheel
+from holdfast.local.demo.shell import shell_environment
+from lab.client import call, failed_seconds
+from lab.cluster import KUBERNETES, KubernetesCluster, Site
+from lab.pod_network import why_no_pod_network
+
+_WHY_NOT = why_no_pod_network() or why_no_patroni()
+pytestmark = [
+    pytest.mark.exhaustive,
+    pytest.mark.builds,
+    pytest.mark.timeout(1800),
+    pytest.mark.skipif(bool(_WHY_NOT), reason=_WHY_NOT),
+]
+# Longer than the controllers wait for a silent Node, and than Patroni's lock lives.
+_AFTERMATH_S = 60
+_TIMEOUT_S = 400
+
+
+@pytest.fixture(scope="module")
+def programs(tmp_path_factory: pytest.TempPathFactory) -> Path:
+    return install_wheel(tmp_path_factory.mktemp("wheel"))
+
+
+class Scene:
+    """`shop` never changes, `web` gets a rollout, `login` a new Secret, and `ledger` is new, with a claim."""
+
+    def __init__(
+        self,
+        site: Site,
+        folder: Path,
+        programs: Path,
+        environment: Mapping[str, str],
+        *,
+        has_failsafe_mode: bool = True,
+    ) -> None:
+        self.database = database = PatroniCluster(
+            site, folder, has_failsafe_mode=has_failsafe_mode, controlPlaneEndpoint=""
+        )
+        (self.old,), self.new = database.lab.nodes, database.network.machine("m2")
+        machines = (self.old, self.new, database.client, *database.workers)
+        self.user = TerminalUser(folder / "user", machines, programs, environment)
+        (self.user.folder / "bin/kubectl").symlink_to(KUBERNETES / "bin/kubectl")
+        (self.user.folder / ".kube").mkdir()
+        shutil.copy(self.old.path("/etc/kubernetes/admin.conf"), self.user.folder / ".kube/config")
+        self.addresses: dict[str, str] = {}
+        database.kubectl("label node w11 w12 pool=apps")
+        self._apply(obj("Secret", "default/login", stringData={"SETTING": "old"}))
+        self._deploy("shop", replicas=2)
+        self._deploy("web", replicas=2)
+        self._deploy("login", envFrom=[{"secretRef": {"name": "login"}}])
+        self._wait_for(shop="shop", web="web", login="login old")
+
+    def _apply(self, *objects: Object) -> None:
+        self.old.write("/root/list.json", json.dumps({"apiVersion": "v1", "kind": "List", "items": objects}))
+        self.database.kubectl("apply -f /root/list.json")
+
+    def _deploy(self, name: str, replicas: int = 1, claim: str = "", **container: object) -> None:
+        workload, service = ServingCluster.manifests(name, replicas=replicas)
+        pod = workload["spec"]["template"]["spec"]
+        pod["containers"][0] |= container
+        if claim:
+            pod["volumes"].append({"name": "data", "persistentVolumeClaim": {"claimName": claim}})
+            pod["containers"][0]["volumeMounts"].append({"name": "data", "mountPath": "/data"})
+            pod["nodeName"] = self.database.workers[0].name
+        self._apply(workload, service)
+        self.addresses[name] = self.database.kubectl(f"get service {name} -o jsonpath={{.spec.clusterIP}}")
+
+    def _wait_for(self, **answers: str) -> None:
+        for name in answers:
+            self.database.lab.kubectl(
+                "rollout", "status", f"deploy/{name}", "--request-timeout=0", timeout_s=_TIMEOUT_S
+            )
+
+        def is_served() -> bool:
+            time.sleep(1)
+            return all(call(self.database.client, self.addresses[name]) == each for name, each in answers.items())
+
+        wait_for(is_served, f"the answers {answers}", _TIMEOUT_S)
+
+    def register_and_back_up(self) -> None:
+        self.user.type("holdfast cluster init prod-1 --ssh n1")
+        self.user.type("holdfast cluster apply -f prod-1.yaml")
+        self.user.type("holdfast backup run prod-1 --wait")
+
+    def change(self) -> None:
+        database, size = self.database, {"storage": "1Gi"}
+        database.workers[0].write("/ledger/label", "first-disk")
+        volume = {
+            "capacity": size,
+            "hostPath": {"path": "/ledger"},
+            "claimRef": {"namespace": "default", "name": "ledger"},
+        }
+        access = {"accessModes": ["ReadWriteOnce"]}
+        self._apply(
+            obj("Secret", "default/login", stringData={"SETTING": "new"}),
+            obj("PersistentVolume", "ledger", spec=volume | access),
+            obj("PersistentVolumeClaim", "default/ledger", spec={"resources": {"requests": size}} | access),
+        )
+        self._deploy("ledger", claim="ledger")
+        database.kubectl("set env deploy/web ANSWER=web-2")
+        database.kubectl("rollout restart deploy/login")
+        database.switch_over()
+        self._wait_for(web="web-2", login="login new", ledger="ledger first-disk")
+
+    def wait_for_capture(self) -> None:
+        revision = self.database.lab.etcdctl("get", "none")["header"]["revision"]
+
+        def is_captured() -> bool:
+            time.sleep(5)
+            ranges = json.loads(self.user.shell("holdfast timeline prod-1 -o json"))["ranges"]
+            return any(each["last_revision"] >= revision for each in ranges)
+
+        wait_for(is_captured, "the continuous log", _TIMEOUT_S)
+
+    @contextmanager
+    def loss(self, *services: str) -> Iterator[None]:
+        """Lose the machine. The block restores it, and neither a request to these Services nor a commit may be lost."""
+        database = self.database
+        watched = {name: self.addresses[name] for name in services}
+        with database.writing(), failed_seconds(database.client, watched) as failed:
+            database.site.lose(self.old)
+            database.lab = KubernetesCluster((self.new,), database.site.api_port, database.site)
+            yield
+            time.sleep(_AFTERMATH_S)
+            primary = database.wait_for_primary()
+        assert (failed, primary, database.lost_commits()) == (dict.fromkeys(services, 0), "pg-1", 0)
+
+    def paste(
+        self, screen: str, placeholders: Mapping[str, str] | None = None, cluster: str = "prod-1"
+    ) -> tuple[int, str]:
+        """Paste a screen's commands. Return their number, and what the last one has printed."""
+        commands = commands_in(screen)
+        for line in commands:
+            words = ((placeholders or {}).get(word, word) for word in line.split(" "))
+            screen = self.user.type(" ".join(words), approves=cluster)
+        return len(commands), screen
+
+    def finish(self, outcome: str) -> None:
+        """The outcome leaves only the operator's own kubeconfig to update."""
+        (command,) = commands_in(outcome.rpartition("To do:")[2].partition("\n\n")[0])
+        self.user.type(command)
+        assert self.new.ip in self.user.type("kubectl config view --minify")
+
+
+@pytest.fixture
+def site(tmp_path: Path) -> Iterator[Site]:
+    with ExitStack() as stack:
+        yield Site(stack, tmp_path)
+
+
+def _data_folder(tmp_path: Path) -> dict[str, str]:
+    return {"HOLDFAST_DATA": str(tmp_path / "data")}
+
+
+def _restore_the_older_backup(scene: Scene) -> None:
+    scene.register_and_back_up()
+    scene.change()
+    scene.database.stop_replication()
+
+    with scene.loss("shop"):
+        count, outcome = scene.paste(scene.user.type("holdfast member status prod-1", fails=True), {"NEW": "m2"})
+        scene.finish(outcome)
+
+    assert count == 3
+
+
+def test_with_a_folders_defaults_and_its_scheduler_the_applications_never_notice(
+    site: Site, tmp_path: Path, programs: Path
+) -> None:
+    scene = Scene(site, tmp_path, programs, _data_folder(tmp_path))
+    scene.register_and_back_up()
+    with scene.user.start("holdfast scheduler") as scheduler, ExitStack() as cleanup:
+        cleanup.callback(scheduler.terminate)
+        scene.change()
+        scene.wait_for_capture()
+
+        with scene.loss("shop", "web", "login", "ledger"):
+            diagnosis = scene.user.type("holdfast member status prod-1", fails=True)
+            assert "continuous log" in " ".join(diagnosis.split())
+            count, outcome = scene.paste(scene.user.type("holdfast member status --ssh m2"))
+            scene.finish(outcome)
+
+    assert count == 3
+    assert scene.database.kubectl("get pvc ledger -o jsonpath={.status.phase},{.spec.volumeName}") == "Bound,ledger"
+    assert call(scene.database.client, scene.addresses["ledger"]) == "ledger first-disk"
+
+
+@pytest.mark.parametrize("has_failsafe_mode", [True, False])
+def test_with_only_the_older_backup_no_commit_is_lost_and_unchanged_services_keep_serving(
+    site: Site, tmp_path: Path, programs: Path, has_failsafe_mode: bool
+) -> None:
+    _restore_the_older_backup(
+        Scene(site, tmp_path, programs, _data_folder(tmp_path), has_failsafe_mode=has_failsafe_mode)
+    )
+
+
+def test_the_same_holds_on_the_embedded_stack(tmp_path: Path, programs: Path) -> None:
+    with operator_of(PROJECT, tmp_path / "stack") as operator, ExitStack() as stack:
+        site = Site(stack, tmp_path, (operator.info.port,))
+        environment = shell_environment({"PATH": os.defpath}, operator.info, operator.folder)
+        _restore_the_older_backup(Scene(site, tmp_path, programs, environment))
+
+
+def test_a_snapshot_file_and_the_pki_folder_are_enough(site: Site, tmp_path: Path, programs: Path) -> None:
+    scene = Scene(site, tmp_path, programs, _data_folder(tmp_path))
+    pki = "/etc/kubernetes/pki"
+    tls = (f"--cacert={pki}/etcd/ca.crt", f"--cert={pki}/etcd/peer.crt", f"--key={pki}/etcd/peer.key")
+    scene.old.run("/opt/etcd/etcdctl", *tls, "snapshot", "save", "/root/snapshot.db")
+    shutil.copy(scene.old.path("/root/snapshot.db"), scene.user.folder)
+    shutil.copytree(scene.old.path(pki), scene.user.folder / "pki")
+    scene.change()
+    scene.database.stop_replication()
+
+    with scene.loss("shop"):
+        diagnosis = scene.user.type("holdfast member status --ssh m2")
+        first, imported = scene.paste(diagnosis, {"SNAPSHOT": "snapshot.db", "FOLDER": "pki"})
+        second, outcome = scene.paste(imported.rpartition("\nmy-cluster: ")[2], cluster="my-cluster")
+        scene.finish(outcome)
+
+    assert first + second <= 6
