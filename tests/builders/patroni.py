@@ -53,7 +53,7 @@ class PatroniCluster:
 
     def _join(self, name: str) -> KubernetesNode:
         node = self.network.join(self.lab, name)
-        subprocess.run(["cp", "-a", PATRONI, node.path("/opt/patroni")], check=True)
+        subprocess.run(["cp", "-a", PATRONI.resolve(), node.path("/opt/patroni")], check=True)
         node.write("/opt/patroni/passwd", f"postgres:x:{_USER}:{_USER}::/tmp:/bin/sh\n", mode=0o644)
         node.write("/usr/local/bin/crictl", (PROJECT / "tests/lab/crictl.sh").read_text(), mode=0o755)
         node.run("install", "-d", f"--owner={_USER}", "/disk")

@@ -17,6 +17,7 @@ import typer
 
 from holdfast.cli.clusters.discover import DEFAULT_SCHEDULE, spec_fields_from_options
 from holdfast.cli.clusters.eks import ProfileOption, RegionOption, init_eks
+from holdfast.cli.clusters.folder_defaults import with_continuous_backup
 from holdfast.cli.clusters.root_shell import (
     Destination,
     IdentityOption,
@@ -167,6 +168,8 @@ def init(
         else _etcd_transport(surveyed, secret)
     )
     spec = _spec(path, {"id": cluster, "driver": driver, "transport": transport_fields, **settings})
+    if session.options.data:
+        spec = with_continuous_backup(spec, [each.survey for each in surveyed])
     value = {"cluster": spec, "file": str(path), "secret": secret}
     if dry_run:
         hosts = (*names, jump.name) if jump else names
