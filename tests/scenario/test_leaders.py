@@ -59,7 +59,8 @@ def test_a_restore_causes_no_failover_and_loses_no_commit(scene: Scene) -> None:
     assert not [each for each in outcome.warnings if "pg" in each]
 
 
-def test_without_a_newer_state_following_the_plan_loses_no_commit(scene: Scene) -> None:
+def test_following_the_plan_of_an_exact_restore_loses_no_commit(scene: Scene) -> None:
+    """test_lost_machine.py has the default, in which the operator does nothing."""
     database, holdfast = scene.database, scene.holdfast
     workers, stopped = {each.name: each for each in database.workers}, []
 
@@ -77,7 +78,7 @@ def test_without_a_newer_state_following_the_plan_loses_no_commit(scene: Scene) 
         database.lab = KubernetesCluster((database.network.machine("m2"),), database.site.api_port, database.site)
         holdfast.register(*database.lab.nodes)
         machine = ChangeMachine(holdfast.services, on_wait=lambda _: time.sleep(1), approve=follow_the_plan)
-        request = ChangeRequest.model_validate({"cluster": CLUSTER, "mode": "new-hosts"})
+        request = ChangeRequest.model_validate({"cluster": CLUSTER, "mode": "new-hosts", "exact": True})
         outcome = machine.execute(f"restore-{datetime.now(UTC):%H%M%S}", request)
         assert outcome.status == "succeeded", outcome.error
         assert any("Then start kubelet again" in each for each in outcome.warnings), outcome.warnings

@@ -79,7 +79,7 @@ def test_single_node_that_was_the_endpoint_moves_and_its_workers_follow(scene: S
     outcome = holdfast.succeed(mode="new-hosts")
 
     cluster.nodes = (new,)
-    (command,) = (each.partition("as root: ")[2] for each in outcome.warnings if "not in the cluster file" in each)
+    (command,) = (each.partition("as root: ")[2] for each in outcome.warnings if "still uses the old address" in each)
     unlisted.run("sh", "-c", command)
     for worker in ("w8", "w9"):
         cluster.deploy(f"on-{worker}", nodeName=worker)
