@@ -289,6 +289,9 @@ def test_objects_of_a_point_are_planned_and_extracted_without_storing_it(tmp_pat
     cluster.backup()
     cluster.put("/registry/configmaps/shop/settings", json.dumps(settings).encode())
     cluster.delete("/registry/configmaps/shop/settings")
+    cluster.put(
+        "/registry/configmaps/shop/unrelated", json.dumps(stored_object("v1", "ConfigMap", "unrelated")).encode()
+    )
     cluster.capture()
     live_cluster(services, (namespace, settings)).objects.pop(("ConfigMap", "shop", "settings"))
     stored, point = set(services.bucket.objects), (CLUSTER, "--before-deletion", "cm/settings", "-n", "shop")
@@ -298,6 +301,7 @@ def test_objects_of_a_point_are_planned_and_extracted_without_storing_it(tmp_pat
 
     assert mentions(planned.stdout, "create", "ConfigMap/settings")
     assert mentions(planned.stdout, "avoids", "delete", "settings")
+    assert "unrelated" not in planned.stdout
     assert mentions(planned.stdout, f"holdfast object restore {CLUSTER} --before-deletion cm/shop/settings")
     assert mentions(extracted.stdout, "ConfigMap/settings", "yaml")
     assert set(services.bucket.objects) == stored

@@ -7,7 +7,7 @@ from datetime import timedelta
 from builders.services import START
 from holdfast.objects.etcd_key import ParsedKey
 from holdfast.planning.continuous.bursts import PAUSE, Removal
-from holdfast.planning.continuous.changes import Change, ChangeList, Traits
+from holdfast.planning.continuous.changes import Change, ChangeList, Traits, ties_of
 from holdfast.planning.continuous.incidents import Incidents
 
 
@@ -35,6 +35,19 @@ def test_a_slow_apply_is_one_incident_as_long_as_it_never_pauses() -> None:
     incidents = Incidents(ChangeList(overwrites=[*writes, after_a_pause])).overwrites()
 
     assert [each.changes for each in incidents] == [(after_a_pause,), tuple(writes)]
+
+
+def test_unrelated_overwrites_are_incidents_of_their_own_even_between_related_ones() -> None:
+    writes = []
+    for number, (name, field) in enumerate(
+        (("coredns", "Corefile"), ("kubeadm-config", "Cluster"), ("dns", "Corefile"))
+    ):
+        writes.append(change(settings(name), revision=100 + number, after=timedelta()))
+        writes[-1].ties = ties_of({"data": {field: "old"}}, {"data": {field: "new"}})
+
+    incidents = Incidents(ChangeList(overwrites=writes)).overwrites()
+
+    assert [each.changes for each in incidents] == [(writes[1],), (writes[0], writes[2])]
 
 
 def deletion_of_everything(seed: int) -> list[Change]:

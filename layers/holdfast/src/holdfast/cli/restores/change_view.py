@@ -16,7 +16,7 @@ from holdfast.cli.restores.change_live import (
     wait_reason,
 )
 from holdfast.cli.restores.object_view import restored_objects
-from holdfast.engine.restore.approvals.impact import estimate_impact, point_facts
+from holdfast.engine.restore.approvals.impact import estimate_impact, point_facts, undone_at
 from holdfast.engine.restore.commands import next_steps
 from holdfast.engine.restore.records.step_states import StepState, step_states, unresolved_failures
 from holdfast.planning.text.command_lines import as_prose
@@ -54,7 +54,7 @@ def _header(status: "ChangeStatus", states: tuple[StepState, ...]) -> Iterator[t
     yield "run", record.run_id
     yield "job", f"{record.job} of {record.cluster_id}" + (f" from {record.backup_id}" if record.backup_id else "")
     if status.plan and status.plan.point:
-        yield from point_facts(status.plan.point, None)
+        yield from point_facts(undone_at(status.plan, status.plan.point), None)
     if status.plan and status.plan.rancher:
         yield "snapshot", f"{status.plan.rancher.request.snapshot}, restored by Rancher"
     if status.plan and status.plan.mode:

@@ -14,7 +14,15 @@ from holdfast.models.continuous import LogRange
 from holdfast.objects.etcd_key import ParsedKey
 from holdfast.objects.stored import StoredObject, encryption_of
 from holdfast.planning.continuous.bursts import PAUSE, Removal
-from holdfast.planning.continuous.changes import Change, ChangeList, Traits, helm_record, judge_update, traits_of
+from holdfast.planning.continuous.changes import (
+    Change,
+    ChangeList,
+    Traits,
+    helm_record,
+    judge_update,
+    ties_of,
+    traits_of,
+)
 from holdfast.planning.continuous.incidents import containers_of
 from holdfast.planning.object_restore.generated import ROUTINE_RESOURCES
 from holdfast.planning.object_restore.manifest import RESTORED_FROM, Object, dig
@@ -192,6 +200,7 @@ class ChangeScan:
     def _compare(self, key: ParsedKey, revision: int, old: bytes, new: bytes, *, born: int) -> None:
         if encryption_of(old) != encryption_of(new):  # a key rotation rewrites every object
             return
+        ties = frozenset[str]()
         if encryption_of(new):  # only the size shows, and a restore amends what it has just created
             if (
                 born
@@ -206,10 +215,12 @@ class ChangeScan:
         else:
             before, after = _decoded(old), _decoded(new)
             effect = judge_update(before, after) if before and after else ""
+            ties = ties_of(before, after) if effect else ties
             if _contents(before) != _contents(after):
                 self.edits.setdefault(key, []).append(revision)
         if effect:
-            self.changes.overwrites.append(change := Change(self.dated(revision, key), born, is_loss=effect == "loss"))
+            change = Change(self.dated(revision, key), born, is_loss=effect == "loss", ties=ties)
+            self.changes.overwrites.append(change)
             _describe(change, old)
 
     def _keep(self, key: ParsedKey, revision: int, value: bytes) -> _Version:

@@ -9,17 +9,19 @@ What `timeline` lists:
   keep being replaced.
 - overwrites. Listed: removed fields, replicas set to 0, a binding's replaced subject, new values in a Secret or
   ConfigMap, and updates of encrypted objects. Not listed: metadata and status; other edits, such as a new image; Helm
-  upgrades that remove no data; objects that change in five different minutes.
+  upgrades that remove no data; objects that change in five different minutes. Overwrites without a pause are one
+  incident if they change the same field, or objects of the same release, owner or application.
 """
 
 import re
 from collections import Counter, defaultdict
 from collections.abc import Callable, Hashable, Iterable, Iterator
 from dataclasses import dataclass, field
+from itertools import islice
 from statistics import median
 from typing import Any, Literal, NamedTuple
 
-from holdfast.objects.difference import managers
+from holdfast.objects.difference import changed_fields, managers
 from holdfast.objects.etcd_key import ParsedKey
 from holdfast.planning.continuous.bursts import MAX_REACH, Removal
 from holdfast.planning.object_restore.dependencies import DEFINITIONS
@@ -35,6 +37,8 @@ _IRREPLACEABLE = (DEFINITIONS, "configmaps", "namespaces", "persistentvolumeclai
 _SERIES_MINUTES, _OBJECT_MINUTES = 3, 5
 # A minute with so many times the usual number of a series' deletions is not routine.
 _SURGE = 3
+_APPLICATION_LABELS = ("app", "app.kubernetes.io/instance", "app.kubernetes.io/name", "app.kubernetes.io/part-of")
+_MAX_TIED_FIELDS = 10
 
 type Release = tuple[str, str]  # a namespace and a name
 type Fate = Literal["", "terminating", "recreated", "restored"]
@@ -59,6 +63,7 @@ class Change:
     is_encrypted: bool = False
     fate: Fate = ""  # of a deleted object, at the end of the list
     is_loss: bool = True  # False for an overwrite that only replaced values
+    ties: frozenset[str] = frozenset()  # what an overwrite may share with others of the same command
 
     @property
     def key(self) -> ParsedKey:
@@ -119,6 +124,15 @@ def judge_update(old: Object, new: Object) -> Literal["", "replaced", "loss"]:
     if old.get("roleRef") and any(each not in entries(new, "subjects") for each in entries(old, "subjects")):
         return "loss"
     return "replaced" if any(before.values()) and before != after else ""
+
+
+def ties_of(old: Object, new: Object) -> frozenset[str]:
+    """Return the fields that an update changed, and the object's release, owners and application."""
+    labels, annotations = (dig(old, "metadata", each) or {} for each in ("labels", "annotations"))
+    applications = (annotations.get("meta.helm.sh/release-name"), *map(labels.get, _APPLICATION_LABELS))
+    owners = (each.get("uid") for each in entries(old, "metadata", "ownerReferences"))
+    paths = (each for each in changed_fields(old, new) if not each.startswith(("metadata", "status")))
+    return frozenset(map(str, filter(None, (*applications, *owners, *islice(paths, _MAX_TIED_FIELDS)))))
 
 
 def _has_lost(old: Any, new: Any) -> bool:

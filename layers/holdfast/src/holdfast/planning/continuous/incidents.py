@@ -91,15 +91,17 @@ class Incidents:
         return sorted(distinct, key=lambda each: -each.start.revision)[:limit]
 
     def overwrites(self) -> list[Incident]:
-        """Return the incidents, newest first. Each stays within a namespace."""
+        """Return the incidents, newest first. Each stays within a namespace, and has only related changes."""
         groups: list[list[Change]] = []
-        newest: dict[tuple[str, bool], list[Change]] = {}
+        newest: dict[tuple[str, bool, str], list[Change]] = {}
         for change in (each for each in self._changes.overwrites if each not in self._routine):
-            place = change.key.namespace, change.is_loss
-            if place not in newest or not _continues(newest[place], change):
-                newest[place] = []
-                groups.append(newest[place])
-            newest[place].append(change)
+            # Of encrypted objects, nothing but the time is known.
+            places = [(change.key.namespace, change.is_loss, tie) for tie in sorted(change.ties) or [""]]
+            group = next((newest[each] for each in places if each in newest and _continues(newest[each], change)), [])
+            if not group:
+                groups.append(group)
+            group.append(change)
+            newest |= dict.fromkeys(places, group)
         return [Incident(each[0].write, each[0], tuple(each)) for each in reversed(groups)]
 
     def around(self, target: Change) -> Incident:

@@ -6,7 +6,8 @@ from itertools import dropwhile
 
 from holdfast.distributions import distribution_of
 from holdfast.engine.restore.records.step_states import PREPARATIONS
-from holdfast.models.continuous import RecoveryPoint
+from holdfast.models.continuous import NextChange, RecoveryPoint
+from holdfast.models.object_restore import PlannedObject
 from holdfast.models.restore import RestorePlan, RestoreStep
 from holdfast.models.restore_source import RestoreSource
 from holdfast.planning.continuous.targets import describe_point
@@ -50,7 +51,7 @@ def estimate_impact(plan: RestorePlan, zone: tzinfo | None = UTC) -> Iterator[tu
         yield from _undoes(plan)
         return
     if plan.point:
-        yield from point_facts(plan.point, zone)
+        yield from point_facts(undone_at(plan, plan.point), zone)
     if plan.objects:
         yield from impact(plan.objects)
     elif plan.job == "restore":
@@ -104,6 +105,22 @@ def _undoes(plan: RestorePlan) -> Iterator[tuple[str, str]]:
         yield from describe_undoes(plan.undoes)
     elif plan.job == "restore":
         yield "undoes", PREDATES_COMPARISON
+
+
+def undone_at(plan: RestorePlan, point: RecoveryPoint) -> RecoveryPoint:
+    """Return the point with only those of its next changes that the plan undoes."""
+    if plan.objects is None:
+        return point
+    written = [each for each in plan.objects.items if each.writes and not plan.objects.request.is_copy]
+    undone = (change for change in point.next_changes if any(_is_subject(change, each) for each in written))
+    return point.model_copy(update={"next_changes": tuple(undone)})
+
+
+def _is_subject(change: NextChange, item: PlannedObject) -> bool:
+    """A subject has the kind or, for a custom resource, its plural and group."""
+    kind, _, name = change.subject.partition("/")
+    is_kind = kind == item.kind.lower() or ("." in kind and kind.startswith(item.kind.lower().removesuffix("y")))
+    return is_kind and name == (f"{item.name} in {item.namespace}" if item.namespace else item.name)
 
 
 def point_facts(point: RecoveryPoint, zone: tzinfo | None) -> Iterator[tuple[str, str]]:

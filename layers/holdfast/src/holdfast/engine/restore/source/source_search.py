@@ -39,7 +39,11 @@ from holdfast.planning.node_facts import stray_failures
 from holdfast.planning.outages.plan_findings import TWO_HISTORIES, check_repairs, cure_hint
 from holdfast.planning.restores.checks.advised_restore import advised_restore
 from holdfast.planning.restores.checks.restore_findings import override_and_sort
-from holdfast.planning.restores.checks.restore_node_checks import check_cluster_health, check_unfinished_restores
+from holdfast.planning.restores.checks.restore_node_checks import (
+    check_cluster_health,
+    check_unfinished_restores,
+    smallest_cures,
+)
 from holdfast.planning.restores.inspection.observed_cluster import ObservedCluster
 from holdfast.planning.restores.plan.restore_scope import gone_nodes
 from holdfast.planning.restores.source.copy_choice import choose_copy
@@ -155,7 +159,7 @@ def _health_findings(cluster_id: str, observed: ObservedCluster) -> Iterator[Fin
     for finding in check_cluster_health(observed):
         text = f"etcd is running ({observed.voters()}), so the cluster already has its newest data"
         hint = (
-            f"To bring back only deleted objects: holdfast object restore {cluster_id} latest -n NAMESPACE. "
+            f"{smallest_cures(cluster_id)} "
             f"To go back to an earlier state, name it: holdfast restore plan {cluster_id} latest"
         )
         if (diagnosis := observed.diagnosis) and diagnosis.cure != "none":

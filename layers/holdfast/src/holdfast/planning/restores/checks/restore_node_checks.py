@@ -234,8 +234,16 @@ def check_disk_space(observed: ObservedCluster, backup: ChosenBackup, request: C
         )
 
 
+def smallest_cures(cluster_id: str) -> str:
+    """Return the sentences that precede any advice to rewind a whole healthy cluster."""
+    return (
+        f"To undo only a deletion or an overwrite, find its command: holdfast timeline {cluster_id}. "
+        f"To bring back objects from a backup: holdfast object restore {cluster_id} latest -n NAMESPACE."
+    )
+
+
 def check_cluster_health(observed: ObservedCluster, cluster_id: str = "ID") -> Iterator[Finding]:
-    gentlest = f"To bring back only deleted objects: holdfast object restore {cluster_id} latest -n NAMESPACE."
+    gentlest = smallest_cures(cluster_id)
     voters = observed.voters()
     if voters.has_quorum and observed.etcd and observed.etcd.is_sqlite:
         yield refuse(
