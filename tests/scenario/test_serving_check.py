@@ -13,7 +13,7 @@ from cryptography import x509
 from cryptography.hazmat.primitives import hashes, serialization
 from cryptography.hazmat.primitives.asymmetric import ec
 
-from builders.control_plane import ControlPlane, control_plane
+from builders.control_plane import ControlPlane, control_plane, running_controllers
 from builders.restore_node import RestoreNode
 from builders.shell import Shell
 from builders.undoes import obj, pod_template
@@ -141,3 +141,25 @@ def test_kubectl_accepts_the_advice_and_the_faults_are_gone(restored: Restored, 
     after = restored.check(tmp_path / "after")
     assert (after.silent.first, after.requests.first) == (("later",), ("later/csr-later",))
     assert after.labels == {"pool": "apps"}
+
+
+def test_a_rollback_that_admission_refuses_is_reported_until_it_creates_its_pods(
+    restored: Restored, tmp_path: Path
+) -> None:
+    plane = restored.plane
+    plane.create(obj("Namespace", "strict", {"labels": {"pod-security.kubernetes.io/enforce": "restricted"}}))
+    spec = {"selector": {"matchLabels": {"app": "a"}}, "template": pod_template()}
+    plane.create(*(obj(kind, "strict/web-app", spec=spec) for kind in ("Deployment", "StatefulSet")))
+    with running_controllers(plane, ("deployment", "replicaset", "statefulset")):
+        events = "/api/v1/namespaces/strict/events?fieldSelector=reason%3DFailedCreate"
+        plane.wait_until(
+            lambda: len({each["involvedObject"]["kind"] for each in plane.get(events)["items"]}) == 2, "the refusals"
+        )
+        faults = restored.check(tmp_path / "before", "busybox")
+        assert faults.blocked.first == ("strict/deployment/web-app", "strict/statefulset/web-app")
+        (task,) = (each for each in serving_advice(faults, "restart") if each.startswith("cannot create pods"))
+        assert "violates PodSecurity" in plane.kubectl(*shlex.split(task.rpartition(": kubectl ")[2]))
+        plane.kubectl("label", "namespace", "strict", "pod-security.kubernetes.io/enforce-")
+        deployment = "/apis/apps/v1/namespaces/strict/deployments/web-app"
+        plane.wait_until(lambda: plane.get(deployment)["status"].get("updatedReplicas"), "the pod")
+        assert "strict/deployment/web-app" not in restored.check(tmp_path / "after").blocked.first

@@ -7,6 +7,9 @@ import pytest
 
 from builders.running import Mixed, changed, named, node, pod, revision, service, workload
 from builders.undoes import RBAC, Object, binding
+from holdfast.models.applications import Names, ServingFaults
+from holdfast.models.health import Diagnosis
+from holdfast.planning.running.advice import with_serving_advice
 
 BASE = [named("Namespace", "shop"), node("w1")]
 
@@ -45,6 +48,12 @@ def test_no_two_services_get_one_address() -> None:
     result = Mixed([*BASE, *backup], [*BASE, *exposed(2)])
     assert [result[each] for each in backup] == backup
     assert result.named("service_moves") == ["shop/front loses 203.0.113.2 and 30002"]
+
+
+@pytest.mark.parametrize(("before", "now", "is_named"), [(8080, 9090, True), ("http", "http", False)])
+def test_a_service_is_named_if_its_target_port_goes_back(before: object, now: object, is_named: bool) -> None:
+    old, new = (changed(service()[0], "spec ports", [{"port": 80, "targetPort": each}]) for each in (before, now))
+    assert bool(Mixed([*release(1), old], [*release(2), new]).named("service_moves")) == is_named
 
 
 def test_a_later_service_is_named() -> None:
@@ -110,3 +119,11 @@ def test_a_webhook_trusts_both_authorities_while_a_pod_of_it_runs(name: str, tru
     result = Mixed([*OLD, guard(b"old")], [*NEW, guard(b"new")])
     assert b64decode(result[guard(b"")]["webhooks"][0]["clientConfig"]["caBundle"]) == trusted
     assert result.named("trust_kept") == ["ValidatingWebhookConfiguration guard"] * (name == "web")
+
+
+def test_a_cluster_whose_rollback_is_stuck_is_not_called_healthy() -> None:
+    healthy = Diagnosis(cause="healthy", summary="the cluster is healthy", data="intact")
+    faults = ServingFaults(blocked=Names(count=1, first=("shop/deployment/web",)))
+    found = with_serving_advice(healthy, faults, "restart", was_restored=True)
+    assert found.summary == "the control plane works, but 1 workload cannot create pods"
+    assert found.notes[0].endswith("reason=FailedCreate -n shop")

@@ -1,6 +1,6 @@
 # shellcheck shell=sh disable=SC2034,SC2154,SC2016 # the caller sets the variables
-# List the workloads and Services without a ready pod, the silent Nodes, the kubelets without a Node, and the pending
-# serving certificates. Changes nothing.
+# List the workloads and Services without a ready pod, the workloads that cannot create pods, the silent Nodes, the
+# kubelets without a Node, and the pending serving certificates. Changes nothing.
 # The lists are filtered here, because a large cluster's exceed any transport's output.
 # Variables: api_url, api_ca, api_cert, api_key, limit_s, since. Unless that is 0, it is the revision of a restore: the
 # script then waits for the applications, and accepts no older status or Lease without asking kubelet.
@@ -41,6 +41,16 @@ read_reporters() { # a kubelet without a Node has no Lease, but still posts Even
 		/^"component":"kubelet"/ && revision + 0 > since + 0 { print "reporter," text("host") }' | sort -u >rows.reporter
 }
 
+read_refusals() { # a rollback that cannot create pods keeps its ready ones, and shows only in its controller's Events
+	read_list '/api/v1/events?fieldSelector=reason%3DFailedCreate&' | awk -v since="$since" "$TEXT"'
+		/^"name":/ { revision = text("resourceVersion") }
+		/^"kind":"(ReplicaSet|StatefulSet|DaemonSet)"/ && revision + 0 > since + 0 {
+			kind = tolower(text("kind")); name = text("name")
+			if (sub(/^replicaset/, "deployment", kind)) sub(/-[^-]*$/, "", name)
+			print "refused," text("namespace") "/" kind "/" name
+		}' | sort -u >rows.refused
+}
+
 read_targets() { # print each Service, and each of its addresses: a pod's UID, or "external"
 	read_list '/api/v1/endpoints?' | awk "$TEXT"'
 		function flush() { if (has_address) print "target," service ",external"; has_address = 0 }
@@ -68,8 +78,8 @@ ask_kubelets() { # about the ready pods whose status is from before the restore
 }
 
 find_faults() { # print a line "LIST ITEM" for each
-	cat rows.heard rows.kubelet rows.node rows.reporter rows.csr rows.pod rows.deployment rows.statefulset rows.daemonset rows.target | awk -F , -v since="$since" '
-		$1 == "heard" || $1 == "runs" || $1 == "answered" { known[$1, $2]; next }
+	cat rows.heard rows.kubelet rows.refused rows.node rows.reporter rows.csr rows.pod rows.deployment rows.statefulset rows.daemonset rows.target | awk -F , -v since="$since" '
+		$1 == "heard" || $1 == "runs" || $1 == "answered" || $1 == "refused" { known[$1, $2]; next }
 		$1 == "node" { known[$1, $7]; if (!(("heard", $7) in known)) print "silent", $7; next }
 		$1 == "reporter" { if ($2 ~ /^[a-z0-9][a-z0-9.-]*$/ && !(("node", $2) in known)) print "unregistered", $2; next }
 		$1 == "csr" {
@@ -90,6 +100,12 @@ find_faults() { # print a line "LIST ITEM" for each
 		$1 == "service" { services[++count] = $2; next }
 		$1 == "target" { has_targets[$2]; if ($3 == "external" || $3 in may_serve) served[$2]; next }
 		{ name = $2 "/" $1 "/" $7 }
+		("refused", name) in known { # the Event outlasts the fault, so the workload must still lack pods
+			split($8, counts, "/")
+			wanted = $1 == "daemonset" ? $8 : counts[2]
+			present = $1 == "daemonset" ? $11 : $1 == "deployment" ? $9 : counts[1]
+			if (present + 0 < wanted + 0) print "blocked", name
+		}
 		$8 !~ /(^|\/)0$/ && !(name in ready) { print (name in unconfirmed ? "unconfirmed" : "idle"), name }
 		END { # those with pods come first, because the others may never have had any
 			for (n = 1; n <= count; n++) if (!(services[n] in served) && services[n] in has_targets) print "services", services[n], "starting"
@@ -105,6 +121,7 @@ check() { # fails unless every list was read
 	read_rows csr /apis/certificates.k8s.io/v1/certificatesigningrequests &
 	for kind in deployment statefulset daemonset; do read_rows $kind /apis/apps/v1/${kind}s & done
 	read_reporters &
+	read_refusals &
 	read_targets &
 	recently=$(date -u -d "@$(($(date +%s) - SILENCE_S))" +%Y-%m-%dT%H:%M:%SZ)
 	wait
@@ -129,11 +146,11 @@ silent_labels() { # print those of the first silent Node
 
 rm -f faults
 while began_s=$(uptime_s) && check; do
-	if [ "$since" = 0 ] || ! grep -q -e '^idle' -e '^silent' -e '^services .* starting' faults; then break; fi
+	if [ "$since" = 0 ] || ! grep -q -e '^idle' -e '^blocked' -e '^silent' -e '^services .* starting' faults; then break; fi
 	[ $((2 * $(uptime_s) - began_s + 3)) -lt $last_s ] || break
 	say "$(grep -c '^idle' faults) workloads have no ready pod yet"
 	sleep 2
 done
 rm -f rows.* kubelet.* asked
 [ -e faults ] || give_up api_not_ready "$(head -n 1 failure | cut -c 1-200)"
-result "{$(for list in idle unconfirmed services silent unregistered requests; do listed $list; done)\"labels\":{$(silent_labels)}}"
+result "{$(for list in idle unconfirmed services blocked silent unregistered requests; do listed $list; done)\"labels\":{$(silent_labels)}}"

@@ -6,10 +6,12 @@ The findings, each with its evidence and its cure:
   Node that has reported in. Cure: one of those below, or more time.
 - a Service that had a ready endpoint in the backup has none: none of the pods in its Endpoints is ready, regardless of
   their controller. Cure: the same.
+- a workload cannot create pods, so its rollback is stuck: it lacks pods, and its controller has posted a `FailedCreate`
+  Event since the restore. Cure: correct the webhook, policy or quota that the Event names.
 - a kubelet has no Node: it has posted an Event since the restore. Cure: restart it, and label its Node.
 - a Node is silent: its Lease has not been renewed since the restore. Cure: repair the machine. Deleting the Node
   is offered only if as many kubelets without a Node have appeared. Its pods may still serve, so while a Node is silent,
-  the first two findings are reported only as not confirmed.
+  the findings of a missing ready pod are reported only as not confirmed.
 - a serving certificate is pending: its request. Cure: approve it.
 
 A pod's status counts only if it was written after the restore, or if its kubelet confirms that the pod runs. Holdfast
@@ -51,6 +53,13 @@ def serving_advice(faults: ServingFaults, restart: str, never_ready: Collection[
             f"serving certificates are pending for {', '.join(requests)}{more}, so `kubectl logs` may fail there. "
             "Check the names and addresses in each request, then: "
             + shlex.join(("kubectl", "certificate", "approve", *requests.values()))
+        )
+    if faults.blocked.first:
+        namespace = faults.blocked.first[0].partition("/")[0]
+        yield Task(
+            f"cannot create pods: {_listed(faults.blocked)}. "
+            f"To see why: kubectl get events --field-selector reason=FailedCreate -n {namespace}",
+            urgency=Urgency.CHECK,
         )
     yield from _without_ready_pod(idle, services, has_silent_nodes=bool(faults.silent.count))
     if unconfirmed.count:
@@ -123,6 +132,9 @@ def with_serving_advice(
     has_lost_nodes = bool(faults.silent.count or faults.unregistered.count)
     shown = faults if has_lost_nodes or was_restored else ServingFaults(requests=faults.requests)
     advice = tuple(map(str, serving_advice(shown.model_copy(update={"services": Names()}), restart)))
+    if diagnosis.cause == "healthy" and shown.blocked.count:
+        summary = f"the control plane works, but {plural(shown.blocked.count, 'workload')} cannot create pods"
+        diagnosis = diagnosis.model_copy(update={"summary": summary})
     if diagnosis.cause != "webhook_down" or not has_lost_nodes:
         return diagnosis.model_copy(update={"notes": (*advice, *diagnosis.notes)})
     first = "Repair the Nodes first, as shown above: the webhook's pods may be waiting for them."

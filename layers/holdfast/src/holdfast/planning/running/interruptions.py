@@ -1,4 +1,4 @@
-"""Name the Services that lose all their endpoints, regardless of which controller manages their pods."""
+"""Name the Services that will fail, regardless of which controller manages their pods."""
 
 from collections import Counter, defaultdict
 from collections.abc import Collection, Iterator
@@ -56,6 +56,18 @@ def vanishing_services(mix: Mix) -> Iterator[Effect]:
     for key in mix.newest.keys_of("services"):
         if mix.version(key) is None and mix.has_namespace(key.namespace):
             yield Effect("service_vanishes", f"{key.namespace}/{key.name}")
+
+
+def retargeted_services(mix: Mix, outdated: Collection[Pod]) -> Iterator[Effect]:
+    """Yield the Services whose target port goes back before their pods do."""
+    changed = (key for key in mix.backup.keys_of("services") if mix.differs(key) and key in mix.newest)
+    retargeted = {key for key in changed if _target_ports(mix.read(key)) - _target_ports(mix.newest.read(key))}
+    for key in sorted(retargeted & services_of(mix, outdated).keys()) if retargeted else ():
+        yield Effect("service_moves", f"{key.namespace}/{key.name} gets its former target port before its pods do")
+
+
+def _target_ports(service: Object) -> set[object]:
+    return {each.get("targetPort") or each.get("port") for each in entries(service, "spec", "ports")}
 
 
 def services_of(mix: Mix, pods: Collection[Pod]) -> dict[ParsedKey, list[ParsedKey]]:

@@ -19,7 +19,7 @@ from holdfast.planning.running.addresses import AddressSelection
 from holdfast.planning.running.disks import DiskSelection
 from holdfast.planning.running.doubts import find_doubts, is_other_cluster
 from holdfast.planning.running.endpoints import select_endpoints
-from holdfast.planning.running.interruptions import interrupted_services, vanishing_services
+from holdfast.planning.running.interruptions import interrupted_services, retargeted_services, vanishing_services
 from holdfast.planning.running.kinds import Role, kinds_with
 from holdfast.planning.running.leaders import current_leaders, release_stale_locks, select_leaders, stale_locks
 from holdfast.planning.running.nodes import select_nodes
@@ -92,6 +92,7 @@ def select_running(
         *select_permissions(mix, outdated),
         *select_trust(mix, staying),
         *interrupted_services(mix, now, staying, pods.in_turn),
+        *retargeted_services(mix, outdated),
         *vanishing_services(mix),
         *pods.effects,
         *operated.effects(),
