@@ -21,10 +21,11 @@ type Entry = tuple[bytes, bytes]
 def write_cluster(path: Path, nodes: int, *, replaced: int = 0, reports: int = 0) -> None:
     """The first `replaced` Nodes have successors, on which their Deployments have been rolled out.
 
-    `reports` are further objects, of a policy engine's kind.
+    `reports` are further objects, of a policy engine's kind, which one custom resource owns. With any `replaced`,
+    one in a hundred has changed.
     """
     revision = 10**6 + reports + replaced
-    entries = enumerate(chain(_entries(nodes, replaced), map(_report, range(reports))))
+    entries = enumerate(chain(_entries(nodes, replaced), _reports(reports, replaced)))
     records = (put_event(key, value, revision - number).record for number, (key, value) in entries)
     with open_file(SNAPSHOT) as base, path.open("w+b") as file:
         write_snapshot(file, records, revision=revision, base=base.source)
@@ -63,11 +64,22 @@ def _application(number: int, version: int, node: str) -> Iterator[Entry]:
     yield _copy("services/endpoints", path, {"subsets": [{"addresses": addresses}]})
 
 
-def _report(number: int) -> Entry:
+def _reports(count: int, replaced: int) -> Iterator[Entry]:
+    policy = {"apiVersion": "kyverno.io/v1", "kind": "ClusterPolicy", "metadata": {"name": "all", "uid": "all"}}
+    if count:
+        yield b"/registry/kyverno.io/clusterpolicies/all", json.dumps(policy).encode()
+    for number in range(count):
+        yield _report(number, "fail" if replaced and number % 100 == 0 else "pass")
+
+
+def _report(number: int, result: str) -> Entry:
     namespace, name = f"team-{number % _NAMESPACES}", str(UUID(int=number * 2654435761))
-    results = [{"policy": f"policy-{each}", "result": "pass", "message": "validation rule passed"} for each in range(6)]
+    results = [{"policy": f"policy-{each}", "result": result, "message": "validation rule passed"} for each in range(6)]
     report = {"apiVersion": "reports.kyverno.io/v1", "kind": "EphemeralReport", "spec": {"results": results}}
-    value = json.dumps(report | {"metadata": {"name": name, "namespace": namespace, "uid": name}})
+    owners = [{"apiVersion": "kyverno.io/v1", "kind": "ClusterPolicy", "name": "all", "uid": "all"}]
+    value = json.dumps(
+        report | {"metadata": {"name": name, "namespace": namespace, "uid": name, "ownerReferences": owners}}
+    )
     return f"/registry/reports.kyverno.io/ephemeralreports/{namespace}/{name}".encode(), value.encode()
 
 

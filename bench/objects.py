@@ -57,7 +57,7 @@ from holdfast.storage.s3 import S3Bucket
 CLUSTER = "prod-1"
 # The number of objects in each searched backup, and how many of them change from one backup to the next.
 OBJECTS, REPLACED = 2000, 50
-# At the default size, a million objects that no rule reads.
+# At the default size, a million objects, of which only the changed ones are read.
 REPORTS_PER_MB = 500
 _FUNCTION_MB = 1769
 
@@ -264,6 +264,7 @@ def main() -> int:
         "plan_within_3_s_of_cpu": figures["large_plan"]["cpu_seconds"] <= 3,
         "undoes_within_20_s_of_cpu": figures["undoes"]["cpu_seconds"] <= 20,
         "a_million_objects_within_the_functions_memory": figures["crowded_mixture"]["peak_mb"] <= _FUNCTION_MB,
+        "a_million_objects_within_the_functions_time": figures["crowded_mixture"]["mixtures"] == 1,
         "history_within_1_mb_per_backup": figures["history"]["mean_mb"] <= 1,
         "diff_within_a_quarter_of_the_baseline": figures["diff"]["ratio"] <= 0.25,
     }

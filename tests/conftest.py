@@ -60,6 +60,7 @@ GROUPS = (
         "scenario/test_serving.",
         "scenario/test_leaders",
         "scenario/test_production",
+        "scenario/test_reliance",
     ),
     ("scenario/test_object_",),
     ("simulation/test_simulation",),

@@ -58,12 +58,21 @@ class ServingCluster:
     def look_up(self, name: str, namespace: str = "default") -> None:
         self.addresses[name] = self.kubectl(f"get service {name} -n {namespace} -o jsonpath={{.spec.clusterIP}}")
 
-    def _add_webhook(self) -> None:
-        """It admits every pod outside its own namespace and kube-system, as a policy engine does."""
+    def issue_webhook_certificate(self) -> str:
+        """Put a new certificate into the webhook's Secret, and return the `caBundle` that trusts it."""
         node = self.lab.nodes[0]
         node.run("sh", "-c", _CERTIFICATE)
+        data = {
+            f"tls.{each}": base64.b64encode(node.path(f"/root/policy.{each}").read_bytes()).decode()
+            for each in ("crt", "key")
+        }
+        self.apply(obj("Secret", "policy/policy", type="kubernetes.io/tls", data=data))
+        return data["tls.crt"]
+
+    def _add_webhook(self) -> None:
+        """It admits every pod outside its own namespace and kube-system, as a policy engine does."""
         self.kubectl("create namespace policy")
-        self.kubectl("create secret tls policy -n policy --cert /root/policy.crt --key /root/policy.key")
+        authority = self.issue_webhook_certificate()
         self.apply(*_application("policy", "Deployment", "policy", 1, has_certificate=True))
         self.settle()
         exempt = {"key": "kubernetes.io/metadata.name", "operator": "NotIn", "values": ["policy", "kube-system"]}
@@ -71,7 +80,7 @@ class ServingCluster:
             "name": "pods.policy.example",
             "clientConfig": {
                 "service": {"name": "policy", "namespace": "policy", "port": PORT},
-                "caBundle": base64.b64encode(node.path("/root/policy.crt").read_bytes()).decode(),
+                "caBundle": authority,
             },
             "admissionReviewVersions": ["v1"],
             "failurePolicy": "Fail",

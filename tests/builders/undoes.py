@@ -21,7 +21,9 @@ from holdfast.planning.restores.approvals.gate import restored_revision
 type Object = dict[str, Any]
 
 RBAC = "rbac.authorization.k8s.io"
-_VERSIONS = {"CronJob": "batch/v1", "Job": "batch/v1", "Deployment": "apps/v1", "StatefulSet": "apps/v1"}
+_VERSIONS = {"CronJob": "batch/v1", "Job": "batch/v1"} | dict.fromkeys(
+    ("DaemonSet", "Deployment", "StatefulSet"), "apps/v1"
+)
 _VERSIONS |= dict.fromkeys(("ClusterRole", "ClusterRoleBinding", "Role", "RoleBinding"), f"{RBAC}/v1")
 
 

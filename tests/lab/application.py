@@ -31,7 +31,7 @@ class _Handler(BaseHTTPRequestHandler):
 
 def _serve() -> None:
     time.sleep(int(os.environ["START_S"]))
-    server = ThreadingHTTPServer(("", 8080), _Handler)
+    server = ThreadingHTTPServer(("", int(os.environ.get("PORT", "8080"))), _Handler)
     if Path("/tls").exists():
         context = ssl.SSLContext(ssl.PROTOCOL_TLS_SERVER)
         context.load_cert_chain("/tls/tls.crt", "/tls/tls.key")

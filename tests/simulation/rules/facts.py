@@ -1,9 +1,9 @@
-"""A restore of a running cluster keeps who leads, and where data lies."""
+"""A restore of a running cluster keeps who leads, where data lies, and what operators made."""
 
-from simulation.events.workers import LOCK, OWNER
+from simulation.events.workers import LOCK, OWNER, ROOT
 from simulation.tables import Violations, rule
 from simulation.world.cluster import Cluster
-from simulation.world.etcd import Etcd, resource_of
+from simulation.world.etcd import OPERATED, Etcd, resource_of
 from simulation.world.world import World
 
 
@@ -19,3 +19,6 @@ def the_leader_and_the_disks_stay(world: World, cluster: Cluster, run: str, old:
         yield "former-leader", f"{run} gives the lock back to a pod that no longer leads"
     for key in (each for each in old.keys if resource_of(each) == "persistentvolumes" and each not in new.keys):
         yield "disk-forgotten", f"{run} forgets {key}"
+    made = [{key for key in each.keys if resource_of(key) == OPERATED} for each in (old, new)]
+    if ROOT in old.keys and ROOT in new.keys and made[0] != made[1]:
+        yield "operator-bypassed", f"{run} changes what an operator made: {sorted(made[0] ^ made[1])}"

@@ -23,8 +23,9 @@ from builders.bolt_writer import (
 )
 from builders.wal_writer import WalWriter, delete_request, grant_request, put_request
 
-# The resources that record what runs, where data lies and who leads.
-RUNNING = ("minions", "pods", "persistentvolumes", "persistentvolumeclaims", "leases")
+# The resources that record what runs, where data lies and who leads, and the only one that an operator makes.
+OPERATED = "poddisruptionbudgets"
+RUNNING = ("minions", "pods", "persistentvolumes", "persistentvolumeclaims", "leases", OPERATED)
 _PAGE_BYTES = 4096
 _FIRST_ENTRIES = 3
 
@@ -165,7 +166,8 @@ def lease_of(key: str) -> int:
 
 
 def resource_of(key: str) -> str:
-    return key.split("/")[2]
+    _, _, first, second, *_ = f"{key}/".split("/")
+    return f"{first}/{second}" if "." in first else first
 
 
 def read_snapshot(snapshot: bytes) -> tuple[dict[str, Value], int]:
