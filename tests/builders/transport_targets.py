@@ -13,6 +13,7 @@ from builders.kubernetes_state import KubernetesApiServer
 from builders.node import USER, Node
 from builders.run_command import over_ssm
 from builders.ssh_keys import client_key
+from builders.stranger import Stranger
 from builders.waiting import wait_for
 from holdfast.local.etcd_cluster import LocalEtcd
 from holdfast.models.cluster import KubernetesTransport, SshTransport
@@ -21,6 +22,7 @@ from holdfast.transports.base import Running, Transport
 from holdfast.transports.kubernetes.transport import KubernetesNodes
 from holdfast.transports.memory import MemoryTransport
 from holdfast.transports.ssh.connection import SshDeadlines
+from holdfast.transports.ssh.openssh import OpenSshNodes
 from holdfast.transports.ssh.transport import SshNodes
 from holdfast.transports.ssm.transport import MAX_SILENCE_S
 from holdfast.transports.steps import STEPS_DIR, assignments
@@ -171,6 +173,20 @@ def in_memory(folder: Path, etcd: LocalEtcd) -> Iterator[TransportTarget]:
 @contextmanager
 def by_ssh(node: Node) -> Iterator[TransportTarget]:
     yield _target_for(node, lambda: over_ssh(ssh_spec(node)))
+
+
+@contextmanager
+def by_own_ssh(folder: Path, node: Node) -> Iterator[TransportTarget]:
+    fields = {
+        "kind": "ssh",
+        "user": USER,
+        "own_ssh": True,
+        "ssh_config": str(Stranger(folder, [node]).folder / "config"),
+    }
+    spec = SshTransport.model_validate(
+        fields | {"nodes": [{"name": node.name, "host": "a.example", "alias": node.name}]}
+    )
+    yield _target_for(node, lambda: OpenSshNodes(spec, deadlines=SHORT_DEADLINES))
 
 
 @contextmanager

@@ -17,6 +17,7 @@ from builders.transport_targets import (
     TransportTarget,
     by_jump_host,
     by_kubernetes,
+    by_own_ssh,
     by_ssh,
     by_ssm,
     in_memory,
@@ -29,9 +30,9 @@ from holdfast.local.etcd_cluster import LocalEtcd
 from holdfast.models.command import STDERR_LIMIT, STDOUT_LIMIT, Command
 from holdfast.transports.base import Capability, Running, Transport
 
-ALL = ("memory", "ssh", "jump", "ssm", "kubernetes")
+ALL = ("memory", "ssh", "jump", "own-ssh", "ssm", "kubernetes")
 ON_NODES = ALL[1:]
-WITH_FILES = ("memory", "ssh", "jump", "kubernetes")
+WITH_FILES = ("memory", "ssh", "jump", "own-ssh", "kubernetes")
 SECRET = "https://bucket/plan?X-Amz-Signature=5ecret51gnature"
 SIGNATURE = "5ecret51gnature"
 
@@ -65,6 +66,7 @@ def reached(
             factories = {
                 "ssh": lambda: by_ssh(node),
                 "jump": lambda: by_jump_host(node, jump),
+                "own-ssh": lambda: by_own_ssh(folder, node),
                 "ssm": lambda: by_ssm(folder, node),
                 "kubernetes": lambda: by_kubernetes(node, etcd),
             }

@@ -17,6 +17,11 @@ def capturing(services: Services) -> Capturing:
     return mode
 
 
+def has_own_ssh(services: Services) -> bool:
+    """Return whether runs take place on the user's own machine, where they can use their `ssh`."""
+    return getattr(services, "has_own_ssh", False) is True
+
+
 def pin_storage(services: Services, spec: ClusterSpec) -> None:
     """Pin the cluster's store to the one in `spec`, if `services` supports that."""
     pin = getattr(services, "pin_storage", None) or getattr(services, "keep_to", None)

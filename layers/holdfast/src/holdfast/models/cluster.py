@@ -9,7 +9,16 @@ from functools import cache
 from typing import Annotated, Literal, Self
 from zoneinfo import available_timezones
 
-from pydantic import AfterValidator, BeforeValidator, Field, StringConstraints, ValidationInfo, model_validator
+from pydantic import (
+    AfterValidator,
+    BeforeValidator,
+    Field,
+    StringConstraints,
+    ValidationInfo,
+    field_validator,
+    model_validator,
+)
+from pydantic_core import PydanticKnownError
 
 from holdfast.models.addresses import etcd_endpoint, server_name, ssh_host
 from holdfast.models.base import ClusterId, Model
@@ -75,6 +84,8 @@ NodeName = Annotated[str, StringConstraints(pattern=r"^[a-z0-9](?:[a-z0-9.-]{0,6
 HostName = Annotated[str, AfterValidator(ssh_host)]
 ServerName = Annotated[str, AfterValidator(server_name)]
 UserName = Annotated[str, StringConstraints(pattern=r"^[a-z_][a-z0-9_.-]{0,31}$")]
+SshAlias = Annotated[str, StringConstraints(pattern=r"^$|^[A-Za-z0-9_][A-Za-z0-9_.@:/+%=\[\]-]{0,299}$")]
+AbsolutePath = Annotated[str, StringConstraints(pattern=r"^$|^/[^\x00-\x1f]{1,1000}$")]
 Fingerprint = Annotated[str, BeforeValidator(as_fingerprint), StringConstraints(pattern=r"^SHA256:[A-Za-z0-9+/]{43}$")]
 InstanceId = Annotated[str, StringConstraints(pattern=r"^m?i-[0-9a-f]{8,17}$")]
 ImageName = Annotated[str, StringConstraints(pattern=r"^[a-z0-9][A-Za-z0-9._/:@-]{0,250}$")]
@@ -255,6 +266,8 @@ class SshJump(SshHost):
 
 class SshNode(SshHost):
     name: NodeName
+    # With `own_ssh`: the destination as the user's SSH configuration knows it.
+    alias: SshAlias = Field(default="", exclude_if=lambda value: not value)
 
 
 class SsmNode(Model):
@@ -282,15 +295,42 @@ class SshTransport(_Transport):
 
     `nodes` are all hosts that run etcd or a control plane; the driver finds out what runs on each. `credentials` is a
     secret with {"private_key": PEM, "passphrase": optional}. `workers` are contacted only to give them a new address of
-    the API.
+    the API. With `own_ssh`, a data folder runs the user's `ssh` instead, and needs no credentials or host keys.
     """
 
     kind: Literal["ssh"]
     nodes: Annotated[tuple[SshNode, ...], AfterValidator(_unique_nodes)] = Field(min_length=1, max_length=30)
     user: UserName
-    credentials: SecretName
+    own_ssh: bool = Field(default=False, exclude_if=lambda value: not value)
+    ssh_config: AbsolutePath = Field(default="", exclude_if=lambda value: not value)
+    identity: AbsolutePath = Field(default="", exclude_if=lambda value: not value)
+    credentials: str = Field(default="", validate_default=True, exclude_if=lambda value: not value)
     jump: SshJump | None = None
     workers: tuple[SshNode, ...] = Field(default=(), max_length=MAX_WORKERS, exclude_if=lambda value: not value)
+
+    @field_validator("credentials")
+    @classmethod
+    def _check_credentials(cls, name: str, info: ValidationInfo) -> str:
+        if not (name or info.data.get("own_ssh")):
+            raise PydanticKnownError("missing")
+        return name and _secret_name(name)
+
+    @model_validator(mode="after")
+    def _check_own_ssh(self) -> Self:
+        has_settings = self.ssh_config or self.identity or any(each.alias for each in (*self.nodes, *self.workers))
+        if has_settings and not self.own_ssh:
+            raise ValueError("ssh_config, identity and a node's alias need `own_ssh: true`")
+        if self.own_ssh and self.jump:
+            raise ValueError("with own_ssh, the jump host belongs in your SSH configuration, as ProxyJump")
+        return self
+
+    def own_ssh_arguments(self, node: str) -> tuple[str, ...]:
+        """Return the options with which the user's `ssh` reaches a node, and then its destination."""
+        host = next(each for each in (*self.nodes, *self.workers) if each.name == node)
+        options = ("-F", self.ssh_config) if self.ssh_config else ()
+        identity = ("-i", self.identity) if self.identity else ()
+        port = ("-p", str(host.port)) if host.port != _SSH_PORT and not host.alias else ()
+        return (*options, *identity, *port, host.alias or f"{self.user}@{host.host}")
 
     @model_validator(mode="after")
     def _check_workers(self, info: ValidationInfo) -> Self:
@@ -323,15 +363,20 @@ class SshTransport(_Transport):
         return True
 
     def login_command(self, node: str) -> tuple[str, ...]:
+        sudo = () if self.user == "root" else ("sudo",)
+        if self.own_ssh:
+            return ("ssh", *self.own_ssh_arguments(node), *sudo)
         host, jump = next(each for each in (*self.nodes, *self.workers) if each.name == node), self.jump
         words = ["ssh", *(("-p", str(host.port)) if host.port != _SSH_PORT else ())]
         if jump:
             address = f"[{jump.host}]" if ":" in jump.host else jump.host
             words += ("-J", f"{jump.user or self.user}@{address}:{jump.port}")
-        return (*words, f"{self.user}@{host.host}", *(() if self.user == "root" else ("sudo",)))
+        return (*words, f"{self.user}@{host.host}", *sudo)
 
     @property
     def ssh_secrets(self) -> tuple[str, ...]:
+        if self.own_ssh:
+            return ()
         return (self.credentials, *((self.jump.credentials,) if self.jump and self.jump.credentials else ()))
 
 

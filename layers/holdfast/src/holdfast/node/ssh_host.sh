@@ -10,7 +10,7 @@ printf '%s\n' "$marks" | while read -r name pattern; do
 		[ ! -e "$path" ] || { echo "driver=$name" && break; }
 	done
 done
-keys=$(sshd -T 2>/dev/null | sed -n 's/^hostkey //p')
+keys=$(sshd -T 2>/dev/null | sed -n 's/^[Hh]ost[Kk]ey //p')
 for key in ${keys:-/etc/ssh/ssh_host_*_key}; do
 	[ ! -f "$key.pub" ] || sed -n 's/^\([a-z0-9@.-]* [A-Za-z0-9+\/=]*\).*/host-key=\1/p' "$key.pub"
 done

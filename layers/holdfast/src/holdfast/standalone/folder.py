@@ -74,7 +74,7 @@ class DataFolder:
             function=partial(LocalFunction, self.functions),
         )
         self.services: FolderServices = FolderServices(parts, profile, region)
-        for close in (processes.close, self.functions.close, self.runner.closing.set):
+        for close in (self.services.close, processes.close, self.functions.close, self.runner.closing.set):
             cleanup.callback(close)
 
     def conclude_interrupted(self) -> None:

@@ -75,8 +75,7 @@ class OwnSsh:
 
     def settings(self, target: str) -> dict[str, str]:
         """Return the user's settings for a host, by their names in lower case."""
-        lines = _run(["ssh", *self._options, "-G", "-T", "--", target], "").stdout.splitlines()
-        return {name: value for name, _, value in reversed([line.partition(" ") for line in lines])}
+        return _settings(self._options, target)
 
     def authenticate(
         self,
@@ -147,21 +146,12 @@ class OwnSsh:
         """Do nothing: `own_ssh` closes the connections, which serve several polls."""
 
     def _missing_settings(self, target: str, may_prompt: bool) -> list[str]:
-        """Return the options for what the user has not set. Only what would disturb a command is overridden."""
-        own = self.settings(target)
-        settings = ["RemoteCommand=none", "ClearAllForwardings=yes"]
-        if own.get("connecttimeout", "none") == "none":
-            # The timeout also runs while the user answers a jump host's prompt.
-            has_proxy = any(own.get(each, "none") != "none" for each in ("proxyjump", "proxycommand"))
-            settings.append(f"ConnectTimeout={120 if has_proxy and may_prompt else 10}")
-        if own.get("serveraliveinterval", "0") == "0":
-            settings.append("ServerAliveInterval=5")
-        if "controlpath" in own and _run(["ssh", *self._options, "-O", "check", "--", target], "").exit_code == 0:
-            settings.append("ControlMaster=no")  # which uses the open connection
-        elif self._sockets:
+        options, has_master = unset_options(self._options, target, may_prompt=may_prompt)
+        settings = ["ControlMaster=no"] if has_master else []  # which uses the open connection
+        if self._sockets and not has_master:
             socket = f"{self._sockets}/{secrets.token_hex(8)}"
-            settings += ["ControlMaster=auto", f"ControlPath={socket}", "ControlPersist=600"]
-        return [word for each in settings for word in ("-o", each)]
+            settings = ["ControlMaster=auto", f"ControlPath={socket}", "ControlPersist=600"]
+        return [*options, *(word for each in settings for word in ("-o", each))]
 
     def _find_password(self, target: str, ask: Callable[[str], str]) -> SecretStr:
         """Try the previous host's first. Each is sent alone: sudo would take a program's lines for further attempts."""
@@ -212,9 +202,35 @@ class OwnSsh:
         hint = f"Test the login: {shlex.join((*login, 'sudo', '-n', 'true'))}"
         if result.exit_code != _SSH_FAILED:
             code = "node_work_dir" if "mktemp" in errors else "node_sudo_refused"
-            return PermanentError(code, text, hint=f"Log in as root, or with sudo that needs no password. {hint}")
+            user = "USER" if target == THIS_MACHINE else self.settings(target).get("user", "USER")
+            sudoers = f"add this line to /etc/sudoers.d/holdfast there:\n  {user} ALL=(root) NOPASSWD: /bin/sh\n"
+            return PermanentError(
+                code, text, hint=f"Log in as root, or for sudo that needs no password, {sudoers}{hint}"
+            )
         is_down = any(each in errors for each in _HOST_IS_DOWN)
         return PermanentError("node_unreachable" if is_down else "node_access_denied", text, hint=hint)
+
+
+def _settings(options: Sequence[str], target: str) -> dict[str, str]:
+    lines = _run(["ssh", *options, "-G", "-T", "--", target], "").stdout.splitlines()
+    return {name: value for name, _, value in reversed([line.partition(" ") for line in lines])}
+
+
+def unset_options(options: Sequence[str], target: str, *, may_prompt: bool = False) -> tuple[list[str], bool]:
+    """Return the options for what the user has not set, and whether they have an open connection to share.
+
+    Only what would disturb a command is overridden.
+    """
+    own = _settings(options, target)
+    settings = ["RemoteCommand=none", "ClearAllForwardings=yes"]
+    if own.get("connecttimeout", "none") == "none":
+        # The timeout also runs while the user answers a jump host's prompt.
+        has_proxy = any(own.get(each, "none") != "none" for each in ("proxyjump", "proxycommand"))
+        settings.append(f"ConnectTimeout={120 if has_proxy and may_prompt else 10}")
+    if own.get("serveraliveinterval", "0") == "0":
+        settings.append("ServerAliveInterval=5")
+    has_master = "controlpath" in own and _run(["ssh", *options, "-O", "check", "--", target], "").exit_code == 0
+    return [word for each in settings for word in ("-o", each)], has_master
 
 
 def _run(

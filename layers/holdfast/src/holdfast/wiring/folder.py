@@ -25,7 +25,7 @@ if TYPE_CHECKING:
     from holdfast.executions.base import Executions, Function
     from holdfast.executions.runner import Runner
     from holdfast.identity.base import Identity
-    from holdfast.models.cluster import ClusterSpec, NodeTransport
+    from holdfast.models.cluster import ClusterSpec, NodeTransport, SshTransport
     from holdfast.models.own_snapshots import OwnSnapshotsSpec
     from holdfast.models.storage import Side, StorageSpec
     from holdfast.models.store import StoreFacts
@@ -42,9 +42,12 @@ if TYPE_CHECKING:
     from holdfast.storage.s3_stores import S3Stores
     from holdfast.transports.base import Transport
     from holdfast.transports.relay import Relay
+    from holdfast.transports.ssh.pool import ConnectionPool
 
 # Notifications go to the receivers in these secrets, if they exist.
 WEBHOOK_SECRET, SLACK_SECRET = "holdfast-notify/webhook", "holdfast-notify/slack"
+# Longer than the minute between two captures.
+_SSH_IDLE_S = 90
 _MACHINES = {
     "state_machine_arn": "backup",
     "fleet_machine_arn": "fleet",
@@ -97,6 +100,8 @@ class _S3Probe:
 class FolderServices(AwsServices):
     """`Services` on a data folder. AWS's settings are read only for an S3 store or an EKS cluster."""
 
+    has_own_ssh = True
+
     def __init__(self, parts: FolderParts, profile: str | None = None, region: str | None = None) -> None:
         super().__init__(Settings.from_outputs({}))
         self._parts, self._root, self._database = parts, parts.root, parts.database
@@ -139,6 +144,26 @@ class FolderServices(AwsServices):
     @property
     def capture_nodes(self) -> Callable[[NodeTransport], Transport]:
         return partial(self._relayed, self._capture_nodes)
+
+    @cached_property
+    def _ssh_pool(self) -> ConnectionPool:
+        from holdfast.transports.ssh.pool import ConnectionPool
+
+        return ConnectionPool(_SSH_IDLE_S)
+
+    def _ssh_nodes(self, transport: SshTransport, pool: ConnectionPool | None = None) -> Transport:
+        with self._creating:
+            pool = pool or self._ssh_pool
+        if not transport.own_ssh:
+            return super()._ssh_nodes(transport, pool)
+        from holdfast.transports.ssh.openssh import OpenSshNodes
+
+        return OpenSshNodes(transport, deadlines=self._ssh_deadlines(), pool=pool)
+
+    def close(self) -> None:
+        """Close the connections to the nodes."""
+        if "_ssh_pool" in vars(self):
+            self._ssh_pool.close()
 
     def _relayed(self, connect: Callable[[NodeTransport], Transport], transport: NodeTransport) -> Transport:
         if transport.kind == "ssm":

@@ -19,7 +19,7 @@ if TYPE_CHECKING:
     from holdfast.etcd.base import EtcdCluster
     from holdfast.executions.base import Executions, Function
     from holdfast.identity.base import Identity
-    from holdfast.models.cluster import ClusterSpec, EtcdTransport, KubernetesTransport, NodeTransport
+    from holdfast.models.cluster import ClusterSpec, EtcdTransport, KubernetesTransport, NodeTransport, SshTransport
     from holdfast.models.credentials import EtcdTls, KubernetesAccess
     from holdfast.models.eks import EksCluster
     from holdfast.models.node import EtcdLayout
@@ -40,6 +40,7 @@ if TYPE_CHECKING:
     from holdfast.transports.base import Transport
     from holdfast.transports.cluster_api import DirectApi
     from holdfast.transports.ssh.connection import SshDeadlines
+    from holdfast.transports.ssh.pool import ConnectionPool
     from holdfast.wiring.stores import WiredStores
 
 
@@ -141,15 +142,20 @@ class AwsServices:
                 transport, self._ssm(*transport.aws_route), may_block=self._settings.short_timeouts != "yes"
             )
         if isinstance(transport, SshTransport):
-            from holdfast.transports.ssh.transport import SshNodes
-
-            key = self.credentials.ssh_key(transport.credentials)
-            jump = transport.jump
-            jump_key = self.credentials.ssh_key(jump.credentials) if jump and jump.credentials else key
-            return SshNodes(transport, key, jump_key, deadlines=self._ssh_deadlines())
+            return self._ssh_nodes(transport)
         from holdfast.transports.kubernetes.transport import KubernetesNodes
 
         return KubernetesNodes(transport, self.credentials.kubernetes(transport.credentials))
+
+    def _ssh_nodes(self, transport: SshTransport, pool: ConnectionPool | None = None) -> Transport:
+        from holdfast.planning.installation.own_ssh import own_ssh_refusal
+        from holdfast.transports.ssh.transport import SshNodes
+
+        if transport.own_ssh:
+            raise own_ssh_refusal()
+        key, jump = self.credentials.ssh_key(transport.credentials), transport.jump
+        jump_key = self.credentials.ssh_key(jump.credentials) if jump and jump.credentials else key
+        return SshNodes(transport, key, jump_key, deadlines=self._ssh_deadlines(), pool=pool)
 
     def tagged_instances(
         self, tags: Tags, region: str | None = None, role: RoleSpec | None = None

@@ -5,13 +5,15 @@ command starts from the registered cluster. All hosts may be blank, for a restor
 are added to `transport.workers`; if there are only workers, the nodes stay.
 """
 
+import re
 import shlex
 from collections.abc import Callable, Iterator, Sequence
+from contextlib import suppress
 from dataclasses import dataclass
 from enum import StrEnum
 from functools import cache
 from pathlib import Path
-from typing import TYPE_CHECKING, Annotated
+from typing import TYPE_CHECKING, Annotated, cast
 
 import typer
 
@@ -32,14 +34,15 @@ from holdfast.cli.context import session_of
 from holdfast.cli.dry_run_option import NOTHING_CHANGED, DryRunOption
 from holdfast.cli.output.render import print_note, print_result, spinner
 from holdfast.cli.usage.examples import EXAMPLES
-from holdfast.errors import HoldfastError, InvalidInputError, PermanentError
+from holdfast.errors import HoldfastError, InvalidInputError, PermanentError, TransientError
+from holdfast.planning.installation.own_ssh import own_ssh_refusal
 from holdfast.planning.text.figures import plural
 from holdfast.planning.text.name_lists import join_all, summarize
 
 if TYPE_CHECKING:
     from holdfast.credentials.writer import SecretWriter
-    from holdfast.engine.registry.new_cluster import Host
-    from holdfast.models.cluster import ClusterSpec
+    from holdfast.engine.registry.new_cluster import Host, NewKey
+    from holdfast.models.cluster import ClusterSpec, SshTransport
     from holdfast.models.node import NodeSurvey
 
 
@@ -103,11 +106,15 @@ def init(
         bool,
         typer.Option("--update", help="Replace an existing cluster's nodes with these hosts, and add any workers."),
     ] = False,
+    own_ssh: Annotated[
+        bool, typer.Option("--own-ssh", help="Always connect with your own ssh, and install no key (data folder only).")
+    ] = False,
 ) -> None:
     """Inspect a new cluster's hosts and write its cluster file.
 
     Detects the distribution, pins the host keys, authorizes a new SSH key on the hosts and stores it as a
-    secret. With --transport etcd it stores a client certificate instead.
+    secret. If that key cannot log in, a data folder uses your own ssh. With --transport etcd it stores a client
+    certificate instead.
 
     For a cluster without etcd access, --kubeconfig creates a ServiceAccount that can only list and stores its token,
     and --eks creates access entries for the stack's roles.
@@ -131,6 +138,10 @@ def init(
         )
     if (driver and (driver == "kubernetes") == bool(names)) or (not names and transport != TransportChoice.ssh):
         raise typer.BadParameter("--kubeconfig and --eks mean driver kubernetes, and only they do", ctx=context)
+    if own_ssh and (not names or update or transport != TransportChoice.ssh):
+        raise typer.BadParameter("--own-ssh needs --ssh, without --update and --transport", ctx=context)
+    if own_ssh and not session.options.data:
+        raise own_ssh_refusal()
     known_transport(session.services.clusters, cluster)  # refuses an invalid id
     settings = spec_fields_from_options(schedule, "", adopt=False)
     path = write / f"{cluster}.yaml"
@@ -161,27 +172,90 @@ def init(
     # Do all read-only checks first, so that an unusable host leaves nothing behind.
     may_be_blank = transport is TransportChoice.ssh
     driver, surveyed = _survey(context, names, driver, config_options(ssh_config, identity), may_be_blank=may_be_blank)
-    jump = _jump_host(context, surveyed, ssh_config) if transport is TransportChoice.ssh else None
-    transport_fields = (
-        _ssh_transport(surveyed, jump, secret)
-        if transport is TransportChoice.ssh
-        else _etcd_transport(surveyed, secret)
-    )
-    spec = _spec(path, {"id": cluster, "driver": driver, "transport": transport_fields, **settings})
-    if session.options.data:
-        spec = with_continuous_backup(spec, [each.survey for each in surveyed])
-    value = {"cluster": spec, "file": str(path), "secret": secret}
-    if dry_run:
-        hosts = (*names, jump.name) if jump else names
-        print_result(value | {"dry_run": True}, lambda: _preview(spec, path, secret, hosts), as_json=session.as_json)
-        return
-    with spinner("storing the credentials"):
-        if transport is TransportChoice.ssh:
-            _store_key(cluster, writer, secret, surveyed, jump, replace=replace)
+
+    def spec_with(transport_fields: dict[str, object]) -> "ClusterSpec":
+        spec = _spec(path, {"id": cluster, "driver": driver, "transport": transport_fields, **settings})
+        return with_continuous_backup(spec, [each.survey for each in surveyed]) if session.options.data else spec
+
+    if transport is TransportChoice.ssh:
+        setup = _SshSetup(context, surveyed, spec_with, ssh_config, identity, dry_run)
+        spec, access = setup.with_own_ssh() if own_ssh else setup.with_key(writer, secret, replace=replace)
+    else:
+        spec, access = spec_with(_etcd_transport(surveyed, secret)), f"stored the secret {secret}"
+        if dry_run:
+            access = f"would get an etcd client certificate from {names[0]}, and store it as the secret {secret}"
         else:
-            _store_certificate(cluster, writer, secret, surveyed[0].run, replace=replace)
+            with spinner("storing the credentials"):
+                _store_certificate(cluster, writer, secret, surveyed[0].run, replace=replace)
+    value = {"cluster": spec, "file": str(path), "secret": getattr(spec.transport, "credentials", secret)}
+    if dry_run:
+        print_result(value | {"dry_run": True}, lambda: _preview(spec, path, access), as_json=session.as_json)
+        return
     write_spec(write, spec, replace=replace)
-    print_result(value, lambda: _view(spec, path, secret, is_blank=_are_blank(surveyed)), as_json=session.as_json)
+    print_result(value, lambda: _view(spec, path, access, is_blank=_are_blank(surveyed)), as_json=session.as_json)
+
+
+@dataclass(frozen=True)
+class _SshSetup:
+    """Each method returns the cluster, and a sentence on how Holdfast logs in to it."""
+
+    context: typer.Context
+    surveyed: Sequence[_SurveyedHost]
+    spec_with: "Callable[[dict[str, object]], ClusterSpec]"
+    ssh_config: Path | None
+    identity: Path | None
+    is_dry_run: bool
+
+    def with_key(self, writer: "SecretWriter", secret: str, *, replace: bool) -> "tuple[ClusterSpec, str]":
+        """Give the cluster a key of its own. On a data folder, fall back on the user's ssh if that cannot work."""
+        from holdfast.engine.registry.new_cluster import new_key
+
+        if route := next(filter(None, (each.address.unsupported_route for each in self.surveyed)), ""):
+            return self.with_own_ssh(route)
+        _common_value("user", {each.name: each.address.user for each in self.surveyed})
+        runs_here = bool(session_of(self.context).options.data)
+        try:
+            jump = _jump_host(self.context, self.surveyed, self.ssh_config)
+            spec = self.spec_with(_ssh_transport(self.surveyed, jump, secret))
+            hosts = ", ".join(each.name for each in (*self.surveyed, *filter(None, [jump])))
+            if self.is_dry_run:
+                return spec, f"would authorize a new SSH key on {hosts}, and store it as the secret {secret}"
+            key = new_key(spec.id)
+            with spinner("installing and trying a new key"):
+                _install_key(spec, key, self.surveyed, jump, replace=replace, runs_here=runs_here)
+        except HoldfastError as error:
+            if not runs_here:
+                raise
+            return self.with_own_ssh(f"a key of its own does not work ({error.message})")
+        writer.put(secret, key.secret(), replace=replace)  # last, so that the secret never holds an unusable key
+        added = f"added the key {key.comment} ({key.fingerprint}) to ~/.ssh/authorized_keys on {hosts}"
+        return spec, f"{added}, and stored the secret {secret}"
+
+    def with_own_ssh(self, reason: str = "") -> "tuple[ClusterSpec, str]":
+        from holdfast.cli.clusters.ssh_access import try_own_ssh
+
+        user = _common_value("user", {each.name: each.address.user for each in self.surveyed})
+        files = {"ssh_config": self.ssh_config, "identity": self.identity}
+        paths = {name: str(path.expanduser().absolute()) for name, path in files.items() if path}
+        nodes = [_own_ssh_node(each, self.surveyed) for each in self.surveyed]
+        spec = self.spec_with({"kind": "ssh", "user": user, "own_ssh": True, **paths, "nodes": nodes})
+        with spinner("trying your ssh without prompts"):
+            warning = try_own_ssh(cast("SshTransport", spec.transport))
+        if warning:
+            print_note(warning)
+        because = f", because {reason}" if reason else ""
+        return spec, f"Holdfast will log in with your own ssh{because}; it installs nothing on the nodes"
+
+
+def _own_ssh_node(surveyed: _SurveyedHost, all_hosts: Sequence[_SurveyedHost]) -> dict[str, object]:
+    """The address only tells machines apart. Behind a proxy, it may be the same for all, or no host name at all."""
+    from holdfast.engine.registry.new_cluster import ssh_node
+
+    host, port = surveyed.address.host, surveyed.address.port
+    name = ssh_node(surveyed.host, surveyed.survey, host, port)["name"]
+    is_own = sum((each.address.host, each.address.port) == (host, port) for each in all_hosts) == 1
+    is_usable = is_own and re.fullmatch(r"[\w.:-]+", host, re.ASCII)
+    return {"name": name, "host": host if is_usable else name, "port": port, "alias": surveyed.name}
 
 
 def _update_nodes(
@@ -205,15 +279,22 @@ def _update_nodes(
         raise typer.BadParameter(
             f"--update needs {cluster} over ssh, not {before.id} over {transport.kind}", ctx=context
         )
-    key = existing_key(cluster, session.services.credentials.ssh_key(transport.credentials))
+    key = (
+        None
+        if transport.own_ssh
+        else existing_key(cluster, session.services.credentials.ssh_key(transport.credentials))
+    )
+    if transport.own_ssh:  # the hosts must work with the settings that later runs use
+        options = config_options(*(Path(each) if each else None for each in (transport.ssh_config, transport.identity)))
     kept_names = {(each.host, each.port): {"name": each.name} for each in transport.nodes}
 
     def entry(each: _SurveyedHost) -> dict[str, object]:
         address = each.address.host, each.address.port
-        return {**ssh_node(each.host, each.survey, *address), **kept_names.get(address, {})}
+        fields = ssh_node(each.host, each.survey, *address) if key else _own_ssh_node(each, surveyed)
+        return {**fields, **kept_names.get(address, {})}
 
     def authorize(each: _SurveyedHost) -> None:
-        if not dry_run:
+        if key and not dry_run:
             authorize_key(each.name, transport.user, key, each.run, replace=False)
 
     surveyed = _survey_for_update(context, before, names, options)
@@ -277,7 +358,8 @@ def _survey_for_update(
     for name in names:
         settings = ssh.settings(name)
         try:
-            address, run = destination(name, settings), open_shell(ssh, name)
+            address = destination(name, settings, any_route=getattr(spec.transport, "own_ssh", False))
+            run = open_shell(ssh, name)
             with spinner(f"inspecting {name}"):
                 host, survey = read_host(name, run), survey_host(name, spec.driver, run, check=False)
         except HoldfastError as error:
@@ -302,7 +384,8 @@ def _survey(
     from holdfast.transports.own_ssh import own_ssh
 
     ssh = context.with_resource(own_ssh(names, options))
-    addresses = [destination(name, ssh.settings(name)) for name in names]
+    any_route = bool(session_of(context).options.data)
+    addresses = [destination(name, ssh.settings(name), any_route=any_route) for name in names]
     shells = {name: open_shell(ssh, name) for name in names}
     with spinner(f"inspecting {plural(len(names), 'host')}"):
         hosts = [read_host(name, run) for name, run in shells.items()]
@@ -396,24 +479,43 @@ def _spec(path: Path, fields: dict[str, object]) -> "ClusterSpec":
     return parse_cluster_spec(yaml_text(fields), str(path))
 
 
-def _store_key(
-    cluster: str,
-    writer: "SecretWriter",
-    secret: str,
+def _install_key(
+    spec: "ClusterSpec",
+    key: "NewKey",
     surveyed: Sequence[_SurveyedHost],
     jump: _JumpHost | None,
     *,
     replace: bool,
+    runs_here: bool,
 ) -> None:
-    """Authorize a new key on the hosts and only then store it, so that the secret never holds an unusable key."""
-    from holdfast.engine.registry.new_cluster import authorize_key, new_key
+    """Authorize the key and try it. If it fails, remove it again. `replace` then removes the cluster's earlier keys."""
+    from holdfast.cli.clusters.ssh_access import try_key
+    from holdfast.engine.registry.new_cluster import authorize_key, revoke_key
 
-    key = new_key(cluster)
-    for each in surveyed:
-        authorize_key(each.name, each.address.user, key, each.run, replace=replace)
-    if jump:
-        authorize_key(jump.name, jump.address.user, key, jump.run, options="restrict,port-forwarding", replace=replace)
-    writer.put(secret, key.secret(), replace=replace)
+    hosts: list[_SurveyedHost | _JumpHost] = [*surveyed, *filter(None, [jump])]
+
+    def authorize(*, replace: bool) -> None:
+        for each in hosts:
+            options = "restrict,port-forwarding" if each is jump else "restrict"
+            authorize_key(each.name, each.address.user, key, each.run, options=options, replace=replace)
+
+    try:
+        authorize(replace=False)
+        try:
+            try_key(cast("SshTransport", spec.transport), key)
+        except TransientError as error:
+            if runs_here:
+                raise
+            print_note(
+                f"warning: the key could not be tried from here, but the functions may have a route: {error.message}"
+            )
+    except HoldfastError:
+        for each in hosts:
+            with suppress(HoldfastError):  # report the first error; the key's private half is discarded
+                revoke_key(each.name, each.address.user, key, each.run)
+        raise
+    if replace:
+        authorize(replace=True)
 
 
 def _store_certificate(
@@ -428,23 +530,21 @@ def _store_certificate(
     store_certificate(writer, cluster, secret, data, replace=replace, now=lambda: datetime.now(UTC))
 
 
-def _preview(spec: "ClusterSpec", path: Path, secret: str, hosts: Sequence[str]) -> Iterator[str]:
+def _preview(spec: "ClusterSpec", path: Path, access: str) -> Iterator[str]:
     yield f"would write {path}: {spec.driver} over {spec.transport.kind}, at {', '.join(spec.transport.addresses)}"
-    if spec.transport.kind == TransportChoice.ssh:
-        yield f"would authorize a new SSH key on {', '.join(hosts)}, and store it as the secret {secret}"
-    else:
-        yield f"would get an etcd client certificate from {hosts[0]}, and store it as the secret {secret}"
+    yield access
     yield NOTHING_CHANGED
 
 
-def _view(spec: "ClusterSpec", path: Path, secret: str, *, is_blank: bool = False) -> Iterator[str]:
+def _view(spec: "ClusterSpec", path: Path, access: str, *, is_blank: bool = False) -> Iterator[str]:
     from holdfast.distributions import distribution_of
     from holdfast.planning.text.import_command import import_command
 
     count = len(spec.transport.addresses)
     yield f"wrote {path}: {spec.driver}, {count} control-plane node{'s' * (count != 1)} over {spec.transport.kind}"
-    yield f"stored the secret {secret}"
-    yield f"Holdfast connects to {', '.join(spec.transport.addresses)}; to use other addresses, edit {path}"
+    yield access
+    if not getattr(spec.transport, "own_ssh", False):
+        yield f"Holdfast connects to {', '.join(spec.transport.addresses)}; to use other addresses, edit {path}"
     yield "Next:"
     yield f"  holdfast cluster apply -f {path}"
     if is_blank:

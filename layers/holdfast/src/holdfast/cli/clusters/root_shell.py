@@ -35,6 +35,7 @@ class Destination:
     user: str
     jump: str
     jump_options: tuple[str, ...] = ()  # from a ProxyCommand
+    unsupported_route: str = ""  # one that only the user's own ssh can take
 
 
 def ssh_targets(words: Iterable[str]) -> list[str]:
@@ -44,18 +45,21 @@ def ssh_targets(words: Iterable[str]) -> list[str]:
     return list(dict.fromkeys(targets))
 
 
-def destination(name: str, settings: Mapping[str, str]) -> Destination:
-    """Read a host's `OwnSsh.settings`. Raises InvalidInputError `ssh_proxy_unsupported` for an unsupported route."""
+def destination(name: str, settings: Mapping[str, str], *, any_route: bool = False) -> Destination:
+    """Read a host's `OwnSsh.settings`. Without `any_route`, raises InvalidInputError `ssh_proxy_unsupported`."""
     address = (settings.get("hostname", name), int(settings.get("port", "22")), settings.get("user", ""))
     jump, command = settings.get("proxyjump", "none"), settings.get("proxycommand", "none")
     if forwarding := _forwarding_host(command):
         return Destination(*address, *forwarding)
     if command != "none" or "," in jump:
         route = "a ProxyCommand" if command != "none" else f"several jump hosts ({jump})"
+        if any_route:
+            return Destination(*address, "", unsupported_route=f"your SSH configuration reaches {name} through {route}")
         raise InvalidInputError(
             "ssh_proxy_unsupported",
             f"your SSH configuration reaches {name} through {route}; Holdfast supports only a single jump host",
-            hint="Use an address behind a single jump host, or use transport ssm. See docs/reference/transports.md",
+            hint="Use an address behind a single jump host, or transport ssm. A data folder can use your own ssh. See "
+            "docs/reference/transports.md",
         )
     if jump == "none":
         return Destination(*address, "")

@@ -11,16 +11,17 @@ from holdfast.engine.catalogue.catalog import UNUSABLE_MANIFEST, load_manifest, 
 from holdfast.engine.catalogue.last_plan import shared_nodes, with_known_machines
 from holdfast.engine.continuous.pauses import note_resume
 from holdfast.engine.evidence.recording import record_configuration, record_if_unrecorded
-from holdfast.engine.optional_services import records_machines
+from holdfast.engine.optional_services import has_own_ssh, records_machines
 from holdfast.engine.registry.lookup import look_up_clusters, recorded_spec
 from holdfast.engine.registry.unfinished import refuse_unfinished, registration_lease
 from holdfast.engine.services import Services
 from holdfast.errors import HoldfastError, InvalidInputError, PermanentError, RefusedError, TransientError
 from holdfast.models.base import Model
-from holdfast.models.cluster import ClusterSpec
+from holdfast.models.cluster import ClusterSpec, SshTransport
 from holdfast.models.schedule import CONTINUOUS_PURPOSES, Purpose, ScheduleRequest
 from holdfast.objects.difference import changed_fields
 from holdfast.planning.installation.cluster_target import same_target
+from holdfast.planning.installation.own_ssh import own_ssh_refusal
 from holdfast.planning.installation.protections import Weakening, weakened_protections
 from holdfast.planning.installation.quote import quote
 from holdfast.planning.installation.storage_locations import overlap_candidates, overlapping_cluster, storage_locations
@@ -126,6 +127,8 @@ def _check_spec(
     together: Sequence[ClusterSpec] = (),
 ) -> tuple[ClusterSpec | None, ClusterSpec, ApplyResult]:
     """Return the stored spec, if any, the spec to store in its place, and the result of doing so."""
+    if isinstance(spec.transport, SshTransport) and spec.transport.own_ssh and not has_own_ssh(services):
+        raise own_ssh_refusal()
     before = _stored_spec(services, spec.id, replace=replace)
     spec = _keep_window(before, spec)
     request, watch = schedule_request(spec), watch_request(spec)

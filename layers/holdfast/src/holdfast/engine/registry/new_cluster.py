@@ -17,6 +17,7 @@ from holdfast.engine.registry.etcd_client import script_error
 from holdfast.errors import HoldfastError, InvalidInputError, PermanentError
 from holdfast.models.command import Command, CommandResult
 from holdfast.models.credentials import SshKey
+from holdfast.models.host_key import as_fingerprint
 from holdfast.models.node import NodeSurvey
 from holdfast.transports.steps import assignments
 
@@ -52,6 +53,10 @@ class NewKey:
     private: SecretStr
     line: str
     comment: str
+
+    @property
+    def fingerprint(self) -> str:
+        return str(as_fingerprint(self.line))
 
     def secret(self) -> SecretStr:
         return SecretStr(json.dumps({"private_key": self.private.get_secret_value()}))
@@ -178,6 +183,12 @@ def authorize_key(
             f"{ssh_target}: the new SSH key could not be added to the authorized keys of {user}: {reason}",
             hint="Fix the cause, then run the same command again. Nothing else was changed on the host.",
         )
+
+
+def revoke_key(ssh_target: str, user: str, key: NewKey, run: ScriptRunner) -> None:
+    """Remove this one key. Raises the same errors as `read_host`."""
+    values = {"user": user, "line": "", "replaced": key.line}
+    _script_output(ssh_target, run(_program(Command(node.script("allow_key"), values))))
 
 
 def ssh_node(host: Host, survey: NodeSurvey, address: str, port: int) -> Mapping[str, object]:

@@ -54,7 +54,8 @@ def key_rejected(where: str, user: str) -> PermanentError:
     return PermanentError(
         "ssh_key_rejected",
         f"{where}: the host rejected the key for user {user}",
-        hint=f"Add the public key to ~{user}/.ssh/authorized_keys on the host, or fix `user` and `credentials`.",
+        hint=f"Check `user` and `credentials`. If the host manages ~{user}/.ssh/authorized_keys centrally, add the "
+        "public key there. If the key was removed, install it again: holdfast cluster init ID --update --ssh HOST...",
     )
 
 

@@ -40,8 +40,17 @@ class Shell:
     Methods raise TransientError `node_unreachable`, or PermanentError `node_sudo_refused` or `node_output_unreadable`.
     """
 
-    def __init__(self, where: str, transport: paramiko.Transport, user: str, deadlines: SshDeadlines) -> None:
+    def __init__(
+        self,
+        where: str,
+        transport: paramiko.Transport,
+        user: str,
+        deadlines: SshDeadlines,
+        another: Callable[[], paramiko.Transport] | None = None,
+    ) -> None:
+        """`another` opens a second connection, if this one has as many sessions as sshd's MaxSessions allows."""
         self._where, self._transport, self._user, self._deadlines = where, transport, user, deadlines
+        self._another = another
 
     def run_step_script(self, text: str) -> str:
         """Run a step script and return its response, skipping any login script output."""
@@ -119,7 +128,7 @@ class Shell:
         """Start `command`. It always begins with /bin/sh, so sudoers needs to allow only that program."""
         full = command if self._user == "root" else f"sudo -n {command}"
         try:
-            channel = self._transport.open_session(timeout=self._deadlines.connect_s)
+            channel = self._open_session()
             channel.exec_command(full)
         except (paramiko.SSHException, EOFError, OSError) as error:
             raise self._broken(error) from error
@@ -128,6 +137,15 @@ class Shell:
         finally:
             with suppress(EOFError, OSError, paramiko.SSHException):
                 channel.close()
+
+    def _open_session(self) -> paramiko.Channel:
+        try:
+            return self._transport.open_session(timeout=self._deadlines.connect_s)
+        except paramiko.ChannelException:
+            if self._another is None:
+                raise
+        self._transport = self._another()
+        return self._transport.open_session(timeout=self._deadlines.connect_s)
 
     def _no_response(self, exit_code: int, stderr: bytes) -> HoldfastError:
         return PermanentError(

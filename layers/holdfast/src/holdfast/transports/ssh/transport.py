@@ -2,9 +2,10 @@
 
 import socket
 import threading
-from collections.abc import Iterator, Sequence
+from collections.abc import Hashable, Iterator, Sequence
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import contextmanager
+from functools import partial
 
 import paramiko
 
@@ -19,6 +20,7 @@ from holdfast.transports.ssh.connection import SshDeadlines, connect, open_socke
 from holdfast.transports.ssh.failures import jump_channel_error, jump_unreachable, unreachable
 from holdfast.transports.ssh.forward import forward_port
 from holdfast.transports.ssh.keys import private_key
+from holdfast.transports.ssh.pool import ConnectionPool, SharedConnection
 from holdfast.transports.ssh.shell import Shell
 from holdfast.transports.steps import STEPS_DIR, cancel_script, read_step, start_script
 
@@ -27,7 +29,7 @@ class SshNodes:
     """The Transport over SSH.
 
     Each node's connection opens on first use and is kept until `close`; a broken one is reopened once. With a jump
-    host, all nodes share one connection to that host.
+    host, all nodes share one connection to that host. Transports with the same `pool` share their connections.
     """
 
     capabilities: frozenset[Capability] = frozenset({"run", "upload_file", "fetch_file", "stream", "port_forward"})
@@ -36,21 +38,22 @@ class SshNodes:
     def __init__(
         self,
         transport: SshTransport,
-        key: SshKey,
-        jump_key: SshKey,
+        key: SshKey | None,
+        jump_key: SshKey | None,
         *,
         deadlines: SshDeadlines | None = None,
         steps: str = STEPS_DIR,
+        pool: ConnectionPool | None = None,
     ) -> None:
         self._spec = transport
         self._hosts = {node.name: node for node in (*transport.nodes, *transport.workers)}
-        self._key = private_key(key)
-        self._jump_key = private_key(jump_key)
+        self._keys = [private_key(each) for each in (key, jump_key) if each]  # none for a subclass with its own login
         self._deadlines = deadlines or SshDeadlines()
         self._steps = steps
-        self._connections: dict[str, paramiko.Transport] = {}
+        self._pool = pool or ConnectionPool()
+        self._connections: dict[str, SharedConnection] = {}
         self._connect_errors: dict[str, HoldfastError] = {}
-        self._jump: paramiko.Transport | None = None
+        self._jump: SharedConnection | None = None
         self._jump_lock = threading.Lock()
 
     @property
@@ -115,10 +118,10 @@ class SshNodes:
 
     def close(self) -> None:
         connections, self._connections, self._connect_errors = self._connections, {}, {}
-        for transport in connections.values():
-            transport.close()
+        for shared in connections.values():
+            self._pool.release(shared)
         if self._jump is not None:
-            self._jump.close()
+            self._pool.release(self._jump)
             self._jump = None
 
     def _run_script(self, node: str, script: str) -> str:
@@ -127,13 +130,18 @@ class SshNodes:
         try:
             return self._shell(node).run_step_script(script)
         except HoldfastError as error:
+            reused = reused or (node in self._connections and self._connections[node].is_reused)
             if not reused or error.code != "node_unreachable":
                 raise
         self._drop(node)
         return self._shell(node).run_step_script(script)
 
     def _shell(self, node: str) -> Shell:
-        return Shell(node, self._transport(node), self._spec.user, self._deadlines)
+        def another() -> paramiko.Transport:
+            self._drop(node)
+            return self._transport(node)
+
+        return Shell(node, self._transport(node), self._spec.user, self._deadlines, another)
 
     def _transport(self, node: str) -> paramiko.Transport:
         self._require_node(node)
@@ -141,19 +149,24 @@ class SshNodes:
             raise error
         if not self._is_connected(node):
             self._drop(node)
-            self._connections[node] = connect(
-                node,
-                self._hosts[node],
-                self._spec.user,
-                self._key,
-                lambda: self._dial(self._hosts[node], node),
-                deadlines=self._deadlines,
-                unreachable=unreachable,
-            )
-        return self._connections[node]
+            if self._spec.jump:  # even if the node's connection is open: it needs that one to stay open too
+                with self._jump_lock:
+                    self._jump_host()
+            self._connections[node] = self._pool.acquire(self._identity(node), lambda: self._log_in(node))
+        return self._connections[node].transport
+
+    def _identity(self, node: str) -> Hashable:
+        """Return all that a login depends on."""
+        host = self._hosts[node]
+        return host.host, host.port, host.host_keys, self._spec.user, self._keys[0].fingerprint, self._spec.jump
+
+    def _log_in(self, node: str) -> paramiko.Transport:
+        host, user = self._hosts[node], self._spec.user
+        dial = partial(self._dial, host, node)
+        return connect(node, host, user, self._keys[0], dial, deadlines=self._deadlines, unreachable=unreachable)
 
     def _is_connected(self, node: str) -> bool:
-        return node in self._connections and self._connections[node].is_active()
+        return node in self._connections and self._connections[node].transport.is_active()
 
     def _try_to_connect(self, node: str) -> None:
         try:
@@ -162,9 +175,9 @@ class SshNodes:
             self._connect_errors[node] = error
 
     def _drop(self, node: str) -> None:
-        connection = self._connections.pop(node, None)
-        if connection is not None:
-            connection.close()
+        shared = self._connections.pop(node, None)
+        if shared is not None:
+            self._pool.release(shared, is_spent=True)
 
     def _dial(self, host: SshHost, node: str) -> socket.socket | paramiko.Channel:
         if self._spec.jump is None:
@@ -187,17 +200,16 @@ class SshNodes:
         jump = self._spec.jump
         if jump is None:
             raise ValueError("there is no jump host")
-        if self._jump is None or not self._jump.is_active():
-            self._jump = connect(
-                f"jump host {jump.host}",
-                jump,
-                jump.user or self._spec.user,
-                self._jump_key,
-                lambda: open_socket(jump, self._deadlines.connect_s),
-                deadlines=self._deadlines,
-                unreachable=jump_unreachable,
-            )
-        return self._jump
+        if self._jump is not None and not self._jump.transport.is_active():
+            broken, self._jump = self._jump, None
+            self._pool.release(broken, is_spent=True)
+        if self._jump is None:
+            user, key = jump.user or self._spec.user, self._keys[1]
+            dial = partial(open_socket, jump, self._deadlines.connect_s)
+            where, deadlines = f"jump host {jump.host}", self._deadlines
+            log_in = partial(connect, where, jump, user, key, dial, deadlines=deadlines, unreachable=jump_unreachable)
+            self._jump = self._pool.acquire((jump, user, key.fingerprint), log_in)
+        return self._jump.transport
 
     def _require_node(self, node: str) -> None:
         if node not in self._hosts:
