@@ -127,7 +127,8 @@ class Kubeadm(Distribution):
                 *lost,
                 new_kubeconfig_hint(plan, f"no earlier kubeconfig works, so copy {self.admin_kubeconfig}"),
             )
-        if plan.mode not in FILE_RESTORING_MODES:
+        # Over SSH, Holdfast needs no stored kubeconfig, and a move has its own task for the user's.
+        if plan.mode not in FILE_RESTORING_MODES or (plan.transport == "ssh" and plan.hosts and plan.hosts.moved):
             return lost
         return (
             *lost,

@@ -70,8 +70,8 @@ def with_way_back(error: HoldfastError, lost: LostCluster) -> HoldfastError:
     """Return the error of a survey to which no node has responded, with the same code."""
     spec = lost.spec
     message = (
-        f"no machine of {spec.id} responds, so it is unknown whether the cluster is lost or only unreachable from "
-        f"here. {lost.recoverable}\n{error.message}"
+        f"no known machine of {spec.id} responds, so it is unknown whether the cluster is lost or only unreachable "
+        f"from here. {lost.recoverable}\n{error.message}"
     )
     first = f"{error.hint.rstrip('.')}." if error.hint else "Check the machines, and the route to them."
     if "new-hosts" not in lost.planner.modes:

@@ -16,9 +16,13 @@ from holdfast.planning.restores.source.copy_choice import choose_copy
 def silence_error(
     services: Services, spec: ClusterSpec, reports: NodeReports, backup: ChosenBackup | None
 ) -> HoldfastError:
-    """Return the error for a survey to which no node has responded. A machine that rejects the key is not lost."""
+    """Return the error for a survey to which no node has responded. A machine that rejects the key is not lost.
+
+    One with another host key may have been reinstalled.
+    """
     error = reports.no_response_error()
-    if not (reports.failures and all(map(is_gone, reports.failures)) and planner_of(spec.driver).nodes_are_hosts):
+    may_be_lost = (is_gone(each) or each.code == "ssh_host_key_changed" for each in reports.failures)
+    if not (reports.failures and all(may_be_lost) and planner_of(spec.driver).nodes_are_hosts):
         return error
     try:
         return with_way_back(error, lost_cluster(services, spec, backup))
