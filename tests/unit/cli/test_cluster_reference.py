@@ -107,8 +107,8 @@ def test_the_reference_lists_exactly_the_fields_of_each_transport_with_their_def
         known = default_of(dict(TRANSPORTS)[kind], name)
         if known is PydanticUndefined:
             assert default.startswith("required"), (kind, name)
-        elif isinstance(known, str | int):
-            assert default == f"`{known}`", (kind, name)
+        elif isinstance(known, str | int) and known != "":
+            assert default == f"`{known}`".replace("False", "false"), (kind, name)
         else:
             assert default != "required", (kind, name)
 

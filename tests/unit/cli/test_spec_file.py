@@ -184,7 +184,7 @@ transport:
 SSM = "id: a\ndriver: kubeadm\ntransport:\n  kind: ssm\n  nodes:\n    - {name: n1, instance: i-0123456789abcdef0}\n"
 KUBERNETES = "id: a\ndriver: kubeadm\ntransport:\n  kind: kubernetes\n  via: pod\n  credentials: holdfast/a/api\n"
 FINGERPRINT = "SHA256:47DEQpj8HBSa+/TImW+5JCeuQeRkm5NMpJWZG3hSuFU"
-KNOWN_OF_SSH = "kind, nodes, user, credentials, jump"
+KNOWN_OF_SSH = "kind, nodes, user, own_ssh, ssh_config, identity, credentials, jump, workers"
 
 
 @pytest.mark.parametrize("text", [SSH, SSM, KUBERNETES])

@@ -145,6 +145,20 @@ class _Transport(Model):
         return ()
 
     @property
+    def listed_workers(self) -> "tuple[SshNode, ...]":
+        """The machines that it contacts only to give them a new address of the API."""
+        return ()
+
+    @property
+    def ssh_user(self) -> str:
+        """The user as which it logs in over SSH, or ""."""
+        return ""
+
+    @property
+    def uses_own_ssh(self) -> bool:
+        return False
+
+    @property
     def aws_route(self) -> tuple[str | None, RoleSpec | None]:
         """The region and the role through which it reaches its machines. None stands for the stack's own."""
         return None, None
@@ -323,6 +337,18 @@ class SshTransport(_Transport):
         if self.own_ssh and self.jump:
             raise ValueError("with own_ssh, the jump host belongs in your SSH configuration, as ProxyJump")
         return self
+
+    @property
+    def listed_workers(self) -> tuple[SshNode, ...]:
+        return self.workers
+
+    @property
+    def ssh_user(self) -> str:
+        return self.user
+
+    @property
+    def uses_own_ssh(self) -> bool:
+        return self.own_ssh
 
     def own_ssh_arguments(self, node: str) -> tuple[str, ...]:
         """Return the options with which the user's `ssh` reaches a node, and then its destination."""

@@ -327,15 +327,14 @@ def _update_view(
     before: "ClusterSpec", spec: "ClusterSpec", path: Path, *, is_blank: bool, dry_run: bool
 ) -> Iterator[str]:
     from holdfast.distributions import planner_of
-    from holdfast.models.cluster import SshTransport
     from holdfast.planning.restores.checks.advised_restore import advised_restore
 
     old, new = before.transport, spec.transport
     change = f"{path}: {join_all(new.node_names)}"
     if old.node_names != new.node_names or old.addresses != new.addresses:
         change += f", in place of {join_all(old.node_names)}"
-    if isinstance(new, SshTransport) and new.workers:
-        change += f"; workers: {summarize(each.name for each in new.workers)}"
+    if new.listed_workers:
+        change += f"; workers: {summarize(each.name for each in new.listed_workers)}"
     if dry_run:
         yield from (f"would write {change}", NOTHING_CHANGED)
         return
@@ -358,7 +357,7 @@ def _survey_for_update(
     for name in names:
         settings = ssh.settings(name)
         try:
-            address = destination(name, settings, any_route=getattr(spec.transport, "own_ssh", False))
+            address = destination(name, settings, any_route=spec.transport.uses_own_ssh)
             run = open_shell(ssh, name)
             with spinner(f"inspecting {name}"):
                 host, survey = read_host(name, run), survey_host(name, spec.driver, run, check=False)
@@ -543,7 +542,7 @@ def _view(spec: "ClusterSpec", path: Path, access: str, *, is_blank: bool = Fals
     count = len(spec.transport.addresses)
     yield f"wrote {path}: {spec.driver}, {count} control-plane node{'s' * (count != 1)} over {spec.transport.kind}"
     yield access
-    if not getattr(spec.transport, "own_ssh", False):
+    if not spec.transport.uses_own_ssh:
         yield f"Holdfast connects to {', '.join(spec.transport.addresses)}; to use other addresses, edit {path}"
     yield "Next:"
     yield f"  holdfast cluster apply -f {path}"

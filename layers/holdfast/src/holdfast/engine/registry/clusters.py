@@ -17,7 +17,7 @@ from holdfast.engine.registry.unfinished import refuse_unfinished, registration_
 from holdfast.engine.services import Services
 from holdfast.errors import HoldfastError, InvalidInputError, PermanentError, RefusedError, TransientError
 from holdfast.models.base import Model
-from holdfast.models.cluster import ClusterSpec, SshTransport
+from holdfast.models.cluster import ClusterSpec
 from holdfast.models.schedule import CONTINUOUS_PURPOSES, Purpose, ScheduleRequest
 from holdfast.objects.difference import changed_fields
 from holdfast.planning.installation.cluster_target import same_target
@@ -127,7 +127,7 @@ def _check_spec(
     together: Sequence[ClusterSpec] = (),
 ) -> tuple[ClusterSpec | None, ClusterSpec, ApplyResult]:
     """Return the stored spec, if any, the spec to store in its place, and the result of doing so."""
-    if isinstance(spec.transport, SshTransport) and spec.transport.own_ssh and not has_own_ssh(services):
+    if spec.transport.uses_own_ssh and not has_own_ssh(services):
         raise own_ssh_refusal()
     before = _stored_spec(services, spec.id, replace=replace)
     spec = _keep_window(before, spec)

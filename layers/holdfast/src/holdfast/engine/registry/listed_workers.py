@@ -24,8 +24,7 @@ def is_worker(spec: ClusterSpec, entry: _Entry, survey: NodeSurvey) -> bool:
 
 def known_workers(services: Services, spec: ClusterSpec) -> set[str]:
     """Return the names and addresses of the workers in the cluster file and, if it is readable, in the last backup."""
-    listed = spec.transport.workers if isinstance(spec.transport, SshTransport) else ()
-    known = {word for each in listed for word in (each.name, each.host)}
+    known = {word for each in spec.transport.listed_workers for word in (each.name, each.host)}
     with suppress(HoldfastError):
         if backup := newest_with_files(services, spec):
             known.update(*recorded_workers(backup).items())

@@ -7,11 +7,12 @@ from secrets import token_hex
 
 from holdfast.distributions import distribution_of
 from holdfast.engine.nodes.node_steps import new_step, poll_short_steps
+from holdfast.engine.restore.inspection.observe import transport_of
 from holdfast.engine.restore.inspection.silence import lost_cluster
 from holdfast.engine.restore.inspection.stored_state import newest_with_files
 from holdfast.engine.services import Services
 from holdfast.errors import HoldfastError
-from holdfast.models.cluster import ClusterSpec, SshTransport
+from holdfast.models.cluster import ClusterSpec
 from holdfast.planning.outages.lost_machines import LostCluster
 
 _MAX_THREADS = 16
@@ -28,13 +29,13 @@ def find_lost_clusters(services: Services, driver: str) -> list[LostCluster]:
 
 
 def _lacks_control_plane(services: Services, spec: ClusterSpec) -> bool:
-    if not isinstance(spec.transport, SshTransport):
+    if not spec.transport.ssh_user:
         return False
     driver, began = distribution_of(spec.driver).for_cluster(spec), services.clock()
     query = f"members-{token_hex(6)}"
     steps = tuple(new_step(each, query, "Started", "survey", began) for each in spec.transport.node_names)
     try:
-        with closing(services.nodes(spec.transport)) as transport:
+        with closing(services.nodes(transport_of(spec))) as transport:
             polled = poll_short_steps(transport, steps, lambda _: driver.survey(), services.clock, wait_for_node=False)
         read = partial(driver.read_survey, asked_at=began, read_at=services.clock())
         return not polled.running and all(read(*each).topology == "none" for each in polled.done.items())

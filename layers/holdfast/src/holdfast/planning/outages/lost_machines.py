@@ -77,7 +77,7 @@ def with_way_back(error: HoldfastError, lost: LostCluster) -> HoldfastError:
     if "new-hosts" not in lost.planner.modes:
         hint = f"{first}\nIf the machines are lost, see docs/distributions/{spec.driver}.md"
         return type(error)(error.code, message, hint=hint)
-    if spec.transport.kind != "ssh":
+    if not spec.transport.ssh_user:
         how = "Put them into the cluster file, or give them its tags. Then run:"
     elif lost.workers:
         how = f"Put their SSH addresses in place of {_NEW}, and keep the workers after it:"

@@ -4,10 +4,11 @@ from contextlib import closing
 
 from holdfast.distributions import distribution_of
 from holdfast.engine.nodes.node_steps import new_step, poll_short_steps
+from holdfast.engine.restore.inspection.observe import transport_of
 from holdfast.engine.restore.inspection.stored_state import newest_with_files
 from holdfast.engine.services import Services
 from holdfast.errors import HoldfastError, TransientError
-from holdfast.models.cluster import ClusterSpec, SshTransport
+from holdfast.models.cluster import ClusterSpec
 from holdfast.models.etcd import EndpointFailure
 from holdfast.models.restore import ChangeRequest
 from holdfast.planning.restores.hosts.workers import is_api_on_a_machine, recorded_workers
@@ -29,18 +30,16 @@ def observe_workers(
         return Workers()
     newest = backup if backup.point else newest_with_files(services, spec) or backup
     recorded = recorded_workers(newest)
-    if not (isinstance(spec.transport, SshTransport) and spec.transport.workers):
+    if not spec.transport.listed_workers:
         return Workers(recorded)
-    return _survey(services, spec, spec.transport, run_id, recorded)
+    return _survey(services, spec, run_id, recorded)
 
 
-def _survey(
-    services: Services, spec: ClusterSpec, hosts: SshTransport, run_id: str, recorded: dict[str, str]
-) -> Workers:
+def _survey(services: Services, spec: ClusterSpec, run_id: str, recorded: dict[str, str]) -> Workers:
     driver, began = distribution_of(spec.driver).for_cluster(spec), services.clock()
-    steps = tuple(new_step(each.name, run_id, "Started", "survey", began) for each in hosts.workers)
+    steps = tuple(new_step(each.name, run_id, "Started", "survey", began) for each in spec.transport.listed_workers)
     surveys, errors = [], dict[str, HoldfastError]()
-    with closing(expedite(services.nodes(hosts))) as transport:
+    with closing(expedite(services.nodes(transport_of(spec)))) as transport:
         for _ in range(_MAX_POLLS):
             polled = poll_short_steps(transport, steps, lambda _: driver.survey(), services.clock, wait_for_node=False)
             errors |= {**polled.failed, **polled.missed}

@@ -6,7 +6,7 @@ Holdfast logs in only to machines that the user has listed, so an address from a
 import shlex
 from collections.abc import Iterable, Mapping, Sequence
 
-from holdfast.models.cluster import MAX_WORKERS, ClusterSpec, SshTransport
+from holdfast.models.cluster import MAX_WORKERS, ClusterSpec
 from holdfast.models.node import NodeSurvey
 from holdfast.planning.edits.addresses import current_server
 from holdfast.planning.restores.hosts.differences import kubernetes_name
@@ -68,7 +68,7 @@ def unlisted_workers(spec: ClusterSpec, workers: Mapping[str, str], *, with_node
     Without `with_nodes`, only `transport.workers` counts, because the other list is about to be replaced.
     """
     transport = spec.transport
-    hosts = transport.workers if isinstance(transport, SshTransport) else ()
+    hosts = transport.listed_workers
     listed = {
         *(transport.node_names if with_nodes else ()),
         *(word for each in hosts for word in (each.name, each.host)),
@@ -81,10 +81,10 @@ def update_commands(
 ) -> tuple[str, ...]:
     """Return the commands that put new `machines` and the workers into the cluster file, or none if it has no SSH."""
     transport = spec.transport
-    if not isinstance(transport, SshTransport):
+    if not transport.ssh_user:
         return ()
-    room = MAX_WORKERS - len(transport.workers)
-    targets = (*machines, *(f"{transport.user}@{address}" for address in list(workers.values())[:room]))
+    room = MAX_WORKERS - len(transport.listed_workers)
+    targets = (*machines, *(f"{transport.ssh_user}@{address}" for address in list(workers.values())[:room]))
     return (
         shlex.join(("holdfast", "cluster", "init", spec.id, "--update", *ssh_options, "--ssh", *targets)),
         f"holdfast cluster apply{' --replace' if machines else ''} -f {spec.id}.yaml",
