@@ -185,7 +185,7 @@ def test_runbook_of_a_backup_restores_a_lost_control_plane(restoring: RestoreDri
     destroy(restoring)
     reader = RunbookReader(page, tmp_path, restoring.cluster.ssh_config, restoring.info.environment)
 
-    key = tmp_path / "holdfast-restore" / "signing-key.pem"
+    key = tmp_path / "holdfast-restore" / "public-key.pem"
     key.parent.mkdir()
     key.write_text(public_key_info(restoring.services.signing).public_key)
     shown = reader.prepare().splitlines()

@@ -78,7 +78,7 @@ def signed_backup(folder: Path) -> MemoryServices:
     for key, stored in services.bucket.objects.items():
         if not key.startswith("prod-1/runs/"):
             (folder / key.rpartition("/")[2]).write_bytes(stored.body)
-    (folder / "signing-key.pem").write_text(public_key_info(services.signing).public_key)
+    (folder / "public-key.pem").write_text(public_key_info(services.signing).public_key)
     return services
 
 
@@ -101,7 +101,7 @@ def test_openssl_verifies_the_manifest_signature(tmp_path: Path) -> None:
     assert "Verif" in verify_with_openssl(tmp_path)
     assert "OK" not in verify_with_openssl(tmp_path)
     manifest.write_bytes(body)
-    (tmp_path / "signing-key.pem").write_text(pem(MemorySigningKey().public_key()))
+    (tmp_path / "public-key.pem").write_text(pem(MemorySigningKey().public_key()))
     assert "OK" not in verify_with_openssl(tmp_path)
     assert services.signing.key
 
@@ -113,12 +113,12 @@ def test_public_key_is_extracted_from_the_kms_response(tmp_path: Path) -> None:
     shell(get.replace(get.partition(" | ")[0], "cat answer"), tmp_path)
     (convert,) = (command for command in commands("openssl") if "pkey" in command)
     shell(convert, tmp_path)
-    assert (tmp_path / "signing-key.pem").read_text() == pem(key.public_key())
+    assert (tmp_path / "public-key.pem").read_text() == pem(key.public_key())
 
 
 def run_verification_block(folder: Path, services: MemoryServices, page: str) -> "subprocess.CompletedProcess[str]":
     """Run the verification block of a backup's runbook, with a stub `aws` that copies from the in-memory bucket."""
-    (block,) = (each for each in re.findall(r"```sh\n(.*?)```", page, re.DOTALL) if "signing-key.pem ]" in each)
+    (block,) = (each for each in re.findall(r"```sh\n(.*?)```", page, re.DOTALL) if "public-key.pem ]" in each)
     for key, stored in services.bucket.objects.items():
         path = folder / "s3" / key
         path.parent.mkdir(parents=True, exist_ok=True)
@@ -135,7 +135,7 @@ def test_runbook_of_a_backup_detects_tampering(tmp_path: Path) -> None:
         unpack_stream([snapshot], raw)
     result = run_verification_block(tmp_path, services, page)
     assert "not checked" in result.stdout
-    (tmp_path / "signing-key.pem").write_text(public_key_info(services.signing).public_key)
+    (tmp_path / "public-key.pem").write_text(public_key_info(services.signing).public_key)
     result = run_verification_block(tmp_path, services, page)
     assert result.returncode == 0, result.stderr
     assert "Verified OK" in result.stdout
@@ -143,7 +143,7 @@ def test_runbook_of_a_backup_detects_tampering(tmp_path: Path) -> None:
 
     (tmp_path / "snapshot.db").write_bytes(b"doctored" * 200)
     assert run_verification_block(tmp_path, services, page).returncode != 0
-    (tmp_path / "signing-key.pem").write_text(pem(MemorySigningKey().public_key()))
+    (tmp_path / "public-key.pem").write_text(pem(MemorySigningKey().public_key()))
     assert run_verification_block(tmp_path, services, page).returncode != 0
 
 

@@ -117,15 +117,15 @@ def _signature(plan: RestorePlan, copy: str) -> Iterator[str]:
     """
     signed, commands = _plan_signature(plan, copy) if plan.mixture else _manifest_signature(plan, copy)
     yield (
-        f"Verify the signature. First save the installation's public key as `{_WORK_DIR}/signing-key.pem`. Use a copy "
+        f"Verify the signature. First save the installation's public key as `{_WORK_DIR}/public-key.pem`. Use a copy "
         "that you keep outside the bucket (from `holdfast backup signing-key` or `aws kms get-public-key`)."
     )
     yield command_group(
         [
-            "if [ -f signing-key.pem ]; then",
+            "if [ -f public-key.pem ]; then",
             *commands,
             f"""grep -F "$(head -c -32 snapshot.db | sha256sum | cut -d ' ' -f 1)" {signed}""",
-            "else echo 'not checked: there is no signing-key.pem here'; fi",
+            "else echo 'not checked: there is no public-key.pem here'; fi",
         ]
     )
     yield (
@@ -142,7 +142,7 @@ def _manifest_signature(plan: RestorePlan, copy: str) -> tuple[str, list[str]]:
         f"{copy}{prefix}/{MANIFEST} {MANIFEST} &&",
         f"{copy}{prefix}/{SIGNATURE} {SIGNATURE} &&",
         rf"""sed -n 's/.*"signature": *"\([^"]*\)".*/\1/p' {SIGNATURE} | openssl base64 -d -A >manifest.der &&""",
-        f"openssl dgst -sha256 -verify signing-key.pem -signature manifest.der {MANIFEST} &&",
+        f"openssl dgst -sha256 -verify public-key.pem -signature manifest.der {MANIFEST} &&",
     ]
 
 
@@ -151,5 +151,5 @@ def _plan_signature(plan: RestorePlan, copy: str) -> tuple[str, list[str]]:
     prefix = shlex.quote(run_key(plan.cluster_id, plan.run_id, ""))
     return RUN_PLAN, [
         *(f"{copy}{prefix}{name} {name} &&" for name in (RUN_PLAN, "plan.sig")),
-        f"(echo holdfast-plan-1; cat {RUN_PLAN}) | openssl dgst -sha256 -verify signing-key.pem -signature plan.sig &&",
+        f"(echo holdfast-plan-1; cat {RUN_PLAN}) | openssl dgst -sha256 -verify public-key.pem -signature plan.sig &&",
     ]
