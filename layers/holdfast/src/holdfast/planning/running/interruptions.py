@@ -39,12 +39,13 @@ def interrupted_services(mix: Mix, now: Pods, staying: Pods, in_turn: Collection
         if key.namespace not in namespaces and not mix.differs(key):
             continue
         endpoints = key._replace(resource="endpoints")
-        new, restored = (dig(each.read(key), "spec", "selector") for each in (mix.newest, mix))
+        spec = mix.read(key).get("spec") or {}
+        new, restored = dig(mix.newest.read(key), "spec", "selector"), spec.get("selector")
         served = before.select(key.namespace, new) if new else _targets(mix.newest.read(endpoints), ready)
         remaining = after.select(key.namespace, restored) if restored else _targets(mix.read(endpoints), serving)
         is_external = not restored and not remaining and _has_other_targets(mix.read(endpoints))
         # With a local traffic policy, a Node's clients have only that Node's pod.
-        is_local = "Local" in (dig(mix.read(key), "spec", f"{each}TrafficPolicy") for each in ("internal", "external"))
+        is_local = "Local" in (spec.get("internalTrafficPolicy"), spec.get("externalTrafficPolicy"))
         per_place = Counter(serving[each].node if is_local else "" for each in remaining)
         lone = (each for each in remaining if per_place[serving[each].node if is_local else ""] == 1)
         if served and not is_external and (not remaining or any(each in in_turn for each in lone)):

@@ -28,7 +28,7 @@ from holdfast.planning.running.kinds import KINDS, Role, kinds_with
 from holdfast.planning.running.outdated import SETTINGS
 from holdfast.planning.running.owners import find_owner, is_custom, keep_operators_part
 from holdfast.planning.running.pod_facts import Owner, Pod, Pods, owner_of
-from holdfast.planning.running.records import METADATA, DoubtError, Mix, Records, effective_edits, uid_of
+from holdfast.planning.running.records import METADATA, Mix, Records, UnreadableError, effective_edits, uid_of
 from holdfast.planning.undoes.access import BINDINGS, ROLES
 from holdfast.planning.undoes.changes import DEFINITIONS, Effect, is_terminating
 
@@ -113,7 +113,7 @@ class OperatedObjects:
     def _find_owner(self, state: Records, owner: Owner) -> ParsedKey | None:
         try:
             key = find_owner(state, owner)
-        except DoubtError:  # it is encrypted or damaged
+        except UnreadableError:
             return None
         return key if key and uid_of(self._metadata(state, key)) == owner.uid else None
 
@@ -258,5 +258,5 @@ def _metadata(state: Records, key: ParsedKey) -> Object:
     """Return {} if the record is absent, encrypted or damaged."""
     try:
         return state.read_metadata(key)
-    except DoubtError:
+    except UnreadableError:
         return {}

@@ -28,6 +28,10 @@ class UnusableStateError(DoubtError):
     """The doubt is about one state alone, so an older one may do."""
 
 
+class UnreadableError(DoubtError):
+    """One record is encrypted or damaged."""
+
+
 class Records:
     """The objects of one state of a cluster. `digests` are equal where the values are.
 
@@ -84,7 +88,7 @@ class Records:
             return {}
         stored = StoredObject(b"", 0, self.value(key))
         if stored.encryption:
-            raise DoubtError(f"the cluster encrypts its {key.resource}")
+            raise UnreadableError(f"the cluster encrypts its {key.resource}")
         try:
             return decode(stored)
         except DamagedError as error:
@@ -213,4 +217,4 @@ def effective_edits(obj: Object, edits: Edits) -> Edits:
 
 
 def _undecodable(key: ParsedKey) -> DoubtError:
-    return DoubtError(f"{'/'.join(filter(None, key))} cannot be decoded")
+    return UnreadableError(f"{'/'.join(filter(None, key))} cannot be decoded")
