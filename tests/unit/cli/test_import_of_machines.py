@@ -1,5 +1,6 @@
 """An import of a kubeadm snapshot describes its machines, and has a secrets bundle for each."""
 
+import base64
 import io
 import os
 import re
@@ -12,6 +13,7 @@ from pathlib import Path
 
 import pytest
 import yaml
+from cryptography import x509
 from cryptography.hazmat.primitives.ciphers import Cipher, algorithms, modes
 from cryptography.hazmat.primitives.padding import PKCS7
 
@@ -36,6 +38,7 @@ from holdfast.local.machines.kubeadm_files import (
     encryption_config,
 )
 from holdfast.models.retention import RetentionSpec
+from holdfast.planning.edits.named_files import paths_to_find
 from holdfast.planning.lifecycle.retention import decide
 from holdfast.planning.lifecycle.standing import newest_with_fallbacks
 from holdfast.planning.restores.checks.restore_backup_checks import check_bundles
@@ -262,3 +265,20 @@ def test_a_folder_of_dated_snapshots_offers_the_newest(site: Site, names: tuple[
     command = shlex.split(site.start(folder).error["hint"].partition("holdfast backup import prod-1")[2])
 
     assert site.imported(*command[:-1]).has_keys
+
+
+def test_an_import_supplies_the_mounted_files_that_it_can(site: Site) -> None:
+    paths = ("/etc/kubernetes/super-admin.conf", "/etc/vip/given.conf", "/etc/vip/lost.conf")
+    spec = {"containers": [{"name": "kube-vip"}], "volumes": [{"hostPath": {"path": each}} for each in paths]}
+    manifest = yaml.safe_dump({"kind": "Pod", "metadata": {"name": "kube-vip"}, "spec": spec})
+    site.snapshot = dated_snapshot(MARCH, more=records_of(N1, site.files | {f"{MANIFESTS}/kube-vip.yaml": manifest}))
+    backup = site.imported(site.save(site.below(PKI) | {"given.conf": "address 192.0.2.100\n"}))
+
+    tree = site.unpack(backup, "n1")
+    (user,) = yaml.safe_load((tree / paths[0].lstrip("/")).read_text())["users"]
+    certificate = base64.b64decode(user["user"]["client-certificate-data"])
+    (tree / PKI.lstrip("/") / "super-admin.crt").write_bytes(certificate)
+    verify(tree, "super-admin", "ca", "-purpose", "sslclient")
+    assert "O=system:masters" in x509.load_pem_x509_certificate(certificate).subject.rfc4514_string()
+    assert (tree / paths[1].lstrip("/")).is_file()
+    assert paths_to_find(backup.surveys) == ["/etc/resolv.conf", paths[2]]

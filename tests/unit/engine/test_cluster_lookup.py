@@ -120,7 +120,7 @@ def test_the_list_names_lost_clusters_instead_of_advising_a_new_one() -> None:
 @pytest.mark.parametrize("command", ["backup all", "backup recent", "run list", "drill list"])
 def test_a_command_about_all_clusters_names_the_lost_ones_that_it_leaves_out(command: str) -> None:
     result = holdfast(*command.split(), services=register(lost(PROD), cluster_spec("prod-2")))
-    assert (result.code, "prod-1; to fix it: holdfast recover" in result.stdout + result.stderr) == (0, True)
+    assert (result.code, "prod-1; to fix it:\n  holdfast recover" in result.stdout + result.stderr) == (0, True)
 
 
 def test_the_api_and_the_chat_report_a_lost_cluster() -> None:

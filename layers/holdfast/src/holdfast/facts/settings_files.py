@@ -23,7 +23,19 @@ _CONTROL_PLANE = re.compile(
     rf"{OWN_HOSTS.pattern}|name|initial-cluster(-state)?|{FORCED}|etcd-servers(-overrides)?|"
     r"(peer-|tls-(private-)?)?(cert|key)-file|audit-log-path"
 )
-_KUBELET = re.compile(r"node-(ip|labels)|(healthz-bind-)?address|hostname-override|provider-id")
+RESOLVER = "resolv-conf"
+# The flags that name files which kubelet needs, each with its place in kubelet's configuration, if it has one.
+KUBELET_FILES = {
+    RESOLVER: ("resolvConf",),
+    "client-ca-file": ("authentication", "x509", "clientCAFile"),
+    "tls-cert-file": ("tlsCertFile",),
+    "tls-private-key-file": ("tlsPrivateKeyFile",),
+    "image-credential-provider-config": (),
+    "image-credential-provider-bin-dir": (),
+}
+_KUBELET = re.compile(
+    rf"node-(ip|labels)|(healthz-bind-)?address|hostname-override|provider-id|{'|'.join(KUBELET_FILES)}"
+)
 _KUBELET_KEYS = {"address": "address", "healthzBindAddress": "healthz-bind-address", "providerID": "provider-id"}
 # A flag or a variable in a systemd unit or an environment file. Only a comma continues a value that has no quotes.
 _OPTION = re.compile(
@@ -160,7 +172,9 @@ def _entry(root: Node, kind: str, name: str) -> Node | None:
 
 
 def _kubelet(document: Document) -> Iterable[Setting]:
-    found = (each for key, name in _KUBELET_KEYS.items() for each in document.at(name, document.root, key))
+    found = [each for key, name in _KUBELET_KEYS.items() for each in document.at(name, document.root, key)]
+    for name, keys in KUBELET_FILES.items():
+        found += document.at(name, child(document.root, *keys[:-1]), keys[-1]) if keys else ()
     return [each for each in found if each.value != "127.0.0.1"]
 
 

@@ -224,6 +224,8 @@ class RestoreFacts(StoredModel):
     # (URL, expiry time of the certificate) of the servers that respond where the backup's machines were.
     served: tuple[tuple[SafeText, int], ...] = Field(default=(), exclude_if=lambda value: not value)
     from_cluster_api: bool = Field(default=False, exclude_if=lambda value: not value)  # which bootstrapped the machine
+    # The files that a backup's settings name, and that the machine lacks.
+    absent: tuple[SafeText, ...] = Field(default=(), exclude_if=lambda value: not value)
 
 
 class NodeCommand(Model):

@@ -74,6 +74,8 @@ class NodeSettings(StoredModel):
 
     files: tuple[SettingsFile, ...] = ()
     is_complete: bool = True
+    # They were rebuilt from a snapshot, so the bundle has no files beyond the survey's `bundle_paths`.
+    is_imported: bool = Field(default=False, exclude_if=lambda value: not value)
 
     def of_kind(self, *kinds: str) -> tuple[SettingsFile, ...]:
         return tuple(each for each in self.files if each.kind in kinds)

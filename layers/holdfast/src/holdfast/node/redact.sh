@@ -7,13 +7,14 @@ REDACTION='
 	BEGIN {
 		SETTING = "^(name|((initial-)?advertise|listen)-[a-z-]*urls|initial-cluster(-state)?|force-new-cluster|" \
 			"etcd-servers(-overrides)?|etcdctl-endpoints|([a-z-]*(advertise|bind)-?)?address|(peer-|tls-(private-)?)?(cert|key)-file|" \
-			"node-(ip|labels)|hostname-override|provider-?id|audit-log-path)$"
+			"node-(ip|labels)|hostname-override|provider-?id|audit-log-path|resolv-?conf|client-?ca-?file|" \
+			"tls(cert|privatekey)file|image-credential-provider-(config|bin-dir))$"
 		KEY = "^(image|type|host|runas(user|group)|cluster|user|current-context|client-(certificate|key)|" \
 			"controlplaneendpoint|kubeadm.kubernetes.io/.*advertise.*)$"
 		KEY_OF_WORDS = "^((mount|sub|staticpod)?path|certificatesdir|endpoints)$"
 		NAME_ONLY = "^(metadata|annotations|spec|containers|command|args|env|value|securitycontext|volumes|volumemounts|hostpath|" \
 			"clusters|users|contexts?|client-(certificate|key)-data|(client|peer)-transport-security|kubelet-kubeadm-args|" \
-			"data|kubeconfig(.conf)?|clusterconfiguration|etcd|external|<<)$"
+			"data|kubeconfig(.conf)?|clusterconfiguration|etcd|external|authentication|x509|<<)$"
 		SECRET = "token|passw|secret|credential|key$|^user$|header$"
 		SYNTAX = "^(-|---|[.][.][.]|[?!]|([|>]|\\\\u003e)[-+1-9]?[-+]?|!!(str|int|bool|null|float|map|seq)|true|false|null)$"
 		ADDRESS = "(^|[=#])((https?://)?([0-9]+[.][0-9]+[.][0-9]+[.][0-9]+|[0-9a-f]*:[0-9a-f]*:[0-9a-f:]*)([:/][0-9]+)?|https://[A-Za-z0-9.:-]*)(/|$)"

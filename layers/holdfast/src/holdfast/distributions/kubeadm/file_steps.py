@@ -8,6 +8,7 @@ from holdfast.models.restore import ChangePhase, NodeCommand, RestoreStep
 from holdfast.models.settings import NodeSettings
 from holdfast.planning.edits.members import joining, member_files, starting_empty, without_force
 from holdfast.planning.edits.moves import pointing_to_api
+from holdfast.planning.edits.named_files import resolver_edits
 from holdfast.planning.edits.splices import FileEdit, combined
 from holdfast.planning.edits.steps import edit_on, edit_step
 from holdfast.planning.restores.execution.data_steps import Nodes
@@ -36,6 +37,7 @@ def _edit_bundle(
         moved = moved_files(relocation, node, initial_cluster)
         edits += moved.edits
         notes += moved.notes()
+    edits += (each for each in resolver_edits(node.known_settings, node.absent) if each.file.path not in kept)
     if joins:
         edits += joining(member_files(node.known_settings, node.member, node.etcd_unit), initial_cluster)
     else:

@@ -30,6 +30,7 @@ from holdfast.distributions.kubeadm.recorded_machines import (
     RecordedCluster,
     RecordedMachine,
     input_files,
+    mounted_files,
 )
 from holdfast.distributions.kubeadm.recorded_survey import KUBELET_CLIENT, recorded_survey
 from holdfast.distributions.kubeadm.values import API
@@ -138,9 +139,9 @@ def _kubelet_pair(now: datetime) -> str:
 def _found_elsewhere(
     machine: RecordedMachine, files: Files, loose: LooseFiles, configs: Files
 ) -> Iterator[tuple[str, str]]:
-    """Yield each missing input of the control plane with the one loose file of its name, or of its kind."""
+    """Yield each missing input of the static pods with the one loose file of its name, or of its kind."""
     encryption = machine.pods[API].on_node(machine.flag(API, "encryption-provider-config"))
-    for path in sorted({path for _, path in input_files(machine)} - set(files)):
+    for path in sorted({*(path for _, path in input_files(machine)), *mounted_files(machine)} - set(files)):
         names = [name for name, read in loose.items() if read and PurePosixPath(name).name == PurePosixPath(path).name]
         names = [name for name in names if path.endswith(f"/{name}") or name.endswith(path)] or names
         if path == encryption:

@@ -8,7 +8,7 @@ from ipaddress import ip_network
 import yaml
 
 from holdfast.distributions.imports import Leaf
-from holdfast.distributions.kubeadm.recorded_machines import RecordedCluster, RecordedMachine
+from holdfast.distributions.kubeadm.recorded_machines import RecordedCluster, RecordedMachine, mounted_files
 from holdfast.distributions.kubeadm.values import API
 from holdfast.facts.yaml_text import items, text_of
 from holdfast.planning.object_restore.manifest import dig
@@ -50,11 +50,15 @@ def _api_hosts(cluster: RecordedCluster, machine: RecordedMachine) -> Iterator[s
 def users(cluster: RecordedCluster, machine: RecordedMachine) -> dict[str, tuple[Leaf, str]]:
     """Return the user and the server of each kubeconfig except kubelet's."""
     endpoint = cluster.endpoint or machine.api_url
-    return {
+    found = {
         "admin.conf": (Leaf("ca", "kubernetes-admin", cluster.admin_group), endpoint),
         "controller-manager.conf": (Leaf("ca", "system:kube-controller-manager"), machine.api_url),
         "scheduler.conf": (Leaf("ca", "system:kube-scheduler"), machine.api_url),
     }
+    # It bypasses RBAC, so it is issued only for a static pod that needs it, such as kube-vip.
+    if "/etc/kubernetes/super-admin.conf" in mounted_files(machine):
+        found["super-admin.conf"] = (Leaf("ca", "kubernetes-super-admin", "system:masters"), endpoint)
+    return found
 
 
 def kubeconfig(server: str, authority: bytes, user: str, credentials: dict[str, str]) -> bytes:

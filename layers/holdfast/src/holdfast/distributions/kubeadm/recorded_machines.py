@@ -22,6 +22,7 @@ from holdfast.facts.static_pod import StaticPod, read_static_pod
 from holdfast.facts.yaml_text import items, mapping, read_yaml, text_of
 from holdfast.models.hosts import url_host
 from holdfast.objects.stored import StoredObject
+from holdfast.planning.edits.named_files import is_mounted_file
 from holdfast.planning.etcd_versions import is_newer
 from holdfast.planning.etcdctl import CONTAINER
 from holdfast.planning.object_restore.manifest import Object, dig
@@ -241,6 +242,14 @@ def _as_manifest(name: str, mirror: Object) -> Object:
 
 def _as_yaml(document: Object) -> bytes:
     return yaml.safe_dump(document, width=10_000).encode()
+
+
+def mounted_files(machine: RecordedMachine) -> set[str]:
+    """Return the files that any of the machine's static pods mounts."""
+    specs = (dig(_document(path, text), "spec") for path, text in machine.manifests.items())
+    volumes = (mapping(each) for spec in specs for each in items(mapping(spec).get("volumes")))
+    mounts = ((text_of(dig(each, "hostPath", "type")), text_of(dig(each, "hostPath", "path"))) for each in volumes)
+    return {path for kind, path in mounts if is_mounted_file(kind or "-", path) and "/../" not in path}
 
 
 def input_files(machine: RecordedMachine) -> Iterator[tuple[StaticPod, str]]:

@@ -11,6 +11,7 @@ from holdfast.distributions.kubeadm.recorded_machines import (
     MANIFESTS,
     RecordedMachine,
     input_files,
+    mounted_files,
 )
 from holdfast.distributions.kubeadm.survey import survey_in
 from holdfast.facts.redacted import digest
@@ -48,12 +49,15 @@ def recorded_survey(machine: RecordedMachine, files: Files, now: datetime) -> No
         **{f"{label} {path}": _section(text) for path, text in files.items() if (label := _label(path, own_pods))},
     }
     survey = survey_in(machine.name, sections, asked_at=now, read_at=now)
+    supplied = (each for each in mounted_files(machine) & paths if not survey.is_bundled(each))
     changes: dict[str, object] = {
+        "bundle_paths": tuple(sorted((*survey.bundle_paths, *supplied))),
         "missing": tuple(sorted({path for _, path in input_files(machine)} - paths)),
         "inventory": (survey.inventory or Inventory()).model_copy(update={"data_mount": ""}),
     }
     if survey.settings:
-        changes["settings"] = survey.settings.model_copy(update={"files": tuple(map(_public, survey.settings.files))})
+        public = tuple(map(_public, survey.settings.files))
+        changes["settings"] = survey.settings.model_copy(update={"files": public, "is_imported": True})
     return survey.model_copy(update=changes)
 
 

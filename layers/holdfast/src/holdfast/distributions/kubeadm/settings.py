@@ -2,7 +2,7 @@
 
 from collections.abc import Mapping
 
-from holdfast.facts.settings_files import read_settings
+from holdfast.facts.settings_files import KUBELET_FILES, read_settings
 from holdfast.facts.units import Service
 from holdfast.models.node import NodeSurvey
 from holdfast.models.settings import NodeSettings, SettingsFile
@@ -41,7 +41,10 @@ def read_node_settings(
 
 def _only_needed(file: SettingsFile, survey: NodeSurvey) -> SettingsFile:
     """Surveys are part of a run's state, whose size Step Functions limits."""
-    if survey.topology != "none" and (is_control_plane(file) or file.kind == "kubelet" or file.name == "kubelet.conf"):
+    if survey.topology != "none" and (is_control_plane(file) or file.name == "kubelet.conf"):
         return file
     needed = (*file.named("server"), *file.named("provider-id"))
+    if survey.topology != "none" and file.kind == "kubelet":
+        bundled = [each for each in file.settings if each.name in KUBELET_FILES and survey.is_bundled(each.value or "")]
+        needed = tuple(each for each in file.settings if each not in bundled)
     return file.model_copy(update={"settings": needed, "digest": file.digest if needed else ""})

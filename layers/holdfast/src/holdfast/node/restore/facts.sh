@@ -4,7 +4,8 @@
 # encryption_config (a path, or empty). If the survey found etcd's systemd unit, etcd_unit is its name. With
 # probes_health, the report includes that of health.sh, which has further variables. skips_tool leaves etcd's image
 # unopened, which saves most of the time. former_urls (words) are where the machines in a backup were. pods
-# (lines "CONTAINER MANIFEST") and unread (lines of manifests) are from the survey.
+# (lines "CONTAINER MANIFEST") and unread (lines of manifests) are from the survey. named_files (lines) are the paths
+# whose absence is reported.
 LINE='
 '
 manifests=${manifests:-/etc/kubernetes/manifests} # if empty, we would read every file in /, even a swap file
@@ -128,6 +129,8 @@ wait
 more=""
 [ ! -s ./served ] || more=",\"served\":[$(cat ./served)]"
 ! is_from_cluster_api || more="$more,\"from_cluster_api\":true"
+absent=$(printf '%s\n' "${named_files:-}" | while IFS= read -r path; do [ -e "$path" ] || printf '%s\n' "$path"; done | as_json_strings)
+[ -z "$absent" ] || more="$more,\"absent\":[$absent]"
 keys=""
 [ -z "$encryption_config" ] || [ ! -f "$encryption_config" ] || keys=$(encryption_keys "$encryption_config")
 result "$(printf '{"pods":[%s],"unit":"%s","data_exists":%s,"db_size":%s,"data_free":%s,' \

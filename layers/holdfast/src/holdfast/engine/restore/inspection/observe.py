@@ -26,6 +26,7 @@ from holdfast.models.node import NodeSurvey
 from holdfast.models.plan import BackupPlan
 from holdfast.models.restore import NodeAnswers, RestoreFacts, StartedPoll
 from holdfast.models.run import Pending
+from holdfast.planning.edits.named_files import paths_to_find
 from holdfast.planning.lifecycle.falls import candidate_findings
 from holdfast.planning.lifecycle.standing import Standing
 from holdfast.planning.node_facts import main_etcd, stray_failures
@@ -172,6 +173,8 @@ def _facts_command(
     more |= peer_variables(driver.controls(survey), survey, surveyed, backup.surveys if backup else ())
     more["has_no_leader"] = "1" if _has_no_leader(surveyed) or _has_lost_its_etcd(survey, surveyed) else ""
     more["skips_tool"] = "1" if skips_tool and responds else ""  # the tool checks a stopped member's database
+    if named := paths_to_find(backup.surveys if backup else ()):
+        more["named_files"] = "\n".join(named)
     return replace(command, values={**command.values, **more})
 
 

@@ -15,6 +15,7 @@ from holdfast.planning.backups.corruption import (
     has_unequal_members,
 )
 from holdfast.planning.backups.node_findings import check_api_permissions
+from holdfast.planning.edits.named_files import check_named_files
 from holdfast.planning.restores.checks.advised_restore import advised_restore
 from holdfast.planning.restores.checks.restore_backup_checks import (
     check_bundled_certificates,
@@ -30,7 +31,7 @@ from holdfast.planning.restores.checks.restore_node_checks import (
     unit_problem,
     why_unreachable,
 )
-from holdfast.planning.restores.execution.restore_task import RestoreDriver
+from holdfast.planning.restores.execution.restore_task import RestoreDriver, settings_of
 from holdfast.planning.restores.inspection.observed_cluster import (
     ChosenBackup,
     ObservedCluster,
@@ -133,6 +134,7 @@ def replacement_findings(
         *(check_disk_space(observed, node, facts.data_free) if facts else ()),
         *_check_certificates(driver, observed, node, backup, now),
         *_check_lost_files(observed, node, backup),
+        *_check_named_files(observed, node, backup),
     )
     return override_and_sort(request.allow, findings)
 
@@ -249,6 +251,12 @@ def _check_layout(observed: ObservedCluster, node: str, backup: ChosenBackup | N
         )
     elif facts and (problem := unit_problem(layout, facts, restores_files=layout is not survey)):
         yield refuse("layout_unknown", f"{node}: {problem}", "Install etcd and its unit on the node, then try again.")
+
+
+def _check_named_files(observed: ObservedCluster, node: str, backup: ChosenBackup | None) -> Iterator[Finding]:
+    survey, facts = observed.survey_of(node), observed.facts.get(node)
+    if survey and facts and backup and (layout := target_layout(survey, backup)) is not survey:
+        yield from check_named_files(layout, facts.absent, can_edit=bool(settings_of(layout, backup.bundle_of(node))))
 
 
 def target_layout(survey: NodeSurvey, backup: ChosenBackup | None) -> NodeSurvey:

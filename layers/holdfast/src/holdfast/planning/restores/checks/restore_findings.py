@@ -17,12 +17,13 @@ from holdfast.models.etcd import EndpointFailure
 from holdfast.models.plan import Finding, info, refuse
 from holdfast.models.restore import Allowance, ChangeRequest
 from holdfast.planning.backups.node_findings import check_api_permissions, sort_findings
+from holdfast.planning.edits.named_files import check_named_files
 from holdfast.planning.restores.checks import restore_backup_checks as backup_checks
 from holdfast.planning.restores.checks import restore_node_checks as node_checks
 from holdfast.planning.restores.checks import restore_version_checks as version_checks
 from holdfast.planning.restores.checks.key_findings import check_cluster_keys
-from holdfast.planning.restores.execution.restore_nodes import FILE_RESTORING_MODES
-from holdfast.planning.restores.execution.restore_task import RestoreDriver
+from holdfast.planning.restores.execution.restore_nodes import FILE_RESTORING_MODES, restore_nodes
+from holdfast.planning.restores.execution.restore_task import RestoreDriver, have_settings
 from holdfast.planning.restores.inspection.observed_cluster import ChosenBackup, ObservedCluster
 
 OVERRIDABLE: frozenset[str] = frozenset(get_args(Allowance))
@@ -57,6 +58,7 @@ def _run_checks(
     yield from node_checks.check_unfinished_restores(observed)
     yield from check_cluster_keys(backup, request)
     yield from backup_checks.check_bundles(driver, spec, observed, backup, request)
+    yield from _check_named_files(driver, observed, backup, request)
     yield from node_checks.check_layouts(observed, backup, request)
     yield from node_checks.check_mode(observed, backup, request)
     yield from version_checks.check_etcd_versions(observed, backup, request)
@@ -73,6 +75,19 @@ def _run_checks(
     if request.mode not in FILE_RESTORING_MODES:
         yield from backup_checks.check_kubernetes_versions(observed, backup)
     yield from node_checks.check_revision_reuse(observed, observed.facts)
+
+
+def _check_named_files(
+    driver: RestoreDriver, observed: ObservedCluster, backup: ChosenBackup, request: ChangeRequest
+) -> Iterator[Finding]:
+    if not any(each.absent for each in observed.facts.values()):
+        return
+    nodes = [each for each in restore_nodes(driver, observed, backup, request.mode) if each.bundle]
+    for node in nodes:
+        restored, current = backup.survey_of(node.node), observed.survey_of(node.node)
+        kept = current.inventory.files if backup.keeps_files and current and current.inventory else ()
+        if restored:
+            yield from check_named_files(restored, node.absent, kept, can_edit=have_settings(nodes))
 
 
 def emergency_findings(

@@ -73,6 +73,7 @@ def task_node(
         etcd_unit=survey.etcd_unit if on_host else None,
         events_unit=survey.events_unit if on_host else None,
         settings=settings_of(survey, bundle),
+        absent=facts.absent,
     )
 
 

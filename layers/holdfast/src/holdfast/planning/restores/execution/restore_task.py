@@ -43,6 +43,7 @@ class TaskNode:
         renewal: The certificates in its bundle that have to be renewed.
         settings: Those in the files that it will have. If they are unknown, the scripts in node/legacy edit the files.
         kept_settings: Those in its own files, if the bundle supplies only the missing ones.
+        absent: The files that the backup's settings name, and that it lacks.
     """
 
     node: str
@@ -64,6 +65,7 @@ class TaskNode:
     renewal: Renewal | None = None
     settings: NodeSettings | None = None
     kept_settings: NodeSettings | None = None
+    absent: tuple[str, ...] = ()
 
     @property
     def is_worker(self) -> bool:
