@@ -18,7 +18,7 @@ def worker_is_replaced(world: World, cluster: Cluster) -> None:
     """Its pod takes over the lock, with a new disk. The old disk is deleted, and an operator replaces its record."""
     etcd = cluster.etcd
     assert etcd
-    name, owner = f"w{etcd.revision}", workload("ReplicaSet")
+    name, owner = f"w{etcd.revision}", workload("ReplicaSet", replicas=2)
     old = sorted((key for key in etcd.keys if resource_of(key) in RUNNING and key not in (LOCK, _CLAIM)), reverse=True)
     volume, claim = disk(name, "data")
     root = named("Queue", "shop/orders", apiVersion="queue.example/v1")
@@ -31,6 +31,7 @@ def worker_is_replaced(world: World, cluster: Cluster) -> None:
         f"/registry/persistentvolumes/{name}": volume,
         _CLAIM: claim,
         f"/registry/pods/apps/{name}": pod(name, owner, name, **using("data")),
+        f"/registry/pods/apps/{name}-standby": pod(f"{name}-standby", owner, name, number=2),
         LOCK: named("Lease", "shop/web", apiVersion="coordination.k8s.io/v1", spec={"holderIdentity": name}),
     }
     for key, each in objects.items():

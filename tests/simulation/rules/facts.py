@@ -1,5 +1,7 @@
 """A restore of a running cluster keeps who leads, where data lies, and what operators made."""
 
+import json
+
 from simulation.events.workers import LOCK, OWNER, ROOT
 from simulation.tables import Violations, rule
 from simulation.world.cluster import Cluster
@@ -22,3 +24,18 @@ def the_leader_and_the_disks_stay(world: World, cluster: Cluster, run: str, old:
     made = [{key for key in each.keys if resource_of(key) == OPERATED} for each in (old, new)]
     if ROOT in old.keys and ROOT in new.keys and made[0] != made[1]:
         yield "operator-bypassed", f"{run} changes what an operator made: {sorted(made[0] ^ made[1])}"
+
+
+@rule(4, "swap")
+def no_leader_is_named_on_old_evidence(
+    world: World, cluster: Cluster, run: str, old: Etcd | None, new: Etcd
+) -> Violations:
+    """If the cluster's own data is gone, another member may have led since whatever is stored."""
+    applications = cluster.model.restore(run).told.get("applications") or {}
+    is_current = applications.get("basis", "").startswith(("the emergency backup", "the nodes' own data"))
+    has_members = any(resource_of(key) == "pods" and key.endswith("-standby") for key in new.keys)
+    is_known = is_current or (old is not None and LOCK in old.keys)
+    if is_known or applications.get("exact_requested") or not (world.model.is_pristine and has_members):
+        return
+    if LOCK in new.keys and (holder := json.loads(new.keys[LOCK].data)["spec"].get("holderIdentity")):
+        yield "stale-leader", f"{run} names {holder} as the leader, although it cannot know that"
