@@ -72,3 +72,16 @@ def test_status_fails_for_a_log_only_if_something_should_capture_it(tmp_path: Pa
         assert levels() == ["info"]
         folder.services.attendance.serve()
         assert levels() == ["refuse"]
+
+
+def test_the_timeline_warns_of_an_empty_log_only_if_something_should_capture_it(tmp_path: Path) -> None:
+    def levels() -> list[str]:
+        report = holdfast("timeline", spec.id, "--limit", "0", "-o", "json", "--data", str(tmp_path)).value
+        return [each["level"] for each in report["findings"]]
+
+    spec = cluster_spec(continuous=True)
+    with data_folder(tmp_path) as folder:
+        apply_cluster(folder.services, spec, check_credentials=False)
+        assert levels() == ["info"]
+        folder.services.attendance.serve()
+        assert levels() == ["warn"]

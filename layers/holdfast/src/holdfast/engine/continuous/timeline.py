@@ -21,6 +21,7 @@ from holdfast.engine.catalogue.data_loss import find_data_loss
 from holdfast.engine.catalogue.standing_facts import describe_omitted
 from holdfast.engine.continuous.log import read_listing, read_state
 from holdfast.engine.continuous.records import load_records, load_trim
+from holdfast.engine.optional_services import capturing
 from holdfast.engine.services import Services
 from holdfast.errors import DamagedError, PermanentError, none_on
 from holdfast.models.backup import BackupEntry
@@ -154,7 +155,8 @@ def report_timeline(services: Services, cluster_id: str) -> TimelineReport:
         spec = services.clusters.get(cluster_id)
     continuous = spec.continuous if spec else None
     found = find_recoverable(log, paused=continuous is not None and continuous.paused)
-    report = timeline_report(found.timeline, found.captured, log.listing.unknown, continuous, services.clock())
+    now, is_idle = services.clock(), capturing(services) == "idle"
+    report = timeline_report(found.timeline, found.captured, log.listing.unknown, continuous, now, is_idle=is_idle)
     resumed = {each.bases[0].backup_id for each in found.timeline.ranges[1:]}
     damaged = (each for each in reversed(log.proofs) if each.result == "damaged" and each.backup_id in resumed)
     findings = (

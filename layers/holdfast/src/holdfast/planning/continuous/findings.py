@@ -17,12 +17,12 @@ from holdfast.models.continuous import CaptureState, LogGap
 from holdfast.models.continuous_spec import ContinuousSpec
 from holdfast.models.freshness import Freshness
 from holdfast.models.log_status import LogProof, LogStatus, LogSurvey
-from holdfast.models.plan import Finding, info, refuse, warn
+from holdfast.models.plan import Finding, refuse, warn
 from holdfast.models.text import sanitize
 from holdfast.planning.continuous.heads import head_of
 from holdfast.planning.continuous.keys import parse_timeline_id
 from holdfast.planning.continuous.proof import MAX_LAG, describe_proof
-from holdfast.planning.continuous.timeline_text import gap_text, gaps_to_report
+from holdfast.planning.continuous.timeline_text import gap_text, gaps_to_report, idle_finding
 from holdfast.planning.text.figures import age, minute, moment
 from holdfast.planning.text.log_query import log_query
 
@@ -79,8 +79,7 @@ def assess_log(facts: LogFacts, now: datetime) -> tuple[LogStatus, list[Finding]
     if facts.spec.paused:
         return status, []
     if facts.is_idle:
-        text = "continuous backup is idle, because no scheduler keeps running"
-        return status, [info("log_not_started", text, "To use it, keep this running: holdfast scheduler")]
+        return status, [idle_finding()]
     return status, [
         *_capture_findings(facts, status, now),
         *_gap_findings(facts.cluster_id, status, now, is_resuming=_has_resumed(facts.capture, now - _GRACE)),

@@ -45,13 +45,19 @@ def gaps_to_report(gaps: Sequence[LogGap], spec: ContinuousSpec, now: datetime) 
 
 
 def timeline_report(
-    timeline: Timeline, files: Sequence[LogFile], unknown: Sequence[str], spec: ContinuousSpec | None, now: datetime
+    timeline: Timeline,
+    files: Sequence[LogFile],
+    unknown: Sequence[str],
+    spec: ContinuousSpec | None,
+    now: datetime,
+    *,
+    is_idle: bool = False,
 ) -> TimelineReport:
     """Add the lag and the problems to a timeline. `unknown` has the keys in the log's folder that are not its files."""
     until = max((file.until for file in files if file.kind != "mismatch"), default=None)
     lag = None if until is None else max(now - until, timedelta())
     findings = [
-        *_capture_findings(timeline, lag, spec),
+        *_capture_findings(timeline, lag, spec, is_idle=is_idle),
         *_file_findings(timeline.cluster_id, files, unknown),
         *_loss_findings(gaps_to_report(timeline.gaps, spec or ContinuousSpec(), now)),
     ]
@@ -64,7 +70,14 @@ def timeline_report(
     )
 
 
-def _capture_findings(timeline: Timeline, lag: timedelta | None, spec: ContinuousSpec | None) -> Iterator[Finding]:
+def idle_finding() -> Finding:
+    text = "continuous backup is idle, because no scheduler keeps running"
+    return info("log_not_started", text, "To use it, keep this running: holdfast scheduler")
+
+
+def _capture_findings(
+    timeline: Timeline, lag: timedelta | None, spec: ContinuousSpec | None, *, is_idle: bool
+) -> Iterator[Finding]:
     cluster = timeline.cluster_id
     check = f"Check the cluster: holdfast status {cluster}"
     loss = next((gap for gap in timeline.gaps if gap.is_loss and gap.end is None), None)
@@ -75,7 +88,7 @@ def _capture_findings(timeline: Timeline, lag: timedelta | None, spec: Continuou
         hint = "To resume it, remove `paused` from the cluster file, and apply it: holdfast cluster apply -f FILE"
         yield warn("log_paused", "capture is paused, so newer writes cannot be recovered", hint)
     elif lag is None and loss is None:
-        yield warn("log_not_started", "nothing has been captured yet", check)
+        yield idle_finding() if is_idle else warn("log_not_started", "nothing has been captured yet", check)
     elif lag is not None and lag > MAX_LAG:
         text = f"nothing was captured for {age(round(lag.total_seconds()))}, so newer writes cannot be recovered"
         yield warn("log_lagging", text, check)
