@@ -27,7 +27,7 @@ from holdfast.models.etcd import EndpointFailure
 from holdfast.models.node import Certificate
 from holdfast.models.restore import RestoreMode
 from holdfast.planning.restores.checks.restore_findings import OVERRIDABLE, emergency_findings, restore_findings
-from holdfast.planning.restores.checks.restore_node_checks import WAL_BYTES
+from holdfast.planning.restores.checks.restore_node_checks import WAL_BYTES, check_cluster_health
 from holdfast.planning.restores.execution.restore_quota import check_quota
 from holdfast.planning.restores.inspection.observed_cluster import ChosenBackup, ObservedCluster
 
@@ -381,3 +381,8 @@ def test_emergency_backup_is_required_only_if_a_member_responds() -> None:
     assert allowed.level == "warn"
     (no_member,) = emergency_findings(observed_cluster(SHAPE), None, None, ())
     assert no_member.level == "info"
+
+
+def test_the_command_that_replaces_a_member_has_its_arguments() -> None:
+    (finding,) = check_cluster_health(observed_cluster(SHAPE, etcd=HEALTHY), "prod-1")
+    assert "holdfast member replace prod-1 NODE." in finding.hint

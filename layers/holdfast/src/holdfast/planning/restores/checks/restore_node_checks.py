@@ -255,7 +255,7 @@ def check_cluster_health(observed: ObservedCluster, cluster_id: str = "ID") -> I
         yield refuse(
             "cluster_healthy",
             f"the cluster is healthy ({voters}): a restore would discard everything written since the backup",
-            f"{gentlest} To replace a single lost member: holdfast member replace. "
+            f"{gentlest} To replace a single lost member: holdfast member replace {cluster_id} NODE. "
             "To restore anyway: --allow cluster_healthy.",
         )
 
