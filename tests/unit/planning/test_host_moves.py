@@ -125,6 +125,14 @@ def test_only_this_clusters_certificate_at_an_old_address_is_refused() -> None:
         assert refusals(Move.onto(backup, blank("m4"), served=(("https://10.0.0.1:6443", served),)).plan()) == expected
 
 
+def test_the_hint_for_old_machines_that_still_run_leads_with_keeping_their_data() -> None:
+    backup = backup_of(ONE)
+    expiry = int(backup.manifest.bundles[0].certificates[0].not_after.timestamp())
+    plan = Move.onto(backup, blank("m4"), served=(("https://10.0.0.1:6443", expiry),)).plan()
+    (hint,) = (each.hint for each in plan.findings if each.code == "cluster_still_runs")
+    assert hint.index("newer data") < hint.index("shut them down")
+
+
 def member_move(*listed: str, shape: Shape = THREE) -> RestorePlan:
     move = Move.onto(backup_of(shape), *(recorded(THREE, each) for each in listed), blank("m4"))
     observed = replace(shapes.one_down(THREE), surveys=move.observed.surveys, facts=move.observed.facts)

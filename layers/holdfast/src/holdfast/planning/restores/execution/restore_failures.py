@@ -18,7 +18,8 @@ _REFUSED: dict[str, str] = {
         "manifests with kubeadm, and use `--mode etcd`."
     ),
     "cluster_still_runs": (
-        "Shut those machines down for good, or list them in the cluster file if they are to stay in the cluster."
+        "If those machines were only unreachable, list them in the cluster file again: they may have newer data, and "
+        "need no restore. To replace them, shut them down for good."
     ),
     "certificate_expires": "Renew the certificates with their authority, put them on the nodes, and use `--mode etcd`.",
     "member_differs": "The members have changed, so make a new plan. To list them: etcdctl member list",
