@@ -78,7 +78,8 @@ class OpenSshConnection:
         self._folder = tempfile.mkdtemp(dir="/tmp")  # a socket's path is limited to about 100 bytes
         sharing = () if has_master else ("-o", f"ControlPath={self._folder}/socket", "-o", "ControlPersist=no")
         self._ssh, self._target = ("ssh", "-o", "BatchMode=yes", *sharing, *options, *defaults, "-T"), target
-        self._environment, self._last = environment, None
+        self._environment = environment
+        self._last: _Channel | None = None
         self._master = self._start("no" if has_master else "yes")
         self._master.settimeout(_LOGIN_TIMEOUT_S)
         try:
@@ -142,8 +143,8 @@ class _Channel:
         with self._theirs as stream:
             self._process = subprocess.Popen(  # noqa: S603 - the host is a single argument, after --
                 [*self._arguments, *command],
-                stdin=stream,
-                stdout=stream,
+                stdin=stream.fileno(),
+                stdout=stream.fileno(),
                 stderr=self._errors,
                 env=self._environment,
                 start_new_session=True,  # a jump host's ssh must not find the terminal either
