@@ -9,6 +9,7 @@ from holdfast.engine.catalogue.retention_facts import current_entries
 from holdfast.models.backup import BackupEntry
 from holdfast.planning.lifecycle.rewinds import find_rewinds
 from holdfast.planning.lifecycle.standing import Standing, choose_latest, standings, verified_entries
+from holdfast.planning.lifecycle.wrong_dates import overtaken_backups
 from holdfast.planning.naming import backup_prefix, backups_prefix, split_backup_key
 from holdfast.planning.schedules.freshness import CLOCK_SKEW
 from holdfast.storage.base import ObjectReader
@@ -76,6 +77,7 @@ def find_future_dated(reader: ObjectReader, entries: Sequence[BackupEntry], now:
     preceding backup takes the place of `now`, and so does a later backup with an earlier date.
     """
     found = _dated_after_now(reader, entries, now) | {entry.backup_id for entry in entries if entry.uploaded_at}
+    found |= overtaken_backups(entries, now + CLOCK_SKEW)
     checked: set[str] = set()
     while due := [each.after for each in find_rewinds(entries, found) if each.after.backup_id not in checked]:
         checked.update(entry.backup_id for entry in due)

@@ -35,3 +35,16 @@ def with_upload_times(
         return entry.model_copy(update={"uploaded_at": uploaded_at.astimezone(UTC)})
 
     return tuple(corrected(each) if each.backup_id in misdated else each for each in entries)
+
+
+def overtaken_backups(entries: Sequence[BackupEntry], present: datetime) -> set[str]:
+    """Return the backups that are dated after `present`, although one that is not has a higher revision.
+
+    That shows a wrong date where the store cannot, because its clock is Holdfast's own, as on a data folder.
+    """
+    own = [each for each in entries if each.identity and each.revision and not (each.imported_at or each.undone)]
+    reached: dict[str, int] = {}
+    for each in own:
+        if each.taken_at <= present:
+            reached[each.identity] = max(each.revision, reached.get(each.identity, 0))
+    return {each.backup_id for each in own if each.taken_at > present and each.revision < reached.get(each.identity, 0)}
