@@ -48,3 +48,12 @@ def test_a_start_window_delays_a_firing_but_not_beyond_its_end() -> None:
 def test_a_clock_that_was_a_year_ahead_does_not_stop_the_schedule() -> None:
     fired = firings("cron(0 3 * * ? *)", [APPLIED + timedelta(days=365), *minutes(APPLIED, 120)])
     assert f"{fired[-1][0]:%F %H:%M}" == "2026-11-20 03:00"
+
+
+def test_a_daily_backup_is_not_skipped_when_summer_time_starts() -> None:
+    request = ScheduleRequest(
+        cluster_id="prod-1", expression="cron(0 2 * * ? *)", timezone="Europe/Berlin", flexible_minutes=0, enabled=True
+    )
+    saturday, sunday = (datetime(2027, 3, day, 1, tzinfo=UTC) for day in (27, 28))
+    assert due_firing(request, APPLIED, saturday, sunday) == sunday
+    assert due_firing(request, APPLIED, sunday, sunday + timedelta(hours=22)) is None

@@ -1,6 +1,7 @@
 """When a schedule is due, for a scheduler that is not always running."""
 
 import zlib
+from dataclasses import replace
 from datetime import datetime, timedelta
 
 from holdfast.models.schedule import ScheduleRequest
@@ -13,7 +14,8 @@ def due_firing(
     """Return the newest firing that has not run yet, or None. So any number of missed firings is made up once.
 
     As in EventBridge Scheduler, a rate first fires when it is applied. A cron's start window delays each cluster by
-    a fixed part of it. A last firing in the future is from a wrong clock, and must not stop the schedule until then.
+    a fixed part of it. Unlike there, a time that summer time skips fires too. A last firing in the future is from
+    a wrong clock, and must not stop the schedule until then.
     """
     now = now.replace(microsecond=0)
     firings = parse_expression(request.expression, request.timezone)
@@ -22,7 +24,9 @@ def due_firing(
         return now
     if isinstance(firings, Cron):
         delay = timedelta(seconds=zlib.crc32(request.cluster_id.encode()) % (request.flexible_minutes * 60 + 1))
-        newest = firings.last_firing(now - delay)
+        # A skipped time may fall after a later one of its day that exists, so neither search suffices alone.
+        found = (each.last_firing(now - delay) for each in (firings, replace(firings, makes_up_skipped=True)))
+        newest = max(filter(None, found), default=None)
         return newest if newest and newest > last else None
     if fired_at is None:
         return now

@@ -1,7 +1,7 @@
 """Compute when an EventBridge schedule fires.
 
 Source: EventBridge Scheduler user guide, "Schedule types" and "Time zones". A time that is skipped by a daylight saving
-change does not fire. A time that is repeated fires only once.
+change does not fire. A time that is repeated fires only once. A data folder's scheduler makes a skipped time up.
 """
 
 from calendar import isleap, monthrange
@@ -46,6 +46,7 @@ class Cron:
 
     fields: tuple[str, str, str, str, str, str]
     timezone: str
+    makes_up_skipped: bool = False  # a time that daylight saving skips fires when it would have come
 
     @cached_property
     def _times(self) -> tuple[time, ...]:
@@ -140,7 +141,8 @@ class Cron:
         local = datetime.combine(day, at, self._zone)
         moment = local.astimezone(UTC)
         round_trip = moment.astimezone(self._zone)
-        return moment if (round_trip.hour, round_trip.minute) == (at.hour, at.minute) else None
+        exists = (round_trip.hour, round_trip.minute) == (at.hour, at.minute)
+        return moment if exists or self.makes_up_skipped else None
 
     def _fires_on(self, day: date) -> bool:
         if day.month not in self._months or day.year not in self._years:
