@@ -10,6 +10,7 @@ import secrets
 import shutil
 import tempfile
 import threading
+import zlib
 from pathlib import Path
 
 
@@ -33,7 +34,7 @@ class Processes:
 
     def work_dir(self) -> Path:
         """Return a private directory for temporary files, which is removed after the process has ended."""
-        path = _work_dir(self.own_name())
+        path = self._work_dir(self.own_name())
         path.mkdir(mode=0o700, exist_ok=True)
         if path.lstat().st_uid != os.geteuid():  # created after a cleaner of old files had removed ours
             raise PermissionError(errno.EACCES, "another user owns it", str(path))
@@ -52,7 +53,7 @@ class Processes:
     def remove_dead(self) -> None:
         for path in self._folder.glob("[!.]*"):
             if not self.is_alive(path.name):
-                shutil.rmtree(_work_dir(path.name), ignore_errors=True)
+                shutil.rmtree(self._work_dir(path.name), ignore_errors=True)
                 path.unlink(missing_ok=True)
 
     def close(self) -> None:
@@ -62,6 +63,6 @@ class Processes:
                 self._descriptor = None
                 self.remove_dead()
 
-
-def _work_dir(name: str) -> Path:
-    return Path(tempfile.gettempdir(), f"holdfast-{name}")
+    def _work_dir(self, name: str) -> Path:
+        """In a copy of a live folder, its processes seem dead. So each folder has directories of its own."""
+        return Path(tempfile.gettempdir(), f"holdfast-{name}-{zlib.crc32(bytes(self._folder)):08x}")

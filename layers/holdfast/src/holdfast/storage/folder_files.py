@@ -90,7 +90,7 @@ class FolderFiles:
     def sweep(self) -> None:
         """Remove the staged files of killed processes. Call this inside `locked`."""
         for path in (self.root / _STAGING).glob(f"{_STAGED_PREFIX}*"):
-            with suppress(BlockingIOError, FileNotFoundError), path.open("rb") as file:
+            with suppress(BlockingIOError, FileNotFoundError), path.open("r+b") as file:  # NFS locks only these
                 fcntl.flock(file, fcntl.LOCK_EX | fcntl.LOCK_NB)
                 path.unlink()
 
