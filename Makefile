@@ -188,6 +188,7 @@ programs: system
 	@.ci/old_etcd.sh .tools/etcd-3.4 || echo "NOT TESTED on etcd 3.4, for the reason above" >&2
 	@.ci/docker.sh .tools/docker || echo "NOT TESTED with a real Docker, for the reason above" >&2
 	@.ci/minio.sh .tools/minio || echo "NOT TESTED with a real MinIO, for the reason above" >&2
+	@.ci/promtool.sh .tools/promtool || echo "NOT TESTED with promtool, for the reason above" >&2
 	@.ci/kubernetes.sh .tools/kubernetes || echo "NOT TESTED on a real Kubernetes, for the reason above" >&2
 
 # npm installs next to package.json, so use a copy to keep the checkout clean.

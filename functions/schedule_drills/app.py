@@ -8,4 +8,4 @@ from holdfast.models.drill_schedule import DrillTick, ScheduledDrills
 
 @state("ScheduleDrills", DrillTick)
 def handler(event: DrillTick, services: Services) -> ScheduledDrills:
-    return schedule_drills(services, event.time)
+    return schedule_drills(services, event.time, event.cluster)

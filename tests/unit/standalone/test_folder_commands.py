@@ -42,12 +42,13 @@ def clusters(result: CliResult) -> list[str]:
 
 
 def test_a_new_folder_is_private_whatever_the_umask(tmp_path: Path) -> None:
+    (file := tmp_path / "c.yaml").write_text(cluster_spec().model_dump_json(exclude_defaults=True))
     former = os.umask(0)
     try:
-        result = on(tmp_path / "new", "status")
+        result = holdfast("cluster", "apply", "-f", str(file), "--data", str(tmp_path / "new"))
     finally:
         os.umask(former)
-    assert (result.code, "is a new data folder" in result.stderr) == (0, True)
+    assert "is a new data folder" in result.stderr
     assert [each for each in (tmp_path / "new", *tmp_path.glob("new/**/*")) if each.stat().st_mode & 0o077] == []
 
 

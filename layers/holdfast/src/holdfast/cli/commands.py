@@ -16,7 +16,7 @@ import typer
 from typer.core import TyperCommand, TyperGroup
 
 from holdfast.cli.options import COMPLETION_VARIABLE as COMPLETION_VARIABLE
-from holdfast.cli.options import GLOBAL_OPTIONS_HELP, misuses_name_output, move_globals_first
+from holdfast.cli.options import GLOBAL_OPTIONS_HELP, misuses_name_output, misuses_prometheus_output, move_globals_first
 from holdfast.cli.repeated_options import handle_repeated_options
 
 # On a terminal narrower than this, the tables in Typer's rich help cut off option names.
@@ -80,6 +80,8 @@ class Root(TyperGroup):
     def parse_args(self, ctx: Any, args: list[str]) -> list[str]:
         if misuses_name_output(args) and not ctx.resilient_parsing:
             ctx.fail("-o name is only for commands that find, list, get or compare Kubernetes objects")
+        if misuses_prometheus_output(args) and not ctx.resilient_parsing:
+            ctx.fail("-o prometheus is only for status")
         return super().parse_args(ctx, move_globals_first(args))
 
     def list_commands(self, _ctx: Any) -> list[str]:

@@ -11,9 +11,11 @@ from typing import TYPE_CHECKING
 import typer
 
 from holdfast.cli.options import COMPLETION_VARIABLE, GlobalOptions
-from holdfast.errors import InvalidInputError
+from holdfast.errors import InvalidInputError, PermanentError
 
 if TYPE_CHECKING:
+    from pathlib import Path
+
     from holdfast.credentials.writer import SecretWriter
     from holdfast.engine.services import Services
     from holdfast.standalone.folder import DataFolder
@@ -48,7 +50,8 @@ class Session:
     """One invocation of the command line, with side effects that tests can replace.
 
     `is_interactive` returns whether a user can answer prompts, `ask` prompts on standard error, and `ask_hidden` does
-    so for secrets. `detach` runs a task in the background.
+    so for secrets. `detach` runs a task in the background. A command that stores something sets `creates_folder` before
+    it uses the services; no other creates a missing data folder, or nobody would notice that its disk is not mounted.
     """
 
     connect: "Callable[[GlobalOptions], Services]" = _connect_to_aws
@@ -59,6 +62,7 @@ class Session:
     detach: Callable[[Callable[[], None]], None] = _detach
     parsed_options: GlobalOptions = field(default_factory=GlobalOptions)
     has_followed_run: bool = False
+    creates_folder: bool = False
 
     @cached_property
     def options(self) -> GlobalOptions:
@@ -74,28 +78,39 @@ class Session:
     @cached_property
     def folder(self) -> "DataFolder":
         """The data folder that the options select. `main` closes it."""
-        from pathlib import Path
-
         from holdfast.cli.output.render import print_note
-        from holdfast.errors import PermanentError
-        from holdfast.standalone.folder import DataFolder
+        from holdfast.local.folder_checks import is_missing
+        from holdfast.standalone.folder import DataFolder, MissingFolder
+
+        root, is_seen = self.folder_path, COMPLETION_VARIABLE not in os.environ
+        if not self.creates_folder and is_missing(root):
+            if is_seen:
+                print_note(f"warning: the data folder {root} is missing or empty; check that its disk is mounted")
+            return MissingFolder(root)
+        folder = DataFolder(root, print_note, profile=self.options.profile, region=self.options.region)
+        if is_seen:  # otherwise nobody would learn what was interrupted
+            folder.conclude_interrupted()
+        return folder
+
+    @cached_property
+    def folder_path(self) -> "Path":
+        from pathlib import Path
 
         if os.environ.get("HOLDFAST_FOUR_EYES", "no") != "no":
             self.require_aws("the four-eyes rule", "Unset HOLDFAST_FOUR_EYES: the folder's owner approves restores.")
         try:
-            root = Path(self.options.data or "").expanduser().resolve()
+            return Path(self.options.data or "").expanduser().resolve()
         except RuntimeError:
             text = f"cannot use the folder {self.options.data}: there is no such home folder"
             raise PermanentError("file_failed", text, hint="Pass the folder's full path.") from None
-        folder = DataFolder(
-            root,
-            print_note,
-            profile=self.options.profile,
-            region=self.options.region,
-        )
-        if COMPLETION_VARIABLE not in os.environ:  # nobody would see what was interrupted
-            folder.conclude_interrupted()
-        return folder
+
+    def refuse_missing_folder(self) -> None:
+        """For commands whose success says that all is well. Raises PermanentError `file_failed`."""
+        if self.options.data:
+            from holdfast.local.folder_checks import is_missing, missing_folder
+
+            if is_missing(self.folder_path):
+                raise missing_folder(self.folder_path)
 
     @property
     def has_open_folder(self) -> bool:

@@ -46,7 +46,7 @@ def holdfast(
             "-o",
             metavar="FORMAT",
             envvar="HOLDFAST_OUTPUT",
-            help="Output format: human, wide (more columns), json, yaml, or name (for objects).",
+            help="Output format: human, wide (more columns), json, yaml, name (objects) or prometheus (status).",
         ),
     ] = OutputFormat.human,
     endpoint_url: Annotated[
@@ -141,7 +141,8 @@ def _leave_folder(session: Session, code: int, guarded: Callable[[Callable[[], o
             is_reported = session.has_followed_run or code != OK
             code = guarded(partial(finish_runs, folder, is_reported=is_reported, as_json=session.as_json)) or code
         report_interrupted(folder)
-        if "data" in session.options.explicit and session.is_interactive() and not session.as_json:
+        exists = folder.root == session.folder_path
+        if exists and "data" in session.options.explicit and session.is_interactive() and not session.as_json:
             remind_of_folder(folder)
     return code
 

@@ -21,12 +21,15 @@ class OutputFormat(StrEnum):
     json = "json"
     yaml = "yaml"
     name_ = "name"
+    prometheus = "prometheus"
 
     @property
     def is_machine_readable(self) -> bool:
         return self in (OutputFormat.json, OutputFormat.yaml)
 
 
+# Only some commands have these.
+_SPECIAL_FORMATS = (OutputFormat.name_, OutputFormat.prometheus)
 # The output format of this invocation, for code that has no access to the options.
 OUTPUT: ContextVar[OutputFormat] = ContextVar("output", default=OutputFormat.human)
 
@@ -68,6 +71,11 @@ def misuses_name_output(arguments: Sequence[str]) -> bool:
     return _output(moved, "") == OutputFormat.name_ and not (
         group in ("object", "snapshot") and command in _NAME_COMMANDS
     )
+
+
+def misuses_prometheus_output(arguments: Sequence[str]) -> bool:
+    moved, rest = _split(arguments)
+    return _output(moved, "") == OutputFormat.prometheus and rest[:1] != ["status"]
 
 
 def _output(moved: Sequence[str], default: str) -> str:
@@ -113,4 +121,4 @@ def _split(arguments: Sequence[str]) -> tuple[list[str], list[str]]:
 def _is_output_directory(argument: str, following: Sequence[str]) -> bool:
     """Return whether `-o` names a directory, which is the case if its value is not an output format."""
     value = argument.removeprefix("-o").removeprefix("=") or "".join(following[:1])
-    return argument.startswith("-o") and (value not in OutputFormat or value == OutputFormat.name_)
+    return argument.startswith("-o") and (value not in OutputFormat or value in _SPECIAL_FORMATS)

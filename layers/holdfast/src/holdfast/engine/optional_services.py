@@ -1,12 +1,15 @@
 """Access to services that a custom `Services`, written for an earlier release, may lack or know by a former name."""
 
-from typing import Any, Literal
+from typing import TYPE_CHECKING, Any, Literal
 
 from holdfast.engine.services import Services
 from holdfast.executions.base import Executions, Function
 from holdfast.models.access import AccessSpec
 from holdfast.models.cluster import ClusterSpec
 from holdfast.notify.base import WebhookSender
+
+if TYPE_CHECKING:
+    from holdfast.signing.trusted_file import TrustedKeysFile
 
 # Who captures a continuous log: schedules elsewhere, this machine, or at present nobody.
 type Capturing = Literal["remote", "local", "idle"]
@@ -20,6 +23,11 @@ def capturing(services: Services) -> Capturing:
 def has_own_ssh(services: Services) -> bool:
     """Return whether runs take place on the user's own machine, where they can use their `ssh`."""
     return getattr(services, "has_own_ssh", False) is True
+
+
+def trusted_keys_file(services: Services) -> "TrustedKeysFile | None":
+    """Return a data folder's trusted keys. A stack has none that a command could add to."""
+    return getattr(services, "trusted_keys_file", None)
 
 
 def pin_storage(services: Services, spec: ClusterSpec) -> None:

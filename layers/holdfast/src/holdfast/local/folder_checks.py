@@ -15,13 +15,30 @@ if TYPE_CHECKING:
     from holdfast.engine.services import Services
 
 STATE = "state"  # written only by commands: standalone/folder.py
+# A folder with nothing else is empty. The file system and macOS's Finder add the last two.
+_NO_CONTENT = frozenset({STAGING, "lost+found", ".DS_Store"})
+
+
+def is_missing(folder: Path) -> bool:
+    """Return whether there is no folder, or an empty one, as when its disk is not mounted."""
+    try:
+        return all(each.name in _NO_CONTENT for each in folder.iterdir())
+    except FileNotFoundError:
+        return True
+    except OSError as error:
+        raise unusable_folder(folder, error) from error
+
+
+def missing_folder(folder: Path) -> PermanentError:
+    hint = "Mount its disk, or register the first cluster: holdfast cluster init ID --ssh HOST..."
+    return PermanentError("file_failed", f"the data folder {folder} is missing or empty", hint=hint)
 
 
 def unusable_folder(folder: Path, error: OSError) -> PermanentError:
     hint = "Check the path, its permissions and the free disk space."
     if error.errno == errno.EROFS:
         hint = "Copy the folder to a writable disk with cp -a, and use the copy."
-    reason = "a file is in the way" if error.errno == errno.EEXIST else error.strerror
+    reason = "a file is in the way" if error.errno in (errno.EEXIST, errno.ENOTDIR) else error.strerror
     return PermanentError("file_failed", f"cannot use the folder {folder}: {reason}", hint=hint)
 
 
@@ -46,7 +63,7 @@ def _hide_from_git(files: DataFiles, progress: Callable[[str], None]) -> None:
 
 def refuse_other_files(folder: Path) -> None:
     """Raises before anything is changed, also if another program's files have our names."""
-    names = {each.name for each in folder.iterdir()} - {STAGING, "lost+found"}
+    names = {each.name for each in folder.iterdir()} - _NO_CONTENT
     state = {each.name for each in (folder / STATE).glob("*")}
     is_known = not state.isdisjoint(("holdfast.db", "processes"))
     if SIGNING_KEY in names:

@@ -30,6 +30,7 @@ class DrillTick(StoredModel):
     """EventBridge's scheduled event. A redelivered event has the same `time`."""
 
     time: Utc
+    cluster: str | None = None  # a data folder's scheduler names each cluster in turn, in place of time slots
 
 
 class ScheduledDrills(Model):

@@ -1,5 +1,7 @@
 """The plan of `holdfast recover`."""
 
+from pydantic import Field
+
 from holdfast.models.access import AccessSpec
 from holdfast.models.base import BackupId, ClusterId, Model, RunId, Sha256Hex, Utc
 from holdfast.models.cluster import ClusterSpec
@@ -58,6 +60,14 @@ class NeededSecret(Model):
     error: str = ""
 
 
+class KeyToTrust(Model):
+    """A public key that a data folder will trust from now on."""
+
+    public_key: str  # PEM
+    sha256: Sha256Hex  # of its DER, as `holdfast backup signing-key -o json` shows it
+    is_from_store: bool  # otherwise the operator passed it
+
+
 class RecoveryPlan(Model):
     source: str  # "" for the installation's own bucket
     clusters: tuple[ClusterRecovery, ...]
@@ -65,13 +75,22 @@ class RecoveryPlan(Model):
     access_recorded: Recorded | None = None
     deny_access: bool = False  # the source had an access file that cannot be recovered
     secrets: tuple[NeededSecret, ...] = ()
+    keys: tuple[KeyToTrust, ...] = Field(default=(), exclude_if=lambda value: not value)
+    # The missing secrets of the source's store. They get the access keys that the source is being read with.
+    store_secrets: tuple[str, ...] = Field(default=(), exclude_if=lambda value: not value)
     findings: tuple[Finding, ...] = ()  # level `refuse` marks something that cannot be recovered
+
+    @property
+    def unlocks_backups(self) -> bool:
+        """Whether backups that stay in their store can be checked only after this plan, by another."""
+        return bool(self.keys or self.store_secrets)
 
     @property
     def has_work(self) -> bool:
         return (
             self.access is not None
             or self.deny_access
+            or self.unlocks_backups
             or any(
                 each.spec or each.copies or each.holds or each.interrupted or each.outdated_run or each.log_files
                 for each in self.clusters

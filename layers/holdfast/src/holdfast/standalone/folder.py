@@ -11,6 +11,7 @@ What the folder holds:
 - `credentials/`: Holdfast's SSH keys and other secrets, one file each; a `/` in a secret's name becomes `%2F`.
 - `captures/`, `locks/`: the progress of continuous logs; the locks and holds on backups.
 - `signing-key.pem`: the private key that signs the backups.
+- `trusted-keys.pem`: the public keys of earlier folders, which `holdfast recover` has added.
 - `state/holdfast.db`: an SQLite file with the clusters, schedules, leases, runs and undelivered notifications.
 - `state/errors.log`: the stack traces of unexpected errors.
 """
@@ -19,10 +20,12 @@ import errno
 import fcntl
 import os
 import shlex
+import tempfile
 from collections.abc import Callable, Iterator
 from contextlib import ExitStack, contextmanager
 from functools import partial
 from pathlib import Path
+from typing import TYPE_CHECKING, NoReturn
 
 from holdfast.database import Database
 from holdfast.errors import HoldfastError, PermanentError, RefusedError
@@ -37,6 +40,9 @@ from holdfast.standalone.functions import Functions, LocalFunction
 from holdfast.standalone.interruptions import describe_interruption
 from holdfast.standalone.rebuild import rebuild_if_needed
 from holdfast.wiring.folder import FolderParts, FolderServices
+
+if TYPE_CHECKING:
+    from cryptography.hazmat.primitives.asymmetric.ec import EllipticCurvePrivateKey
 
 
 class DataFolder:
@@ -70,12 +76,15 @@ class DataFolder:
             database=self.database,
             runner=self.runner,
             write=self._write,
-            signing_key=partial(folder_checks.read_signing_key, self.root),
+            signing_key=self._read_signing_key,
             function=partial(LocalFunction, self.functions),
         )
         self.services: FolderServices = FolderServices(parts, profile, region)
         for close in (self.services.close, processes.close, self.functions.close, self.runner.closing.set):
             cleanup.callback(close)
+
+    def _read_signing_key(self) -> "EllipticCurvePrivateKey":
+        return folder_checks.read_signing_key(self.root)
 
     def conclude_interrupted(self) -> None:
         """Record the end of the runs whose process has died, and report them."""
@@ -135,6 +144,21 @@ class DataFolder:
             lines = (f"warning: {execution.name} was interrupted. To see what to do: holdfast status",)
         for line in lines:
             self.report(line)
+
+
+class MissingFolder(DataFolder):
+    """Takes the place of a missing folder for a command that stores nothing. It is empty, and has no key."""
+
+    def __init__(self, missing: Path) -> None:
+        self._missing, self._scratch = missing, tempfile.TemporaryDirectory(prefix="holdfast-empty-")
+        super().__init__(Path(self._scratch.name), lambda _: None)
+
+    def _read_signing_key(self) -> NoReturn:
+        raise folder_checks.missing_folder(self._missing)
+
+    def close(self) -> None:
+        super().close()
+        self._scratch.cleanup()
 
 
 def _create(folder: Path) -> None:

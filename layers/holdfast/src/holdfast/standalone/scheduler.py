@@ -5,7 +5,7 @@ The jobs, and when each runs:
 - backups, each followed by retention: as the cluster file says, four clusters at a time. However many were missed, one
   is made up.
 - continuous capture: as the cluster file says, if the scheduler runs often enough (schedules/attendance.py).
-- drills: every five minutes, those that are due are started.
+- drills: every 15 minutes, those that are due, one at a time. One that lacked a tool waits until a tool is added.
 - the freshness check: every 15 minutes.
 - notifications: at once. A receiver that is unavailable is retried every minute for a day.
 """
@@ -20,8 +20,11 @@ from typing import TYPE_CHECKING, Any
 
 from holdfast.errors import HoldfastError, TransientError
 from holdfast.models.schedule import CONTINUOUS_PURPOSES
+from holdfast.notify.receiver_faults import clear_fault, record_fault
 from holdfast.planning.schedules.due import due_firing
 from holdfast.planning.text.failure import AWS_ERRORS
+from holdfast.schedules.rounds import allowed_silence, record_round, record_service
+from holdfast.standalone.updates import installed_stamp
 from holdfast.wiring.folder import SLACK_SECRET, WEBHOOK_SECRET
 
 if TYPE_CHECKING:
@@ -36,6 +39,7 @@ _ON_TIME = timedelta(minutes=5)
 _TIMEOUT_S = 900
 _DELIVERY_LIMIT_S = 24 * 3600
 _HEARTBEAT = "scheduler"
+# For a scheduler whose pace is not known yet.
 _SILENCE = timedelta(minutes=15)
 
 
@@ -46,10 +50,10 @@ def last_heartbeat(folder: "DataFolder") -> datetime | None:
 
 
 def is_neglected(folder: "DataFolder") -> bool:
-    """Return whether the folder has schedules or notifications, and no scheduler has run recently."""
+    """Return whether the folder has schedules or notifications, and the scheduler has missed three of its rounds."""
     services, last = folder.services, last_heartbeat(folder)
     has_work = bool(services.schedules.enabled()) or not services.notifier.is_empty()
-    return has_work and (last is None or services.clock() - last > _SILENCE)
+    return has_work and (last is None or services.clock() - last > (allowed_silence(folder.database) or _SILENCE))
 
 
 class Scheduler:
@@ -58,12 +62,15 @@ class Scheduler:
     def __init__(self, folder: "DataFolder", log: Callable[[str], None]) -> None:
         self._folder, self._services, self._log = folder, folder.services, log
         self._jobs: dict[threading.Thread, str] = {}
-        self._file = folder.database.path.stat()
+        self._file, self._installed = folder.database.path.stat(), installed_stamp()
         self.failures = 0
         folder.runner.on_end = self._log_end
 
     def run_forever(self, sleep: Callable[[float], None]) -> None:
-        """Raises OSError if the SQLite file is removed or replaced, because only a new process can rebuild it."""
+        """Return once the package has been updated and the current work is done.
+
+        Raises OSError if the SQLite file is removed or replaced, because only a new process can rebuild it.
+        """
         try:
             self._serve(sleep)
         except KeyboardInterrupt:
@@ -71,12 +78,14 @@ class Scheduler:
             raise
 
     def _serve(self, sleep: Callable[[float], None]) -> None:
-        while True:
+        while not self._is_outdated():
             if not os.path.samestat(self._folder.database.path.stat(), self._file):
                 raise OSError(0, "the file was replaced; restart the scheduler", str(self._folder.database.path))
             pause = 1
             try:
                 self._services.attendance.serve()
+                if self._is_due("service round", timedelta(minutes=1)):
+                    record_service(self._folder.database, self._services.clock())
                 self._start_schedules(self._services.clock())
                 self._start_checks()
                 self._start_deliveries()
@@ -84,11 +93,17 @@ class Scheduler:
                 self._fail("checking the schedules", error)
                 pause = 60
             sleep(pause)
+        self._log("Holdfast was updated: finishing the current work, then restarting")
+        self._wait()
+
+    def _is_outdated(self) -> bool:
+        return installed_stamp() != self._installed
 
     def run_once(self, sleep: Callable[[float], None]) -> None:
         """Run what is due now. The checks follow the backups, so that they do not report one that is being made up."""
         now = self._services.clock()
         captures = self._services.attendance.visit(last_heartbeat(self._folder))
+        record_round(self._folder.database, now)
         while self._start_schedules(now, captures=captures):
             sleep(1)
         for start in (self._start_checks, self._start_deliveries):
@@ -145,10 +160,9 @@ class Scheduler:
         return any(each.started_at >= firing for each in self._services.runs.list(schedule.request.cluster_id, 1))
 
     def _start_checks(self) -> None:
-        """Start the jobs that template.yaml schedules, at its default intervals."""
-        tick = {"time": self._services.clock().isoformat()}
+        """Start the jobs that template.yaml schedules."""
         for name, minutes, work in (
-            ("drills", 5, partial(self._call, "schedule_drills", tick)),
+            ("drills", 15, self._drill),
             ("freshness check", 15, partial(self._call, "check_freshness", {"check": "freshness"})),
             ("audit trail", 60, partial(self._call, "evidence", {"period": None})),
             ("cleanup", 60, self._clean_up),
@@ -157,6 +171,23 @@ class Scheduler:
                 for spec in self._services.clusters.readable()[0]:  # a store may have changed since a run pinned it
                     self._services.pin_storage(spec)
                 self._spawn(name, work)
+
+    def _drill(self) -> None:
+        """Run the drills that are due, one at a time, also across processes: they share this machine."""
+        from holdfast.engine.drills.scheduler import waits_for_tool
+
+        runner = self._folder.runner
+        for spec in self._services.clusters.readable()[0]:
+            if self._is_outdated() or any(row["machine"] == "drill" for row in runner.table.unsettled()):
+                return
+            now = self._services.clock()
+            try:
+                if not (spec.drill.paused or waits_for_tool(self._services, spec.id, now)):
+                    self._call("schedule_drills", {"time": now.isoformat(), "cluster": spec.id})
+            except HoldfastError as error:
+                self._fail(f"drill of {spec.id}", error)
+            while any(each.machine == "drill" for each in runner.active) and not runner.closing.wait(0.2):
+                continue
 
     def _is_due(self, name: str, interval: timedelta) -> bool:
         """Return True once in each interval, to one process."""
@@ -184,17 +215,24 @@ class Scheduler:
         """Send a receiver's messages in order. One that fails temporarily is retried for a day."""
         from holdfast.engine.overview.notices import relay_to_slack, relay_to_webhook
         from holdfast.models.notice import SnsEvent, SnsRecord
+        from holdfast.planning.text.notices import is_for_people
 
         outbox, relay = self._services.notifier, relay_to_slack if secret == SLACK_SECRET else relay_to_webhook
+        database = self._folder.database
         while delivery := outbox.take(secret):
             try:
                 relay(
                     self._services, SnsEvent(Records=(SnsRecord(EventSource="aws:sns", Sns=delivery.message),)), secret
                 )
             except HoldfastError as error:
-                if isinstance(error, TransientError) and delivery.age_s < _DELIVERY_LIMIT_S:
+                is_dropped = not isinstance(error, TransientError) or delivery.age_s >= _DELIVERY_LIMIT_S
+                record_fault(database, secret, error, self._services.clock(), is_dropped=is_dropped)
+                if not is_dropped:
                     raise
                 self._fail(f"{secret}: the message is dropped", error)
+            else:
+                if secret != SLACK_SECRET or is_for_people(delivery.message):  # otherwise nothing was sent
+                    clear_fault(database, secret)
             outbox.remove(delivery)
 
     def _clean_up(self) -> None:

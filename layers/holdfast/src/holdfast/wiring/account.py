@@ -7,6 +7,8 @@ from typing import TYPE_CHECKING, Any
 if TYPE_CHECKING:
     from collections.abc import Mapping
 
+    from pydantic import SecretStr
+
     from holdfast.aws import AwsSession
     from holdfast.credentials.writer import SecretWriter
     from holdfast.installation.base import EksAccount, InstallationProbe
@@ -62,6 +64,17 @@ class Account:
 
         client = s3_client(self._session, StoreAddress(checksums="none"), endpoint_url=self._endpoint_url)
         return S3Bucket(client, name, checksums="none")
+
+    def access_keys(self) -> SecretStr | None:
+        """Return the profile's keys as the JSON of a store's secret, unless they are temporary."""
+        import json
+
+        from pydantic import SecretStr
+
+        credentials = self._session.get_credentials()
+        if credentials is None or credentials.token:
+            return None
+        return SecretStr(json.dumps({"access_key": credentials.access_key, "secret_key": credentials.secret_key}))
 
     def secrets(self, stack: str) -> SecretWriter:
         """Return a writer that encrypts secrets with the stack's secrets key, and gives new ones the stack's tags.

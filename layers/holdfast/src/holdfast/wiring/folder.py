@@ -33,7 +33,8 @@ if TYPE_CHECKING:
     from holdfast.planning.runbooks.runbook import Buckets
     from holdfast.schedules.attendance import Attendance
     from holdfast.schedules.sqlite import SqliteSchedules
-    from holdfast.signing.base import Signing
+    from holdfast.signing.base import Signing, SigningKey
+    from holdfast.signing.trusted_file import TrustedKeysFile
     from holdfast.state.base import AccessFile, Captures, ClusterRegistry, FreshnessNotes, Leases
     from holdfast.state.sqlite import SqliteRuns
     from holdfast.storage.base import Bucket, ObjectLocks, ObjectReader, UploadGrants
@@ -247,12 +248,23 @@ class FolderServices(AwsServices):
 
         return DerivedDataKeys(self._parts.signing_key().private_numbers().private_value.to_bytes(32))
 
-    @cached_property
+    @property
     def signing(self) -> Signing:
         from holdfast.signing.base import Signing
+
+        return Signing(key=self._signing_key, trusted=self.trusted_keys_file.read())
+
+    @cached_property
+    def _signing_key(self) -> SigningKey:
         from holdfast.signing.file import FileSigningKey
 
-        return Signing(key=FileSigningKey("signing-key.pem", self._parts.signing_key()))
+        return FileSigningKey("signing-key.pem", self._parts.signing_key())
+
+    @cached_property
+    def trusted_keys_file(self) -> TrustedKeysFile:
+        from holdfast.signing.trusted_file import TrustedKeysFile
+
+        return TrustedKeysFile(self._root, self._parts.write)
 
     @cached_property
     def identity(self) -> Identity:
@@ -308,6 +320,10 @@ class FolderServices(AwsServices):
         from holdfast.storage.s3_stores import S3Stores
 
         return S3Stores(self._session, self.credentials.store_keys, endpoint_url=None)
+
+    def store_reader(self, storage: StorageSpec) -> ObjectReader:
+        """Return a reader for the whole snapshots bucket of a store."""
+        return self._s3_stores.open(storage, "snapshots", "").bucket
 
     def _locator(self, side: Side, in_folder: Any, adapter: str) -> Callable[[str], StorageLocation[Any]]:
         """Route a cluster to `in_folder`, or to the `adapter` of the S3 store that its file names."""

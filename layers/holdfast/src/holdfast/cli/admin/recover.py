@@ -1,7 +1,9 @@
 """`holdfast recover`: rebuild an installation from buckets."""
 
 import re
+from collections.abc import Sequence
 from dataclasses import replace
+from functools import partial
 from pathlib import Path
 from typing import TYPE_CHECKING, Annotated
 
@@ -70,10 +72,10 @@ def recover(
     changes the source. Exit code 1 if something cannot be recovered.
     """
     from holdfast.cli.admin.recover_view import plan_view, result_view
-    from holdfast.engine.recovery import execution
     from holdfast.engine.recovery.plan import plan_recovery
 
     session = session_of(context)
+    session.creates_folder = snapshots is not None  # even a plan needs the folder's signing key
     if snapshots is None and any((secrets, profile, region, endpoint, keys, newest)):
         context.fail("--from is missing: the other --from-… options, --trust-key and --newest apply to its bucket")
     if endpoint and not profile:
@@ -82,10 +84,10 @@ def recover(
     if snapshots is not None:
         trusted = tuple(key for path in keys or () for key in _read_keys(path))
         source = replace(_open_source(session, snapshots, secrets, profile, region, endpoint), trusted=trusted)
-    if source and session.options.data:
-        echo(console(stderr=True), "warning: a data folder has no HTTP API, chat, four-eyes rule or transport ssm")
     with spinner("reading the buckets"):
         plan = plan_recovery(session.services, source, clusters=clusters or (), newest=newest)
+    if source and session.options.data and source.has_audit_trail():
+        echo(console(stderr=True), "warning: a data folder has no HTTP API, chat, four-eyes rule or transport ssm")
     if not session.as_json:
         for part in plan_view(plan):
             echo(console(), part)
@@ -96,8 +98,7 @@ def recover(
     if applied:
         if not yes:
             _confirm(session)
-        screen = console(stderr=True)
-        findings = execution.recover(session.services, plan, source, on_progress=lambda text: echo(screen, text))
+        plan, findings = _carry_out(session, plan, source, clusters or (), newest)
     print_result(
         {"plan": plan, "applied": applied, "findings": findings},
         lambda: result_view(plan, findings, "" if session.options.data else session.options.stack, applied=applied),
@@ -105,6 +106,35 @@ def recover(
     )
     if any(each.level == "refuse" for each in (*plan.findings, *findings)):
         raise typer.Exit(FAILED)
+
+
+def _carry_out(
+    session: Session, plan: "RecoveryPlan", source: "Source | None", clusters: Sequence[str], newest: int | None
+) -> "tuple[RecoveryPlan, tuple[Finding, ...]]":
+    """Return the plan with what only became known afterwards, and the findings that it did not have."""
+    from holdfast.engine.recovery import execution
+    from holdfast.engine.recovery.interrupted import record_interrupted
+    from holdfast.engine.recovery.plan import plan_recovery
+
+    services, report = session.services, partial(echo, console(stderr=True))
+    if source and source.access_keys:
+        for name in plan.store_secrets:
+            session.secret_writer().put(name, source.access_keys, replace=False)
+    findings = execution.recover(services, plan, source, on_progress=report)
+    if not plan.unlocks_backups:
+        return plan, findings
+    # The backups can be read now. Cluster files that nobody has seen are not registered.
+    rest = plan_recovery(services, source, clusters=clusters, newest=newest)
+    found = {each.cluster_id: each.interrupted for each in rest.clusters if each.registered and each.folder is None}
+    checked = tuple(
+        each.model_copy(update={"interrupted": found[each.cluster_id]}) if each.cluster_id in found else each
+        for each in plan.clusters
+    )
+    for cluster in checked:
+        if cluster.cluster_id in found and cluster.interrupted:
+            record_interrupted(services, cluster.cluster_id, cluster.interrupted)
+    later = (each for each in rest.findings if each not in plan.findings)
+    return plan.model_copy(update={"clusters": checked}), (*findings, *later)
 
 
 def _open_source(
@@ -118,6 +148,8 @@ def _open_source(
     if secrets_folder not in ("", folder):
         text = f"--from-secrets names the folder {secrets_folder!r}, but --from does not"
         raise InvalidInputError("input_invalid", text, hint="Use the same folder in both buckets.")
+    if session.options.data and not (profile or endpoint) and (known := _registered_store(session, bucket, folder)):
+        return known
     own = session.options
     options = replace(
         own,
@@ -133,7 +165,22 @@ def _open_source(
         snapshots=account.bucket_reader(bucket),
         secrets=account.bucket_reader(secrets_bucket) if secrets_bucket else None,
         folder=folder,
+        bucket=bucket,
+        endpoint=options.endpoint_url,
+        access_keys=account.access_keys() if profile else None,
     )
+
+
+def _registered_store(session: Session, bucket: str, folder: str) -> "Source | None":
+    """A bucket that a registered cluster uses is read with that cluster's address and keys."""
+    from holdfast.engine.recovery.source import Source
+
+    services = session.folder.services
+    for spec in services.clusters.readable()[0]:
+        if spec.storage and spec.storage.bucket == bucket and (spec.storage.folder or "") == folder:
+            name, reader = f"s3://{bucket}/{folder}".rstrip("/"), services.store_reader(spec.storage)
+            return Source(name=name, snapshots=reader, folder=folder)
+    return None
 
 
 def _parse_location(option: str, text: str) -> tuple[str, str]:

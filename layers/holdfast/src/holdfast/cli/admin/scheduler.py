@@ -1,7 +1,6 @@
 """`holdfast scheduler`: run the schedules of a data folder."""
 
 from datetime import UTC, datetime
-from pathlib import Path
 from typing import Annotated
 
 import typer
@@ -9,7 +8,6 @@ import typer
 from holdfast.cli.context import session_of
 from holdfast.cli.errors import FAILED
 from holdfast.cli.output.render import print_result
-from holdfast.errors import PermanentError
 from holdfast.planning.text.safe_text import printable
 
 
@@ -23,15 +21,18 @@ def scheduler(
     notifications. A missed backup is made up once. With --once, the exit code is 1 if something failed.
     """
     from holdfast.standalone.scheduler import Scheduler
+    from holdfast.standalone.updates import restart
 
     session = session_of(context)
     if session.options.data is None:
         context.fail("pass --data FOLDER or set HOLDFAST_DATA; on AWS, EventBridge runs the schedules")
-    _refuse_missing(Path(session.options.data).expanduser())
+    session.refuse_missing_folder()
     running = Scheduler(session.folder, _log)
     if not once:
         _log(f"running the schedules of {session.folder.root}")
         running.run_forever(session.sleep)
+        session.folder.close()
+        restart(session.sleep)
     running.run_once(session.sleep)
     print_result({"failures": running.failures}, lambda: (), as_json=session.as_json)
     raise typer.Exit(FAILED if running.failures else 0)
@@ -39,10 +40,3 @@ def scheduler(
 
 def _log(text: str) -> None:
     typer.echo(f"{datetime.now(UTC):%Y-%m-%dT%H:%M:%SZ} {printable(text)}", err=True)
-
-
-def _refuse_missing(root: Path) -> None:
-    """Unlike other commands, do not create the folder: nobody would notice that its disk is not mounted."""
-    if not (root.is_dir() and any(root.iterdir())):
-        hint = "Mount its disk, or register the first cluster: holdfast cluster init ID --ssh HOST..."
-        raise PermanentError("file_failed", f"the data folder {root} is missing or empty", hint=hint)

@@ -52,6 +52,19 @@ def scheduler_lines(session: "Session", specs: Sequence["ClusterSpec"]) -> list[
     return []
 
 
+def store_lines(session: "Session", specs: Sequence["ClusterSpec"]) -> list[str]:
+    """Say what a data folder's user must know about a store of their own."""
+    if not (session.options.data and any(each.storage and each.storage.bucket for each in specs)):
+        return []
+    from holdfast.engine.catalogue.signing import public_key_info
+
+    return [
+        "note: Holdfast does not encrypt what it stores there: whoever can read the buckets has the cluster's keys",
+        "Note the SHA-256 of this folder's signing key. If the folder is lost, `holdfast recover` shows it again:",
+        f"  {public_key_info(session.services.signing).sha256}",
+    ]
+
+
 def without_file_lines(cluster_ids: Sequence[str]) -> list[str]:
     if not cluster_ids:
         return []

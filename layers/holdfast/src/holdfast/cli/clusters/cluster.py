@@ -8,7 +8,7 @@ from typing import TYPE_CHECKING, Annotated
 import typer
 
 from holdfast.cli.clusters import cluster_init
-from holdfast.cli.clusters.apply_view import applied_lines, scheduler_lines, without_file_lines
+from holdfast.cli.clusters.apply_view import applied_lines, scheduler_lines, store_lines, without_file_lines
 from holdfast.cli.clusters.discover import discover
 from holdfast.cli.clusters.schedule_view import continuous_summary, schedule_summary, schedule_text
 from holdfast.cli.confirm_option import ConfirmOption
@@ -67,6 +67,7 @@ def apply(
     from holdfast.planning.schedules.schedule_warnings import schedule_warnings
 
     session, paths = session_of(context), [*file, *(more_files or ())]
+    session.creates_folder = not dry_run
     loaded = load_clusters(paths)
     specs, has_folder = loaded.specs, any(each.is_dir() for each in paths)
     is_batch = has_folder or len(specs) > 1
@@ -104,7 +105,8 @@ def _apply_one(session: Session, spec: "ClusterSpec", *, replace: bool, abandon:
         return
     applied = apply_cluster(session.services, spec, replace=replace, abandon=abandon)
     _warn(_later_warnings(spec, applied))
-    lines = [*applied_lines(spec, applied, on_aws=on_aws), *scheduler_lines(session, [spec])]
+    lines = [*applied_lines(spec, applied, on_aws=on_aws), *store_lines(session, [spec])]
+    lines += scheduler_lines(session, [spec])
     print_result({"applied": applied}, lambda: lines, as_json=session.as_json)
 
 
@@ -126,7 +128,7 @@ def _apply_batch(
     for text, cluster_ids in warned.items():
         _warn([text], summarize(cluster_ids))
     clusters = [{"applied": applied, "fields": fields} for applied, fields in results]
-    closing = [NOTHING_CHANGED] if dry_run else scheduler_lines(session, specs)
+    closing = [NOTHING_CHANGED] if dry_run else [*store_lines(session, specs), *scheduler_lines(session, specs)]
     print_result(
         {"clusters": clusters, "without_file": without_file, "dry_run": dry_run},
         lambda: [*lines, *without_file_lines(without_file), *closing],

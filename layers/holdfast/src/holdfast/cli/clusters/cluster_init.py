@@ -34,7 +34,7 @@ from holdfast.cli.context import session_of
 from holdfast.cli.dry_run_option import NOTHING_CHANGED, DryRunOption
 from holdfast.cli.output.render import print_note, print_result, spinner
 from holdfast.cli.usage.examples import EXAMPLES
-from holdfast.errors import HoldfastError, InvalidInputError, PermanentError, TransientError
+from holdfast.errors import HoldfastError, InvalidInputError, PermanentError, TransientError, none_on
 from holdfast.planning.installation.own_ssh import own_ssh_refusal
 from holdfast.planning.text.figures import plural
 from holdfast.planning.text.name_lists import join_all, summarize
@@ -142,6 +142,9 @@ def init(
         raise typer.BadParameter("--own-ssh needs --ssh, without --update and --transport", ctx=context)
     if own_ssh and not session.options.data:
         raise own_ssh_refusal()
+    if update:
+        session.refuse_missing_folder()
+    session.creates_folder = not dry_run
     known_transport(session.services.clusters, cluster)  # refuses an invalid id
     settings = spec_fields_from_options(schedule, "", adopt=False)
     path = write / f"{cluster}.yaml"
@@ -217,7 +220,7 @@ class _SshSetup:
         try:
             jump = _jump_host(self.context, self.surveyed, self.ssh_config)
             spec = self.spec_with(_ssh_transport(self.surveyed, jump, secret))
-            hosts = ", ".join(each.name for each in (*self.surveyed, *filter(None, [jump])))
+            hosts = ", ".join([each.name for each in self.surveyed] + ([jump.name] if jump else []))
             if self.is_dry_run:
                 return spec, f"would authorize a new SSH key on {hosts}, and store it as the secret {secret}"
             key = new_key(spec.id)
@@ -232,7 +235,7 @@ class _SshSetup:
         return spec, f"{added}, and stored the secret {secret}"
 
     def with_own_ssh(self, reason: str = "") -> "tuple[ClusterSpec, str]":
-        from holdfast.cli.clusters.ssh_access import try_own_ssh
+        from holdfast.wiring.ssh_access import try_own_ssh
 
         user = _common_value("user", {each.name: each.address.user for each in self.surveyed})
         files = {"ssh_config": self.ssh_config, "identity": self.identity}
@@ -267,7 +270,7 @@ def _update_nodes(
     from holdfast.cli.files.spec_folder import spec_text
     from holdfast.cli.files.spec_source import read_source
     from holdfast.engine.registry.listed_workers import is_worker, merged_workers
-    from holdfast.engine.registry.new_cluster import authorize_key, existing_key, ssh_node
+    from holdfast.engine.registry.new_cluster import authorize_key, existing_key, new_key, ssh_node
     from holdfast.models.cluster import SshTransport
 
     session, cluster = session_of(context), path.stem
@@ -279,11 +282,10 @@ def _update_nodes(
         raise typer.BadParameter(
             f"--update needs {cluster} over ssh, not {before.id} over {transport.kind}", ctx=context
         )
-    key = (
-        None
-        if transport.own_ssh
-        else existing_key(cluster, session.services.credentials.ssh_key(transport.credentials))
-    )
+    key, is_new_key = None, False
+    if not transport.own_ssh:
+        stored = none_on("secret_not_found", lambda: session.services.credentials.ssh_key(transport.credentials))
+        key, is_new_key = existing_key(cluster, stored) if stored else new_key(cluster), stored is None
     if transport.own_ssh:  # the hosts must work with the settings that later runs use
         options = config_options(*(Path(each) if each else None for each in (transport.ssh_config, transport.identity)))
     kept_names = {(each.host, each.port): {"name": each.name} for each in transport.nodes}
@@ -317,6 +319,9 @@ def _update_nodes(
     text = with_worker_list(text, str(path), merged_workers(transport, nodes, added))
     spec = parse_cluster_spec(text, str(path))
     if not dry_run:
+        if key and is_new_key:
+            session.secret_writer().put(transport.credentials, key.secret(), replace=False)
+            print_note(f"the secret {transport.credentials} was missing, so these hosts got a new key")
         replace_file(path, text)
     value = {"cluster": spec, "file": str(path), "secret": transport.credentials, "dry_run": dry_run}
     lines = _update_view(before, spec, path, is_blank=bool(servers) and _are_blank(servers), dry_run=dry_run)
@@ -488,8 +493,8 @@ def _install_key(
     runs_here: bool,
 ) -> None:
     """Authorize the key and try it. If it fails, remove it again. `replace` then removes the cluster's earlier keys."""
-    from holdfast.cli.clusters.ssh_access import try_key
     from holdfast.engine.registry.new_cluster import authorize_key, revoke_key
+    from holdfast.wiring.ssh_access import try_key
 
     hosts: list[_SurveyedHost | _JumpHost] = [*surveyed, *filter(None, [jump])]
 

@@ -193,6 +193,7 @@ def _kubeconfig_view(session: Session, stored: "StoredKubeconfig", *, is_account
 def _writer(session: Session, *, dry_run: bool) -> "SecretWriter":
     from holdfast.credentials.writer import DryRunWriter
 
+    session.creates_folder = not dry_run
     writer = session.secret_writer()
     return DryRunWriter(writer) if dry_run else writer
 

@@ -80,6 +80,7 @@ def discover(
     from holdfast.engine.registry.discover import discover_rancher, register
 
     session = session_of(context)
+    session.creates_folder = not dry_run
     if sum(map(bool, (rancher, gke_admin, eks))) != 1:
         raise typer.BadParameter("pass --rancher URL, or --gke-admin ID, or --eks")
     if (eks_region or eks_profile) and not eks:

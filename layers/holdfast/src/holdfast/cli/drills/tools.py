@@ -57,6 +57,7 @@ def add(
     if not release.version:
         context.fail(f"VERSION needs three numbers, such as 3.5.21, not {version[:40]!r}")
     session = session_of(context)
+    session.creates_folder = True
     bucket = session.services.drill_tools
     file_url, checksum_url = release.urls(mirror)
     with spinner(f"adding {name} {release.version}"):

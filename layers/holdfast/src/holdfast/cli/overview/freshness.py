@@ -39,6 +39,7 @@ def freshness(
     from holdfast.engine.overview.freshness import check_freshness
 
     session = session_of(context)
+    session.refuse_missing_folder()
     cluster_ids = selected_clusters(context, session, cluster, group)
     report = check_freshness(session.services, cluster_ids, copies=True)
     print_result(

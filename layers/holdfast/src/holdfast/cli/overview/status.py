@@ -1,22 +1,25 @@
 """`holdfast status`: all clusters in one table, problems first."""
 
-from collections.abc import Iterator
+from collections.abc import Iterator, Sequence
 from typing import TYPE_CHECKING, Annotated
 
 import typer
 
-from holdfast.cli.clusters.schedule_view import SCHEDULER_HINT
 from holdfast.cli.context import Session, session_of
 from holdfast.cli.errors import FAILED
 from holdfast.cli.ids import GroupOption, selected_clusters
-from holdfast.cli.output.render import moment, print_result, table
+from holdfast.cli.options import OutputFormat
+from holdfast.cli.output.render import print_result, table
 from holdfast.cli.overview.freshness import NO_CLUSTERS_MESSAGE, STYLES, finding_lines, last_restored_id
 from holdfast.planning.text.step_labels import JOB_NAMES
 
 if TYPE_CHECKING:
+    from datetime import datetime
+
     from rich.console import RenderableType
     from rich.text import Text
 
+    from holdfast.models.plan import Finding
     from holdfast.models.status import ClusterStatus, FleetStatus
 
 
@@ -27,33 +30,44 @@ def status(
 ) -> None:
     """Show the last and next backup, current runs and problems of each cluster.
 
-    Exit code 1 if a cluster needs attention.
+    Exit code 1 if a cluster needs attention, or if a data folder is missing, has lost its scheduler or drops
+    notifications. For node_exporter's textfile collector, pass -o prometheus.
     """
     from holdfast.engine.overview.status import fleet_status
 
     session = session_of(context)
+    session.refuse_missing_folder()
     cluster_ids = selected_clusters(context, session, cluster, group)
     fleet = fleet_status(session.services, cluster_ids, bundles=True)
-    scheduler, warnings = _scheduler(session)
-    print_result(fleet.model_dump() | scheduler, lambda: (*warnings, *_view(fleet)), as_json=session.as_json)
-    if fleet.needing_attention:
+    last_round, findings = _folder_health(session)
+    if session.options.output is OutputFormat.prometheus:
+        from holdfast.cli.overview.metrics import metrics_text
+
+        typer.echo(metrics_text(fleet, findings, last_round), nl=False)
+    else:
+        scheduler = {"last_run_at": last_round, "missing": any(each.code == "scheduler_stopped" for each in findings)}
+        of_folder = {"scheduler": scheduler, "findings": findings} if session.has_open_folder else {}
+        value = fleet.model_dump() | of_folder
+        print_result(value, lambda: (*_folder_lines(findings), *_view(fleet)), as_json=session.as_json)
+    if fleet.needing_attention or any(each.level == "refuse" for each in findings):
         raise typer.Exit(FAILED)
 
 
-def _scheduler(session: Session) -> tuple[dict[str, object], tuple[str, ...]]:
-    """Return the JSON field and the warning about a data folder's scheduler."""
+def _folder_health(session: Session) -> "tuple[datetime | None, tuple[Finding, ...]]":
+    """Return when a data folder's scheduler last ran, and the findings about the folder."""
     if not session.has_open_folder:
-        return {}, ()
-    from holdfast.standalone.scheduler import is_neglected, last_heartbeat
+        return None, ()
+    from holdfast.standalone.health import folder_findings
+    from holdfast.standalone.scheduler import last_heartbeat
 
-    last, neglected = last_heartbeat(session.folder), is_neglected(session.folder)
-    since = f"since {moment(last)}" if last else "yet"
-    warning = (
-        f"warning: nothing has run the schedules {since}, so no backup starts by itself",
-        SCHEDULER_HINT,
-        "",
-    )
-    return {"scheduler": {"last_run_at": last, "missing": neglected}}, warning if neglected else ()
+    return last_heartbeat(session.folder), folder_findings(session.folder)
+
+
+def _folder_lines(findings: "Sequence[Finding]") -> Iterator[str]:
+    for finding in findings:
+        yield f"warning: {finding.text}" if finding.level == "warn" else f"{finding.text} ({finding.code})"
+        yield f"hint: {finding.hint}"
+        yield ""
 
 
 def _view(fleet: "FleetStatus") -> "Iterator[RenderableType]":

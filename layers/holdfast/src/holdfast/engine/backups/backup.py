@@ -20,6 +20,7 @@ from holdfast.engine.backups.transfer import transfer_snapshot
 from holdfast.engine.catalogue.catalog import find_backup, read_or_none
 from holdfast.engine.catalogue.catalog_index import mark_sealed
 from holdfast.engine.catalogue.last_plan import last_plan, with_known_machines
+from holdfast.engine.catalogue.recovery_files import keep_recovery_files
 from holdfast.engine.catalogue.signing import put_signature
 from holdfast.engine.leases import lease_cluster
 from holdfast.engine.nodes.machines import FOR_BACKUP
@@ -295,6 +296,7 @@ def seal(services: Services, state: BackupState) -> Manifest:
         raise PermanentError("snapshot_missing", f"{run.run_id} has no snapshot to seal")
     enter_phase(services, run, "Seal")
     plan = load_plan(services, state)
+    keep_recovery_files(services, run.cluster_id)
     return put_manifest(services, plan, state, snapshot, plan_sha256=str(state.plan_sha256))
 
 

@@ -36,7 +36,7 @@ Verification, `backup show`, `backup download` and restores refuse an invalid si
 recorded as damage, so a misconfigured key cannot make retention remove a backup.
 
 A restore's plan contains the manifest's hashes, so nodes reject a snapshot or bundle that changes after planning.
-Freshness checks ignore signatures.
+On AWS, freshness checks ignore signatures. On a data folder, they check the newest backup's.
 
 `manifest.sig` is a JSON file. Its `signature` is a base64-encoded ECDSA signature (P-256, DER) over the manifest's
 SHA-256, `manifest_sha256`.
@@ -149,8 +149,8 @@ def _invalid(object_key: str, reason: str) -> RefusedError:
     return RefusedError(
         "manifest_signature_invalid",
         f"{object_key} is not a valid signature of its manifest: {reason}",
-        hint="Use another backup, and find out who wrote to the bucket. If you changed the signing key, add the old "
-        "one to TrustedKeys (docs/reference/signing.md).",
+        hint="If the signing key has changed, trust the old one: a stack needs it in TrustedKeys, and a new data "
+        "folder gets it from `holdfast recover`. Otherwise use another backup, and find out who wrote to the bucket.",
     )
 
 

@@ -19,6 +19,7 @@ from holdfast.engine.catalogue.standing import omitted_entries, standings_of
 from holdfast.engine.catalogue.standing_facts import describe_omitted, find_future_dated
 from holdfast.engine.catalogue.suspicion import find_suspicions
 from holdfast.engine.drills.history import drill_results, with_causes
+from holdfast.engine.optional_services import trusted_keys_file
 from holdfast.engine.overview.bundles import with_lost_bundles
 from holdfast.engine.recovery.losses import lost_clusters
 from holdfast.engine.services import Services
@@ -35,6 +36,7 @@ from holdfast.planning.lifecycle.data_loss import with_diagnosis_first
 from holdfast.planning.lifecycle.falls import latest_findings
 from holdfast.planning.lifecycle.rewinds import find_rewinds, rewind_findings
 from holdfast.planning.lifecycle.standing import Standing, own_or_imported, verified_entries
+from holdfast.planning.lifecycle.wrong_dates import overtaken_backups
 from holdfast.planning.naming import GZIPPED_SNAPSHOT, MANIFEST, SNAPSHOT, backup_prefix
 from holdfast.planning.schedules.freshness import (
     CLOCK_SKEW,
@@ -152,7 +154,8 @@ def _check_cluster(
     services: Services | None,
 ) -> Freshness:
     entries, omitted, findings = _entries(reader, spec.id)
-    complete, defects = _complete_backups(reader, own_or_imported(verified_entries(entries)))
+    overtaken = overtaken_backups(entries, now + CLOCK_SKEW)
+    complete, defects = _complete_backups(reader, own_or_imported(verified_entries(entries)), overtaken, now)
     defects |= held_defects(reader, entries, now)
     if recorder:
         findings += _check_older(recorder, spec.id, entries, defects)
@@ -179,6 +182,10 @@ def _check_cluster(
         past = past_schedules(services, spec, result.at, was_registered=result.at is not None and not is_import)
         place = place_in_queue(services.clusters.readable()[0], spec) if spec.schedule and spec.schedule.group else 0
         result = freshness(spec, complete, findings, suspicions, now, past, queued_behind=place)
+    if services and trusted_keys_file(services):
+        from holdfast.engine.overview.signatures import with_refused_signature  # it loads cryptography
+
+        result = with_refused_signature(services, spec, result)
     if result.suspicious:
         from holdfast.engine.restore.inspection.diagnosis import (
             diagnose_cluster,  # `holdfast status` must start quickly
@@ -285,7 +292,7 @@ def _warning_findings(reader: ObjectReader, present: Sequence[BackupEntry]) -> l
 
 
 def _complete_backups(
-    reader: ObjectReader, verified: Sequence[BackupEntry]
+    reader: ObjectReader, verified: Sequence[BackupEntry], overtaken: Collection[str] = (), now: datetime | None = None
 ) -> tuple[list[ObservedBackup], dict[str, str]]:
     """Return the complete backups, and the defect of each incomplete one.
 
@@ -301,6 +308,8 @@ def _complete_backups(
         if defect or snapshot is None:
             defects[entry.backup_id] = defect
             continue
+        if now and entry.backup_id in overtaken and snapshot.modified > now + CLOCK_SKEW:
+            continue  # the store's clock was wrong too, so nothing tells its age
         complete.append(ObservedBackup(entry.backup_id, entry.taken_at, snapshot.modified))
         if not complete[-1].is_future_dated:
             break

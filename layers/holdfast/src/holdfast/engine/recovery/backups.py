@@ -10,6 +10,7 @@ from holdfast.engine.catalogue.catalog import list_backups, load_manifest, read_
 from holdfast.engine.catalogue.merged_retention import bundles_used_by
 from holdfast.engine.catalogue.signing import load_signed, signature_state
 from holdfast.engine.catalogue.standing import read_standings
+from holdfast.engine.optional_services import trusted_keys_file
 from holdfast.engine.recovery.source import Folder, Source
 from holdfast.engine.restore.records.run_state import EMERGENCY, PLAN
 from holdfast.engine.services import Services
@@ -170,6 +171,8 @@ def in_place_findings(services: Services, cluster_id: str, backup: str | None) -
     except HoldfastError as error:
         if error.code == _UNTRUSTED:
             hint = "If it names your old key, add that key to TrustedKeys: --trust-key covers only copied backups."
+            if trusted_keys_file(services):
+                hint = "If an earlier data folder signed it, pass that folder's public key: --trust-key FILE"
             yield refuse(_UNTRUSTED, f"{cluster_id}: a restore would refuse {backup}: {error.message}", hint)
         else:
             yield warn(error.code, f"{cluster_id}: could not check {backup}: {error.message}", error.hint)

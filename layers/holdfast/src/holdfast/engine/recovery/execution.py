@@ -5,6 +5,7 @@ from concurrent.futures import ThreadPoolExecutor
 from itertools import chain
 
 from holdfast.engine.evidence.recording import record_configuration, record_missing
+from holdfast.engine.optional_services import trusted_keys_file
 from holdfast.engine.recovery.copying import ClusterCopier
 from holdfast.engine.recovery.interrupted import record_interrupted, record_success
 from holdfast.engine.recovery.source import Source
@@ -17,6 +18,7 @@ from holdfast.models.plan import Finding, refuse, warn
 from holdfast.models.recovery import BackupCopy, ClusterRecovery, RecoveryPlan
 from holdfast.planning.schedules.groups import paused_schedule
 from holdfast.planning.text.figures import plural
+from holdfast.signing.public_keys import read_trusted
 
 _THREADS = 4
 
@@ -40,6 +42,9 @@ def recover(
         on_progress("stored the access file")
     if plan.deny_access:
         record_missing(services, ACCESS)
+    if plan.keys and (trusted := trusted_keys_file(services)):
+        trusted.add(key for each in plan.keys for key in read_trusted(each.public_key))
+        on_progress(f"trusted {plural(len(plan.keys), 'signing key')}")
     findings: list[Finding] = []
     clusters: list[ClusterRecovery] = []
     specs = [*services.clusters.readable()[0], *(each.spec for each in plan.clusters if each.spec)]

@@ -1,13 +1,16 @@
 """Planning a recovery. This only reads: the audit trail for the configuration, and the buckets for the backups."""
 
+import hashlib
 from collections.abc import Iterator, Sequence
+from dataclasses import replace
 
 from pydantic import BaseModel, ValidationError
 
 from holdfast.engine.catalogue.catalog import read_catalog, stored_backup_ids
+from holdfast.engine.catalogue.recovery_files import stored_configuration, stored_keys
 from holdfast.engine.catalogue.standing import find_latest
 from holdfast.engine.evidence.recording import expected_subjects
-from holdfast.engine.optional_services import pin_storage
+from holdfast.engine.optional_services import pin_storage, trusted_keys_file
 from holdfast.engine.recovery.backups import in_place_findings, plan_backups
 from holdfast.engine.recovery.interrupted import find_interrupted, is_behind
 from holdfast.engine.recovery.log import missing_log, with_log
@@ -20,9 +23,10 @@ from holdfast.models.access import AccessSpec
 from holdfast.models.audit import ACCESS
 from holdfast.models.cluster import ClusterSpec
 from holdfast.models.plan import Finding, info, refuse, warn
-from holdfast.models.recovery import ClusterRecovery, NeededSecret, Recorded, RecoveryPlan
+from holdfast.models.recovery import ClusterRecovery, KeyToTrust, NeededSecret, Recorded, RecoveryPlan
 from holdfast.planning.naming import MANIFEST, backup_key, parse_backup_id, run_key
 from holdfast.planning.text.name_lists import summarize
+from holdfast.signing.public_keys import pem
 
 
 def plan_recovery(
@@ -55,6 +59,8 @@ class _Planner:
         self._findings: list[Finding] = []
         self._secrets: list[NeededSecret] = []
         self._removed: list[str] = []
+        self._keys: dict[bytes, KeyToTrust] = {}
+        self._store_secrets: list[str] = []
 
     def plan(self, selected: Sequence[str]) -> RecoveryPlan:
         source = self._source
@@ -80,7 +86,9 @@ class _Planner:
             access=access,
             access_recorded=recorded,
             deny_access=is_access_lost and not expected_subjects(self._services, ACCESS),
-            secrets=tuple(self._secrets),
+            secrets=tuple(each for each in self._secrets if each.name not in self._store_secrets),
+            keys=tuple(self._keys.values()),
+            store_secrets=tuple(dict.fromkeys(self._store_secrets)),
             findings=tuple(self._findings),
         )
 
@@ -97,6 +105,8 @@ class _Planner:
     def _recorded[M: BaseModel](self, subject: str, model: type[M]) -> tuple[M | None, Recorded | None]:
         """Return a subject's last file. Raises ValidationError if this version cannot read it."""
         record = last_configuration(self._trail, self._subjects.get(subject, []))
+        if self._source and subject not in (*self._subjects, ACCESS):
+            record = stored_configuration(Folder(self._source.snapshots, self._source.folder), subject)
         if record is None:
             return None, None
         return model.model_validate(record.settings), Recorded(at=record.at, by=record.by)
@@ -105,7 +115,7 @@ class _Planner:
         if self._services.access.get() is not None:
             return None, None
         hint = "Store one: holdfast access apply -f FILE"
-        if self._source and not self._subjects:
+        if self._source and not self._subjects and trusted_keys_file(self._services) is None:  # a folder has no API
             text = "the source has no audit trail, so it is unknown whether there was an access file"
             self._findings.append(warn("access_unknown", text, hint))
         try:
@@ -131,7 +141,8 @@ class _Planner:
                 )
         except ValidationError:
             old, recorded = None, None
-            problem += f". Its newest record is {self._subjects[cluster_id][0]}; older ones have a file in `settings`"
+            if keys := self._subjects.get(cluster_id):
+                problem += f". Its newest record is {keys[0]}; older ones have a file in `settings`"
         if old is not None and old.id != cluster_id:
             old, recorded = None, None
         spec = self._specs.get(cluster_id) or old
@@ -152,12 +163,38 @@ class _Planner:
             registered=registered,
             folder=self._folder(old, spec),
         )
+        if spec and self._plan_unlocking(spec, is_in_place=cluster.folder is None):
+            return cluster
         cluster = self._inspected(cluster)
         if self._source is None or cluster.folder is None:
             return cluster
-        cluster, findings = plan_backups(self._services, self._source, cluster, self._newest)
+        cluster, findings = plan_backups(self._services, self._with_new_keys(self._source), cluster, self._newest)
         self._findings += findings
         return self._with_log(cluster, spec, Folder(self._source.snapshots, cluster.folder or ""))
+
+    def _plan_unlocking(self, spec: ClusterSpec, *, is_in_place: bool) -> bool:
+        """Note the keys and secrets that a data folder lacks. Returns whether the backups can only then be checked."""
+        services, source = self._services, self._source
+        if source is None or trusted_keys_file(services) is None:
+            return False
+        signing = services.signing
+        known = {*signing.trusted, signing.key.public_key() if signing.key else b""}
+        # Copies are signed again, so they need no lasting trust in a key that the operator has passed.
+        passed = source.trusted if is_in_place else ()
+        stored = stored_keys(Folder(source.snapshots, source.folder), spec.id)
+        new = [key for key in (*passed, *stored) if key not in known]
+        for key in new:
+            digest, is_from_store = hashlib.sha256(key).hexdigest(), key not in source.trusted
+            self._keys[key] = KeyToTrust(public_key=pem(key), sha256=digest, is_from_store=is_from_store)
+        store = spec.storage
+        is_readable = store is not None and source.access_keys is not None and source.is_store(store)
+        names = (store.credentials, store.secrets_credentials) if store and is_readable else ()
+        missing = [each.name for each in self._secrets if each.name in names and each.error == "secret_not_found"]
+        self._store_secrets += missing
+        return is_in_place and bool(new or missing)
+
+    def _with_new_keys(self, source: Source) -> Source:
+        return replace(source, trusted=(*source.trusted, *self._keys))
 
     def _has_backup_since_removal(self, cluster_id: str) -> bool:
         """Return whether the cluster was registered again. That succeeds even if its record cannot be written."""

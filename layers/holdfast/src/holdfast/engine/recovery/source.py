@@ -4,12 +4,13 @@ from collections import defaultdict
 from collections.abc import Iterator
 from dataclasses import dataclass, replace
 
-from pydantic import TypeAdapter, ValidationError
+from pydantic import SecretStr, TypeAdapter, ValidationError
 
 from holdfast.engine.catalogue.catalog import stored_backup_ids
 from holdfast.engine.evidence.trail import ROOT, entries
 from holdfast.models.audit import ACCESS, Configuration
 from holdfast.models.base import ClusterId
+from holdfast.models.storage import StorageSpec
 from holdfast.storage.base import ObjectInfo, ObjectReader
 
 _CLUSTER_ID: TypeAdapter[str] = TypeAdapter(ClusterId)
@@ -45,6 +46,7 @@ class Source:
     """Another installation's buckets, or copies of them.
 
     `folder` holds the clusters in both buckets. `trusted` has the public keys (DER) that the operator passed.
+    `access_keys` read `bucket` at `endpoint`, if they are permanent.
     """
 
     name: str
@@ -52,10 +54,20 @@ class Source:
     secrets: ObjectReader | None = None
     folder: str = ""
     trusted: tuple[bytes, ...] = ()
+    bucket: str = ""
+    endpoint: str | None = None
+    access_keys: SecretStr | None = None  # as the JSON of a store's secret
+
+    def is_store(self, storage: StorageSpec) -> bool:
+        return (storage.endpoint, storage.bucket) == (self.endpoint, self.bucket)
 
     def root(self) -> str:
         """Return the folder with the audit trail: `folder` if whole buckets were copied into it, otherwise ""."""
         return self.folder if any(Folder(self.snapshots, self.folder).folders(f"{ROOT}/")) else ""
+
+    def has_audit_trail(self) -> bool:
+        """A stack's bucket has one, but the store of a data folder's cluster does not."""
+        return any(Folder(self.snapshots, self.root()).folders(f"{ROOT}/"))
 
     def cluster_ids(self) -> set[str]:
         """Return the clusters that have backups in `folder`."""

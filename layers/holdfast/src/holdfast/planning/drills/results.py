@@ -147,7 +147,8 @@ def drill_findings(spec: ClusterSpec, results: DrillResults, now: datetime) -> I
     inconclusive = latest if latest and latest.result == "inconclusive" else results.point_inconclusive
     if inconclusive and not spec.drill.paused:
         yield warn("drill_inconclusive", *_explain(inconclusive, "was inconclusive"))
-    if isinstance(latest, DrillRecord) and latest.started_by == SCHEDULER and is_overdue(spec, latest, now):
+    is_scheduled = isinstance(latest, DrillRecord) and latest.started_by == SCHEDULER
+    if latest and is_scheduled and is_overdue(spec, latest, now) and not lacked_tool(latest):
         text = f"no drill has finished since {minute(latest.requested_at)}"
         query = log_query(phase="ScheduleDrills")
         hint = f"Check the log of the function schedule-drills: {query}. Then run: holdfast drill run {spec.id}"
@@ -160,6 +161,10 @@ def drill_findings(spec: ClusterSpec, results: DrillResults, now: datetime) -> I
 def failure_finding(drill: DrillEntry) -> Finding:
     """Return the finding that pauses retention."""
     return refuse("drill_failed", *_explain(drill, "failed"))
+
+
+def lacked_tool(drill: DrillEntry) -> bool:
+    return isinstance(drill, DrillRecord) and drill.error is not None and drill.error.code == "drill_tool_missing"
 
 
 def is_overdue(spec: ClusterSpec, latest: DrillEntry, now: datetime) -> bool:

@@ -1,0 +1,48 @@
+"""What can go wrong with a data folder itself. On AWS, alarms watch the counterparts from outside."""
+
+import shlex
+from collections.abc import Iterator
+from datetime import timedelta
+from typing import TYPE_CHECKING
+
+from holdfast.models.plan import Finding, refuse, warn
+from holdfast.notify.receiver_faults import read_fault
+from holdfast.planning.text.figures import minute
+from holdfast.schedules.rounds import allowed_silence
+from holdfast.standalone.scheduler import is_neglected, last_heartbeat
+from holdfast.wiring.folder import SLACK_SECRET, WEBHOOK_SECRET
+
+if TYPE_CHECKING:
+    from holdfast.standalone.folder import DataFolder
+
+# A receiver may be unavailable for this long before `status` fails.
+_PATIENCE = timedelta(hours=1)
+
+
+def folder_findings(folder: "DataFolder") -> tuple[Finding, ...]:
+    return (*_scheduler_findings(folder), *_receiver_findings(folder))
+
+
+def _scheduler_findings(folder: "DataFolder") -> Iterator[Finding]:
+    if not is_neglected(folder):
+        return
+    last = last_heartbeat(folder)
+    text = f"nothing has run the schedules {f'since {minute(last)}' if last else 'yet'}, so no backup starts by itself"
+    hint = "Keep this running, for example under systemd: holdfast scheduler"
+    used_to_run = allowed_silence(folder.database) is not None
+    yield (refuse if used_to_run else warn)("scheduler_stopped", text, hint)
+
+
+def _receiver_findings(folder: "DataFolder") -> Iterator[Finding]:
+    for secret in (WEBHOOK_SECRET, SLACK_SECRET):
+        fault, path = read_fault(folder.database, secret), folder.services.secret_path(secret)
+        if fault is None or not path.exists():
+            continue
+        cause = f"since {minute(fault.since)}: {fault.message} [{fault.code}]"
+        if not fault.has_dropped:
+            level = refuse if fault.at - fault.since > _PATIENCE else warn
+            hint = "Check the receiver. Each message is retried for a day."
+            yield level("notifications_failing", f"notifications to {secret} have been waiting {cause}", hint)
+        elif path.stat().st_ctime < fault.at.timestamp():  # otherwise the file has been corrected since
+            hint = f"Correct its file. If the receiver was at fault, repair it and run: touch {shlex.quote(str(path))}"
+            yield refuse("notifications_failing", f"notifications to {secret} have been dropped {cause}", hint)

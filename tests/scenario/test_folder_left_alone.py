@@ -1,0 +1,214 @@
+"""A data folder that nobody looks after, with a test node, a real MinIO and promtool."""
+
+import json
+import os
+import shutil
+import subprocess
+from collections.abc import Iterator
+from dataclasses import dataclass
+from datetime import UTC, datetime, timedelta
+from itertools import repeat
+from pathlib import Path
+from time import sleep
+
+import pytest
+import yaml
+from prometheus_client.parser import text_string_to_metric_families
+
+from builders.command_line import CliResult, holdfast
+from builders.embedded import PROJECT
+from builders.kubeadm_node import kubeadm_cluster
+from builders.minio import minio_site, why_no_minio
+from builders.stranger import Stranger
+from holdfast.local.machines.kubeadm import KubeadmCluster
+
+PROMTOOL = PROJECT / ".tools" / "promtool" / "promtool"
+RULES = PROJECT / "docs" / "examples" / "holdfast-alerts.yaml"
+
+
+def run(line: str, data: str = "data") -> CliResult:
+    return holdfast(*line.split(), "--data", data, while_waiting=repeat(lambda: sleep(0.3)), columns=200)
+
+
+def must(line: str, data: str = "data") -> CliResult:
+    result = run(line, data)
+    assert result.code == 0, result.stdout + result.stderr
+    return result
+
+
+@pytest.fixture
+def node(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Iterator[KubeadmCluster]:
+    """The file `config` in the current folder reaches the node n1."""
+    monkeypatch.chdir(tmp_path)
+    monkeypatch.setenv("AWS_CONFIG_FILE", str(tmp_path / "aws"))
+    for name in ("AWS_CA_BUNDLE", "REQUESTS_CA_BUNDLE", "AWS_ENDPOINT_URL", "AWS_PROFILE"):
+        monkeypatch.delenv(name, raising=False)
+    with kubeadm_cluster(tmp_path / "nodes", members=1, api=True) as cluster:
+        Stranger(tmp_path, cluster.nodes)
+        yield cluster
+
+
+@dataclass(frozen=True)
+class Store:
+    recover: str
+    fingerprint: str
+
+
+@pytest.fixture
+def store(node: KubeadmCluster, tmp_path: Path) -> Iterator[Store]:
+    """The folder `old` has taken a backup into MinIO. The AWS profile `store` has its keys."""
+    if reason := why_no_minio():
+        pytest.skip(reason)
+    with minio_site(tmp_path / "minio") as site:
+        must("cluster init prod-1 -F config --ssh n1", "old")
+        for bucket, secret in (("snapshots", "holdfast-store"), ("secrets", "holdfast-store-secrets")):
+            site.client().create_bucket(Bucket=bucket)
+            Path(f"old/credentials/{secret}%2Flab").write_text(site.keys)
+        assert site.ca_file
+        storage = {"endpoint": site.url, "region": "us-east-1", "ca": site.ca_file.read_text()}
+        storage |= {"bucket": "snapshots", "credentials": "holdfast-store/lab"}
+        storage |= {"secrets_bucket": "secrets", "secrets_credentials": "holdfast-store-secrets/lab"}
+        with Path("prod-1.yaml").open("a") as file:
+            file.write(f"storage: {json.dumps(storage)}\n")
+        applied = must("cluster apply -f prod-1.yaml", "old").stdout
+        fingerprint = must("backup signing-key -o json", "old").value["signing_key"]["sha256"]
+        assert "does not encrypt" in applied
+        assert fingerprint in applied
+        must("backup run prod-1", "old")
+        keys = json.loads(site.keys)
+        Path("aws").write_text(
+            f"[profile store]\naws_access_key_id={keys['access_key']}\naws_secret_access_key={keys['secret_key']}\n"
+            f"ca_bundle={site.ca_file}\n"
+        )
+        stored = site.client().list_objects_v2(Bucket="snapshots", Prefix="prod-1/recovery/")["Contents"]
+        for each in stored:
+            body = site.client().get_object(Bucket="snapshots", Key=each["Key"])["Body"].read().decode()
+            assert keys["secret_key"] not in body
+            assert "PRIVATE" not in body
+        yield Store(f"recover --from snapshots --from-endpoint {site.url} --from-profile store", fingerprint)
+
+
+def test_the_store_and_its_keys_are_enough(store: Store) -> None:
+    shutil.rmtree("old")
+    Path("prod-1.yaml").unlink()
+    assert store.fingerprint in must(f"{store.recover} --dry-run").stdout
+    assert not Path("data/trusted-keys.pem").exists()
+    recovered = must(f"{store.recover} --save-files . --yes").stdout
+    assert "holdfast cluster init prod-1 --update --ssh" in recovered
+    assert "nothing to recover" in must(f"{store.recover} --yes").stdout
+    must("backup download prod-1 latest files")
+    must("cluster init prod-1 --update -F config --ssh n1")
+    must("cluster apply -f prod-1.yaml")
+    must("backup run prod-1")
+    must("status")
+
+
+def test_a_backup_of_an_untrusted_key_is_not_fresh_whatever_was_applied_before(store: Store) -> None:
+    must("cluster init prod-1 -F config --ssh n1 --write unused")
+    shutil.copytree("old/credentials", "data/credentials", dirs_exist_ok=True)
+    must("cluster apply -f prod-1.yaml")
+    status = run("status -o json")
+    (cluster,) = status.value["clusters"]
+    assert (status.code, cluster["state"]) == (1, "unknown")
+    first_backup = cluster["backup_id"]
+    must("backup run prod-1")  # which must not hide the old key
+    must(cluster["findings"][0]["hint"].rpartition(": holdfast ")[2] + " --yes")
+    must(f"backup download prod-1 {first_backup} files")
+
+
+def firing(metrics: str, folder: Path) -> set[str]:
+    """Return the alerts that fire if node_exporter serves these metrics for an hour, and cron keeps them recent."""
+    series = []
+    for sample in (each for family in text_string_to_metric_families(metrics) for each in family.samples):
+        labels = ",".join(f'{name}="{value}"' for name, value in sample.labels.items() if value)
+        values = "0+60x60" if sample.name == "holdfast_status_timestamp_seconds" else f"{sample.value}+0x60"
+        series.append({"series": f"{sample.name}{{{labels}}}", "values": values})
+    return firing_for(series, folder)
+
+
+def firing_for(series: list[dict[str, str]], folder: Path) -> set[str]:
+    """promtool is told to expect no alert, and names those that it got."""
+    names = [rule["alert"] for rule in yaml.safe_load(RULES.read_text())["groups"][0]["rules"]]
+    expected = [{"eval_time": "1h", "alertname": name, "exp_alerts": []} for name in names]
+    case = {"interval": "1m", "input_series": series, "alert_rule_test": expected}
+    test = {"rule_files": [str(RULES)], "tests": [case]}
+    (folder / "rules-test.yaml").write_text(yaml.safe_dump(test))
+    done = subprocess.run([PROMTOOL, "test", "rules", folder / "rules-test.yaml"], capture_output=True, check=False)
+    fired = {name for name in names if f"alertname: {name},".encode() in done.stdout + done.stderr}
+    assert bool(fired) == bool(done.returncode), done
+    return fired
+
+
+needs_promtool = pytest.mark.skipif(not PROMTOOL.exists(), reason="run `.ci/promtool.sh .tools/promtool`")
+
+
+@needs_promtool
+@pytest.mark.parametrize(
+    ("values", "alert"), [("0+0x60", "HoldfastMetricsStopped"), ("9000+60x60", "HoldfastClockWrong")]
+)
+def test_a_rule_watches_the_metrics_themselves(values: str, alert: str, tmp_path: Path) -> None:
+    assert firing_for([{"series": "holdfast_status_timestamp_seconds", "values": values}], tmp_path) == {alert}
+
+
+@needs_promtool
+@pytest.mark.usefixtures("node")
+def test_each_fault_fires_a_rule_and_ordinary_life_none(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    now = datetime.now(UTC)
+
+    def after(minutes: int, *, cron: bool = True) -> set[str]:
+        nonlocal now
+        now = max(now, datetime.now(UTC)) + timedelta(minutes=minutes)
+        monkeypatch.setattr("holdfast.wiring.services._utc_now", lambda: now)
+        if cron:
+            run("scheduler --once")
+        return firing(run("status -o prometheus").stdout, tmp_path)
+
+    must("cluster init prod-1 -F config --ssh n1")
+    must("cluster apply -f prod-1.yaml")
+    must("backup run prod-1")
+    metrics = must("status -o prometheus").stdout
+    subprocess.run([PROMTOOL, "check", "metrics"], input=metrics.encode(), check=True)
+    assert "holdfast_last_backup_timestamp_seconds{" in metrics
+    with Path("prod-1.yaml").open("a") as file:
+        file.write("drill: false\n")
+    must("cluster apply -f prod-1.yaml")
+    assert [after(3) for _ in range(4)] == [set()] * 4
+    assert after(11, cron=False) == {"HoldfastFolderNeedsAttention"}
+    Path("data/credentials/holdfast%2Fprod-1%2Fssh").unlink()
+    assert after(8 * 60) == {"HoldfastClusterNeedsAttention"}
+    Path("data").rename("unmounted")
+    assert after(1) == {"HoldfastMetricsStopped"}
+
+
+@pytest.mark.usefixtures("node")
+def test_any_cron_interval_drills_and_a_missing_tool_fails_only_once(monkeypatch: pytest.MonkeyPatch) -> None:
+    must("cluster init prod-1 -F config --ssh n1 --transport etcd --schedule none")
+    must("cluster apply -f prod-1.yaml")
+    must("backup run prod-1")
+    monkeypatch.setenv("PATH", "/nonexistent")
+    start, codes = datetime.now(UTC).replace(minute=0) + timedelta(hours=1), []
+    for days in range(4):
+        now = start + timedelta(days=days)
+        monkeypatch.setattr("holdfast.wiring.services._utc_now", lambda now=now: now)
+        codes.append(run("scheduler --once").code)
+    assert (len(must("drill list prod-1 -o json").value["drills"]), codes[1:]) == (1, [0, 0, 0])
+    status = must("status").stdout
+    assert (status.count("holdfast drill tools add etcd"), "drill_overdue" in status) == (1, False)
+
+
+def test_a_backup_under_a_wrong_clock_does_not_stay_latest(node: KubeadmCluster) -> None:
+    must("cluster init prod-1 -F config --ssh n1 --transport etcd")
+    must("cluster apply -f prod-1.yaml")
+    ahead = datetime.now(UTC) + timedelta(days=200)
+    with pytest.MonkeyPatch.context() as wrong:
+        wrong.setattr("holdfast.wiring.services._utc_now", lambda: ahead)
+        must("backup run prod-1")
+    for path in Path("data/snapshots/prod-1").rglob("*"):
+        os.utime(path, (ahead.timestamp(), ahead.timestamp()))
+    node.writer().put(b"/registry/configmaps/default/later", b"{}")
+    must("backup run prod-1")
+    (cluster,) = must("status -o json").value["clusters"]
+    assert cluster["state"] == "fresh"
+    assert {each["code"] for each in cluster["findings"]} <= {"etcd_version_flawed", "log_not_started"}
+    assert cluster["backup_id"] in must("backup show prod-1 latest").stdout
+    assert not cluster["backup_id"].startswith(f"{ahead:%Y%m%d}")

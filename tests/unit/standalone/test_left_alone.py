@@ -1,0 +1,158 @@
+"""What `status` and the scheduler do when a data folder's disk, scheduler, receiver or package changes."""
+
+import json
+import os
+import shutil
+from collections.abc import Iterator
+from datetime import UTC, datetime, timedelta
+from pathlib import Path
+
+import pytest
+from prometheus_client.parser import text_string_to_metric_families
+
+from builders.command_line import CliResult, holdfast
+from builders.data_folders import data_folder
+from builders.specs import cluster_spec
+from builders.webhook_receiver import receiver
+from holdfast.engine.registry.clusters import apply_cluster
+from holdfast.executions.processes import Processes
+from holdfast.standalone import scheduler
+from holdfast.standalone.scheduler import Scheduler
+
+WEBHOOK = "credentials/holdfast-notify%2Fwebhook"
+
+
+class Clock:
+    def __init__(self) -> None:
+        self.now = datetime.now(UTC)
+
+    def advance(self, minutes: float) -> None:
+        self.now += timedelta(minutes=minutes)
+
+
+@pytest.fixture
+def clock(monkeypatch: pytest.MonkeyPatch) -> Clock:
+    clock = Clock()
+    monkeypatch.setattr("holdfast.wiring.services._utc_now", lambda: clock.now)
+    return clock
+
+
+@pytest.fixture
+def root(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Path:
+    """A folder whose cluster's first backup is far from due."""
+    monkeypatch.setenv("XDG_CONFIG_HOME", str(tmp_path / "config"))
+    month = (datetime.now(UTC).month + 5) % 12 + 1
+    with data_folder(tmp_path / "data") as folder:
+        spec = cluster_spec(schedule={"cron": f"0 0 1 {month} ? *"})
+        apply_cluster(folder.services, spec, check_credentials=False)
+    return tmp_path / "data"
+
+
+def on(root: Path, line: str) -> CliResult:
+    return holdfast(*line.split(), "--data", str(root))
+
+
+def folder_problems(root: Path) -> dict[str, str]:
+    return {each["code"]: each["level"] for each in on(root, "status -o json").value["findings"]}
+
+
+@pytest.fixture(params=["missing", "empty", "opened in Finder"])
+def unmounted(request: pytest.FixtureRequest, tmp_path: Path) -> Iterator[Path]:
+    """Fails the test if anything is stored there."""
+    folder = tmp_path / "mount" / "data"
+    (folder.parent if request.param == "missing" else folder).mkdir(parents=True)
+    if request.param == "opened in Finder":
+        (folder / ".DS_Store").touch()
+    before = set(folder.parent.rglob("*"))
+    yield folder
+    assert set(folder.parent.rglob("*")) == before
+
+
+@pytest.mark.parametrize("line", ["status", "freshness", "scheduler --once", "backup signing-key"])
+def test_without_its_folder_a_command_that_vouches_for_it_fails(unmounted: Path, line: str) -> None:
+    result = on(unmounted, f"{line} -o json")
+    assert (result.code, "is missing or empty" in result.error["message"]) == (1, True)
+
+
+def test_without_its_folder_a_list_is_empty_and_warns(unmounted: Path) -> None:
+    result = on(unmounted, "cluster list -o json")
+    assert (result.code, result.value["clusters"], "is missing or empty" in result.stderr) == (0, [], True)
+
+
+@pytest.mark.parametrize("interval", [5, 60])
+def test_status_fails_once_cron_has_missed_three_of_its_rounds(root: Path, clock: Clock, interval: int) -> None:
+    for _ in range(4):
+        clock.advance(interval)
+        on(root, "scheduler --once")
+    clock.advance(2.5 * interval)
+    assert folder_problems(root) == {}
+    clock.advance(interval)
+    assert folder_problems(root) == {"scheduler_stopped": "refuse"}
+    on(root, "scheduler --once")
+    assert folder_problems(root) == {}
+
+
+def test_a_scheduler_that_was_only_typed_is_not_missed(root: Path, clock: Clock) -> None:
+    for _ in range(2):
+        on(root, "scheduler --once")
+        clock.advance(20)
+    assert folder_problems(root) == {"scheduler_stopped": "warn"}
+
+
+def test_an_updated_scheduler_starts_nothing_more(root: Path, clock: Clock, monkeypatch: pytest.MonkeyPatch) -> None:
+    lines: list[str] = []
+    with data_folder(root) as folder:
+        running = Scheduler(folder, lines.append)
+        running.run_forever(lambda _: monkeypatch.setattr(scheduler, "installed_stamp", lambda: None))
+    assert "was updated" in lines[-1]
+    clock.advance(5)  # and it does not come back
+    assert folder_problems(root) == {"scheduler_stopped": "refuse"}
+
+
+def test_dropped_notifications_fail_status_until_the_file_is_corrected(root: Path) -> None:
+    (root / WEBHOOK).write_text('{"ulr": "https://hooks.example/backups"}')
+    on(root, "backup run prod-1 -o json")
+    on(root, "scheduler --once")
+    assert folder_problems(root) == {"notifications_failing": "refuse"}
+    os.utime(root / WEBHOOK)
+    assert folder_problems(root) == {}
+
+
+def test_an_unavailable_receiver_fails_status_after_an_hour_and_heals(root: Path, clock: Clock) -> None:
+    def retry() -> dict[str, str]:
+        with data_folder(root) as folder:
+            folder.database.change("UPDATE outbox SET due_at = 0")
+        on(root, "scheduler --once")
+        return folder_problems(root)
+
+    with receiver() as hook:
+        webhook = hook.webhook()
+        assert webhook.ca
+        secret = {"url": webhook.url.get_secret_value(), "ca": webhook.ca.get_secret_value()}
+        (root / WEBHOOK).write_text(json.dumps(secret))
+        hook.statuses += [503, 503]
+        on(root, "backup run prod-1 -o json")
+        assert retry() == {"notifications_failing": "warn"}
+        clock.advance(61)
+        assert retry() == {"notifications_failing": "refuse"}
+        assert retry() == {}
+
+
+def test_the_metrics_name_each_problem(root: Path) -> None:
+    on(root, "backup run prod-1 -o json")
+    result = on(root, "status -o prometheus")
+    samples = [each for family in text_string_to_metric_families(result.stdout) for each in family.samples]
+    problems = {(each.labels["cluster_id"], each.labels["code"]) for each in samples if each.name == "holdfast_problem"}
+    assert problems >= {("", "scheduler_stopped"), ("prod-1", "backup_failed")}
+    assert "holdfast_last_backup_timestamp_seconds" not in {each.name for each in samples}
+    assert (result.code, on(root, "cluster list -o prometheus").code) == (1, 2)
+
+
+def test_a_copy_of_a_live_folder_leaves_its_temporary_files_alone(tmp_path: Path) -> None:
+    live = Processes(tmp_path / "live")
+    work_dir = live.work_dir()
+    shutil.copytree(tmp_path / "live", tmp_path / "copy")
+    Processes(tmp_path / "copy").remove_dead()
+    assert work_dir.exists()
+    live.close()
+    assert not work_dir.exists()
