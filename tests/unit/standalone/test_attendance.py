@@ -12,6 +12,7 @@ from builders.data_folders import data_folder
 from builders.specs import cluster_spec
 from holdfast.database import Database
 from holdfast.engine.registry.clusters import apply_cluster
+from holdfast.engine.restore.source.wal_point import reads_wal
 from holdfast.schedules.attendance import Attendance
 
 
@@ -85,3 +86,19 @@ def test_the_timeline_warns_of_an_empty_log_only_if_something_should_capture_it(
         assert levels() == ["info"]
         folder.services.attendance.serve()
         assert levels() == ["warn"]
+
+
+def test_once_the_scheduler_has_stopped_status_names_it_and_the_members_logs_are_the_history(tmp_path: Path) -> None:
+    def hint() -> str:
+        (cluster,) = holdfast("status", "-o", "json", "--data", str(tmp_path)).value["clusters"]
+        return next(str(each["hint"]) for each in cluster["findings"] if each["code"] == "log_not_started")
+
+    nodes = [{"name": "n1", "host": "n1.example", "host_keys": []}]
+    ssh = {"kind": "ssh", "nodes": nodes, "user": "root", "credentials": "holdfast/prod-1/ssh"}
+    spec = cluster_spec(continuous=True, transport=ssh)
+    with data_folder(tmp_path) as folder:
+        apply_cluster(folder.services, spec, check_credentials=False)
+        Attendance(folder.database, lambda: folder.services.clock() - timedelta(minutes=6)).serve()
+        assert (hint().endswith("holdfast scheduler"), reads_wal(folder.services, spec.id)) == (True, True)
+        folder.services.attendance.serve()
+        assert (hint().endswith("scheduler's output."), reads_wal(folder.services, spec.id)) == (True, False)

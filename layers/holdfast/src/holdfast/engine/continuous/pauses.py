@@ -1,4 +1,4 @@
-"""End a timeline at a pause. No capture runs meanwhile, so the one that follows has to be told."""
+"""Pauses of a log. No capture runs during one, so the one that follows has to be told to start a timeline."""
 
 from holdfast.engine.services import Services
 from holdfast.models.cluster import ClusterSpec
@@ -16,3 +16,9 @@ def note_resume(services: Services, before: ClusterSpec | None, spec: ClusterSpe
 
 def _captures(spec: ClusterSpec | None) -> bool:
     return spec is not None and spec.continuous is not None and not spec.continuous.paused
+
+
+def lacks_scheduler(services: Services) -> bool:
+    """Return whether this is a data folder on which no scheduler has been capturing, even if one should be."""
+    attendance = getattr(services, "attendance", None)
+    return attendance is not None and not attendance.is_recent

@@ -8,6 +8,7 @@ capture states.
 from collections.abc import Iterable, Sequence
 from datetime import datetime
 
+from holdfast.engine.continuous.pauses import lacks_scheduler
 from holdfast.engine.continuous.timeline import UNCHECKED, Trust, load_proof, read_stored_log
 from holdfast.engine.optional_services import capturing
 from holdfast.engine.services import Services
@@ -36,7 +37,7 @@ class LogChecker:
         self._services, self._reader, self._now = services, services.reader, services.clock()
         logged = [spec.id for spec in specs if spec.continuous]
         self._lists_logs = len(logged) <= MAX_LISTED_LOGS
-        self._is_idle = capturing(services) == "idle"
+        self._capturing, self._lacks_scheduler = capturing(services), lacks_scheduler(services)
         self._captures: dict[str, CaptureState] | HoldfastError
         try:
             self._captures = _read_captures(services, logged)
@@ -61,7 +62,17 @@ class LogChecker:
                 survey = extend_survey(proofs[-1].survey if proofs else None, capture, self._now)
         except HoldfastError as error:
             return _unknown(error)
-        facts = LogFacts(spec.id, spec.continuous, capture, survey, proofs, next(iter(verified), None), self._is_idle)
+        facts = LogFacts(
+            spec.id,
+            spec.continuous,
+            capture,
+            survey,
+            proofs,
+            next(iter(verified), None),
+            is_idle=self._capturing == "idle",
+            is_local=self._capturing != "remote",
+            lacks_scheduler=self._lacks_scheduler,
+        )
         return assess_log(facts, self._now)
 
 

@@ -46,6 +46,8 @@ class LogFacts:
     proofs: Sequence[LogProof]  # of the newest backups, newest first
     newest_backup: BackupEntry | None
     is_idle: bool = False  # nothing is expected to run the captures
+    is_local: bool = False  # a data folder's scheduler runs them, not a function
+    lacks_scheduler: bool = False
 
 
 def extend_survey(survey: LogSurvey | None, capture: CaptureState | None, now: datetime) -> LogSurvey:
@@ -145,10 +147,17 @@ def _current_proof(facts: LogFacts, now: datetime) -> LogProof | None:
     )
 
 
+def _capture_hint(facts: LogFacts) -> str:
+    if facts.lacks_scheduler:
+        return "The scheduler has stopped. Start it again: holdfast scheduler"
+    check = f"Test the connection: holdfast cluster check {facts.cluster_id}."
+    if facts.is_local:
+        return f"{check} Then read the scheduler's output."
+    return f"{check} Then read the log of the function capture: {log_query(phase='Capture', cluster=facts.cluster_id)}"
+
+
 def _capture_findings(facts: LogFacts, status: LogStatus, now: datetime) -> Iterator[Finding]:
-    name, survey = facts.cluster_id, facts.survey
-    query = log_query(phase="Capture", cluster=name)
-    hint = f"Test the connection: holdfast cluster check {name}. Then read the log of the function capture: {query}"
+    name, survey, hint = facts.cluster_id, facts.survey, _capture_hint(facts)
     if status.lag_s is None:
         yield refuse("log_not_started", f"{name} has continuous backup, but no capture has succeeded", hint)
     elif status.lag_s > MAX_LAG.total_seconds() and not _has_resumed(facts.capture, now - MAX_LAG):
@@ -162,7 +171,9 @@ def _capture_findings(facts: LogFacts, status: LogStatus, now: datetime) -> Iter
         )
     if survey.unsigned_since and survey.at - survey.unsigned_since > _ROLLUP_OVERDUE_AFTER:
         text = f"the log since {minute(survey.unsigned_since)} is in no roll-up, so it is not signed or locked"
-        yield refuse("log_rollup_overdue", text, f"Read the log of the function rollup: {log_query(phase='Rollup')}")
+        if not facts.is_local:
+            hint = f"Read the log of the function rollup: {log_query(phase='Rollup')}"
+        yield refuse("log_rollup_overdue", text, hint)
 
 
 def _gap_findings(cluster_id: str, status: LogStatus, now: datetime, *, is_resuming: bool) -> Iterator[Finding]:

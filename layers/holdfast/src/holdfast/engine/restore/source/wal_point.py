@@ -20,11 +20,11 @@ from holdfast.engine.catalogue.standing import read_standings
 from holdfast.engine.continuous.merge_phases import plan_merge
 from holdfast.engine.continuous.merge_runs import as_error
 from holdfast.engine.continuous.past_objects import metadata_of
+from holdfast.engine.continuous.pauses import lacks_scheduler
 from holdfast.engine.continuous.timeline import read_timeline
 from holdfast.engine.idempotency import start_once
 from holdfast.engine.leases import take_lease
 from holdfast.engine.objects.stored_backup import open_backup
-from holdfast.engine.optional_services import capturing
 from holdfast.engine.restore.inspection.observe import load_first_usable, observe_for_restore
 from holdfast.engine.restore.records.run_state import LEASE_DURATION, PLAN
 from holdfast.engine.restore.source.log_replay import is_running
@@ -89,7 +89,7 @@ def reads_wal(services: Services, cluster_id: str) -> bool:
     spec = none_on("cluster_unknown", lambda: services.clusters.get(cluster_id))
     if spec is None or spec.objects_only or not spec.transport.can_restore:
         return False
-    if spec.continuous and capturing(services) != "idle":
+    if spec.continuous and not lacks_scheduler(services):
         return False
     return planner_of(spec.driver).nodes_are_hosts
 
