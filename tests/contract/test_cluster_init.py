@@ -182,11 +182,14 @@ def test_update_admits_the_same_key_on_a_new_node_and_keeps_the_other_settings(s
     settings = "# for the auditors\nretention: {keep_days: 400}\n"
     file.write_text(file.read_text() + settings)
 
-    result = holdfast(
-        "cluster", "init", "moved", "--update", "--ssh", "root@n2", "--write", str(tmp_path), services=services
-    )
+    services.clusters.put(load_cluster_spec(file), replace=False)
 
-    assert f"cluster apply --replace -f {file}" in result.stdout, result.stderr
+    for _ in range(2):  # the second time, the file already has the new node
+        result = holdfast(
+            "cluster", "init", "moved", "--update", "--ssh", "root@n2", "--write", str(tmp_path), services=services
+        )
+        assert f"cluster apply --replace -f {file}" in result.stdout, result.stderr
+
     transport = load_cluster_spec(file).transport
     assert isinstance(transport, SshTransport)
     assert (transport.node_names, transport.user, remote_user_ids(secrets, transport)) == (("n2",), "core", ["0"])
@@ -211,7 +214,7 @@ def test_update_lists_workers_apart_from_the_nodes_and_a_silent_one_blocks_nothi
 
         result = holdfast(*update, services=services)
 
-        assert (result.code, "the worker w9 was not added" in result.stderr) == (0, True), result.stderr
+        assert (result.code, "the worker w9 stays listed" in result.stderr) == (0, True), result.stderr
         transport = load_cluster_spec(file).transport
         assert isinstance(transport, SshTransport)
         key = SecretsManagerCredentials(secrets).ssh_key(name)

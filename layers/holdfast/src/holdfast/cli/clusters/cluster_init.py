@@ -269,6 +269,7 @@ def _update_nodes(
     from holdfast.cli.files.spec_file import parse_cluster_spec
     from holdfast.cli.files.spec_folder import spec_text
     from holdfast.cli.files.spec_source import read_source
+    from holdfast.engine.registry.etcd_client import known_transport
     from holdfast.engine.registry.listed_workers import is_worker, merged_workers
     from holdfast.engine.registry.new_cluster import authorize_key, existing_key, new_key, ssh_node
     from holdfast.models.cluster import SshTransport
@@ -315,7 +316,7 @@ def _update_nodes(
             authorize(each)
             added.append(entry(each))
         except HoldfastError as error:
-            _warn_of_worker(each.name, error)
+            _warn_of_worker(before, each.name, each.address.host, error)
     text = with_worker_list(text, str(path), merged_workers(transport, nodes, added))
     spec = parse_cluster_spec(text, str(path))
     if not dry_run:
@@ -324,12 +325,15 @@ def _update_nodes(
             print_note(f"the secret {transport.credentials} was missing, so these hosts got a new key")
         replace_file(path, text)
     value = {"cluster": spec, "file": str(path), "secret": transport.credentials, "dry_run": dry_run}
-    lines = _update_view(before, spec, path, is_blank=bool(servers) and _are_blank(servers), dry_run=dry_run)
+    registered = known_transport(session.services.clusters, cluster) or transport  # the file may be ahead of it
+    is_move = set(registered.addresses).isdisjoint(spec.transport.addresses)
+    is_blank = bool(servers) and _are_blank(servers)
+    lines = _update_view(before, spec, path, is_move=is_move, is_blank=is_blank, dry_run=dry_run)
     print_result(value, lambda: lines, as_json=session.as_json)
 
 
 def _update_view(
-    before: "ClusterSpec", spec: "ClusterSpec", path: Path, *, is_blank: bool, dry_run: bool
+    before: "ClusterSpec", spec: "ClusterSpec", path: Path, *, is_move: bool, is_blank: bool, dry_run: bool
 ) -> Iterator[str]:
     from holdfast.distributions import planner_of
     from holdfast.planning.restores.checks.advised_restore import advised_restore
@@ -343,7 +347,7 @@ def _update_view(
     if dry_run:
         yield from (f"would write {change}", NOTHING_CHANGED)
         return
-    option = " --replace" if set(old.addresses).isdisjoint(new.addresses) else ""
+    option = " --replace" if is_move else ""
     yield from (f"wrote {change}", "Next:", f"  holdfast cluster apply{option} -f {shlex.quote(str(path))}")
     if is_blank and "new-hosts" in planner_of(spec.driver).modes:
         yield f"  {advised_restore(spec.id, new_hosts=True)}"
@@ -369,15 +373,18 @@ def _survey_for_update(
         except HoldfastError as error:
             if len(names) == 1 or workers().isdisjoint((name.rpartition("@")[2], settings.get("hostname"))):
                 raise
-            _warn_of_worker(name, error)
+            _warn_of_worker(spec, name, settings.get("hostname", name), error)
         else:
             surveyed.append(_SurveyedHost(name, address, host, survey, run))
     return surveyed
 
 
-def _warn_of_worker(name: str, error: HoldfastError) -> None:
-    warning = f"warning: the worker {name} was not added, so a restore cannot reconnect it: {error.message}"
-    print_note(warning)
+def _warn_of_worker(spec: "ClusterSpec", name: str, host: str, error: HoldfastError) -> None:
+    if any(each.host == host or each.name == name.rpartition("@")[2] for each in spec.transport.listed_workers):
+        outcome = "stays listed as it was, and a restore reconnects it only if it responds by then"
+    else:
+        outcome = "was not added, so a restore cannot reconnect it"
+    print_note(f"warning: the worker {name} {outcome}: {error.message}")
 
 
 def _survey(
