@@ -33,7 +33,7 @@ def write_cluster(path: Path, nodes: int, *, replaced: int = 0, reports: int = 0
 
 def _entries(nodes: int, replaced: int) -> Iterator[Entry]:
     for name in ("kube-system", *(f"team-{number}" for number in range(_NAMESPACES))):
-        yield _copy("namespaces", name, {})
+        yield _copy("namespaces", name, {"metadata.deletionTimestamp": None})
         yield _copy("serviceaccounts", f"{name}/default", {})
     for number in range(nodes):
         version = 2 if number < replaced else 1
