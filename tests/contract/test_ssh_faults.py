@@ -84,7 +84,7 @@ def test_an_unpinned_host_is_refused_with_its_fingerprint(node: Node) -> None:
     assert node.fingerprints[0] in error.message
     line = re.search(r"host_keys: \[\"(.*)\"\]", error.hint)
     assert line
-    file = re.search(r"`(ssh-keygen -lf .*)`", error.hint)
+    file = re.search(r": (ssh-keygen -lf \S+)\. ", error.hint)
     assert file
     assert line[1] in node.run(*file[1].split())
     over_ssh(with_fields(ssh_spec(node), host_keys=(line[1],))).close()

@@ -15,6 +15,7 @@ from holdfast.errors import InvalidInputError
 from holdfast.notify.message import body, subject
 from holdfast.planning.continuous.times import parse_time
 from holdfast.planning.text.chat_command import COMMANDS, parse_command
+from holdfast.planning.text.command_lines import split_commands
 
 
 @pytest.mark.parametrize(
@@ -34,11 +35,13 @@ def test_slack_requests_an_object_restore(text: str, selection: dict[str, object
         assert selection.items() <= json.loads(payload)["objects"].items()
 
 
-def test_the_refusal_for_a_healthy_cluster_leads_with_a_command_that_slack_accepts() -> None:
+def test_the_refusal_for_a_healthy_cluster_offers_an_object_restore_that_slack_accepts() -> None:
     error = gated_cluster().execute(mode="etcd").error
     assert error is not None
-    first_command = error.hint.partition(": ")[2].partition(". ")[0]
-    assert parse_command(first_command).name == "object restore"
+    timeline, restore, *_ = (
+        error.hint[each.start : each.end] for each in split_commands(error.hint) if each.is_command
+    )
+    assert (timeline, parse_command(restore).name) == ("holdfast timeline prod-1", "object restore")
 
 
 @pytest.mark.parametrize("name", sorted(all_commands()))

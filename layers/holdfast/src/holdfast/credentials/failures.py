@@ -44,8 +44,8 @@ def secret_not_found(name: str, secret_format: SecretFormat, detail: str = "") -
     return PermanentError(
         "secret_not_found",
         f"the secret {name} does not exist" + (f": {detail}" if detail else ""),
-        hint=f"create it with aws secretsmanager create-secret --name {name} "
-        f"--secret-string file://{secret_format.file}, where the file contains {secret_format.content}",
+        hint=f"put {secret_format.content} into {secret_format.file}, and create it: "
+        f"aws secretsmanager create-secret --name {name} --secret-string file://{secret_format.file}",
     )
 
 

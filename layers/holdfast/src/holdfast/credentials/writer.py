@@ -54,5 +54,5 @@ def secret_deleted(name: str) -> RefusedError:
     return RefusedError(
         "secret_exists",
         f"the secret {name} is scheduled for deletion, so its name is still in use",
-        hint=f"run aws secretsmanager restore-secret --secret-id {name}, then pass --replace",
+        hint=f"pass --replace, after you have brought it back: aws secretsmanager restore-secret --secret-id {name}",
     )

@@ -22,7 +22,8 @@ def describe_interruption(services: Services, execution: Execution, view: Execut
         return ()
     warning = f"warning: the {JOB_NAMES[record.job]} {record.run_id} was interrupted in phase {record.outcome.phase}"
     if request.get("upload"):
-        return (f"{warning}. If `holdfast backup list {cluster}` lacks it, import {request['upload']['file']} again",)
+        file = request["upload"]["file"]
+        return (f"{warning}. Import {file} again, unless it is in this list: holdfast backup list {cluster}",)
     if execution.machine == "backup":
         return (f"{warning}. To take another: holdfast backup run {cluster} --wait",)
     return warning, f"hint: {record.outcome.error.hint}"

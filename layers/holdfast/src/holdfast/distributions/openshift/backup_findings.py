@@ -151,7 +151,7 @@ def _encryption(cluster: OpenShiftCluster) -> Iterator[Finding]:
             yield warn(
                 "openshift_encryption_unclear",
                 f"{status.server} has an unrecognized encryption state: {status.reason}",
-                f"Check the Encrypted condition in `oc get {status.server} -o yaml`: no migration should be running.",
+                f"Check in the Encrypted condition that no migration is running: oc get {status.server} -o yaml",
             )
 
 

@@ -116,7 +116,7 @@ def plan_objects(
     with _planner(services, spec, request, objects, backup, run_id, preview=preview) as planner:
         if isinstance(planner.source.selected, PartedSelection) and not allow_parts:
             text = f"a plan for {len(planner.source.selected)} objects takes too long for a preview over HTTP"
-            hint = "Start the run, which waits for approval of its plan, or use holdfast object restore --dry-run."
+            hint = "Start the run, which waits for approval of its plan, or pass --dry-run on the command line."
             raise RefusedError("too_many_objects", text, hint=hint)
         for members in planner.remaining():
             planner.plan_part(members, planner.now + _MAX_PLANNING_TIME)

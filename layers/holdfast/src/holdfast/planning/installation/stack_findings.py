@@ -86,7 +86,7 @@ def _status(name: str, stack: StackState) -> Iterator[Finding]:
 
 def _recovery_hint(name: str, status: str) -> str:
     if status.startswith(_NEVER_CREATED):
-        return f"Fix the cause, then run aws cloudformation delete-stack --stack-name {name} and deploy again."
+        return f"Fix the cause, and delete the stack: aws cloudformation delete-stack --stack-name {name}. Then deploy."
     if status == "UPDATE_ROLLBACK_FAILED":
         return f"Fix the cause, then: aws cloudformation continue-update-rollback --stack-name {name}"
     if status.startswith("DELETE"):

@@ -77,7 +77,7 @@ def host_key_refused(where: str, offered: list[tuple[str, str]], *, pinned: bool
     presented = ", ".join(f"{kind} {fingerprint}" for kind, fingerprint in offered)
     kind, fingerprint = offered[0]
     file = f"/etc/ssh/ssh_host_{kind.removeprefix('ssh-').split('-')[0]}_key.pub"
-    pin = f'verify the key on the host with `ssh-keygen -lf {file}`, then pin it: host_keys: ["{fingerprint}"]'
+    pin = f'verify the key on the host: ssh-keygen -lf {file}. Then pin it: host_keys: ["{fingerprint}"]'
     if pinned:
         return PermanentError(
             "ssh_host_key_changed",
