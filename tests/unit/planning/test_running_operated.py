@@ -210,3 +210,29 @@ def test_the_released_test_for_a_later_member_still_works() -> None:
 def test_owners_that_form_a_circle_keep_nothing() -> None:
     first, second = named("ConfigMap", "shop/a"), named("ConfigMap", "shop/b")
     assert mixed([], [below(second, first), below(first, second)]).selection.changes == {}
+
+
+def database(size: int) -> Object:
+    return written(workload("StatefulSet", name="orders", replicas=size), "operator", {"f:spec": {"f:replicas": {}}})
+
+
+@pytest.mark.parametrize(("root", "policy"), [(GROWN, "Retain"), (ROOT, "Delete")])
+def test_a_later_members_volume_is_retained_if_the_root_goes_back_although_nothing_owns_its_claim(
+    root: Object, policy: str
+) -> None:
+    old, new = (below(ROOT, database(size)) for size in (1, 2))
+    volume, claim = disk("later", "data-orders-1")
+    result = mixed([old], [root, new, volume, claim, pod("orders-1", new, **using("data-orders-1"))])
+    assert result[volume]["spec"]["persistentVolumeReclaimPolicy"] == policy
+    assert result.named("volume_retained") == ["later"] * (policy == "Retain")
+
+
+@pytest.mark.parametrize(("manager", "expected"), [("operator", ["Queue shop/orders"]), ("helm", [])])
+def test_a_resource_is_named_if_its_operator_made_a_stateful_set_of_that_name_without_an_owner(
+    manager: str, expected: list[str]
+) -> None:
+    members = written(workload("StatefulSet", name="orders"), manager, {"f:spec": {"f:replicas": {}}})
+    running = [members, revision(members), pod("orders-0", members)]
+    result = mixed(running, [GROWN, *running])
+    assert result.named("operator_decides") == expected
+    assert result.counts == {"left_to_operator" if expected else "keep_running": 1}

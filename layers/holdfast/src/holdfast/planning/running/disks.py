@@ -52,6 +52,7 @@ class DiskSelection:
         self._claims = list(filter(mix.differs, mix.keys_of(_CLAIMS)))
         self._decided: set[ParsedKey] = set()
         self._spared: Collection[ParsedKey] = ()
+        self._undecided: Collection[ParsedKey] = ()
         self.effects: list[Effect] = []
         self.moved: set[ParsedKey] = set()
         self.replaced: set[ParsedKey] = set()
@@ -60,9 +61,17 @@ class DiskSelection:
             if _volume_key(old) != _volume_key(new) and _volume_key(new) in mix.newest:
                 (self.moved if self._waits_for(old) else self.replaced).add(key)
 
-    def select(self, used: Collection[ParsedKey] = (), spared: Collection[ParsedKey] = ()) -> None:
-        """`used` are the claims of the newest state's pods. The `spared` StatefulSets will be scaled down later."""
-        mix, self._spared = self._mix, spared
+    def select(
+        self,
+        used: Collection[ParsedKey] = (),
+        spared: Collection[ParsedKey] = (),
+        undecided: Collection[ParsedKey] = (),
+    ) -> None:
+        """`used` are the claims of the newest state's pods, and `undecided` those of pods that an operator may stop.
+
+        The `spared` StatefulSets will be scaled down later.
+        """
+        mix, self._spared, self._undecided = self._mix, spared, undecided
         for key in self._claims:
             self._select_claim(key, mix.backup.read(key), mix.newest.read(key))
         handles = self._live_handles()
@@ -131,6 +140,8 @@ class DiskSelection:
 
     def _may_be_deleted(self, key: ParsedKey, claim: Object) -> bool:
         """Return whether the restored controllers may take a later claim for the remains of a scale-down."""
+        if key in self._undecided:
+            return True  # an operator may find its claims by their labels, without owning them
         mix = self._mix
         for reference in entries(claim, "metadata", "ownerReferences"):
             owner = find_owner(mix.backup, owner_of(reference, key.namespace))

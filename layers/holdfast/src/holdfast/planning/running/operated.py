@@ -187,9 +187,19 @@ class OperatedObjects:
 
     def _reverted_above(self, key: ParsedKey) -> frozenset[ParsedKey]:
         if key not in self._above:
-            self._above[key] = found = frozenset({key} & self._reverted)
+            self._above[key] = found = frozenset({key} & self._reverted) | self._reverted_namesakes(key)
             self._above[key] = found.union(*map(self._reverted_above, self._owners(self._mix.newest, key)))
         return self._above[key]
+
+    def _reverted_namesakes(self, key: ParsedKey) -> frozenset[ParsedKey]:
+        """Some operators set no owner references. Only its name then ties their StatefulSet to its resource."""
+        newest = self._mix.newest
+        if key.resource != "statefulsets" or any(self._owners(newest, key)):
+            return frozenset()
+        namesakes = frozenset(self._reverted.intersection(key._replace(resource=each) for each in newest.resources))
+        if not namesakes or is_handwritten(newest.read(key, _WITH_MANAGERS)):
+            return frozenset()
+        return namesakes
 
     def _has_other_spec(self, key: ParsedKey) -> bool:
         if not self._remains(key):

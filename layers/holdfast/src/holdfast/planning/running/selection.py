@@ -77,7 +77,8 @@ def select_running(
     places, nodes = DataPlaces(disks.moved, disks.replaced, leaders), select_nodes(mix, is_lost)
     pods = PodSelection(mix, nodes, before, now, places, OperatedPods(replaced, undecided))
     pods.select()
-    disks.select({claim for pod in now.values() for claim in pod.claims}, pods.spared)
+    used = {claim for pod in now.values() for claim in pod.claims}
+    disks.select(used, pods.spared, {claim for key in undecided for claim in now[key].claims})
     kept = select_leaders(mix, pods.running, moved)
     operated.complete(mix)
     select_endpoints(mix, pods.running, operated.staying)
