@@ -236,3 +236,10 @@ def test_a_resource_is_named_if_its_operator_made_a_stateful_set_of_that_name_wi
     result = mixed(running, [GROWN, *running])
     assert result.named("operator_decides") == expected
     assert result.counts == {"left_to_operator" if expected else "keep_running": 1}
+
+
+def test_the_disk_of_a_member_that_its_operator_may_keep_is_not_offered_for_deletion_at_once() -> None:
+    volume, claim = disk("later", "data-orders-1")
+    effects = mixed([], [GROWN, volume, below(ROOT, claim)]).selection.effects
+    (retained,) = (each for each in effects if each.code == "volume_retained")
+    assert retained.to_do.startswith("Once no pod uses it")

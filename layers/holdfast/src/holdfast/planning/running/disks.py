@@ -243,7 +243,7 @@ class DiskSelection:
     def _name(self, key: ParsedKey, reason: str, records: Records | None = None) -> None:
         volume = ObjectChange(key, {}, (records or self._mix.newest).read(key))
         text = f"volume {key.name} ({disk_of(volume.after)}) is retained: {reason}"
-        to_do = f"If its data is not needed, delete the disk, then: {volume.kubectl('delete')}"
+        to_do = f"Once no pod uses it and its data is not needed, delete the disk, then: {volume.kubectl('delete')}"
         self.effects.append(Effect("volume_retained", text, to_do, name=key.name))
 
     def _drop_companions(self) -> None:
