@@ -12,6 +12,7 @@ import pytest
 
 from builders.kubeadm_node import DATA, KubeadmNode, kubeadm_cluster
 from builders.node import Node
+from builders.ssh_keys import host_key
 from builders.stranger import Stranger
 from holdfast.cli.clusters.root_shell import destination, run_over_ssh, ssh_targets
 from holdfast.errors import PermanentError
@@ -35,6 +36,19 @@ def test_hosts_and_jump_hosts_are_read_as_people_type_them() -> None:
     assert ssh_targets(["a,b:22", "u@[2001:db8::1]:22 a"]) == ["a", "ssh://b:22", "ssh://u@[2001:db8::1]:22"]
     route = destination("a", {"proxycommand": "ssh -q -i /key me@jump -W %h:%p"})
     assert (route.jump, route.jump_options) == ("me@jump", ("-i", "/key"))
+
+
+@pytest.mark.exhaustive
+def test_a_reinstalled_machine_gets_the_command_that_forgets_its_old_key(tmp_path: Path) -> None:
+    with Node(tmp_path, "n1") as machine:
+        user = Stranger(tmp_path / "laptop", [machine])
+        known = user.folder / "known"
+        known.write_text(known.read_text().replace(machine.host_keys[0].public, host_key("ed25519").public))
+        with own_ssh(["n1"], ("-F", f"{user.folder}/config")) as ssh, pytest.raises(PermanentError) as raised:
+            ssh.authenticate("n1")
+    _, forget, _ = str(raised.value.hint).splitlines()
+    user.shell(f"{forget} -f known")
+    assert known.read_text() == ""
 
 
 @pytest.mark.exhaustive

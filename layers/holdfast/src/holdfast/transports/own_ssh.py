@@ -13,6 +13,7 @@ How Holdfast logs in:
 """
 
 import os
+import re
 import secrets
 import shlex
 import subprocess
@@ -48,6 +49,7 @@ _PASSWORD_ATTEMPTS = 3
 _NEEDS_PASSWORD = ("password is required", "authentication is required")  # from sudo and sudo-rs
 # ssh has one exit code for all its failures. With any other text than these, the host may well be running.
 _HOST_IS_DOWN = ("timed out", "No route to host", "Connection refused", "Host is down")
+_CHANGED_KEY = re.compile(r"[Hh]ost key for ([\w.:\[\]-]+) has changed")
 
 
 class OwnSsh:
@@ -206,6 +208,12 @@ class OwnSsh:
             sudoers = f"add this line to /etc/sudoers.d/holdfast there:\n  {user} ALL=(root) NOPASSWD: /bin/sh\n"
             return PermanentError(
                 code, text, hint=f"Log in as root, or for sudo that needs no password, {sudoers}{hint}"
+            )
+        if changed := _CHANGED_KEY.search(errors):
+            hint = (
+                "If the machine was reinstalled, remove its old key from your known_hosts. Then log in, and accept the "
+                "new key only if it is the one that the machine's console shows:\n"
+                f"  {shlex.join(('ssh-keygen', '-R', changed[1]))}\n  {shlex.join((*login, 'true'))}"
             )
         is_down = any(each in errors for each in _HOST_IS_DOWN)
         return PermanentError("node_unreachable" if is_down else "node_access_denied", text, hint=hint)
