@@ -1,5 +1,6 @@
 """Whatever happens to the machines, tags give the same result as a list. And other clusters' stores do not matter."""
 
+import re
 from collections.abc import Callable
 from dataclasses import dataclass, field
 from datetime import timedelta
@@ -109,7 +110,7 @@ def test_a_fault_has_the_same_outcome(job: Callable[[Fleet], object], fault: str
         try:
             outcomes.append(job(fleet))
         except HoldfastError as error:
-            outcomes.append((type(error), error.code, error.message))
+            outcomes.append((type(error), error.code, re.sub(r"\(\d+ \w+.* ago\)", "", error.message)))
     assert outcomes[0] == outcomes[1]
 
 

@@ -17,7 +17,7 @@ from holdfast.distributions import distribution_of
 from holdfast.engine.catalogue.last_plan import known_cluster
 from holdfast.engine.nodes.node_facts import NodeReports, inspect_nodes
 from holdfast.engine.services import Services
-from holdfast.errors import PermanentError, RefusedError, TransientError
+from holdfast.errors import HoldfastError, PermanentError, RefusedError, TransientError
 from holdfast.models.cluster import ClusterSpec
 from holdfast.models.etcd import EndpointFailure
 from holdfast.models.plan import Finding
@@ -64,6 +64,7 @@ class MachineSurvey:
     needs_etcd: bool = False
     is_for_restore: bool = False  # or for a diagnosis
     landmarks: bool = False
+    explain_silence: Callable[[NodeReports], HoldfastError] | None = None  # if no machine responds
 
     def poll(
         self, services: Services, spec: ClusterSpec, query_id: str, pending: Pending | None
@@ -121,7 +122,8 @@ class MachineSurvey:
         if not own.surveys and reports.surveys and (machines.blank or not may_return):
             raise _none_is_own(spec, machines, reports)
         if not own.surveys and not (self.is_for_restore and any(map(has_responded, own.failures))):
-            raise (own if own.failures else reports).no_response_error(spec.id)
+            silent = own if own.failures else reports
+            raise self.explain_silence(silent) if self.explain_silence else silent.no_response_error(spec.id)
         if self.needs_etcd and not own.etcds and any(each.etcd for each in own.surveys):
             raise own.no_response_error(spec.id)
         return Pending(

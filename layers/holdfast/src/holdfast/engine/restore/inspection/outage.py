@@ -13,6 +13,7 @@ from holdfast.engine.restore.inspection.observe import (
     with_diagnosis,
 )
 from holdfast.engine.restore.inspection.serving import with_applications_checked
+from holdfast.engine.restore.inspection.silence import diagnosing_silence
 from holdfast.engine.restore.inspection.stored_state import best_stored, newest_with_files, own_history
 from holdfast.engine.services import Services
 from holdfast.errors import HoldfastError
@@ -44,7 +45,7 @@ def inspect_hosts(
     """Poll the nodes to the end, and diagnose the cluster. Also return a backup for each node that lost its files."""
     # Read them first: a backup that finishes during the survey would seem to be ahead of the cluster.
     ranked = read_standings(services.reader, spec.id, services.clock(), drills=False)
-    spec, found = FOR_DIAGNOSIS.run(services, spec, wait)
+    spec, found = diagnosing_silence(FOR_DIAGNOSIS, services, spec).run(services, spec, wait)
     files = _files(services, spec, ranked)
 
     def poll(state: StartedPoll | None) -> StartedPoll | ObservedCluster:

@@ -1,7 +1,10 @@
 """Turn "no machine responds" into a diagnosis (planning/outages/lost_machines.py words it)."""
 
+from dataclasses import replace
+
 from holdfast.distributions import planner_of
 from holdfast.engine.catalogue.standing import read_standings
+from holdfast.engine.nodes.machines import MachineSurvey
 from holdfast.engine.nodes.node_facts import NodeReports
 from holdfast.engine.restore.records.stored_copies import list_stored_copies
 from holdfast.engine.services import Services
@@ -20,14 +23,19 @@ def silence_error(
 
     One with another host key may have been reinstalled.
     """
-    error = reports.no_response_error()
+    error = reports.no_response_error(spec.id)
     may_be_lost = (is_gone(each) or each.code == "ssh_host_key_changed" for each in reports.failures)
-    if not (reports.failures and all(may_be_lost) and planner_of(spec.driver).nodes_are_hosts):
+    if reports.surveys or not (reports.failures and all(may_be_lost) and planner_of(spec.driver).nodes_are_hosts):
         return error
     try:
         return with_way_back(error, lost_cluster(services, spec, backup))
     except HoldfastError:  # the nodes' error matters more than the store's
         return error
+
+
+def diagnosing_silence(survey: MachineSurvey, services: Services, spec: ClusterSpec) -> MachineSurvey:
+    """Return a survey of tagged machines that raises the same error as one of listed machines."""
+    return replace(survey, explain_silence=lambda reports: silence_error(services, spec, reports, None))
 
 
 def lost_cluster(services: Services, spec: ClusterSpec, backup: ChosenBackup | None) -> LostCluster:

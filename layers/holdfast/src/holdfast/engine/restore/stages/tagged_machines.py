@@ -3,6 +3,7 @@
 from dataclasses import dataclass
 
 from holdfast.engine.nodes.machines import survey_for_change
+from holdfast.engine.restore.inspection.silence import diagnosing_silence
 from holdfast.engine.restore.stages.base import Job, Stage, Waiting
 from holdfast.engine.run_spec import keep_spec
 from holdfast.models.run import Pending
@@ -17,7 +18,7 @@ class Surveying(Waiting):
 
 
 def _find(job: Job, _: Surveying | None) -> Surveying | None:
-    survey = survey_for_change(job.request)
+    survey = diagnosing_silence(survey_for_change(job.request), job.services, job.spec)
     spec = job.spec if job.dry_run else job.spec.without_instances()
     spec, job.machines = survey.poll(job.services, spec, job.execution, job.machines)
     if job.machines and job.machines.tagged:
