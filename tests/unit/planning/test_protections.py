@@ -100,8 +100,9 @@ _HOST = "host port host_keys"
 NEUTRAL = {
     "": "id description schedule.timezone schedule.flexible_minutes drill.hour gkectl.kubeconfig gkectl.etcd_image",
     "transport.": "credentials server_name user etcd_credentials image namespace etcd_namespace restore_credentials"
-    f" tags region {_ROLE}",
-    "transport.nodes.": f"name instance {_HOST}",
+    f" tags region {_ROLE} own_ssh ssh_config identity",
+    "transport.nodes.": f"name instance alias {_HOST}",
+    "transport.workers.": f"name alias {_HOST}",
     "transport.jump.": f"user credentials {_HOST}",
     "transport.eks.": "arn endpoint ca",
     "storage.": f"{_CONNECTION} {_ROLE} secrets_credentials encryption.key encryption.secrets_key",
