@@ -110,7 +110,7 @@ def test_a_fault_has_the_same_outcome(job: Callable[[Fleet], object], fault: str
         try:
             outcomes.append(job(fleet))
         except HoldfastError as error:
-            outcomes.append((type(error), error.code, re.sub(r"\(\d+ \w+.* ago\)", "", error.message)))
+            outcomes.append((type(error), error.code, re.sub(r"point is backup .*", "", error.message)))
     assert outcomes[0] == outcomes[1]
 
 
