@@ -51,22 +51,6 @@ def test_the_bundle_gets_what_pods_mount_and_name(tmp_path: Path, shell: str, st
     assert warning.strip().endswith(f"would lack: {tmp_path / LEFT_OUT[-1]}")
 
 
-def test_the_bundle_gets_an_added_authority_that_a_flag_names_in_a_folder_of_the_system(tmp_path: Path) -> None:
-    added = ("etc/ca-certificates/dex.crt", "usr/local/share/ca-certificates/dex.crt")
-    of_the_system = ("etc/ca-certificates/extracted/tls-ca-bundle.pem", "usr/share/ca-certificates/mozilla/a.crt")
-    for path in (*added, *of_the_system, "etc/ca-certificates/unnamed.crt", "manifests/pod.yaml", "work/mounted"):
-        (tmp_path / path).parent.mkdir(parents=True, exist_ok=True)
-        (tmp_path / path).write_text("text")
-    flags = [f"--oidc-ca-file={tmp_path}/{each}" for each in (*added, *of_the_system)]
-    (tmp_path / "manifests/pod.yaml").write_text(yaml.safe_dump({"spec": {"containers": [{"command": flags}]}}))
-    variables = {"root": str(tmp_path), "manifests": f"{tmp_path}/manifests", "paths": f"{tmp_path}/manifests"}
-
-    command = ["dash", "-uc", script("mounts") + script("pod_files") + "find_pod_files"]
-    subprocess.run(command, cwd=tmp_path, env=os.environ | variables, check=True, timeout=60)
-
-    assert set((tmp_path / "work/mounted").read_text().split()) == {str(tmp_path / each) for each in added}
-
-
 def test_the_restore_tool_comes_from_the_layers_of_etcds_own_image_in_crios_store(tmp_path: Path) -> None:
     """The files follow what containers/storage writes."""
     node, store = RestoreNode(tmp_path / "node", "dash", without=("ctr", "etcdctl", "etcdutl")), tmp_path / "store"

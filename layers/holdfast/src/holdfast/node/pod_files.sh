@@ -63,13 +63,8 @@ find_pod_files() { # write work/mounted
 	done
 	# Whatever else a pod can read is in a system folder. kubelet's own files can be anywhere in /etc.
 	for file in $(named_files); do
-		case ${file#"${root:-}"} in
-		/etc/ca-certificates/extracted/*) continue ;;
-		/etc/ca-certificates/* | /usr/local/share/ca-certificates/*) ;; # kubeadm mounts these, so people add CAs there
-		/etc/*) ! is_the_machines "$file" || continue ;;
-		*) continue ;;
-		esac
-		[ ! -f "$file" ] || is_bundled "$file" || add_mounted "$file"
+		case ${file#"${root:-}"} in /etc/*) ;; *) continue ;; esac
+		[ ! -f "$file" ] || is_bundled "$file" || is_the_machines "$file" || add_mounted "$file"
 	done
 	[ ! -s work/omitted ] || warn "the secrets bundle takes $((MAX_MOUNTED_KIB / 1024)) MiB of mounted files, and \
 $MAX_MOUNTED_FILES from one folder, so a new machine would lack: $(sort -u work/omitted | tr '\n' ' ')"
