@@ -340,8 +340,10 @@ def _update_view(
 
     old, new = before.transport, spec.transport
     change = f"{path}: {join_all(new.node_names)}"
-    if old.node_names != new.node_names or old.addresses != new.addresses:
+    if old.node_names != new.node_names:
         change += f", in place of {join_all(old.node_names)}"
+    elif old.addresses != new.addresses:
+        change += f", now at {join_all(new.addresses)}"
     if new.listed_workers:
         change += f"; workers: {summarize(each.name for each in new.listed_workers)}"
     if dry_run:

@@ -20,6 +20,10 @@ if TYPE_CHECKING:
     from holdfast.models.members import MemberReport
     from holdfast.planning.outages.lost_machines import LostCluster
 
+_BACKUPS_UNUSED = (
+    "note: with --ssh, the data folder's backups are not considered. For a registered cluster: holdfast member status "
+    "ID. If its addresses have changed, first: holdfast cluster init ID --update --ssh HOST..."
+)
 _MAX_HOSTS = 30  # as in a cluster file
 
 app = typer.Typer(help="Diagnose an outage, and replace etcd members.", no_args_is_help=True)
@@ -81,7 +85,10 @@ def _inspect_over_ssh(session: Session, hosts: list[str], options: tuple[str, ..
         services.ssh.targets = {name: login.target for name, login in cluster.logins.items()}
         with wait_indicator() as wait:
             find_lost = partial(_lost_clusters, session) if session.options.data else None
-            return inspect_unregistered(cast("Services", services), cluster, options, wait=wait, find_lost=find_lost)
+            report = inspect_unregistered(cast("Services", services), cluster, options, wait=wait, find_lost=find_lost)
+    if session.options.data and not session.has_open_folder:  # it is opened only for blank machines
+        print_note(_BACKUPS_UNUSED)
+    return report
 
 
 def _lost_clusters(session: Session, driver: str) -> "list[LostCluster]":

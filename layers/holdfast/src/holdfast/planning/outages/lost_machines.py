@@ -84,6 +84,8 @@ def with_way_back(error: HoldfastError, lost: LostCluster) -> HoldfastError:
     else:
         how = f"Put their SSH addresses in place of {_NEW}:"
     second = f"If the machines are lost, install the same release of {spec.driver} on new ones, without starting it."
+    if spec.transport.ssh_user:
+        second += " A machine that only has a new address can be used as it is."
     return type(error)(error.code, message, hint="\n".join((first, f"{second} {how}", *lost.commands([_NEW]))))
 
 
