@@ -143,7 +143,7 @@ def test_a_named_restore_after_a_power_cut_can_be_approved_late_and_undone(life:
 def test_a_backup_without_a_quorum_does_not_hide_the_log(logged: ClusterLife) -> None:
     keys = leave_a_lagging_survivor(logged)
     logged.back_up()
-    assert "the continuous log: at revision" in logged.text("restore", "plan", CLUSTER, "latest")
+    assert "the continuous log: up to" in logged.text("restore", "plan", CLUSTER, "latest")
     logged.restore()
     assert logged.has(keys)
 
