@@ -2,6 +2,7 @@
 # Unpack promtool, which judges the metrics and alert rules, from Debian into FOLDER. Keeps an existing one. Prints the
 # reason and exits with 1 if it is unavailable or does not run.
 # usage: promtool.sh FOLDER
+# shellcheck disable=SC2154 # debian.sh sets work
 set -euo pipefail
 folder=$1
 
