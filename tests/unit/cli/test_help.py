@@ -40,7 +40,7 @@ def test_no_help_shows_a_python_type_or_breaks_a_list_of_choices_at_80_columns()
 @pytest.mark.parametrize(
     ("path", "choices"),
     [
-        ((), "<human|wide|json|yaml|name>"),
+        ((), "<human|wide|json|yaml|name|prometheus>"),
         (("restore", "run"), "<etcd|full|one-first|new-hosts>"),
         (("rancher", "restore"), "<none|kubernetesversion|all>"),
     ],
