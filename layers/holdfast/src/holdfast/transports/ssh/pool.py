@@ -11,6 +11,8 @@ from dataclasses import dataclass, field
 
 import paramiko
 
+from holdfast.errors import HoldfastError
+
 # An unused connection is closed at this age, so that a revoked key or a changed host key is noticed.
 _MAX_AGE_S = 600.0
 _PROBE_S = 4.0
@@ -34,9 +36,14 @@ class ConnectionPool:
         self._current: dict[Hashable, SharedConnection] = {}
         self._lock = threading.Lock()
         self._opening = defaultdict[Hashable, threading.Lock](threading.Lock)
+        self._failures: dict[Hashable, tuple[float, HoldfastError]] = {}
 
     def acquire(self, key: Hashable, connect: Callable[[], paramiko.Transport]) -> SharedConnection:
-        """Return the connection with this key, or a new one if that has broken. Raises the errors of `connect`."""
+        """Return the connection with this key, or a new one if that has broken. Raises the errors of `connect`.
+
+        Whoever has waited for another's attempt shares its failure, so that a silent node costs one timeout.
+        """
+        asked_at = time.monotonic()
         with self._lock:
             opening = self._opening[key]
         with opening:
@@ -45,7 +52,13 @@ class ConnectionPool:
                     shared.is_reused = True
                     return shared
                 self.release(shared, is_spent=True)
-            shared = SharedConnection(key, connect(), users=1)
+            if (failure := self._failures.get(key)) and failure[0] > asked_at:
+                raise failure[1]
+            try:
+                shared = SharedConnection(key, connect(), users=1)
+            except HoldfastError as error:
+                self._failures[key] = time.monotonic(), error
+                raise
             with self._lock:
                 self._current[key] = shared
             return shared

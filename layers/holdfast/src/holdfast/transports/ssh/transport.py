@@ -156,9 +156,9 @@ class SshNodes:
         return self._connections[node].transport
 
     def _identity(self, node: str) -> Hashable:
-        """Return all that a login depends on."""
+        """Return all that a login and its errors depend on."""
         host = self._hosts[node]
-        return host.host, host.port, host.host_keys, self._spec.user, self._keys[0].fingerprint, self._spec.jump
+        return node, host.host, host.port, host.host_keys, self._spec.user, self._keys[0].fingerprint, self._spec.jump
 
     def _log_in(self, node: str) -> paramiko.Transport:
         host, user = self._hosts[node], self._spec.user
