@@ -156,14 +156,14 @@ BARE = {"chat_endpoint"}
 
 
 class Watched:
-    """A `Services` proxy that records which services are used. `pin_storage` is ignored: it is not a service."""
+    """A `Services` proxy that records which services are used, except those that reach no service of AWS."""
 
     def __init__(self, services: Services) -> None:
         self._services = services
         self.used: set[str] = set()
 
     def __getattr__(self, name: str) -> Any:
-        self.used |= {name} - {"pin_storage"}
+        self.used |= {name} - {"pin_storage", "trusted_keys_file"}
         return getattr(self._services, name)
 
 
