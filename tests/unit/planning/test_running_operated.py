@@ -243,3 +243,21 @@ def test_the_disk_of_a_member_that_its_operator_may_keep_is_not_offered_for_dele
     effects = mixed([], [GROWN, volume, below(ROOT, claim)]).selection.effects
     (retained,) = (each for each in effects if each.code == "volume_retained")
     assert retained.to_do.startswith("Once no pod uses it")
+
+
+@pytest.mark.parametrize(
+    ("root", "manager", "policy"),
+    [
+        (GROWN, "operator", "Retain"),
+        (changed(GROWN, "metadata uid", "recreated"), "operator", "Retain"),
+        (GROWN, "helm", "Delete"),
+        (ROOT, "operator", "Delete"),
+    ],
+)
+def test_a_later_volume_is_retained_if_only_its_namespace_ties_its_claim_to_a_root_that_goes_back(
+    root: Object, manager: str, policy: str
+) -> None:
+    volume, claim = disk("later", "data-members-1")
+    result = mixed([], [root, volume, written(claim, manager, {"f:spec": {"f:resources": {}}})])
+    assert result[volume]["spec"]["persistentVolumeReclaimPolicy"] == policy
+    assert result.named("volume_retained") == ["later"] * (policy == "Retain")

@@ -67,7 +67,7 @@ class DiskSelection:
         spared: Collection[ParsedKey] = (),
         undecided: Collection[ParsedKey] = (),
     ) -> None:
-        """`used` are the claims of the newest state's pods, and `undecided` those of pods that an operator may stop.
+        """`used` are the claims of the newest state's pods, and `undecided` those that an operator may delete.
 
         The `spared` StatefulSets will be scaled down later.
         """

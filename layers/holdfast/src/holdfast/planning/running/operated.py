@@ -181,6 +181,23 @@ class OperatedObjects:
             owners = list(self._owners(self._mix.newest, pod.key))
         return any(self._reverted_above(owner) for owner in owners if owner)
 
+    def loose_claims(self) -> Iterator[ParsedKey]:
+        """Yield the later claims that an operator may find by label, where a custom resource's spec goes back."""
+        backup, newest = self._mix.backup, self._mix.newest
+        later = [key for kind in kinds_with(Role.CLAIM) for key in newest.keys_of(kind) if key not in backup]
+        namespaces = {key.namespace for key in later}
+        resources = (key for key in self._changed_resources if key.namespace in namespaces and key not in self.staying)
+        reverted = {
+            key.namespace
+            for key in resources
+            if self._metadata(backup, key) and self._metadata(newest, key)
+            if backup.read(key).get("spec") != newest.read(key).get("spec")
+        }
+        for key in later:
+            is_loose = key.namespace in reverted and not any(self._owners(newest, key))
+            if is_loose and not is_handwritten(newest.read(key, _WITH_MANAGERS)):
+                yield key
+
     @cached_property
     def _reverted(self) -> set[ParsedKey]:
         return {key for key in self._changed_resources if key not in self.staying and self._has_other_spec(key)}

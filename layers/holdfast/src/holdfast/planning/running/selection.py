@@ -78,7 +78,8 @@ def select_running(
     pods = PodSelection(mix, nodes, before, now, places, OperatedPods(replaced, undecided))
     pods.select()
     used = {claim for pod in now.values() for claim in pod.claims}
-    disks.select(used, pods.spared, {claim for key in undecided for claim in now[key].claims})
+    at_risk = {claim for key in undecided for claim in now[key].claims}
+    disks.select(used, pods.spared, at_risk.union(operated.loose_claims()))
     kept = select_leaders(mix, pods.running, moved)
     operated.complete(mix)
     select_endpoints(mix, pods.running, operated.staying)
