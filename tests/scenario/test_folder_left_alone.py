@@ -181,7 +181,7 @@ def test_each_fault_fires_a_rule_and_ordinary_life_none(tmp_path: Path, monkeypa
 
 
 @pytest.mark.usefixtures("node")
-def test_any_cron_interval_drills_and_a_missing_tool_fails_only_once(monkeypatch: pytest.MonkeyPatch) -> None:
+def test_any_cron_interval_drills_and_a_missing_tool_is_named_once(monkeypatch: pytest.MonkeyPatch) -> None:
     must("cluster init prod-1 -F config --ssh n1 --transport etcd --schedule none")
     must("cluster apply -f prod-1.yaml")
     must("backup run prod-1")
@@ -191,7 +191,7 @@ def test_any_cron_interval_drills_and_a_missing_tool_fails_only_once(monkeypatch
         now = start + timedelta(days=days)
         monkeypatch.setattr("holdfast.wiring.services._utc_now", lambda now=now: now)
         codes.append(run("scheduler --once").code)
-    assert (len(must("drill list prod-1 -o json").value["drills"]), codes[1:]) == (1, [0, 0, 0])
+    assert (len(must("drill list prod-1 -o json").value["drills"]), codes) == (1, [0] * 4)
     status = must("status").stdout
     assert (status.count("holdfast drill tools add etcd"), "drill_overdue" in status) == (1, False)
 

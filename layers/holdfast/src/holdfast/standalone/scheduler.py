@@ -264,6 +264,8 @@ class Scheduler:
         row = self._folder.runner.table.get(execution)
         if row["status"] == "SUCCEEDED":
             self._log(f"{execution.name} succeeded")
+        elif row["error"] == "drill_tool_missing":  # nothing is broken, and `status` has the command that adds it
+            self._log(f"{execution.name} could not run: {row['cause']}")
         elif row["status"] != "RUNNING":
             self.failures += 1
             code = AWS_ERRORS[row["error"]][0] if row["error"] in AWS_ERRORS else row["error"]

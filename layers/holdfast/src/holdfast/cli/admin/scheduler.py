@@ -28,6 +28,7 @@ def scheduler(
         context.fail("pass --data FOLDER or set HOLDFAST_DATA; on AWS, EventBridge runs the schedules")
     session.refuse_missing_folder()
     running = Scheduler(session.folder, _log)
+    session.has_followed_run = True  # the log reports the end of each run
     if not once:
         _log(f"running the schedules of {session.folder.root}")
         running.run_forever(session.sleep)
