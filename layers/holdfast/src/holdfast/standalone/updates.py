@@ -17,7 +17,7 @@ _ATTEMPTS = 60
 
 
 def installed_stamp() -> tuple[int, int] | None:
-    """Return a value that every installation changes, because it writes each file anew. None while one is missing."""
+    """Return a value that changes whenever the package is reinstalled, or None if it is not installed."""
     try:
         facts = Path(__file__).stat()
     except OSError:

@@ -36,7 +36,7 @@ def plan_view(plan: RecoveryPlan) -> "Iterator[RenderableType]":
         yield f"trust the signing key {'in the store' if key.is_from_store else 'that you passed'}, with the SHA-256"
         yield f"  {key.sha256}"
     if any(key.is_from_store for key in plan.keys):
-        yield "Whoever can write to the store could have added a key. If you have noted yours, compare them."
+        yield "Anyone with write access to the store can add a key. Compare it with the SHA-256 that you saved."
     if plan.store_secrets:
         yield ""
         yield f"store the access keys of --from-profile as {' and '.join(plan.store_secrets)}"

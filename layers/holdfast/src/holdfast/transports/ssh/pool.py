@@ -41,7 +41,7 @@ class ConnectionPool:
     def acquire(self, key: Hashable, connect: Callable[[], paramiko.Transport]) -> SharedConnection:
         """Return the connection with this key, or a new one if that has broken. Raises the errors of `connect`.
 
-        Whoever has waited for another's attempt shares its failure, so that a silent node costs one timeout.
+        Callers that wait for the same attempt all get its error, so that a silent node costs one timeout.
         """
         asked_at = time.monotonic()
         with self._lock:
