@@ -261,3 +261,41 @@ def test_a_later_volume_is_retained_if_only_its_namespace_ties_its_claim_to_a_ro
     result = mixed([], [root, volume, written(claim, manager, {"f:spec": {"f:resources": {}}})])
     assert result[volume]["spec"]["persistentVolumeReclaimPolicy"] == policy
     assert result.named("volume_retained") == ["later"] * (policy == "Retain")
+
+
+def members(size: int, running: int | None = None) -> list[Object]:
+    """Return the operator's StatefulSet with a disk for each member, and the pods of the first `running` ones."""
+    owner = below(ROOT, database(size))
+    disks = [each for number in range(size) for each in disk(f"disk-{number}", f"data-orders-{number}")]
+    numbers = range(size if running is None else running)
+    return [owner, *disks, *(pod(f"orders-{each}", owner, **using(f"data-orders-{each}")) for each in numbers)]
+
+
+@pytest.mark.parametrize(
+    ("backup", "retained"),
+    [
+        pytest.param(members(2), ["disk-0", "disk-1"], id="the member had not stopped yet"),
+        pytest.param(members(2, running=1), ["disk-1"], id="only its claim was left"),
+        pytest.param(members(1), ["disk-1"], id="the scale-down had finished"),
+    ],
+)
+def test_a_volume_that_is_in_use_again_outlasts_the_scale_down_during_which_the_backup_was_taken(
+    backup: list[Object], retained: list[str]
+) -> None:
+    result = mixed(backup, [GROWN, *members(2)])
+    assert sorted(result.named("volume_retained")) == retained
+    assert result[disk("disk-1", "data-orders-1")[0]]["spec"]["persistentVolumeReclaimPolicy"] == "Retain"
+
+
+def test_no_volume_is_retained_for_a_number_that_does_not_count_the_members() -> None:
+    old, new = (ROOT | {"spec": {"size": 2, "pools": [{"name": "a", "threads": count}]}} for count in (1, 8))
+    assert Mixed([*BASE, old, *members(2)], [*BASE, new, *members(2)]).named("volume_retained") == []
+
+
+def test_a_later_volume_beside_the_pods_of_a_resource_without_a_namespace_is_retained() -> None:
+    old, new = (custom("Queue", "everywhere", spec={"size": size}) for size in (1, 2))
+    owner = below(old, database(1))
+    running = [owner, pod("orders-0", owner)]
+    volume, claim = disk("later", "data-orders-1")
+    result = Mixed([*BASE, old, *running], [*BASE, new, *running, volume, claim])
+    assert result.named("volume_retained") == ["later"]

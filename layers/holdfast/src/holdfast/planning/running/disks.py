@@ -80,9 +80,13 @@ class DiskSelection:
                 self._select_deleted_volume(key, handles)
             elif key not in self._decided:
                 self._select_other_volume(key)
-        for key in sorted(each for each in used if self._is_scaled_away(each)):
-            self._retain(key, _volume_key(mix.read(key)))
+        self.retain([each for each in used if self._is_scaled_away(each)])
         self._drop_companions()
+
+    def retain(self, claims: Collection[ParsedKey]) -> None:
+        """Let the volumes outlast these claims, and name them."""
+        for key in sorted(claims):
+            self._retain(key, _volume_key(self._mix.read(key)))
 
     def _waits_for(self, claim: Object) -> bool:
         """Return whether a claim of the backup can have its volume back, with the data on it."""
@@ -135,7 +139,7 @@ class DiskSelection:
     def _retain(self, claim: ParsedKey, volume: ParsedKey) -> None:
         if _policy(self._mix.read(volume)) not in ("Retain", ""):
             self._mix.edit(volume, {_POLICY: "Retain"})
-            reason = f"the restored owner of claim {_path(claim)} may delete that claim"
+            reason = f"a controller may delete claim {_path(claim)} after the restore"
             self._name(volume, reason, None if volume in self._mix.newest else self._mix.backup)
 
     def _may_be_deleted(self, key: ParsedKey, claim: Object) -> bool:

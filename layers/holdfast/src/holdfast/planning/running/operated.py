@@ -173,16 +173,23 @@ class OperatedObjects:
 
     def is_undecided(self, pod: Pod) -> bool:
         """Return whether the spec of a custom resource above a pod goes back, so that its operator may stop the pod."""
+        return bool(self.reverted_above(pod))
+
+    def reverted_above(self, pod: Pod) -> frozenset[ParsedKey]:
+        """Return the custom resources above one of the newest pods whose spec goes back."""
         if not self._reverted:
-            return False
+            return frozenset()
         if pod.owner:
             owners = [self._find(self._mix.newest, pod.owner)]
         else:
             owners = list(self._owners(self._mix.newest, pod.key))
-        return any(self._reverted_above(owner) for owner in owners if owner)
+        return frozenset[ParsedKey]().union(*(self._reverted_above(owner) for owner in owners if owner))
 
-    def loose_claims(self) -> Iterator[ParsedKey]:
-        """Yield the later claims that an operator may find by label, where a custom resource's spec goes back."""
+    def loose_claims(self, undecided: Collection[ParsedKey] = ()) -> Iterator[ParsedKey]:
+        """Yield the later claims that an operator may find by label, where a custom resource's spec goes back.
+
+        A resource without a namespace acts in those of its `undecided` pods.
+        """
         backup, newest = self._mix.backup, self._mix.newest
         later = [key for kind in kinds_with(Role.CLAIM) for key in newest.keys_of(kind) if key not in backup]
         namespaces = {key.namespace for key in later}
@@ -193,6 +200,7 @@ class OperatedObjects:
             if self._metadata(backup, key) and self._metadata(newest, key)
             if backup.read(key).get("spec") != newest.read(key).get("spec")
         }
+        reverted.update(key.namespace for key in undecided)
         for key in later:
             is_loose = key.namespace in reverted and not any(self._owners(newest, key))
             if is_loose and not is_handwritten(newest.read(key, _WITH_MANAGERS)):

@@ -28,6 +28,7 @@ from holdfast.planning.running.permissions import select_permissions
 from holdfast.planning.running.pod_facts import Pod, Pods, read_pods
 from holdfast.planning.running.pods import DataPlaces, OperatedPods, PodSelection
 from holdfast.planning.running.records import DoubtError, Mix, Overlay, Records, UnusableStateError, Version
+from holdfast.planning.running.shrinking import leaving_claims
 from holdfast.planning.running.trust import select_trust
 from holdfast.planning.undoes.changes import Effect
 
@@ -79,7 +80,8 @@ def select_running(
     pods.select()
     used = {claim for pod in now.values() for claim in pod.claims}
     at_risk = {claim for key in undecided for claim in now[key].claims}
-    disks.select(used, pods.spared, at_risk.union(operated.loose_claims()))
+    disks.select(used, pods.spared, at_risk.union(operated.loose_claims(undecided)))
+    disks.retain(leaving_claims(states, operated, originals, [now[key] for key in undecided]))
     kept = select_leaders(mix, pods.running, moved)
     operated.complete(mix)
     select_endpoints(mix, pods.running, operated.staying)
