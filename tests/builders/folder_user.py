@@ -14,10 +14,16 @@ from holdfast.local.machines.machine import Machine
 
 
 class FolderUser(Stranger):
-    def __init__(self, folder: Path, nodes: Sequence[Machine], data: Path | None = None) -> None:
+    """`source` has the package of another release, which then runs instead of this one."""
+
+    def __init__(
+        self, folder: Path, nodes: Sequence[Machine], data: Path | None = None, source: Path | None = None
+    ) -> None:
         super().__init__(folder, nodes)
         self.data = data or folder / "data"
         self._environment |= {"HOLDFAST_DATA": str(self.data), "COLUMNS": "200"}
+        if source:
+            self._environment["PYTHONPATH"] = str(source)
 
     def register(self) -> None:
         self.shell(f"holdfast cluster init prod-1 -F config --ssh {' '.join(self.nodes)}")
