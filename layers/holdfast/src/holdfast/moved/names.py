@@ -46,4 +46,42 @@ NAMES: Mapping[str, str] = {
     "holdfast.engine.leaving:leave_nodes": "holdfast.engine.nodes.stop_node_steps:stop_node_steps",
     "holdfast.engine.restore.again:again": "holdfast.engine.restore.records.run_state:resume_or_abort",
     "holdfast.engine.restore.again:planned": "holdfast.engine.restore.records.run_state:plan_to_resume",
+    "holdfast.planning.outages.chain:describe_revisions": (
+        "holdfast.planning.outages.subjects.member_data:describe_revisions"
+    ),
+    "holdfast.planning.outages.chain:program_error": "holdfast.planning.outages.subjects.log_quotes:program_error",
+    "holdfast.planning.outages.node_state:API": "holdfast.planning.outages.subjects.reported_node:API",
+    "holdfast.planning.outages.node_state:COMPONENTS": "holdfast.planning.outages.subjects.reported_node:COMPONENTS",
+    "holdfast.planning.outages.node_state:CONDITIONS": "holdfast.planning.outages.subjects.reported_node:CONDITIONS",
+    "holdfast.planning.outages.node_state:CONTROLLERS": "holdfast.planning.outages.subjects.reported_node:CONTROLLERS",
+    "holdfast.planning.outages.node_state:DISK_CODES": "holdfast.planning.outages.subjects.reported_node:DISK_CODES",
+    "holdfast.planning.outages.node_state:ETCD": "holdfast.planning.outages.subjects.reported_node:ETCD",
+    "holdfast.planning.outages.node_state:address_in": "holdfast.planning.outages.subjects.reported_node:address_in",
+    "holdfast.planning.outages.node_state:has_responded": (
+        "holdfast.planning.outages.subjects.reported_node:has_responded"
+    ),
+    "holdfast.planning.outages.node_state:is_read_by_kubelet": (
+        "holdfast.planning.outages.subjects.reported_node:is_read_by_kubelet"
+    ),
+    "holdfast.planning.outages.repairs:FIND_KEY_IN_DRILL": (
+        "holdfast.planning.outages.subjects.member_data:FIND_KEY_IN_DRILL"
+    ),
+    "holdfast.planning.outages.repairs:REPLACE_WITH": "holdfast.planning.outages.subjects.member_data:REPLACE_WITH",
+    "holdfast.planning.outages.repairs:admit_administrator": (
+        "holdfast.planning.outages.subjects.readiness:admit_administrator"
+    ),
+    "holdfast.planning.outages.repairs:bypass_webhook": "holdfast.planning.outages.subjects.readiness:bypass_webhook",
+    "holdfast.planning.outages.repairs:compare_members": (
+        "holdfast.planning.outages.subjects.member_data:compare_members"
+    ),
+    "holdfast.planning.outages.repairs:delete_undecodable": (
+        "holdfast.planning.outages.subjects.member_data:delete_undecodable"
+    ),
+    "holdfast.planning.outages.repairs:kubectl_command": "holdfast.planning.outages.subjects.readiness:kubectl_command",
+    "holdfast.planning.outages.repairs:needs_repair": "holdfast.planning.outages.chain:needs_repair",
+    "holdfast.planning.outages.repairs:reclaim_space": "holdfast.planning.outages.subjects.member_data:reclaim_space",
+    "holdfast.planning.outages.repairs:remove_member": "holdfast.planning.outages.subjects.member_data:remove_member",
+    "holdfast.planning.outages.repairs:repair_of": "holdfast.planning.outages.chain:repair_of",
+    "holdfast.planning.outages.repairs:show_network": "holdfast.planning.outages.subjects.network:show_network",
+    "holdfast.planning.outages.repairs:stop_members": "holdfast.planning.outages.subjects.member_data:stop_members",
 }

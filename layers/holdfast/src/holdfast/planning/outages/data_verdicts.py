@@ -25,13 +25,17 @@ from holdfast.models.health import CureCommand, Effects
 from holdfast.planning.backups.corruption import alarmed_members, has_unattributed_corruption, has_unequal_members
 from holdfast.planning.lifecycle.data_loss import describe_loss
 from holdfast.planning.node_facts import claim_to_cluster
-from holdfast.planning.outages import repairs
-from holdfast.planning.outages.chain import describe_revisions
 from holdfast.planning.outages.evidence import names
 from holdfast.planning.outages.outage_facts import OutageFacts, common_revision, highest_revision, is_behind_backup
 from holdfast.planning.outages.proof import combined_proof
 from holdfast.planning.outages.repairs import Repair
 from holdfast.planning.outages.safety import kept_nodes
+from holdfast.planning.outages.subjects.member_data import (
+    compare_members,
+    describe_revisions,
+    reclaim_space,
+    stop_members,
+)
 from holdfast.planning.outages.unseen import (
     beyond_reach,
 )
@@ -91,8 +95,8 @@ def split_etcd(facts: OutageFacts) -> Verdict | None:
     advice = f"If you have listed a host of another cluster, only remove it from the list. {advice}"
     if has_majority and facts.observed.seen_voters().has_quorum and len(strays) == 1 and strays[0].member:
         rejoin = rejoin.model_copy(update={"effects": Effects(removes=(strays[0].name,))})
-        return replace(verdict, cure="replace_member", advice=advice, commands=(*repairs.stop_members(strays), rejoin))
-    return replace(verdict, advice=advice, commands=(*repairs.stop_members(strays), recheck_command(facts)))
+        return replace(verdict, cure="replace_member", advice=advice, commands=(*stop_members(strays), rejoin))
+    return replace(verdict, advice=advice, commands=(*stop_members(strays), recheck_command(facts)))
 
 
 def unseen_split(facts: OutageFacts) -> Verdict | None:
@@ -161,7 +165,7 @@ def over_quota(facts: OutageFacts) -> Verdict | None:
     largest = max(etcd.statuses, key=lambda status: status.db_size)
     quota = f" of {human_bytes(largest.db_size_quota)}" if largest.db_size_quota else ""
     node = next((each for each in facts.nodes if each.status and each.status.leader_id != "0"), None)
-    repair = repairs.reclaim_space(node, common_revision(facts))
+    repair = reclaim_space(node, common_revision(facts))
     problem = f"etcd has reached its quota{quota} and raised a NOSPACE alarm, so it rejects writes; its data is intact"
     evidence = (
         f"the database has {human_bytes(largest.db_size)}, of which {human_bytes(largest.db_size_in_use)} are in use"
@@ -194,7 +198,7 @@ def unattributed_corruption(facts: OutageFacts) -> Verdict | None:
     problem = "etcd's members have different data, and no majority shows which is right"
     if alarmed_members(etcd):
         problem = "etcd rejects writes because of a CORRUPT alarm, which names none of its members"
-    repair = repairs.compare_members(facts.nodes, facts.spec.id, common_revision(facts))
+    repair = compare_members(facts.nodes, facts.spec.id, common_revision(facts))
     verdict = repair_verdict(facts, "data_damaged", problem, repair, ())
     revisions = describe_revisions(facts.observed)
     return replace(verdict, evidence=(revisions,) if revisions else (), is_whole_sentence=True)

@@ -88,14 +88,15 @@ from dataclasses import replace
 
 from holdfast.models.health import AdvisedRestore, Cause, CureCommand, Diagnosis
 from holdfast.planning.backups.corruption import alarmed_members, has_uncompared_members
-from holdfast.planning.outages import data_verdicts, kubernetes_verdicts, member_verdicts, other_cluster, repairs
+from holdfast.planning.outages import data_verdicts, kubernetes_verdicts, member_verdicts, other_cluster
+from holdfast.planning.outages.chain import needs_repair, repair_of
 from holdfast.planning.outages.evidence import describe, describe_with_error, details, notes, related_changes
 from holdfast.planning.outages.latent_faults import latent_faults
-from holdfast.planning.outages.node_state import ETCD
 from holdfast.planning.outages.outage_facts import OutageFacts, judge_data, judge_reachable_data
 from holdfast.planning.outages.proof import combined_proof, unproved
-from holdfast.planning.outages.repairs import Nodes, needs_repair
+from holdfast.planning.outages.repairs import Nodes
 from holdfast.planning.outages.safety import safe_cure
+from holdfast.planning.outages.subjects.reported_node import ETCD
 from holdfast.planning.outages.unseen import (
     beyond_reach,
     is_view_blocked,
@@ -185,7 +186,7 @@ def _repair_nodes(facts: OutageFacts, cause: Cause) -> Verdict | None:
     nodes = [node for node in facts.with_first_fault(cause) if needs_repair(node)]
     if not nodes:
         return None
-    repair = repairs.repair_of(cause, nodes, facts.spec, facts.buckets)
+    repair = repair_of(cause, nodes, facts.spec, facts.buckets)
     if cause == "unknown" and not facts.voters.has_quorum and any(node.has_bad_data for node in facts.nodes):
         restore = f"A restore saves the nodes' data, and uses the newest: {advised_restore(facts.spec.id)}"
         repair = replace(repair, advice=f"{repair.advice} If the quorum does not return, restore.", with_stack=restore)

@@ -3,13 +3,13 @@
 from collections.abc import Iterable, Iterator
 
 from holdfast.planning.naming import parse_backup_id
-from holdfast.planning.outages.chain import program_error
 from holdfast.planning.outages.changes import Change
 from holdfast.planning.outages.controls import needed_ports
 from holdfast.planning.outages.node_health import InspectedNode
-from holdfast.planning.outages.node_state import API, COMPONENTS
 from holdfast.planning.outages.proof import combined_proof
 from holdfast.planning.outages.repairs import Nodes
+from holdfast.planning.outages.subjects.log_quotes import program_error
+from holdfast.planning.outages.subjects.reported_node import API, COMPONENTS
 from holdfast.planning.outages.workloads import cluster_notes, cluster_state
 from holdfast.planning.text.figures import minute
 from holdfast.planning.text.name_lists import join_all, join_first

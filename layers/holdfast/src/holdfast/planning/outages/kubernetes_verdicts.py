@@ -5,12 +5,15 @@ from dataclasses import replace
 
 from holdfast.facts.api_errors import shows_undecodable_object
 from holdfast.models.health import CureCommand
-from holdfast.planning.outages import repairs, workloads
+from holdfast.planning.outages import workloads
 from holdfast.planning.outages.evidence import describe, names
 from holdfast.planning.outages.outage_facts import OutageFacts
 from holdfast.planning.outages.proof import combined_proof
 from holdfast.planning.outages.repairs import Repair, on_nodes
 from holdfast.planning.outages.restarts import start_stopped
+from holdfast.planning.outages.subjects.member_data import delete_undecodable
+from holdfast.planning.outages.subjects.network import show_network
+from holdfast.planning.outages.subjects.readiness import admit_administrator, bypass_webhook, kubectl_command
 from holdfast.planning.outages.verdict import NO_RESTORE, Verdict, repair_verdict
 from holdfast.planning.text.name_lists import join_all
 
@@ -20,7 +23,7 @@ def failing_webhook(facts: OutageFacts) -> Verdict | None:
     if not nodes:
         return None
     problem = f"{nodes[0].fault.text}; etcd and its data are intact"
-    verdict = repair_verdict(facts, "webhook_down", problem, repairs.bypass_webhook(nodes[0]), nodes)
+    verdict = repair_verdict(facts, "webhook_down", problem, bypass_webhook(nodes[0]), nodes)
     return replace(verdict, is_whole_sentence=True)
 
 
@@ -29,7 +32,7 @@ def undecodable_object(facts: OutageFacts) -> Verdict | None:
     if not nodes:
         return None
     problem = f"{describe(nodes)}, because an object in etcd cannot be decoded"
-    verdict = repair_verdict(facts, "api_down", problem, repairs.delete_undecodable(facts.nodes, facts.spec.id), nodes)
+    verdict = repair_verdict(facts, "api_down", problem, delete_undecodable(facts.nodes, facts.spec.id), nodes)
     return replace(verdict, is_whole_sentence=True)
 
 
@@ -40,9 +43,7 @@ def unreachable_endpoint(facts: OutageFacts) -> Verdict | None:
     nodes = [node for node in facts.nodes if node.probe.proof("endpoint").state == "failed"]
     problem = f"the address that clients use is unreachable from {names(nodes)}, although the API server is ready there"
     advice = f"{NO_RESTORE} Repair the load balancer or virtual IP address, its DNS name, or the route to it."
-    verdict = repair_verdict(
-        facts, "endpoint_down", problem, Repair(advice, on_nodes(nodes[:1], repairs.show_network)), ()
-    )
+    verdict = repair_verdict(facts, "endpoint_down", problem, Repair(advice, on_nodes(nodes[:1], show_network)), ())
     return replace(verdict, evidence=(proof.detail,), is_whole_sentence=True)
 
 
@@ -65,7 +66,7 @@ def locked_out(facts: OutageFacts) -> Verdict | None:
     if not nodes:
         return None
     problem = f"the API server rejects {nodes[0].controls.clients_config} on {names(nodes)}"
-    verdict = repair_verdict(facts, "unchecked", problem, repairs.admit_administrator(nodes), ())
+    verdict = repair_verdict(facts, "unchecked", problem, admit_administrator(nodes), ())
     return replace(verdict, evidence=(nodes[0].probe.proof("administrator").detail,))
 
 
@@ -88,9 +89,7 @@ def failing_workers(facts: OutageFacts) -> Verdict | None:
     if not (state and servers and (conditions := workloads.widespread_conditions(state, len(servers)))):
         return None
     advice = f"{NO_RESTORE} Read their conditions, and kubelet's log on one of them."
-    repair = Repair(
-        advice, (repairs.kubectl_command(servers[0], shlex.join(("describe", "node", *conditions[0].nodes))),)
-    )
+    repair = Repair(advice, (kubectl_command(servers[0], shlex.join(("describe", "node", *conditions[0].nodes))),))
     verdict = repair_verdict(facts, "node_not_ready", workloads.describe_condition(conditions[0], state), repair, ())
     return replace(verdict, is_whole_sentence=True)
 
@@ -107,7 +106,7 @@ def failing_workloads(facts: OutageFacts) -> Verdict | None:
     if pods:
         problem += f": {workloads.describe_pod(pods[0])}"
         query = ("logs", "--all-containers", pods[0].name) if pods[0].restarts else ("describe", "pod", pods[0].name)
-    command = repairs.kubectl_command(servers[0], f"-n kube-system {shlex.join(query)}")
+    command = kubectl_command(servers[0], f"-n kube-system {shlex.join(query)}")
     verdict = repair_verdict(
         facts, "workload_down", problem, Repair(f"{NO_RESTORE} Fix what this shows.", (command,)), ()
     )

@@ -3,11 +3,11 @@
 from dataclasses import replace
 
 from holdfast.facts.etcd_log import shows_other_cluster
-from holdfast.planning.outages import repairs
 from holdfast.planning.outages.evidence import describe, names
-from holdfast.planning.outages.node_state import ETCD
 from holdfast.planning.outages.outage_facts import OutageFacts, are_all_blank, judge_reachable_data
 from holdfast.planning.outages.repairs import Nodes, Repair
+from holdfast.planning.outages.subjects.member_data import remove_member
+from holdfast.planning.outages.subjects.reported_node import ETCD
 from holdfast.planning.outages.unseen import (
     beyond_reach,
     may_hide_quorum,
@@ -121,7 +121,7 @@ def unstarted_member(facts: OutageFacts) -> Verdict | None:
     if not (peer and peer.member and facts.voters.has_quorum):
         return None
     advice = "Unless its machine is joining right now, remove it. It has no data, and keeps other members from joining."
-    repair = Repair(advice, (repairs.remove_member(facts.nodes, peer.member.member_id),))
+    repair = Repair(advice, (remove_member(facts.nodes, peer.member.member_id),))
     return repair_verdict(facts, "member_missing", describe_peer(peer), repair, ())
 
 

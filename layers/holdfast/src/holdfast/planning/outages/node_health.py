@@ -29,7 +29,8 @@ from holdfast.models.etcd import EndpointFailure
 from holdfast.models.health import Check, Fault, NodeHealth
 from holdfast.planning.node_facts import ETCD_CLUSTERS_DIFFER
 from holdfast.planning.outages.chain import faults_of
-from holdfast.planning.outages.node_state import DISK_CODES, ETCD, NodeState
+from holdfast.planning.outages.node_state import NodeState
+from holdfast.planning.outages.subjects.reported_node import DISK_CODES, ETCD
 from holdfast.planning.text.figures import human_bytes
 
 _OK, _UNKNOWN, _ABSENT = (

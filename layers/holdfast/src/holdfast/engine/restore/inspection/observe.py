@@ -31,7 +31,7 @@ from holdfast.planning.lifecycle.falls import candidate_findings
 from holdfast.planning.lifecycle.standing import Standing
 from holdfast.planning.node_facts import main_etcd, stray_failures
 from holdfast.planning.outages.controls import is_loopback, peer_variables, probe_variables
-from holdfast.planning.outages.node_state import has_responded
+from holdfast.planning.outages.subjects.reported_node import has_responded
 from holdfast.planning.restores.checks.lost_data import live_sample
 from holdfast.planning.restores.hosts.host_moves import map_hosts
 from holdfast.planning.restores.inspection.membership import digests_in, listed_by_peers, peers_in

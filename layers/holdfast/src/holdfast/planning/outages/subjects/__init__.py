@@ -1,0 +1,1 @@
+"""One module for each subject of a node's diagnosis, with its facts, its faults and their repairs."""

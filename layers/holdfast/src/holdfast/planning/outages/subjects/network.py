@@ -1,0 +1,116 @@
+"""A node's address, and its connections to the control plane's ports."""
+
+from collections.abc import Iterator
+from dataclasses import dataclass
+from functools import cached_property
+from typing import TYPE_CHECKING
+
+from holdfast.facts.etcd_log import (
+    shows_lost_address,
+)
+from holdfast.models.health import Fault
+from holdfast.planning.outages.controls import needed_ports
+from holdfast.planning.outages.repairs import Nodes, Repair, RepairTable, on_nodes
+from holdfast.planning.outages.restarts import start_stopped
+from holdfast.planning.outages.subjects.processes import ProcessFacts
+from holdfast.planning.outages.subjects.reported_node import address_in
+from holdfast.planning.text.name_lists import join_first
+
+if TYPE_CHECKING:
+    from holdfast.planning.outages.node_health import InspectedNode
+    from holdfast.planning.outages.node_state import NodeState
+
+
+@dataclass(frozen=True, eq=False)
+class NetworkFacts(ProcessFacts):
+    @property
+    def peer_addresses(self) -> list[str]:
+        """The IP addresses in the other members' peer URLs."""
+        others = (each.etcd for each in self.observed.surveys if each.etcd and each.node != self.name)
+        return sorted({address_in(url) for each in others for url in each.peer_urls} - {""})
+
+    @cached_property
+    def lost_address(self) -> str:
+        """The address in etcd's URLs that the host had, but no longer has. Behind NAT, a host never has it."""
+        urls = (*self.layout.peer_urls, *self.layout.client_urls) if self.layout else ()
+        if self.status:  # K3s and RKE2 start etcd at the new address, and wait because the member list has the old one
+            listed = (each for each in self.observed.member_list() if each.member_id == self.status.member_id)
+            urls = tuple(url for each in listed for url in each.peer_urls if url not in urls and self.api != "up")
+        elif self.controls.restore_readdresses and self.member:
+            urls += self.member.peer_urls
+        own = self.survey.addresses if self.survey else ()
+        for address in filter(None, map(address_in, urls)):
+            had_it = self.before is not None and address in self.before.addresses
+            if own and address not in own and (had_it or shows_lost_address(self.probe.etcd_log)):
+                return address
+        return ""
+
+
+def address_faults(node: "NodeState") -> Iterator[Fault]:
+    if node.survey and node.lost_address and not node.is_blank:
+        yield Fault(
+            cause="address_changed",
+            text="the IP address of {nodes} has changed",
+            detail=f"etcd needs {node.lost_address}, but the host has {', '.join(node.survey.addresses)}",
+            blocks_restore="never" if node.controls.restore_readdresses else "always",
+        )
+
+
+def port_faults(node: "NodeState") -> Iterator[Fault]:
+    """A refusal is normal while nothing listens, and a host that has lost the address has its own fault."""
+    surveys = {each.node: each for each in node.observed.reported_surveys}
+    listening = {each.node for each in node.observed.etcds} - {node.name}
+    blocked = []
+    for port, owner in needed_ports(node.survey, tuple(surveys.values())).items() if node.survey else ():
+        state, address, addresses = node.probe.ports.get(port), address_in(f"//{port}"), surveys[owner].addresses
+        if address and addresses and address not in addresses:
+            continue
+        if state == "blocked" or (state == "refused" and owner in listening):
+            blocked.append(port)
+    if blocked:
+        yield Fault(
+            cause="port_blocked",
+            text=f"connections from {{nodes}} to port {blocked[0].rpartition(':')[2]} fail",
+            detail=f"cannot connect to {join_first(blocked, 3)}",
+            blocks_restore="always",
+        )
+
+
+def _return_address(nodes: Nodes) -> Repair:
+    """etcd rejects a peer whose source address is not in its certificate, so the routes to the peers change too."""
+
+    def steps(node: "InspectedNode") -> Iterator[str]:
+        yield f"ip address add {node.lost_address} dev {node.probe.device or 'DEVICE'}"
+        if peers := " ".join(node.peer_addresses):
+            route = "$(ip -o route get $peer | sed 's/ src .*//')"
+            yield f"for peer in {peers}; do ip route replace {route} src {node.lost_address}; done"
+        yield node.controls.restart
+
+    advice = (
+        "The certificates and etcd's member list name the old address. Check that no other machine has it now, give it "
+        "back, and make that permanent in DHCP or the host's network settings."
+    )
+    if nodes[0].controls.restore_readdresses:
+        advice += " To keep the new address instead, run the server once with --cluster-reset, and rejoin any others."
+    return Repair(advice, on_nodes(nodes, lambda node: [" && ".join(filter(None, steps(node)))]))
+
+
+def show_network(node: "InspectedNode") -> list[str]:
+    commands = ("ip rule", "ip route", "iptables -S", "nft list ruleset", "ss -ltnp")
+    return ["; ".join(each for each in commands if node.has_program(each.split()[0]))]
+
+
+def _open_port(nodes: Nodes) -> Repair:
+    def lines(node: "InspectedNode") -> Iterator[str]:
+        yield from show_network(node)
+        if node.api != "up" and not node.controls.service_is_etcd:
+            yield start_stopped(node)
+
+    advice = "Open the port: check the routes and firewalls at both ends and in between, and the address it listens on."
+    return Repair(advice, on_nodes(nodes, lines))
+
+
+REPAIRS: RepairTable = {
+    "address_changed": _return_address,
+    "port_blocked": _open_port,
+}

@@ -1,0 +1,233 @@
+"""The runtime, the services and the control plane's programs: which of them run, and how to start the others."""
+
+import shlex
+from collections.abc import Iterator
+from dataclasses import dataclass
+from typing import TYPE_CHECKING, Literal
+
+from holdfast.facts.etcd_log import (
+    shows_wrong_settings,
+)
+from holdfast.models.health import Fault
+from holdfast.planning.outages.controls import has_api_server
+from holdfast.planning.outages.repairs import Nodes, Repair, RepairTable, in_turn, on_nodes
+from holdfast.planning.outages.restarts import restart, show_log, start_stopped
+from holdfast.planning.outages.subjects.log_quotes import quote, quote_program
+from holdfast.planning.outages.subjects.reported_node import API, COMPONENTS, ETCD, ReportedNode
+
+if TYPE_CHECKING:
+    from holdfast.planning.outages.node_health import InspectedNode
+    from holdfast.planning.outages.node_state import NodeState
+
+# A process that is younger may be about to crash again.
+_SETTLED_S = 30
+_STARTING_S = 60
+
+
+@dataclass(frozen=True, eq=False)
+class ProcessFacts(ReportedNode):
+    def responds(self, component: str) -> bool:
+        return (component == ETCD and self.status is not None) or (component == API and self.probe.api == "up")
+
+    def has_stopped(self, component: str) -> bool:
+        """Return whether a component that should run here does not, or has only just restarted after a crash."""
+        program = self.probe.program(component)
+        if self.responds(component) or not (self.manifests(component) or (component == ETCD and self.layout)):
+            return False
+        return program.state == "stopped" or (program.is_fatal and program.age_s < _SETTLED_S)
+
+    def is_running(self, component: str) -> bool:
+        return self.probe.program(component).state in ("running", "frozen") and not self.has_stopped(component)
+
+    @property
+    def is_runtime_down(self) -> bool:
+        return self.probe.runtime == "down" and self.status is None
+
+    @property
+    def api(self) -> Literal["up", "unready", "down", "unknown", "absent"]:
+        known = [each for each in (self.survey, self.before) if each]
+        if known and not any(map(has_api_server, known)):
+            return "absent"
+        is_removed = self.survey is not None and not has_api_server(self.survey)
+        if self.probe.api == "unknown" and (is_removed or self.has_stopped(API)):
+            return "down"
+        return self.probe.api
+
+    def missing_images(self, component: str = "") -> list[str]:
+        """Return what the runtime lacks of the sandbox image, which every pod needs, and of the component's own."""
+        images = self.survey.inventory.images if self.survey and self.survey.inventory else {}
+        others = set(images.values()) - {images.get(component)}
+        return [image for image in self.probe.missing_images if image not in others]
+
+    def has_program(self, name: str) -> bool:
+        return name not in self.probe.missing_programs
+
+
+def runtime_faults(node: "NodeState") -> Iterator[Fault]:
+    unit = node.controls.runtime
+    yield from _frozen(node, "runtime", unit)
+    if node.is_runtime_down:
+        yield Fault(
+            cause="service_down",
+            text="the container runtime does not respond on {nodes}",
+            detail=quote(unit, node.probe.program("runtime").log),
+            component="runtime",
+            blocks_restore="always",
+        )
+
+
+def service_faults(node: "NodeState") -> Iterator[Fault]:
+    """A unit in which etcd runs also fails if the data is bad, and a restore starts it."""
+    probe, controls = node.probe, node.controls
+    yield from _frozen(node, "service", controls.service)
+    has_no_data = node.is_damaged or node.data in ("none", "empty")
+    if probe.service == "down" and not (controls.service_is_etcd and (has_no_data or _was_removed(node))):
+        yield Fault(
+            cause="service_down",
+            text=f"{controls.service} is not running on {{nodes}}",
+            detail=_why_service_stopped(node),
+            component="service",
+            blocks_restore="never" if controls.service_is_etcd else "without_files",
+        )
+    if probe.etcd_service == "down" and node.status is None and not node.has_bad_data:
+        text = f"{controls.etcd_service} is not running on {{nodes}}"
+        yield Fault(cause="service_down", text=text, detail=quote(ETCD, probe.etcd_log), component=ETCD)
+
+
+def _was_removed(node: "NodeState") -> bool:
+    """A removed member exits at each start. K3s and RKE2 remove a server's member when its Node is deleted."""
+    observed = node.observed
+    are_all_elsewhere = len(observed.member_list()) == len(observed.etcds)
+    return node.is_etcd_silent and node.is_unlisted and are_all_elsewhere and observed.seen_voters().has_quorum
+
+
+def _why_service_stopped(node: "NodeState") -> str:
+    """A working kubelet logs errors too, so only a fatal one explains its exit."""
+    service, line = node.controls.service, node.probe.service_log
+    if service == "kubelet" and line and not node.probe.program("service").is_fatal:
+        return "Holdfast found no fatal error in kubelet's log, so it may have been stopped or killed"
+    return quote(service, line)
+
+
+def image_faults(node: "NodeState") -> Iterator[Fault]:
+    """kubelet pulls images, so a missing one is a fault only if its pod is down."""
+    for name in filter(node.has_stopped, COMPONENTS):
+        if needed := node.missing_images(name):
+            yield Fault(
+                cause="image_missing",
+                text=f"{name} cannot start without the image {needed[0]} on {{nodes}}",
+                detail=quote("kubelet", node.probe.program(name).kubelet_log),
+                component=name,
+                blocks_restore="with_own_files" if is_reconfigured(node, name) else "always",
+            )
+
+
+def process_faults(node: "NodeState") -> Iterator[Fault]:
+    """The other components also exit if etcd is down, so their exits count only as a lack of readiness."""
+    for name in COMPONENTS:
+        yield from _frozen(node, name, name)
+    if node.failure and node.failure.code == "etcd_data_owner":
+        yield Fault(cause="data_owner", text="etcd's data has the wrong owner on {nodes}", detail=node.reported)
+        return
+    if node.has_bad_data or node.controls.service_is_etcd:
+        return
+    etcd = node.probe.program(ETCD)
+    is_misconfigured = etcd.is_fatal and (shows_wrong_settings(etcd.log) or is_reconfigured(node, ETCD))
+    if node.has_stopped(ETCD) and (is_misconfigured or etcd.kubelet_log):
+        yield Fault(
+            cause="etcd_down",
+            text="etcd cannot start on {nodes}",
+            detail=quote_program(node, ETCD),
+            component=ETCD,
+            blocks_restore="with_own_files",
+        )
+
+
+def _frozen(node: "NodeState", component: str, name: str) -> Iterator[Fault]:
+    if node.probe.program(component).state == "frozen" and not node.responds(component):
+        text = f"a signal has suspended {name} on {{nodes}}"
+        yield Fault(cause="process_frozen", text=text, component=component, blocks_restore="always")
+
+
+def is_reconfigured(node: "NodeState", component: str) -> bool:
+    return any(each.component == component for each in node.changes or ())
+
+
+def _start_service(nodes: Nodes) -> Repair:
+    def lines(node: "InspectedNode") -> Iterator[str]:
+        yield show_log(node, node.fault.component)
+        if node.is_runtime_down:
+            units = (each for each in (node.before.boot_units if node.before else ()) if each != "kubelet")
+            yield f"systemctl restart {' '.join(units) or node.controls.runtime}"
+        if not (node.is_runtime_down and node.probe.service == "up"):  # kubelet reconnects on its own
+            yield node.controls.restart
+
+    return Repair("Fix what keeps it from running, and start it.", on_nodes(nodes, lines))
+
+
+def _resume(nodes: Nodes) -> Repair:
+    def lines(node: "InspectedNode") -> Iterator[str]:
+        if pid := node.probe.program(node.fault.component).pid:
+            yield f"kill -CONT {pid}"
+
+    return Repair("Let it continue.", on_nodes(nodes, lines))
+
+
+def _pull_images(nodes: Nodes) -> Repair:
+    def lines(node: "InspectedNode") -> Iterator[str]:
+        pull = "crictl pull" if node.probe.client == "crictl" else "ctr -n k8s.io images pull"
+        yield from (f"{pull} {shlex.quote(image)}" for image in node.probe.missing_images)
+        yield start_stopped(node)
+
+    advice = "Correct the image's name if it is wrong. Otherwise pull it, or import it from a node that has it."
+    return Repair(advice, on_nodes(nodes, lines))
+
+
+def fix_program(nodes: Nodes) -> Repair:
+    def lines(node: "InspectedNode") -> Iterator[str]:
+        yield show_log(node, node.fault.component)
+        yield from restart(node, *(each.component for each in node.health.faults if each.cause == node.fault.cause))
+
+    advice = "Fix what its log shows, and restart it, so that it reads its files again."
+    programs = (node.probe.program(node.fault.component) for node in nodes)
+    if all(each.state == "running" and not each.is_fatal and 0 < each.age_s < _STARTING_S for each in programs):
+        advice = f"It has only just started, so first check again in a minute. If it still fails: {advice}"
+    if nodes[0].fault.component == "kube-controller-manager" and "provide credentials" in nodes[0].fault.detail:
+        advice += (
+            " Check that the service accounts' keys (kubeadm's sa.key and sa.pub) are a pair, and the same on every "
+            "node. If you correct them, restart the API server too."
+        )
+    if nodes[0].controls.service_is_etcd:
+        return in_turn(advice, nodes, lines)
+    return Repair(advice, on_nodes(nodes, lines))
+
+
+def investigate(nodes: Nodes) -> Repair:
+    """Without a cause, nothing shows that a program would start again, so whatever runs is left running."""
+
+    def lines(node: "InspectedNode") -> Iterator[str]:
+        component = node.fault.component
+        yield show_log(node, component)
+        if not (node.responds(component) or node.is_running(component)):
+            yield start_stopped(node)
+
+    return Repair("Read its log, and fix what that shows.", on_nodes(nodes, lines))
+
+
+def _fix_owner(nodes: Nodes) -> Repair:
+    def lines(node: "InspectedNode") -> Iterator[str]:
+        if node.layout:
+            yield f"chown -R {node.layout.runs_as} {shlex.quote(node.layout.host_data_dir)}/"
+        yield node.controls.restart
+
+    return Repair("Give the data to the user that etcd runs as.", on_nodes(nodes, lines))
+
+
+REPAIRS: RepairTable = {
+    "service_down": _start_service,
+    "process_frozen": _resume,
+    "image_missing": _pull_images,
+    "data_owner": _fix_owner,
+    "etcd_down": fix_program,
+    "unknown": investigate,
+}

@@ -1,0 +1,162 @@
+"""Whether a node's API server, controllers and kubelet do their work, once they run."""
+
+import json
+import re
+import shlex
+from collections.abc import Iterator
+from dataclasses import replace
+from http import HTTPStatus
+from typing import TYPE_CHECKING
+
+from holdfast.facts.api_errors import shows_broken_policy
+from holdfast.facts.inventory import flag_mark
+from holdfast.models.health import CureCommand, Fault
+from holdfast.planning.outages.proof import combined_proof
+from holdfast.planning.outages.repairs import Nodes, Repair, RepairTable, on_nodes
+from holdfast.planning.outages.subjects.log_quotes import quote, quote_program
+from holdfast.planning.outages.subjects.processes import fix_program, investigate
+from holdfast.planning.outages.subjects.reported_node import API, CONDITIONS, CONTROLLERS
+
+if TYPE_CHECKING:
+    from holdfast.planning.outages.node_health import InspectedNode
+    from holdfast.planning.outages.node_state import NodeState
+
+_ACCOUNTS_FLAG = "use-service-account-credentials"
+_DENIED_WORK = re.compile(r'User "system:kube-controller-manager" cannot (?!list|watch)\w+ resource "(?!leases)')
+
+
+def api_faults(node: "NodeState") -> Iterator[Fault]:
+    probe = node.probe
+    if probe.webhook:
+        text = f"the admission webhook {probe.webhook} cannot be called, so the API server rejects writes"
+        detail = probe.proof("pods").detail or probe.proof("configmaps").detail
+        yield Fault(cause="webhook_down", text=text, detail=quote("API server", detail))
+    elif node.api in ("down", "unready"):
+        said, response = quote_program(node, API) or quote(API, probe.api_log), probe.proof("readiness").detail.strip()
+        is_down = node.api == "down"
+        yield Fault(
+            cause="api_down",
+            text=f"the API server is {'down' if is_down else 'not ready'} on {{nodes}}",
+            detail=said if is_down and said else "; ".join(filter(None, (response, said))),
+            component=API,
+            blocks_restore="as_cause" if is_down else "never",
+        )
+    elif probe.proof("cache").state == "failed":
+        detail = "; ".join(filter(None, (probe.proof("cache").detail, quote_program(node, API))))
+        yield Fault(cause="api_down", text="the API server cannot list Pods on {nodes}", detail=detail, component=API)
+
+
+def controller_faults(node: "NodeState") -> Iterator[Fault]:
+    for name in CONTROLLERS:
+        lease = combined_proof(node.observed, name)
+        if node.has_stopped(name):
+            text = f"{name} is down on {{nodes}}"
+        elif lease.state == "failed" and node.api != "absent":
+            text = f"{name} does not renew its Lease on {{nodes}}"
+        elif _lacks_service_accounts(node, name):
+            text = f"{name} lacks permissions without --{_ACCOUNTS_FLAG}=true on {{nodes}}"
+        else:
+            continue
+        yield Fault(
+            cause="controller_down", text=text, detail=quote_program(node, name) or lease.detail, component=name
+        )
+
+
+def _lacks_service_accounts(node: "NodeState", name: str) -> bool:
+    """The controller manager's own user may hold the Lease, but may not do the controllers' work.
+
+    A starting API server briefly denies even the Lease and watches, so those denials do not count.
+    """
+    marks = node.flag_marks(name)
+    if not marks or flag_mark(_ACCOUNTS_FLAG, "true") in marks:
+        return False
+    return _DENIED_WORK.search(node.probe.program(name).log.replace("\\", "")) is not None
+
+
+def node_faults(node: "NodeState") -> Iterator[Fault]:
+    probe = node.probe
+    if probe.proof("node").state == "failed":
+        said = quote(node.controls.service, probe.program("service").log)
+        detail = " ".join(filter(None, (probe.proof("node").detail, said)))
+        yield Fault(cause="node_not_ready", text="kubelet is not Ready on {nodes}", detail=detail, component="service")
+    for condition in CONDITIONS:
+        if (proof := probe.proof(condition)).state == "failed":
+            text = f"Kubernetes reports {condition} on {{nodes}}, which keeps new pods away"
+            yield Fault(cause="node_not_ready", text=text, detail=proof.detail, component="service")
+    for resource in ("pods", "configmaps"):
+        if probe.proof(resource).state == "failed" and not probe.webhook:
+            text = f"the API server fails to create {resource} on {{nodes}}"
+            yield Fault(cause="writes_fail", text=text, detail=probe.proof(resource).detail, component=API)
+
+
+def _fix_kubelet(nodes: Nodes) -> Repair:
+    if nodes[0].probe.proof("node").state != "failed":
+        advice = (
+            "Free what the Node lacks, or correct kubelet's eviction thresholds or the network plugin. kubelet keeps "
+            "reporting pressure for five more minutes."
+        )
+        return Repair(advice, (kubectl_command(nodes[0], "describe nodes"),))
+    repair, survey = fix_program(nodes), nodes[0].survey
+    if runtime := nodes[0].controls.runtime:
+        advice = f"If you put back a network plugin's configuration, restart {runtime} too."
+        repair = replace(repair, advice=f"{repair.advice} {advice}")
+    if survey is None or survey.node_name in ("", survey.hostname.lower()):
+        return repair
+    advice = (
+        f"The host is named {survey.hostname}, but kubelet's certificate is for {survey.node_name}. If the host was "
+        "renamed, first give it its old name back."
+    )
+    return Repair(f"{repair.advice} {advice}", repair.commands)
+
+
+def _fix_writes(nodes: Nodes) -> Repair:
+    if not shows_broken_policy(nodes[0].fault.detail):
+        return investigate(nodes)
+    advice = (
+        "An admission policy is broken, and denies every request that it matches. As a cluster administrator, correct "
+        "the policy or recreate its parameters. To bypass it, save its binding to a file and delete the binding."
+    )
+    return Repair(advice, (kubectl_command(nodes[0], "get validatingadmissionpolicybindings"),))
+
+
+def bypass_webhook(node: "InspectedNode") -> Repair:
+    probe = node.probe
+    patch = json.dumps({"webhooks": [{"name": probe.webhook, "failurePolicy": "Ignore"}]}, separators=(",", ":"))
+    owner = shlex.quote(probe.webhook_configuration or "KIND/NAME")
+    advice = (
+        "As a cluster administrator, let requests bypass the webhook until its service runs again. Afterwards, set "
+        "failurePolicy back to Fail."
+    )
+    return Repair(advice, (kubectl_command(node, f"patch {owner} -p {shlex.quote(patch)}"),))
+
+
+def kubectl_command(node: "InspectedNode", arguments: str) -> CureCommand:
+    """Return a command for the node, or for the user's own machine if the node has no kubectl."""
+    kubectl = node.controls.kubectl
+    if kubectl and node.has_program(kubectl.partition(" ")[0]):
+        return CureCommand(line=f"{kubectl} {arguments}", nodes=(node.name,))
+    return CureCommand(line=f"kubectl {arguments}")
+
+
+def admit_administrator(nodes: Nodes) -> Repair:
+    if nodes[0].probe.proof("administrator").http_status != HTTPStatus.FORBIDDEN:
+        return Repair("Issue its certificate again.", on_nodes(nodes, lambda _: ["kubeadm certs renew admin.conf"]))
+    bind = (
+        "kubectl --kubeconfig /etc/kubernetes/super-admin.conf create clusterrolebinding kubeadm:cluster-admins "
+        "--clusterrole cluster-admin --group kubeadm:cluster-admins"
+    )
+    # The other tests pass only on a node that has super-admin.conf.
+    node = next((each for each in nodes if each.probe.proof("node").state == "passed"), nodes[0])
+    advice = (
+        "Unless it was revoked on purpose, bind it to cluster-admin again. That needs super-admin.conf, which kubeadm "
+        "writes on the first control-plane node."
+    )
+    return Repair(advice, (CureCommand(line=bind, nodes=(node.name,)),))
+
+
+REPAIRS: RepairTable = {
+    "api_down": fix_program,
+    "controller_down": fix_program,
+    "node_not_ready": _fix_kubelet,
+    "writes_fail": _fix_writes,
+}
