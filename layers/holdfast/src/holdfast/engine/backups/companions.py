@@ -161,10 +161,22 @@ def _pack_pki_below(path: Path, source: PageSource) -> Companion:
         files = named_files(path).others
     except (DamagedError, InvalidInputError) as error:
         raise _invalid(f"{path}: {error.message}", _PKI_HINT) from error
-    keys = [name for name in files if PurePosixPath(name).name == "ca.key"]
-    found = _pack_pki(files, PurePosixPath(min(keys, key=_preference, default="")).parent, source, within=path)
+    found = _pack_fitting_pki(files, source, within=path)
     left_out = tuple(str(path / name) for name in files if name not in found.names)
     return Companion(found.packed, tuple(str(path / name) for name in found.names), left_out)
+
+
+def _pack_fitting_pki(files: _Files, source: PageSource, within: Path) -> Companion:
+    """Try each folder that has a CA's key. If none fits, raise the error of the likeliest."""
+    keys = sorted((name for name in files if PurePosixPath(name).name == "ca.key"), key=_preference)
+    folders = [PurePosixPath(name).parent for name in keys or [""]]
+    errors = []
+    for folder in sorted(folders, key=lambda each: str(each / "sa.key") not in files):
+        try:
+            return _pack_pki(files, folder, source, within)
+        except InvalidInputError as error:
+            errors.append(error)
+    raise errors[0]
 
 
 def _pack_pki(files: _Files, pki: PurePosixPath, source: PageSource, within: Path = Path()) -> Companion:
@@ -182,8 +194,13 @@ def _pack_pki(files: _Files, pki: PurePosixPath, source: PageSource, within: Pat
         raise _invalid(f"{within / pki / 'ca.crt'} contains no certificate", _PKI_HINT)
     if not _has_ca_of(source, authorities):
         raise _invalid(f"{within / pki / 'ca.crt'} is not the CA of the cluster in the snapshot", _PKI_HINT)
-    packed = _tar({f"{root}/{PurePosixPath(name).relative_to(folder)}": each for name, each in contents.items()})
-    return Companion(packed, tuple(contents))
+    places = {name: f"{root}/{PurePosixPath(name).relative_to(folder)}" for name in contents}
+    etcd = pki.parent / "etcd"
+    if pki != pki.parent and not files.get(str(pki / "etcd/ca.crt")) and files.get(str(etcd / "ca.crt")):
+        keys = dict(_files_in(files, etcd, str(within / etcd)))  # some tools keep etcd's keys beside the cluster's
+        places |= {name: f"{_ROOT}/pki/etcd/{PurePosixPath(name).relative_to(etcd)}" for name in keys}
+        contents |= keys
+    return Companion(_tar({places[name]: each for name, each in contents.items()}), tuple(contents))
 
 
 def _has_ca_of(source: PageSource, authorities: set[bytes]) -> bool:
