@@ -189,7 +189,8 @@ def _report(out: Path, report: "SalvageReport", *, best_effort: bool = False) ->
     if report.gap and report.damaged and not best_effort:
         yield "The damaged databases may have newer writes. To rescue them too, use --best-effort."
     bump = MIN_REVISION_BUMP + max(report.seen_revision - report.revision, 0)
-    yield "To restore it:"
+    yield f"To take single objects out of it: holdfast snapshot get {shlex.quote(str(out))} KIND/NAME -n NAMESPACE"
+    yield "Only if it is to replace the whole cluster's data:"
     yield from _restore_steps(out, bump)
 
 
