@@ -22,10 +22,10 @@ from holdfast.models.restore import ChangeRequest, RestoreFacts
 from holdfast.models.restore_source import OwnHistory, RestoreSource
 from holdfast.models.settings import NodeSettings
 from holdfast.planning.node_facts import main_etcd
-from holdfast.planning.outages.chain import repair_of
 from holdfast.planning.outages.diagnosis import OutageFacts, diagnose_outage
 from holdfast.planning.outages.node_health import InspectedNode
 from holdfast.planning.outages.plan_findings import check_repairs, cure_hint
+from holdfast.planning.outages.repairs import repair_of
 from holdfast.planning.outages.safety import safe_cure
 from holdfast.planning.outages.without_stack import Login, Workstation, without_stack
 from holdfast.planning.restores.inspection.observed_cluster import ObservedCluster

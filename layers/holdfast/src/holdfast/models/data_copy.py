@@ -36,6 +36,12 @@ class DataCopy(Model):
     backup: BackupId | None = Field(default=None, description="The backup that holds it.")
     target: RecoveryTarget | None = Field(default=None, description="How to name it, if it is a point.")
     stored_at: Utc | None = None
+    folder: str = Field(
+        default="",
+        exclude_if=lambda value: not value,
+        description="Where it is on its node, if that is not the configured data folder.",
+    )
+    etcd_cluster_id: str = Field(default="", exclude_if=lambda value: not value, description="That of such a folder.")
 
     @property
     def is_on_node(self) -> bool:

@@ -18,3 +18,9 @@ class LostData(StoredModel):
     command: str  # restores the newest copy from before the loss
     # `command` is refused until the cluster has a transport that can restore.
     needs_transport: bool = Field(default=False, exclude_if=lambda value: not value)
+
+
+class LossOnNodes(LostData):
+    """A loss that only the nodes show. No backup precedes it, so it is never stored or returned as `lost_data`."""
+
+    last_good: str = ""

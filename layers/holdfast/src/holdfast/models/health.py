@@ -1,5 +1,6 @@
 """The health of a cluster's nodes, and the diagnosis that follows from it."""
 
+from datetime import UTC, datetime
 from typing import Annotated, Literal
 
 from pydantic import Field, StringConstraints
@@ -78,6 +79,7 @@ class Peer(StoredModel):
     port: Literal["open", "refused", "blocked", "unknown"] = "unknown"
     member_id: str = "0"
     leader_id: str = "0"
+    cluster_id: str = Field(default="0", exclude_if=lambda value: value == "0")
     members: tuple[Member, ...] = ()
 
     @property
@@ -126,6 +128,29 @@ class ClusterState(StoredModel):
     pods: tuple[TroubledPod, ...] = ()
 
 
+class DataFolder(StoredModel):
+    """A member's files outside the configured place (node/health_data.sh). `path` contains snap/db."""
+
+    path: Annotated[str, StringConstraints(pattern=r"^/[^\x00-\x1f\x7f]*$")]
+    is_open: bool = False  # a running etcd uses it
+    is_own: bool = False  # its files were seen to name the peer URL of this node's member
+    revision: int | None = None  # None if the database was not read, or is damaged
+    log_head: Annotated[str, StringConstraints(pattern=r"^(?:[0-9a-f]{2})*$")] = ""  # the start of its log, in hex
+    files: tuple[tuple[int, int], ...] = ()  # (size, modification time) of the database, then of each log file
+
+    @property
+    def db_size(self) -> int:
+        return self.files[0][0] if self.files else 0
+
+    @property
+    def wal_size(self) -> int:
+        return sum(size for size, _ in self.files[1:])
+
+    @property
+    def written_at(self) -> datetime:
+        return datetime.fromtimestamp(max((time for _, time in self.files), default=0), UTC)
+
+
 class HealthProbe(StoredModel):
     """The report of node/health.sh, which hides the secrets in what it quotes."""
 
@@ -159,6 +184,12 @@ class HealthProbe(StoredModel):
     cluster: ClusterState | None = Field(
         default=None, exclude_if=lambda value: value is None
     )  # None if it was not read
+    folders: tuple[DataFolder, ...] = Field(default=(), exclude_if=lambda value: not value)
+    # The running etcd has another database open than the configured one.
+    runs_elsewhere: bool = Field(default=False, exclude_if=lambda value: not value)
+    # The revision of the API server's cache of Pods, and etcd's a moment later. Both are 0 if either is unknown.
+    cache_revision: int = Field(default=0, exclude_if=lambda value: not value)
+    etcd_revision: int = Field(default=0, exclude_if=lambda value: not value)
 
     def program(self, name: str) -> Program:
         return self.programs.get(name) or Program()
@@ -234,9 +265,17 @@ class CureCommand(Model):
     line: str
     nodes: tuple[str, ...] = ()
     replaces: str = Field(default="", exclude=True)  # the node whose member the command replaces
+    backs_up: bool = Field(default=False, exclude=True)  # it takes the backup that the next command needs
     needs_stack: bool = Field(default=False, exclude=True)
     effects: Effects = Field(default=Effects(), exclude=True)
     restore: AdvisedRestore | None = Field(default=None, exclude=True)  # if that is what the line starts
+
+
+class AssistedCure(Model):
+    """A cure that registers the cluster, so that Holdfast can carry it out."""
+
+    advice: str
+    commands: tuple[CureCommand, ...]
 
 
 class Diagnosis(Model):
@@ -253,3 +292,7 @@ class Diagnosis(Model):
     move: AdvisedRestore | None = Field(default=None, exclude=True)  # which `advice` offers in place of the repair
     nodes: tuple[NodeHealth, ...] = ()
     notes: tuple[str, ...] = ()  # what has changed or was not checked, which need not be a fault
+    # Those of `notes` that ask for nothing.
+    background: tuple[str, ...] = Field(default=(), exclude_if=lambda value: not value)
+    # For a cluster that is not registered: the shorter alternative to `advice` and `commands`.
+    assisted: AssistedCure | None = Field(default=None, exclude_if=lambda value: value is None)

@@ -40,6 +40,8 @@ class RestoreSource(Model):
     may_continue: bool = Field(default=False, exclude_if=lambda value: not value)
     # What the search has read and compared. It goes into the plan's `lost`, and is empty in a plan.
     copies: tuple[DataCopy, ...] = Field(default=(), exclude_if=lambda value: not value)
+    # The folder on `node` that has the data, if that is not the configured one.
+    folder: DataCopy | None = Field(default=None, exclude_if=lambda value: value is None)
 
     @property
     def is_own_data(self) -> bool:
@@ -60,6 +62,7 @@ class NodeCopy(Model):
     reported_revision: int = 0  # as the node reported it before the upload; 0 if it is unknown
     stays_apart: bool = False  # its member has not joined the others, possibly because its data differs
     history: int = 0  # numbers the histories, if the members' logs have diverged
+    folder: DataCopy | None = Field(default=None, exclude_if=lambda value: value is None)  # as in `RestoreSource`
 
     @property
     def backup_id(self) -> str:

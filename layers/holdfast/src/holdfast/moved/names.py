@@ -78,10 +78,11 @@ NAMES: Mapping[str, str] = {
         "holdfast.planning.outages.subjects.member_data:delete_undecodable"
     ),
     "holdfast.planning.outages.repairs:kubectl_command": "holdfast.planning.outages.subjects.readiness:kubectl_command",
-    "holdfast.planning.outages.repairs:needs_repair": "holdfast.planning.outages.chain:needs_repair",
     "holdfast.planning.outages.repairs:reclaim_space": "holdfast.planning.outages.subjects.member_data:reclaim_space",
     "holdfast.planning.outages.repairs:remove_member": "holdfast.planning.outages.subjects.member_data:remove_member",
-    "holdfast.planning.outages.repairs:repair_of": "holdfast.planning.outages.chain:repair_of",
     "holdfast.planning.outages.repairs:show_network": "holdfast.planning.outages.subjects.network:show_network",
     "holdfast.planning.outages.repairs:stop_members": "holdfast.planning.outages.subjects.member_data:stop_members",
+    "holdfast.planning.outages.repairs:Repair": "holdfast.planning.outages.subjects.repair:Repair",
+    "holdfast.planning.outages.repairs:on_nodes": "holdfast.planning.outages.subjects.repair:on_nodes",
+    "holdfast.planning.outages.repairs:with_effects": "holdfast.planning.outages.subjects.repair:with_effects",
 }

@@ -63,7 +63,7 @@ _EXTRA_FUNCTIONS = {
     "snapshot": ("sending",),
     "bundle": ("certificates",),
     "survey": ("units", "api", "redact"),
-    "facts": ("health_logs", "health_api", "health_cluster", "health_peers", "health"),
+    "facts": ("health_logs", "health_api", "health_cluster", "health_peers", "health_data", "health"),
 }
 
 

@@ -6,7 +6,7 @@
 # (1 or empty), etcd_log and api_log ("pod NAME", "docker NAME", "unit NAME", or empty). The API server is reached with
 # kubectl (a command line) or else with api_url, api_ca, api_cert and api_key.
 # Optional: runtime_unit, etcd_service (a unit besides `service`), clients_config (a kubeconfig), node_name,
-# scheduler_namespace, has_no_leader and service_is_etcd (1 or empty), and lines of ports (HOST:PORT), images,
+# scheduler_namespace, cached_etcd (the URL of the API server's etcd), has_no_leader and service_is_etcd (1 or empty), and lines of ports (HOST:PORT), images,
 # recorded_files and own_certificates ("ADDRESS PATH").
 PROBE_S=4
 # A process that is younger may be about to crash again.
@@ -230,9 +230,11 @@ joined() { # KIND: print the results of that kind, separated by commas
 }
 
 finish_probes() { # set $health to the report. Call find_tool first
+	probe_folders
 	probe_data >"$probes/field.data"
 	printf '"runtime":"%s","client":"%s"\n' "$runtime_state" "$runtime_client" >"$probes/field.runtime"
 	wait
+	[ ! -e "$probes/folder.1" ] || echo "\"folders\":[$(joined folder)]" >"$probes/field.folders"
 	# shellcheck disable=SC2034 # used by restore/facts.sh
 	health="{$(joined field),\"programs\":{$(joined program)},\"ports\":{$(joined port)},\"proofs\":{$(joined proof)},\"peers\":[$(joined peer)]}"
 	rm -rf "$probes"

@@ -91,10 +91,22 @@ prove_admission() { # RESOURCE OBJECT: a denial passes, because it shows that th
 	esac
 }
 
+report_revisions() { # CACHED_LIST: etcd is read afterwards, so that a sound cache is never ahead of it
+	[ -n "${cached_etcd:-}" ] || return 0
+	cached=${1#*\"resourceVersion\":} stored=$(post_etcd "${cached_etcd%/}" kv/range '{"key":"AA=="}')
+	cached=${cached#*\"} stored=${stored#*\"revision\":\"}
+	cached=${cached%%\"*} stored=${stored%%\"*}
+	case $cached:$stored in :* | *: | *:*:* | *[!0-9:]*) return 0 ;; esac
+	echo "\"cache_revision\":$cached,\"etcd_revision\":$stored"
+}
+
 check_pod_cache() { # one Pod that cannot be read empties the cache, and stalls the controllers, while /readyz still passes
 	for pause in 0 2; do # the cache also starts again after a lost watch
 		sleep $pause
-		response=$(call_api '/api/v1/pods?resourceVersion=0&fieldSelector=metadata.name%3Dholdfast-probe') && return
+		response=$(call_api '/api/v1/pods?resourceVersion=0&fieldSelector=metadata.name%3Dholdfast-probe') && {
+			report_revisions "$response" >"$probes/field.revisions"
+			return
+		}
 		case $response in *'(re)initializing'* | *InternalError* | *'from server: '* | *'"code":'*500*) ;; *) return 0 ;; esac
 	done
 	proof cache failed "$(status_message "$response")"

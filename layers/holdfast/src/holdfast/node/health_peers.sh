@@ -53,9 +53,9 @@ probe_peer() { # PEER_URL CLIENT_URL FILE
 	[ -z "$2" ] || [ -z "${finds_peers:-}" ] || list_members "$2" >"$3.members" &
 	status=$([ -z "$2" ] || post_etcd "$2" maintenance/status)
 	wait
-	printf '{"url":"%s","port":"%s","member_id":"%s","leader_id":"%s","members":[%s]}\n' \
+	printf '{"url":"%s","port":"%s","member_id":"%s","leader_id":"%s","cluster_id":"%s","members":[%s]}\n' \
 		"$1" "$(cat "$3.port")" "$(hex_id member_id "$status")" \
-		"$(hex_id leader "$status")" "$(cat "$3.members" 2>/dev/null)"
+		"$(hex_id leader "$status")" "$(hex_id cluster_id "$status")" "$(cat "$3.members" 2>/dev/null)"
 }
 
 recorded_peers() { # kubeadm's first manifest names only its own member, so a stopped member's files are searched too

@@ -415,7 +415,7 @@ def _check_control_plane(
     """Raise PermanentError `no_etcd_here` unless the hosts are a control plane.
 
     `may_be_blank` accepts the replacements of a lost one: hosts of which none has any part of it. For a new cluster,
-    they must not be workers either.
+    they must not be workers either. It also accepts blank machines beside a control plane, as after a reset.
     """
     from holdfast.engine.registry.new_cluster import omitted_members, require_control_plane, require_member
     from holdfast.planning.restores.hosts.host_identity import is_blank
@@ -427,9 +427,15 @@ def _check_control_plane(
         warning = f"warning: there is no control plane on {names}. Backups fail until you restore {restore}."
         print_note(warning)
         return
+    blank = [each for each in surveyed if may_be_blank and each.host.installed and is_blank(each.survey)]
     for each in surveyed:
-        require_control_plane(each.name, driver, each.survey)
+        if each not in blank:
+            require_control_plane(each.name, driver, each.survey)
     require_member(surveys)
+    if blank:
+        names = join_all([each.name for each in blank])
+        print_note(f"warning: there is no control plane on {names}, until you replace a member there.")
+        return
     with spinner("listing etcd's members"):
         omitted = omitted_members(surveys, driver, shells)
     if omitted:

@@ -14,17 +14,18 @@ from holdfast.planning.text.safe_text import printable
 if TYPE_CHECKING:
     from rich.console import RenderableType
 
-    from holdfast.models.health import Diagnosis, NodeHealth
+    from holdfast.models.health import AssistedCure, Diagnosis, NodeHealth
     from holdfast.models.members import MemberReport, MemberRow
 
 _NODE_COLUMNS = ("NODE", "REACHABLE", "SERVICE", "FILES", "CERTS", "DISK", "ADDRESS", "ETCD", "API", "DATA")
 _STYLES = {"ok": "green", "failed": "bold red", "unknown": "yellow", "absent": ""}
 
 
-def member_view(report: "MemberReport") -> "Iterator[RenderableType]":
+def member_view(report: "MemberReport", *, verbose: bool = False) -> "Iterator[RenderableType]":
     """Yield the verdict first and its command last. In an outage, the rows of the nodes stand in for their members."""
     verdict = report.verdict
     nodes = verdict.nodes if verdict else ()
+    background = verdict.background if verdict else ()
     is_well = verdict is None or verdict.cure == "none"
     if verdict:
         yield from (
@@ -45,16 +46,22 @@ def member_view(report: "MemberReport") -> "Iterator[RenderableType]":
     yield quorum_line(report)
     yield from (f"note: {note}" for note in report.notes if not nodes)
     yield from verdict.evidence if verdict else ()
-    yield from (f"note: {note}" for note in (verdict.notes if verdict else ()))
+    yield from (f"note: {note}" for note in (verdict.notes if verdict else ()) if verbose or note not in background)
     if report.lost_data:
         from holdfast.planning.lifecycle.data_loss import intended_loss_hint
 
         yield intended_loss_hint(report.lost_data)
-    if verdict and verdict.advice:
+    if verdict and verdict.assisted:
+        if not verbose:
+            yield "note: to see how to do this manually, add --verbose"
+        yield from ("", *cure_lines(verdict.assisted))
+        if verbose:
+            yield from ("", "To do it manually instead:", *cure_lines(verdict))
+    elif verdict and verdict.advice:
         yield from ("", *cure_lines(verdict))
 
 
-def cure_lines(verdict: "Diagnosis") -> Iterator[str]:
+def cure_lines(verdict: "Diagnosis | AssistedCure") -> Iterator[str]:
     yield verdict.advice
     for where, commands in groupby(verdict.commands, key=lambda command: command.nodes):
         if where:

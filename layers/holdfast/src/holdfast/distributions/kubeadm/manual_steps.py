@@ -8,9 +8,10 @@ from holdfast.planning.edits.members import joining, member_files
 from holdfast.planning.edits.splices import combined, edit_command
 from holdfast.planning.outages.manual_steps import ManualSteps
 from holdfast.planning.outages.node_health import InspectedNode
-from holdfast.planning.outages.repairs import Nodes, Repair, on_nodes, with_effects
+from holdfast.planning.outages.repairs import Nodes
 from holdfast.planning.outages.restarts import quietly, stop_containers
 from holdfast.planning.outages.safety import kept_nodes
+from holdfast.planning.outages.subjects.repair import Repair, on_nodes, with_effects
 from holdfast.planning.outages.subjects.reported_node import COMPONENTS, ETCD
 from holdfast.planning.restores.execution.restore_plan import MIN_REVISION_BUMP
 

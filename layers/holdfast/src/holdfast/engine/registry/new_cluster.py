@@ -88,7 +88,7 @@ def driver_for(hosts: Iterable[Host]) -> str:
     """Return the distribution that all hosts run. Raises InvalidInputError `distribution_unknown`."""
     listed = list(hosts)
     are_blank = not any(host.drivers for host in listed)
-    drivers_by_host = {host.ssh_target: host.installed if are_blank else host.drivers for host in listed}
+    drivers_by_host = {host.ssh_target: host.drivers or host.installed for host in listed}
     common = [name for name, _ in MARKER_PATHS if all(name in drivers for drivers in drivers_by_host.values())]
     if common:
         return common[0]

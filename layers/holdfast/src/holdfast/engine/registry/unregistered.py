@@ -18,7 +18,7 @@ from holdfast.models.run import Pending
 from holdfast.planning.outages.controls import NodeControls
 from holdfast.planning.outages.lost_machines import LostCluster, onto_blank_machines
 from holdfast.planning.outages.node_health import InspectedNode
-from holdfast.planning.outages.without_stack import Login, Workstation, without_stack
+from holdfast.planning.outages.without_stack import NEW_CLUSTER, Login, Workstation, without_stack
 from holdfast.planning.restores.plan.members import member_report
 
 _MARKERS = (*MARKER_PATHS, *REMNANT_PATHS, *WORKER_PATHS, *PROGRAM_PATHS)
@@ -86,8 +86,8 @@ def inspect_unregistered(
     # `services` reach the nodes by their names, so the addresses and the secret are never used.
     hosts = [{"name": name, "host": f"node-{number}.invalid"} for number, name in enumerate(cluster.logins)]
     transport = {"kind": "ssh", "user": "root", "credentials": "holdfast/unused", "nodes": hosts}
-    spec = ClusterSpec.model_validate({"id": cluster.driver, "driver": cluster.driver, "transport": transport})
-    observed, _ = inspect_hosts(services, spec, "members", wait)
+    spec = ClusterSpec.model_validate({"id": NEW_CLUSTER, "driver": cluster.driver, "transport": transport})
+    observed, _ = inspect_hosts(services, spec, "members", wait, is_registered=False)
     driver, now = distribution_of(spec.driver), services.clock()
 
     def inspected(name: str) -> InspectedNode:
@@ -96,11 +96,17 @@ def inspect_unregistered(
             name, observed, None, driver.controls(survey) if survey else NodeControls(), OwnHistory(), now
         )
 
-    report = member_report(None, spec, observed, now)
+    report = member_report(None, spec, observed, now).model_copy(update={"cluster_id": cluster.driver})
     if report.verdict is None:
         return report
     nodes = tuple(map(inspected, cluster.logins))
-    workstation = Workstation(cluster.logins, tuple(ssh_options), driver.companion, has_folder=find_lost is not None)
+    workstation = Workstation(
+        cluster.logins,
+        tuple(ssh_options),
+        driver.companion,
+        has_folder=find_lost is not None,
+        can_assist=driver.planner.restores_own_data,
+    )
     verdict = without_stack(report.verdict, nodes, driver.manual_steps, workstation)
     if find_lost and verdict.cure == "restore_backup" and all(node.is_blank for node in nodes):
         verdict = onto_blank_machines(verdict, find_lost(spec.driver), workstation.targets, ssh_options)

@@ -112,7 +112,17 @@ def probe_variables(
         "images": "\n".join(survey.inventory.images.values() if survey.inventory else ()),
         "recorded_files": "\n".join(recorded_files(before) if before else ()),
         "own_certificates": "\n".join(_own_certificates(survey.etcd) if survey.etcd and len(others) > 1 else ()),
+        "own_url": next(iter(survey.etcd.peer_urls), "") if survey.etcd else "",
+        "cached_etcd": _cached_etcd(survey),
     }
+
+
+def _cached_etcd(survey: NodeSurvey) -> str:
+    """Return the URL of the etcd from which the node's API server fills its cache of Pods, or ""."""
+    server = survey.apiserver
+    if server is None or survey.uses_sqlite or "/pods" in server.stored_elsewhere:
+        return ""
+    return next(iter(survey.etcd.client_urls if survey.etcd else server.etcd_servers), "")
 
 
 def _own_certificates(layout: EtcdLayout) -> Iterator[str]:

@@ -19,6 +19,7 @@ again empty under the same cluster id. Between equal sides, the backups' cluster
 choose. Sides that share a cluster id and have no majority are rebuilt by a restore, which saves each as a backup.
 """
 
+from collections.abc import Iterator
 from dataclasses import replace
 
 from holdfast.models.health import CureCommand, Effects
@@ -28,7 +29,7 @@ from holdfast.planning.node_facts import claim_to_cluster
 from holdfast.planning.outages.evidence import names
 from holdfast.planning.outages.outage_facts import OutageFacts, common_revision, highest_revision, is_behind_backup
 from holdfast.planning.outages.proof import combined_proof
-from holdfast.planning.outages.repairs import Repair
+from holdfast.planning.outages.repairs import Nodes
 from holdfast.planning.outages.safety import kept_nodes
 from holdfast.planning.outages.subjects.member_data import (
     compare_members,
@@ -36,6 +37,7 @@ from holdfast.planning.outages.subjects.member_data import (
     reclaim_space,
     stop_members,
 )
+from holdfast.planning.outages.subjects.repair import Repair
 from holdfast.planning.outages.unseen import (
     beyond_reach,
 )
@@ -51,7 +53,7 @@ from holdfast.planning.outages.verdict import (
 )
 from holdfast.planning.restores.checks.advised_restore import advised_restore
 from holdfast.planning.restores.source.source_choice import disagrees_with_peers
-from holdfast.planning.text.figures import human_bytes
+from holdfast.planning.text.figures import human_bytes, plural
 from holdfast.planning.text.name_lists import join_all
 
 
@@ -63,6 +65,7 @@ def split_etcd(facts: OutageFacts) -> Verdict | None:
     backup = kept[0].files
     recorded = backup.manifest.source.etcd_cluster_id if backup else ""
     evidence = ["revisions: " + ", ".join(f"{each.node} {each.status.revision}" for each in etcds)]
+    evidence += _own_writes(strays)
     has_one_id = len({each.cluster_id for each in etcds}) == 1
     if not has_one_id and (original := [each.node for each in etcds if each.cluster_id == recorded]):
         evidence.append(f"the backups have the cluster id of {join_all(original)}")
@@ -99,6 +102,14 @@ def split_etcd(facts: OutageFacts) -> Verdict | None:
     return replace(verdict, advice=advice, commands=(*stop_members(strays), recheck_command(facts)))
 
 
+def _own_writes(strays: Nodes) -> Iterator[str]:
+    """A write takes a revision and a Raft entry, and a restore or a wipe starts a new Raft log."""
+    for node in strays:
+        if node.status and node.status.raft_index and node.status.revision:
+            writes = plural(min(node.status.raft_index, node.status.revision - 1), "write")
+            yield f"{node.name} has taken at most {writes} that the others lack"
+
+
 def unseen_split(facts: OutageFacts) -> Verdict | None:
     others = [each for each in beyond_reach(facts.nodes) if each.member is None and each.state == "working"]
     kept = kept_nodes(facts.nodes)
@@ -131,9 +142,11 @@ def unequal_members(facts: OutageFacts) -> Verdict | None:
 
 def lost_data(facts: OutageFacts) -> Verdict | None:
     loss = facts.observed.lost_data
-    if loss is None:
+    if loss is None or (facts.predecessor and not loss.last_good and not facts.restores_own_data):
         return None
     warning = "Do not join other nodes to it: they would copy the empty data."
+    if not (loss.last_good or facts.restores_own_data):
+        warning = f"Unless the cluster was set up then, with an existing certificate authority: {warning}"
     verdict = restore_verdict(facts, "data_lost", describe_loss(loss), facts.nodes, warning)
     return replace(verdict, is_whole_sentence=True)
 

@@ -10,7 +10,8 @@ The causes in the order of their precedence, each with its meaning and its cure:
   drops the other members. Cure: Remove the flag before any other cure.
 - `data_misplaced`: etcd's disk is in `/etc/fstab` but not mounted, or a failing member's mount or `--data-dir` differs
   from the backup's, or is in none of its pod's volumes. Or the API server's `--etcd-prefix` has changed since the last
-  backup. Cure: Mount the disk, or put the setting back. If the present folder has a log too and the quorum is lost, a
+  backup, or the running etcd has another database open than its settings name.
+  Cure: Mount the disk, or put the setting back. If the present folder has a log too and the quorum is lost, a
   restore's plan shows whether that log continues the backup.
 - `etcd_split`: Nodes run separate etcds, as after a wipe or a manual restore of single members. Or a member does not
   start because its data differs from its peers'. Cure: Keep one side, save the other's data, and let it rejoin. Save
@@ -35,7 +36,8 @@ The causes in the order of their precedence, each with its meaning and its cure:
 - `etcd_down`: etcd rejects its settings, or kubelet cannot create its container. Cure: Fix what etcd or kubelet
   reports.
 - `port_blocked`: A node cannot connect to a peer's port, or to its own etcd or API server. Cure: Open the port.
-- `data_lost`: etcd has started again without its data. Cure: Restore.
+- `data_lost`: etcd has started again without its data, as a backup or emptied_data.py shows. Cure: Restore, from the
+  former data if a node still has it.
 - `data_damaged`, `member_missing`, `node_unreachable`: So many members are lost that the others cannot form a quorum.
   Cure: Restore.
 - `data_damaged`: kubeadm's etcd has started without its write-ahead log, and drops every write. Holdfast can tell only
@@ -56,7 +58,7 @@ The causes in the order of their precedence, each with its meaning and its cure:
 - `unknown`: etcd is down or has no leader, and nothing shows that its data is bad. Cure: Read its log. A restore is
   possible, but not advised.
 - `api_down`: An API server is down or not ready, although its etcd is healthy. Cure: Fix what its log shows. If it
-  cannot decode a stored object, delete that key.
+  cannot decode a stored object, delete that key. If its cache is ahead of etcd, as after a manual restore, restart it.
 - `endpoint_down`: The API servers are ready, but the address that clients use is unreachable. Cure: Repair the load
   balancer.
 - `controller_down`: A scheduler or a controller manager is down, their Lease has expired, or the controllers lack their
@@ -76,6 +78,7 @@ The causes in the order of their precedence, each with its meaning and its cure:
 Known limits:
 
 - A controller that holds its Lease but does no work is recognized only by known lines in its log.
+- A stale cache of an API server is recognized only until etcd's revision has caught up with it.
 - A restore cannot save a malformed SQLite database, so it asks for `--allow no_emergency_snapshot`.
 - If all members go back to older data, the cause is `data_behind` only until the revision has caught up. The next
   backup then warns, and a restore offers both histories.
@@ -89,12 +92,20 @@ from dataclasses import replace
 from holdfast.models.health import AdvisedRestore, Cause, CureCommand, Diagnosis
 from holdfast.planning.backups.corruption import alarmed_members, has_uncompared_members
 from holdfast.planning.outages import data_verdicts, kubernetes_verdicts, member_verdicts, other_cluster
-from holdfast.planning.outages.chain import needs_repair, repair_of
-from holdfast.planning.outages.evidence import describe, describe_with_error, details, notes, related_changes
+from holdfast.planning.outages.data_age import age_notes, young_data
+from holdfast.planning.outages.evidence import (
+    background_notes,
+    describe,
+    describe_with_error,
+    details,
+    notes,
+    other_data,
+    related_changes,
+)
 from holdfast.planning.outages.latent_faults import latent_faults
 from holdfast.planning.outages.outage_facts import OutageFacts, judge_data, judge_reachable_data
 from holdfast.planning.outages.proof import combined_proof, unproved
-from holdfast.planning.outages.repairs import Nodes
+from holdfast.planning.outages.repairs import Nodes, needs_repair, repair_of
 from holdfast.planning.outages.safety import safe_cure
 from holdfast.planning.outages.subjects.reported_node import ETCD
 from holdfast.planning.outages.unseen import (
@@ -130,19 +141,26 @@ def diagnose_outage(facts: OutageFacts) -> Diagnosis:
     verdicts = (_repair_nodes(facts, each) if isinstance(each, str) else each(facts) for each in _PRECEDENCE)
     verdict = next(filter(None, verdicts), None) or _prove_health(facts)
     data, data_text = judge_data(facts)
-    data = "lost" if verdict.cause == "data_lost" and facts.predecessor else data
+    data = verdict.data or data
     summary = verdict.problem if verdict.is_whole_sentence else f"{verdict.problem}; {_impact(facts)}, and {data_text}"
     evidence = (*verdict.evidence, *details(verdict.nodes), *related_changes(verdict.nodes))[:_MAX_EVIDENCE]
     remarks = [*notes(facts.nodes, is_healthy=verdict.cause == "healthy")]
     remarks += (f"{each.text}. {each.hint}" for each in latent_faults(facts.observed) if each.text not in summary)
     if data == "intact" and has_uncompared_members(facts.observed.etcd):
         remarks.append("the members' hashes could not be compared, only their revisions")
+    ages = [each for each in age_notes(facts) if each not in summary]
+    remarks += ages
+    background = (
+        *background_notes(facts.nodes, is_healthy=verdict.cause == "healthy"),
+        *(ages if verdict.commands else ()),
+    )
     diagnosis = Diagnosis(
         cause=verdict.cause,
         summary=summary,
         data=data,
         evidence=(
             *evidence,
+            *other_data(facts.nodes),
             *(each for each in map(describe_peer, beyond_reach(facts.nodes)) if each not in summary),
             *_other_faults(facts, verdict.nodes),
         ),
@@ -153,6 +171,7 @@ def diagnose_outage(facts: OutageFacts) -> Diagnosis:
         move=verdict.move,
         nodes=tuple(node.health for node in facts.nodes),
         notes=tuple(each for each in remarks if each not in summary and each not in evidence),
+        background=tuple(each for each in background if each in remarks),
     )
     return safe_cure(diagnosis, facts.nodes, recheck_command(facts))
 
@@ -266,6 +285,11 @@ _PRECEDENCE: tuple[Cause | Callable[[OutageFacts], Verdict | None], ...] = (
 
 
 def _prove_health(facts: OutageFacts) -> Verdict:
+    verdict = _prove_control_plane(facts)
+    return young_data(facts, verdict) or verdict
+
+
+def _prove_control_plane(facts: OutageFacts) -> Verdict:
     if faulty := [node for node in facts.nodes if node.health.faults]:
         return Verdict("unchecked", describe(faulty), nodes=faulty)
     if not facts.nodes:

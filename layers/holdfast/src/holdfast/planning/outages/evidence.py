@@ -2,15 +2,18 @@
 
 from collections.abc import Iterable, Iterator
 
+from holdfast.models.data_copy import DataCopy
 from holdfast.planning.naming import parse_backup_id
 from holdfast.planning.outages.changes import Change
 from holdfast.planning.outages.controls import needed_ports
+from holdfast.planning.outages.emptied_data import YOUNG
 from holdfast.planning.outages.node_health import InspectedNode
 from holdfast.planning.outages.proof import combined_proof
 from holdfast.planning.outages.repairs import Nodes
 from holdfast.planning.outages.subjects.log_quotes import program_error
 from holdfast.planning.outages.subjects.reported_node import API, COMPONENTS
-from holdfast.planning.outages.workloads import cluster_notes, cluster_state
+from holdfast.planning.outages.workloads import cluster_notes, cluster_state, describe_pod
+from holdfast.planning.restores.source.other_folders import folder_copies, folder_details, folder_name, needs_other_data
 from holdfast.planning.text.figures import minute
 from holdfast.planning.text.name_lists import join_all, join_first
 
@@ -73,6 +76,30 @@ def notes(nodes: Nodes, *, is_healthy: bool) -> Iterator[str]:
         yield "the workers and the workloads in kube-system could not be listed"
     if is_healthy and nodes and not any(node.controls.clients_config for node in nodes):
         yield "no load balancer was checked, because this distribution's nodes do not know the address that clients use"
+
+
+def background_notes(nodes: Nodes, *, is_healthy: bool) -> Iterator[str]:
+    """Yield those of `notes` that ask for nothing. What a healthy verdict has not checked is not among them."""
+    nodes = [node for node in nodes if node.survey and not node.is_worker]
+    if not is_healthy and not any(node.changes for node in nodes):
+        yield from _changes(nodes, is_healthy)
+    if state := cluster_state(nodes[0].observed) if nodes else None:
+        yield from (describe_pod(pod) for pod in state.pods if pod.is_ready)
+
+
+def other_data(nodes: Nodes) -> Iterator[str]:
+    """Name the other data folders, with the newest copy of each. Beside sound data, only recent ones matter."""
+    if not nodes:
+        return
+    observed, groups = nodes[0].observed, dict[tuple[str, str], list[DataCopy]]()
+    for copy in folder_copies(observed):
+        is_recent = copy.objection != "undone" and copy.stored_at is not None and nodes[0].now - copy.stored_at < YOUNG
+        if is_recent or needs_other_data(observed):
+            groups.setdefault((copy.folder, copy.etcd_cluster_id), []).append(copy)
+    for (folder, _), copies in groups.items():
+        newest = max(copies, key=lambda each: each.revision)
+        kind = "data that the cluster has left behind" if newest.objection == "undone" else "other data of etcd"
+        yield f"{', '.join(each.name for each in copies)}: {folder_name(folder)} has {kind}: {folder_details(newest)}"
 
 
 def _changes(nodes: Nodes, is_healthy: bool) -> Iterator[str]:

@@ -9,11 +9,11 @@ from holdfast.planning.outages import workloads
 from holdfast.planning.outages.evidence import describe, names
 from holdfast.planning.outages.outage_facts import OutageFacts
 from holdfast.planning.outages.proof import combined_proof
-from holdfast.planning.outages.repairs import Repair, on_nodes
 from holdfast.planning.outages.restarts import start_stopped
 from holdfast.planning.outages.subjects.member_data import delete_undecodable
 from holdfast.planning.outages.subjects.network import show_network
 from holdfast.planning.outages.subjects.readiness import admit_administrator, bypass_webhook, kubectl_command
+from holdfast.planning.outages.subjects.repair import Repair, on_nodes
 from holdfast.planning.outages.verdict import NO_RESTORE, Verdict, repair_verdict
 from holdfast.planning.text.name_lists import join_all
 

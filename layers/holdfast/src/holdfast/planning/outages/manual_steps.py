@@ -15,7 +15,8 @@ from dataclasses import dataclass
 
 from holdfast.models.health import CureCommand, Effects
 from holdfast.planning.outages.node_health import InspectedNode
-from holdfast.planning.outages.repairs import Nodes, Repair, on_nodes, with_effects
+from holdfast.planning.outages.repairs import Nodes
+from holdfast.planning.outages.subjects.repair import Repair, on_nodes, with_effects
 
 
 @dataclass(frozen=True)

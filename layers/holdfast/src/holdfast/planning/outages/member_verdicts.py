@@ -3,10 +3,12 @@
 from dataclasses import replace
 
 from holdfast.facts.etcd_log import shows_other_cluster
+from holdfast.models.health import CureCommand
 from holdfast.planning.outages.evidence import describe, names
 from holdfast.planning.outages.outage_facts import OutageFacts, are_all_blank, judge_reachable_data
-from holdfast.planning.outages.repairs import Nodes, Repair
+from holdfast.planning.outages.repairs import Nodes
 from holdfast.planning.outages.subjects.member_data import remove_member
+from holdfast.planning.outages.subjects.repair import Repair
 from holdfast.planning.outages.subjects.reported_node import ETCD
 from holdfast.planning.outages.unseen import (
     beyond_reach,
@@ -177,7 +179,12 @@ def lost_member(facts: OutageFacts) -> Verdict | None:
             f"{first.name} is no longer a member. Do not start etcd on it with its old data: together with others, it "
             "could form a second cluster. Give it a new machine or an empty disk, and replace its member."
         )
-    return Verdict(cause, describe(lost), "replace_member", advice, (replace_command(facts, first),), lost)
+    commands: tuple[CureCommand, ...] = (replace_command(facts, first),)
+    if first.was_reset and first.files is None and facts.copies_files:
+        advice += f" {first.name} is blank, so first back up the other nodes, whose files it gets."
+        backup = CureCommand(line=f"holdfast backup run {facts.spec.id} --wait", backs_up=True, needs_stack=True)
+        commands = (backup, *commands)
+    return Verdict(cause, describe(lost), "replace_member", advice, commands, lost)
 
 
 def foreign_member(facts: OutageFacts) -> Verdict | None:

@@ -26,9 +26,8 @@ from dataclasses import dataclass
 from functools import cached_property
 
 from holdfast.models.etcd import EndpointFailure
-from holdfast.models.health import Check, Fault, NodeHealth
+from holdfast.models.health import Check, NodeHealth
 from holdfast.planning.node_facts import ETCD_CLUSTERS_DIFFER
-from holdfast.planning.outages.chain import faults_of
 from holdfast.planning.outages.node_state import NodeState
 from holdfast.planning.outages.subjects.reported_node import DISK_CODES, ETCD
 from holdfast.planning.text.figures import human_bytes
@@ -61,14 +60,9 @@ class InspectedNode(NodeState):
             etcd=self._etcd(),
             api_server=self._api_server(),
             data=self._data(),
-            faults=faults_of(self),
+            faults=self.faults,
             changes=None if self.changes is None else tuple(each.text for each in self.changes),
         )
-
-    @property
-    def fault(self) -> Fault:
-        """The first broken link. Raises IndexError if there is none."""
-        return self.health.faults[0]
 
     def _service(self) -> Check:
         probe = self.probe

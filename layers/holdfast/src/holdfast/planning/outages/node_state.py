@@ -1,11 +1,14 @@
-"""What a node's reports say about it. Each subject contributes its facts, and chain.py turns them into faults."""
+"""What a node's reports say about it: the facts of each subject, and the faults that chain.py finds in them."""
 
 from dataclasses import dataclass
+from functools import cached_property
 
-from holdfast.planning.outages.subjects.certificates import CertificateFacts
-from holdfast.planning.outages.subjects.disk import DiskFacts
+from holdfast.models.health import Fault
+from holdfast.planning.outages.chain import NodeFacts, faults_of
 
 
 @dataclass(frozen=True, eq=False)
-class NodeState(CertificateFacts, DiskFacts):
-    """The facts of all subjects. Those of certificates build on the data, the files, the network and the processes."""
+class NodeState(NodeFacts):
+    @cached_property
+    def faults(self) -> tuple[Fault, ...]:
+        return faults_of(self)

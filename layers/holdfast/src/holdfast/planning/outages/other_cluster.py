@@ -10,8 +10,8 @@ from holdfast.planning.lifecycle.catalog_key import identity_digest
 from holdfast.planning.lifecycle.standing import Standing
 from holdfast.planning.outages import workloads
 from holdfast.planning.outages.outage_facts import OutageFacts
-from holdfast.planning.outages.repairs import Repair
 from holdfast.planning.outages.subjects.readiness import kubectl_command
+from holdfast.planning.outages.subjects.repair import Repair
 from holdfast.planning.outages.verdict import Verdict, repair_verdict, restore_command
 from holdfast.planning.restores.inspection.cluster_keys import are_workers_silent, compare_keys
 from holdfast.planning.restores.inspection.observed_cluster import ObservedCluster
@@ -44,7 +44,7 @@ def set_up_again(facts: OutageFacts) -> Verdict | None:
     )
     allow = ("cluster_healthy", "cluster_mismatch") if facts.can_move else ("cluster_healthy",)
     command = _despite_quorum(restore_command(facts, *allow, backup=entry.backup_id))
-    return Verdict("data_lost", problem, "restore_backup", advice, (command,), is_whole_sentence=True)
+    return Verdict("data_lost", problem, "restore_backup", advice, (command,), is_whole_sentence=True, data="lost")
 
 
 def _despite_quorum(command: CureCommand) -> CureCommand:

@@ -16,7 +16,9 @@ from holdfast.planning.outages.unseen import (
 )
 from holdfast.planning.restores.inspection.observed_cluster import ObservedCluster
 from holdfast.planning.restores.inspection.quorum import Tally, quorum_of
+from holdfast.planning.restores.source.other_folders import chosen_folders
 from holdfast.planning.runbooks.runbook import Buckets
+from holdfast.planning.text.name_lists import join_all
 
 
 @dataclass(frozen=True)
@@ -39,6 +41,8 @@ class OutageFacts:
     restores_new_hosts: bool = True  # the distribution has that mode
     can_move: bool = False  # that mode can take a backup's files to other addresses
     predecessor: BackupEntry | None = None  # an import of the cluster that ran here before this one was set up
+    copies_files: bool = False  # a replacement can give a blank machine the files of another node
+    is_registered: bool = True  # otherwise Holdfast cannot know of any backups
 
     @cached_property
     def voters(self) -> Tally:
@@ -91,6 +95,8 @@ def judge_reachable_data(facts: OutageFacts) -> tuple[DataState, str]:
         return "intact", "the data is intact"
     if intact := [node for node in facts.nodes if node.data == "intact"]:
         return "intact", f"the data is intact on {names(intact)}"
+    if facts.restores_own_data and (folders := chosen_folders(facts.observed)):
+        return "unchecked", f"the former data is still in another folder on {join_all(sorted(folders))}"
     if unchecked := [node for node in facts.nodes if node.data == "unchecked"]:
         return "unchecked", f"there is still a database file on {names(unchecked)}"
     if logged := with_only_a_log(facts):

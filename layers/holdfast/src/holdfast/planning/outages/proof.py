@@ -26,16 +26,13 @@ webhooks for other kinds or namespaces.
 """
 
 from collections.abc import Iterator, Sequence
-from typing import TYPE_CHECKING
 
 from holdfast.facts.inventory import flag_mark
 from holdfast.models.health import Proof
 from holdfast.models.node import NodeSurvey
 from holdfast.planning.outages.subjects.reported_node import CONTROLLERS
+from holdfast.planning.outages.subjects.running import ProcessFacts
 from holdfast.planning.restores.inspection.observed_cluster import ObservedCluster
-
-if TYPE_CHECKING:
-    from holdfast.planning.outages.node_state import NodeState
 
 _BEST_FIRST = ("passed", "failed", "absent", "unknown")
 
@@ -51,7 +48,7 @@ def combined_proof(observed: ObservedCluster, name: str) -> Proof:
     return min(proofs, key=lambda proof: _BEST_FIRST.index(proof.state), default=Proof())
 
 
-def unproved(observed: ObservedCluster, nodes: Sequence["NodeState"]) -> Iterator[tuple[str, str]]:
+def unproved(observed: ObservedCluster, nodes: Sequence[ProcessFacts]) -> Iterator[tuple[str, str]]:
     """Yield the subject of each test that has not passed, with the reason if there is one."""
     servers = [node for node in nodes if node.api != "absent"]
     if not any(node.api == "up" for node in servers):

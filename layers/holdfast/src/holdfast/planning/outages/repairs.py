@@ -1,4 +1,4 @@
-"""A repair: commands that fix a node without touching etcd's data. Holdfast prints them, and never runs them.
+"""The commands that repair a node without touching etcd's data. Holdfast prints them, and never runs them.
 
 Each module in subjects/ has the repairs of its own faults.
 
@@ -6,46 +6,46 @@ The commands stop a container only if kubelet and the runtime work, and its file
 that still serves, certificates are renewed one node at a time.
 """
 
-from collections.abc import Callable, Iterable, Mapping, Sequence
-from dataclasses import dataclass
-from typing import TYPE_CHECKING
+from collections.abc import Sequence
 
-from holdfast.models.health import Cause, CureCommand, Effects
-
-if TYPE_CHECKING:
-    from holdfast.planning.outages.node_health import InspectedNode
+from holdfast.models.cluster import ClusterSpec
+from holdfast.models.health import Cause
+from holdfast.planning.outages.node_health import InspectedNode
+from holdfast.planning.outages.subjects import certificates, disk, files, network, processes, readiness
+from holdfast.planning.outages.subjects.repair import Repair, RepairTable
+from holdfast.planning.runbooks.runbook import Buckets
 
 type Nodes = Sequence[InspectedNode]
-type RepairTable = Mapping[Cause, Callable[[Nodes], Repair]]
+
+_REPAIRS: RepairTable[InspectedNode] = {
+    **certificates.REPAIRS,
+    **disk.REPAIRS,
+    **files.REPAIRS,
+    **network.REPAIRS,
+    **processes.REPAIRS,
+    **readiness.REPAIRS,
+}
+# A changed file may explain these, so their repairs offer the backup's version of it.
+_CAUSED_BY_FILES = ("etcd_down", "api_down", "controller_down", "node_not_ready", "manifest_broken", "service_down")
 
 
-@dataclass(frozen=True)
-class Repair:
-    """`advice` holds for everyone. It ends with `with_stack` or with `without_stack`."""
+def needs_repair(node: InspectedNode) -> bool:
+    """Return whether the node's first fault is one that neither a restore nor a replacement cures.
 
-    advice: str
-    commands: tuple[CureCommand, ...] = ()
-    with_stack: str = ""
-    without_stack: str = ""
-
-
-def in_turn(advice: str, nodes: Nodes, lines_of: Callable[["InspectedNode"], Iterable[str]]) -> Repair:
-    """Return a repair that restarts etcd or the API server. While they still serve, it covers only one node."""
-    serving = [node for node in nodes if node.api == "up" or (node.status and node.status.leader_id != "0")]
-    if len(nodes) == 1 or not serving or nodes[0].observed.lost_data:
-        return Repair(advice, on_nodes(nodes, lines_of))
-    first = [node for node in nodes if node not in serving] or serving[:1]
-    advice += " Take one node at a time: once it is ready again, rerun this diagnosis for the next."
-    return Repair(advice, on_nodes(first, lines_of))
+    Both bring back lost files, but only a member whose data is bad too is worth that much.
+    """
+    if not node.health.faults:
+        return False
+    if node.fault.cause == "files_missing":
+        return not node.has_bad_data
+    return node.fault.cause in (*_REPAIRS, "certificates_foreign")
 
 
-def on_nodes(nodes: Nodes, lines_of: Callable[["InspectedNode"], Iterable[str]]) -> tuple[CureCommand, ...]:
-    """Return each node's lines, but those of several nodes only once if they are the same."""
-    names: dict[tuple[str, ...], list[str]] = {}
-    for node in nodes:
-        names.setdefault(tuple(filter(None, lines_of(node))), []).append(node.name)
-    return tuple(CureCommand(line=line, nodes=tuple(group)) for lines, group in names.items() for line in lines)
-
-
-def with_effects(commands: Iterable[CureCommand], effects: Effects) -> tuple[CureCommand, ...]:
-    return tuple(each.model_copy(update={"effects": effects}) for each in commands)
+def repair_of(cause: Cause, nodes: Nodes, spec: ClusterSpec, buckets: Buckets) -> Repair:
+    """Return the repair of the nodes whose first fault has this cause."""
+    if cause == "files_missing":
+        return files.fetch_files(nodes, spec, buckets)
+    if cause == "certificates_foreign":
+        return certificates.fetch_own_certificates(nodes, spec, buckets)
+    repair = _REPAIRS[cause](nodes)
+    return files.with_former_files(repair, nodes[0], spec, buckets) if cause in _CAUSED_BY_FILES else repair

@@ -2,19 +2,16 @@
 
 import shlex
 from collections.abc import Iterator
-from typing import TYPE_CHECKING
 
 from holdfast.models.health import Cause
 from holdfast.planning.outages.subjects.reported_node import COMPONENTS, ETCD, is_read_by_kubelet
-
-if TYPE_CHECKING:
-    from holdfast.planning.outages.node_health import InspectedNode
+from holdfast.planning.outages.subjects.running import ProcessFacts
 
 # With any of these, a container that is stopped may stay stopped.
 _OBSTACLES: tuple[Cause, ...] = ("service_down", "process_frozen", "files_missing", "manifest_broken", "disk_read_only")
 
 
-def show_log(node: "InspectedNode", component: str) -> str:
+def show_log(node: ProcessFacts, component: str) -> str:
     """Return a command that prints the end of a program's log. `component` is a key of HealthProbe.programs."""
     kind, name = _source(node, component)
     if node.probe.program(component).kubelet_log:
@@ -31,7 +28,7 @@ def quietly(command: str) -> str:
     return f'{{ out=$({command} 2>&1) || ! echo "$out" >&2; }}'
 
 
-def start_stopped(node: "InspectedNode") -> str:
+def start_stopped(node: ProcessFacts) -> str:
     """Return the command that starts what is down without a back-off, or "" if it endangers a working kubelet."""
     doubtful = (*(each.path for each in node.changes or ()), *(path for path, _ in node.expired))
     if node.probe.service == "up" and any(map(is_read_by_kubelet, doubtful)):
@@ -39,9 +36,9 @@ def start_stopped(node: "InspectedNode") -> str:
     return node.controls.restart
 
 
-def restart(node: "InspectedNode", *components: str) -> Iterator[str]:
+def restart(node: ProcessFacts, *components: str) -> Iterator[str]:
     """Yield the commands that restart the components. Restarting kubelet alone would leave them running."""
-    can_start = not node.probe.missing_images and not any(map(node.health.has, _OBSTACLES))
+    can_start = not node.probe.missing_images and not any(map(node.has_fault, _OBSTACLES))
     sources = {name: _source(node, name) for name in components if name in COMPONENTS and can_start}
     if stop := stop_pods(node, *sources):
         yield stop
@@ -53,13 +50,13 @@ def restart(node: "InspectedNode", *components: str) -> Iterator[str]:
     yield start_stopped(node)
 
 
-def stop_pods(node: "InspectedNode", *components: str) -> str:
+def stop_pods(node: ProcessFacts, *components: str) -> str:
     """Return the command that stops those of the components that run in pods, or ""."""
     pods = [name for kind, name in (_source(node, each) for each in components) if kind == "pod"]
     return stop_containers(node, pods) if pods else ""
 
 
-def stop_containers(node: "InspectedNode", names: list[str]) -> str:
+def stop_containers(node: ProcessFacts, names: list[str]) -> str:
     """The ids are looked up when the command runs, because a container that crashes gets a new one."""
     namespace = node.controls.pod_namespace.format("$name")
     if node.probe.client == "crictl":
@@ -79,7 +76,7 @@ def stop_containers(node: "InspectedNode", names: list[str]) -> str:
     return f"for name in {' '.join(names)}; do for id in $({ids}); do {stop}; done; done"
 
 
-def _source(node: "InspectedNode", component: str) -> tuple[str, str]:
+def _source(node: ProcessFacts, component: str) -> tuple[str, str]:
     """Return how the program runs ("pod", "docker" or "unit"), and under which name."""
     controls = node.controls
     if component not in COMPONENTS:

@@ -3,13 +3,14 @@
 from collections.abc import Sequence
 from dataclasses import dataclass, replace
 
-from holdfast.models.health import AdvisedRestore, Cause, Cure, CureCommand, Effects
+from holdfast.models.health import AdvisedRestore, Cause, Cure, CureCommand, DataState, Effects
 from holdfast.models.node import OwnSnapshot
 from holdfast.planning.naming import parse_backup_id
 from holdfast.planning.outages.evidence import names
 from holdfast.planning.outages.node_health import InspectedNode
 from holdfast.planning.outages.outage_facts import OutageFacts, are_all_blank, highest_revision, with_only_a_log
-from holdfast.planning.outages.repairs import Nodes, Repair
+from holdfast.planning.outages.repairs import Nodes
+from holdfast.planning.outages.subjects.repair import Repair
 from holdfast.planning.restores.checks.advised_restore import advised_restore
 from holdfast.planning.restores.inspection.membership import UnseenMember
 from holdfast.planning.restores.source.copy_snapshots import (
@@ -17,6 +18,7 @@ from holdfast.planning.restores.source.copy_snapshots import (
     describe_own_snapshot,
     newest_own_snapshot,
 )
+from holdfast.planning.restores.source.other_folders import chosen_folders, folder_name
 from holdfast.planning.text.figures import minute
 from holdfast.planning.text.name_lists import join_all
 
@@ -48,6 +50,7 @@ class Verdict:
     with_stack: str = ""  # as in `Repair`
     without_stack: str = ""
     move: AdvisedRestore | None = None  # as in `Diagnosis`
+    data: DataState | None = None  # if the verdict knows more than the members' states show
 
 
 def repair_verdict(facts: OutageFacts, cause: Cause, problem: str, repair: Repair, nodes: Nodes) -> Verdict:
@@ -76,7 +79,10 @@ def restore_verdict(facts: OutageFacts, cause: Cause, problem: str, nodes: Nodes
     )
     snapshot = _snapshot_to_adopt(facts)
     cure: Cure = "restore_backup"
-    if with_only_a_log(facts):
+    if facts.restores_own_data and (folders := chosen_folders(facts.observed)):
+        places = join_all(sorted({folder_name(each.folder) for each in folders.values()}))
+        cure, advice = "restore_own_data", f"A restore would read the data in {places}, and leave it in place."
+    elif with_only_a_log(facts):
         cure = "restore_own_data"
         advice = "A restore would try to replay the write-ahead logs; its plan says how far that gets."
     elif facts.restores_own_data:

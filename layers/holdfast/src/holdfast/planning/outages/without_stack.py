@@ -1,22 +1,24 @@
-"""Adapt a diagnosis to someone without a stack: say what only backups could show, and give cures that need none.
+"""Give the cure of a diagnosis to someone without a stack. The cause and its evidence stay as they are.
 
-The diagnosis shows the age of the data, which is that of the namespace `kube-system`. If that is unknown or under a
-week, the cause is `unchecked` instead of `healthy`, because an etcd that has started again empty looks the same.
+Each cure is spelled out in commands that need no registered cluster. If those are too many to check, or do not reach
+the end, the diagnosis also offers to register the cluster on a data folder, and to run Holdfast's own cure.
 """
 
 import shlex
 from collections.abc import Iterator, Mapping
 from dataclasses import dataclass, replace
-from datetime import datetime, timedelta
+from datetime import timedelta
+from pathlib import PurePosixPath
 
 from holdfast.models.command import THIS_MACHINE
-from holdfast.models.health import CureCommand, Diagnosis, Effects
+from holdfast.models.health import AssistedCure, CureCommand, Diagnosis, Effects
 from holdfast.models.node import OwnSnapshot
 from holdfast.planning.backups.corruption import has_unequal_members
 from holdfast.planning.outages.manual_steps import ManualSteps
 from holdfast.planning.outages.node_health import InspectedNode
-from holdfast.planning.outages.repairs import Nodes, Repair
+from holdfast.planning.outages.repairs import Nodes
 from holdfast.planning.outages.safety import safe_cure
+from holdfast.planning.outages.subjects.repair import Repair
 from holdfast.planning.outages.unseen import without_host
 from holdfast.planning.restores.inspection.observed_cluster import ObservedCluster
 from holdfast.planning.restores.source.copy_choice import choose_copy
@@ -25,17 +27,14 @@ from holdfast.planning.restores.source.copy_snapshots import (
     describe_own_snapshot,
     newest_own_snapshot,
 )
+from holdfast.planning.restores.source.other_folders import chosen_folders, folder_name
 from holdfast.planning.restores.source.source_choice import disagrees_with_peers
-from holdfast.planning.text.figures import age, minute
 from holdfast.planning.text.import_command import describe_companion, import_command
 from holdfast.planning.text.name_lists import join_all
 
-# Younger data may be that of a cluster that has started again empty.
-_YOUNG = timedelta(days=7)
-# An installer creates the certificate authority this shortly before it starts etcd.
-_INSTALLATION = timedelta(minutes=30)
-_CLUSTER = "my-cluster"
-_NO_HISTORY = "without backups, Holdfast cannot tell whether objects were deleted or the data was rolled back"
+NEW_CLUSTER = "my-cluster"
+# If a manual cure has more commands, the user is advised to let Holdfast carry it out.
+_MAX_MANUAL_COMMANDS = 5
 
 
 @dataclass(frozen=True)
@@ -53,6 +52,7 @@ class Workstation:
     ssh_options: tuple[str, ...] = ()
     companion: str | None = None
     has_folder: bool = False  # a data folder is selected
+    can_assist: bool = False  # Holdfast can restore the distribution without a backup
 
     @property
     def targets(self) -> list[str]:
@@ -60,14 +60,17 @@ class Workstation:
         return ["localhost" if each.target == THIS_MACHINE else each.target for each in self.logins.values()]
 
     @property
-    def snapshot_route(self) -> tuple[str, ...]:
-        """The commands that have Holdfast restore a snapshot file. The last one shows the restore to run."""
+    def registration(self) -> tuple[str, ...]:
         return (
             *(() if self.has_folder else ("export HOLDFAST_DATA=~/holdfast-data",)),
-            shlex.join(("holdfast", "cluster", "init", _CLUSTER, *self.ssh_options, "--ssh", *self.targets)),
-            f"holdfast cluster apply -f {_CLUSTER}.yaml",
-            import_command(_CLUSTER, self.companion),
+            shlex.join(("holdfast", "cluster", "init", NEW_CLUSTER, *self.ssh_options, "--ssh", *self.targets)),
+            f"holdfast cluster apply -f {NEW_CLUSTER}.yaml",
         )
+
+    @property
+    def snapshot_route(self) -> tuple[str, ...]:
+        """The commands that have Holdfast restore a snapshot file. The last one shows the restore to run."""
+        return *self.registration, import_command(NEW_CLUSTER, self.companion)
 
     @property
     def with_snapshot(self) -> str:
@@ -96,21 +99,61 @@ class Workstation:
 
 
 def without_stack(verdict: Diagnosis, nodes: Nodes, steps: ManualSteps, workstation: Workstation) -> Diagnosis:
-    """The cause and its evidence stay as they are."""
+    own_cure = verdict
     advice = verdict.manual_advice if verdict.cure == "none" else verdict.manual_advice or verdict.advice
     verdict = verdict.model_copy(update={"advice": advice})
     servers = {node.name for node in nodes if node.is_blank or not node.is_worker}
     route = replace(workstation, logins={name: each for name, each in workstation.logins.items() if name in servers})
     if verdict.cure == "restore_backup" and all(node.is_blank for node in nodes):
         return _from_snapshot(verdict, route)
-    verdict = _with_age(verdict, nodes)
     if verdict.cure in ("restore_backup", "restore_own_data") or _may_be_new(nodes):
         verdict = verdict.model_copy(update={"notes": (*verdict.notes, route.with_snapshot)})
+        if verdict.cure != "none":
+            verdict = verdict.model_copy(update={"background": (*verdict.background, route.with_snapshot)})
     if verdict.cure == "none":
         return verdict
     cure = _manual_cure(verdict, nodes, steps, workstation)
     verdict = verdict.model_copy(update={"advice": cure.advice, "commands": (*cure.commands, workstation.recheck)})
-    return safe_cure(verdict, nodes, workstation.recheck)
+    verdict = safe_cure(verdict, nodes, workstation.recheck)
+    is_incomplete = any(each.backs_up for each in own_cure.commands)
+    if verdict.cure == own_cure.cure and (len(verdict.commands) > _MAX_MANUAL_COMMANDS or is_incomplete):
+        return verdict.model_copy(update={"assisted": _assisted_cure(own_cure, nodes, route)})
+    return verdict
+
+
+def _assisted_cure(verdict: Diagnosis, nodes: Nodes, workstation: Workstation) -> AssistedCure | None:
+    """Return the cure of a registered cluster, or None if these hosts cannot be registered."""
+    reached = [node for node in nodes if node.survey and node.name in workstation.logins]
+    logins = {node.name: workstation.logins[node.name] for node in reached}
+    can_register = all(_can_be_registered(node) and not logins[node.name].needs_password for node in reached)
+    if not (workstation.can_assist and can_register and any(each.needs_stack for each in verdict.commands)):
+        return None
+    route, advice = replace(workstation, logins=logins), verdict.advice
+    if verdict.cure == "restore_backup":
+        commands = tuple(CureCommand(line=line) for line in route.snapshot_route)
+        advice += f" The import shows the last command. {describe_companion(workstation.companion)}"
+    else:
+        names = {node.name: _registered_name(node) for node in reached}
+        registration = (CureCommand(line=line) for line in route.registration)
+        commands = (*registration, *(_for_registered_node(each, names) for each in verdict.commands))
+    ending = "Holdfast does this without an AWS account, and shows its plan before it changes the cluster."
+    return AssistedCure(advice=f"{advice.strip()} {ending}", commands=commands)
+
+
+def _can_be_registered(node: InspectedNode) -> bool:
+    return node.layout is not None or node.was_reset or (node.api != "absent" and not node.should_run_etcd)
+
+
+def _registered_name(node: InspectedNode) -> str:
+    """Return the name that `cluster init` gives the node."""
+    return (node.survey.node_name or node.survey.hostname).lower() if node.survey else node.name
+
+
+def _for_registered_node(command: CureCommand, names: Mapping[str, str]) -> CureCommand:
+    if not command.replaces:
+        return command
+    node = names.get(command.replaces, command.replaces)
+    return command.model_copy(update={"line": f"holdfast member replace {NEW_CLUSTER} {shlex.quote(node)} --wait"})
 
 
 def _from_snapshot(verdict: Diagnosis, workstation: Workstation) -> Diagnosis:
@@ -130,8 +173,8 @@ def _from_snapshot(verdict: Diagnosis, workstation: Workstation) -> Diagnosis:
 
 def _may_be_new(nodes: Nodes) -> bool:
     """Return whether the cluster may have been set up a moment ago, in the place of a lost one."""
-    began = (each.created_at for each in nodes[0].observed.contents.values() if each.created_at)
-    return any(nodes[0].now - each < timedelta(days=1) for each in began)
+    began = nodes[0].observed.data_began
+    return began is not None and nodes[0].now - began < timedelta(days=1)
 
 
 def _manual_cure(verdict: Diagnosis, nodes: Nodes, steps: ManualSteps, workstation: Workstation) -> Repair:
@@ -164,39 +207,6 @@ def _has_stale_member(node: InspectedNode) -> bool:
     is_empty = node.layout is None and node.facts is not None and not node.facts.data_exists
     is_listed = node.member is not None and node.health.has("files_missing")
     return is_empty and is_listed and node.observed.seen_voters().has_quorum
-
-
-def _with_age(verdict: Diagnosis, nodes: Nodes) -> Diagnosis:
-    """The namespace kube-system cannot be deleted, so it is as old as the data."""
-    contents, now = nodes[0].observed.contents.values(), nodes[0].now
-    began = min((each.created_at for each in contents if each.created_at), default=None)
-    text = "the age of the data is unknown"
-    if began:
-        keys = max(each.keys for each in contents)
-        text = (
-            f"the data began {age(max(0, (now - began).total_seconds()))} ago, at {minute(began)}, and has {keys} keys"
-        )
-    is_young = began is not None and now - began < _YOUNG
-    if is_young:
-        text += "; if the cluster is older, etcd has started again empty"
-    if verdict.cure != "none" or (began and not is_young):
-        return verdict.model_copy(update={"notes": (*verdict.notes, text, _NO_HISTORY)})
-    summary = f"the control plane works, but {text}" if verdict.cause == "healthy" else f"{verdict.summary}; {text}"
-    advice = (
-        "If data is lost, join no nodes to this cluster. Look for a disk that is not mounted, an old data folder or a "
-        "snapshot. To rebuild a snapshot from data folders: holdfast snapshot salvage FOLDER... --out FILE"
-    )
-    if verdict.advice or (began and _is_as_old_as_its_authority(nodes, began)):
-        advice = verdict.advice
-    changes = {"cause": "unchecked", "data": "unknown", "summary": summary, "advice": advice}
-    return verdict.model_copy(update=changes | {"notes": (*verdict.notes, _NO_HISTORY)})
-
-
-def _is_as_old_as_its_authority(nodes: Nodes, began: datetime) -> bool:
-    """An etcd that has started again empty is younger than the file of its certificate authority."""
-    files = ((node.survey.inventory, node.layout.ca) for node in nodes if node.survey and node.layout)
-    written = [int(each.files[ca].partition(":")[2]) for each, ca in files if each and ca in each.files]
-    return bool(written) and min(written) > (began - _INSTALLATION).timestamp()
 
 
 def _replace(lost: InspectedNode, nodes: Nodes, steps: ManualSteps) -> Repair:
@@ -238,7 +248,8 @@ def _restore(nodes: Nodes, steps: ManualSteps, workstation: Workstation) -> Repa
     if others := [each.name for each in without_host(nodes) if each.member]:
         return Repair(f"Name all members after --ssh, even those that are gone. etcd also lists {join_all(others)}.")
     own = newest_own_snapshot(nodes[0].observed)
-    sources = [node for node in members if node.facts and (node.facts.db_size or node.facts.wal_size)]
+    folders = chosen_folders(nodes[0].observed)
+    sources = [node for node in members if node.name in folders or _has_former_data(node)]
     if own and not sources:
         advice = [f"No member's data is left, but {describe_own_snapshot(own)}. Unreachable members must stay off."]
         return Repair(" ".join((*advice, steps.restoring.format(file=own.path, first=own.node))))
@@ -255,6 +266,8 @@ def _restore(nodes: Nodes, steps: ManualSteps, workstation: Workstation) -> Repa
         commands.append(CureCommand(line=line, effects=Effects(restores=True)))
     restore = steps.restore(reachable, on_node)
     advice = [f"Continue only if the cluster has no other etcd hosts than {join_all([node.name for node in nodes])}."]
+    if nodes[0].observed.lost_data:
+        advice.insert(0, "Do not join other nodes to the empty etcd.")
     if away := [*(node.name for node in nodes if not node.survey), *(each.name for each in without_host(nodes))]:
         advice.append(f"First try to bring back {join_all(away)}: unreachable members must stay off after a restore.")
     if chosen:
@@ -263,7 +276,10 @@ def _restore(nodes: Nodes, steps: ManualSteps, workstation: Workstation) -> Repa
             "only on another, salvage its archive alone, and compare the results with holdfast snapshot diff."
         )
     elif sources:
-        advice.append("Rebuild a snapshot from the members' own files, and read what the salvage says is lost.")
+        places = join_all(sorted({folder_name(each.folder) for each in folders.values()})) if folders else ""
+        advice.append(
+            f"Rebuild a snapshot from {places or "the members' own files"}, and read what the salvage says is lost."
+        )
         if base:
             advice.append(f"{describe_own_snapshot(base)}, which stands in for a damaged database.")
         else:
@@ -275,6 +291,11 @@ def _restore(nodes: Nodes, steps: ManualSteps, workstation: Workstation) -> Repa
         f"Stop if a command fails. {folder} holds the cluster's Secrets, so delete it afterwards.",
     ]
     return Repair(" ".join(advice), (*commands, *restore.commands))
+
+
+def _has_former_data(node: InspectedNode) -> bool:
+    has_files = node.facts is not None and bool(node.facts.db_size or node.facts.wal_size)
+    return has_files and node.data != "empty"
 
 
 def _chosen_member(observed: ObservedCluster) -> str:
@@ -300,7 +321,9 @@ def _salvage(
     for node in sources:
         if node.layout:
             archives.append(f"{folder}/{node.name}.tar.gz")
-            pack = ("tar", "-czf", "-", "-C", node.layout.host_data_dir, "member")
+            other = chosen_folders(node.observed).get(node.name)
+            member = PurePosixPath(other.folder if other else f"{node.layout.host_data_dir}/member")
+            pack = ("tar", "-czf", "-", "-C", str(member.parent), member.name)
             line = f"{workstation.as_root(node.name, *pack, reading='/dev/null')} >{archives[-1]}"
             yield CureCommand(line=line, effects=Effects(saves=(node.name,)))
     if only:

@@ -31,12 +31,14 @@ from holdfast.planning.lifecycle.falls import candidate_findings
 from holdfast.planning.lifecycle.standing import Standing
 from holdfast.planning.node_facts import main_etcd, stray_failures
 from holdfast.planning.outages.controls import is_loopback, peer_variables, probe_variables
+from holdfast.planning.outages.emptied_data import YOUNG, loss_on_nodes
 from holdfast.planning.outages.subjects.reported_node import has_responded
 from holdfast.planning.restores.checks.lost_data import live_sample
 from holdfast.planning.restores.hosts.host_moves import map_hosts
 from holdfast.planning.restores.inspection.membership import digests_in, listed_by_peers, peers_in
 from holdfast.planning.restores.inspection.observed_cluster import ChosenBackup, ObservedCluster
 from holdfast.planning.restores.inspection.restore_transport import require_restore_transport
+from holdfast.planning.restores.source.copy_list import is_own_history
 from holdfast.planning.waiting import next_wait
 from holdfast.transports.base import Transport, expedite
 
@@ -173,6 +175,7 @@ def _facts_command(
     more |= peer_variables(driver.controls(survey), survey, surveyed, backup.surveys if backup else ())
     more["has_no_leader"] = "1" if _has_no_leader(surveyed) or _has_lost_its_etcd(survey, surveyed) else ""
     more["skips_tool"] = "1" if skips_tool and responds else ""  # the tool checks a stopped member's database
+    more["reads_folders"] = "" if responds and _has_old_data(surveyed) else "1"
     if named := paths_to_find(backup.surveys if backup else ()):
         more["named_files"] = "\n".join(named)
     return replace(command, values={**command.values, **more})
@@ -187,6 +190,12 @@ def _new_machine_values(driver: Distribution, node: str, surveyed: Pending, back
         return {}
     layout = driver.restore_facts(_with_layout(move.now, move.template)).values if move.now.topology == "none" else {}
     return {**layout, "former_urls": " ".join(relocation.outside_urls)}
+
+
+def _has_old_data(surveyed: Pending) -> bool:
+    """Such a cluster has not just started again empty, so other data folders are not worth the time to read them."""
+    began = [each.contents.created_at if each.contents else None for each in surveyed.etcds]
+    return all(each is not None and surveyed.since - each >= YOUNG for each in began)
 
 
 def _has_no_leader(surveyed: Pending) -> bool:
@@ -260,6 +269,9 @@ def with_diagnosis(
     if ranked is None:
         ranked = read_standings(services.reader, spec.id, now, drills=False)
     loss = diagnose_cluster(services.reader, spec, ranked, live_sample(observed, now), services=services)
+    regular = (each.entry for each in ranked if is_own_history(each) and not each.entry.emergency)
+    observed = replace(observed, backed_up_at=max((each.taken_at for each in regular), default=None))
+    loss = loss or loss_on_nodes(observed, spec.id, now, ranked)
     is_healthy = observed.voters().has_quorum and loss is None
     candidates = candidate_findings(
         ranked, now, lambda: None if loss else log_end(services, spec), is_healthy=is_healthy

@@ -40,7 +40,13 @@ _MAX_OLDER = 24
 
 
 def inspect_hosts(
-    services: Services, spec: ClusterSpec, query_id: str, wait: Callable[[Pending], None], *, skips_tool: bool = False
+    services: Services,
+    spec: ClusterSpec,
+    query_id: str,
+    wait: Callable[[Pending], None],
+    *,
+    skips_tool: bool = False,
+    is_registered: bool = True,
 ) -> tuple[ObservedCluster, dict[str, ChosenBackup]]:
     """Poll the nodes to the end, and diagnose the cluster. Also return a backup for each node that lost its files."""
     # Read them first: a backup that finishes during the survey would seem to be ahead of the cluster.
@@ -66,8 +72,12 @@ def inspect_hosts(
     while isinstance(observed, StartedPoll):
         wait(observed.pending)
         observed = poll(observed)
-    newest = {node: newest_backup_for_node(services, spec.id, node) for node in nodes_without_files(spec, observed)}
-    observed = _with_deletions(_diagnose(services, spec, observed, ranked, files), files)
+    template = files if distribution_of(spec.driver).planner.moves_hosts else None  # as a replacement would choose
+    newest = {
+        node: newest_backup_for_node(services, spec.id, node) or template
+        for node in nodes_without_files(spec, observed)
+    }
+    observed = _with_deletions(_diagnose(services, spec, observed, ranked, files, is_registered=is_registered), files)
     observed = with_applications_checked(services, spec, with_notes(observed, left_out_notes(found)), query_id, wait)
     return observed, {node: backup for node, backup in newest.items() if backup}
 
@@ -110,6 +120,8 @@ def _diagnose(
     observed: ObservedCluster,
     ranked: Sequence[Standing],
     files: ChosenBackup | None,
+    *,
+    is_registered: bool = True,
 ) -> ObservedCluster:
     now = services.clock()
     observed = with_diagnosis(services, spec, observed, ranked)
@@ -120,6 +132,7 @@ def _diagnose(
         observed,
         stored=None if is_serving else best_stored(services, spec, ranked, observed),
         before_fall=backup_before_fall(ranked, live.keys if live else None),
+        is_registered=is_registered,
     )
     if _reaches_hosts(spec):
         facts = _with_hosts(services, facts, ranked, files)
@@ -149,6 +162,7 @@ def _with_hosts(
         predecessor=import_of_predecessor(observed, ranked),
         restores_new_hosts="new-hosts" in driver.planner.modes,
         can_move=driver.planner.moves_hosts and files is not None,
+        copies_files=driver.planner.moves_hosts,
         restores_own_data=predict_source(driver.planner, observed, history).source is not None,
         buckets=services.buckets(spec.id) if any(node.health.faults for node in nodes) else facts.buckets,
         # An older etcd cannot raise the revision in a restore.

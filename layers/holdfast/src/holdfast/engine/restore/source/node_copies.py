@@ -69,7 +69,8 @@ def begin_copies(
                 state=state,
                 is_log=data.is_log,
                 reported_revision=reported_state(observed, data)[0],
-                stays_apart=_stays_apart(observed, data),
+                stays_apart=data.folder is None and _stays_apart(observed, data),
+                folder=data.folder,
             )
         )
     return tuple(copies)
@@ -188,6 +189,7 @@ def replayed_copy(services: Services, run: ChangeRun, log: NodeCopy, state: Back
         state=state.model_copy(update={"replay": None}),
         revision=revision,
         history=log.history,
+        folder=log.folder,
     )
 
 

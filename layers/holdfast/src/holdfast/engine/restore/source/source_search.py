@@ -325,6 +325,7 @@ def _poll_verification(
         alternatives=(*others, *stored_alternative(cluster_id, search.stored)),
         saved=copy.backup_id,
         salvage=salvage_of(search, copy),
+        folder=copy.folder,
         is_quorum_restore=request.quorum,
     )
 

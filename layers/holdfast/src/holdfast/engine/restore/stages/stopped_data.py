@@ -40,7 +40,9 @@ def _begin(job: Job) -> Saving | None:
     source, observed = job.source, job.observed
     if observed is None:
         return None
-    if source and source.saved and all(is_saved_in(source, each.status.revision) for each in observed.etcds):
+    revisions = [each.status.revision for each in observed.etcds]
+    has_other_data = bool(source and source.folder and revisions)  # the running members' data is not in that folder
+    if source and source.saved and not has_other_data and all(is_saved_in(source, each) for each in revisions):
         job.known_plan, job.emergency = with_saved_data(job.plan, source.saved), None
         return None
     stopped = data_to_save(planner_of(job.spec.driver), observed, job.plan) if rewinds_data(job.plan) else ()

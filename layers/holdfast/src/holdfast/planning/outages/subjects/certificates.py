@@ -1,41 +1,28 @@
 """A node's certificates: which have expired or are another host's, and how to replace them."""
 
 import shlex
-from collections.abc import Iterator
+from collections.abc import Iterator, Sequence
 from dataclasses import dataclass
 from datetime import UTC, datetime
-from functools import cached_property
 from pathlib import PurePosixPath
-from typing import TYPE_CHECKING
 
 from holdfast.models.cluster import ClusterSpec
 from holdfast.models.health import CureCommand, Fault
 from holdfast.planning.naming import parse_backup_id
 from holdfast.planning.outages.controls import PEER_CERTIFICATE
-from holdfast.planning.outages.repairs import Nodes, Repair, RepairTable, in_turn, on_nodes
 from holdfast.planning.outages.restarts import quietly, restart
 from holdfast.planning.outages.subjects.files import extract, who_may_read
 from holdfast.planning.outages.subjects.member_data import DataFacts
 from holdfast.planning.outages.subjects.network import NetworkFacts
+from holdfast.planning.outages.subjects.repair import Repair, RepairTable, in_turn, on_nodes
 from holdfast.planning.outages.subjects.reported_node import COMPONENTS, ETCD
 from holdfast.planning.runbooks.runbook import Buckets
 from holdfast.planning.text.figures import minute
 from holdfast.planning.text.name_lists import join_all, join_first
 
-if TYPE_CHECKING:
-    from holdfast.planning.outages.node_health import InspectedNode
-    from holdfast.planning.outages.node_state import NodeState
-
 
 @dataclass(frozen=True, eq=False)
 class CertificateFacts(DataFacts, NetworkFacts):
-    @cached_property
-    def expired(self) -> tuple[tuple[str, int], ...]:
-        certificates = self.facts.certificates if self.facts else ()
-        return tuple(
-            sorted((each for each in certificates if each[1] <= self.now.timestamp()), key=lambda each: each[1])
-        )
-
     @property
     def foreign_certificates(self) -> tuple[str, ...]:
         """etcd's certificates for another address, if they can explain why its member does not work."""
@@ -45,7 +32,7 @@ class CertificateFacts(DataFacts, NetworkFacts):
         return paths if any(each.endswith(f"/{PEER_CERTIFICATE}") for each in paths) else ()
 
 
-def certificate_faults(node: "NodeState") -> Iterator[Fault]:
+def certificate_faults(node: CertificateFacts) -> Iterator[Fault]:
     if node.expired:
         paths, since = [path for path, _ in node.expired], minute(datetime.fromtimestamp(node.expired[0][1], UTC))
         detail = f"expired {since}: {join_first(paths, 2)}"
@@ -59,7 +46,7 @@ def certificate_faults(node: "NodeState") -> Iterator[Fault]:
         )
 
 
-def _renew_certificates(nodes: Nodes) -> Repair:
+def _renew_certificates(nodes: Sequence[CertificateFacts]) -> Repair:
     """kubelet's certificate comes first, because only kubelet can start the pods that the others' renewal stops."""
     expired = {path for node in nodes for path, _ in node.expired}
     layouts = [each for node in nodes if node.survey for each in (node.survey.etcd, node.survey.apiserver) if each]
@@ -82,14 +69,14 @@ def _renew_certificates(nodes: Nodes) -> Repair:
     if not all(node.has_program(program) for node in nodes):
         return Repair(f"Install {program} on the nodes. {controls.renewal_hint}")
 
-    def lines(node: "InspectedNode") -> Iterator[str]:
+    def lines(node: CertificateFacts) -> Iterator[str]:
         restarts = () if node.controls.service_is_etcd else restart(node, *COMPONENTS)
         yield " && ".join(filter(None, (*node.controls.renewal, *restarts)))
 
     return in_turn("Renew them, and restart the control plane.", nodes, lines)
 
 
-def _issue_kubelet_certificate(node: "InspectedNode") -> Iterator[str]:
+def _issue_kubelet_certificate(node: CertificateFacts) -> Iterator[str]:
     """kubelet keeps its certificate and key in one file behind a link, and rotates them again once it runs."""
     survey = node.survey
     if not (survey and survey.inventory and survey.node_name and survey.apiserver and survey.apiserver.ca):
@@ -108,8 +95,8 @@ def _issue_kubelet_certificate(node: "InspectedNode") -> Iterator[str]:
     yield f"({' && '.join(steps)}) && {node.controls.restart}"
 
 
-def fetch_own_certificates(nodes: Nodes, spec: ClusterSpec, buckets: Buckets) -> Repair:
-    def pairs(node: "InspectedNode") -> list[str]:
+def fetch_own_certificates(nodes: Sequence[CertificateFacts], spec: ClusterSpec, buckets: Buckets) -> Repair:
+    def pairs(node: CertificateFacts) -> list[str]:
         return [f"{each.removesuffix('.crt')}.{kind}" for each in node.foreign_certificates for kind in ("crt", "key")]
 
     files = nodes[0].files
@@ -126,6 +113,6 @@ def fetch_own_certificates(nodes: Nodes, spec: ClusterSpec, buckets: Buckets) ->
     return Repair(advice, (*commands, *on_nodes(nodes, lambda node: restart(node, ETCD))))
 
 
-REPAIRS: RepairTable = {
+REPAIRS: RepairTable[CertificateFacts] = {
     "certificates_expired": _renew_certificates,
 }

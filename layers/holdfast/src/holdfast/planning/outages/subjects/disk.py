@@ -1,31 +1,28 @@
 """etcd's disk and data folder: whether they are in place, writable and large enough."""
 
 import shlex
-from collections.abc import Iterator
+from collections.abc import Iterator, Sequence
 from dataclasses import dataclass
-from typing import TYPE_CHECKING
 
 from holdfast.facts.etcd_log import (
     shows_full_disk,
 )
 from holdfast.facts.inventory import flag_mark
 from holdfast.models.health import Fault
-from holdfast.planning.outages.repairs import Nodes, Repair, RepairTable, on_nodes
 from holdfast.planning.outages.restarts import restart, start_stopped
 from holdfast.planning.outages.subjects.log_quotes import quote, quote_etcd
-from holdfast.planning.outages.subjects.reported_node import API, COMPONENTS, DISK_CODES, ETCD, ReportedNode
+from holdfast.planning.outages.subjects.member_data import DataFacts
+from holdfast.planning.outages.subjects.repair import Repair, RepairTable, on_nodes
+from holdfast.planning.outages.subjects.reported_node import API, COMPONENTS, DISK_CODES, ETCD
 from holdfast.planning.restores.checks.advised_restore import advised_restore
 from holdfast.planning.restores.checks.restore_node_checks import WAL_BYTES
-
-if TYPE_CHECKING:
-    from holdfast.planning.outages.node_health import InspectedNode
-    from holdfast.planning.outages.node_state import NodeState
+from holdfast.planning.restores.source.other_folders import folder_name
 
 _DEFAULT_PREFIX = flag_mark("etcd-prefix", "/registry")
 
 
 @dataclass(frozen=True, eq=False)
-class DiskFacts(ReportedNode):
+class DiskFacts(DataFacts):
     @property
     def free_bytes(self) -> int:
         source = self.facts or self.survey
@@ -45,11 +42,18 @@ class DiskFacts(ReportedNode):
         return is_low and (free < WAL_BYTES // 2 or shows_full_disk(self.probe.etcd_log))
 
 
-def location_faults(node: "NodeState") -> Iterator[Fault]:
+def location_faults(node: DiskFacts) -> Iterator[Fault]:
     """Data that is not where etcd looks for it may be safe elsewhere."""
     if node.probe.unmounted:
         text = f"etcd's disk is not mounted at {node.probe.unmounted} on {{nodes}}"
         yield Fault(cause="data_misplaced", text=text, detail="/etc/fstab lists it", blocks_restore="always")
+    elif node.probe.runs_elsewhere and node.layout:
+        used = next((each.path for each in node.probe.folders if each.is_open and each.is_own), "")
+        yield Fault(
+            cause="data_misplaced",
+            text=f"the running etcd does not use the data in {node.layout.host_data_dir} on {{nodes}}",
+            detail=f"its open database is in {folder_name(used)}" if used else "its open database was moved or deleted",
+        )
     elif not (node.status and node.data == "intact") and not _was_restored_alone(node) and (move := _data_move(node)):
         text = "etcd looks for its data in another place on {nodes}"
         yield Fault(cause="data_misplaced", text=text, detail=move, blocks_restore="with_own_files")
@@ -61,13 +65,13 @@ def location_faults(node: "NodeState") -> Iterator[Fault]:
         yield Fault(cause="data_misplaced", text=text, component=API, blocks_restore="with_own_files")
 
 
-def _was_restored_alone(node: "NodeState") -> bool:
+def _was_restored_alone(node: DiskFacts) -> bool:
     """Such a member has writes of its own, which the cure for a split saves."""
     is_separate = node.status is not None and node.name not in node.observed.nodes.values()
     return is_separate and node.observed.seen_voters().has_quorum
 
 
-def _has_other_prefix(node: "NodeState") -> bool:
+def _has_other_prefix(node: DiskFacts) -> bool:
     """With another prefix, the API server starts a new, empty cluster in the same etcd."""
     if node.files is None or not any(each.flag == "etcd-prefix" for each in node.changes_of(API)):
         return False
@@ -78,7 +82,7 @@ def _has_other_prefix(node: "NodeState") -> bool:
     return any(each > node.files.manifest.sealed_at for each in began)
 
 
-def _data_move(node: "NodeState") -> str:
+def _data_move(node: DiskFacts) -> str:
     now, before = node.survey, node.before
     if now is None or before is None or before.etcd is None or node.missing_files:
         return ""
@@ -92,7 +96,7 @@ def _data_move(node: "NodeState") -> str:
     return ""
 
 
-def disk_faults(node: "NodeState") -> Iterator[Fault]:
+def disk_faults(node: DiskFacts) -> Iterator[Fault]:
     if node.probe.read_only and node.layout:
         text = f"{node.layout.host_data_dir} is mounted read-only on {{nodes}}"
         yield Fault(cause="disk_read_only", text=text, detail=quote_etcd(node), blocks_restore="always")
@@ -104,11 +108,13 @@ def disk_faults(node: "NodeState") -> Iterator[Fault]:
         yield Fault(cause="disk_full", text="the disk is full or read-only on {nodes}", detail=node.reported)
 
 
-def _find_data(nodes: Nodes) -> Repair:
-    def mount(node: "InspectedNode") -> list[str]:
+def _find_data(nodes: Sequence[DiskFacts]) -> Repair:
+    def mount(node: DiskFacts) -> list[str]:
         steps = (f"mount {shlex.quote(node.probe.unmounted)}", *restart(node, *COMPONENTS))
         return [" && ".join(filter(None, steps))]
 
+    if running := [node for node in nodes if node.probe.runs_elsewhere and not node.probe.unmounted]:
+        return _save_running_data(running)
     if all(node.fault.component == API for node in nodes):
         advice = (
             "The data is still in etcd, under the old prefix. Undo the change in the API server's manifest. Whatever "
@@ -149,27 +155,42 @@ def _find_data(nodes: Nodes) -> Repair:
     )
 
 
-def _has_rival_data(node: "InspectedNode") -> bool:
+def _save_running_data(nodes: Sequence[DiskFacts]) -> Repair:
+    """If its folder was deleted, only the process still has the data."""
+
+    def lines(node: DiskFacts) -> Iterator[str]:
+        if node.controls.etcdctl:
+            yield f"{node.controls.etcdctl} snapshot save /root/etcd-{node.now:%Y%m%dT%H%M%SZ}.db"
+
+    advice = (
+        "Do not restart etcd yet: its next start leaves the running data behind. Save a snapshot first. To keep that "
+        "data, move its folder back, or restore the snapshot. To finish a manual restore instead, restart etcd and the "
+        "rest of the control plane on every node."
+    )
+    return Repair(advice, on_nodes(nodes, lines))
+
+
+def _has_rival_data(node: DiskFacts) -> bool:
     """The data may have been moved on purpose, and the former place left behind as it was."""
     return bool(node.facts and node.facts.wal_size) and node.data in ("intact", "unchecked", "damaged")
 
 
-def _show_prefix(node: "InspectedNode") -> Iterator[str]:
+def _show_prefix(node: DiskFacts) -> Iterator[str]:
     yield from (f"grep -He --etcd-prefix {shlex.quote(path)}" for path in node.manifests(API))
 
 
-def _show_mounts(node: "InspectedNode") -> Iterator[str]:
+def _show_mounts(node: DiskFacts) -> Iterator[str]:
     if node.layout:
         yield f"df -h {shlex.quote(node.layout.host_data_dir)}; cat /etc/fstab"
 
 
-def _make_writable(nodes: Nodes) -> Repair:
+def _make_writable(nodes: Sequence[DiskFacts]) -> Repair:
     advice = "The kernel does this after I/O errors. Check the disk, mount it read-write, and restart etcd."
     return Repair(advice, on_nodes(nodes, lambda node: ["dmesg | tail -n 30", *_show_mounts(node)]))
 
 
-def _free_disk(nodes: Nodes) -> Repair:
-    def lines(node: "InspectedNode") -> Iterator[str]:
+def _free_disk(nodes: Sequence[DiskFacts]) -> Repair:
+    def lines(node: DiskFacts) -> Iterator[str]:
         folder = node.layout.host_data_dir if node.layout and node.survey else "/var/lib"
         yield f'du -xh {"--inodes " * node.probe.no_inodes}-d 3 "$(stat -c %m {shlex.quote(folder)})" | sort -h | tail'
         yield start_stopped(node)
@@ -180,7 +201,7 @@ def _free_disk(nodes: Nodes) -> Repair:
     return Repair(advice, on_nodes(nodes, lines))
 
 
-REPAIRS: RepairTable = {
+REPAIRS: RepairTable[DiskFacts] = {
     "data_misplaced": _find_data,
     "disk_read_only": _make_writable,
     "disk_full": _free_disk,

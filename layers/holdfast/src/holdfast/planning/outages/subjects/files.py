@@ -5,7 +5,6 @@ from collections.abc import Iterator, Sequence
 from dataclasses import dataclass, replace
 from functools import cached_property
 from pathlib import PurePosixPath
-from typing import TYPE_CHECKING
 
 from holdfast.models.cluster import ClusterSpec
 from holdfast.models.health import CureCommand, Fault
@@ -13,11 +12,11 @@ from holdfast.models.node import NodeSurvey
 from holdfast.planning.naming import parse_backup_id
 from holdfast.planning.outages.changes import is_within
 from holdfast.planning.outages.controls import is_loopback
-from holdfast.planning.outages.repairs import Nodes, Repair, RepairTable, on_nodes
 from holdfast.planning.outages.restarts import start_stopped, stop_pods
 from holdfast.planning.outages.subjects.log_quotes import quote_program
-from holdfast.planning.outages.subjects.processes import ProcessFacts
+from holdfast.planning.outages.subjects.repair import Repair, RepairTable, on_nodes
 from holdfast.planning.outages.subjects.reported_node import COMPONENTS, ETCD, is_read_by_kubelet
+from holdfast.planning.outages.subjects.running import ProcessFacts
 from holdfast.planning.restores.inspection.observed_cluster import ChosenBackup
 from holdfast.planning.restores.plan.restore_scope import has_lost_files
 from holdfast.planning.runbooks.runbook import Buckets
@@ -25,11 +24,8 @@ from holdfast.planning.runbooks.runbook_blocks import is_in_folder
 from holdfast.planning.text.figures import minute
 from holdfast.planning.text.name_lists import join_first
 
-if TYPE_CHECKING:
-    from holdfast.planning.outages.node_health import InspectedNode
-    from holdfast.planning.outages.node_state import NodeState
-
 _FORMER = "/root/former-files"
+_MANIFESTS = "/etc/kubernetes/manifests"
 # kubeadm's kubeconfigs end in .conf too, and kubelet's .pem files include a key.
 _PLAIN_FILES = (".crt", ".pub", ".yaml", ".yml", ".json", ".env")
 _UNIT_FOLDERS = ("/etc/systemd", "/etc/default", "/etc/sysconfig")
@@ -43,6 +39,17 @@ class FileFacts(ProcessFacts):
         return set(known) == {"none"} and self.member is None and not self._unrecorded_manifests
 
     @property
+    def was_reset(self) -> bool:
+        """Whether it is blank, and belongs to a control plane that still runs, although no backup has its files.
+
+        A blank machine that etcd does not list may instead be meant to replace a member that is down.
+        """
+        if not self.is_blank or (self.before and self.before.topology != "none"):
+            return False
+        voters = self.observed.seen_voters()
+        return self.member is not None or (voters.has_quorum and voters.healthy == voters.voters)
+
+    @property
     def should_run_etcd(self) -> bool:
         if any(path.endswith(f"/{ETCD}.yaml") for path in self._unrecorded_manifests):
             return True
@@ -52,6 +59,9 @@ class FileFacts(ProcessFacts):
     def _unrecorded_manifests(self) -> tuple[str, ...]:
         """Without a backup, only etcd's data, member list or clients show that a node has lost its manifests."""
         survey = self.survey
+        if survey and self.was_reset:
+            folder = survey.static_pod_path or _MANIFESTS
+            return tuple(f"{folder}/{name}.yaml" for name in COMPONENTS) if self.controls.service == "kubelet" else ()
         if self.before or not (survey and self.facts) or survey.etcd_problem or self.is_blank:
             return ()
         servers = survey.apiserver.etcd_servers if survey.apiserver else ()
@@ -60,7 +70,7 @@ class FileFacts(ProcessFacts):
         if self.controls.service != "kubelet" or self.controls.manifest_copies or survey.etcd_unit or self.facts.unread:
             return ()
         is_control_plane = any(path.endswith("/scheduler.conf") for path in survey.bundle_paths)
-        folder = survey.static_pod_path or "/etc/kubernetes/manifests"
+        folder = survey.static_pod_path or _MANIFESTS
         needed: tuple[str, ...] = COMPONENTS if is_control_plane else (ETCD,)
         if survey.etcd:
             needed = needed[1:]
@@ -72,7 +82,7 @@ class FileFacts(ProcessFacts):
         now, before, absent = self.survey, self.before, self.probe.absent
         if now is None or self.is_worker:
             return ()
-        if before is None:
+        if before is None or self.was_reset:
             return (*now.missing, *self._unrecorded_manifests)
         named = set(now.missing) - set(before.missing)
         if absent is None or before.inventory is None:
@@ -125,7 +135,7 @@ class FileFacts(ProcessFacts):
         return path if path in now.files else ""
 
 
-def file_faults(node: "NodeState") -> Iterator[Fault]:
+def file_faults(node: FileFacts) -> Iterator[Fault]:
     if node.survey is None or not node.missing_files:
         return
     # The planners themselves refuse a node whose manifests are gone, or know how to restore it.
@@ -138,7 +148,7 @@ def file_faults(node: "NodeState") -> Iterator[Fault]:
     )
 
 
-def manifest_faults(node: "NodeState") -> Iterator[Fault]:
+def manifest_faults(node: FileFacts) -> Iterator[Fault]:
     for name in COMPONENTS:
         if path := node.unreadable_manifest(name):
             text = f"{path} is not a valid manifest of {name} on {{nodes}}"
@@ -155,8 +165,8 @@ def manifest_faults(node: "NodeState") -> Iterator[Fault]:
         )
 
 
-def _fix_manifest(nodes: Nodes) -> Repair:
-    def lines(node: "InspectedNode") -> Iterator[str]:
+def _fix_manifest(nodes: Sequence[FileFacts]) -> Repair:
+    def lines(node: FileFacts) -> Iterator[str]:
         if copies := node.manifest_copies(node.fault.component):
             yield f"mv {shlex.join(copies)} /root/"
         yield start_stopped(node)
@@ -165,7 +175,7 @@ def _fix_manifest(nodes: Nodes) -> Repair:
     return Repair(advice, on_nodes(nodes, lines))
 
 
-def fetch_files(nodes: Nodes, spec: ClusterSpec, buckets: Buckets) -> Repair:
+def fetch_files(nodes: Sequence[FileFacts], spec: ClusterSpec, buckets: Buckets) -> Repair:
     if nodes[0].controls.manifest_copies:
         advice = "Copy a lost manifest from its newest revision on the node, and any other file from another node."
         return Repair(advice, on_nodes(nodes, _copy_manifests))
@@ -188,34 +198,34 @@ def who_may_read(buckets: Buckets) -> str:
     return "" if is_in_folder(buckets.secrets) else " Only the stack's BreakGlassRole may read the backup's files."
 
 
-def _start_with_files(node: "InspectedNode") -> Iterator[str]:
+def _start_with_files(node: FileFacts) -> Iterator[str]:
     """The test keeps a failed download from stopping a service that still works without its files."""
     if node.controls.restart:
         lines = filter(None, (_release_deleted_mounts(node), node.controls.restart))
         yield f"ls -d {shlex.join(node.missing_files)} >/dev/null && {{ {'; '.join(lines)}; }}"
 
 
-def _release_deleted_mounts(node: "InspectedNode") -> str:
+def _release_deleted_mounts(node: FileFacts) -> str:
     """A container goes on seeing the folder that was deleted, and not the new one of that name."""
     folders = PurePosixPath(node.layout.ca).parents if node.layout and node.layout.container else ()
     is_mounted = any(PurePosixPath(path) in folders for path in node.missing_files)
     return stop_pods(node, *COMPONENTS) if is_mounted and not node.probe.missing_images else ""
 
 
-def _recoverable_files(node: "InspectedNode") -> list[str]:
+def _recoverable_files(node: FileFacts) -> list[str]:
     if node.probe.absent is None or not (node.before and node.before.inventory):
         return list(node.missing_files)
     return [path for path in node.missing_files if path in node.probe.absent]
 
 
-def _copy_manifests(node: "InspectedNode") -> Iterator[str]:
+def _copy_manifests(node: FileFacts) -> Iterator[str]:
     for path in map(PurePosixPath, node.missing_files):
         if path.name.endswith("-pod.yaml"):
             copies = f"{node.controls.manifest_copies}/{shlex.quote(path.name)}"
             yield f'cp -n "$(ls -v {copies} | tail -n 1)" {shlex.quote(str(path))}'
 
 
-def with_former_files(repair: Repair, node: "InspectedNode", spec: ClusterSpec, buckets: Buckets) -> Repair:
+def with_former_files(repair: Repair, node: FileFacts, spec: ClusterSpec, buckets: Buckets) -> Repair:
     """Offer the backup's version of the changed files. It overwrites nothing, since a change may be wanted."""
     backup, bundled = node.files, node.before.bundle_paths if node.before else ()
     paths = sorted({each.path for each in node.changes or () if not each.is_new and is_within(each.path, bundled)})
@@ -237,7 +247,7 @@ def with_former_files(repair: Repair, node: "InspectedNode", spec: ClusterSpec, 
     return Repair(advice, (*commands, *repair.commands, removal))
 
 
-def _may_hold_key(path: str, node: "InspectedNode") -> bool:
+def _may_hold_key(path: str, node: FileFacts) -> bool:
     """Only the kinds of files that are known to hold none are extracted for a comparison."""
     server = node.before.apiserver if node.before else None
     if server and path == server.encryption_config:
@@ -273,6 +283,6 @@ def extract(
         yield CureCommand(line=f"{extract} {node}.tar {paths} && rm {node}.tar", nodes=(node,))
 
 
-REPAIRS: RepairTable = {
+REPAIRS: RepairTable[FileFacts] = {
     "manifest_broken": _fix_manifest,
 }

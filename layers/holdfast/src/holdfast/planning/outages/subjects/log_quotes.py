@@ -1,18 +1,14 @@
 """Quote a program's own error as the evidence for a fault."""
 
 import re
-from typing import TYPE_CHECKING
 
 from holdfast.models.health import Fault
-from holdfast.planning.outages.subjects.reported_node import ETCD
-
-if TYPE_CHECKING:
-    from holdfast.planning.outages.node_state import NodeState
+from holdfast.planning.outages.subjects.reported_node import ETCD, ReportedNode
 
 _MISSING_FILE = re.compile(r"(?:open|stat) (/[^\s:]+): no such file")
 
 
-def program_error(node: "NodeState", fault: Fault) -> str:
+def program_error(node: ReportedNode, fault: Fault) -> str:
     """Return the error with which the faulty program has exited or cannot start, or "" if there is none."""
     program = node.probe.program(fault.component)
     if fault.cause == "node_not_ready":
@@ -26,13 +22,13 @@ def program_error(node: "NodeState", fault: Fault) -> str:
     return program.kubelet_log or program.log
 
 
-def quote_program(node: "NodeState", component: str) -> str:
+def quote_program(node: ReportedNode, component: str) -> str:
     """Quote kubelet if it cannot create the container, and otherwise the component."""
     program = node.probe.program(component)
     return quote("kubelet", program.kubelet_log) or quote(component, program.log)
 
 
-def quote_etcd(node: "NodeState") -> str:
+def quote_etcd(node: ReportedNode) -> str:
     return quote(ETCD, node.probe.etcd_log) or node.reported
 
 

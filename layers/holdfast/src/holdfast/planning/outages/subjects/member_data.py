@@ -2,10 +2,10 @@
 
 import json
 import shlex
-from collections.abc import Iterable, Iterator
+from collections.abc import Iterable, Iterator, Sequence
 from dataclasses import dataclass
 from functools import cached_property
-from typing import TYPE_CHECKING, Literal
+from typing import Literal
 
 from holdfast.facts.etcd_log import (
     shows_damaged_data,
@@ -14,17 +14,14 @@ from holdfast.facts.etcd_log import (
 from holdfast.models.health import CureCommand, Effects, Fault
 from holdfast.models.node import EtcdLayout
 from holdfast.planning.backups.corruption import diverged_members, has_unattributed_corruption, has_unequal_members
-from holdfast.planning.outages.repairs import Nodes, Repair
 from holdfast.planning.outages.restarts import stop_containers
 from holdfast.planning.outages.subjects.files import FileFacts
 from holdfast.planning.outages.subjects.log_quotes import quote_etcd, quote_program
+from holdfast.planning.outages.subjects.repair import Repair
 from holdfast.planning.outages.subjects.reported_node import COMPONENTS, ETCD
 from holdfast.planning.restores.inspection.observed_cluster import ObservedCluster
+from holdfast.planning.restores.source.other_folders import has_empty_database
 from holdfast.planning.restores.source.source_choice import history_problem
-
-if TYPE_CHECKING:
-    from holdfast.planning.outages.node_health import InspectedNode
-    from holdfast.planning.outages.node_state import NodeState
 
 FIND_KEY_IN_DRILL = "A drill of a new backup names the object."
 REPLACE_WITH = " To replace a member: holdfast"
@@ -87,6 +84,8 @@ class DataFacts(FileFacts):
         if self.facts is None or is_in_use or (self.layout and self.layout.is_sqlite):
             return "unknown"
         # etcd replaces a file of zero bytes with an empty database, and then finds that it does not match its log.
+        if has_empty_database(self.facts):
+            return "empty"
         if probe.data == "sound" and not (probe.revision <= 1 and shows_damaged_data(probe.etcd_log)):
             return self._data_at(probe.revision)
         if probe.data == "damaged" or shows_damaged_data(probe.etcd_log):
@@ -153,7 +152,7 @@ def describe_revisions(observed: ObservedCluster) -> str:
     )
 
 
-def data_faults(node: "NodeState") -> Iterator[Fault]:
+def data_faults(node: DataFacts) -> Iterator[Fault]:
     if not node.has_bad_data:
         return
     detail = "etcd has raised a CORRUPT alarm" if "CORRUPT" in node.alarms else quote_etcd(node)
@@ -175,7 +174,7 @@ def data_faults(node: "NodeState") -> Iterator[Fault]:
         yield Fault(cause="data_damaged", text="etcd has lost its data on {nodes}", detail=detail)
 
 
-def etcd_faults(node: "NodeState") -> Iterator[Fault]:
+def etcd_faults(node: DataFacts) -> Iterator[Fault]:
     if node.is_etcd_hidden:
         detail = node.reported or (node.survey.etcd_problem if node.survey else "")
         yield Fault(cause="unchecked", text="Holdfast cannot query etcd on {nodes}", detail=detail)
@@ -193,7 +192,7 @@ def etcd_faults(node: "NodeState") -> Iterator[Fault]:
         )
 
 
-def reclaim_space(node: "InspectedNode | None", revision: int) -> Repair:
+def reclaim_space(node: DataFacts | None, revision: int) -> Repair:
     """Return etcd's documented cure for a NOSPACE alarm. Without `node`, the user's own etcdctl has to connect."""
     etcdctl, where = (node.controls.etcdctl, (node.name,)) if node else ("etcdctl", ())
     lines: Iterable[str] = (
@@ -224,7 +223,7 @@ def _reclaim_over_http(observed: ObservedCluster, layout: EtcdLayout, revision: 
             yield shlex.join(("post", f"{own}/v3/maintenance/alarm", json.dumps(request)))
 
 
-def delete_undecodable(nodes: Nodes, cluster_id: str) -> Repair:
+def delete_undecodable(nodes: Sequence[DataFacts], cluster_id: str) -> Repair:
     """The API server does not name the key, and cannot delete an object that it cannot read."""
     advice = (
         "A restart will not help. Delete the object's key with `ectl del /registry/KIND/NAMESPACE/NAME`, "
@@ -235,7 +234,7 @@ def delete_undecodable(nodes: Nodes, cluster_id: str) -> Repair:
     return Repair(advice, commands, FIND_KEY_IN_DRILL, _FIND_KEY_IN_LIST)
 
 
-def compare_members(nodes: Nodes, cluster_id: str, revision: int) -> Repair:
+def compare_members(nodes: Sequence[DataFacts], cluster_id: str, revision: int) -> Repair:
     advice = (
         "Compare the members' hashes. Replace the member whose hash differs from the others'. Once all are equal, "
         "clear any alarm with `ectl alarm disarm`."
@@ -244,21 +243,21 @@ def compare_members(nodes: Nodes, cluster_id: str, revision: int) -> Repair:
     return Repair(advice, commands, f"{REPLACE_WITH.strip()} member replace {cluster_id} NODE --wait")
 
 
-def remove_member(nodes: Nodes, member_id: str) -> CureCommand:
+def remove_member(nodes: Sequence[DataFacts], member_id: str) -> CureCommand:
     node = next((each for each in nodes if each.status and each.controls.etcdctl), None)
     etcdctl, where = (node.controls.etcdctl, (node.name,)) if node else ("etcdctl", ())
     line = f"{etcdctl} member remove {member_id} >/dev/null"
     return CureCommand(line=line, nodes=where, effects=Effects(removes=(member_id,)))
 
 
-def _with_etcdctl(nodes: Nodes, *lines: str) -> tuple[CureCommand, ...]:
+def _with_etcdctl(nodes: Sequence[DataFacts], *lines: str) -> tuple[CureCommand, ...]:
     """Define `ectl` for the lines. If no member's node has etcdctl, the user's own has to connect."""
     node = next((each for each in nodes if each.status and each.controls.etcdctl), None)
     etcdctl, where = (node.controls.etcdctl, (node.name,)) if node else ("etcdctl", ())
     return tuple(CureCommand(line=line, nodes=where) for line in (f'ectl() {{ {etcdctl} "$@"; }}', *lines))
 
 
-def stop_members(nodes: Nodes) -> tuple[CureCommand, ...]:
+def stop_members(nodes: Sequence[DataFacts]) -> tuple[CureCommand, ...]:
     """Stop the members and move their data aside, so that a manifest that is put back cannot start them from it.
 
     The API server and the controllers restart, because their caches hold the other history.

@@ -1,24 +1,19 @@
 """A node's address, and its connections to the control plane's ports."""
 
-from collections.abc import Iterator
+from collections.abc import Iterator, Sequence
 from dataclasses import dataclass
 from functools import cached_property
-from typing import TYPE_CHECKING
 
 from holdfast.facts.etcd_log import (
     shows_lost_address,
 )
 from holdfast.models.health import Fault
 from holdfast.planning.outages.controls import needed_ports
-from holdfast.planning.outages.repairs import Nodes, Repair, RepairTable, on_nodes
 from holdfast.planning.outages.restarts import start_stopped
-from holdfast.planning.outages.subjects.processes import ProcessFacts
+from holdfast.planning.outages.subjects.repair import Repair, RepairTable, on_nodes
 from holdfast.planning.outages.subjects.reported_node import address_in
+from holdfast.planning.outages.subjects.running import ProcessFacts
 from holdfast.planning.text.name_lists import join_first
-
-if TYPE_CHECKING:
-    from holdfast.planning.outages.node_health import InspectedNode
-    from holdfast.planning.outages.node_state import NodeState
 
 
 @dataclass(frozen=True, eq=False)
@@ -46,7 +41,7 @@ class NetworkFacts(ProcessFacts):
         return ""
 
 
-def address_faults(node: "NodeState") -> Iterator[Fault]:
+def address_faults(node: NetworkFacts) -> Iterator[Fault]:
     if node.survey and node.lost_address and not node.is_blank:
         yield Fault(
             cause="address_changed",
@@ -56,7 +51,7 @@ def address_faults(node: "NodeState") -> Iterator[Fault]:
         )
 
 
-def port_faults(node: "NodeState") -> Iterator[Fault]:
+def port_faults(node: NetworkFacts) -> Iterator[Fault]:
     """A refusal is normal while nothing listens, and a host that has lost the address has its own fault."""
     surveys = {each.node: each for each in node.observed.reported_surveys}
     listening = {each.node for each in node.observed.etcds} - {node.name}
@@ -76,10 +71,10 @@ def port_faults(node: "NodeState") -> Iterator[Fault]:
         )
 
 
-def _return_address(nodes: Nodes) -> Repair:
+def _return_address(nodes: Sequence[NetworkFacts]) -> Repair:
     """etcd rejects a peer whose source address is not in its certificate, so the routes to the peers change too."""
 
-    def steps(node: "InspectedNode") -> Iterator[str]:
+    def steps(node: NetworkFacts) -> Iterator[str]:
         yield f"ip address add {node.lost_address} dev {node.probe.device or 'DEVICE'}"
         if peers := " ".join(node.peer_addresses):
             route = "$(ip -o route get $peer | sed 's/ src .*//')"
@@ -95,13 +90,13 @@ def _return_address(nodes: Nodes) -> Repair:
     return Repair(advice, on_nodes(nodes, lambda node: [" && ".join(filter(None, steps(node)))]))
 
 
-def show_network(node: "InspectedNode") -> list[str]:
+def show_network(node: NetworkFacts) -> list[str]:
     commands = ("ip rule", "ip route", "iptables -S", "nft list ruleset", "ss -ltnp")
     return ["; ".join(each for each in commands if node.has_program(each.split()[0]))]
 
 
-def _open_port(nodes: Nodes) -> Repair:
-    def lines(node: "InspectedNode") -> Iterator[str]:
+def _open_port(nodes: Sequence[NetworkFacts]) -> Repair:
+    def lines(node: NetworkFacts) -> Iterator[str]:
         yield from show_network(node)
         if node.api != "up" and not node.controls.service_is_etcd:
             yield start_stopped(node)
@@ -110,7 +105,7 @@ def _open_port(nodes: Nodes) -> Repair:
     return Repair(advice, on_nodes(nodes, lines))
 
 
-REPAIRS: RepairTable = {
+REPAIRS: RepairTable[NetworkFacts] = {
     "address_changed": _return_address,
     "port_blocked": _open_port,
 }

@@ -1,69 +1,22 @@
-"""The runtime, the services and the control plane's programs: which of them run, and how to start the others."""
+"""The runtime, the services and the control plane's programs: why one does not run, and how to start it."""
 
 import shlex
-from collections.abc import Iterator
-from dataclasses import dataclass
-from typing import TYPE_CHECKING, Literal
+from collections.abc import Iterator, Sequence
 
 from holdfast.facts.etcd_log import (
     shows_wrong_settings,
 )
 from holdfast.models.health import Fault
-from holdfast.planning.outages.controls import has_api_server
-from holdfast.planning.outages.repairs import Nodes, Repair, RepairTable, in_turn, on_nodes
 from holdfast.planning.outages.restarts import restart, show_log, start_stopped
 from holdfast.planning.outages.subjects.log_quotes import quote, quote_program
-from holdfast.planning.outages.subjects.reported_node import API, COMPONENTS, ETCD, ReportedNode
+from holdfast.planning.outages.subjects.member_data import DataFacts
+from holdfast.planning.outages.subjects.repair import Repair, RepairTable, in_turn, on_nodes
+from holdfast.planning.outages.subjects.reported_node import COMPONENTS, ETCD
 
-if TYPE_CHECKING:
-    from holdfast.planning.outages.node_health import InspectedNode
-    from holdfast.planning.outages.node_state import NodeState
-
-# A process that is younger may be about to crash again.
-_SETTLED_S = 30
 _STARTING_S = 60
 
 
-@dataclass(frozen=True, eq=False)
-class ProcessFacts(ReportedNode):
-    def responds(self, component: str) -> bool:
-        return (component == ETCD and self.status is not None) or (component == API and self.probe.api == "up")
-
-    def has_stopped(self, component: str) -> bool:
-        """Return whether a component that should run here does not, or has only just restarted after a crash."""
-        program = self.probe.program(component)
-        if self.responds(component) or not (self.manifests(component) or (component == ETCD and self.layout)):
-            return False
-        return program.state == "stopped" or (program.is_fatal and program.age_s < _SETTLED_S)
-
-    def is_running(self, component: str) -> bool:
-        return self.probe.program(component).state in ("running", "frozen") and not self.has_stopped(component)
-
-    @property
-    def is_runtime_down(self) -> bool:
-        return self.probe.runtime == "down" and self.status is None
-
-    @property
-    def api(self) -> Literal["up", "unready", "down", "unknown", "absent"]:
-        known = [each for each in (self.survey, self.before) if each]
-        if known and not any(map(has_api_server, known)):
-            return "absent"
-        is_removed = self.survey is not None and not has_api_server(self.survey)
-        if self.probe.api == "unknown" and (is_removed or self.has_stopped(API)):
-            return "down"
-        return self.probe.api
-
-    def missing_images(self, component: str = "") -> list[str]:
-        """Return what the runtime lacks of the sandbox image, which every pod needs, and of the component's own."""
-        images = self.survey.inventory.images if self.survey and self.survey.inventory else {}
-        others = set(images.values()) - {images.get(component)}
-        return [image for image in self.probe.missing_images if image not in others]
-
-    def has_program(self, name: str) -> bool:
-        return name not in self.probe.missing_programs
-
-
-def runtime_faults(node: "NodeState") -> Iterator[Fault]:
+def runtime_faults(node: DataFacts) -> Iterator[Fault]:
     unit = node.controls.runtime
     yield from _frozen(node, "runtime", unit)
     if node.is_runtime_down:
@@ -76,7 +29,7 @@ def runtime_faults(node: "NodeState") -> Iterator[Fault]:
         )
 
 
-def service_faults(node: "NodeState") -> Iterator[Fault]:
+def service_faults(node: DataFacts) -> Iterator[Fault]:
     """A unit in which etcd runs also fails if the data is bad, and a restore starts it."""
     probe, controls = node.probe, node.controls
     yield from _frozen(node, "service", controls.service)
@@ -94,14 +47,14 @@ def service_faults(node: "NodeState") -> Iterator[Fault]:
         yield Fault(cause="service_down", text=text, detail=quote(ETCD, probe.etcd_log), component=ETCD)
 
 
-def _was_removed(node: "NodeState") -> bool:
+def _was_removed(node: DataFacts) -> bool:
     """A removed member exits at each start. K3s and RKE2 remove a server's member when its Node is deleted."""
     observed = node.observed
     are_all_elsewhere = len(observed.member_list()) == len(observed.etcds)
     return node.is_etcd_silent and node.is_unlisted and are_all_elsewhere and observed.seen_voters().has_quorum
 
 
-def _why_service_stopped(node: "NodeState") -> str:
+def _why_service_stopped(node: DataFacts) -> str:
     """A working kubelet logs errors too, so only a fatal one explains its exit."""
     service, line = node.controls.service, node.probe.service_log
     if service == "kubelet" and line and not node.probe.program("service").is_fatal:
@@ -109,7 +62,7 @@ def _why_service_stopped(node: "NodeState") -> str:
     return quote(service, line)
 
 
-def image_faults(node: "NodeState") -> Iterator[Fault]:
+def image_faults(node: DataFacts) -> Iterator[Fault]:
     """kubelet pulls images, so a missing one is a fault only if its pod is down."""
     for name in filter(node.has_stopped, COMPONENTS):
         if needed := node.missing_images(name):
@@ -122,7 +75,7 @@ def image_faults(node: "NodeState") -> Iterator[Fault]:
             )
 
 
-def process_faults(node: "NodeState") -> Iterator[Fault]:
+def process_faults(node: DataFacts) -> Iterator[Fault]:
     """The other components also exit if etcd is down, so their exits count only as a lack of readiness."""
     for name in COMPONENTS:
         yield from _frozen(node, name, name)
@@ -143,18 +96,18 @@ def process_faults(node: "NodeState") -> Iterator[Fault]:
         )
 
 
-def _frozen(node: "NodeState", component: str, name: str) -> Iterator[Fault]:
+def _frozen(node: DataFacts, component: str, name: str) -> Iterator[Fault]:
     if node.probe.program(component).state == "frozen" and not node.responds(component):
         text = f"a signal has suspended {name} on {{nodes}}"
         yield Fault(cause="process_frozen", text=text, component=component, blocks_restore="always")
 
 
-def is_reconfigured(node: "NodeState", component: str) -> bool:
+def is_reconfigured(node: DataFacts, component: str) -> bool:
     return any(each.component == component for each in node.changes or ())
 
 
-def _start_service(nodes: Nodes) -> Repair:
-    def lines(node: "InspectedNode") -> Iterator[str]:
+def _start_service(nodes: Sequence[DataFacts]) -> Repair:
+    def lines(node: DataFacts) -> Iterator[str]:
         yield show_log(node, node.fault.component)
         if node.is_runtime_down:
             units = (each for each in (node.before.boot_units if node.before else ()) if each != "kubelet")
@@ -165,16 +118,16 @@ def _start_service(nodes: Nodes) -> Repair:
     return Repair("Fix what keeps it from running, and start it.", on_nodes(nodes, lines))
 
 
-def _resume(nodes: Nodes) -> Repair:
-    def lines(node: "InspectedNode") -> Iterator[str]:
+def _resume(nodes: Sequence[DataFacts]) -> Repair:
+    def lines(node: DataFacts) -> Iterator[str]:
         if pid := node.probe.program(node.fault.component).pid:
             yield f"kill -CONT {pid}"
 
     return Repair("Let it continue.", on_nodes(nodes, lines))
 
 
-def _pull_images(nodes: Nodes) -> Repair:
-    def lines(node: "InspectedNode") -> Iterator[str]:
+def _pull_images(nodes: Sequence[DataFacts]) -> Repair:
+    def lines(node: DataFacts) -> Iterator[str]:
         pull = "crictl pull" if node.probe.client == "crictl" else "ctr -n k8s.io images pull"
         yield from (f"{pull} {shlex.quote(image)}" for image in node.probe.missing_images)
         yield start_stopped(node)
@@ -183,10 +136,10 @@ def _pull_images(nodes: Nodes) -> Repair:
     return Repair(advice, on_nodes(nodes, lines))
 
 
-def fix_program(nodes: Nodes) -> Repair:
-    def lines(node: "InspectedNode") -> Iterator[str]:
+def fix_program(nodes: Sequence[DataFacts]) -> Repair:
+    def lines(node: DataFacts) -> Iterator[str]:
         yield show_log(node, node.fault.component)
-        yield from restart(node, *(each.component for each in node.health.faults if each.cause == node.fault.cause))
+        yield from restart(node, *(each.component for each in node.faults if each.cause == node.fault.cause))
 
     advice = "Fix what its log shows, and restart it, so that it reads its files again."
     programs = (node.probe.program(node.fault.component) for node in nodes)
@@ -202,10 +155,10 @@ def fix_program(nodes: Nodes) -> Repair:
     return Repair(advice, on_nodes(nodes, lines))
 
 
-def investigate(nodes: Nodes) -> Repair:
+def investigate(nodes: Sequence[DataFacts]) -> Repair:
     """Without a cause, nothing shows that a program would start again, so whatever runs is left running."""
 
-    def lines(node: "InspectedNode") -> Iterator[str]:
+    def lines(node: DataFacts) -> Iterator[str]:
         component = node.fault.component
         yield show_log(node, component)
         if not (node.responds(component) or node.is_running(component)):
@@ -214,8 +167,8 @@ def investigate(nodes: Nodes) -> Repair:
     return Repair("Read its log, and fix what that shows.", on_nodes(nodes, lines))
 
 
-def _fix_owner(nodes: Nodes) -> Repair:
-    def lines(node: "InspectedNode") -> Iterator[str]:
+def _fix_owner(nodes: Sequence[DataFacts]) -> Repair:
+    def lines(node: DataFacts) -> Iterator[str]:
         if node.layout:
             yield f"chown -R {node.layout.runs_as} {shlex.quote(node.layout.host_data_dir)}/"
         yield node.controls.restart
@@ -223,7 +176,7 @@ def _fix_owner(nodes: Nodes) -> Repair:
     return Repair("Give the data to the user that etcd runs as.", on_nodes(nodes, lines))
 
 
-REPAIRS: RepairTable = {
+REPAIRS: RepairTable[DataFacts] = {
     "service_down": _start_service,
     "process_frozen": _resume,
     "image_missing": _pull_images,

@@ -3,29 +3,26 @@
 import json
 import re
 import shlex
-from collections.abc import Iterator
+from collections.abc import Iterator, Sequence
 from dataclasses import replace
 from http import HTTPStatus
-from typing import TYPE_CHECKING
 
 from holdfast.facts.api_errors import shows_broken_policy
 from holdfast.facts.inventory import flag_mark
 from holdfast.models.health import CureCommand, Fault
 from holdfast.planning.outages.proof import combined_proof
-from holdfast.planning.outages.repairs import Nodes, Repair, RepairTable, on_nodes
+from holdfast.planning.outages.restarts import restart
 from holdfast.planning.outages.subjects.log_quotes import quote, quote_program
+from holdfast.planning.outages.subjects.member_data import DataFacts
 from holdfast.planning.outages.subjects.processes import fix_program, investigate
+from holdfast.planning.outages.subjects.repair import Repair, RepairTable, on_nodes
 from holdfast.planning.outages.subjects.reported_node import API, CONDITIONS, CONTROLLERS
-
-if TYPE_CHECKING:
-    from holdfast.planning.outages.node_health import InspectedNode
-    from holdfast.planning.outages.node_state import NodeState
 
 _ACCOUNTS_FLAG = "use-service-account-credentials"
 _DENIED_WORK = re.compile(r'User "system:kube-controller-manager" cannot (?!list|watch)\w+ resource "(?!leases)')
 
 
-def api_faults(node: "NodeState") -> Iterator[Fault]:
+def api_faults(node: DataFacts) -> Iterator[Fault]:
     probe = node.probe
     if probe.webhook:
         text = f"the admission webhook {probe.webhook} cannot be called, so the API server rejects writes"
@@ -41,12 +38,24 @@ def api_faults(node: "NodeState") -> Iterator[Fault]:
             component=API,
             blocks_restore="as_cause" if is_down else "never",
         )
+    elif _has_stale_cache(node):
+        yield Fault(
+            cause="api_down",
+            text="the API server on {nodes} still has its caches from before etcd was restored, so no pod starts",
+            detail=f"its cache is at revision {probe.cache_revision}, but etcd is at {probe.etcd_revision}",
+            component=API,
+        )
     elif probe.proof("cache").state == "failed":
         detail = "; ".join(filter(None, (probe.proof("cache").detail, quote_program(node, API))))
         yield Fault(cause="api_down", text="the API server cannot list Pods on {nodes}", detail=detail, component=API)
 
 
-def controller_faults(node: "NodeState") -> Iterator[Fault]:
+def _has_stale_cache(node: DataFacts) -> bool:
+    """A cache follows etcd, so it is ahead only if etcd has gone back. It then misses every change."""
+    return node.probe.cache_revision > node.probe.etcd_revision
+
+
+def controller_faults(node: DataFacts) -> Iterator[Fault]:
     for name in CONTROLLERS:
         lease = combined_proof(node.observed, name)
         if node.has_stopped(name):
@@ -62,7 +71,7 @@ def controller_faults(node: "NodeState") -> Iterator[Fault]:
         )
 
 
-def _lacks_service_accounts(node: "NodeState", name: str) -> bool:
+def _lacks_service_accounts(node: DataFacts, name: str) -> bool:
     """The controller manager's own user may hold the Lease, but may not do the controllers' work.
 
     A starting API server briefly denies even the Lease and watches, so those denials do not count.
@@ -73,7 +82,7 @@ def _lacks_service_accounts(node: "NodeState", name: str) -> bool:
     return _DENIED_WORK.search(node.probe.program(name).log.replace("\\", "")) is not None
 
 
-def node_faults(node: "NodeState") -> Iterator[Fault]:
+def node_faults(node: DataFacts) -> Iterator[Fault]:
     probe = node.probe
     if probe.proof("node").state == "failed":
         said = quote(node.controls.service, probe.program("service").log)
@@ -89,7 +98,14 @@ def node_faults(node: "NodeState") -> Iterator[Fault]:
             yield Fault(cause="writes_fail", text=text, detail=probe.proof(resource).detail, component=API)
 
 
-def _fix_kubelet(nodes: Nodes) -> Repair:
+def _fix_api_server(nodes: Sequence[DataFacts]) -> Repair:
+    if not (stale := [node for node in nodes if node.api == "up" and _has_stale_cache(node)]):
+        return fix_program(nodes)
+    advice = "Restart the API server and the controllers. Afterwards, restart the workers' kubelets and any operators."
+    return Repair(advice, on_nodes(stale, lambda node: restart(node, API, *CONTROLLERS)))
+
+
+def _fix_kubelet(nodes: Sequence[DataFacts]) -> Repair:
     if nodes[0].probe.proof("node").state != "failed":
         advice = (
             "Free what the Node lacks, or correct kubelet's eviction thresholds or the network plugin. kubelet keeps "
@@ -109,7 +125,7 @@ def _fix_kubelet(nodes: Nodes) -> Repair:
     return Repair(f"{repair.advice} {advice}", repair.commands)
 
 
-def _fix_writes(nodes: Nodes) -> Repair:
+def _fix_writes(nodes: Sequence[DataFacts]) -> Repair:
     if not shows_broken_policy(nodes[0].fault.detail):
         return investigate(nodes)
     advice = (
@@ -119,7 +135,7 @@ def _fix_writes(nodes: Nodes) -> Repair:
     return Repair(advice, (kubectl_command(nodes[0], "get validatingadmissionpolicybindings"),))
 
 
-def bypass_webhook(node: "InspectedNode") -> Repair:
+def bypass_webhook(node: DataFacts) -> Repair:
     probe = node.probe
     patch = json.dumps({"webhooks": [{"name": probe.webhook, "failurePolicy": "Ignore"}]}, separators=(",", ":"))
     owner = shlex.quote(probe.webhook_configuration or "KIND/NAME")
@@ -130,7 +146,7 @@ def bypass_webhook(node: "InspectedNode") -> Repair:
     return Repair(advice, (kubectl_command(node, f"patch {owner} -p {shlex.quote(patch)}"),))
 
 
-def kubectl_command(node: "InspectedNode", arguments: str) -> CureCommand:
+def kubectl_command(node: DataFacts, arguments: str) -> CureCommand:
     """Return a command for the node, or for the user's own machine if the node has no kubectl."""
     kubectl = node.controls.kubectl
     if kubectl and node.has_program(kubectl.partition(" ")[0]):
@@ -138,7 +154,7 @@ def kubectl_command(node: "InspectedNode", arguments: str) -> CureCommand:
     return CureCommand(line=f"kubectl {arguments}")
 
 
-def admit_administrator(nodes: Nodes) -> Repair:
+def admit_administrator(nodes: Sequence[DataFacts]) -> Repair:
     if nodes[0].probe.proof("administrator").http_status != HTTPStatus.FORBIDDEN:
         return Repair("Issue its certificate again.", on_nodes(nodes, lambda _: ["kubeadm certs renew admin.conf"]))
     bind = (
@@ -154,8 +170,8 @@ def admit_administrator(nodes: Nodes) -> Repair:
     return Repair(advice, (CureCommand(line=bind, nodes=(node.name,)),))
 
 
-REPAIRS: RepairTable = {
-    "api_down": fix_program,
+REPAIRS: RepairTable[DataFacts] = {
+    "api_down": _fix_api_server,
     "controller_down": fix_program,
     "node_not_ready": _fix_kubelet,
     "writes_fail": _fix_writes,

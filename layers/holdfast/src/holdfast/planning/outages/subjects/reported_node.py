@@ -1,5 +1,6 @@
 """What a node has reported, and which member is its own. Every subject builds on this."""
 
+from abc import ABC, abstractmethod
 from dataclasses import dataclass
 from datetime import datetime
 from functools import cached_property
@@ -8,7 +9,7 @@ from urllib.parse import urlsplit
 
 from holdfast.facts.inventory import flag_mark
 from holdfast.models.etcd import EndpointFailure, Member, MemberStatus
-from holdfast.models.health import HealthProbe
+from holdfast.models.health import Cause, Fault, HealthProbe
 from holdfast.models.node import EtcdLayout, NodeSurvey
 from holdfast.models.restore import RestoreFacts
 from holdfast.models.restore_source import OwnHistory
@@ -46,7 +47,7 @@ def address_in(url: str) -> str:
 
 
 @dataclass(frozen=True, eq=False)
-class ReportedNode:
+class ReportedNode(ABC):
     """`files` is the last healthy backup that has the nodes' files."""
 
     name: str
@@ -55,6 +56,19 @@ class ReportedNode:
     controls: NodeControls
     history: OwnHistory
     now: datetime
+
+    @property
+    @abstractmethod
+    def faults(self) -> tuple[Fault, ...]:
+        """Those of all subjects, in the order of chain.py. Repairs may use them, but facts and faults may not."""
+
+    @property
+    def fault(self) -> Fault:
+        """The first broken link. Raises IndexError if there is none."""
+        return self.faults[0]
+
+    def has_fault(self, cause: Cause) -> bool:
+        return any(each.cause == cause for each in self.faults)
 
     @cached_property
     def survey(self) -> NodeSurvey | None:
@@ -127,7 +141,15 @@ class ReportedNode:
         """Whether it has neither etcd's data nor any of a cluster's credentials, as a new machine."""
         if self.survey is None or self.facts is None or self.facts.data_exists:
             return False
-        return is_blank(self.survey) and not (self.before and self.before.topology == "none")
+        was_worker = self.before is not None and self.before.topology == "none" and not is_blank(self.before)
+        return is_blank(self.survey) and not was_worker
+
+    @cached_property
+    def expired(self) -> tuple[tuple[str, int], ...]:
+        certificates = self.facts.certificates if self.facts else ()
+        return tuple(
+            sorted((each for each in certificates if each[1] <= self.now.timestamp()), key=lambda each: each[1])
+        )
 
     @cached_property
     def changes(self) -> tuple[Change, ...] | None:

@@ -6,7 +6,7 @@ The members come from etcd's own list, which its HTTP API returns even without a
 manifests, the stopped members' files and the backup name the addresses to try. Each reachable node then queries the
 members that have not reported, and tests their peer ports. What a node can find out about such a member:
 
-- works: It has a leader, and counts towards the quorum.
+- works: It has the cluster's id and follows its leader, so it counts towards the quorum.
 - accepts connections, or could not be checked: It may be working.
 - refuses connections, or is unreachable from the nodes: It is down, as far as any node can tell. Its data is `unknown`,
   not `lost`.
@@ -15,7 +15,7 @@ A member that completes a request through its leader also proves a quorum, even 
 restore's plan counts the same way, and so does the check after its approval.
 """
 
-from collections.abc import Iterable, Mapping, Sequence
+from collections.abc import Collection, Iterable, Mapping, Sequence
 from dataclasses import dataclass
 from typing import Literal
 from urllib.parse import urlsplit
@@ -101,16 +101,28 @@ def unseen_members(
     """Return the listed members without a report, then the other addresses that were probed."""
     seen = {each.status.member_id for each in reports}
     leaders = {each.status.leader_id for each in reports if has_proved_quorum(each)}
+    clusters = {"0", *(each.cluster_id for each in reports)}
+
+    def is_probe_of(peer: Peer, member: Member) -> bool:
+        return _is_probe_of(peer, member) and (peer.cluster_id in clusters or not reports)
+
     unseen = []
     for member in (each for each in members if each.member_id not in seen):
-        own = (each for each in peers if _is_probe_of(each, member))
+        own = (_unless_apart(each, leaders) for each in peers if is_probe_of(each, member))
         state = "working" if member.member_id in leaders else _best_state(own)
         unseen.append(UnseenMember(next(iter(member.peer_urls), ""), state, member))
     others: dict[str, list[Peer]] = {}
     for peer in peers:
-        if peer.member_id not in seen and not any(_is_probe_of(peer, each) for each in members):
+        if peer.member_id not in seen and not any(is_probe_of(peer, each) for each in members):
             others.setdefault(host_of(peer.url), []).append(peer)
     return (*unseen, *(UnseenMember(each[0].url, _best_state(each)) for _, each in sorted(others.items())))
+
+
+def _unless_apart(peer: Peer, leaders: Collection[str]) -> Peer:
+    """A member that was wiped or restored alone can keep both of its ids, but it follows another leader."""
+    if leaders and peer.has_leader and peer.leader_id not in leaders:
+        return Peer(url=peer.url, port="open")
+    return peer
 
 
 def _is_probe_of(peer: Peer, member: Member) -> bool:

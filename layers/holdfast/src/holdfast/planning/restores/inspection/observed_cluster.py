@@ -2,6 +2,7 @@
 
 from collections.abc import Callable, Mapping
 from dataclasses import dataclass, field
+from datetime import datetime
 from typing import Literal
 
 from holdfast.models.backup import Manifest, SecretsBundle, State, VerificationReport
@@ -134,6 +135,7 @@ class ObservedCluster:
     diagnosis: Diagnosis | None = None  # planning/outages/diagnosis.py
     answers: NodeAnswers | None = field(default=None, compare=False, repr=False)  # what the above was made from
     workers: Workers = field(default_factory=Workers)  # only for the plan of a move
+    backed_up_at: datetime | None = None  # when the newest regular backup of the cluster's own history was taken
 
     @property
     def reported_surveys(self) -> tuple[NodeSurvey, ...]:
@@ -172,6 +174,11 @@ class ObservedCluster:
         reached = sum(survey.etcd is not None for survey in self.surveys) or len(etcd.statuses)
         unreached = {each.endpoint for each in self.failures if self.survey_of(each.endpoint) is None}
         return tally(etcd.model_copy(update={"members": self.member_list()}), member_nodes=reached + len(unreached))
+
+    @property
+    def data_began(self) -> datetime | None:
+        """When the running data was created. The namespace kube-system cannot be deleted, so it is as old."""
+        return min((each.created_at for each in self.contents.values() if each.created_at), default=None)
 
     def member_list(self) -> tuple[Member, ...]:
         return self.members or (self.etcd.members if self.etcd else ())

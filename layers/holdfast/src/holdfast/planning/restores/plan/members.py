@@ -57,7 +57,7 @@ def member_report(
             *(() if has_node_transport else (_NO_NODE_TRANSPORT_NOTE,)),
             *_left_out_notes(spec, observed, member_nodes),
         ),
-        lost_data=observed.lost_data,
+        lost_data=observed.lost_data if observed.lost_data and observed.lost_data.last_good else None,
         verdict=_with_obstacles(observed.diagnosis, replacements, spec.id) if observed.diagnosis else None,
     )
 
@@ -66,7 +66,7 @@ def _with_obstacles(diagnosis: Diagnosis, replacements: Sequence[Replacement], c
     """Add what the distribution knows about the replacement that the diagnosis recommends, and what blocks it."""
     commands = {each.line.removesuffix(" --wait") for each in diagnosis.commands}
     chosen = next((each for each in replacements if each.command in commands), None)
-    if chosen is None:
+    if chosen is None or any(each.backs_up for each in diagnosis.commands):  # that backup changes what is possible
         return diagnosis
     reasons = [f"{chosen.node}: {chosen.reason} ({chosen.cause})"] if chosen.cause else []
     diagnosis = diagnosis.model_copy(update={"evidence": (*diagnosis.evidence, *reasons)})

@@ -15,6 +15,7 @@ from holdfast.planning.backups.corruption import corrupt_members, has_unequal_me
 from holdfast.planning.lifecycle.catalog_key import identity_digest
 from holdfast.planning.lifecycle.standing import Standing, choose_latest, is_bumped, is_verified
 from holdfast.planning.restores.inspection.observed_cluster import ChosenBackup, ObservedCluster
+from holdfast.planning.restores.source.other_folders import chosen_folders, folder_copies, needs_other_data
 
 
 def is_own_history(standing: Standing) -> bool:
@@ -163,7 +164,11 @@ def reported_copies(observed: ObservedCluster) -> Iterator[DataCopy]:
     if not statuses and observed.etcd:
         statuses = {observed.nodes.get(each.member_id, each.endpoint): each for each in observed.etcd.statuses}
     yield from (_member_copy(observed, node, status) for node, status in statuses.items())
-    for node in (each.node for each in observed.surveys if each.etcd):
+    chosen = chosen_folders(observed)
+    for copy in folder_copies(observed) if needs_other_data(observed) else ():
+        is_eligible = copy in chosen.values() or copy.objection
+        yield copy if is_eligible else copy.model_copy(update={"objection": "doubted"})
+    for node in (each.node for each in observed.surveys if each.etcd and each.node not in chosen):
         status, facts = statuses.get(node), observed.facts.get(node)
         if status is None and facts is None:
             yield DataCopy(kind="file", name=node, condition="unreachable")
@@ -202,6 +207,7 @@ def uploaded_copy(copy: NodeCopy) -> DataCopy:
     """Describe a node's data after the attempt to upload or replay it."""
     kind: CopyKind = "member" if copy.is_running else "file"
     condition: Condition = "damaged" if copy.is_damaged or copy.revision is None else "read"
+    place = copy.folder.model_dump(include={"folder", "etcd_cluster_id", "stored_at"}) if copy.folder else {}
     return DataCopy(
         kind="wal" if copy.state.salvage else kind,
         name=copy.node,
@@ -210,6 +216,7 @@ def uploaded_copy(copy: NodeCopy) -> DataCopy:
         revision=copy.revision or copy.reported_revision,
         objection="doubted" if copy.problem else "",
         backup=copy.backup_id if condition == "read" else None,
+        **place,
     )
 
 
@@ -226,12 +233,12 @@ def searched_copies(search: SourceSearch) -> Iterator[DataCopy]:
 
 def refined(listed: Sequence[DataCopy], read: Sequence[DataCopy], *, has_read_logs: bool) -> list[DataCopy]:
     """Replace copies with what reading them has shown. A running member that has moved on since is a new copy."""
-    revisions = {(each.kind, each.name): each.revision for each in read}
+    revisions = {(each.kind, each.name, each.folder): each.revision for each in read}
 
     def is_replaced(copy: DataCopy) -> bool:
         if copy.kind == "wal":
             return has_read_logs
-        revision = revisions.get((copy.kind, copy.name))
+        revision = revisions.get((copy.kind, copy.name, copy.folder))
         return revision is not None and (copy.kind not in ("member", "log") or copy.revision == revision)
 
     return [*read, *(each for each in listed if not is_replaced(each))]

@@ -15,6 +15,7 @@ from holdfast.planning.restores.execution.restore_plan import MIN_REVISION_BUMP
 from holdfast.planning.restores.inspection.observed_cluster import ChosenBackup, ObservedCluster
 from holdfast.planning.restores.source.copy_choice import beyond_running_cluster, choose_copy
 from holdfast.planning.restores.source.copy_list import named_copy, reported_copies
+from holdfast.planning.restores.source.other_folders import folder_details, folder_name
 from holdfast.planning.restores.source.rivals import OTHER_HISTORY_GAP
 from holdfast.planning.text.figures import moment
 from holdfast.planning.text.name_lists import summarize
@@ -81,8 +82,20 @@ def written_since(
 
 def _lost_from_own_data(observed: ObservedCluster, source: RestoreSource, lost: Remainder) -> str:
     node = source.node or "the member"
+    if source.folder and observed.lost_data and observed.etcds:
+        former = _lost_from_stopped_data(source, lost.model_copy(update={"copies": _from_before_loss(lost)}))
+        return f"what the emptied cluster holds now; of the former data, {former}"
     if observed.voters().has_quorum:
         return f"whatever the running cluster has besides {node}'s copy, including the writes from now on"
+    return _lost_from_stopped_data(source, lost)
+
+
+def _from_before_loss(lost: Remainder) -> tuple[DataCopy, ...]:
+    return tuple(each for each in lost.copies if each.objection != "emptied")
+
+
+def _lost_from_stopped_data(source: RestoreSource, lost: Remainder) -> str:
+    node = source.node or "the member"
     if source.diverged:
         return f"unknown: {source.salvage.gap if source.salvage else OTHER_HISTORY_GAP}"
     if lost.copies and not (source.salvage and source.salvage.gap):
@@ -141,6 +154,8 @@ def describe_remainder(lost: Remainder | None) -> list[str]:
 def _position(copy: DataCopy) -> str:
     if copy.kind == "log" and copy.stored_at:
         return f"up to {moment(copy.stored_at)}"
+    if copy.folder:
+        return f"in {folder_name(copy.folder)}, {folder_details(copy)}"
     return f"at revision {copy.revision}" if copy.revision else "revision unknown"
 
 

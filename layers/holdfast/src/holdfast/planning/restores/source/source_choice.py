@@ -39,6 +39,13 @@ from holdfast.planning.restores.source.copy_list import (
     uploaded_copy,
 )
 from holdfast.planning.restores.source.copy_snapshots import own_snapshot_findings
+from holdfast.planning.restores.source.other_folders import (
+    chosen_folders,
+    files_of,
+    folder_details,
+    folder_name,
+    has_empty_database,
+)
 from holdfast.planning.text.figures import minute
 from holdfast.planning.text.salvage import salvage_doubts, salvage_source
 
@@ -54,6 +61,7 @@ class NodeData:
     file: str | None
     status: MemberStatus | None = None
     is_log: bool = False  # `file` is the folder of the write-ahead log
+    folder: DataCopy | None = None  # if `file` is not in the configured data folder
 
 
 @dataclass(frozen=True)
@@ -81,10 +89,13 @@ def data_on_nodes(observed: ObservedCluster) -> list[NodeData]:
     statuses = {each.node: each.status for each in observed.etcds}
     corrupt = corrupt_members(observed.etcd)
     corrupt_names = {each.name for each in observed.member_list() if each.member_id in corrupt}
-    found = []
+    found, folders = [], chosen_folders(observed)
     for survey in observed.surveys:
         status, facts = statuses.get(survey.node), observed.facts.get(survey.node)
         if survey.etcd is None or survey.etcd.name in corrupt_names:
+            continue
+        if copy := folders.get(survey.node):
+            found.append(NodeData(survey.node, files_of(observed, copy).db_size, f"{copy.folder}/snap/db", folder=copy))
             continue
         if status and (status.is_learner or status.member_id in corrupt or observed.lost_data):
             continue
@@ -101,7 +112,14 @@ def logs_on_nodes(observed: ObservedCluster) -> list[NodeData]:
     statuses = {each.node: each.status for each in observed.etcds}
     if any(each.file is None for each in data_on_nodes(observed)):
         return []
-    return [log for log in all_logs(observed) if log.node not in statuses or statuses[log.node].leader_id == "0"]
+    folders = chosen_folders(observed)
+    logs = [log for log in all_logs(observed) if log.node not in statuses or statuses[log.node].leader_id == "0"]
+    elsewhere = (
+        NodeData(node, size, f"{copy.folder}/wal", is_log=True, folder=copy)
+        for node, copy in folders.items()
+        if observed.survey_of(node) and (size := files_of(observed, copy).wal_size)
+    )
+    return [*(log for log in logs if log.node not in folders), *elsewhere]
 
 
 def all_logs(observed: ObservedCluster) -> list[NodeData]:
@@ -133,17 +151,23 @@ def predict_source(planner: Planner, observed: ObservedCluster, history: OwnHist
     best = choose_copy(databases).source
     if best and best.kind == "member" and best.revision:
         return Prediction(RestoreSource(kind="member", node=best.name, revision=best.revision), rejected)
-    if logs_on_nodes(observed) and not observed.lost_data:
+    if best and best.folder:
+        return Prediction(RestoreSource(kind="file", node=best.name, revision=best.revision, folder=best), rejected)
+    if any(each.folder is None for each in logs_on_nodes(observed)) and not observed.lost_data:
         return Prediction(RestoreSource(kind="wal"), rejected)
     return Prediction(RestoreSource(kind="file") if best else None, rejected)
 
 
 def reported_state(observed: ObservedCluster, data: NodeData) -> tuple[int, str]:
     """Return a database's revision, or 0 if it is unknown, and the damage that its node has noticed."""
+    if data.folder:
+        return data.folder.revision, ""
     if data.status and any(map(shows_damaged_sqlite, data.status.errors)):
         return 0, "has a damaged database"
     if data.status:
         return data.status.revision, ""
+    if has_empty_database(observed.facts[data.node]):
+        return 0, "has an empty database"
     file = file_copy(data.node, observed.facts[data.node])
     return file.revision, "has a damaged database" if file.condition == "damaged" else ""
 
@@ -276,6 +300,8 @@ def _newer_on_nodes(cluster_id: str, lost: Sequence[DataCopy]) -> Iterator[Findi
     newest = choose_copy(wanted).source
     if newest and newest.revision:
         text = f"this restore discards newer data on {newest.name}, up to revision {newest.revision}"
+        if newest.folder:
+            text = f"this restore leaves out {_folder_text(newest, newest.revision)}"
         yield warn(NEWER_ON_NODES, text, _newest_hint(cluster_id))
     elif logs := [each.name for each in wanted if each.kind == "wal"]:
         text = f"the write-ahead logs on {', '.join(logs)} may have newer writes, which this restore discards"
@@ -341,7 +367,7 @@ def as_prediction(plan: RestorePlan) -> RestorePlan:
 
 def describe_source(source: RestoreSource) -> Iterator[tuple[str, str]]:
     """Yield the (label, value) pairs that open a plan's summary."""
-    yield "source", _source_text(source)
+    yield "source", _folder_text(source.folder, source.revision) if source.folder else _source_text(source)
     if source.rejected:
         yield "not used", "\n".join(source.rejected)
     if source.not_compared:
@@ -352,6 +378,12 @@ def describe_source(source: RestoreSource) -> Iterator[tuple[str, str]]:
         yield "files", f"the missing ones come from {source.files_from}; the nodes keep all others"
     elif source.files_from:
         yield "files", f"all nodes get their certificates, keys and settings from {source.files_from}"
+
+
+def _folder_text(copy: DataCopy, revision: int) -> str:
+    """`revision` includes what the folder's write-ahead log has added."""
+    details = folder_details(copy.model_copy(update={"revision": revision}))
+    return f"the data in {folder_name(copy.folder)} on {copy.name} ({details})"
 
 
 def _source_text(source: RestoreSource) -> str:

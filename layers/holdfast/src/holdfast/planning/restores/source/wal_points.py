@@ -37,7 +37,7 @@ _BASE_AGES = (0, 1, 2, 3, 4, 6, 8, 12, 16, 32, 64)
 
 def log_to_copy(observed: ObservedCluster, without: Collection[str] = ()) -> NodeData | None:
     """Return the longest log of a member that keeps up, or else the log of the member that has got furthest."""
-    reported = {each.name: each for each in reported_copies(observed) if each.kind != "wal"}
+    reported = {each.name: each for each in reported_copies(observed) if each.kind != "wal" and not each.folder}
     logs = [log for log in all_logs(observed) if log.node not in without]
 
     def preference(log: NodeData) -> tuple[int, int]:

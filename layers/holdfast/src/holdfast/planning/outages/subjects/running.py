@@ -1,0 +1,49 @@
+"""Which of a node's programs run. The other subjects build on this, and processes.py has its faults and repairs."""
+
+from dataclasses import dataclass
+from typing import Literal
+
+from holdfast.planning.outages.controls import has_api_server
+from holdfast.planning.outages.subjects.reported_node import API, ETCD, ReportedNode
+
+# A process that is younger may be about to crash again.
+_SETTLED_S = 30
+
+
+@dataclass(frozen=True, eq=False)
+class ProcessFacts(ReportedNode):
+    def responds(self, component: str) -> bool:
+        return (component == ETCD and self.status is not None) or (component == API and self.probe.api == "up")
+
+    def has_stopped(self, component: str) -> bool:
+        """Return whether a component that should run here does not, or has only just restarted after a crash."""
+        program = self.probe.program(component)
+        if self.responds(component) or not (self.manifests(component) or (component == ETCD and self.layout)):
+            return False
+        return program.state == "stopped" or (program.is_fatal and program.age_s < _SETTLED_S)
+
+    def is_running(self, component: str) -> bool:
+        return self.probe.program(component).state in ("running", "frozen") and not self.has_stopped(component)
+
+    @property
+    def is_runtime_down(self) -> bool:
+        return self.probe.runtime == "down" and self.status is None
+
+    @property
+    def api(self) -> Literal["up", "unready", "down", "unknown", "absent"]:
+        known = [each for each in (self.survey, self.before) if each]
+        if known and not any(map(has_api_server, known)):
+            return "absent"
+        is_removed = self.survey is not None and not has_api_server(self.survey)
+        if self.probe.api == "unknown" and (is_removed or self.has_stopped(API)):
+            return "down"
+        return self.probe.api
+
+    def missing_images(self, component: str = "") -> list[str]:
+        """Return what the runtime lacks of the sandbox image, which every pod needs, and of the component's own."""
+        images = self.survey.inventory.images if self.survey and self.survey.inventory else {}
+        others = set(images.values()) - {images.get(component)}
+        return [image for image in self.probe.missing_images if image not in others]
+
+    def has_program(self, name: str) -> bool:
+        return name not in self.probe.missing_programs
