@@ -353,6 +353,9 @@ def test_encrypted_objects_need_decrypt_and_a_key_in_the_bundle() -> None:
 
     add_bundle(scene, (DATA / "kubeadm-134-d.encryption.yaml").read_bytes())
     assert scene.plan(namespace="harbour")["Secret/clerk-login"].code == "object_encrypted"
+    error = scene.restore(namespace="harbour").error
+    assert error is not None
+    assert "-n harbour --decrypt" in error.hint
     outcome = scene.restore(namespace="harbour", decrypt=True)
     assert outcome.status == "succeeded", outcome.error
     assert scene.api.objects["Secret", "harbour", "clerk-login"]["data"] == secret["data"]

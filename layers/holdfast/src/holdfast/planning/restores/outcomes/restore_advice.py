@@ -126,6 +126,8 @@ def rerun_command(plan: RestorePlan) -> str:
         command = f"holdfast rancher restore {plan.cluster_id} {rancher_arguments(plan.rancher.request)}"
     if plan.objects:
         request = plan.objects.request
+        if any(each.code == "object_encrypted" for each in plan.objects.items):  # or they would fail again
+            request = request.model_copy(update={"decrypt": True})
         source, into = (
             (request.from_cluster, f" --into {plan.cluster_id}") if request.from_cluster else (plan.cluster_id, "")
         )
