@@ -10,7 +10,7 @@ from pathlib import Path
 import pytest
 
 from builders.command_line import CliResult, holdfast
-from builders.drill_scene import AMD64, ARM64, DrillScene, drill_scene, etcd_release, sha256, snapshot_of
+from builders.drill_scene import AMD64, ARM64, DrillScene, drill_scene, etcd_release, sha256, snapshot_of, tar_gz
 from builders.drills import drill_record
 from builders.https_server import https_server
 from builders.object_backups import RestrictedBucket
@@ -105,6 +105,23 @@ def test_drills_are_listed_newest_first_and_a_renamed_record_is_rejected(scene: 
     assert [each["drill_id"] for each in drill(scene, "list", CLUSTER).value["drills"]] == [new.drill_id, old.drill_id]
     assert drill(scene, "show", CLUSTER, "20").error["code"] == "id_ambiguous"
     assert drill(scene, "show", CLUSTER).error["code"] == "drill_record_unreadable"
+
+
+def test_a_data_folder_takes_the_tools_of_its_own_machine(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr("platform.machine", lambda: "aarch64")
+    content = tar_gz({f"etcd-v3.5.21-linux-arm64/{name}": ARM64 for name in ("etcd", "etcdutl")})
+    (tmp_path / "release").write_bytes(content)
+    line = f"drill tools add etcd 3.5.21 --file {tmp_path}/release --sha256 {sha256(content)} --data {tmp_path}/data"
+    result = holdfast(*line.split())
+    assert "for linux-arm64 added" in result.stdout, result.stderr
+
+
+def test_macos_is_not_offered_programs_for_linux(scene: DrillScene, monkeypatch: pytest.MonkeyPatch) -> None:
+    add_etcd(scene, etcd_version(), etcd_release(etcd_version()))
+    monkeypatch.setattr("platform.system", lambda: "Darwin")
+    error = scene.run(search_path=()).error
+    assert error is not None
+    assert (error.code, error.hint.endswith("for Darwin on PATH")) == ("drill_tool_missing", True)
 
 
 def test_a_drill_refuses_an_etcd_binary_that_was_modified_in_the_bucket(scene: DrillScene) -> None:

@@ -6,7 +6,7 @@ from typing import TYPE_CHECKING, Annotated, Literal
 
 import typer
 
-from holdfast.cli.context import session_of
+from holdfast.cli.context import Session, session_of
 from holdfast.cli.output.render import console, echo, human_bytes, print_result, spinner, table
 
 if TYPE_CHECKING:
@@ -42,7 +42,10 @@ def add(
         str | None,
         typer.Option(metavar="URL", help="HTTPS mirror with a v<VERSION> directory (default: the official site)."),
     ] = None,
-    arch: Annotated[Literal["amd64", "arm64"], typer.Option(help="Architecture; Lambda needs amd64.")] = "amd64",
+    arch: Annotated[
+        Literal["amd64", "arm64"] | None,
+        typer.Option(help="Architecture (default: amd64 for Lambda, this machine's for a data folder)."),
+    ] = None,
 ) -> None:
     """Verify an official release of etcd or kube-apiserver, and store it for drills.
 
@@ -53,10 +56,10 @@ def add(
     from holdfast.planning.drills.tools import Release, parse_checksum, upstream_version
     from holdfast.testbed.download import download
 
-    release = Release(name, upstream_version(version), arch)
+    session = session_of(context)
+    release = Release(name, upstream_version(version), arch or _drill_arch(session))
     if not release.version:
         context.fail(f"VERSION needs three numbers, such as 3.5.21, not {version[:40]!r}")
-    session = session_of(context)
     session.creates_folder = True
     bucket = session.services.drill_tools
     file_url, checksum_url = release.urls(mirror)
@@ -69,7 +72,7 @@ def add(
         else:
             content = download(file_url, MAX_TOOL_BYTES + 1)
         tool = add_tool(bucket, release, content, checksum)
-    added = f"{name} {tool.version} for linux-{arch} added ({human_bytes(tool.size)}, checksum verified)"
+    added = f"{name} {tool.version} for linux-{tool.arch} added ({human_bytes(tool.size)}, checksum verified)"
     print_result({"tool": tool}, lambda: [added], as_json=session.as_json)
 
 
@@ -81,10 +84,18 @@ def list_stored(context: typer.Context) -> None:
 
     session = session_of(context)
     stored = list_tools(session.services.drill_tools)
-    missing, notes = missing_tools(session.services, stored)
+    missing, notes = missing_tools(session.services, stored, _drill_arch(session))
     print_result({"tools": stored, "missing": missing}, lambda: _listing(stored, missing), as_json=session.as_json)
     for note in notes:
         echo(console(stderr=True), f"note: {note}")
+
+
+def _drill_arch(session: Session) -> str:
+    """Return the architecture of the machine that runs the scheduled drills."""
+    from holdfast.engine.drills.tools import machine_arch
+    from holdfast.planning.drills.tools import FUNCTION_ARCH
+
+    return machine_arch() if session.options.data else FUNCTION_ARCH
 
 
 def _listing(stored: "list[StoredTool]", missing: "list[MissingTool]") -> "Iterator[RenderableType]":

@@ -30,7 +30,7 @@ from holdfast.engine.drills.progress import DrillProgress
 from holdfast.engine.drills.records import find_record, sign_record, write_record
 from holdfast.engine.drills.secrets import KeyCheck, check_encryption_keys, encryption_config
 from holdfast.engine.drills.tool_needs import kubernetes_version_of
-from holdfast.engine.drills.tools import Program, install_tool, machine_arch
+from holdfast.engine.drills.tools import Program, how_to_provide, install_tool
 from holdfast.engine.services import Services
 from holdfast.engine.short_ids import resolve_backup_id
 from holdfast.errors import DamagedError, HoldfastError, PermanentError, RefusedError, TransientError
@@ -42,7 +42,7 @@ from holdfast.models.database import DatabaseSummary
 from holdfast.models.drill import DrillRecord, DrillRequest, ToolName
 from holdfast.models.run import ErrorInfo
 from holdfast.planning.drills.record_key import log_key
-from holdfast.planning.drills.tools import add_command, upstream_version
+from holdfast.planning.drills.tools import upstream_version
 from holdfast.planning.drills.verdict import compare, skipped
 from holdfast.planning.etcd_versions import can_bump_revision
 from holdfast.planning.naming import MANIFEST, backup_key, initial_cluster_token, parse_backup_id
@@ -258,7 +258,7 @@ class _Drill:
         raise PermanentError(
             "drill_tool_missing",
             f"the backup needs etcd {version.rpartition('.')[0]}, which has not been added to the drill tools",
-            hint=f"Add it: {add_command('etcd', version, machine_arch())}",
+            hint=f"Add it: {how_to_provide('etcd', version)}",
         )
 
     def _verify(self, signed: SignedManifest, snapshot: Path) -> DatabaseSummary:
@@ -344,7 +344,7 @@ class _Drill:
             return "kube-apiserver needs the encryption keys"
         programs = self._install(testbed, "kube-apiserver", version)
         if not programs:
-            return f"no kube-apiserver; to add it: {add_command('kube-apiserver', version, machine_arch())}"
+            return f"no kube-apiserver; to add it: {how_to_provide('kube-apiserver', version)}"
         config = encryption_config(keys.keyring, version, keys.resources) if keys.keyring else None
         api = testbed.start_apiserver(programs[0].path, prefix=prefix, encryption_config=config)
         self._progress.require(check_api(api, etcd, prefix, testbed.seconds_left))

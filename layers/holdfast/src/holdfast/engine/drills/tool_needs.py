@@ -30,7 +30,9 @@ def kubernetes_version_of(services: Services, manifest: Manifest) -> str:
     return max(filter(None, versions), key=version_order, default="")
 
 
-def missing_tools(services: Services, stored: Sequence[StoredTool]) -> tuple[list[MissingTool], list[str]]:
+def missing_tools(
+    services: Services, stored: Sequence[StoredTool], arch: str = FUNCTION_ARCH
+) -> tuple[list[MissingTool], list[str]]:
     """Return the tools that are missing from `stored`, and a note for each cluster that cannot be read.
 
     Each cluster's newest verified backup determines which tools the cluster needs.
@@ -47,7 +49,7 @@ def missing_tools(services: Services, stored: Sequence[StoredTool]) -> tuple[lis
             notes.append(f"{cluster}: {error}")
             continue
         for name, version in versions.items():
-            available = [tool.version for tool in stored if (tool.name, tool.arch) == (name, FUNCTION_ARCH)]
+            available = [tool.version for tool in stored if (tool.name, tool.arch) == (name, arch)]
             if version and not best_version(available, version):
                 by_minor[name, version_order(version)[:2]][cluster] = version
     missing = [

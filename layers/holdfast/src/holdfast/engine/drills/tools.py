@@ -45,6 +45,17 @@ def machine_arch() -> str:
     return {"x86_64": "amd64", "aarch64": "arm64"}.get(platform.machine(), platform.machine())
 
 
+def how_to_provide(name: ToolName, version: str) -> str:
+    """Return the command or instruction that gives this machine's drills a release."""
+    if _runs_stored_tools():
+        return add_command(name, version, machine_arch())
+    return f"put {' and '.join(programs_of(name, version))} {version} for {platform.system()} on PATH"
+
+
+def _runs_stored_tools() -> bool:
+    return platform.system() == "Linux"
+
+
 def add_tool(bucket: ObjectWriter, release: Release, content: bytes, sha256: str) -> StoredTool:
     """Check a release against its published checksum and store it unchanged, without running it.
 
@@ -78,7 +89,7 @@ def install_tool(
     """
     stored = {tool.version: tool for tool in list_tools(bucket) if (tool.name, tool.arch) == (name, machine_arch())}
     version = best_version(stored, wanted)
-    if version is None:
+    if version is None or not _runs_stored_tools():
         return next(
             (programs for folder in search_path if (programs := _programs_in(testbed, folder, name, wanted))), []
         )
