@@ -123,6 +123,20 @@ def test_the_keys_alone_give_every_machine_its_files(site: Site) -> None:
     assert (tree / "var/lib/kubelet/pki/kubelet-client-current.pem").is_symlink()
 
 
+@pytest.mark.parametrize(
+    ("binding", "groups"), [("cluster-admins", ["kubeadm:cluster-admins"]), ("apiserver-kubelet-client", [])]
+)
+def test_the_api_server_gets_a_group_only_if_it_has_no_binding(site: Site, binding: str, groups: list[str]) -> None:
+    stored = b'{"apiVersion": "rbac.authorization.k8s.io/v1", "kind": "ClusterRoleBinding", "metadata": {}}'
+    keys = (f"/registry/clusterrolebindings/kubeadm:{each}" for each in ("cluster-admins", binding))
+    site.snapshot = dated_snapshot(MARCH, more=site.records | dict.fromkeys(keys, stored))
+    backup = site.imported(site.save(site.below(f"{PKI}/ca.") | site.below(f"{PKI}/sa.key")))
+
+    file = site.unpack(backup, "n2") / f"{PKI}/apiserver-kubelet-client.crt".lstrip("/")
+    subject = x509.load_pem_x509_certificate(file.read_bytes()).subject
+    assert [each.value for each in subject.get_attributes_for_oid(x509.NameOID.ORGANIZATION_NAME)] == groups
+
+
 def test_a_copy_stays_as_it_is_on_its_own_machine_only(site: Site) -> None:
     site.files[API] = f"# edited by the platform team\n{site.files[API]}"
     backup = site.imported(site.save(site.files | {f"{API}.bak": site.files[API]}))

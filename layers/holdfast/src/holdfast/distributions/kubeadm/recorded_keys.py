@@ -29,7 +29,7 @@ def leaves(cluster: RecordedCluster, machine: RecordedMachine) -> dict[str, Leaf
     api = hosts(tuple(_api_hosts(cluster, machine)), "apiServer", "certSANs")
     return {
         "apiserver": Leaf("ca", "kube-apiserver", hosts=api, is_client=False),
-        "apiserver-kubelet-client": Leaf("ca", "kube-apiserver-kubelet-client", cluster.admin_group),
+        "apiserver-kubelet-client": Leaf("ca", "kube-apiserver-kubelet-client", cluster.kubelet_client_group),
         "front-proxy-client": Leaf("front-proxy-ca", "front-proxy-client"),
         "apiserver-etcd-client": Leaf("etcd/ca", "kube-apiserver-etcd-client"),
         "etcd/healthcheck-client": Leaf("etcd/ca", "kube-etcd-healthcheck-client"),

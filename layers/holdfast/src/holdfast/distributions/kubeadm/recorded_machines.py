@@ -28,7 +28,8 @@ from holdfast.planning.etcdctl import CONTAINER
 from holdfast.planning.object_restore.manifest import Object, dig
 
 RECORDED_KEY = re.compile(
-    rb".*/(pods/kube-system/[^/]+|minions/[^/]+|clusterrolebindings/kubeadm:cluster-admins|"
+    rb".*/(pods/kube-system/[^/]+|minions/[^/]+|"
+    rb"clusterrolebindings/kubeadm:(cluster-admins|apiserver-kubelet-client)|"
     rb"configmaps/kube-(system/(kubeadm-config|kubelet-config[^/]*)|public/cluster-info))"
 )
 PKI, MANIFESTS, KUBELET = "/etc/kubernetes/pki", "/etc/kubernetes/manifests", "/var/lib/kubelet"
@@ -125,6 +126,12 @@ class RecordedCluster:
         """Since 1.29, kubeadm binds a group of its own to cluster-admin."""
         group = "kubeadm:cluster-admins"
         return group if ("clusterrolebindings", "", group) in self._stored else "system:masters"
+
+    @property
+    def kubelet_client_group(self) -> str:
+        """Newer releases of kubeadm authorize the API server's user directly, and give it no group."""
+        is_bound = ("clusterrolebindings", "", "kubeadm:apiserver-kubelet-client") in self._stored
+        return "" if is_bound else self.admin_group
 
     def machines(self, given: Files) -> list[RecordedMachine]:
         """Return the machines, or none unless each of them had a whole control plane with its own etcd."""
