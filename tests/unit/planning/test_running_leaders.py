@@ -134,6 +134,16 @@ def test_cloudnative_pg_keeps_its_primary_and_its_operator_sees_the_spec_go_back
     assert (result.named("leader_stale"), result.named("volume_retained")) == ([], ["disk-3"])
 
 
+def test_cloudnative_pgs_failover_quorum_names_the_current_primary() -> None:
+    def quorum(cluster: Object, primary: str, standby: str) -> Object:
+        status = {"primary": primary, "standbyNames": [standby]}
+        return named("FailoverQuorum", "shop/db", owned_by(cluster), apiVersion=cluster["apiVersion"], status=status)
+
+    before, later = cloudnative_pg(1), cloudnative_pg(2)
+    current = quorum(later[0], "db-2", "db-1")
+    assert Mixed([*before, quorum(before[0], "db-1", "db-2")], [*later, current])[current] == current
+
+
 def test_a_member_with_a_stateful_set_of_its_own_stays() -> None:
     cluster = cloudnative_pg(1)[0]
     member = workload("StatefulSet", name="later")
