@@ -26,7 +26,7 @@ def record_service(database: Database, now: datetime) -> None:
     database.put_note(_NOTE, json.dumps([(minute - back * _MINUTE).isoformat() for back in reversed(range(_KEPT))]))
 
 
-def usual_interval(database: Database) -> timedelta | None:
+def _usual_interval(database: Database) -> timedelta | None:
     """Return the longest of the last three intervals, or None if there are not that many."""
     rounds = _rounds(database)
     return max(later - earlier for earlier, later in pairwise(rounds)) if len(rounds) == _KEPT else None
@@ -34,7 +34,7 @@ def usual_interval(database: Database) -> timedelta | None:
 
 def allowed_silence(database: Database) -> timedelta | None:
     """Return how long after its last round a scheduler has missed three, or None if its pace is unknown."""
-    interval = usual_interval(database)
+    interval = _usual_interval(database)
     return interval and _MISSED * interval + _MINUTE
 
 

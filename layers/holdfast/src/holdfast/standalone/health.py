@@ -15,6 +15,7 @@ from holdfast.wiring.folder import SLACK_SECRET, WEBHOOK_SECRET
 if TYPE_CHECKING:
     from holdfast.standalone.folder import DataFolder
 
+SCHEDULER_HINT = "Keep this running, for example under systemd: holdfast scheduler"
 # A receiver may be unavailable for this long before `status` fails.
 _PATIENCE = timedelta(hours=1)
 
@@ -28,9 +29,8 @@ def _scheduler_findings(folder: "DataFolder") -> Iterator[Finding]:
         return
     last = last_heartbeat(folder)
     text = f"nothing has run the schedules {f'since {minute(last)}' if last else 'yet'}, so no backup starts by itself"
-    hint = "Keep this running, for example under systemd: holdfast scheduler"
     used_to_run = allowed_silence(folder.database) is not None
-    yield (refuse if used_to_run else warn)("scheduler_stopped", text, hint)
+    yield (refuse if used_to_run else warn)("scheduler_stopped", text, SCHEDULER_HINT)
 
 
 def _receiver_findings(folder: "DataFolder") -> Iterator[Finding]:

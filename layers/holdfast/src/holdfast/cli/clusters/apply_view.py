@@ -3,7 +3,7 @@
 from collections.abc import Sequence
 from typing import TYPE_CHECKING
 
-from holdfast.cli.clusters.schedule_view import SCHEDULER_HINT, continuous_summary, schedule_text
+from holdfast.cli.clusters.schedule_view import continuous_summary, schedule_text
 
 if TYPE_CHECKING:
     from holdfast.cli.context import Session
@@ -42,13 +42,14 @@ def scheduler_lines(session: "Session", specs: Sequence["ClusterSpec"]) -> list[
     """Say so if nothing runs what the files schedule in a data folder."""
     if not session.options.data:
         return []
+    from holdfast.standalone.health import SCHEDULER_HINT
     from holdfast.standalone.scheduler import is_neglected
 
     if is_neglected(session.folder):
-        return ["warning: nothing runs the schedules, so no backup starts by itself", SCHEDULER_HINT]
+        return ["warning: nothing runs the schedules, so no backup starts by itself", f"hint: {SCHEDULER_HINT}"]
     has_log = any(each.continuous and not each.continuous.paused for each in specs)
     if has_log and not session.folder.services.attendance.is_recent:
-        return ["note: continuous backup is idle, because no scheduler keeps running", SCHEDULER_HINT]
+        return ["note: continuous backup is idle, because no scheduler keeps running", f"hint: {SCHEDULER_HINT}"]
     return []
 
 

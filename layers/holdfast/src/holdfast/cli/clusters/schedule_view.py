@@ -6,8 +6,6 @@ if TYPE_CHECKING:
     from holdfast.models.cluster import ClusterSpec
     from holdfast.models.schedule import ScheduleRequest
 
-SCHEDULER_HINT = "hint: Keep this running, for example under systemd: holdfast scheduler"
-
 
 def schedule_summary(spec: "ClusterSpec") -> str:
     schedule = spec.schedule

@@ -1,7 +1,6 @@
 """`holdfast member`: show etcd members and replace a lost one."""
 
 from functools import partial
-from pathlib import Path
 from typing import TYPE_CHECKING, Annotated, cast
 
 import typer
@@ -95,11 +94,11 @@ def _lost_clusters(session: Session, driver: str) -> "list[LostCluster]":
     """A diagnosis creates no data folder, and works without a sound one."""
     from holdfast.engine.registry.lost_clusters import find_lost_clusters
     from holdfast.errors import HoldfastError
+    from holdfast.local.folder_checks import is_missing
 
     try:
-        is_used = any(Path(session.options.data or "").expanduser().glob("*"))
-        return find_lost_clusters(session.services, driver) if is_used else []
-    except (HoldfastError, RuntimeError) as error:  # the latter for an unknown home folder
+        return [] if is_missing(session.folder_path) else find_lost_clusters(session.services, driver)
+    except HoldfastError as error:
         print_note(f"warning: cannot read the data folder's clusters: {error}")
         return []
 
