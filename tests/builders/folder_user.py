@@ -9,7 +9,10 @@ from contextlib import closing
 from pathlib import Path
 from typing import Any
 
-from builders.stranger import Stranger
+import yaml
+
+from builders.shifted_clock import ShiftedClock
+from builders.stranger import PROGRAMS, Stranger
 from holdfast.local.machines.machine import Machine
 
 
@@ -17,9 +20,14 @@ class FolderUser(Stranger):
     """`source` has the package of another release, which then runs instead of this one."""
 
     def __init__(
-        self, folder: Path, nodes: Sequence[Machine], data: Path | None = None, source: Path | None = None
+        self,
+        folder: Path,
+        nodes: Sequence[Machine],
+        data: Path | None = None,
+        source: Path | None = None,
+        programs: Path = PROGRAMS,
     ) -> None:
-        super().__init__(folder, nodes)
+        super().__init__(folder, nodes, programs)
         self.data = data or folder / "data"
         self._environment |= {"HOLDFAST_DATA": str(self.data), "COLUMNS": "200"}
         if source:
@@ -28,6 +36,15 @@ class FolderUser(Stranger):
     def register(self) -> None:
         self.shell(f"holdfast cluster init prod-1 -F config --ssh {' '.join(self.nodes)}")
         self.shell("holdfast cluster apply -f prod-1.yaml")
+
+    def edit_cluster(self, **fields: object) -> str:
+        """Replace top-level fields of the cluster file, and apply it."""
+        file = self.folder / "prod-1.yaml"
+        file.write_text(yaml.safe_dump(yaml.safe_load(file.read_text()) | fields))
+        return self.shell("holdfast cluster apply -f prod-1.yaml")
+
+    def follow_clock(self, clock: ShiftedClock) -> None:
+        self._environment["PYTHONPATH"] = str(clock.folder)
 
     def json(self, arguments: str) -> Any:
         return json.loads(self.shell(f"holdfast {arguments} -o json"))

@@ -13,6 +13,7 @@ from builders.waiting import wait_for
 from holdfast.local.machines.machine import Machine
 from holdfast.models.health import Diagnosis
 
+PROGRAMS = Path(sys.executable).parent
 WORKS = "the control plane works"
 # A power cut leaves a page that was never written: here both meta pages.
 POWER_CUT = """systemctl stop kubelet
@@ -25,7 +26,7 @@ systemctl start kubelet"""
 class Stranger:
     """`programs` is the folder with `holdfast`. Any lookup of AWS credentials would fail on the unknown profile."""
 
-    def __init__(self, folder: Path, nodes: Sequence[Machine], programs: Path = Path(sys.executable).parent) -> None:
+    def __init__(self, folder: Path, nodes: Sequence[Machine], programs: Path = PROGRAMS) -> None:
         self.folder, self.nodes = folder, {each.name: each for each in nodes}
         self._environment = {
             "PATH": f"{programs}:{os.defpath}",
