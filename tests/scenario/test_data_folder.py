@@ -5,6 +5,7 @@ import re
 import shutil
 import signal
 from collections.abc import Iterator
+from datetime import timedelta
 from functools import partial
 from pathlib import Path
 
@@ -15,6 +16,7 @@ from builders.control_plane import control_plane
 from builders.folder_user import FolderUser
 from builders.kubeadm_node import kubeadm_cluster
 from builders.minio import minio_site, why_no_minio
+from builders.shifted_clock import ShiftedClock
 from builders.waiting import wait_for
 from holdfast.etcd import methods
 from holdfast.etcd.connection import open_channel
@@ -160,6 +162,13 @@ def test_continuous_backup_is_on_but_costs_nothing_until_a_scheduler_keeps_runni
     cluster.writer().put(KEY.encode(), b"{}")
     user.shell("holdfast backup run prod-1 --wait")
     assert user.json("status")["clusters"][0]["log"]["proof"] == "proved"  # by a capture in the backup's own process
+
+    user.follow_clock(clock := ShiftedClock(tmp_path / "clock"))
+    clock.move(timedelta(minutes=10))
+    assert "not proved" not in user.shell("holdfast backup run prod-1 --wait 2>&1")
+    clock.move(timedelta(hours=2))
+    status = user.shell("! holdfast status")
+    assert ("scheduler has stopped" in status, "not proved" in status) == (True, False)
 
 
 @pytest.mark.exhaustive

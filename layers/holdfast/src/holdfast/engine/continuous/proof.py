@@ -20,6 +20,7 @@ from holdfast.engine.catalogue.catalog import load_manifest
 from holdfast.engine.continuous.damage import mark_damage_after, mark_damage_at_base
 from holdfast.engine.continuous.log import open_log, read_listing
 from holdfast.engine.continuous.merging import has_key_change, read_after
+from holdfast.engine.continuous.pauses import lacks_scheduler
 from holdfast.engine.continuous.timeline import read_stored_log, trust_in
 from holdfast.engine.leases import expire_lease
 from holdfast.engine.objects.stored_backup import download_snapshot
@@ -59,7 +60,9 @@ def compare_backup(services: Services, state: CompareState, work_dir: Path) -> C
     spec = spec_of_run(services, state.run)
     if state.proof is None:
         state = compare_members(services, state, spec)
-        if state.pending or spec.continuous is None or spec.continuous.paused or capturing(services) == "idle":
+        if state.pending or spec.continuous is None or spec.continuous.paused:
+            return state
+        if capturing(services) == "idle" or lacks_scheduler(services):  # the log has stopped, which `status` reports
             return state
     return _poll(services, state, spec.continuous.interval if spec.continuous else timedelta(), work_dir)
 

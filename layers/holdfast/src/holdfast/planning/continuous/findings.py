@@ -82,6 +82,8 @@ def assess_log(facts: LogFacts, now: datetime) -> tuple[LogStatus, list[Finding]
         return status, []
     if facts.is_idle:
         return status, [idle_finding()]
+    if facts.lacks_scheduler and proof and proof.result == "unproved":  # no backup is compared until it runs again
+        proof = None
     return status, [
         *_capture_findings(facts, status, now),
         *_gap_findings(facts.cluster_id, status, now, is_resuming=_has_resumed(facts.capture, now - _GRACE)),
