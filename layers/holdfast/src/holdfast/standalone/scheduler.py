@@ -236,9 +236,15 @@ class Scheduler:
             outbox.remove(delivery)
 
     def _clean_up(self) -> None:
+        from holdfast.standalone.old_runs import trim_old_runs
+
         now = self._services.clock()
         self._services.runs.expire(now)
         self._folder.runner.table.expire(now)
+        if self._is_due("old runs", timedelta(weeks=1)):
+            for spec in self._services.clusters.readable()[0]:
+                if not (spec.storage and spec.storage.bucket):  # a store's keys need not allow it
+                    trim_old_runs(self._services.reader, self._services.remover, spec.id, now)
 
     def _call(self, function: str, event: dict[str, Any]) -> Any:
         return self._folder.functions.call(function, event, _TIMEOUT_S)
