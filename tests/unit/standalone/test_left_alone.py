@@ -5,6 +5,7 @@ import os
 import shutil
 from collections.abc import Iterator
 from datetime import UTC, datetime, timedelta
+from itertools import repeat
 from pathlib import Path
 
 import pytest
@@ -16,6 +17,8 @@ from builders.specs import cluster_spec
 from builders.webhook_receiver import receiver
 from holdfast.engine.registry.clusters import apply_cluster
 from holdfast.executions.processes import Processes
+from holdfast.models.run import Outcome
+from holdfast.planning.naming import SNAPSHOT, backup_id, backup_key, run_id, run_key
 from holdfast.standalone import scheduler
 from holdfast.standalone.scheduler import Scheduler
 
@@ -146,6 +149,31 @@ def test_the_metrics_name_each_problem(root: Path) -> None:
     assert problems >= {("", "scheduler_stopped"), ("prod-1", "backup_failed")}
     assert "holdfast_last_backup_timestamp_seconds" not in {each.name for each in samples}
     assert (result.code, on(root, "cluster list -o prometheus").code) == (1, 2)
+
+
+def test_only_old_runs_of_removed_backups_lose_their_plans(root: Path, clock: Clock) -> None:
+    def store_run(days: int, job: str = "backup", *, is_kept: bool = False) -> Path:
+        at = clock.now - timedelta(days=days)
+        run = run_id("prod-1", backup := backup_id(at, "recurring", job))
+        times = {"started_at": at, "finished_at": at}
+        outcome = {"run_id": run, "job": job, "cluster_id": "prod-1", "status": "succeeded", "phase": "Finished"}
+        report = Outcome.model_validate(outcome | times | {"backup_id": backup}).model_dump_json().encode()
+        with data_folder(root) as folder:
+            for name in ("plan.json", "report.json"):
+                folder.services.writer.put(run_key("prod-1", run, name), report)
+            if is_kept:
+                folder.services.writer.put(backup_key("prod-1", backup, SNAPSHOT), b"data")
+        return root / "snapshots" / run_key("prod-1", run, "")
+
+    runs = [store_run(401), store_run(399), store_run(402, is_kept=True), store_run(403, "restore")]
+    on(root, "scheduler --once")
+    assert [(each / "plan.json").exists() for each in runs] == [False, True, True, True]
+    assert all((each / "report.json").exists() for each in runs)
+
+
+def test_a_run_whose_failure_was_shown_is_not_waited_for(root: Path) -> None:
+    result = holdfast("backup", "run", "prod-1", "--wait", "--data", str(root), while_waiting=repeat(lambda: None))
+    assert (result.code, "waiting for prod-1" in result.stderr) == (1, False)
 
 
 def test_a_copy_of_a_live_folder_leaves_its_temporary_files_alone(tmp_path: Path) -> None:

@@ -24,7 +24,7 @@ def finish_runs(folder: "DataFolder", *, is_reported: bool, as_json: bool) -> in
     but never changes the exit code.
     """
     runner = folder.runner
-    if not as_json and (active := runner.active):
+    if not as_json and (active := [each for each in runner.active if not _has_result(folder, each)]):
         names = summarize([each.name for each in active])
         typer.echo(f"waiting for {names}; Ctrl-C interrupts {'it' if len(active) == 1 else 'them'}", err=True)
     runner.wait()
@@ -36,6 +36,16 @@ def finish_runs(folder: "DataFolder", *, is_reported: bool, as_json: bool) -> in
         if backup := json.loads(runner.table.get(change)["output"] or "{}").get("followed_by"):
             _report(folder, Execution("backup", backup), as_json=as_json, subject="the backup after the restore")
     return max(codes, key=(OK, REFUSED, FAILED).index, default=OK)
+
+
+def _has_result(folder: "DataFolder", execution: Execution) -> bool:
+    """Return whether a run has ended, although its thread may still be cleaning up."""
+    from holdfast.engine.runs import none_if_run_unknown
+
+    row = folder.runner.table.get(execution)
+    cluster = json.loads(row["input"]).get("cluster")
+    record = none_if_run_unknown(lambda: folder.services.runs.get(cluster, execution.name)) if cluster else None
+    return row["status"] != "RUNNING" or bool(record and record.outcome)
 
 
 def _report(folder: "DataFolder", execution: Execution, *, as_json: bool, subject: str = "") -> int:
