@@ -12,18 +12,13 @@ from pathlib import Path
 from time import sleep
 
 import pytest
-import yaml
-from prometheus_client.parser import text_string_to_metric_families
 
+from builders.alert_rules import PROMTOOL, firing, firing_for, needs_promtool
 from builders.command_line import CliResult, holdfast
-from builders.embedded import PROJECT
 from builders.kubeadm_node import kubeadm_cluster
 from builders.minio import minio_site, why_no_minio
 from builders.stranger import Stranger
 from holdfast.local.machines.kubeadm import KubeadmCluster
-
-PROMTOOL = PROJECT / ".tools" / "promtool" / "promtool"
-RULES = PROJECT / "docs" / "examples" / "holdfast-alerts.yaml"
 
 
 def run(line: str, data: str = "data") -> CliResult:
@@ -95,7 +90,8 @@ def test_the_store_and_its_keys_are_enough(store: Store) -> None:
     assert not Path("data/trusted-keys.pem").exists()
     recovered = must(f"{store.recover} --save-files . --yes").stdout
     assert "holdfast cluster init prod-1 --update --ssh" in recovered
-    assert "nothing to recover" in must(f"{store.recover} --yes").stdout
+    again = must(f"{store.recover} --yes")
+    assert ("nothing to recover" in again.stdout, "updating" in again.stderr) == (True, False)
     must("backup download prod-1 latest files")
     must("cluster init prod-1 --update -F config --ssh n1")
     must("cluster apply -f prod-1.yaml")
@@ -116,38 +112,12 @@ def test_a_backup_of_an_untrusted_key_is_not_fresh_whatever_was_applied_before(s
     must(f"backup download prod-1 {first_backup} files")
 
 
-def firing(metrics: str, folder: Path) -> set[str]:
-    """Return the alerts that fire if node_exporter serves these metrics for an hour, and cron keeps them recent."""
-    series = []
-    for sample in (each for family in text_string_to_metric_families(metrics) for each in family.samples):
-        labels = ",".join(f'{name}="{value}"' for name, value in sample.labels.items() if value)
-        values = "0+60x60" if sample.name == "holdfast_status_timestamp_seconds" else f"{sample.value}+0x60"
-        series.append({"series": f"{sample.name}{{{labels}}}", "values": values})
-    return firing_for(series, folder)
-
-
-def firing_for(series: list[dict[str, str]], folder: Path) -> set[str]:
-    """promtool is told to expect no alert, and names those that it got."""
-    names = [rule["alert"] for rule in yaml.safe_load(RULES.read_text())["groups"][0]["rules"]]
-    expected = [{"eval_time": "1h", "alertname": name, "exp_alerts": []} for name in names]
-    case = {"interval": "1m", "input_series": series, "alert_rule_test": expected}
-    test = {"rule_files": [str(RULES)], "tests": [case]}
-    (folder / "rules-test.yaml").write_text(yaml.safe_dump(test))
-    done = subprocess.run([PROMTOOL, "test", "rules", folder / "rules-test.yaml"], capture_output=True, check=False)
-    fired = {name for name in names if f"alertname: {name},".encode() in done.stdout + done.stderr}
-    assert bool(fired) == bool(done.returncode), done
-    return fired
-
-
-needs_promtool = pytest.mark.skipif(not PROMTOOL.exists(), reason="run `.ci/promtool.sh .tools/promtool`")
-
-
 @needs_promtool
 @pytest.mark.parametrize(
     ("values", "alert"), [("0+0x60", "HoldfastMetricsStopped"), ("9000+60x60", "HoldfastClockWrong")]
 )
 def test_a_rule_watches_the_metrics_themselves(values: str, alert: str, tmp_path: Path) -> None:
-    assert firing_for([{"series": "holdfast_status_timestamp_seconds", "values": values}], tmp_path) == {alert}
+    assert firing_for({"holdfast_status_timestamp_seconds": values}, tmp_path) == {alert}
 
 
 @needs_promtool

@@ -36,9 +36,14 @@ def rebuild_if_needed(services: Services, database: Database, report: Callable[[
         if outdated:
             report(f"updating {database.path} from the audit trail")
             rebuild_table(services, report)
-        database.put_note(_SEEN, json.dumps(_newest_records(services)))
+        note_up_to_date(services, database)
     except HoldfastError as error:  # on a full disk, the backups must still be listed
         report(f"warning: could not update {database.path} from the audit trail: {error.message}")
+
+
+def note_up_to_date(services: Services, database: Database) -> None:
+    """Record that the SQLite file reflects the whole audit trail."""
+    database.put_note(_SEEN, json.dumps(_newest_records(services)))
 
 
 def _newest_records(services: Services) -> dict[str, str]:

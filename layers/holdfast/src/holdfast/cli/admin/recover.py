@@ -99,6 +99,10 @@ def recover(
         if not yes:
             _confirm(session)
         plan, findings = _carry_out(session, plan, source, clusters or (), newest)
+        if session.options.data:  # or the next command would repeat the recovery
+            from holdfast.standalone.rebuild import note_up_to_date
+
+            note_up_to_date(session.services, session.folder.database)
     print_result(
         {"plan": plan, "applied": applied, "findings": findings},
         lambda: result_view(plan, findings, "" if session.options.data else session.options.stack, applied=applied),
