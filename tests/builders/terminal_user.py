@@ -15,7 +15,7 @@ from pathlib import Path
 from builders.stranger import Stranger
 from lab.node import KubernetesNode
 
-_PROMPT = re.compile(rb"Type the cluster id to approve")
+_PROMPT = re.compile(rb"Type (the cluster id to approve|yes)")
 _ESCAPE = re.compile(r"\x1b\[[0-9;?]*[A-Za-z]")
 _COMMAND = re.compile(r"^ +((?:holdfast|kubectl|export|crictl|systemctl|k=)[ '].*)$", re.MULTILINE)
 
