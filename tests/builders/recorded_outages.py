@@ -11,6 +11,7 @@ from holdfast.models.cluster import ClusterSpec
 from holdfast.models.health import Diagnosis
 from holdfast.models.restore_source import OwnHistory
 from holdfast.planning.outages.diagnosis import OutageFacts, diagnose_outage
+from holdfast.planning.outages.emptied_data import loss_on_nodes
 from holdfast.planning.outages.node_health import InspectedNode
 from holdfast.planning.restores.inspection.observed_cluster import ChosenBackup, ObservedCluster
 from holdfast.planning.restores.source.source_choice import predict_source
@@ -30,7 +31,9 @@ class Recording:
 
     def diagnose(self, *, has_backup: bool = True) -> Diagnosis:
         driver, backup = distribution_of(self.spec.driver), self.backup if has_backup else None
-        observed = self.observed if has_backup else replace(self.observed, lost_data=None)
+        observed = self.observed
+        if not has_backup:
+            observed = replace(observed, lost_data=loss_on_nodes(observed, self.spec.id, self.now), backed_up_at=None)
         history = OwnHistory(revision=backup.manifest.database.revision if backup else 0)
         nodes = tuple(
             InspectedNode(each.node, observed, backup, driver.controls(each), history, self.now)

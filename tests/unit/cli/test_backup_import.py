@@ -350,6 +350,15 @@ def test_with_prefers_the_pki_to_a_copy_of_it_and_names_what_it_leaves_out(site:
     assert "etc/kubernetes/pki/ca.key" in bundled(site)
 
 
+def test_with_finds_the_clusters_keys_beside_those_of_etcd(site: Site) -> None:
+    files = pki_files(site, "pki/kubernetes") | {
+        "pki/etcd/ca.crt": issue_ca().certificate.encode(),
+        "pki/etcd/ca.key": b"k",
+    }
+    assert site.start(SNAPSHOT, "--with", as_set(site, files, "folder")).code == 0
+    assert {"etc/kubernetes/pki/sa.key", "etc/kubernetes/pki/etcd/ca.key"} <= bundled(site)
+
+
 def test_keys_of_another_cluster_are_left_out_with_the_reason(site: Site) -> None:
     other = dated_snapshot(
         MARCH, more={"/registry/configmaps/kube-system/kube-root-ca.crt": issue_ca().certificate.encode()}

@@ -4,9 +4,10 @@ from pathlib import Path
 
 import pytest
 
-from builders.real_etcd import real_snapshot
+from builders.real_etcd import real_snapshot, restore
 from builders.restore_node import RestoreNode
 from holdfast.facts.etcd_log import shows_damaged_data
+from holdfast.facts.wal_head import cluster_id_in
 from holdfast.models.health import HealthProbe
 from holdfast.models.restore import RestoreFacts
 
@@ -25,10 +26,10 @@ def node(request: pytest.FixtureRequest, tmp_path: Path) -> RestoreNode:
     return RestoreNode(tmp_path / "node", request.param)
 
 
-def probe(node: RestoreNode, *log: str, state: str = "failed") -> HealthProbe:
+def probe(node: RestoreNode, *log: str, state: str = "failed", **values: str) -> HealthProbe:
     (node.folder / "journal").write_text("\n".join((*log, "")))
     node.stubs |= {"journalctl": f"cat {node.folder}/journal", "systemctl": f"echo {state}"}
-    report = node.run_ok("facts", probes_health="1", service="k3s", etcd_log="unit k3s", **VALUES)
+    report = node.run_ok("facts", probes_health="1", service="k3s", etcd_log="unit k3s", **VALUES | values)
     health = RestoreFacts.model_validate(report).health
     assert health
     return health
@@ -94,6 +95,23 @@ def test_etcds_tool_judges_the_database_and_leaves_it_unchanged(node: RestoreNod
     for damaged in (bytes(len(database)), database[:8192] + bytes(len(database) - 8192)):
         file.write_bytes(damaged)
         assert probe(node).data == "damaged"
+
+
+def test_other_data_folders_are_listed_with_their_cluster_and_revision(node: RestoreNode, tmp_path: Path) -> None:
+    snapshot = tmp_path / "snapshot.db"
+    snapshot.write_bytes(real_snapshot("a"))
+    places = (node.folder / "etcd.bak", node.data / "my copy", node.keep / "old")
+    node.write_data()
+    for place in places:
+        assert restore(snapshot, place).returncode == 0
+
+    folders = probe(node, reads_folders="1", own_url="http://localhost:2380").folders
+
+    assert {each.path for each in folders} == {f"{each}/member" for each in places[:2]}
+    assert all(each.is_own and each.revision and each.db_size and each.wal_size for each in folders)
+    # The id of an etcd with the default settings, as in etcd's manual.
+    assert {cluster_id_in(bytes.fromhex(each.log_head)) for each in folders} == {"cdf818194e3a8c32"}
+    assert not any(each.is_own or each.revision for each in probe(node, own_url="http://localhost:2380").folders)
 
 
 def test_a_long_error_keeps_its_cause(node: RestoreNode) -> None:

@@ -11,17 +11,19 @@ import pytest
 from builders.health_reports import PASSED_PROOFS
 from builders.recorded_outages import Recording, read_recordings
 from holdfast.cli.output.commands import laid_out
+from holdfast.cli.restores.member_view import member_view
 from holdfast.distributions import distribution_of
 from holdfast.engine.restore.stages.node_plan import findings_of
 from holdfast.models.etcd import Alarm, EndpointFailure
-from holdfast.models.health import Proof
+from holdfast.models.health import Diagnosis, Effects, Proof
+from holdfast.models.members import MemberReport
 from holdfast.models.plan import Finding
 from holdfast.models.restore import ChangeRequest
 from holdfast.models.restore_source import OwnHistory
 from holdfast.planning.outages.diagnosis import OutageFacts, diagnose_outage
 from holdfast.planning.outages.node_health import InspectedNode
 from holdfast.planning.outages.plan_findings import check_repairs
-from holdfast.planning.outages.without_stack import Login, Workstation, without_stack
+from holdfast.planning.outages.without_stack import NEW_CLUSTER, Login, Workstation, without_stack
 from holdfast.planning.restores.source.source_choice import data_on_nodes
 
 REPORTS = Path(__file__).parents[2] / "data/outage-reports.jsonl.xz"
@@ -43,9 +45,22 @@ def recordings() -> dict[str, Recording]:
 def test_no_broken_cluster_is_healthy_and_only_bad_data_is_replaced(has_backup: bool) -> None:
     for title, recording in recordings().items():
         verdict = recording.diagnose(has_backup=has_backup)
-        needs_backup = title == "another etcd prefix"  # the new, empty cluster works
-        assert recording.works or verdict.cause != "healthy" or (needs_backup and not has_backup), title
+        assert recording.works or verdict.cause != "healthy", title
         assert verdict.cure in ([BAD_DATA[title]] if title in BAD_DATA else ["none", "repair"]), title
+
+
+def test_a_backup_only_adds_evidence() -> None:
+    """Without one, a verdict names the same cause and cure, or admits that it knows none and changes no data."""
+    for title, recording in recordings().items():
+        full, alone = recording.diagnose(), recording.diagnose(has_backup=False)
+        if alone.cause in ("unknown", "unchecked") and alone.cause != full.cause:
+            assert alone.cure in ("none", "repair"), title
+            assert all(each.effects == Effects() for each in alone.commands), title
+        else:
+            assert (alone.cause, alone.cure) == (full.cause, full.cure), title
+            assert [each.replaces for each in alone.commands if each.replaces] == [
+                each.replaces for each in full.commands if each.replaces
+            ], title
 
 
 def test_a_comparison_extracts_no_key_and_removes_what_it_extracts() -> None:
@@ -207,6 +222,21 @@ def test_a_ready_api_server_whose_cache_has_failed_is_not_healthy() -> None:
     assert "cannot list Pods" in with_probe(recordings()["load"], proofs=proofs).diagnose().summary
 
 
+@pytest.mark.parametrize(("cache", "cause"), [(101_119, "api_down"), (1_136, "healthy"), (900, "healthy")])
+def test_a_cache_that_is_ahead_of_etcd_needs_a_restart(cache: int, cause: str) -> None:
+    verdict = with_probe(recordings()["load"], cache_revision=cache, etcd_revision=1_136).diagnose(has_backup=False)
+    restarts = any("kube-apiserver kube-controller-manager" in each.line for each in verdict.commands)
+    assert (verdict.cause, restarts) == (cause, cause == "api_down")
+
+
+def test_an_etcd_that_has_another_database_open_is_saved_and_not_restarted() -> None:
+    verdict = with_probe(recordings()["load"], runs_elsewhere=True).diagnose(has_backup=False)
+    assert (verdict.cause, ["snapshot save" in each.line for each in verdict.commands]) == (
+        "data_misplaced",
+        [True] * 3,
+    )
+
+
 def test_a_broken_admission_policy_is_named() -> None:
     denial = "ValidatingAdmissionPolicy 'images' with binding 'images' denied request: failed to configure binding: no"
     proofs = {name: Proof(state="passed") for name in PASSED_PROOFS} | {"pods": Proof(state="failed", detail=denial)}
@@ -234,6 +264,37 @@ def test_no_member_is_removed_because_of_a_mistyped_host() -> None:
     verdict = diagnose_outage(OutageFacts(recording.spec, observed, nodes))
     manual = without_stack(verdict, nodes, driver.manual_steps, Workstation({name: Login(name) for name in hosts}))
     assert ("Check the host's name" in manual.advice, [each.nodes for each in manual.commands]) == (True, [()])
+
+
+def over_ssh(title: str, *, needs_password: bool = False) -> Diagnosis:
+    recording, driver = recordings()[title], distribution_of("kubeadm")
+    observed, spec = recording.observed, recording.spec.model_copy(update={"id": NEW_CLUSTER})
+    nodes = [
+        InspectedNode(each.node, observed, None, driver.controls(each), OwnHistory(), recording.now)
+        for each in observed.surveys
+    ]
+    logins = {node.name: Login(node.name, needs_password=needs_password) for node in nodes}
+    verdict = replace(recording, spec=spec).diagnose(has_backup=False)
+    return without_stack(verdict, nodes, driver.manual_steps, Workstation(logins, can_assist=True))
+
+
+@pytest.mark.parametrize("title", BAD_DATA)
+def test_holdfast_offers_to_carry_out_a_long_cure_and_hides_the_manual_one(title: str) -> None:
+    verdict = over_ssh(title)
+    report = MemberReport(
+        cluster_id="kubeadm", members=(), voters=3, healthy=2, needed=2, may_fail=0, replacements=(), verdict=verdict
+    )
+    brief, full = ([str(each).strip() for each in member_view(report, verbose=verbose)] for verbose in (False, True))
+    assert brief[-3:-1] == [
+        "holdfast cluster init my-cluster --ssh n1 n2 n3",
+        "holdfast cluster apply -f my-cluster.yaml",
+    ]
+    assert re.fullmatch(r"holdfast (restore run my-cluster|member replace my-cluster n\d) --wait", brief[-1])
+    assert [(each.line in brief, each.line in full) for each in verdict.commands] == [(False, True)] * len(
+        verdict.commands
+    )
+    assert ("without a backup" in str(brief), "without a backup" in str(full)) == (False, True)
+    assert over_ssh(title, needs_password=True).assisted is None
 
 
 def test_a_member_that_the_majority_contradicts_is_no_source_for_a_restore() -> None:

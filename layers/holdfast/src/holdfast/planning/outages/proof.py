@@ -60,6 +60,9 @@ def unproved(observed: ObservedCluster, nodes: Sequence[ProcessFacts]) -> Iterat
     for name, subject in tests.items():
         if (proof := combined_proof(observed, name)).state != "passed":
             yield subject, proof.detail
+    has_default_data = any(each.cluster_uid for each in observed.contents.values())
+    if has_default_data and any(node.has_own_prefix and node.before is None for node in servers):
+        yield "which data is the cluster's", "the API server has its own --etcd-prefix, but /registry has a cluster too"
     for node in servers:
         if node.api != "up":
             yield f"the API server on {node.name}", node.probe.proof("readiness").detail

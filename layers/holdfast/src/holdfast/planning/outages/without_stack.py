@@ -126,10 +126,12 @@ def _assisted_cure(verdict: Diagnosis, nodes: Nodes, workstation: Workstation) -
     reached = [node for node in nodes if node.survey and node.name in workstation.logins]
     logins = {node.name: workstation.logins[node.name] for node in reached}
     can_register = all(_can_be_registered(node) and not logins[node.name].needs_password for node in reached)
-    if not (workstation.can_assist and can_register and any(each.needs_stack for each in verdict.commands)):
+    needs_import = verdict.cure == "restore_backup" and not any(each.restore for each in verdict.commands)
+    is_own_work = needs_import or any(each.needs_stack for each in verdict.commands)
+    if not (workstation.can_assist and can_register and is_own_work):
         return None
     route, advice = replace(workstation, logins=logins), verdict.advice
-    if verdict.cure == "restore_backup":
+    if needs_import:
         commands = tuple(CureCommand(line=line) for line in route.snapshot_route)
         advice += f" The import shows the last command. {describe_companion(workstation.companion)}"
     else:

@@ -7,7 +7,6 @@ from dataclasses import dataclass
 from holdfast.facts.etcd_log import (
     shows_full_disk,
 )
-from holdfast.facts.inventory import flag_mark
 from holdfast.models.health import Fault
 from holdfast.planning.outages.restarts import restart, start_stopped
 from holdfast.planning.outages.subjects.log_quotes import quote, quote_etcd
@@ -17,8 +16,6 @@ from holdfast.planning.outages.subjects.reported_node import API, COMPONENTS, DI
 from holdfast.planning.restores.checks.advised_restore import advised_restore
 from holdfast.planning.restores.checks.restore_node_checks import WAL_BYTES
 from holdfast.planning.restores.source.other_folders import folder_name
-
-_DEFAULT_PREFIX = flag_mark("etcd-prefix", "/registry")
 
 
 @dataclass(frozen=True, eq=False)
@@ -75,7 +72,7 @@ def _has_other_prefix(node: DiskFacts) -> bool:
     """With another prefix, the API server starts a new, empty cluster in the same etcd."""
     if node.files is None or not any(each.flag == "etcd-prefix" for each in node.changes_of(API)):
         return False
-    if {mark for mark in node.flag_marks(API) if mark.startswith("etcd-prefix=")} - {_DEFAULT_PREFIX}:
+    if node.has_own_prefix:
         return True
     # A return to the default may be the repair. Holdfast reads that prefix, so it knows when the data there began.
     began = (each.created_at for each in node.observed.contents.values() if each.created_at)

@@ -83,7 +83,8 @@ class FileFacts(ProcessFacts):
         if now is None or self.is_worker:
             return ()
         if before is None or self.was_reset:
-            return (*now.missing, *self._unrecorded_manifests)
+            present = now.inventory.files if now.inventory else {}
+            return (*now.missing, *(path for path in self._unrecorded_manifests if path not in present))
         named = set(now.missing) - set(before.missing)
         if absent is None or before.inventory is None:
             return self._missing_by_surveys(now, before, named)
@@ -129,9 +130,10 @@ class FileFacts(ProcessFacts):
         if invalid and self.has_stopped(component):
             return invalid[0]
         now, before = (each.inventory if each else None for each in (self.survey, self.before))
-        if now is None or before is None or component in now.manifests:
+        if now is None or component in now.manifests:
             return ""
-        path = before.manifests.get(component, "")
+        usual = next((path for path in self._unrecorded_manifests if path.endswith(f"/{component}.yaml")), "")
+        path = before.manifests.get(component, "") if before else usual
         return path if path in now.files else ""
 
 

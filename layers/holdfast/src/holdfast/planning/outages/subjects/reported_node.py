@@ -172,6 +172,12 @@ class ReportedNode(ABC):
         inventory = self.survey.inventory if self.survey else None
         return inventory.flags.get(component, "").split() if inventory else []
 
+    @property
+    def has_own_prefix(self) -> bool:
+        """Whether its API server has another --etcd-prefix than the default."""
+        marks = {mark for mark in self.flag_marks(API) if mark.startswith("etcd-prefix=")}
+        return bool(marks - {flag_mark("etcd-prefix", "/registry")})
+
     def flags_naming(self, component: str, path: str) -> set[str]:
         """Return the component's flags whose value has the checksum of this path."""
         marks = self.flag_marks(component)
