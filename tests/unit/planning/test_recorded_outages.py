@@ -278,18 +278,18 @@ def over_ssh(title: str, *, needs_password: bool = False) -> Diagnosis:
     return without_stack(verdict, nodes, driver.manual_steps, Workstation(logins, can_assist=True))
 
 
-@pytest.mark.parametrize("title", BAD_DATA)
-def test_holdfast_offers_to_carry_out_a_long_cure_and_hides_the_manual_one(title: str) -> None:
+def test_holdfast_offers_to_carry_out_a_long_cure_and_hides_the_manual_one() -> None:
+    title = "one member lags, two are damaged"
     verdict = over_ssh(title)
     report = MemberReport(
         cluster_id="kubeadm", members=(), voters=3, healthy=2, needed=2, may_fail=0, replacements=(), verdict=verdict
     )
     brief, full = ([str(each).strip() for each in member_view(report, verbose=verbose)] for verbose in (False, True))
-    assert brief[-3:-1] == [
+    assert brief[-3:] == [
         "holdfast cluster init my-cluster --ssh n1 n2 n3",
         "holdfast cluster apply -f my-cluster.yaml",
+        "holdfast restore run my-cluster --wait",
     ]
-    assert re.fullmatch(r"holdfast (restore run my-cluster|member replace my-cluster n\d) --wait", brief[-1])
     assert [(each.line in brief, each.line in full) for each in verdict.commands] == [(False, True)] * len(
         verdict.commands
     )

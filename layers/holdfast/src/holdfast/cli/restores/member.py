@@ -46,6 +46,7 @@ def status(
     local: Annotated[
         bool, typer.Option("--local", help="Include this machine as a control-plane host. Needs neither SSH nor AWS.")
     ] = False,
+    verbose: Annotated[bool, typer.Option("--verbose", "-v", help="Also show all notes, and the manual cure.")] = False,
 ) -> None:
     """Check the nodes and etcd members, name the cause of an outage, and show the cure that loses least.
 
@@ -69,7 +70,7 @@ def status(
     else:
         with wait_indicator() as wait:
             report = inspect_here_or_in_stack(session.services, cluster, wait=wait)
-    print_result({"members": report}, lambda: member_view(report), as_json=session.as_json)
+    print_result({"members": report}, lambda: member_view(report, verbose=verbose), as_json=session.as_json)
 
 
 def _inspect_over_ssh(session: Session, hosts: list[str], options: tuple[str, ...]) -> "MemberReport":
