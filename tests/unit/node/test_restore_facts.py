@@ -8,6 +8,9 @@ from datetime import UTC, datetime
 from pathlib import Path
 
 import pytest
+from cryptography import x509
+from cryptography.hazmat.primitives import hashes, serialization
+from cryptography.hazmat.primitives.asymmetric import ec
 
 from builders.node_queries import NodeShell, node_root
 from builders.real_etcd import supports_revision_bump
@@ -141,18 +144,39 @@ def test_support_for_revision_bumps_is_detected(node: RestoreNode) -> None:
     assert report.tool_bumps
 
 
+def expiring_at(moment: datetime, *, is_authority: bool = False) -> str:
+    key, name = ec.generate_private_key(ec.SECP256R1()), x509.Name.from_rfc4514_string("CN=test")
+    builder = x509.CertificateBuilder(name, name, key.public_key(), 1, datetime(2020, 1, 1, tzinfo=UTC), moment)
+    builder = builder.add_extension(x509.BasicConstraints(ca=is_authority, path_length=None), critical=True)
+    return builder.sign(key, hashes.SHA256()).public_bytes(serialization.Encoding.PEM).decode()
+
+
 @pytest.mark.parametrize(
     "expiry", ["2026-02-28T23:59:59", "2028-02-29T00:00:00", "2027-01-01T12:30:01", "2051-12-31T00:00:00"]
 )
 def test_certificate_expiry_is_reported(node: RestoreNode, expiry: str) -> None:
     """The script must parse openssl's date format, which busybox `date` does not understand."""
     moment = datetime.fromisoformat(expiry).replace(tzinfo=UTC)
-    openssl_output = f"notAfter={moment:%b} {moment.day:2d} {moment:%H:%M:%S %Y} GMT"
-    node.stubs = {"openssl": f'cat >"${{0%/*}}/read"; echo "{openssl_output}"'}
+    node.stubs = {"openssl": 'exec /usr/bin/openssl "$@"'}
     certificate = node.folder / "one.crt"
-    certificate.write_text("PEM\n")
+    certificate.write_text(expiring_at(moment))
     report = facts(node, certificates=f"{certificate}\n{node.folder}/missing.crt")
     assert report.certificates == ((str(certificate), int(moment.timestamp())),)
+
+
+def test_a_damaged_certificate_hides_no_other_and_the_last_authority_to_expire_counts(node: RestoreNode) -> None:
+    early, late = (datetime(year, 12, 1, tzinfo=UTC) for year in (2030, 2031))
+    texts = {
+        "damaged.crt": "-----BEGIN CERTIFICATE-----\nAAAA\n-----END CERTIFICATE-----\n",
+        "rotated.crt": expiring_at(early, is_authority=True) + expiring_at(late, is_authority=True),
+        "chain.crt": expiring_at(early) + expiring_at(late, is_authority=True),
+    }
+    for name, text in texts.items():
+        (node.folder / name).write_text(text)
+    node.stubs = {"openssl": 'exec /usr/bin/openssl "$@"'}
+    report = facts(node, certificates="\n".join(str(node.folder / name) for name in texts))
+    found = {Path(path).name: at for path, at in report.certificates}
+    assert found == {"rotated.crt": late.timestamp(), "chain.crt": early.timestamp()}
 
 
 def test_real_certificates_are_read_from_pem_files_and_kubeconfigs(node: RestoreNode) -> None:

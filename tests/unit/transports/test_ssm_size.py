@@ -57,8 +57,7 @@ def test_restore_step_fits(name: str) -> None:
 @pytest.mark.parametrize("group", GROUPS)
 def test_backup_fits_with_every_function_that_it_could_use(group: str) -> None:
     own = [name for name in GROUPS[group] if not name.endswith(("_survey", "k3s_settings"))]
-    names = ("common", "containers", "sending", "certificates", "kept", *own)
-    assert size_with_large_values("".join(map(node.script, names))) <= MAX_COMMAND_BYTES
+    assert size_with_large_values(node.program("sending", "certificates", "kept", *own)) <= MAX_COMMAND_BYTES
 
 
 @pytest.mark.parametrize("group", GROUPS)

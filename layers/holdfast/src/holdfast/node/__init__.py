@@ -15,6 +15,8 @@ _PACKAGE = resources.files("holdfast")
 _INCLUDE = re.compile(r"^\t*true # include: (\w+)\n", re.MULTILINE)
 _LIBRARY = re.compile(r"^true # library: (\w+)\n", re.MULTILINE)
 _FUNCTION = re.compile(r"^(\w+)\(\) [{(]\n(?:.*\n)*?[})]\n", re.MULTILINE)
+_INDENTATION = re.compile(r"^\t+", re.MULTILINE)
+_WORD = re.compile(r"\w+")
 _FUNCTION_COMMENT = re.compile(r"^(\w+\(\) [{(]) #.*", re.MULTILINE)
 
 
@@ -71,7 +73,7 @@ _EXTRA_FUNCTIONS = {
 def program(name: str, *functions: str) -> str:
     """Return a complete script for a `Command`, preceded by the shared functions and by `functions`."""
     shared = ("common", "containers", *_EXTRA_FUNCTIONS.get(name, ()), *functions)
-    return "".join(script(each) for each in (*shared, name))
+    return _without_comments("".join(map(script, shared))) + script(name)
 
 
 @cache
@@ -84,7 +86,7 @@ def query_script(name: str) -> str:
 def survey(name: str, *functions: str) -> str:
     """Return a complete host survey, preceded by the shared survey functions and by `functions`."""
     shared = ("frames", "authorities", "credentials", "host", *_EXTRA_FUNCTIONS.get(name, ()), *functions)
-    return "".join(script(each) for each in (*shared, name))
+    return _without_comments("".join(map(script, shared))) + script(name)
 
 
 @cache
@@ -94,14 +96,20 @@ def restore_script(name: str) -> str:
     extra = "".join(map(script, _EXTRA_FUNCTIONS.get(name, ())))
     shared = _without_comments(script("common") + _functions(name.rpartition("/")[0]) + extra + script("download"))
     text = shared + step_script(name)
-    return _without_unused_functions(_without_comments(text)) if name == "facts" else text
+    if name != "facts":
+        return text
+    return _INDENTATION.sub("", _without_unused_functions(_without_comments(text)))
 
 
 def _without_unused_functions(text: str) -> str:
     """Drop the functions whose names occur nowhere else. With all its probes, facts.sh would be too large."""
-    words = Counter(re.findall(r"\w+", text))
-    shorter = _FUNCTION.sub(lambda function: function[0] if words[function[1]] > 1 else "", text)
-    return text if shorter == text else _without_unused_functions(shorter)
+    words, functions = Counter(_WORD.findall(text)), {each[0]: each[1] for each in _FUNCTION.finditer(text)}
+    while unused := [code for code, name in functions.items() if words[name] == 1]:
+        for code in unused:
+            del functions[code]
+            words.subtract(_WORD.findall(code))
+            text = text.replace(code, "")
+    return text
 
 
 @cache

@@ -9,12 +9,14 @@ decode_base64() {
 }
 
 kubeconfig_pair() { # FILE: print its client certificate and key, which are either embedded or named
-	[ -r "$1" ] || return
-	for part in client-certificate client-key; do
-		pem=$(kubeconfig_field "$1" $part-data | decode_base64)
-		[ -n "$pem" ] || pem=$(cd "${1%/*}" && cat "$(kubeconfig_field "$1" $part)") || return
-		printf '%s\n' "$pem"
-	done
+	[ -r "$1" ] && awk -v folder="${1%/*}/" "$KUBECONFIG_READER"'
+		function part(name, text, file) {
+			text = decoded(field(name "-data")); file = field(name)
+			if (text == "" && file != "") text = text_of(file ~ /^\// ? file : folder file)
+			if (text == "") exit 1
+			return text
+		}
+		BEGIN { read_kubeconfig(ARGV[1]); print part("client-certificate") "\n" part("client-key") }' "$1"
 }
 
 stored_pair() { # RKE1 keeps its administrator's certificate and key in the cluster, where the nodes may read them
@@ -29,22 +31,30 @@ stored_pair() { # RKE1 keeps its administrator's certificate and key in the clus
 	done
 }
 
-curl_as() ( # IDENTITY CURL-ARGUMENTS...: prints nothing if the node lacks that identity
-	cert=/proc/self/fd/7 key=/proc/self/fd/7 pair=""
+# Keep an identity's certificate and key on descriptor 7, for all later requests of this shell. The file is unlinked
+# before it has the key, so that not even a killed step leaves one behind.
+hold_identity() { # IDENTITY: fails if the node lacks it
+	case $1 in
+	stored) pair=$(stored_pair) ;;
+	*) pair=$(kubeconfig_pair "${root:-}/etc/kubernetes/$1") ;;
+	esac 2>/dev/null || return
+	pair_file=$(mktemp /run/holdfast-api.XXXXXX 2>/dev/null) || pair_file=$(mktemp) || return
+	exec 7>"$pair_file"
+	rm -f "$pair_file"
+	printf '%s\n' "$pair" >&7
+	held_identity=$1 pair=""
+}
+
+curl_as() { # IDENTITY CURL-ARGUMENTS...: prints nothing if the node lacks that identity. It replaces its subshell
+	cert=/proc/self/fd/7 key=/proc/self/fd/7
 	case $1 in
 	node) cert=$api_cert key=$api_key ;;
-	stored) pair=$(stored_pair) || exit ;;
-	*) pair=$(kubeconfig_pair "${root:-}/etc/kubernetes/$1") || exit ;;
-	esac 2>/dev/null
+	"${held_identity:-}") ;;
+	*) hold_identity "$1" || exit ;;
+	esac
 	shift
-	if [ -n "$pair" ]; then # unlink the file before it has the key, so that not even a killed step leaves one behind
-		file=$(mktemp /run/holdfast-api.XXXXXX 2>/dev/null || mktemp) || exit
-		exec 7>"$file"
-		rm -f "$file"
-		printf '%s\n' "$pair" >&7
-	fi
-	curl -q -sS -g --noproxy '*' -A holdfast --cacert "$api_ca" --cert "$cert" --key "$key" -w '\n%{http_code}' "$@" 2>&1 </dev/null
-)
+	exec curl -q -sS -g --noproxy '*' -A holdfast --cacert "$api_ca" --cert "$cert" --key "$key" -w '\n%{http_code}' "$@" 2>&1 </dev/null
+}
 
 is_rejected() { # RESPONSE: whether the caller is unknown or lacks a permission. Admission's denials have status 403 too
 	case $1 in
@@ -53,19 +63,24 @@ is_rejected() { # RESPONSE: whether the caller is unknown or lacks a permission.
 	esac
 }
 
-api_curl() ( # CURL-ARGUMENTS...: print the response or curl's error, then a line with the HTTP status, or with 000
+request_api() { # CURL-ARGUMENTS...: set $reply to the response or curl's error, then a line with the HTTP status, or with 000
 	# admin.conf depends on a binding in the cluster. super-admin.conf does not, but only the first node has it.
 	rejection="" failure=""
 	for identity in admin.conf super-admin.conf node stored; do
-		response=$(curl_as $identity "$@")
-		case $?:$response in
+		reply=$(curl_as $identity "$@")
+		case $?:$reply in
 		*:) continue ;;
-		35:* | 55:* | 56:* | 58:*) failure=$response && continue ;; # TLS failed, perhaps because of this certificate
+		35:* | 55:* | 56:* | 58:*) failure=$reply && continue ;; # TLS failed, perhaps because of this certificate
 		esac
-		is_rejected "$response" || { printf '%s\n' "$response" && exit; }
-		: "${rejection:=$response}"
+		is_rejected "$reply" || return 0
+		: "${rejection:=$reply}"
 	done
-	printf '%s\n' "${rejection:-$failure}"
+	reply=${rejection:-$failure}
+}
+
+api_curl() ( # CURL-ARGUMENTS...: print the reply of request_api
+	request_api "$@"
+	printf '%s\n' "$reply"
 )
 
 api_status() { # RESPONSE
@@ -80,6 +95,8 @@ api_error() { # RESPONSE: print its status and message on one line
 
 lacks_permission() { # CURL-ARGUMENTS...: whether every identity is rejected
 	# An API server that is starting rejects requests until it has loaded the roles.
-	case $(api_curl -m 3 "$api_url/readyz") in *200 | *401) ;; *) return 1 ;; esac
-	is_rejected "$(api_curl -m 3 "$@")"
+	request_api -m 3 "$api_url/readyz"
+	case $reply in *200 | *401) ;; *) return 1 ;; esac
+	request_api -m 3 "$@"
+	is_rejected "$reply"
 }

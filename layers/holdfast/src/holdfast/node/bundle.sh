@@ -10,8 +10,6 @@
 # names must not contain spaces.
 true # library: edits
 MAX_PUT_BYTES=5000000000
-LINE='
-'
 
 clean() {
 	trap '' TERM INT HUP
@@ -38,7 +36,8 @@ choose_paths() { # sets list and missing
 	asked=$paths
 	if [ -n "${manifests:-}" ]; then
 		find_pod_files
-		asked=$asked$LINE$(cat work/mounted)
+		read_file work/mounted
+		asked=$asked$LINE$content
 	fi
 	[ -z "$encryption_config" ] || asked=$asked$LINE$encryption_config
 	asked=$(printf '%s\n' "$asked" | sort -u) # sort folders before their contents
@@ -57,14 +56,7 @@ choose_paths() { # sets list and missing
 }
 
 with_list() { # FUNCTION: call it with the paths, which are absolute and so cannot look like options
-	call=$1
-	set -f
-	IFS=$LINE
-	# shellcheck disable=SC2086 # split at line breaks on purpose
-	set -- $list
-	unset IFS
-	set +f
-	"$call" "$@"
+	with_lines "$list" "$1"
 }
 
 count() { # PATHS
@@ -81,20 +73,21 @@ add_links() { # add the files that symlinks under the paths point to
 enough_space() { # PATHS
 	bytes=$(du -sk "$@" 2>/dev/null | awk '{ sum += $1 } END { printf "%.0f", sum * 1024 }')
 	[ "$bytes" -lt $MAX_PUT_BYTES ] || give_up upload_too_large "the bundle's paths total $bytes bytes"
-	here=$(free_bytes .)
-	[ "$here" -ge $((bytes * 2)) ] || give_up node_disk_short "$PWD has $here bytes free; the bundle needs twice its size of $bytes bytes"
+	find_space .
+	[ "$free" -ge $((bytes * 2)) ] || give_up node_disk_short "$PWD has $free bytes free; the bundle needs twice its size of $bytes bytes"
 }
 
 pack() { # PATHS: archive them as work/bundle
 	need tar
 	case $(tar --version 2>/dev/null) in *GNU*) gnu=1 ;; *) gnu=0 ;; esac
-	made=$(cd work/made 2>/dev/null && find . -type f | sed 's/^..//')
+	made=""
+	[ ! -d work/made ] || made=$(cd work/made && find . -type f | sed 's/^..//')
 	{
 		# shellcheck disable=SC2086 # split into names on purpose
 		tar -cf - ${made:+-C work/made} "$@" $made 2>work/tar
 		echo $? >work/tar.status
 	} | compress_stream >work/bundle 2>work/tool || failed $? work/tool node_tool_failed "$compression"
-	status=$(cat work/tar.status)
+	read -r status <work/tar.status
 	# GNU tar exits with 1 if a file changed while it was read; in busybox, 1 is an error.
 	if [ "$status" = 1 ] && [ $gnu = 1 ]; then
 		warn "tar: $(error_line work/tar)"
@@ -122,7 +115,7 @@ files=$(with_list count)
 with_list pack
 is_as_surveyed=${edits+true}
 [ -z "$is_as_surveyed" ] || each_edit compare_with_survey
-files=$((files + $(printf '%s' "$made" | grep -c .)))
+for _ in $made; do files=$((files + 1)); done
 with_list certificates >work/certificates.pem || give_up node_disk_full "cannot write to $PWD"
 keys=""
 [ -z "$encryption_config" ] || [ ! -f "$encryption_config" ] || keys=$(encryption_keys "$encryption_config")

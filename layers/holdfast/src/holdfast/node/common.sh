@@ -15,7 +15,8 @@ if [ -f ./secrets ]; then
 	. ./secrets
 	rm -f ./secrets
 fi
-exec 9>&1 1>&2 # reserve descriptor 9 for the result, and send all other output to stderr
+# Reserve descriptor 9 for the result, and send all other output to stderr.
+exec 9>&1 1>&2
 : "${retry_pause_s:=2}" "${renew_pause_s:=60}" "${environment_file:=/etc/environment}"
 MAX_ATTEMPTS=5
 CURL_LIMITS='connect-timeout = 20
@@ -24,10 +25,11 @@ speed-time = 60'
 warnings=""
 : "${store_ca:=}" "${store_proxy:=}" "${put_headers:=}"
 store_options=""
+true # library: lines
 
 as_json() { # TEXT: escape it for a JSON string, as at most 600 ASCII characters
-	case $1 in *[!A-Za-z0-9/._-]*) ;; *) printf '%.600s' "$1" && return ;; esac # most texts are paths or names
-	printf '%s' "$1" | tr -c '\40-\176' ' ' | cut -c 1-600 | sed 's/["\\]/\\&/g'
+	case $1 in *[!\ -~]* | *[\"\\]*) ;; *) printf '%.600s' "$1" && return ;; esac # most texts are plain
+	printf '%s' "$(printf '%.600s' "$1" | tr -c '\40-\176' ' ' | sed 's/["\\]/\\&/g')"
 }
 
 result() { # JSON
@@ -76,13 +78,20 @@ size_of() { # FILE
 	echo $(($(wc -c <"$1")))
 }
 
-free_bytes() { # DIRECTORY
-	kib=$(df -Pk "$1" | awk 'NR == 2 { print $4 }')
-	echo $((${kib:-0} * 1024))
+find_space() { # DIRECTORY: set $free to the free bytes of its file system, and $device to that one's name and mount point
+	usage=$(df -Pk "$1")
+	set -f
+	# shellcheck disable=SC2086 # split into words on purpose
+	set -- ${usage##*"$LINE"}
+	set +f
+	case ${4:-} in '' | *[!0-9]*) free=0 ;; *) free=$(($4 * 1024)) ;; esac
+	# shellcheck disable=SC2034 # used by the calling script
+	device="${1:-} ${6:-}"
 }
 
-file_system() { # DIRECTORY
-	df -Pk "$1" | awk 'NR == 2 { print $1, $6 }'
+free_bytes() { # DIRECTORY
+	find_space "$1"
+	echo "$free"
 }
 
 error_line() { # FILE: print the error line of a tool's output
@@ -100,7 +109,7 @@ failed() { # STATUS FILE CODE WHAT: exit with CODE, or with node_disk_full if th
 choose_compression() { # prefer zstd, with one thread: a 4 MiB frame is too small to benefit from more
 	compression=zstd
 	for pack in "zstd -1 -q -c --single-thread" "zstd -1 -q -c"; do
-		if printf x | $pack >/dev/null 2>&1; then return; fi
+		if $pack </dev/null >/dev/null 2>&1; then return; fi
 	done
 	need gzip
 	# shellcheck disable=SC2034 # used by the calling script
@@ -113,22 +122,26 @@ compress_stream() { # compress standard input; put this function last in a pipel
 }
 
 hex_to_bytes() { # HEX: print it as raw bytes
-	# shellcheck disable=SC2046,SC2059 # split into words on purpose; the format is octal escapes
-	printf "$(printf '\\%03o' $(printf '%s' "$1" | sed 's/../0x& /g'))"
+	digits=$1
+	while [ ${#digits} -ge 2 ]; do
+		byte=$((0x${digits%"${digits#??}"})) digits=${digits#??}
+		# shellcheck disable=SC2059 # the format is an octal escape
+		printf "\\$((byte >> 6))$((byte >> 3 & 7))$((byte & 7))"
+	done
 }
 
 to_base64() {
-	if [ -n "$(command -v base64)" ]; then base64; else openssl base64; fi
+	if command -v base64 >/dev/null; then base64; else openssl base64; fi
 }
 
 from_base64() {
-	if [ -n "$(command -v base64)" ]; then base64 -d; else openssl base64 -d -A; fi
+	if command -v base64 >/dev/null; then base64 -d; else openssl base64 -d -A; fi
 }
 
 choose_md5() { # set has_md5; md5sum fails in FIPS mode
 	has_md5=1
-	case $(printf '' | md5sum 2>/dev/null && hex_to_bytes 00 | to_base64 2>/dev/null) in
-	d41d8cd98f00b204e9800998ecf8427e*AA==) return ;;
+	case $(md5sum </dev/null 2>/dev/null) in
+	d41d8cd98f00b204e9800998ecf8427e*) if command -v base64 >/dev/null || command -v openssl >/dev/null; then return; fi ;;
 	esac
 	has_md5=0
 	warn "the node cannot compute MD5, so its uploads had no Content-MD5 checksum"
@@ -136,15 +149,13 @@ choose_md5() { # set has_md5; md5sum fails in FIPS mode
 
 choose_sha256() { # prefer openssl, which is three times faster on CPUs with SHA extensions
 	has_openssl=0
-	case $(printf '' | openssl dgst -sha256 2>/dev/null) in *e3b0c44298fc1c149afbf4c8996fb924*) has_openssl=1 ;; esac
+	case $(openssl dgst -sha256 </dev/null 2>/dev/null) in *e3b0c44298fc1c149afbf4c8996fb924*) has_openssl=1 ;; esac
 }
 
 sha256() { # print the hash of standard input in hex
-	if [ "$has_openssl" -eq 1 ]; then openssl dgst -sha256 | sed 's/.*= *//'; else sha256sum | cut -d ' ' -f 1; fi
-}
-
-md5_of() { # FILE: print its hash in hex
-	md5sum <"$1" | cut -d ' ' -f 1
+	if [ "$has_openssl" -eq 1 ]; then digest=$(openssl dgst -sha256); else digest=$(sha256sum); fi
+	digest=${digest##*= }
+	echo "${digest%% *}"
 }
 
 from_environment_file() { # NAME NAME: print the last value that $environment_file assigns to either variable
@@ -156,7 +167,7 @@ load_proxy_settings() { # sudo and the SSM agent drop proxy variables, and curl 
 	for names in http_proxy:HTTP_PROXY https_proxy:HTTPS_PROXY no_proxy:NO_PROXY; do
 		name=${names%:*} upper=${names#*:}
 		eval "value=\${$name:-\${$upper:-}}"
-		if [ -z "$value" ] && [ -r "$environment_file" ]; then value=$(from_environment_file "$name" "$upper"); fi
+		if [ -z "$value" ] && read_file "$environment_file" && case $content in *_proxy=* | *_PROXY=*) ;; *) false ;; esac then value=$(from_environment_file "$name" "$upper"); fi
 		[ -z "$value" ] || export "$name=$value"
 	done
 }
@@ -200,9 +211,9 @@ exchange() { # URL NAME CONFIGURATION WHAT: send a request, retrying transient f
 	while :; do
 		tries=$((tries + 1))
 		request "$1" "$2" "$3"
+		case $curl_code:$http in 0:2*) return ;; esac
 		why="$4 at $(describe_host "$1")"
 		case $curl_code:$http in
-		0:2*) return ;;
 		0:400)
 			case $(s3_error "$2") in
 			BadDigest*) verdict=upload_part_rejected ;;
@@ -238,10 +249,12 @@ as_headers() { # LINES: convert them to curl's config format
 }
 
 send() { # FILE URL WHAT [HEADERS]: upload the file
-	header=$(as_headers "${4:-}")
+	header=""
+	[ -z "${4:-}" ] || header=$(as_headers "$4")
 	if [ "$has_md5" -eq 1 ]; then
+		md5=$(md5sum <"$1")
 		header="$header
-header = \"Content-MD5: $(hex_to_bytes "$(md5_of "$1")" | to_base64)\""
+header = \"Content-MD5: $(hex_to_bytes "${md5%% *}" | to_base64)\""
 	fi
 	exchange "$2" "$1" "upload-file = \"$1\"
 $header" "$3"
@@ -257,16 +270,15 @@ check_url() { # URL: reject characters that could inject curl options
 }
 
 remove_work() { # retry, because a process that was just killed may still be writing
-	rm -f store-ca.pem
 	tries=0
-	until rm -rf work 2>/dev/null || [ $tries -eq 5 ]; do
+	until rm -rf store-ca.pem work 2>/dev/null || [ $tries -eq 5 ]; do
 		sleep 1
 		tries=$((tries + 1))
 	done
 }
 
 prepare_work_dir() { # create an empty ./work, and choose the tools
-	rm -rf work
+	[ ! -e work ] || rm -rf work
 	mkdir work || give_up node_work_dir "cannot create the directory $PWD/work"
 	choose_compression
 	choose_md5

@@ -17,11 +17,11 @@ running_in() { # RUNTIME NAME: print the ids of running containers in pod_namesp
 	case $1 in
 	crictl) crictl ps --name "^$2\$" --label "io.kubernetes.pod.namespace=$pod_namespace" -q ;;
 	ctr) # ctr lists exited containers too, so filter by running tasks
-		running=$(running_tasks) || return 1
+		list_tasks || return 1
 		[ -n "$running" ] || return 0
 		of_name=$(ctr -n k8s.io containers list -q \
 			"labels.\"io.kubernetes.container.name\"==$2,labels.\"io.kubernetes.pod.namespace\"==$pod_namespace") || return 1
-		printf '%s\n' "$of_name" | grep -xF -- "$running" || true
+		only_running "$of_name"
 		;;
 	docker) # cri-dockerd uses its own container names, and puts the Kubernetes names in labels
 		docker ps -q --filter "name=^/?$2\$" &&
@@ -33,18 +33,31 @@ running_in() { # RUNTIME NAME: print the ids of running containers in pod_namesp
 	esac
 }
 
-running_tasks() { # print the ids of ctr's running tasks
-	tasks=$(ctr -n k8s.io tasks list) && printf '%s\n' "$tasks" | awk '$3 == "RUNNING" { print $1 }'
+list_tasks() { # set $running to the ids of ctr's running tasks
+	tasks=$(ctr -n k8s.io tasks list) || return
+	running=""
+	# shellcheck disable=SC2086 # rows of three words: id, pid and status
+	set -- $tasks
+	while [ $# -ge 3 ]; do
+		[ "$3" != RUNNING ] || running="$running $1"
+		shift 3
+	done
 }
 
-# OpenShift's pod has a separate etcdctl container, even if Pacemaker runs etcd outside the pod. Its restore pods have
-# only the etcd container.
-candidate_containers() { # NAME: print the containers that may have etcdctl, best first
-	case ${how:-} in openshift) echo etcdctl "$1" ;; *) echo "$1" ;; esac
+only_running() { # IDS: print those that list_tasks has found
+	for each_id in $1; do
+		case "$running " in *" $each_id "*) echo "$each_id" ;; esac
+	done
 }
 
 etcd_process_in() { # ID: print /proc/PID of the etcd in that container
-	grep -slx etcd /proc/[0-9]*/comm | while read -r comm; do ! grep -qsF "$1" "${comm%comm}cgroup" || echo "${comm%/comm}"; done | head -n 1
+	for listed in /proc/[0-9]*; do
+		read -r comm <"$listed/comm" || continue
+		[ "$comm" = etcd ] || continue
+		while read -r group; do
+			case $group in *"$1"*) echo "$listed" && return ;; esac
+		done <"$listed/cgroup"
+	done 2>/dev/null
 }
 
 serving_container() { # ID...: print the one whose etcd serves $endpoint. An etcd for events may have the same name
@@ -54,24 +67,28 @@ serving_container() { # ID...: print the one whose etcd serves $endpoint. An etc
 	echo "${1:-}"
 }
 
-first_running_container() { # RUNTIME NAME: print the id of the first running container that candidate_containers lists
-	for candidate_name in $(candidate_containers "$2"); do
-		# shellcheck disable=SC2046 # split into ids on purpose
-		id=$(serving_container $(running_in "$1" "$candidate_name"))
-		[ -z "$id" ] || { echo "$id" && return; }
+# OpenShift's pod has a separate etcdctl container, even if Pacemaker runs etcd outside the pod. Its restore pods have
+# only the etcd container.
+first_running_container() { # RUNTIME NAME: print the id of the best running container that may have etcdctl
+	case ${how:-} in openshift) candidates="etcdctl $2" ;; *) candidates=$2 ;; esac
+	for candidate_name in $candidates; do
+		ids=$(running_in "$1" "$candidate_name")
+		# shellcheck disable=SC2086 # split into ids on purpose
+		[ -z "$ids" ] || { serving_container $ids && return; }
 	done
 }
 
 # NAME: find a container that can run etcdctl, and set $runtime and $container. Returns 1 if no runtime client is on
 # the PATH, 2 if none lists the container, and 3 if exec fails. The clients' errors go to stderr.
 find_container() {
-	runtime="" container="" why="" found=1
+	runtime="" container="" entered="" why="" found=1
 	for tool in ${clients:-crictl ctr docker}; do
 		command -v "$tool" >/dev/null || continue
 		[ $found -gt 1 ] || found=2
 		runtime=$tool container=$(first_running_container "$tool" "$1")
 		[ -n "$container" ] || continue
 		found=3
+		! can_enter || return 0
 		output=$(inside etcdctl version 2>&1 </dev/null) && return 0
 		why="$tool: $(printf '%s\n' "$output" | tail -n 1)"
 	done
@@ -79,7 +96,22 @@ find_container() {
 	return $found
 }
 
+# A runtime's exec starts about thirty processes and threads. So a static pod's etcdctl is started directly, with the files
+# and the network of its etcd, whose container the runtime has named. Other containers need their own environment.
+can_enter() { # set $entered to etcd's pid, if etcdctl runs that way
+	case ${how:-}:$runtime in container:crictl | container:ctr) command -v nsenter >/dev/null || return ;; *) return 1 ;; esac
+	entered=$(etcd_process_in "$container")
+	entered=${entered#/proc/}
+	[ -n "$entered" ] && inside etcdctl version >/dev/null 2>&1 </dev/null && return
+	entered=""
+	return 1
+}
+
 inside() { # PROGRAM...: run it in $container
+	if [ -n "${entered:-}" ]; then
+		env -i "PATH=$PATH" GOMAXPROCS=2 nsenter --target "$entered" --mount --net --root --wd "$@"
+		return
+	fi
 	case $runtime in
 	ctr) ctr -n k8s.io tasks exec --exec-id "holdfast-$(cat /proc/sys/kernel/random/uuid)" "$container" "$@" ;;
 	kubectl) kube exec "$container" --container "$pod_container" -- "$@" ;;

@@ -20,7 +20,7 @@ spliced() ( # FILE SPLICES: print it with the bytes from each START up to END re
 each_edit() { # FUNCTION: call it with $path, $before, $after and $splices set
 	while read -r path before after splices; do
 		[ -n "$path" ] || continue
-		path=$(printf %b "$path")
+		case $path in *\\*) path=$(printf %b "$path") ;; esac
 		"$1" </dev/null
 	done <<END
 $edits

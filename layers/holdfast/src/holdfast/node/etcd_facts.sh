@@ -12,28 +12,38 @@ ask() { # NAME ARGUMENTS
 	shift
 	answer=$(run_etcdctl --command-timeout "${query_timeout_s:-8}s" "$@" 2>"said.$question" </dev/null)
 	code=$?
-	echo $code | section "$question code"
-	printf '%s\n' "$answer" | head -c 65536 | section "$question out"
-	tail -c 3000 "said.$question" | section "$question err"
-	rm -f "said.$question"
+	text_section "$question code" $code
+	[ ${#answer} -le 65536 ] || answer=$(printf %.65536s "$answer")
+	text_section "$question out" "$answer"
+	if [ -s "said.$question" ]; then tail -c 3000 "said.$question" | section "$question err"; else text_section "$question err" ""; fi
 }
 
 list_folder() { # FOLDER: print its names, the newest of them with their first revisions, and the Terminating ones
 	keys_only=true
 	[ "$1" != namespaces ] || keys_only=false
-	found=$(run_etcdctl --command-timeout 5s get "$prefix/$1/" --prefix --limit 1000 --keys-only=$keys_only -w fields \
-		--consistency s 2>/dev/null </dev/null) || return
-	rows=$(printf '%s\n' "$found" | awk '
+	run_etcdctl --command-timeout 5s get "$prefix/$1/" --prefix --limit 1000 --keys-only=$keys_only -w fields \
+		--consistency s 2>/dev/null </dev/null | awk -v folder="$1" '
 		$1 == "\"Key\"" { name = $0; sub(/.*\//, "", name); sub(/"$/, "", name) }
-		$1 == "\"CreateRevision\"" { created = $3 }
-		$1 == "\"Value\"" && name !~ / / { print name, created, (index($0, "\\n\\vTerminating") > 0) }')
-	echo "$1 $(printf '%s\n' "$rows" | cut -d ' ' -f 1 | tr '\n' ' ')."
-	echo "created $1 $(printf '%s\n' "$rows" | sort -k 2,2nr | head -n 10 | cut -d ' ' -f 1,2 | tr ' \n' '= ')."
-	$keys_only || echo "terminating $(printf '%s\n' "$rows" | awk '$3 { printf "%s ", $1 }')."
+		$1 == "\"CreateRevision\"" { revision = $3 }
+		$1 == "\"Value\"" && name !~ / / {
+			names = names name " "; created[name] = revision
+			if (index($0, "\\n\\vTerminating")) terminating = terminating name " "
+		}
+		$1 == "\"Count\"" { # the response is complete
+			for (count = 1; count <= 10; count++) {
+				newest = ""
+				for (name in created) if (newest == "" || created[name] + 0 > created[newest] + 0) newest = name
+				if (newest != "") listed = listed newest "=" created[newest] " "
+				delete created[newest]
+			}
+			print folder " " names ".\ncreated " folder " " listed "."
+			if (folder == "namespaces") print "terminating " terminating "."
+		}'
 }
 
 list_landmarks() { # list each folder that can be read. A complete line ends with a full stop
-	own_id=$(printf '%s' "$answer" | sed -n 's/.*"member_id":\([0-9]*\).*/\1/p')
+	own_id=${answer#*\"member_id\":}
+	own_id=${own_id%%[!0-9]*}
 	case $answer in *"\"leader\":$own_id,"*) ;; *) return ;; esac
 	number=0
 	for folder in daemonsets/kube-system deployments/kube-system statefulsets/kube-system namespaces \
@@ -42,8 +52,7 @@ list_landmarks() { # list each folder that can be read. A complete line ends wit
 		list_folder $folder >listed.$number &
 	done
 	wait
-	cat listed.* | head -c 20000 | section landmarks # Systems Manager limits the output
-	rm -f listed.*
+	text_section landmarks "$(cat listed.* | head -c 20000)" # Systems Manager limits the output
 }
 
 ask_the_rest() { # the queries run at once, so that their timeouts do not add up
@@ -61,7 +70,6 @@ ask_the_rest() { # the queries run at once, so that their timeouts do not add up
 	fi
 	wait
 	cat asked.*
-	rm -f asked.*
 }
 
 wrong_owner() { # report a data folder with the wrong owner, which makes etcd exit at startup
@@ -85,20 +93,24 @@ find_etcdctl() { # if etcdctl cannot run, set $problem to "KIND MESSAGE"
 	2) problem=$(wrong_owner) && problem="owner $problem" || problem="container no running container is named $etcd_name$(sed -n '$s/^./: &/p' said)" ;;
 	3) problem="tool etcdctl cannot be run in the container $etcd_name: $(tail -n 1 said)" ;;
 	esac
-	rm -f said
 }
 
-find_etcdctl
-{
-	echo "$problem" | section problem
+all_sections() {
+	text_section problem "$problem"
 	if [ -n "${hash_revision:-}" ]; then
 		[ -n "$problem" ] || ask hash endpoint hashkv --rev "$hash_revision" -w json
-		exit 0
+		return
 	fi
 	code=1
 	[ -n "$problem" ] || ask status endpoint status -w json
-	if [ "$code" -eq 0 ]; then # otherwise these queries are useless and may be slow
-		ask_the_rest
-		(cd "${data_dir:-}/member/wal" && stat -c '%Y %n' -- *.wal) 2>/dev/null | tail -n 12 | section wal
-	fi
-} | pack holdfast-etcd-1
+	[ "$code" -eq 0 ] || return # the other queries would be useless, and may be slow
+	ask_the_rest
+	cd "${data_dir:-}/member/wal" 2>/dev/null || return
+	set -- *.wal
+	[ $# -le 12 ] || shift $(($# - 12))
+	text_section wal "$(stat -c '%Y %n' -- "$@" 2>/dev/null)"
+}
+
+find_etcdctl
+pack_text holdfast-etcd-1 "$(all_sections; echo .)"
+rm -f said said.* asked.* listed.*

@@ -1,4 +1,4 @@
-# shellcheck shell=sh
+# shellcheck shell=sh disable=SC2154 # lines.sh sets $content
 # The output format of survey.sh and etcd_facts.sh: length-prefixed sections, packed into two lines.
 #
 #   FORMAT gzip LENGTH     the format's name, the encoding, and the length of the sections before encoding
@@ -10,6 +10,8 @@ LC_ALL=C
 # Under sudo or the SSM agent, PATH lacks the folders where administrators and Flatcar put crictl and etcdctl.
 PATH=$PATH:/usr/local/sbin:/usr/local/bin:/opt/bin:/usr/sbin:/sbin
 export LC_ALL PATH
+true # library: lines
+PRINTABLE=" -~	$LINE"
 
 section() { # NAME, with its bytes on standard input; replaces unprintable bytes, and hides passwords in proxy URLs
 	text=$(tr -c '\11\12\40-\176' '?' && echo .)
@@ -18,12 +20,23 @@ section() { # NAME, with its bytes on standard input; replaces unprintable bytes
 	printf '== %s %s\n%s\n' "$1" "${#text}" "$text"
 }
 
+text_section() { # NAME TEXT: the same as `section`, which takes four processes that most texts do not need
+	set -- "$1" "$2${2:+$LINE}"
+	case $2 in
+	*[!$PRINTABLE]* | *@*) printf '%s' "$2" | section "$1" ;;
+	*) printf '== %s %s\n%s\n' "$1" "${#2}" "$2" ;;
+	esac
+}
+
 pack() { # FORMAT, with the sections on standard input
-	body=$(cat && echo .)
-	body=${body%.}
+	pack_text "$1" "$(cat && echo .)"
+}
+
+pack_text() { # FORMAT SECTIONS: a final full stop is dropped; it keeps a command substitution from dropping line breaks
+	body=${2%.}
 	if command -v gzip >/dev/null && command -v base64 >/dev/null; then
 		printf '%s gzip %s\n' "$1" "${#body}"
-		printf '%s' "$body" | gzip -9 | base64 | tr -d '\n'
+		with_lines "$(printf '%s' "$body" | gzip -9 | base64)" printf %s
 		echo
 	else
 		printf '%s plain %s\n%s' "$1" "${#body}" "$body"
@@ -34,26 +47,48 @@ within() { # SECONDS COMMAND...
 	if command -v timeout >/dev/null; then timeout "$@"; else shift && "$@"; fi
 }
 
+last_within() { # SECONDS COMMAND...: the same as the last command of a subshell, which it replaces
+	if command -v timeout >/dev/null; then exec timeout "$@"; else shift && exec "$@"; fi
+}
+
 arguments() { # /proc/PID: print its arguments, one per line
 	tr '\n\0' '?\n' <"$1/cmdline"
 }
 
-flag() { # NAME: print its last value among the arguments on standard input
-	while IFS= read -r argument || [ -n "$argument" ]; do
-		case $argument in
-		"-$1" | "--$1") if IFS= read -r argument || [ -n "$argument" ]; then set -- "$1" "$argument"; fi ;;
-		"-$1="* | "--$1="*) set -- "$1" "${argument#*=}" ;;
+find_flag() { # NAME ARGUMENT...: set $value to the flag's last value, or to nothing
+	wanted=$1 value=""
+	shift
+	while [ $# -gt 0 ]; do
+		case $1 in
+		"-$wanted" | "--$wanted") if [ $# -gt 1 ]; then value=$2 && shift; fi ;;
+		"-$wanted="* | "--$wanted="*) value=${1#*=} ;;
 		esac
+		shift
 	done
-	[ $# -eq 1 ] || printf '%s\n' "$2"
+}
+
+flag() { # NAME: print its last value among the arguments on standard input
+	while IFS= read -r argument || [ -n "$argument" ]; do set -- "$@" "$argument"; done
+	find_flag "$@"
+	[ -z "$value" ] || printf '%s\n' "$value"
 }
 
 processes() { # NAME: print /proc/PID for each process of that name; skip zombies, whose cmdline is empty
-	grep -slx "$1" "${root:-}"/proc/[0-9]*/comm | while IFS= read -r comm; do
-		! grep -qs . "${comm%/comm}/cmdline" || echo "${comm%/comm}"
-	done
+	for listed in "${root:-}"/proc/[0-9]*; do
+		IFS= read -r comm <"$listed/comm" || continue
+		[ "$comm" = "$1" ] || continue
+		comm=""
+		read -r comm <"$listed/cmdline"
+		[ -z "$comm" ] || echo "$listed"
+	done 2>/dev/null
+}
+
+is_in_pod() { # /proc/PID
+	read_file "$1/cgroup"
+	case $content in *kubepods*) ;; *) return 1 ;; esac
 }
 
 container_of() { # /proc/PID: print the id of its container, for any runtime
-	grep -o '[0-9a-f]\{64\}' "$1/cgroup" 2>/dev/null | tail -n 1
+	ids=$(grep -so '[0-9a-f]\{64\}' "$1/cgroup")
+	echo "${ids##*"$LINE"}"
 }

@@ -16,26 +16,33 @@ briefly() { # COMMAND...
 	if command -v timeout >/dev/null; then timeout $PROBE_S "$@"; else "$@"; fi
 }
 
-describe_process() { # /proc/PID: print "AGE_S PID STATE", unless it has exited
-	{ read -r stat <"$1/stat" && read -r up _ </proc/uptime; } 2>/dev/null || return 0
+read_process() { # /proc/PID: set $its_age_s and $its_state; fails if it has exited
+	{ read -r stat <"$1/stat" && read -r up _ </proc/uptime; } 2>/dev/null || return
 	# shellcheck disable=SC2086 # split into words on purpose
 	set -- ${stat##*) }
-	[ "$1" = Z ] || echo "$((${up%.*} - ${20} / 100)) ${stat%% *} $1"
+	its_age_s=$((${up%.*} - ${20} / 100)) its_state=$1
+	[ "$1" != Z ]
 }
 
 find_process() { # NAME: set $age_s, $pid and $state for the oldest process, since its forks have its name
-	# shellcheck disable=SC2046 # split into words on purpose
-	set -- $(grep -slxF "$(printf %.15s "$1")" /proc/[0-9]*/comm | while read -r comm; do describe_process "${comm%/comm}"; done | sort -rn)
-	age_s=${1:-0} pid=${2:-0}
-	case ${3:-} in '') state=stopped ;; T) state=frozen ;; *) state=running ;; esac
+	age_s=0 pid=0 state=stopped short_name=$1
+	while [ ${#short_name} -gt 15 ]; do short_name=${short_name%?}; done
+	for listed in /proc/[0-9]*; do
+		IFS= read -r comm <"$listed/comm" || continue
+		[ "$comm" = "$short_name" ] || continue
+		read_process "$listed" || continue
+		[ $state = stopped ] || [ "$its_age_s" -gt "$age_s" ] || continue
+		age_s=$its_age_s pid=${listed#/proc/} state=running
+		[ "$its_state" != T ] || state=frozen
+	done 2>/dev/null
 	[ $state != stopped ]
 }
 
 record_program() { # NAME LINE [COMPLAINT]: LINE comes from telling_line; uses the variables of find_process
 	case $2 in fatal*) is_fatal=true ;; *) is_fatal=false ;; esac
-	said=$(quoted "${2#* }")
+	said=${2:+$(quoted "${2#* }")}
 	printf '"%s":{"state":"%s","pid":%s,"age_s":%s,"log":"%s","is_fatal":%s,"kubelet_log":"%s"}\n' \
-		"$1" "$state" "$pid" "$age_s" "$said" $is_fatal "$(quoted "${3:-}")" >"$probes/program.$1"
+		"$1" "$state" "$pid" "$age_s" "$said" $is_fatal "${3:+$(quoted "$3")}" >"$probes/program.$1"
 }
 
 has_container() { # NAME: a program may have another name than its container, as hyperkube has
@@ -119,17 +126,26 @@ missing_images() { # print the pods' images and the sandbox image, if the runtim
 	' "$probes/images" -
 }
 
-port_state() { # HOST:PORT [SECONDS]: only the connection counts, so that certificates play no part
+find_port_state() { # HOST:PORT [SECONDS]: set $connection. Nothing else counts, so that certificates play no part
 	for limit_s in ${2:-1 3}; do # a program that waits for etcd accepts connections, and then uses up the whole limit
 		response=$(curl -q -sv -g -m "$limit_s" --noproxy '*' -o /dev/null --url "http://$1/" 2>&1 </dev/null)
 		case $?:$response in
-		*'> GET '* | 5[256]:*) echo open && return ;;
-		7:*refused*) echo refused && return ;;
-		6:* | 7:* | 28:*) ;;
-		*) echo unknown && return ;;
+		*'> GET '* | 5[256]:*) connection=open && return ;;
+		7:*refused*) connection=refused && return ;;
+		6:* | 7:* | 28:*) connection=blocked ;;
+		*) connection=unknown && return ;;
 		esac
 	done
-	echo blocked
+}
+
+port_state() { # HOST:PORT [SECONDS]
+	find_port_state "$@"
+	echo "$connection"
+}
+
+probe_port() { # HOST:PORT
+	find_port_state "$1"
+	printf '"%s":"%s"\n' "$1" "$connection"
 }
 
 listening_ports() { # print HOST:PORT for the sockets of the control plane, through which kubelet also checks its health
@@ -157,15 +173,22 @@ foreign_certificates() { # an openssl that cannot check an address prints no ver
 	done
 }
 
+missing_programs() { # NAME...: print those that are not installed as JSON strings
+	for each in "$@"; do
+		shift
+		command -v "$each" >/dev/null || set -- "$@" "$each"
+	done
+	json_strings "$@"
+}
+
 probe_host() {
 	read_only=false
 	[ ! -d "$data_dir" ] || [ -w "$data_dir" ] || read_only=true
 	printf '"device":"%s","unmounted":"%s","read_only":%s,"missing_programs":[%s]\n' \
 		"$(ip -o route show default 2>/dev/null | sed -n 's/.* dev \([A-Za-z0-9_.-]*\).*/\1/p' | head -n 1)" \
 		"$(as_json "$(unmounted)")" $read_only \
-		"$(for each in kubeadm kubectl journalctl iptables nft ss; do command -v $each >/dev/null || echo $each; done | as_json_strings)"
-	[ -z "${recorded_files:-}" ] || printf '"absent":[%s]\n' \
-		"$(printf '%s\n' "$recorded_files" | while IFS= read -r each; do [ -e "$each" ] || echo "$each"; done | as_json_strings)"
+		"$(missing_programs kubeadm kubectl journalctl iptables nft ss)"
+	[ -z "${recorded_files:-}" ] || printf '"absent":[%s]\n' "$(with_lines "$recorded_files" absent_files)"
 	! has_no_inodes || echo '"no_inodes":true'
 	[ -z "${own_certificates:-}" ] || printf '"foreign_certificates":[%s]\n' "$(foreign_certificates | as_json_strings)"
 	[ -z "${images:-}" ] || printf '"missing_images":[%s]\n' "$(missing_images | as_json_strings)"
@@ -201,11 +224,11 @@ probe_data() { # check a stopped member's database with etcd's own tool, which o
 
 start_probes() {
 	probes=$PWD/probes
-	rm -rf "$probes" && mkdir "$probes"
-	init=$(describe_process /proc/1)
-	init=${init%% *}
+	[ ! -e "$probes" ] || rm -rf "$probes"
+	mkdir "$probes"
+	read_process /proc/1 || its_age_s=$(uptime_s)
 	# shellcheck disable=SC2034 # used by health_logs.sh
-	booted_at=$(($(date +%s) - ${init:-$(uptime_s)} - 1))
+	booted_at=$(($(date +%s) - its_age_s - 1))
 	probe_api &
 	[ -z "${peers:-}${finds_peers:-}" ] || probe_peers &
 	[ -z "${digest_at:-}" ] || probe_digest >"$probes/field.digest" &
@@ -214,7 +237,7 @@ start_probes() {
 	set -f # an IPv6 address looks like a pattern
 	for port in $([ -z "${ports:-}" ] || { echo "$ports" && listening_ports; } | sort -u); do
 		count=$((count + 1))
-		printf '"%s":"%s"\n' "$port" "$(port_state "$port")" >"$probes/port.$count" &
+		probe_port "$port" >"$probes/port.$count" &
 	done
 	set +f
 	probe_runtime
@@ -226,7 +249,14 @@ start_probes() {
 }
 
 joined() { # KIND: print the results of that kind, separated by commas
-	cat "$probes/$1".* 2>/dev/null | awk '{ printf "%s%s", (NR > 1 ? "," : ""), $0 }'
+	separator=""
+	for result_file in "$probes/$1".*; do
+		[ -f "$result_file" ] || continue
+		while IFS= read -r result_line || [ -n "$result_line" ]; do
+			printf '%s%s' "$separator" "$result_line"
+			separator=,
+		done <"$result_file"
+	done
 }
 
 finish_probes() { # set $health to the report. Call find_tool first

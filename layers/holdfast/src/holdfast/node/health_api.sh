@@ -11,22 +11,27 @@ DRY_POD='{"apiVersion":"v1","kind":"Pod","metadata":{"generateName":"holdfast-pr
 "name":"probe","image":"registry.k8s.io/pause:3.10","securityContext":{"runAsNonRoot":true,
 "allowPrivilegeEscalation":false,"capabilities":{"drop":["ALL"]},"seccompProfile":{"type":"RuntimeDefault"}}}]}}'
 
-call_api() { # PATH [BODY]: print the response or the error. Returns 0 if it succeeded, 1 for an HTTP error, 2 without a response
+fetch_api() { # PATH [BODY]: set $response, or the error. Returns 0 if it succeeded, 1 for an HTTP error, 2 without a response
 	if [ -n "$kubectl" ]; then
 		[ $# -eq 1 ] && verb="get" || verb="create -f -"
 		# shellcheck disable=SC2086 # split into words on purpose
-		answer=$(unset http_proxy https_proxy HTTP_PROXY HTTPS_PROXY && printf '%s' "${2:-}" | briefly $kubectl $verb --raw "$1" 2>&1) && code=0 || code=2
-		case $code$answer in 2*'Error from server'* | 2*Unauthorized*) code=1 ;; esac
-	else
-		[ $# -eq 1 ] || set -- "$1" -H 'Content-Type: application/json' -d "$2"
-		where=$api_url$1
-		shift
-		answer=$(api_curl -m "$PROBE_S" "$@" "$where")
-		case ${answer##*"$LINE"} in 2??) code=0 ;; 000) code=2 ;; *) code=1 ;; esac
-		answer=${answer%"$LINE"*}
+		response=$(unset http_proxy https_proxy HTTP_PROXY HTTPS_PROXY && printf '%s' "${2:-}" | briefly $kubectl $verb --raw "$1" 2>&1) && return
+		case $response in *'Error from server'* | *Unauthorized*) return 1 ;; *) return 2 ;; esac
 	fi
-	printf '%s\n' "$answer"
-	return "$code"
+	[ $# -eq 1 ] || set -- "$1" -H 'Content-Type: application/json' -d "$2"
+	where=$api_url$1
+	shift
+	request_api -m "$PROBE_S" "$@" "$where"
+	response=${reply%"$LINE"*}
+	response=${response%"$LINE"}
+	case $reply in *"$LINE"2??) ;; *"$LINE"000) return 2 ;; *) return 1 ;; esac
+}
+
+call_api() { # PATH [BODY]: print the response of fetch_api. Run it in a subshell
+	fetch_api "$@"
+	set -- $?
+	printf '%s\n' "$response"
+	return "$1"
 }
 
 webhook_configuration() { # WEBHOOK: print KIND/NAME of the object that has it
@@ -41,7 +46,7 @@ webhook_configuration() { # WEBHOOK: print KIND/NAME of the object that has it
 }
 
 proof() { # NAME passed|failed|absent|unknown [DETAIL [HTTP_STATUS]]
-	printf '"%s":{"state":"%s","detail":"%s"%s}\n' "$1" "$2" "$(quoted "${3:-}")" "${4:+,\"http_status\":$4}" >"$probes/proof.$1"
+	printf '"%s":{"state":"%s","detail":"%s"%s}\n' "$1" "$2" "${3:+$(quoted "$3")}" "${4:+,\"http_status\":$4}" >"$probes/proof.$1"
 }
 
 status_message() { # RESPONSE: print the message of a Status, or any other response as it is
@@ -71,7 +76,7 @@ check_administrator() { # the other tests fall back on super-admin.conf, and so 
 
 prove_admission() { # RESOURCE OBJECT: a denial passes, because it shows that the policy works
 	PROBE_S=$((ADMISSION_S + 1))
-	response=$(call_api "/api/v1/namespaces/default/$1?dryRun=All&timeout=${ADMISSION_S}s" "$2") && proof "$1" passed && return
+	fetch_api "/api/v1/namespaces/default/$1?dryRun=All&timeout=${ADMISSION_S}s" "$2" && proof "$1" passed && return
 	response=$(status_message "$response")
 	case $response in
 	*'failed calling webhook "'*)
@@ -102,8 +107,8 @@ report_revisions() { # CACHED_LIST: etcd is read afterwards, so that a sound cac
 
 check_pod_cache() { # one Pod that cannot be read empties the cache, and stalls the controllers, while /readyz still passes
 	for pause in 0 2; do # the cache also starts again after a lost watch
-		sleep $pause
-		response=$(call_api '/api/v1/pods?resourceVersion=0&fieldSelector=metadata.name%3Dholdfast-probe') && {
+		[ $pause = 0 ] || sleep $pause
+		fetch_api '/api/v1/pods?resourceVersion=0&fieldSelector=metadata.name%3Dholdfast-probe' && {
 			report_revisions "$response" >"$probes/field.revisions"
 			return
 		}
@@ -113,7 +118,7 @@ check_pod_cache() { # one Pod that cannot be read empties the cache, and stalls 
 }
 
 read_object() { # PROOF PATH: set $response, or record why the proof cannot be made
-	response=$(call_api "$2") && return
+	fetch_api "$2" && return
 	case $response in *NotFound*) state=absent ;; *) state=unknown ;; esac
 	proof "$1" $state "$(status_message "$response")"
 	return 1
@@ -122,10 +127,16 @@ read_object() { # PROOF PATH: set $response, or record why the proof cannot be m
 prove_lease() { # PROOF NAMESPACE NAME
 	asked_at=$(date +%s)
 	read_object "$1" "/apis/coordination.k8s.io/v1/namespaces/$2/leases/$3" || return 0
-	renewed=$(printf '%s\n' "$response" | sed -n 's/.*"renewTime": *"\([0-9-]*\)T\([0-9:]*\).*/\1 \2/p')
+	response=${response##*\"spec\":}
+	case $response in *'"renewTime":'*) renewed=${response#*\"renewTime\":*\"} ;; *) renewed="" ;; esac
+	renewed=${renewed%%[!0-9T:-]*}
+	renewed=${renewed:+${renewed%T*} ${renewed#*T}}
+	case $response in *'"leaseDurationSeconds":'*) lease_s=${response#*\"leaseDurationSeconds\":} ;; *) lease_s="" ;; esac
+	lease_s=${lease_s# }
+	lease_s=${lease_s%%[!0-9]*}
 	if ! renewed_at=$(date -u -d "${renewed:-never}" +%s 2>/dev/null); then
 		proof "$1" unknown "its Lease has no time of renewal"
-	elif [ $((asked_at - renewed_at)) -le $(($(printf '%s' "$response" | number leaseDurationSeconds) + ELECTION_S)) ]; then
+	elif [ $((asked_at - renewed_at)) -le $((${lease_s:-0} + ELECTION_S)) ]; then
 		proof "$1" passed
 	else
 		proof "$1" failed "its Lease was last renewed at ${renewed}Z"
@@ -136,23 +147,34 @@ condition_message() { # CONDITION
 	printf '%s\n' "$1" | sed -En 's/.*"message": *"(([^"\\]|\\.)*)".*/\1/p'
 }
 
+find_condition() { # TYPE CONDITION...: set $condition
+	condition="" sought=$1
+	shift
+	for each in "$@"; do
+		case $each in *"\"type\":\"$sought\""* | *"\"type\": \"$sought\""*) condition=$each ;; esac
+	done
+}
+
 prove_node() {
 	read_object node "/api/v1/nodes/$node_name" || return 0
-	conditions=$(printf '%s' "$response" | tr -d '\n' | tr '{' '\n')
-	condition=$(printf '%s\n' "$conditions" | grep '"type": *"Ready"')
+	conditions=$(printf '%s' "$response" | tr '\n{' ' \n')
+	with_lines "$conditions" find_condition Ready
 	case $condition in
 	*'"True"'*) proof node passed ;;
 	*) proof node failed "$(condition_message "$condition")" ;;
 	esac
 	for type in DiskPressure MemoryPressure PIDPressure NetworkUnavailable; do # each keeps new pods off the Node
-		condition=$(printf '%s\n' "$conditions" | grep "\"type\": *\"$type\"")
+		with_lines "$conditions" find_condition $type
 		case $condition in *'"True"'*) proof $type failed "$(condition_message "$condition")" ;; esac
 	done
 }
 
 readiness() { # set $state and $response. Without etcd, the request can only time out
-	response=$(if [ -n "${has_no_leader:-}" ]; then PROBE_S=1; fi && call_api /readyz)
-	case $?:$response in
+	[ -z "${has_no_leader:-}" ] || usual_s=$PROBE_S PROBE_S=1
+	fetch_api /readyz
+	set -- $?
+	PROBE_S=${usual_s:-$PROBE_S}
+	case $1:$response in
 	0:*) state=up ;;
 	1:*Unauthorized* | 1:*Forbidden*) state=unknown ;;
 	1:* | 2:*'timed out'* | 2:*timeout* | 2:) state=unready ;;
@@ -164,6 +186,7 @@ readiness() { # set $state and $response. Without etcd, the request can only tim
 probe_api() {
 	[ -n "$kubectl${api_url:-}" ] || return 0
 	[ -z "$etcd_responds" ] || PROBE_S=10 # it may only be busy
+	[ -n "$kubectl" ] || hold_identity admin.conf
 	readiness
 	echo "\"api\":\"$state\"" >"$probes/field.api"
 	if [ $state != up ]; then

@@ -7,10 +7,10 @@ table_rows() { # API_PATH RESOURCE: print the rows as kubectl does, which is far
 		(unset http_proxy https_proxy HTTP_PROXY HTTPS_PROXY && briefly $kubectl get "$2" -n kube-system --no-headers 2>/dev/null)
 		return
 	fi
-	table=$(api_curl -m "$PROBE_S" -H 'Accept: application/json;as=Table;v=v1;g=meta.k8s.io' \
-		"$api_url/$1/namespaces/kube-system/$2?includeObject=None&resourceVersion=0")
-	case $table in *'"columnDefinitions"'*200) ;; *) return 1 ;; esac
-	printf '%s\n' "$table" | tr '{' '\n' | sed -n 's/^"cells":\[//p' | tr -d '"' | tr ',]' '  '
+	request_api -m "$PROBE_S" -H 'Accept: application/json;as=Table;v=v1;g=meta.k8s.io' \
+		"$api_url/$1/namespaces/kube-system/$2?includeObject=None&resourceVersion=0"
+	case $reply in *'"columnDefinitions"'*200) ;; *) return 1 ;; esac
+	printf '%s\n' "$reply" | awk -v 'RS={' 'sub(/^"cells":\[/, "") { sub(/\n.*/, ""); gsub(/"/, ""); gsub(/[],]/, " "); print }'
 }
 
 json_objects() { # print each object of the JSON on standard input on a line of its own
@@ -18,8 +18,8 @@ json_objects() { # print each object of the JSON on standard input on a line of 
 }
 
 node_conditions() { # print the number of Nodes, and those with each bad condition. At most 100 are read
-	listing=$(call_api '/api/v1/nodes?limit=100') || return
-	printf '%s\n' "$listing" | json_objects | awk -F '"' '
+	fetch_api '/api/v1/nodes?limit=100' || return
+	printf '%s\n' "$response" | json_objects | awk -F '"' '
 		is_metadata && $2 == "name" { name = $4; count++ }
 		{ is_metadata = /"metadata":$/ }
 		/^"type":"Ready","status":"[FU]|^"type":"([A-Za-z]+Pressure|NetworkUnavailable)","status":"True"/ {
@@ -60,7 +60,7 @@ describe_pod() { # NAME IS_READY STATUS RESTARTS AGE
 
 save_rows() { # API_PATH KIND
 	rows=$(table_rows "$1" "$2s") || : >"$probes/unread"
-	printf '%s\n' "$rows" | sed "s/^/$2 /" >"$probes/rows.$2s"
+	with_lines "$rows" printf "$2 %s\n" >"$probes/rows.$2s"
 }
 
 probe_cluster() { # reports nothing unless every list was read

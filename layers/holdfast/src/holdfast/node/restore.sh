@@ -201,11 +201,11 @@ sandboxes_in() { # RUNTIME NAME: print the static pod's sandboxes, in which kube
 	case $1 in
 	crictl) crictl pods -q --state ready --namespace kube-system --name "^$host" ;;
 	ctr)
-		running=$(running_tasks) || return 1
+		list_tasks || return 1
 		[ -n "$running" ] || return 0
 		of_name=$(ctr -n k8s.io containers list -q \
 			"labels.\"io.cri-containerd.kind\"==sandbox,labels.\"io.kubernetes.pod.name\"~=\"^$host\"") || return 1
-		printf '%s\n' "$of_name" | grep -xF -- "$running" || true
+		only_running "$of_name"
 		;;
 	docker)
 		of_name=$(docker ps --filter label=io.kubernetes.container.name=POD --format '{{.Label "io.kubernetes.pod.name"}}') || return 1
@@ -271,7 +271,8 @@ kubelet_is_stable() {
 image_dir=${image_dir:-/var/lib/holdfast/image}
 
 can_restore() { # TOOL: whether it can restore a snapshot; etcdctl 3.6 cannot
-	ETCDCTL_API=3 "$1" snapshot restore --help 2>&1 | grep -q initial-cluster-token
+	restore_help=$(ETCDCTL_API=3 "$1" snapshot restore --help 2>&1)
+	case $restore_help in *initial-cluster-token*) ;; *) return 1 ;; esac
 }
 
 find_tool_in() { # DIRECTORY...: sets $tool
@@ -293,12 +294,14 @@ snapshotters() { # print containerd's snapshotters
 	ctr plugins list 2>/dev/null | awk '/snapshotter/ && $NF == "ok" { print $2 }'
 }
 
-close_image() {
+close_image() { # an image that an earlier step has left open may be in any snapshotter
 	if [ -d "$image_dir" ]; then
-		! can_use_client ctr || for storage in "" $(snapshotters); do
+		! can_use_client ctr || for storage in ${image_storage:-default $(snapshotters)}; do
+			storage=${storage#default}
 			ctr -n k8s.io images unmount --rm ${storage:+--snapshotter "$storage"} "$image_dir" >/dev/null 2>&1
 		done
-		apart "$image_dir" || rm -rf "$image_dir"
+		unset image_storage
+		rmdir "$image_dir" 2>/dev/null || apart "$image_dir" || rm -rf "$image_dir"
 	fi
 }
 
@@ -306,8 +309,9 @@ open_image() { # IMAGE: make its binaries available under image_dir; never pulls
 	close_image
 	mkdir -p "$image_dir"
 	if can_use_client ctr; then
-		for storage in "" $(snapshotters); do
-			ctr -n k8s.io images mount ${storage:+--snapshotter "$storage"} "$1" "$image_dir" >/dev/null 2>&1 && return
+		ctr -n k8s.io images mount "$1" "$image_dir" >/dev/null 2>&1 && image_storage=default && return
+		for storage in $(snapshotters); do
+			ctr -n k8s.io images mount --snapshotter "$storage" "$1" "$image_dir" >/dev/null 2>&1 && image_storage=$storage && return
 		done
 	fi
 	for client in docker podman; do
@@ -361,8 +365,8 @@ find_tool() { # set tool and tool_version (such as "etcdutl 3.5.1"); fails if th
 	tool_version=$(ETCDCTL_API=3 "$tool" version | sed -n 's/^\(etcd[a-z]*\) version: */\1 /p')
 }
 
-bumps() { # whether the tool supports --bump-revision (since 3.4.27 and 3.5.10)
-	ETCDCTL_API=3 "$tool" snapshot restore --help 2>&1 | grep -q -e --bump-revision
+bumps() { # whether the tool that find_tool has found supports --bump-revision (since 3.4.27 and 3.5.10)
+	case $restore_help in *--bump-revision*) ;; *) return 1 ;; esac
 }
 
 # Queries to etcd and the API server.

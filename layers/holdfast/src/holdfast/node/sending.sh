@@ -85,7 +85,7 @@ check_size() {
 
 check_hash() {
 	wait "$body_job"
-	sha256=$(cat work/body.sha256)
+	read -r sha256 <work/body.sha256
 	tail -c 32 work/snapshot.db >work/trailer 2>work/tool || failed $? work/tool node_tool_failed "reading the snapshot's end"
 	trailer=$(od -An -v -t x1 <work/trailer | tr -d ' \n')
 	[ -n "$sha256" ] || give_up node_tool_failed "sha256sum produced no output"
@@ -191,7 +191,7 @@ send_snapshot() { # sets sha256, object_sha256 and size; the database is checked
 	[ $parts -lt 2 ] || wait_for_part $((parts - 1))
 	wait_for_part $parts
 	wait $object_job
-	object_sha256=$(cat work/object.sha256)
+	read -r object_sha256 <work/object.sha256
 	[ -n "$object_sha256" ] || give_up node_tool_failed "sha256sum produced no output"
 	progress "$raw_size" "$raw_size"
 }

@@ -23,14 +23,15 @@ clean() {
 }
 
 enough_space() {
-	wanted=$((expected_bytes * 2)) here=$(free_bytes .)
-	[ "$here" -ge $wanted ] ||
-		give_up node_disk_short "$PWD has $here bytes free; a snapshot of $expected_bytes bytes needs $wanted"
+	wanted=$((expected_bytes * 2))
+	find_space .
+	[ "$free" -ge $wanted ] ||
+		give_up node_disk_short "$PWD has $free bytes free; a snapshot of $expected_bytes bytes needs $wanted"
 	[ "$how" = container ] || return 0
-	[ "$(file_system .)" != "$(file_system "$host_data_dir")" ] || return 0
-	there=$(free_bytes "$host_data_dir")
-	[ "$there" -ge "$expected_bytes" ] ||
-		give_up node_disk_short "$host_data_dir has $there bytes free; the snapshot ($expected_bytes bytes) is written there first"
+	here=$device
+	find_space "$host_data_dir"
+	[ "$device" = "$here" ] || [ "$free" -ge "$expected_bytes" ] ||
+		give_up node_disk_short "$host_data_dir has $free bytes free; the snapshot ($expected_bytes bytes) is written there first"
 }
 
 record_leftovers() { # record the paths before creating them

@@ -16,7 +16,7 @@ umask 077
 LC_ALL=C
 export LC_ALL
 dir=$steps/$key
-boot_id=$(cat /proc/sys/kernel/random/boot_id)
+read -r boot_id </proc/sys/kernel/random/boot_id
 
 answer() { # STATE [MORE JSON]
 	printf '{"holdfast":"step","state":"%s"%s}\n' "$1" "${2:-}"
@@ -93,7 +93,7 @@ show() {
 		out=$(wc -c <"$dir/out") err=0
 		[ ! -s "$dir/err" ] || err=$(wc -c <"$dir/err")
 		answer finished ",\"exit_code\":$code,\"stdout_bytes\":$((out)),\"stderr_bytes\":$((err))"
-		head -c "$limit" "$dir/out" | plain
+		if [ $((out)) -le "$limit" ]; then plain <"$dir/out"; else head -c "$limit" "$dir/out" | plain; fi
 		echo
 		[ $((err)) -eq 0 ] || tail -c "$err_limit" "$dir/err" | plain
 	elif alive "$dir"; then
@@ -113,7 +113,11 @@ show() {
 	fi
 }
 
-wait_briefly() { # wait up to a second for the step to finish; checking for the file is cheap
+wait_briefly() { # wait up to a second for the step to finish
+	# The pipe ends with the step. Opening it for writing first keeps the opening for reading from blocking.
+	# shellcheck disable=SC2094 # it is a pipe
+	{ [ ! -p "$dir/ended" ] || timeout 1 cat 6<>"$dir/ended" <"$dir/ended" 6<&-; } 2>/dev/null
+	case $? in 124 | 143) return ;; esac
 	tries=0
 	while [ ! -f "$dir/code" ] && [ $tries -lt 20 ]; do
 		sleep 0.05 2>/dev/null || { sleep 1 && return; }
@@ -122,8 +126,9 @@ wait_briefly() { # wait up to a second for the step to finish; checking for the 
 }
 
 sweep() { # remove steps that have been untouched for two days
-	find "$steps" -mindepth 1 -maxdepth 1 -type d -mmin +2880 | while IFS= read -r old; do
-		alive "$old" || forget "$old"
+	# shellcheck disable=SC2044 # a step's name has no spaces
+	for old in $(cd "$steps" && exec find . -mindepth 1 -maxdepth 1 -type d -mmin +2880); do
+		alive "$steps/${old#./}" || forget "$steps/${old#./}"
 	done
 }
 
@@ -149,6 +154,8 @@ launch() {
 	else
 		printf '%s\n' "${secrets:-}" >"$dir/secrets"
 	fi
+	ended=$dir/ended
+	mkfifo "$ended" 2>/dev/null || ended=/dev/null
 	# Fork twice, so that no shell prints a job status message when the step ends.
 	# shellcheck disable=SC2016 # the inner shell expands it
 	(setsid sh -c '
@@ -164,10 +171,11 @@ launch() {
 		}
 		eval "$5"
 		trap : TERM
-		nice -n "$6" sh ./script >out 2>err </dev/null &
+		nice -n "$6" sh ./script >out 2>err </dev/null 8>&- &
 		child=$!
 		# The watchdog outlives a hung script. Both share a session, so one signal stops everything.
 		(
+			exec 8>&-
 			sleep "$2"
 			trap "" TERM
 			echo 124 >expired.new && mv expired.new expired
@@ -188,7 +196,7 @@ launch() {
 		tidy
 		[ -f expired ] && code=124
 		echo $code >code.new && mv code.new code
-	' holdfast-step "$dir" "$timeout_s" "$boot_id" "${grace_s:-10}" "$strays" "${niceness:-10}" </dev/null >/dev/null 2>&1 &)
+	' holdfast-step "$dir" "$timeout_s" "$boot_id" "${grace_s:-10}" "$strays" "${niceness:-10}" </dev/null >/dev/null 2>&1 &) 8<>"$ended"
 }
 
 make_key() { # print the step's public key, or its state if it has started; concurrent callers get the same key
@@ -228,11 +236,14 @@ start)
 	if [ ! -d "$dir" ] && mkdir "$dir" 2>/dev/null; then
 		sweep
 		launch
+		[ "$stay_s" -le 0 ] || { wait_briefly; stay_s=$((stay_s - 1)); }
 	fi
 	[ -d "$dir" ] || give_up node_work_dir "cannot create the directory $dir; is the disk full?"
 	while :; do
-		output=$(show && echo .) && break
-		[ "$stay_s" -gt 0 ] || break
+		if [ "$stay_s" -le 0 ] || [ -f "$dir/code" ] || ! alive "$dir"; then
+			output=$(show && echo .) && break
+			[ "$stay_s" -gt 0 ] || break
+		fi
 		wait_briefly
 		stay_s=$((stay_s - 1))
 	done

@@ -3,7 +3,9 @@
 unit_folders='/etc/systemd/system /run/systemd/system /usr/local/lib/systemd/system /usr/lib/systemd/system /lib/systemd/system'
 
 unit_of() { # /proc/PID: print the service that it runs in
-	sed -n 's|.*/\([A-Za-z0-9_.@-]*\.service\).*|\1|p' "$1/cgroup" 2>/dev/null | tail -n 1
+	read_file "$1/cgroup"
+	case $content in *.service*) content=${content%.service*} ;; *) return 0 ;; esac
+	case ${content##*/} in *[!A-Za-z0-9_.@-]*) ;; *) echo "${content##*/}.service" ;; esac
 }
 
 first_unit_file() { # NAME: print its path in the first folder that has it

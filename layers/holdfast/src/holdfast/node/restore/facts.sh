@@ -6,66 +6,78 @@
 # unopened, which saves most of the time. former_urls (words) are where the machines in a backup were. pods
 # (lines "CONTAINER MANIFEST") and unread (lines of manifests) are from the survey. named_files (lines) are the paths
 # whose absence is reported.
-LINE='
-'
 manifests=${manifests:-/etc/kubernetes/manifests} # if empty, we would read every file in /, even a swap file
 [ -z "${is_rehearsal:-}" ] || image_dir=$PWD/image # a backup asks, while a restore may be using the usual folder
 true # library: authorities
-pods() {
-	printf '%s\n' "${pods:-}" | while read -r container file; do
-		[ ! -s "$file" ] || printf '{"container":"%s","path":"%s"},' "$container" "$(as_json "$file")"
-	done | sed 's/,$//'
-}
-as_json_strings() { # print the lines of standard input as JSON strings
-	while IFS= read -r each; do
-		[ -z "$each" ] || printf '%s"%s"' "$comma" "$(as_json "$each")"
-		[ -z "$each" ] || comma=,
+pods() { # "CONTAINER MANIFEST"...
+	comma=""
+	for each in "$@"; do
+		[ -s "${each#* }" ] || continue
+		printf '%s{"container":"%s","path":"' "$comma" "${each%% *}"
+		as_json "${each#* }"
+		printf '"}'
+		comma=,
 	done
 }
-certificate_expiry() { # print the expiry of the PEM certificate on standard input, in Unix seconds; see host.sh: end_date
-	SSL_CERT_FILE=/dev/null openssl x509 -noout -enddate 2>/dev/null | sed 's/.*=//' | awk '{
-		split($3, time, ":")
-		month = index("JanFebMarAprMayJunJulAugSepOctNovDec", $1)
-		if (!month) exit
+json_strings() { # TEXT...: print them, separated by commas
+	separator=""
+	for each in "$@"; do
+		printf '%s"' "$separator"
+		as_json "$each"
+		printf '"'
+		separator=,
+	done
+}
+as_json_strings() { # print the lines of standard input as JSON strings
+	while IFS= read -r each; do [ -z "$each" ] || set -- "$@" "$each"; done
+	json_strings "$@"
+}
+absent_files() { # PATH...: print those that do not exist as JSON strings
+	for each in "$@"; do
+		shift
+		[ -e "$each" ] || set -- "$@" "$each"
+	done
+	json_strings "$@"
+}
+as_expiries() { # print the lines "NAME notAfter=DATE" of standard input as ["NAME",UNIX_SECONDS], separated by commas
+	awk '{
+		name = $0; sub(/ ?notAfter=[^=]*$/, "", name); gsub(/[^ -~]/, " ", name); gsub(/["\\]/, "\\\\&", name)
+		sub(/.*notAfter=/, ""); split($3, time, ":")
+		if (!(month = index("JanFebMarAprMayJunJulAugSepOctNovDec", $1))) next
 		month = (month + 2) / 3; year = $4
 		if (month < 3) { year--; month += 12 }
 		days = 365 * year + int(year / 4) - int(year / 100) + int(year / 400) + int((153 * (month - 3) + 2) / 5) + $2 - 719469
-		printf "%.0f", days * 86400 + time[1] * 3600 + time[2] * 60 + time[3]
+		printf "%s[\"%s\",%.0f]", (count++ ? "," : ""), name, days * 86400 + time[1] * 3600 + time[2] * 60 + time[3]
 	}'
 }
-expiries() {
-	while IFS= read -r path; do
-		[ -f "$path" ] || continue
-		case $path in
-		*.conf) at=$(kubeconfig_field "$path" client-certificate-data | from_base64 2>/dev/null | certificate_expiry) ;;
-		*) at=$(deciding_certificate "$path" | certificate_expiry) ;;
-		esac
-		[ -z "$at" ] || printf '%s["%s",%s]' "$comma" "$(as_json "$path")" "$at"
-		[ -z "$at" ] || comma=,
-	done
+expiries() { # PATH...
+	[ $# -eq 0 ] || end_dates "$@" | as_expiries
 }
 served_certificates() { # print ["URL",EXPIRY] for each of former_urls at which a TLS server responds
 	set -f # an IPv6 address looks like a pattern
 	for url in $former_urls; do
 		address=${url#*://}
 		{
-			at=$(SSL_CERT_FILE=/dev/null timeout 2 openssl s_client -connect "${address%/}" 2>/dev/null </dev/null | certificate_expiry)
-			[ -z "$at" ] || printf '["%s",%s]\n' "$(as_json "$url")" "$at"
-		} &
-	done | tr '\n' , | sed 's/,$//'
+			export SSL_CERT_FILE=/dev/null
+			at=$(timeout 2 openssl s_client -connect "${address%/}" </dev/null | openssl x509 -noout -enddate)
+			[ -z "$at" ] || printf '%s %s\n' "$url" "$at"
+		} 2>/dev/null &
+	done | as_expiries
 }
 is_from_cluster_api() { # its bootstrap commands end by writing to /run/cluster-api
 	[ -d /run/cluster-api ] || grep -qs /run/cluster-api /var/lib/cloud/instance/scripts/runcmd
 }
 tool_names() {
 	for each in curl zstd gzip openssl tar systemctl crictl ctr docker podman flock etcdctl etcdutl kubectl; do
-		! command -v $each >/dev/null || echo $each
+		! command -v $each >/dev/null || set -- "$@" $each
 	done
+	json_strings "$@"
 }
 unfinished() {
 	for folder in "${manifests%/*}"/holdfast-*; do
-		[ -z "$(find "$folder" -maxdepth 1 -type f 2>/dev/null | head -n 1)" ] || echo "${folder##*/holdfast-}"
+		[ ! -e "$folder" ] || [ -z "$(find "$folder" -maxdepth 1 -type f 2>/dev/null)" ] || set -- "$@" "${folder##*/holdfast-}"
 	done
+	json_strings "$@"
 }
 etcd_settings() { # print etcd's startup settings; omits most of the process's environment, which may hold secrets
 	if [ "$how" = container ]; then
@@ -95,6 +107,7 @@ path_of() { # FLAG|VARIABLE: print the path that the settings on standard input 
 }
 wal_dir() { # print the WAL directory if it is outside the data directory
 	text=$(etcd_settings 2>/dev/null)
+	case $text in *config-file* | *ETCD_CONFIG_FILE* | *wal-dir* | *ETCD_WAL_DIR*) ;; *) [ -L "$data_dir/member/wal" ] || return 0 ;; esac
 	config=$(printf '%s\n' "$text" | path_of 'config-file|ETCD_CONFIG_FILE')
 	{
 		[ ! -L "$data_dir/member/wal" ] || echo "--wal-dir=$(readlink "$data_dir/member/wal")"
@@ -110,11 +123,13 @@ found_unit=""
 data_exists=false
 [ ! -d "$data_dir/member" ] || data_exists=true
 db_size=$(stat -Lc %s "$data_dir/member/snap/db" 2>/dev/null) || db_size=0
-wal_size=$(stat -Lc %s "$data_dir"/member/wal/*.wal 2>/dev/null | awk '{ sum += $1 } END { printf "%.0f", sum }')
+wal_size=0
+for size in $(stat -Lc %s "$data_dir"/member/wal/*.wal 2>/dev/null); do wal_size=$((wal_size + size)); done
 wal_sum=""
 if [ -n "${sums_wal:-}" ] && [ "${wal_size:-0}" != 0 ]; then
 	for newest_wal in "$data_dir"/member/wal/*.wal; do :; done
-	wal_sum=$({ cksum <"$newest_wal" || sha256sum <"$newest_wal"; } 2>/dev/null | cut -d ' ' -f 1)
+	{ wal_sum=$(cksum <"$newest_wal") || wal_sum=$(sha256sum <"$newest_wal"); } 2>/dev/null
+	wal_sum=${wal_sum%% *}
 fi
 existing_dir=$(data_dir_target)
 while [ ! -d "$existing_dir" ]; do existing_dir=$(dirname "$existing_dir"); done
@@ -129,14 +144,25 @@ wait
 more=""
 [ ! -s ./served ] || more=",\"served\":[$(cat ./served)]"
 ! is_from_cluster_api || more="$more,\"from_cluster_api\":true"
-absent=$(printf '%s\n' "${named_files:-}" | while IFS= read -r path; do [ -e "$path" ] || printf '%s\n' "$path"; done | as_json_strings)
+absent=$(with_lines "${named_files:-}" absent_files)
 [ -z "$absent" ] || more="$more,\"absent\":[$absent]"
 keys=""
 [ -z "$encryption_config" ] || [ ! -f "$encryption_config" ] || keys=$(encryption_keys "$encryption_config")
-result "$(printf '{"pods":[%s],"unit":"%s","data_exists":%s,"db_size":%s,"data_free":%s,' \
-	"$(pods)" "$found_unit" $data_exists "$db_size" "$(free_bytes "$existing_dir")")$(printf '"etcd_tool":"%s","tool_bumps":%s,"kubelet":%s,' \
-	"${tool_version#* }" $tool_bumps $kubelet)$(printf '"tools":[%s],"certificates":[%s],"encryption_keys":[%s],' \
-	"$(tool_names | as_json_strings)" "$(printf '%s\n' "$certificates" | expiries)" "$keys")$(printf \
-	'"unfinished":[%s],"unread":[%s],"wal_dir":"%s","wal_size":%s,"wal_sum":"%s","health":%s%s}' \
-	"$(unfinished | as_json_strings)" "$(printf '%s\n' "${unread:-}" | as_json_strings)" "$(as_json "$(wal_dir)")" \
-	"${wal_size:-0}" "$wal_sum" "$health" "$more")"
+find_space "$existing_dir"
+report() {
+	printf '{"pods":['
+	with_lines "${pods:-}" pods
+	printf '],"unit":"%s","data_exists":%s,"db_size":%s,"data_free":%s,' "$found_unit" $data_exists "$db_size" "$free"
+	printf '"etcd_tool":"%s","tool_bumps":%s,"kubelet":%s,"tools":[' "${tool_version#* }" $tool_bumps $kubelet
+	tool_names
+	printf '],"certificates":['
+	with_lines "$certificates" expiries
+	printf '],"encryption_keys":[%s],"unfinished":[' "$keys"
+	unfinished
+	printf '],"unread":['
+	with_lines "${unread:-}" json_strings
+	printf '],"wal_dir":"'
+	as_json "$(wal_dir)"
+	printf '","wal_size":%s,"wal_sum":"%s","health":%s%s}' "$wal_size" "$wal_sum" "$health" "$more"
+}
+result "$(report)"
