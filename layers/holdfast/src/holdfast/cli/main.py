@@ -173,3 +173,5 @@ def _skip_unneeded_work() -> None:
     atexit.register(gc.freeze)
     # Without this, pydantic searches the metadata of every installed package for plugins.
     os.environ.setdefault("PYDANTIC_DISABLE_PLUGINS", "__all__")
+    # paramiko loads this optional package only for its reader of ssh_config, which Holdfast leaves to `ssh -G`.
+    sys.modules.setdefault("invoke", None)  # type: ignore[arg-type]

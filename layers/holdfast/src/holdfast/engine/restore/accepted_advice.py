@@ -14,10 +14,6 @@ from holdfast.engine.restore.inspection.observe import observed_in
 from holdfast.engine.restore.inspection.outage import inspect_hosts
 from holdfast.engine.restore.inspection.outage import with_outage as with_outage
 from holdfast.engine.restore.inspection.stored_state import newest_with_files
-from holdfast.engine.restore.source.source_search import preview_source
-from holdfast.engine.restore.stages.base import DryRun, Job
-from holdfast.engine.restore.stages.runner import run_stages
-from holdfast.engine.restore.started import PLANNING_STAGES
 from holdfast.engine.services import Services
 from holdfast.errors import HoldfastError, RefusedError
 from holdfast.models.cluster import ClusterSpec
@@ -95,6 +91,12 @@ def _with_accepted_restore(
 
 
 def _refusal(services: Services, spec: ClusterSpec, answers: NodeAnswers, advised: AdvisedRestore) -> Finding | None:
+    # Loading the planner takes longer than inspecting a healthy cluster.
+    from holdfast.engine.restore.source.source_search import preview_source
+    from holdfast.engine.restore.stages.base import DryRun, Job
+    from holdfast.engine.restore.stages.runner import run_stages
+    from holdfast.engine.restore.started import PLANNING_STAGES
+
     mode = {"mode": "new-hosts"} if advised.new_hosts else {}
     named = {"cluster": spec.id, "backup": advised.backup or None, "allow": advised.allow}
     request = ChangeRequest.model_validate(named | mode)

@@ -13,8 +13,6 @@ from holdfast import node
 from holdfast.distributions import planner_of
 from holdfast.engine.nodes.host_query import query_host
 from holdfast.engine.nodes.node_steps import new_step, parse_step_report, poll_short_steps
-from holdfast.engine.objects.changed_objects import State
-from holdfast.engine.objects.stored_backup import open_backup
 from holdfast.engine.restore.inspection.observe import transport_of
 from holdfast.engine.restore.records.history import read_history
 from holdfast.engine.restore.records.journal import ALL_NODES, Journal
@@ -147,6 +145,10 @@ def _not_checked(reason: str) -> str:
 
 def _never_ready(services: Services, plan: RestorePlan, faults: ServingFaults) -> set[str]:
     """Return what was reported, but had no ready pod in the backup either. Return nothing if that cannot be read."""
+    # Every diagnosis loads this module, and none reads a backup.
+    from holdfast.engine.objects.changed_objects import State
+    from holdfast.engine.objects.stored_backup import open_backup
+
     reported, found = {*faults.idle.first, *faults.unconfirmed.first}, set(faults.services.first)
     if not ((reported or found) and plan.backup_id):
         return set()
