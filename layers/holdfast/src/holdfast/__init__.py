@@ -49,19 +49,34 @@ _MODULE_OF = {
 
 
 def connect(
-    stack: str | None = None, *, profile: str | None = None, region: str | None = None, endpoint_url: str | None = None
+    stack: str | None = None,
+    *,
+    profile: str | None = None,
+    region: str | None = None,
+    endpoint_url: str | None = None,
+    data: str | os.PathLike[str] | None = None,
+    context: str | None = None,
 ) -> "Services":
-    """Connect to the installation in a CloudFormation stack (default: $HOLDFAST_STACK, or else "holdfast").
+    """Connect to a data folder, to what a stored context names, or else to a CloudFormation stack.
 
-    The other arguments default to the AWS configuration. Raises the same HoldfastErrors as the command line, such as
-    `aws_credentials_missing` and `stack_missing`.
+    The default stack is $HOLDFAST_STACK, or else "holdfast". `profile`, `region` and `endpoint_url` default to the AWS
+    configuration. Raises the same HoldfastErrors as the command line, such as `aws_credentials_missing`,
+    `stack_missing`, and `file_failed` for a missing folder.
     """
-    from holdfast.cli import connection
+    from holdfast.cli.library import connect_program
     from holdfast.cli.options import DEFAULT_STACK, GlobalOptions
 
-    stack = stack or os.environ.get("HOLDFAST_STACK") or DEFAULT_STACK
-    region = region or os.environ.get("AWS_REGION") or None  # botocore reads only AWS_DEFAULT_REGION
-    return connection.connect(GlobalOptions(stack=stack, profile=profile, region=region, endpoint_url=endpoint_url))
+    given = {"stack": stack, "profile": profile, "region": region, "endpoint_url": endpoint_url}
+    options = GlobalOptions(
+        stack=stack or os.environ.get("HOLDFAST_STACK") or DEFAULT_STACK,
+        profile=profile,
+        region=region or os.environ.get("AWS_REGION") or None,  # botocore reads only AWS_DEFAULT_REGION
+        endpoint_url=endpoint_url,
+        data=os.fspath(data) if data else None,
+        context=context,
+        explicit=frozenset(name for name, value in (given | {"data": data, "named": context}).items() if value),
+    )
+    return connect_program(options)
 
 
 if not TYPE_CHECKING:  # otherwise type checkers would accept any name
