@@ -32,7 +32,7 @@ class FolderCredentials(ParsedCredentials):
             text = decode_text(path.read_bytes())
         except FileNotFoundError:
             hint = (
-                f"Create the file {secret_format.file} with {secret_format.content}. Then store it: "
+                f"Put {secret_format.content} into the file {secret_format.file}. Then store it: "
                 f"install -m 600 {secret_format.file} {shlex.quote(str(path))}"
             )
             raise PermanentError("secret_not_found", f"the secret {name} does not exist", hint=hint) from None

@@ -58,7 +58,9 @@ def up(
         data = Path(options.data)
     running = stack.up(find(), progress_printer(), port=port, parameters={"HttpApi": "yes"}, data=data)
     if running.data is None:  # on stderr, because stdout is often filtered for the variables
-        print_note("Nothing is kept when this stack stops. To keep backups: holdfast local up --data FOLDER")
+        print_note(
+            "Nothing is kept when this stack stops. To keep backups, use a data folder: holdfast explain without-aws"
+        )
     else:
         typer.echo(_NO_TUNNEL.format(shlex.quote(str(running.data))), err=True)
     print_result({"stack": stack_json(running)}, lambda: _view(running), as_json=session_of(context).as_json)
