@@ -54,7 +54,7 @@ REST := -m 'slow and not exhaustive'
 # The unit tests, except those that run shells, nodes and stacks.
 QUICK = $(filter-out tests/unit/node tests/unit/transports tests/unit/local %__pycache__,$(wildcard tests/unit/*))
 
-.PHONY: help setup system tools platform requirements proto iam-page openapi commands-page released golden lint lint-quick lint-types lint-template check format test test-rest test-all suite slow-checks before-tests before-rest compile-tests programs optional-axe page-test newest-etcd simulate e2e demo demo-aws recording samples picture local bench build clean
+.PHONY: help setup system tools platform requirements proto iam-page openapi cluster-schema commands-page released golden lint lint-quick lint-types lint-template check format test test-rest test-all suite slow-checks before-tests before-rest compile-tests programs optional-axe page-test newest-etcd simulate e2e demo demo-aws recording samples picture local bench build clean
 
 help: ## list the targets
 	@awk -F ':.*## ' '/^[a-z0-9-]+:.*## / {printf "  make %-14s %s\n", $$1, $$2}' Makefile
@@ -112,6 +112,9 @@ iam-page: setup ## regenerate docs/reference/iam.md from the template (a test co
 
 openapi: setup ## regenerate docs/reference/openapi.json from the code (a test compares them)
 	$(BIN)/python -m holdfast.api.openapi > docs/reference/openapi.json
+
+cluster-schema: setup ## regenerate docs/reference/cluster.schema.json from the model (a test compares them)
+	PYTHONPATH=tests $(BIN)/python -m builders.cluster_schema > docs/reference/cluster.schema.json
 
 commands-page: setup ## regenerate docs/reference/commands.md from the help (a test compares them)
 	$(BIN)/python -m holdfast.cli.usage.reference > docs/reference/commands.md
@@ -189,6 +192,7 @@ programs: system
 	@.ci/old_etcd.sh .tools/etcd-3.4 || echo "NOT TESTED on etcd 3.4, for the reason above" >&2
 	@.ci/docker.sh .tools/docker || echo "NOT TESTED with a real Docker, for the reason above" >&2
 	@.ci/minio.sh .tools/minio || echo "NOT TESTED with a real MinIO, for the reason above" >&2
+	@.ci/actionlint.sh .tools/actionlint || echo "NOT TESTED with actionlint, for the reason above" >&2
 	@.ci/promtool.sh .tools/promtool || echo "NOT TESTED with promtool, for the reason above" >&2
 	@.ci/kubernetes.sh .tools/kubernetes || echo "NOT TESTED on a real Kubernetes, for the reason above" >&2
 
