@@ -67,6 +67,8 @@ def extend_survey(survey: LogSurvey | None, capture: CaptureState | None, now: d
 
 def assess_log(facts: LogFacts, now: datetime) -> tuple[LogStatus, list[Finding]]:
     ranges, gaps, proof = facts.survey.ranges, _gaps(facts), _current_proof(facts, now)
+    if facts.lacks_scheduler and proof and proof.result == "unproved":  # no backup is compared until it runs again
+        proof = None
     until = facts.capture.until if facts.capture else None
     if until and ranges and not _open_gap(gaps):
         until = min(until, ranges[-1].end)  # the bucket has the last word
@@ -82,8 +84,6 @@ def assess_log(facts: LogFacts, now: datetime) -> tuple[LogStatus, list[Finding]
         return status, []
     if facts.is_idle:
         return status, [idle_finding()]
-    if facts.lacks_scheduler and proof and proof.result == "unproved":  # no backup is compared until it runs again
-        proof = None
     return status, [
         *_capture_findings(facts, status, now),
         *_gap_findings(facts.cluster_id, status, now, is_resuming=_has_resumed(facts.capture, now - _GRACE)),
