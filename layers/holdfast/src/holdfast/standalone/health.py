@@ -1,5 +1,6 @@
 """What can go wrong with a data folder itself. On AWS, alarms watch the counterparts from outside."""
 
+import os
 import shlex
 from collections.abc import Iterator
 from datetime import timedelta
@@ -30,7 +31,10 @@ def _scheduler_findings(folder: "DataFolder") -> Iterator[Finding]:
     last = last_heartbeat(folder)
     text = f"nothing has run the schedules {f'since {minute(last)}' if last else 'yet'}, so no backup starts by itself"
     used_to_run = allowed_silence(folder.database) is not None
-    yield (refuse if used_to_run else warn)("scheduler_stopped", text, SCHEDULER_HINT)
+    hint = SCHEDULER_HINT
+    if os.statvfs(folder.root).f_flag & os.ST_RDONLY:
+        hint = f"The folder's disk is read-only. Check it: df {shlex.quote(str(folder.root))}"
+    yield (refuse if used_to_run else warn)("scheduler_stopped", text, hint)
 
 
 def _receiver_findings(folder: "DataFolder") -> Iterator[Finding]:
