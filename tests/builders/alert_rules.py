@@ -30,26 +30,26 @@ def firing_in(hours: Sequence[str], folder: Path, skew_s: int = 0) -> set[str]:
 
     def values(name: str, hour: int) -> str:
         if name not in samples[hour]:
-            return "stale _x59"
-        return f"{hour * 3600 + skew_s}+60x59" if name == _WRITTEN_AT else f"{samples[hour][name]}+0x59"
+            return "stale _x11"
+        return f"{hour * 3600 + skew_s}+300x11" if name == _WRITTEN_AT else f"{samples[hour][name]}+0x11"
 
     names = {name for each in samples for name in each}
     series = {name: " ".join(values(name, hour) for hour in range(len(hours))) for name in names}
-    return firing_for(series, folder, len(hours))
+    return firing_for(series, folder, len(hours), "5m")
 
 
-def firing_for(series: Mapping[str, str], folder: Path, hours: int = 1) -> set[str]:
-    """`series` has a value for each minute. promtool is told to expect no alert, and names those that it got."""
+def firing_for(series: Mapping[str, str], folder: Path, hours: int = 1, interval: str = "1m") -> set[str]:
+    """promtool is told to expect no alert, and names those that it got. It loads at most 10,000 samples at once."""
     end = f"{hours * 60 - 1}m"
     fired_at_all = f'max by (alertname) (max_over_time(ALERTS{{alertstate="firing"}}[{end}]))'
     case = {
-        "interval": "1m",
+        "interval": interval,
         "input_series": [{"series": name, "values": values} for name, values in series.items()],
         "promql_expr_test": [{"expr": fired_at_all, "eval_time": end, "exp_samples": []}],
     }
     test = {"rule_files": [str(_RULES)], "evaluation_interval": "5m", "tests": [case]}
     (folder / "rules-test.yaml").write_text(yaml.safe_dump(test))
-    command = [PROMTOOL, "test", "rules", folder / "rules-test.yaml"]
+    command = (PROMTOOL, "test", "rules", folder / "rules-test.yaml")
     done = subprocess.run(command, capture_output=True, text=True, check=False)
     fired = set(re.findall(r'alertname="(\w+)"', done.stdout + done.stderr))
     assert bool(fired) == bool(done.returncode), done

@@ -14,6 +14,8 @@ from datetime import UTC, datetime, timedelta
 from pathlib import Path
 
 _REAL_TIME, _REAL_NOW = time.time, vars(datetime)["now"]
+# Code outside Python compares their times with the real clock: gRPC's deadlines, and a drill's certificate.
+_ON_REAL_TIME = ("grpc", "holdfast.testbed.certificate")
 
 
 class ShiftedClock:
@@ -51,12 +53,11 @@ def follow(file: Path) -> None:
     """Add the seconds in the file to every reading of the clock."""
 
     def shifted() -> float:
-        caller = sys._getframe(1).f_globals.get("__name__", "")
-        # gRPC's deadlines are points in time, which its C library compares with the real clock.
-        return _REAL_TIME() + (0 if caller.startswith("grpc") else float(file.read_text()))
+        caller = sys._getframe(2).f_globals.get("__name__", "")
+        return _REAL_TIME() + (0 if caller.startswith(_ON_REAL_TIME) else float(file.read_text()))
 
-    time.time = shifted
-    _set_now(classmethod(lambda cls, tz=None: cls.fromtimestamp(time.time(), tz)))
+    time.time = lambda: shifted()  # so that the caller is two frames away in both cases
+    _set_now(classmethod(lambda cls, tz=None: cls.fromtimestamp(shifted(), tz)))
 
 
 def _set_now(method: object) -> None:

@@ -10,7 +10,7 @@ class TcpProxy:
     """A proxy that counts its `connections`.
 
     `cut` breaks all open connections, and `cut_after` breaks the next one once it has sent that many bytes to the
-    server.
+    server. While it `is_down`, it closes every new connection.
     """
 
     def __init__(self, target: tuple[str, int]) -> None:
@@ -19,7 +19,7 @@ class TcpProxy:
         self._listener = socket.create_server(("127.0.0.1", 0))
         self.port: int = self._listener.getsockname()[1]
         self.cut_after: int | None = None
-        self.connections = 0
+        self.connections, self.is_down = 0, False
         threading.Thread(target=self._accept, daemon=True).start()
 
     def cut(self) -> None:
@@ -36,6 +36,9 @@ class TcpProxy:
         with contextlib.suppress(OSError):  # the listener was closed
             while True:
                 client, _ = self._listener.accept()
+                if self.is_down:
+                    client.close()
+                    continue
                 server = socket.create_connection(self._target)
                 self.connections += 1
                 self._open += [client, server]
