@@ -25,6 +25,7 @@ from holdfast.local import home, nodes, stack
 from holdfast.local.demo.shell import shell_environment
 from holdfast.local.etcd_member import free_port
 from holdfast.local.machines.waiting import wait_for
+from holdfast.standalone.folder import DataFolder
 from lab.cluster import KubernetesCluster
 
 _PROMPT = b"Type the cluster id to approve"
@@ -137,7 +138,7 @@ class FolderOperator(Operator):
         return subprocess.Popen([self.checkout / ".venv/bin/holdfast", *line.split()], env=environment, **streams)
 
     def store_ssh_key(self) -> None:
-        self.holdfast("cluster list")  # creates the folder
+        DataFolder(self.folder / "data", lambda _: None).close()
         file = self.folder / "data/credentials" / quote(KEY, safe="")
         file.touch(mode=0o600)
         file.write_text(CLIENT.private)

@@ -140,7 +140,9 @@ def _time_diagnosis(operator: Operator) -> Figures:
 
 
 @contextmanager
-def _start_site(baseline: Path | None, crashing_s: int) -> Iterator[tuple[_Site, dict[str, Operator]]]:
+def _start_site(
+    baseline: Path | None, crashing_s: int, transports: Sequence[str] = TRANSPORTS
+) -> Iterator[tuple[_Site, dict[str, Operator]]]:
     if why := why_no_kubernetes():
         raise BenchError(why)
     checkouts = {"holdfast": Path(__file__).resolve().parents[1]} | ({"baseline": baseline} if baseline else {})
@@ -149,6 +151,7 @@ def _start_site(baseline: Path | None, crashing_s: int) -> Iterator[tuple[_Site,
         operators = {
             name: stack.enter_context(operator_of(checkout.resolve(), folder / name))
             for name, checkout in checkouts.items()
+            if name == "holdfast" or set(transports) != {"folder"}  # the script gets its backup from that stack
         }
         ports = tuple(each.info.port for each in operators.values())
         cluster = stack.enter_context(kubernetes_cluster(folder, 3, ports=ports))
@@ -158,6 +161,9 @@ def _start_site(baseline: Path | None, crashing_s: int) -> Iterator[tuple[_Site,
         real = RealCluster.from_lab(cluster, folder)
         for operator in operators.values():
             client_on(operator.info, "secretsmanager").create_secret(Name=KEY, SecretString=real.ssh_secret())
+        if baseline and "baseline" not in operators:
+            (folder / "baseline").mkdir()
+            operators["baseline"] = Operator(baseline.resolve(), folder / "baseline", operators["holdfast"].info)
         yield _Site(cluster, real, crashing_s), operators
 
 
@@ -169,8 +175,9 @@ def _round(
         in_turn = sorted(operators.items(), reverse=number % 2 == 1)
         if transport == "folder":
             stack.register(site.cluster, "ssh")  # the script gets its backup from the stack
-            in_turn = [("holdfast", FolderOperator(stack.checkout, stack.folder, stack.info))]
-            in_turn[0][1].store_ssh_key()
+            in_turn = [(name, FolderOperator(each.checkout, each.folder, each.info)) for name, each in in_turn]
+            for _, operator in in_turn:
+                operator.store_ssh_key()
         for _, operator in in_turn:
             operator.register(site.cluster, transport)
         for source, (name, operator) in product(sources, in_turn):
@@ -192,11 +199,11 @@ def measure_whole(
 ) -> dict[str, Figures]:
     """Return each case's medians.
 
-    `ratio` is that of its time until the first write to the script's, and `ratio_to_baseline` to that of the baseline
-    on its stack. A data folder is compared with the baseline over SSH.
+    `ratio` is that of its time until the first write to the script's, and `ratio_to_baseline` to that of the baseline.
+    A data folder needs a baseline of 0.8.0 or later.
     """
     measured: dict[str, list[Figures]] = defaultdict(list)
-    with _start_site(baseline, crashing_s) as (site, operators):
+    with _start_site(baseline, crashing_s, transports) as (site, operators):
         if megabytes:
             grow_database(site.real, megabytes)
         for number in range(rounds):
@@ -208,7 +215,7 @@ def measure_whole(
         if "first_write_s" in figures:
             figures["ratio"] = round(figures["first_write_s"] / results["script"]["first_write_s"], 2)
     for case, figures in results.items():
-        baseline_case = case.replace("holdfast,", "baseline,").replace(", folder,", ", ssh,")
+        baseline_case = case.replace("holdfast,", "baseline,")
         if baseline_case != case and "first_write_s" in results.get(baseline_case, {}):
             figures["ratio_to_baseline"] = round(figures["first_write_s"] / results[baseline_case]["first_write_s"], 2)
     return results
