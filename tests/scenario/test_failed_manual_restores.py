@@ -73,7 +73,7 @@ class Outage:
         commands = (verdict.assisted or verdict).commands
         screen = self.type(self.status)
         assert len(commands) <= 5
-        assert commands[-1].line in screen
+        assert all(each.line[:60] in screen for each in commands)  # the rest may have the time of the diagnosis
         outputs = []
         for command in commands:
             self.run([self.user.nodes[name] for name in command.nodes], command.line)
