@@ -10,7 +10,7 @@ from pathlib import Path
 from typing import Any
 
 import pytest
-from bench import api, api_backup, backup, catalogue, chat, continuous, drill, node_path, salvage, velero
+from bench import api, api_backup, backup, catalogue, chat, continuous, drill, long_life, node_path, salvage, velero
 from bench.applications import count_differences
 from bench.etcdbrctl import PROGRAM_VARIABLE
 from bench.problem import BenchError
@@ -50,6 +50,11 @@ def test_a_backup_to_a_data_folder_is_compared_with_ssh() -> None:
     figures = node_path.run(MB, "folder", 1, QUIET)
     assert is_plausible(figures)
     assert float(str(figures["peak_mb"])) > 0
+
+
+@pytest.mark.skipif(bool(why_no_nodes()), reason=why_no_nodes())
+def test_a_schedulers_long_life_is_measured() -> None:
+    assert [each["kept_backups"] for each in long_life.run(3, QUIET)] == [1, 2, 3]
 
 
 def test_listing_and_freshness_are_measured_and_counted(s3_url: str, tmp_path: Path) -> None:
