@@ -1,6 +1,7 @@
 """Print the JSON schema of a cluster file, for `make cluster-schema`."""
 
 import json
+import sys
 
 from holdfast.models.cluster import ClusterSpec
 
@@ -11,4 +12,4 @@ def schema_text() -> str:
 
 
 if __name__ == "__main__":
-    print(schema_text(), end="")
+    sys.stdout.write(schema_text())
