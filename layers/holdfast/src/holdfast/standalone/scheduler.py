@@ -10,6 +10,7 @@ The jobs, and when each runs:
 - notifications: at once. A receiver that is unavailable is retried every minute for a day.
 """
 
+import ctypes
 import os
 import threading
 from collections.abc import Callable
@@ -245,6 +246,9 @@ class Scheduler:
             for spec in self._services.clusters.readable()[0]:
                 if not (spec.storage and spec.storage.bucket):  # a store's keys need not allow it
                     trim_old_runs(self._services.reader, self._services.remover, spec.id, now)
+        # glibc keeps what the runs' threads have freed, and that grows over the months.
+        if release_memory := getattr(ctypes.CDLL(None), "malloc_trim", None):
+            release_memory(0)
 
     def _call(self, function: str, event: dict[str, Any]) -> Any:
         return self._folder.functions.call(function, event, _TIMEOUT_S)

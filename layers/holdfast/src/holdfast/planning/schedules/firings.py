@@ -152,7 +152,7 @@ class Cron:
         return _matches_day(self.fields[2], day)
 
 
-@lru_cache(maxsize=1024)
+@lru_cache(maxsize=128)  # a scheduler adds an entry of 16 kB for each expression and day
 def _longest_gap(schedule: Cron, first: date) -> timedelta | None:
     """Cache the gap per expression and day: a thousand clusters share a handful of expressions."""
     return schedule.longest_gap_from(first)
