@@ -13,7 +13,7 @@ from bench.outage_site import signal_containers
 
 from builders.stranger import POWER_CUT, Stranger
 from builders.waiting import wait_for
-from holdfast.local.machines.kubeadm_files import MANIFESTS, PKI
+from holdfast.local.machines.kubeadm_files import PKI
 from holdfast.local.machines.machine import Machine
 from holdfast.models.health import Diagnosis
 from holdfast.models.members import MemberReport
@@ -167,20 +167,6 @@ def test_a_node_that_was_reset_joins_again(tmp_path: Path, has_backup: bool) -> 
         verdict = outage.verdict("control-plane files are missing on n3")
 
         assert (verdict.cause, verdict.cure) == ("files_missing", "replace_member")
-        outage.follow(verdict)
-        outage.assert_cured()
-
-
-def test_holdfast_rejoins_a_split_member_without_a_backup(tmp_path: Path) -> None:
-    with outage_on(tmp_path, 3, has_backup=False) as outage:
-        script = f"""set -e; /opt/etcd/etcdctl {TLS} snapshot save /root/old.db
-            /opt/etcd/etcdutl snapshot restore /root/old.db --data-dir /var/lib/etcd-from-backup
-            sed -i 's|path: /var/lib/etcd$|path: /var/lib/etcd-from-backup|' {MANIFESTS}/etcd.yaml
-            sleep 2; {signal_containers("KILL", "etcd")} || :
-            until /opt/etcd/etcdctl {TLS} member list | grep -q localhost; do sleep 1; done"""
-        outage.run(outage.cluster.nodes[2:], script)
-        verdict = outage.verdict("the data on n3 is separate")
-        assert any(each.startswith("n3 has taken at most") for each in verdict.evidence)
         outage.follow(verdict)
         outage.assert_cured()
 

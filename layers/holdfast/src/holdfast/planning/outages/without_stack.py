@@ -128,7 +128,9 @@ def _assisted_cure(verdict: Diagnosis, nodes: Nodes, workstation: Workstation) -
     can_register = all(_can_be_registered(node) and not logins[node.name].needs_password for node in reached)
     needs_import = verdict.cure == "restore_backup" and not any(each.restore for each in verdict.commands)
     is_own_work = needs_import or any(each.needs_stack for each in verdict.commands)
-    if not (workstation.can_assist and can_register and is_own_work):
+    # A member with another cluster id is stopped by moving its manifest away, and only a backup could bring that back.
+    needs_backup = any(each.nodes and each.effects.stops for each in verdict.commands)
+    if needs_backup or not (workstation.can_assist and can_register and is_own_work):
         return None
     route, advice = replace(workstation, logins=logins), verdict.advice
     if needs_import:
