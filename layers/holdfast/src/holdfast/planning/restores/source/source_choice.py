@@ -142,11 +142,12 @@ def predict_source(planner: Planner, observed: ObservedCluster, history: OwnHist
     """Predict what a restore that names no backup will choose. Only that run reads and verifies the nodes' data."""
     if not reads_nodes(planner, observed):
         return _predict_vendor(planner, observed, history)
-    problems = {}
+    problems, names = {}, {}
     for data in data_on_nodes(observed):
         revision, damage = reported_state(observed, data)
         problems[data.node] = history_problem(data.node, revision, history) if revision else damage
-    rejected = tuple(f"{node} {problem}" for node, problem in problems.items() if problem)
+        names[data.node] = f"{folder_name(data.folder.folder)} on {data.node}" if data.folder else data.node
+    rejected = tuple(f"{names[node]} {problem}" for node, problem in problems.items() if problem)
     databases = (each for each in reported_copies(observed) if each.kind != "wal" and problems.get(each.name) == "")
     best = choose_copy(databases).source
     if best and best.kind == "member" and best.revision:
