@@ -99,6 +99,14 @@ def test_the_store_and_its_keys_are_enough(store: Store) -> None:
     must("status")
 
 
+def test_a_key_that_is_passed_is_the_only_one_trusted(store: Store) -> None:
+    must("cluster init other -F config --ssh n1 --write unused --data third")
+    Path("saved.pem").write_text(must("backup signing-key --data third").stdout)
+    result = run(f"{store.recover} --trust-key saved.pem --yes")
+    assert (result.code, store.fingerprint in result.stdout) == (1, False)
+    assert run("backup download prod-1 latest files").code != 0
+
+
 def test_a_backup_of_an_untrusted_key_is_not_fresh_whatever_was_applied_before(store: Store) -> None:
     must("cluster init prod-1 -F config --ssh n1 --write unused")
     shutil.copytree("old/credentials", "data/credentials", dirs_exist_ok=True)

@@ -181,7 +181,8 @@ class _Planner:
         known = {*signing.trusted, signing.key.public_key() if signing.key else b""}
         # Copies are signed again, so they need no lasting trust in a key that the operator has passed.
         passed = source.trusted if is_in_place else ()
-        stored = stored_keys(Folder(source.snapshots, source.folder), spec.id)
+        # Anyone who can write to the store can put a key there, so the keys that the operator has passed replace those.
+        stored = () if source.trusted else stored_keys(Folder(source.snapshots, source.folder), spec.id)
         new = [key for key in (*passed, *stored) if key not in known]
         for key in new:
             digest, is_from_store = hashlib.sha256(key).hexdigest(), key not in source.trusted
