@@ -77,6 +77,11 @@ def test_without_its_folder_a_command_that_vouches_for_it_fails(unmounted: Path,
     assert (result.code, "is missing or empty" in result.error["message"]) == (1, True)
 
 
+def test_status_fails_on_the_folder_that_a_failed_command_has_left_on_a_mount_point(tmp_path: Path) -> None:
+    assert on(tmp_path, f"cluster init prod-1 --ssh n1 -F {tmp_path}/absent").code != 0
+    assert on(tmp_path, "status").code == 1
+
+
 def test_without_its_folder_a_list_is_empty_and_warns(unmounted: Path) -> None:
     result = on(unmounted, "cluster list -o json")
     assert (result.code, result.value["clusters"], "is missing or empty" in result.stderr) == (0, [], True)

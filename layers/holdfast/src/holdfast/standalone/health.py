@@ -22,7 +22,14 @@ _PATIENCE = timedelta(hours=1)
 
 
 def folder_findings(folder: "DataFolder") -> tuple[Finding, ...]:
-    return (*_scheduler_findings(folder), *_receiver_findings(folder))
+    return (*_unused_findings(folder), *_scheduler_findings(folder), *_receiver_findings(folder))
+
+
+def _unused_findings(folder: "DataFolder") -> Iterator[Finding]:
+    """A command that failed may have created the folder on the mount point of a disk that is not mounted."""
+    if not any(folder.services.clusters.readable()):
+        text = f"the data folder {folder.root} has no cluster, so nothing is backed up"
+        yield refuse("folder_unused", text, "If it should have clusters, check that its disk is mounted.")
 
 
 def _scheduler_findings(folder: "DataFolder") -> Iterator[Finding]:
