@@ -189,3 +189,15 @@ def test_a_copy_of_a_live_folder_leaves_its_temporary_files_alone(tmp_path: Path
     assert work_dir.exists()
     live.close()
     assert not work_dir.exists()
+
+
+def test_the_last_cluster_file_survives_a_lost_state_after_a_wrong_clock(root: Path, clock: Clock) -> None:
+    for minutes, schedule in ((10**6, {"cron": "0 4 * * *"}), (-(10**6), {"cron": "0 2 * * *", "flexible_minutes": 0})):
+        clock.advance(minutes)
+        with data_folder(root) as folder:
+            apply_cluster(folder.services, cluster_spec(schedule=schedule), check_credentials=False, replace=True)
+    assert "updating" not in on(root, "cluster list").stderr
+    shutil.rmtree(root / "state")
+    with data_folder(root) as folder:
+        kept = folder.services.clusters.get("prod-1").schedule
+    assert (kept and (kept.cron, kept.flexible_minutes)) == ("0 2 * * *", 0)

@@ -9,6 +9,7 @@ on `_evidence/configuration/*`, and `kms:GenerateDataKey` on the snapshots key. 
 import hashlib
 import json
 import logging
+from datetime import datetime, timedelta
 from typing import Any
 
 from pydantic import BaseModel
@@ -17,6 +18,7 @@ from holdfast.engine.evidence.trail import TrailEntry, append, entries
 from holdfast.engine.services import Services
 from holdfast.errors import HoldfastError
 from holdfast.models.audit import ACCESS, INSTALLATION, Alert, AuditRecord, Configuration, ManualRun
+from holdfast.models.cluster import ClusterSpec
 
 _LOG = logging.getLogger(__name__)
 # The label of a record that says that its subject vanished. Other configuration records are labelled with a digest.
@@ -47,13 +49,24 @@ def record_configuration(
     settings = _settings(spec)
     change = Configuration(
         subject=subject,
-        at=services.clock(),
+        at=_time_after_last_record(services, subject),
         by=caller(services),
         settings=settings,
         created=created,
         recovered=recovered,
     )
     record(services, change, _digest(settings))
+
+
+def _time_after_last_record(services: Services, subject: str) -> datetime:
+    """The last record is what a recovery brings back, so one that a wrong clock has dated must not stay the last."""
+    now = services.clock()
+    try:
+        recorded = entries(services.audit_trail, Configuration, subject) if hasattr(services, "audit_trail") else ()
+        last = max((entry.at for entry in recorded), default=now)
+    except HoldfastError:  # the caller may be allowed only to write records
+        return now
+    return last + timedelta(microseconds=1) if last > now else now
 
 
 def record_if_unrecorded(services: Services, subject: str, spec: BaseModel) -> None:
@@ -128,7 +141,14 @@ def has_settings(entry: TrailEntry) -> bool:
 
 
 def _settings(spec: BaseModel | None) -> dict[str, Any] | None:
-    return None if spec is None else spec.model_dump(mode="json", exclude_defaults=True)
+    if spec is None:
+        return None
+    settings = spec.model_dump(mode="json", exclude_defaults=True)
+    schedule = spec.schedule if isinstance(spec, ClusterSpec) else None
+    # A window of 0 is the field's default, but a schedule that is read without one may get a wider window.
+    if schedule and type(schedule).model_validate(settings["schedule"]).flexible_minutes != schedule.flexible_minutes:
+        settings["schedule"]["flexible_minutes"] = schedule.flexible_minutes
+    return settings
 
 
 def _digest(settings: dict[str, Any] | None) -> str:
