@@ -11,6 +11,7 @@ The jobs, and when each runs:
 """
 
 import ctypes
+import gc
 import os
 import threading
 from collections.abc import Callable
@@ -246,7 +247,8 @@ class Scheduler:
             for spec in self._services.clusters.readable()[0]:
                 if not (spec.storage and spec.storage.bucket):  # a store's keys need not allow it
                     trim_old_runs(self._services.reader, self._services.remover, spec.id, now)
-        # glibc keeps what the runs' threads have freed, and that grows over the months.
+        # Python rarely collects its oldest objects, and glibc keeps what the runs' threads have freed.
+        gc.collect()
         if release_memory := getattr(ctypes.CDLL(None), "malloc_trim", None):
             release_memory(0)
 
@@ -276,6 +278,8 @@ class Scheduler:
             self._log(f"{execution.name} succeeded")
         elif row["error"] == "drill_tool_missing":  # nothing is broken, and `status` has the command that adds it
             self._log(f"{execution.name} could not run: {row['cause']}")
+        elif row["error"] == "lease_held":  # freshness reports it if no backup follows
+            self._log(f"{execution.name} was skipped: {row['cause']}")
         elif row["status"] != "RUNNING":
             self.failures += 1
             code = AWS_ERRORS[row["error"]][0] if row["error"] in AWS_ERRORS else row["error"]

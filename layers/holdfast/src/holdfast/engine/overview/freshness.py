@@ -163,7 +163,7 @@ def _check_cluster(
     findings += _damage_findings(reader, spec, entries, defects, complete, omitted=omitted)
     findings += _replica_findings(copies_of, present, now)
     findings += _bundle_findings(present, complete)
-    findings += _warning_findings(reader, present)
+    findings += _warning_findings(reader, [entry for entry in present if entry.backup_id not in overtaken])
     log, log_findings = check_log(spec, present)
     findings += log_findings
     drills = drill_results(reader, spec.id, now, with_points=spec.continuous is not None, backups=entries)
