@@ -170,13 +170,14 @@ def test_a_damaged_certificate_hides_no_other_and_the_last_authority_to_expire_c
         "damaged.crt": "-----BEGIN CERTIFICATE-----\nAAAA\n-----END CERTIFICATE-----\n",
         "rotated.crt": expiring_at(early, is_authority=True) + expiring_at(late, is_authority=True),
         "chain.crt": expiring_at(early) + expiring_at(late, is_authority=True),
+        "pasted.crt": "\ufeff" + expiring_at(early).replace("\n", " \r\n"),
     }
     for name, text in texts.items():
         (node.folder / name).write_text(text)
     node.stubs = {"openssl": 'exec /usr/bin/openssl "$@"'}
     report = facts(node, certificates="\n".join(str(node.folder / name) for name in texts))
     found = {Path(path).name: at for path, at in report.certificates}
-    assert found == {"rotated.crt": late.timestamp(), "chain.crt": early.timestamp()}
+    assert found == {"rotated.crt": late.timestamp(), "chain.crt": early.timestamp(), "pasted.crt": early.timestamp()}
 
 
 def test_real_certificates_are_read_from_pem_files_and_kubeconfigs(node: RestoreNode) -> None:

@@ -73,7 +73,8 @@ public_certificates() { # FILE...
 	done
 	awk "$KUBECONFIG_READER"'
 		function print_blocks(file, text, lines, count, at, block, found) {
-			count = split(text, lines, /\r?\n/)
+			sub(/^[^ -~]+/, "", text)
+			count = split(text, lines, /[ \t\r]*\n/)
 			for (at = 1; at <= count; at++) {
 				if (lines[at] == "-----BEGIN CERTIFICATE-----") block = lines[at] "\n"
 				else if (block != "" && lines[at] ~ /^[A-Za-z0-9+\/=]+$/) block = block lines[at] "\n"
