@@ -10,10 +10,15 @@ from typing import Any
 
 import pytest
 
+from builders.changes import restore_plan
 from builders.recorded_outages import Recording, read_recordings
+from holdfast.models.data_copy import DataCopy
 from holdfast.models.health import DataFolder, Peer
 from holdfast.models.node import MemberContents
+from holdfast.models.plan import warn
+from holdfast.models.restore_source import RestoreSource
 from holdfast.planning.outages.emptied_data import loss_on_nodes
+from holdfast.planning.restores.approvals.gate import why_source_is_outdated
 from holdfast.planning.restores.inspection.membership import unseen_members
 from holdfast.planning.restores.inspection.observed_cluster import ObservedCluster
 from holdfast.planning.restores.source.copy_list import reported_copies
@@ -128,3 +133,11 @@ def test_a_member_counts_as_working_only_with_the_clusters_id_and_leader() -> No
         return unseen_members(observed.member_list(), reports, [peer])[0].state
 
     assert (state(), state(cluster_id="abc"), state(leader_id=member.member_id)) == ("working", "unknown", "listening")
+
+
+@pytest.mark.parametrize(("path", "is_outdated"), [(BAK, False), ("", True)])
+def test_the_emptied_clusters_revision_does_not_outdate_a_plan_for_another_folder(path: str, is_outdated: bool) -> None:
+    copy = DataCopy(kind="file", name="n1", condition="read", revision=409, folder=path)
+    source = RestoreSource(kind="file", node="n1", revision=409, folder=copy if path else None)
+    plan = restore_plan(source=source, revision=409, findings=(warn("cluster_lost_data", "it is empty", "Restore."),))
+    assert bool(why_source_is_outdated(plan, 428)) == is_outdated

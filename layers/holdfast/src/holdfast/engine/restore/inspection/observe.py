@@ -175,7 +175,7 @@ def _facts_command(
     more |= peer_variables(driver.controls(survey), survey, surveyed, backup.surveys if backup else ())
     more["has_no_leader"] = "1" if _has_no_leader(surveyed) or _has_lost_its_etcd(survey, surveyed) else ""
     more["skips_tool"] = "1" if skips_tool and responds else ""  # the tool checks a stopped member's database
-    more["reads_folders"] = "" if responds and _has_old_data(surveyed) else "1"
+    more["reads_folders"] = "" if responds and _has_old_data(surveyed, backup) else "1"
     if named := paths_to_find(backup.surveys if backup else ()):
         more["named_files"] = "\n".join(named)
     return replace(command, values={**command.values, **more})
@@ -192,8 +192,10 @@ def _new_machine_values(driver: Distribution, node: str, surveyed: Pending, back
     return {**layout, "former_urls": " ".join(relocation.outside_urls)}
 
 
-def _has_old_data(surveyed: Pending) -> bool:
-    """Such a cluster has not just started again empty, so other data folders are not worth the time to read them."""
+def _has_old_data(surveyed: Pending, backup: ChosenBackup | None) -> bool:
+    """Such a cluster has not just lost its data, so other data folders are not worth the time to read them."""
+    if backup and any(each.cluster_id != backup.manifest.source.etcd_cluster_id for each in surveyed.etcds):
+        return False  # something was restored since
     began = [each.contents.created_at if each.contents else None for each in surveyed.etcds]
     return all(each is not None and surveyed.since - each >= YOUNG for each in began)
 

@@ -367,6 +367,8 @@ def _promises_own_data(plan: RestorePlan) -> bool:
 
 def why_source_is_outdated(plan: RestorePlan, revision: int) -> str:
     """Return why the nodes' data, which is now at this revision, needs a new plan, or ""."""
+    if plan.source and plan.source.folder and _was_emptied(plan):
+        return ""  # the emptied cluster counts its own revisions, and no etcd writes to that folder
     is_promised = _promises_own_data(plan) or (promises_newest_state(plan) and not _was_emptied(plan))
     data = DataCopy(kind="member", name="", condition="unread", revision=revision)
     if not (is_promised and revision and unplanned_losses(plan, [data])):
