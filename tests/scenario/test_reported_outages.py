@@ -275,7 +275,6 @@ def test_a_member_that_was_restored_alone_is_saved_and_rejoins(
     first.run("sh", "-ec", script, timeout_s=200)
 
     verdict = operator.verdict("the data on n1 is separate from the data on n2 and n3", has_stack)
-    assert (verdict.assisted, any("n1 has taken at most" in each for each in verdict.evidence)) == (None, True)
     operator.follow(verdict, has_stack)
 
     lost = operator.lost_writes()

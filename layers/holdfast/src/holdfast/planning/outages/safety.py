@@ -28,7 +28,7 @@ def safe_cure(verdict: Diagnosis, nodes: Nodes, recheck: CureCommand) -> Diagnos
         advice = f"Do not touch etcd's data yet: {reason}. Let Holdfast log in on every member's host, and check again."
         changes = {"cure": "repair", "advice": advice, "manual_advice": "", "commands": (recheck,)}
         return verdict.model_copy(update=changes)
-    sentences = [verdict.advice, *_places(verdict.commands)]
+    sentences = [verdict.advice, *saved_places(verdict.commands)]
     left = [node.name for node in nodes if node.is_left_behind]
     if left and (verdict.cause, verdict.cure) == ("member_missing", "replace_member"):
         sentences.append(
@@ -92,7 +92,7 @@ def _may_serve(node: InspectedNode, nodes: Nodes) -> bool:
     return node in kept_nodes(nodes) and node.status.leader_id != "0" and not node.is_damaged
 
 
-def _places(commands: Sequence[CureCommand]) -> Iterator[str]:
+def saved_places(commands: Sequence[CureCommand]) -> Iterator[str]:
     places: dict[str, list[str]] = {}
     for effects in (each.effects for each in commands if each.effects.saved_in):
         places.setdefault(effects.saved_in, []).extend(effects.saves)

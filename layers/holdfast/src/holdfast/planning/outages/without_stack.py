@@ -17,7 +17,7 @@ from holdfast.planning.backups.corruption import has_unequal_members
 from holdfast.planning.outages.manual_steps import ManualSteps
 from holdfast.planning.outages.node_health import InspectedNode
 from holdfast.planning.outages.repairs import Nodes
-from holdfast.planning.outages.safety import safe_cure
+from holdfast.planning.outages.safety import safe_cure, saved_places
 from holdfast.planning.outages.subjects.repair import Repair
 from holdfast.planning.outages.unseen import without_host
 from holdfast.planning.restores.inspection.observed_cluster import ObservedCluster
@@ -117,8 +117,24 @@ def without_stack(verdict: Diagnosis, nodes: Nodes, steps: ManualSteps, workstat
     verdict = safe_cure(verdict, nodes, workstation.recheck)
     is_incomplete = any(each.backs_up for each in own_cure.commands)
     if verdict.cure == own_cure.cure and (len(verdict.commands) > _MAX_MANUAL_COMMANDS or is_incomplete):
-        return verdict.model_copy(update={"assisted": _assisted_cure(own_cure, nodes, route)})
+        return verdict.model_copy(
+            update={"assisted": _assisted_cure(_keeping_files(own_cure, nodes, steps), nodes, route)}
+        )
     return verdict
+
+
+def _keeping_files(verdict: Diagnosis, nodes: Nodes, steps: ManualSteps) -> Diagnosis:
+    """Stop a member without moving its manifest away, since no backup could bring that back for its replacement."""
+    advice, commands = verdict.advice, list[CureCommand]()
+    for command in verdict.commands:
+        if not (command.nodes and command.effects.stops):
+            commands.append(command)
+            continue
+        stop = steps.stop([node for node in nodes if node.name in command.nodes])
+        commands.append(command.model_copy(update={"line": " && ".join(each.line for each in stop)}))
+        for sentence in saved_places([command]):
+            advice = advice.replace(sentence, "The replacement keeps that data on the node, and says where.")
+    return verdict.model_copy(update={"advice": advice, "commands": tuple(commands)})
 
 
 def _assisted_cure(verdict: Diagnosis, nodes: Nodes, workstation: Workstation) -> AssistedCure | None:
@@ -128,9 +144,7 @@ def _assisted_cure(verdict: Diagnosis, nodes: Nodes, workstation: Workstation) -
     can_register = all(_can_be_registered(node) and not logins[node.name].needs_password for node in reached)
     needs_import = verdict.cure == "restore_backup" and not any(each.restore for each in verdict.commands)
     is_own_work = needs_import or any(each.needs_stack for each in verdict.commands)
-    # A member with another cluster id is stopped by moving its manifest away, and only a backup could bring that back.
-    needs_backup = any(each.nodes and each.effects.stops for each in verdict.commands)
-    if needs_backup or not (workstation.can_assist and can_register and is_own_work):
+    if not (workstation.can_assist and can_register and is_own_work):
         return None
     route, advice = replace(workstation, logins=logins), verdict.advice
     if needs_import:
@@ -139,7 +153,9 @@ def _assisted_cure(verdict: Diagnosis, nodes: Nodes, workstation: Workstation) -
     else:
         names = {node.name: _registered_name(node) for node in reached}
         registration = (CureCommand(line=line) for line in route.registration)
-        commands = (*registration, *(_for_registered_node(each, names) for each in verdict.commands))
+        stops_kubelet = any(each.nodes and each.effects.stops for each in verdict.commands)
+        options = "--allow node_needs_repair --wait" if stops_kubelet else "--wait"  # the replacement starts it again
+        commands = (*registration, *(_for_registered_node(each, names, options) for each in verdict.commands))
     ending = "Holdfast does this without an AWS account, and shows its plan before it changes the cluster."
     return AssistedCure(advice=f"{advice.strip()} {ending}", commands=commands)
 
@@ -153,11 +169,11 @@ def _registered_name(node: InspectedNode) -> str:
     return (node.survey.node_name or node.survey.hostname).lower() if node.survey else node.name
 
 
-def _for_registered_node(command: CureCommand, names: Mapping[str, str]) -> CureCommand:
+def _for_registered_node(command: CureCommand, names: Mapping[str, str], options: str) -> CureCommand:
     if not command.replaces:
         return command
     node = names.get(command.replaces, command.replaces)
-    return command.model_copy(update={"line": f"holdfast member replace {NEW_CLUSTER} {shlex.quote(node)} --wait"})
+    return command.model_copy(update={"line": f"holdfast member replace {NEW_CLUSTER} {shlex.quote(node)} {options}"})
 
 
 def _from_snapshot(verdict: Diagnosis, workstation: Workstation) -> Diagnosis:
