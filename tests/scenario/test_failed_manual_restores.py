@@ -13,7 +13,7 @@ from bench.outage_site import signal_containers
 
 from builders.stranger import POWER_CUT, Stranger
 from builders.waiting import wait_for
-from holdfast.local.machines.kubeadm_files import PKI
+from holdfast.local.machines.kubeadm_files import MANIFESTS, PKI
 from holdfast.local.machines.machine import Machine
 from holdfast.models.health import Diagnosis
 from holdfast.models.members import MemberReport
@@ -171,8 +171,41 @@ def test_a_node_that_was_reset_joins_again(tmp_path: Path, has_backup: bool) -> 
         outage.assert_cured()
 
 
+def test_holdfast_rejoins_a_split_member_without_a_backup(tmp_path: Path) -> None:
+    with outage_on(tmp_path, 3, has_backup=False) as outage:
+        script = f"""set -e; /opt/etcd/etcdctl {TLS} snapshot save /root/old.db
+            /opt/etcd/etcdutl snapshot restore /root/old.db --data-dir /var/lib/etcd-from-backup
+            sed -i 's|path: /var/lib/etcd$|path: /var/lib/etcd-from-backup|' {MANIFESTS}/etcd.yaml
+            sleep 2; {signal_containers("KILL", "etcd")} || :
+            until /opt/etcd/etcdctl {TLS} member list | grep -q localhost; do sleep 1; done"""
+        outage.run(outage.cluster.nodes[2:], script)
+        verdict = outage.verdict("the data on n3 is separate")
+        assert any(each.startswith("n3 has taken at most") for each in verdict.evidence)
+        outcome = outage.follow(verdict)
+        outage.assert_cured()
+        (kept,) = outage.cluster.nodes[2].path("/var/lib").glob("etcd-from-backup.holdfast-*/**/snap/db")
+        assert kept.relative_to(outage.cluster.nodes[2].path("/var/lib")).parts[0] in outcome
+
+
 def test_holdfast_rebuilds_a_lost_quorum_without_a_backup(tmp_path: Path) -> None:
     with outage_on(tmp_path, 1, has_backup=False) as outage:
         outage.run(outage.cluster.nodes, POWER_CUT)
         outage.follow(outage.verdict("damaged on n1"))
+        outage.assert_cured()
+
+
+def test_a_data_dir_outside_the_pods_volumes_is_named_although_the_empty_cluster_works(tmp_path: Path) -> None:
+    with outage_on(tmp_path, 1, has_backup=False) as outage:
+
+        def set_flag(folder: str) -> None:
+            edit = f"sed -i 's|--data-dir=.*|--data-dir={folder}|' {MANIFESTS}/etcd.yaml"
+            outage.run(outage.cluster.nodes, f"{STOP}; {edit}; systemctl start kubelet")
+
+        set_flag("/var/lib/etcd-from-backup")
+        verdict = outage.verdict("outside its pod's volumes on n1; the API still works")
+        assert (verdict.cause, verdict.data != "intact") == ("data_misplaced", True)
+        assert "/var/lib/etcd still has a database" in verdict.evidence[0]
+        assert "set --data-dir back" in verdict.advice
+        outage.follow(verdict)
+        set_flag("/var/lib/etcd")
         outage.assert_cured()

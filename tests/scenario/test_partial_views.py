@@ -6,6 +6,7 @@ HOLDFAST_VIEW_SEEDS=FIRST:END selects other seeds.
 import os
 import random
 import re
+import shutil
 import time
 from collections.abc import Callable, Iterator
 from contextlib import ExitStack, contextmanager, suppress
@@ -181,3 +182,30 @@ def test_the_gate_refuses_a_restore_once_unlisted_members_have_a_quorum_again(tm
         machine = ChangeMachine(scene.services, on_wait=scene.wait, approve=approve)
         outcome = machine.execute(scene.next_run_name(), scene.request(backup=None, allow=()))
         assert "has a quorum again" in str(outcome.error)
+
+
+def test_members_that_run_on_copies_of_one_restored_folder_are_restored_from_it(tmp_path: Path) -> None:
+    if why := why_no_nodes():
+        pytest.skip(why)
+    with restore_scene(tmp_path) as scene:
+        first, *others = nodes = scene.cluster.nodes
+        for node in nodes:
+            node.stop_etcd()
+        peers = ",".join(f"{each.name}={each.member.peer_url}" for each in nodes)
+        restore = f"""/opt/etcd/etcdutl snapshot restore {DATA}/member/snap/db --skip-hash-check --data-dir /root/new \
+            --name n1 --initial-cluster {peers} --initial-advertise-peer-urls {first.member.peer_url}"""
+        first.run("sh", "-ec", f"{restore}; rm -r {DATA}/member; mv /root/new/member {DATA}")
+        for node in others:
+            shutil.rmtree(node.path(f"{DATA}/member"))
+            shutil.copytree(first.path(f"{DATA}/member"), node.path(f"{DATA}/member"))
+        for node in nodes:
+            node.start_etcd()
+
+        def cure() -> str:
+            verdict = report_of(scene, tmp_path, dict.fromkeys(("n1", "n2", "n3"), "seen"), has_stack=True).verdict
+            return verdict.cure if verdict and "another member's id" in verdict.summary else ""
+
+        assert wait_for(cure, "the verdict", 120) == "restore_own_data"
+        machine = ChangeMachine(scene.services, on_wait=scene.wait, approve=approve_plan)
+        assert machine.execute(scene.next_run_name(), scene.request(backup=None, allow=())).error is None
+        assert accepts_writes(scene, "n3")

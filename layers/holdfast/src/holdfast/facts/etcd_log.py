@@ -39,6 +39,14 @@ def shows_other_data(line: str) -> bool:
     return "found data inconsistency with peers" in line
 
 
+def shows_other_member(line: str) -> bool:
+    """Return whether the member gets Raft messages for another id, or from its own.
+
+    The first text is from `etcdserver/server.go`, and node/health_logs.sh adds the second.
+    """
+    return "cannot process message to mismatch member" in line or "that peer has the id of this member" in line
+
+
 def shows_other_cluster(line: str) -> bool:
     """Return whether the member and its peers reject each other's cluster id. (Source: `rafthttp`.)"""
     return "cluster ID mismatch" in line

@@ -37,8 +37,11 @@ telling_line() {
 			fatal = error = ""
 			next
 		}
-		# Its timeouts only follow from this.
-		error ~ /cluster ID mismatch/ && /"level":"warn"/ { next }
+		/failed to find remote peer/ && field("remote-peer-id-from") == field("local-member-id") {
+			error = message() ": that peer has the id of this member"
+		}
+		# Its timeouts only follow from these.
+		error ~ /cluster ID mismatch|mismatch member|the id of this member/ && /"level":"warn"/ { next }
 		# What a controller was denied while the API server started is over by now.
 		/Caches are synced|[Ss]uccessfully acquired lease/ { error = "" }
 		# A warning without an error, or an error about one pod or volume, does not explain why a program fails.
@@ -61,9 +64,9 @@ telling_line() {
 	'
 }
 
-start_index() { # print the report's field, if the newest log of etcd's pod still has its start
+start_index() { # print the report's field, if the newest log of etcd's pod still has its last start
 	stat -Lc '%Y %n' /var/log/pods/kube-system_etcd-*/etcd/*.log 2>/dev/null | sort -n | tail -n 1 | while read -r _ file; do
-		sed -n -e '/.*"restore consistentIndex","index":\([0-9][0-9]*\).*/{s//"start_index":\1/p;q;}' -e 500q "$file"
+		index=$(grep -ao '"restore consistentIndex","index":[0-9][0-9]*' "$file") && echo "\"start_index\":${index##*:}"
 	done
 }
 

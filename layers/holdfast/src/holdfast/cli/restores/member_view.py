@@ -22,7 +22,7 @@ _STYLES = {"ok": "green", "failed": "bold red", "unknown": "yellow", "absent": "
 
 
 def member_view(report: "MemberReport", *, verbose: bool = False) -> "Iterator[RenderableType]":
-    """Yield the verdict first and its command last. In an outage, the rows of the nodes stand in for their members."""
+    """Yield the verdict first and its cure last. In an outage, the rows of the nodes stand in for their members."""
     verdict = report.verdict
     nodes = verdict.nodes if verdict else ()
     background = verdict.background if verdict else ()
@@ -47,10 +47,6 @@ def member_view(report: "MemberReport", *, verbose: bool = False) -> "Iterator[R
     yield from (f"note: {note}" for note in report.notes if not nodes)
     yield from verdict.evidence if verdict else ()
     yield from (f"note: {note}" for note in (verdict.notes if verdict else ()) if verbose or note not in background)
-    if report.lost_data:
-        from holdfast.planning.lifecycle.data_loss import intended_loss_hint
-
-        yield intended_loss_hint(report.lost_data)
     if verdict and verdict.assisted:
         if not verbose:
             yield "note: to see how to do this manually, add --verbose"
@@ -59,6 +55,10 @@ def member_view(report: "MemberReport", *, verbose: bool = False) -> "Iterator[R
             yield from ("", "To do it manually instead:", *cure_lines(verdict))
     elif verdict and verdict.advice:
         yield from ("", *cure_lines(verdict))
+    if report.lost_data:  # after the cure, or it would be the first command that a tired operator copies
+        from holdfast.planning.lifecycle.data_loss import intended_loss_hint
+
+        yield from ("", intended_loss_hint(report.lost_data))
 
 
 def cure_lines(verdict: "Diagnosis | AssistedCure") -> Iterator[str]:

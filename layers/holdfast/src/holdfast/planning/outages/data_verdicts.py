@@ -70,6 +70,8 @@ def split_etcd(facts: OutageFacts) -> Verdict | None:
     if not has_one_id and (original := [each.node for each in etcds if each.cluster_id == recorded]):
         evidence.append(f"the backups have the cluster id of {join_all(original)}")
     problem = f"etcd is split: the data on {names(strays)} is separate from the data on {names(kept)}"
+    if len({each.cluster_id for each in etcds}) == len(etcds) > 2:
+        problem = f"etcd is split: each of {join_all(sorted(each.node for each in etcds))} runs a separate etcd"
     verdict = Verdict("etcd_split", problem, "repair", evidence=tuple(evidence), is_whole_sentence=True)
     claims = {each.node: claim_to_cluster(each, etcds, recorded) for each in etcds}
     is_sound = facts.voters.has_quorum and not has_unequal_members(facts.observed.etcd)

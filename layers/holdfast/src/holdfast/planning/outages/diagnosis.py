@@ -53,6 +53,8 @@ The causes in the order of their precedence, each with its meaning and its cure:
 - `data_damaged`, `member_missing`, `node_unreachable`: A member is lost, was added again onto its old data, has a
   CORRUPT alarm or contradicts the majority's data, and etcd has a quorum. Cure: Replace it, which also clears its
   alarm.
+- `data_damaged`: A member runs on a copy of another member's data folder. Cure: Replace it, or restore if etcd has no
+  quorum.
 - `data_damaged`: A CORRUPT alarm names no member, or the revisions differ without a majority and the transport reaches
   no hosts. Cure: Compare the members' hashes, and replace the one that differs.
 - `unknown`: etcd is down or has no leader, and nothing shows that its data is bad. Cure: Read its log. A restore is
@@ -264,6 +266,7 @@ _PRECEDENCE: tuple[Cause | Callable[[OutageFacts], Verdict | None], ...] = (
     data_verdicts.disagreeing_member,
     member_verdicts.lost_member,
     member_verdicts.foreign_member,
+    member_verdicts.copied_member,
     data_verdicts.unattributed_corruption,
     "unknown",
     member_verdicts.unhealthy_voters,

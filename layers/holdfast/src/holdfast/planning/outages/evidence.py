@@ -96,9 +96,12 @@ def other_data(nodes: Nodes) -> Iterator[str]:
         is_recent = copy.objection != "undone" and copy.stored_at is not None and nodes[0].now - copy.stored_at < YOUNG
         if is_recent or needs_other_data(observed):
             groups.setdefault((copy.folder, copy.etcd_cluster_id), []).append(copy)
+    running = max((each.status.revision for each in observed.etcds), default=0)
     for (folder, _), copies in groups.items():
         newest = max(copies, key=lambda each: each.revision)
         kind = "data that the cluster has left behind" if newest.objection == "undone" else "other data of etcd"
+        if not (newest.objection or observed.lost_data) and 0 < running < newest.revision:
+            kind = f"data that is ahead of the running etcd's revision {running}"
         yield f"{', '.join(each.name for each in copies)}: {folder_name(folder)} has {kind}: {folder_details(newest)}"
 
 

@@ -2,7 +2,7 @@
 
 from dataclasses import replace
 
-from holdfast.facts.etcd_log import shows_other_cluster
+from holdfast.facts.etcd_log import shows_other_cluster, shows_other_member
 from holdfast.models.health import CureCommand
 from holdfast.planning.outages.evidence import describe, names
 from holdfast.planning.outages.outage_facts import OutageFacts, are_all_blank, judge_reachable_data
@@ -215,3 +215,15 @@ def unhealthy_voters(facts: OutageFacts) -> Verdict | None:
         last_resort = f"Only if most members have lost their data: holdfast restore plan {facts.spec.id}"
         repair = replace(repair, with_stack=f"{LIST_IN_FILE} {last_resort}")
     return repair_verdict(facts, "unknown", problem, repair, ())
+
+
+def copied_member(facts: OutageFacts) -> Verdict | None:
+    """A data folder holds its member's id, so the peers' messages for this address name another one."""
+    nodes = [node for node in facts.with_first_fault("unknown") if shows_other_member(node.probe.etcd_log)]
+    if not nodes:
+        return None
+    problem = f"etcd on {names(nodes)} has another member's id, as after copying that member's data folder"
+    if not facts.voters.has_quorum:
+        return restore_verdict(facts, "data_damaged", problem, nodes)
+    advice = "Replace its member. The others have a quorum, so do not restore."
+    return Verdict("data_damaged", problem, "replace_member", advice, (replace_command(facts, nodes[0]),), nodes)

@@ -77,7 +77,7 @@ def judge_data(facts: OutageFacts) -> tuple[DataState, str]:
     state, text = judge_reachable_data(facts)
     is_unread = any(node.should_run_etcd and not node.is_reachable for node in facts.nodes)
     if state == "lost" and (is_unread or any(not each.is_unstarted for each in beyond_reach(facts.nodes))):
-        return "unknown", f"{text}, but the other members' data was not read"
+        return "unknown", f"{text}, {'and' if ', but ' in text else 'but'} the other members' data was not read"
     left = [node for node in facts.nodes if node.is_left_behind]
     if state == "intact" and len(left) >= quorum_of(sum(node.should_run_etcd for node in facts.nodes)):
         return "unknown", f"{names(left)} may have writes that the cluster lacks"

@@ -16,6 +16,7 @@ from holdfast.planning.outages.subjects.reported_node import API, COMPONENTS, DI
 from holdfast.planning.restores.checks.advised_restore import advised_restore
 from holdfast.planning.restores.checks.restore_node_checks import WAL_BYTES
 from holdfast.planning.restores.source.other_folders import folder_name
+from holdfast.planning.text.name_lists import join_all
 
 
 @dataclass(frozen=True, eq=False)
@@ -54,12 +55,19 @@ def location_faults(node: DiskFacts) -> Iterator[Fault]:
     elif not (node.status and node.data == "intact") and not _was_restored_alone(node) and (move := _data_move(node)):
         text = "etcd looks for its data in another place on {nodes}"
         yield Fault(cause="data_misplaced", text=text, detail=move, blocks_restore="with_own_files")
-    elif node.survey and node.survey.data_outside_volumes and node.api != "up":
+    elif node.survey and node.survey.data_outside_volumes and (node.api != "up" or _has_unused_data(node)):
         text = "etcd's --data-dir is outside its pod's volumes on {nodes}"
-        yield Fault(cause="data_misplaced", text=text, detail=node.survey.etcd_problem, blocks_restore="with_own_files")
+        former = "; the host's /var/lib/etcd still has a database" if node.facts and node.facts.db_size else ""
+        detail = node.survey.etcd_problem + ("" if node.layout else former)
+        yield Fault(cause="data_misplaced", text=text, detail=detail, blocks_restore="with_own_files")
     elif _has_other_prefix(node):
         text = "the API server looks for its data under another --etcd-prefix on {nodes}"
         yield Fault(cause="data_misplaced", text=text, component=API, blocks_restore="with_own_files")
+
+
+def _has_unused_data(node: DiskFacts) -> bool:
+    """An etcd that was meant to keep its data in its container has left none on the host."""
+    return bool((node.facts and node.facts.db_size) or node.probe.folders)
 
 
 def _was_restored_alone(node: DiskFacts) -> bool:
@@ -138,6 +146,13 @@ def _find_data(nodes: Sequence[DiskFacts]) -> Repair:
             with_stack="A restore's plan shows that. Approve it if its source is a node's database or write-ahead log, "
             f"and otherwise decline it and go back: {restore}",
         )
+    if outside := [node for node in nodes if node.survey and node.survey.data_outside_volumes]:
+        advice = (
+            "etcd has started empty inside its container, and whatever is written there is lost when it restarts. In "
+            "its manifest, set --data-dir back to the volume's mountPath, which brings back the former data. To use a "
+            "restored folder instead, change only that volume's hostPath. Then restart the control plane."
+        )
+        return Repair(advice, on_nodes(outside, _show_volumes))
     advice = "The data may be safe where it was. Put the mount or the setting back, and restart the control plane."
     for node in nodes:
         if node.status and node.layout:
@@ -164,6 +179,11 @@ def _save_running_data(nodes: Sequence[DiskFacts]) -> Repair:
         "data, move its folder back, or restore the snapshot. To finish a manual restore instead, restart etcd and the "
         "rest of the control plane on every node."
     )
+    if twice := next((node.manifests(ETCD) for node in nodes if len(node.manifests(ETCD)) > 1), None):
+        advice = (
+            f"kubelet runs only one of {join_all(twice)}, and may choose either at its next start. Save a snapshot "
+            "first. Then move the one whose data you do not want out of that folder, and restart the control plane."
+        )
     return Repair(advice, on_nodes(nodes, lines))
 
 
@@ -174,6 +194,10 @@ def _has_rival_data(node: DiskFacts) -> bool:
 
 def _show_prefix(node: DiskFacts) -> Iterator[str]:
     yield from (f"grep -He --etcd-prefix {shlex.quote(path)}" for path in node.manifests(API))
+
+
+def _show_volumes(node: DiskFacts) -> Iterator[str]:
+    yield from (f"grep -Hn -e --data-dir -e mountPath: -e path: {shlex.quote(path)}" for path in node.manifests(ETCD))
 
 
 def _show_mounts(node: DiskFacts) -> Iterator[str]:
