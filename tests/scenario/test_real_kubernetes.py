@@ -6,6 +6,8 @@ from base64 import b64decode
 from collections.abc import Callable, Iterator
 from dataclasses import dataclass
 from datetime import UTC, datetime
+from functools import partial
+from itertools import repeat
 from pathlib import Path
 from typing import Any
 from urllib.parse import urlsplit
@@ -169,6 +171,17 @@ def test_backup_matches_the_member_is_restorable_and_leaves_nothing_behind(
     assert services.unfinished_uploads() == []
     assert [path for path in node.path("/var/lib/holdfast").rglob("*") if path.name in SECRET_FILES] == []
     assert [line for line in node.command_lines() if "holdfast-step" in line] == []
+
+
+def test_without_nsenter_etcd_is_queried_through_the_runtime(scene: Scene) -> None:
+    scene.node.hide("nsenter")
+    try:
+        waits = repeat(partial(scene.wait, 1))
+        result = holdfast("member", "status", CLUSTER, "-o", "json", services=scene.services, while_waiting=waits)
+    finally:
+        scene.node.run("umount", "/usr/bin/nsenter")
+    (member,) = result.value["members"]["members"]
+    assert member["health"] == "healthy"
 
 
 @pytest.mark.exhaustive
