@@ -28,7 +28,10 @@ make_kubelet_forget() {
 pods_are_gone() { # kills on every call: until kubelet notices the move, it restarts the containers
 	make_kubelet_forget
 	[ -z "${drain_s:-}$is_forgotten" ] || kill_containers
-	if [ -n "$is_forgotten" ]; then no_pod_runs; else no_pod_runs sandbox; fi
+	if [ -n "$is_forgotten" ] || is_kubelet_stopped; then no_pod_runs; else no_pod_runs sandbox; fi
+}
+is_kubelet_stopped() { # it removes no sandbox then, and will not know the pods once it is started
+	! grep -qslx kubelet /proc/[0-9]*/comm && [ "$(systemctl is-active kubelet 2>/dev/null)" = inactive ]
 }
 every_s=0.25 is_forgotten=""
 kubelet_runs() { # it may be restarting, which systemd delays by ten seconds
