@@ -89,7 +89,7 @@ class Outage:
             self.written.append(f"write-{len(self.written)}")
             self.cluster.kubectl("create", "configmap", self.written[-1])
 
-    def assert_cured(self) -> None:
+    def assert_cured(self, words: str = "") -> None:
         """The judge: every write is there, and a new Deployment gets a running pod."""
         wait_for(self.cluster.is_ready, "every node to be ready", 180)
         listed = self.cluster.kubectl("get", "configmaps", "-o", "name").split()
@@ -99,7 +99,7 @@ class Outage:
         self.cluster.kubectl("patch", "deployment", "judge", "-p", json.dumps({"spec": {"template": {"spec": pod}}}))
         wait_for(lambda: " Running " in self.cluster.kubectl("get", "pods", "-l", "app=judge"), "a new pod", 120)
         assert len(self.cluster.etcdctl("member", "list")["members"]) == len(self.cluster.nodes)
-        assert self.verdict("is healthy" if self.has_backup else "the control plane works").cure == "none"
+        assert self.verdict(words or ("is healthy" if self.has_backup else "the control plane works")).cure == "none"
 
 
 @contextmanager
@@ -156,7 +156,7 @@ def test_a_restore_beneath_running_programs_is_not_called_healthy(tmp_path: Path
         verdict = outage.verdict("caches from before etcd was restored")
         assert any("/var/lib/etcd.bak" in each for each in verdict.evidence)
         outage.follow(verdict)
-        outage.assert_cured()
+        outage.assert_cured("later writes may be only in /var/lib/etcd.bak")
 
 
 @either_way

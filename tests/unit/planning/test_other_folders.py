@@ -141,3 +141,18 @@ def test_the_emptied_clusters_revision_does_not_outdate_a_plan_for_another_folde
     source = RestoreSource(kind="file", node="n1", revision=409, folder=copy if path else None)
     plan = restore_plan(source=source, revision=409, findings=(warn("cluster_lost_data", "it is empty", "Restore."),))
     assert bool(why_source_is_outdated(plan, 428)) == is_outdated
+
+
+@pytest.mark.parametrize("has_backup", [True, False])
+@pytest.mark.parametrize(("raft_index", "days_ago", "is_named"), [(5, 0, True), (5, 8, False), (10**6, 0, False)])
+def test_a_manual_restore_is_not_called_healthy_beside_its_former_data(
+    raft_index: int, days_ago: int, is_named: bool, has_backup: bool
+) -> None:
+    recording = emptied(folder(minutes_ago=days_ago * 24 * 60))
+    etcds = tuple(
+        each.model_copy(update={"status": each.status.model_copy(update={"raft_index": raft_index})})
+        for each in recording.observed.etcds
+    )
+    observed = replace(recording.observed, etcds=etcds, contents=working().observed.contents)
+    verdict = replace(recording, observed=observed).diagnose(has_backup=has_backup)
+    assert ("later writes may be only in /var/lib/etcd.bak" in verdict.summary) == is_named

@@ -1,17 +1,19 @@
-"""What the age of the data means for a cluster whose backups Holdfast cannot know.
+"""Why a cluster without a fault may still lack data: its data is young, or a manual restore has replaced it.
 
-If that age is unknown or under a week, the cluster is `unchecked` instead of `healthy`, because an etcd that has
-started again empty looks the same. emptied_data.py decides when the nodes prove such a loss.
+Without backups, if the age is unknown or under a week, the cluster is `unchecked` instead of `healthy`, because an
+etcd that has started again empty looks the same. emptied_data.py decides when the nodes prove such a loss.
 """
 
 from collections.abc import Iterator
 from dataclasses import replace
 from datetime import timedelta
 
-from holdfast.planning.outages.emptied_data import YOUNG, authority_written_at
+from holdfast.planning.outages.emptied_data import YOUNG, authority_written_at, is_restored_manually
 from holdfast.planning.outages.outage_facts import OutageFacts
 from holdfast.planning.outages.verdict import Verdict
+from holdfast.planning.restores.source.other_folders import folder_copies, folder_name
 from holdfast.planning.text.figures import age, minute
+from holdfast.planning.text.name_lists import join_all
 
 # An installer creates the certificate authority this shortly before it starts etcd.
 _INSTALLATION = timedelta(minutes=30)
@@ -40,6 +42,24 @@ def young_data(facts: OutageFacts, health: Verdict) -> Verdict | None:
     advice = health.without_stack or ("" if is_new_cluster else _LOOK_FOR_DATA)
     return replace(
         health, cause="unchecked", problem=problem, is_whole_sentence=True, without_stack=advice, data="unknown"
+    )
+
+
+def replaced_data(facts: OutageFacts, health: Verdict) -> Verdict | None:
+    """Return the verdict on a working cluster whose members' former data still lies beside a manual restore."""
+    if health.cause != "healthy" or not facts.nodes or not is_restored_manually(facts.observed.etcds):
+        return None
+    now, own = facts.nodes[0].now, (each for each in folder_copies(facts.observed) if not each.objection)
+    places = {folder_name(each.folder) for each in own if each.stored_at and now - each.stored_at < YOUNG}
+    if not places:
+        return None
+    problem = f"the control plane works, but on restored data; later writes may be only in {join_all(sorted(places))}"
+    advice = (
+        "Check that the snapshot was this cluster's, and the one that you wanted. To get objects back from the former "
+        "data, make a snapshot of it: holdfast snapshot salvage FOLDER... --out FILE"
+    )
+    return Verdict(
+        "unchecked", problem, is_whole_sentence=True, with_stack=advice, without_stack=advice, data="unknown"
     )
 
 

@@ -94,7 +94,7 @@ from dataclasses import replace
 from holdfast.models.health import AdvisedRestore, Cause, CureCommand, Diagnosis
 from holdfast.planning.backups.corruption import alarmed_members, has_uncompared_members
 from holdfast.planning.outages import data_verdicts, kubernetes_verdicts, member_verdicts, other_cluster
-from holdfast.planning.outages.data_age import age_notes, young_data
+from holdfast.planning.outages.data_age import age_notes, replaced_data, young_data
 from holdfast.planning.outages.evidence import (
     background_notes,
     describe,
@@ -289,7 +289,7 @@ _PRECEDENCE: tuple[Cause | Callable[[OutageFacts], Verdict | None], ...] = (
 
 def _prove_health(facts: OutageFacts) -> Verdict:
     verdict = _prove_control_plane(facts)
-    return young_data(facts, verdict) or verdict
+    return replaced_data(facts, verdict) or young_data(facts, verdict) or verdict
 
 
 def _prove_control_plane(facts: OutageFacts) -> Verdict:

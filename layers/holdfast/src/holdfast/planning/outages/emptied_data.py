@@ -13,8 +13,10 @@ from datetime import UTC, datetime, timedelta
 
 from holdfast.models.data_copy import DataCopy
 from holdfast.models.data_loss import LossOnNodes
+from holdfast.models.node import NodeEtcd
 from holdfast.planning.lifecycle.standing import Standing
 from holdfast.planning.restores.checks.advised_restore import advised_restore
+from holdfast.planning.restores.execution.restore_plan import MIN_REVISION_BUMP
 from holdfast.planning.restores.inspection.observed_cluster import ObservedCluster
 from holdfast.planning.restores.source.other_folders import folder_copies
 from holdfast.planning.text.figures import age
@@ -52,6 +54,12 @@ def authority_written_at(observed: ObservedCluster) -> datetime | None:
     files = ((each.inventory.files, each.etcd.ca) for each in observed.reported_surveys if each.inventory and each.etcd)
     times = [int(time) for marks, ca in files if (time := marks.get(ca, "").partition(":")[2]).isdigit()]
     return datetime.fromtimestamp(min(times), UTC) if times else None
+
+
+def is_restored_manually(etcds: Sequence[NodeEtcd]) -> bool:
+    """Only restored data has fewer Raft entries than revisions. Holdfast's own restores also raise the revision."""
+    statuses = (each.status for each in etcds if not each.status.is_sqlite)
+    return any(0 < each.raft_index < each.revision < MIN_REVISION_BUMP for each in statuses)
 
 
 def _began_empty(observed: ObservedCluster, now: datetime) -> datetime | None:

@@ -31,7 +31,7 @@ from holdfast.planning.lifecycle.falls import candidate_findings
 from holdfast.planning.lifecycle.standing import Standing
 from holdfast.planning.node_facts import main_etcd, stray_failures
 from holdfast.planning.outages.controls import is_loopback, peer_variables, probe_variables
-from holdfast.planning.outages.emptied_data import YOUNG, loss_on_nodes
+from holdfast.planning.outages.emptied_data import YOUNG, is_restored_manually, loss_on_nodes
 from holdfast.planning.outages.subjects.reported_node import has_responded
 from holdfast.planning.restores.checks.lost_data import live_sample
 from holdfast.planning.restores.hosts.host_moves import map_hosts
@@ -194,8 +194,9 @@ def _new_machine_values(driver: Distribution, node: str, surveyed: Pending, back
 
 def _has_old_data(surveyed: Pending, backup: ChosenBackup | None) -> bool:
     """Such a cluster has not just lost its data, so other data folders are not worth the time to read them."""
-    if backup and any(each.cluster_id != backup.manifest.source.etcd_cluster_id for each in surveyed.etcds):
-        return False  # something was restored since
+    has_new_id = backup and any(each.cluster_id != backup.manifest.source.etcd_cluster_id for each in surveyed.etcds)
+    if has_new_id or is_restored_manually(surveyed.etcds):
+        return False
     began = [each.contents.created_at if each.contents else None for each in surveyed.etcds]
     return all(each is not None and surveyed.since - each >= YOUNG for each in began)
 
