@@ -184,7 +184,7 @@ def test_holdfast_rejoins_a_split_member_without_a_backup(tmp_path: Path) -> Non
         outcome = outage.follow(verdict)
         outage.assert_cured()
         (kept,) = outage.cluster.nodes[2].path("/var/lib").glob("etcd-from-backup.holdfast-*/**/snap/db")
-        assert kept.relative_to(outage.cluster.nodes[2].path("/var/lib")).parts[0] in outcome
+        assert str(kept).partition(".holdfast-")[2].partition("/")[0] in outcome  # the run's id
 
 
 def test_holdfast_rebuilds_a_lost_quorum_without_a_backup(tmp_path: Path) -> None:

@@ -133,7 +133,7 @@ def _keeping_files(verdict: Diagnosis, nodes: Nodes, steps: ManualSteps) -> Diag
         stop = steps.stop([node for node in nodes if node.name in command.nodes])
         commands.append(command.model_copy(update={"line": " && ".join(each.line for each in stop)}))
         for sentence in saved_places([command]):
-            advice = advice.replace(sentence, "The replacement keeps that data on the node, and says where.")
+            advice = advice.replace(sentence, "Its data stays on the node, in a folder with the run's id in its name.")
     return verdict.model_copy(update={"advice": advice, "commands": tuple(commands)})
 
 
