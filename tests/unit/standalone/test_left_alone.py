@@ -117,6 +117,19 @@ def test_an_updated_scheduler_starts_nothing_more(root: Path, clock: Clock, monk
     assert folder_problems(root) == {"scheduler_stopped": "refuse"}
 
 
+def test_a_scheduler_makes_way_for_a_new_process_after_its_share_of_runs(root: Path, clock: Clock) -> None:
+    lines: list[str] = []
+    with data_folder(root) as folder:
+
+        def next_year(_seconds: float) -> None:
+            folder.runner.wait()
+            clock.advance(366 * 24 * 60)
+
+        Scheduler(folder, lines.append, max_runs=2).run_forever(next_year)
+    assert sum("failed: error[secret_not_found]" in each for each in lines) >= 2  # no node is contacted
+    assert any("restarting" in each for each in lines)
+
+
 def test_dropped_notifications_fail_status_until_the_file_is_corrected(root: Path) -> None:
     (root / WEBHOOK).write_text('{"ulr": "https://hooks.example/backups"}')
     on(root, "backup run prod-1 -o json")

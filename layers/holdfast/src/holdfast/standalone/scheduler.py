@@ -40,6 +40,8 @@ _BACKUPS_AT_ONCE = 4
 _ON_TIME = timedelta(minutes=5)
 _TIMEOUT_S = 900
 _DELIVERY_LIMIT_S = 24 * 3600
+# A process grows by about 25 kB with each run (bench.long_life), so it is replaced after so many.
+_RUNS_PER_PROCESS = 1000
 _HEARTBEAT = "scheduler"
 # For a scheduler whose pace is not known yet.
 _SILENCE = timedelta(minutes=15)
@@ -61,15 +63,16 @@ def is_neglected(folder: "DataFolder") -> bool:
 class Scheduler:
     """`failures` counts the jobs and runs that have failed."""
 
-    def __init__(self, folder: "DataFolder", log: Callable[[str], None]) -> None:
+    def __init__(self, folder: "DataFolder", log: Callable[[str], None], max_runs: int = _RUNS_PER_PROCESS) -> None:
         self._folder, self._services, self._log = folder, folder.services, log
+        self._runs_left = max_runs
         self._jobs: dict[threading.Thread, str] = {}
         self._file, self._installed = folder.database.path.stat(), installed_stamp()
         self.failures = 0
         folder.runner.on_end = self._log_end
 
     def run_forever(self, sleep: Callable[[float], None]) -> None:
-        """Return once the package has been updated and the current work is done.
+        """Return, with the current work done, once the package has been updated or `max_runs` runs have ended.
 
         Raises OSError if the SQLite file is removed or replaced, because only a new process can rebuild it.
         """
@@ -80,7 +83,7 @@ class Scheduler:
             raise
 
     def _serve(self, sleep: Callable[[float], None]) -> None:
-        while not self._is_outdated():
+        while not (reason := self._reason_to_restart()):
             if not os.path.samestat(self._folder.database.path.stat(), self._file):
                 raise OSError(0, "the file was replaced; restart the scheduler", str(self._folder.database.path))
             pause = 1
@@ -95,8 +98,14 @@ class Scheduler:
                 self._fail("checking the schedules", error)
                 pause = 60
             sleep(pause)
-        self._log("Holdfast was updated: finishing the current work, then restarting")
+        self._log(f"{reason}: finishing the current work, then restarting")
         self._wait()
+
+    def _reason_to_restart(self) -> str:
+        if self._is_outdated():
+            return "Holdfast was updated"
+        # Nothing new starts during the wait, so a restart that is not urgent avoids a long run.
+        return "time to free memory" if self._runs_left <= 0 and not self._folder.runner.active else ""
 
     def _is_outdated(self) -> bool:
         return installed_stamp() != self._installed
@@ -273,6 +282,7 @@ class Scheduler:
         self._log(f"{name}: error[{error.code}]: {error.message}. {error.hint}".rstrip())
 
     def _log_end(self, execution: "Execution") -> None:
+        self._runs_left -= 1
         row = self._folder.runner.table.get(execution)
         if row["status"] == "SUCCEEDED":
             self._log(f"{execution.name} succeeded")
