@@ -40,7 +40,9 @@ jobs:
           key: suite-${{ hashFiles('requirements/*.txt') }}
       # The workspace belongs to the runner's user, not to root.
       - run: git config --global --add safe.directory "$GITHUB_WORKSPACE"
-      - run: .ci/run $TARGET # one target or several
+      - run: |
+          # shellcheck disable=SC2086 # one target or several
+          .ci/run $TARGET
       - if: failure()
         uses: actions/upload-artifact@v6
         with:
