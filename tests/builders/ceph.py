@@ -182,6 +182,8 @@ class CephGateway:
 
     def _run(self, *command: str) -> str:
         result = subprocess.run(command, check=False, capture_output=True, text=True, timeout=START_TIMEOUT_S)
+        if result.returncode < 0:  # on a busy machine, radosgw-admin of release 16 sometimes crashes
+            result = subprocess.run(command, check=False, capture_output=True, text=True, timeout=START_TIMEOUT_S)
         if result.returncode != 0:
             raise CephError(f"{' '.join(command[:3])} failed: {result.stderr.strip()[-600:]}")
         return result.stdout
