@@ -31,6 +31,7 @@ pods_are_gone() { # kills on every call: until kubelet notices the move, it rest
 	if [ -n "$is_forgotten" ] || is_kubelet_stopped; then no_pod_runs; else no_pod_runs sandbox; fi
 }
 is_kubelet_stopped() { # it removes no sandbox then, and will not know the pods once it is started
+	[ "$(uptime_s)" -ge "$forget_at_s" ] || return 1 # it may only be restarting
 	! grep -qslx kubelet /proc/[0-9]*/comm && [ "$(systemctl is-active kubelet 2>/dev/null)" = inactive ]
 }
 every_s=0.25 is_forgotten=""
