@@ -14,7 +14,7 @@ BIN := .venv/bin
 WANTED = $(shell $(PYTHON) -c '' 2>/dev/null && echo $(PYTHON) || echo 3.13)
 NO_PYTHON = { echo "error: no Python 3.13, for the reason above; install one and pass PYTHON=/path/to/python3.13" >&2; exit 1; }
 PIP_INSTALL = $(UV) pip install --quiet --require-hashes
-COMPILE = ../$(UV) pip compile --quiet --python-version 3.13 --generate-hashes --no-emit-index-url --no-emit-find-links --custom-compile-command 'make requirements'
+COMPILE = ../$(UV) pip compile --quiet --upgrade --python-version 3.13 --generate-hashes --no-emit-index-url --no-emit-find-links --custom-compile-command 'make requirements'
 
 # All that `make test` installs on the machine, as program:Debian package. The test nodes see only the machine's /usr.
 PLAIN = $(NODES) pgrep:procps dash:dash
@@ -100,8 +100,10 @@ tools:
 platform:
 	@.ci/platform.sh '$(MAKECMDGOALS)'
 
-requirements: $(UV) ## recompile requirements/*.in (needs the registry)
-	cd requirements && for set in runtime development lambda sam awscli uv etcd; do $(COMPILE) $$set.in -o $$set.txt || exit 1; done
+# The functions get the versions that the tests use, even if only a test's tool rules out a newer one.
+requirements: $(UV) ## pin the newest versions that requirements/*.in allow (needs the registry)
+	cd requirements && for set in development lambda sam awscli uv etcd; do $(COMPILE) $$set.in -o $$set.txt || exit 1; done
+	cd requirements && $(COMPILE) --constraints development.txt runtime.in -o runtime.txt
 	cd requirements && $(COMPILE) --exclude-newer 2026-03-05 embedded.in -o embedded.txt
 
 proto: setup ## regenerate the etcd messages (a test compares them with rpc.proto)
