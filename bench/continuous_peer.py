@@ -30,11 +30,11 @@ from holdfast.engine.continuous.rollup import roll_up
 from holdfast.etcd import methods
 from holdfast.etcd import rpc_pb2 as rpc
 from holdfast.etcd.connection import open_channel
-from holdfast.local.etcd_binaries import etcd_binary, etcd_version
 from holdfast.local.etcd_cluster import MAX_QUOTA_BYTES, LocalEtcd
 from holdfast.local.etcd_member import LocalMember, free_port
 from holdfast.models.continuous import RecoveryTarget
 from holdfast.models.continuous_spec import ContinuousSpec
+from holdfast.workstation.etcd_binaries import etcd_binary, etcd_version
 
 _LAST_KEY = b"/bench/last-write"
 # Kept between the calls to Holdfast's process, because its table and signing key are in memory.

@@ -20,7 +20,6 @@ from builders.machine import BackupMachine
 from builders.services import START, Clock, MemoryServices, services_with
 from holdfast.engine.drills.drill import Runner, run_drill
 from holdfast.etcd.memory import FakeEtcdCluster
-from holdfast.local.etcd_binaries import etcd_binary, etcd_version
 from holdfast.models.drill import DrillRequest
 from holdfast.planning.drills.record_key import new_drill_id
 from holdfast.planning.naming import SNAPSHOT
@@ -28,6 +27,7 @@ from holdfast.signing.base import Signing
 from holdfast.signing.memory import MemorySigningKey
 from holdfast.storage.memory import StoredObject
 from holdfast.testbed.local import LocalTestbed
+from holdfast.workstation.etcd_binaries import etcd_binary, etcd_version
 
 CLUSTER = "prod-1"
 _RAW_SNAPSHOT = "snapshot.db"

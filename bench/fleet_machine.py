@@ -19,10 +19,10 @@ from holdfast.aws import client_config
 from holdfast.engine.backups.start_backup import start_scheduled
 from holdfast.engine.services import Services
 from holdfast.executions.stepfunctions import StepFunctionsExecutions
-from holdfast.local import template
 from holdfast.models.cluster import ClusterSpec
 from holdfast.models.run import ScheduleEvent
 from holdfast.planning.schedules.schedule import schedule_request
+from holdfast.workstation import template
 
 ROOT = Path(__file__).parents[1]
 # The execution data of a backup that connects to etcd directly. Such a backup occupies a function for the whole

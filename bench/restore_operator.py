@@ -21,11 +21,12 @@ from bench.restore_lab import CLUSTER, KEY
 from builders.node_services import spec_over_ssh
 from builders.product import client_on
 from builders.ssh_keys import CLIENT
-from holdfast.local import home, nodes, stack
+from holdfast.local import nodes, stack
 from holdfast.local.demo.shell import shell_environment
 from holdfast.local.etcd_member import free_port
 from holdfast.local.machines.waiting import wait_for
 from holdfast.standalone.folder import DataFolder
+from holdfast.workstation import home
 from lab.cluster import KubernetesCluster
 
 _PROMPT = b"Type the cluster id to approve"

@@ -33,8 +33,8 @@ from holdfast.engine.backups.download import write_database
 from holdfast.engine.backups.inspect import inspect_file
 from holdfast.errors import PermanentError
 from holdfast.etcd.wal.salvage import NOTHING_EXACT
-from holdfast.local.etcd_binaries import etcd_binary
 from holdfast.models.salvage import SalvageReport
+from holdfast.workstation.etcd_binaries import etcd_binary
 
 type Keys = dict[str, Json]
 

@@ -6,7 +6,7 @@ from collections.abc import Callable, Iterator
 from pathlib import Path
 
 from holdfast.local import environments, localstack, processes
-from holdfast.local.home import Home
+from holdfast.workstation.home import Home
 
 PROJECT = Path(__file__).resolve().parents[2]
 PROBE_TEMPLATE = PROJECT / "tests" / "data" / "embedded" / "template.yaml"

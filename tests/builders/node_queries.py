@@ -10,10 +10,10 @@ from pathlib import Path
 from builders.real_etcd import two_free_ports
 from builders.shell import Shell, toolbox
 from builders.waiting import wait_for
-from holdfast.local.etcd_binaries import etcd_binary
 from holdfast.local.pki import CertificateAuthority, issue_ca
 from holdfast.models.command import STDERR_LIMIT, STDOUT_LIMIT, Command, CommandResult
 from holdfast.transports.steps import assignments
+from holdfast.workstation.etcd_binaries import etcd_binary
 
 
 class NodeShell:

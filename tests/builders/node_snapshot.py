@@ -9,7 +9,7 @@ from builders.fault_proxy import FaultProxy
 from builders.real_etcd import RealEtcd
 from builders.shell import NodeProgram, Shell, toolbox
 from builders.waiting import wait_for
-from holdfast.local.etcd_binaries import etcd_binary
+from holdfast.workstation.etcd_binaries import etcd_binary
 
 # Small parts keep the tests fast.
 PART_BYTES, REAL_PART_BYTES = 512 * 1024, 8 * 1024 * 1024

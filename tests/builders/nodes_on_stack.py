@@ -20,13 +20,13 @@ from builders.waiting import wait_for
 from holdfast.engine.catalogue.catalog import load_manifest
 from holdfast.engine.registry.clusters import apply_cluster
 from holdfast.local import nodes, stack
-from holdfast.local.home import Home
 from holdfast.local.machines.machine import Machine
 from holdfast.local.stack import StackInfo
 from holdfast.models.backup import Manifest
 from holdfast.models.cluster import ClusterSpec
 from holdfast.settings import Settings
 from holdfast.wiring import AwsServices
+from holdfast.workstation.home import Home
 
 SECRET = "holdfast/e2e/ssh"
 ACCOUNT = "000000000000"

@@ -6,8 +6,8 @@ from typing import Any
 
 from builders.waiting import wait_for
 from holdfast.local.deploy import client
-from holdfast.local.home import Home
 from holdfast.local.stack import StackInfo
+from holdfast.workstation.home import Home
 
 
 @dataclass(frozen=True)

@@ -19,8 +19,8 @@ from typing import Any
 
 import zstandard
 
-from holdfast.local.etcd_binaries import etcd_binary
 from holdfast.models.etcd import HashKV
+from holdfast.workstation.etcd_binaries import etcd_binary
 
 DATA = Path(__file__).parents[1] / "data"
 

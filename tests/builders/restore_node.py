@@ -16,8 +16,8 @@ from builders.real_etcd import RealEtcd
 from builders.shell import TEST_VALUES, NodeProgram, ScriptResult, Shell, toolbox
 from holdfast import node
 from holdfast.distributions import REPORTS
-from holdfast.local.etcd_binaries import etcd_binary
 from holdfast.models.command import Command
+from holdfast.workstation.etcd_binaries import etcd_binary
 
 RUN = "prod-20261120T154300Z-1a2b3c"
 TOKEN = "holdfast-0123456789ab"

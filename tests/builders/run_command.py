@@ -21,7 +21,6 @@ from botocore.config import Config
 from builders.embedded import home
 from builders.waiting import wait_for
 from holdfast.local import nodes
-from holdfast.local.home import Home
 from holdfast.local.machines.machine import Machine
 from holdfast.local.plugin.ssm_commands import RunCommands, SsmApiError
 from holdfast.local.plugin.ssm_nodes import instance_information
@@ -29,6 +28,7 @@ from holdfast.models.cluster import SsmTransport
 from holdfast.models.command import Command, CommandResult
 from holdfast.transports.base import Running
 from holdfast.transports.ssm.transport import SsmNodes
+from holdfast.workstation.home import Home
 
 INSTANCE = "i-0123456789abcdef0"
 POLL_S = 0.02

@@ -7,7 +7,7 @@ import sysconfig
 from pathlib import Path
 
 from builders.embedded import PROJECT
-from holdfast.local.commands import uv
+from holdfast.workstation.commands import uv
 
 
 def install_wheel(folder: Path) -> Path:

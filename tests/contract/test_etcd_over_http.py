@@ -11,8 +11,8 @@ from pathlib import Path
 import pytest
 
 from holdfast import node
-from holdfast.local.etcd_binaries import etcd_version
 from holdfast.local.etcd_cluster import LocalEtcd
+from holdfast.workstation.etcd_binaries import etcd_version
 
 
 @pytest.fixture(scope="module")

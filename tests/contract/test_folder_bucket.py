@@ -13,12 +13,12 @@ import pytest
 from builders.capabilities import small_disk
 from builders.presigned_urls import KEY, in_folder, relayed, upload_parts
 from holdfast.errors import HoldfastError, PermanentError, RefusedError
-from holdfast.local.plugin.data_files import DataFiles
 from holdfast.models.storage import StorageSpec
 from holdfast.storage.base import LockState
 from holdfast.storage.folder import FolderBucket
 from holdfast.storage.folder_grants import FolderGrants
 from holdfast.storage.folder_probing import FolderProbe
+from holdfast.workstation.data_files import DataFiles
 
 KILLED_WRITER = """
 import os, sys, pathlib

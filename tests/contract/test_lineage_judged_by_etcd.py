@@ -16,8 +16,8 @@ from holdfast.errors import DamagedError
 from holdfast.etcd.format.lineage import Lineage, RecordedState, compare_lineage
 from holdfast.etcd.format.source import BytesSource
 from holdfast.etcd.format.trailer import TRAILER_BYTES
-from holdfast.local.etcd_binaries import etcd_binary
 from holdfast.planning.text.salvage import salvage_loss
+from holdfast.workstation.etcd_binaries import etcd_binary
 
 type Snapshots = dict[str, list[bytes]]
 

@@ -18,8 +18,8 @@ from doubles.openshift.layout import MANIFESTS, SCRIPTS
 from doubles.openshift.operator_support import FailoverApi, Knobs, set_operator
 from doubles.openshift.pods import DATA, RESOURCES
 from holdfast.errors import HoldfastError, PermanentError
-from holdfast.local.etcd_binaries import etcd_version
 from holdfast.models.openshift import Generation
+from holdfast.workstation.etcd_binaries import etcd_version
 
 pytestmark = pytest.mark.exhaustive
 SUCCESS = "snapshot db and kube resources are successfully saved to"

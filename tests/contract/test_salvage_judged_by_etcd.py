@@ -26,9 +26,9 @@ from holdfast.errors import PermanentError
 from holdfast.etcd.format.source import BytesSource
 from holdfast.etcd.wal.log import read_log
 from holdfast.etcd.wal.salvage import Base, salvage
-from holdfast.local.etcd_binaries import etcd_binary
 from holdfast.models.salvage import RestoredCluster, SalvageReport
 from holdfast.planning.text.salvage import salvage_loss
+from holdfast.workstation.etcd_binaries import etcd_binary
 
 pytestmark = pytest.mark.timeout(600)
 TOOLS = Path(__file__).parents[2] / ".tools"

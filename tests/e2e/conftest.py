@@ -17,8 +17,8 @@ from builders.probe import Probe
 from builders.product import TEMPLATE, Product, etcd_from_real_snapshot, product_on
 from builders.stack_roles import physical_id
 from holdfast.local import stack
-from holdfast.local.home import Home
 from holdfast.local.localstack import DEFAULT_PORT
+from holdfast.workstation.home import Home
 
 
 @pytest.fixture(scope="package")

@@ -17,8 +17,8 @@ from builders.messages import mentions
 from builders.proc import scan_processes
 from builders.real_etcd import supports_revision_bump
 from holdfast.local import stack
-from holdfast.local.etcd_binaries import ENV_VAR
-from holdfast.local.home import find
+from holdfast.workstation.etcd_binaries import ENV_VAR
+from holdfast.workstation.home import find
 
 pytestmark = pytest.mark.exhaustive
 PROJECT = Path(__file__).resolve().parents[2]

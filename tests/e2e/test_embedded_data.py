@@ -16,9 +16,9 @@ from builders import embedded
 from builders.capabilities import small_disk
 from holdfast.errors import HoldfastError
 from holdfast.local import data_folder, deploy
-from holdfast.local.plugin.data_files import SNAPSHOTS_BUCKET
 from holdfast.storage.s3 import S3Bucket
 from holdfast.storage.s3_locks import S3Locks
+from holdfast.workstation.data_files import SNAPSHOTS_BUCKET
 
 pytestmark = pytest.mark.exhaustive
 

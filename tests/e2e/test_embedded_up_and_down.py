@@ -15,8 +15,8 @@ from builders.proc import scan_processes
 from builders.waiting import wait_for
 from holdfast.errors import RefusedError
 from holdfast.local import processes, stack
-from holdfast.local.home import Home
 from holdfast.local.localstack import DEFAULT_PORT
+from holdfast.workstation.home import Home
 
 pytestmark = pytest.mark.exhaustive
 

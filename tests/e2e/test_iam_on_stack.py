@@ -50,7 +50,6 @@ from holdfast.engine.restore.records.run_state import PLAN, put_with_hash, run_o
 from holdfast.errors import HoldfastError, RefusedError
 from holdfast.installation.aws import AwsInstallation
 from holdfast.local.deploy import STACK
-from holdfast.local.etcd_binaries import etcd_version
 from holdfast.models.drill import DrillRequest
 from holdfast.models.restore import ChangeRequest
 from holdfast.planning.drills.record_key import new_drill_id
@@ -58,6 +57,7 @@ from holdfast.planning.drills.tools import Release
 from holdfast.planning.naming import MANIFEST, backup_id, backup_key, bundle_key, run_id
 from holdfast.version import release
 from holdfast.wiring import AwsServices
+from holdfast.workstation.etcd_binaries import etcd_version
 
 pytestmark = pytest.mark.exhaustive
 CLUSTER = "people"

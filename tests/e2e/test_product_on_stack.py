@@ -28,12 +28,12 @@ from holdfast.engine.catalogue.signing import load_signed
 from holdfast.engine.evidence.trail import append, entries
 from holdfast.engine.overview.status import fleet_status
 from holdfast.errors import RefusedError
-from holdfast.local import template
-from holdfast.local.etcd_binaries import etcd_version
 from holdfast.models.audit import Configuration
 from holdfast.planning.naming import SNAPSHOT, backup_key, bundle_key, scheduled_run_id
 from holdfast.storage.base import LockState
 from holdfast.storage.s3 import S3Bucket
+from holdfast.workstation import template
+from holdfast.workstation.etcd_binaries import etcd_version
 
 pytestmark = pytest.mark.exhaustive
 DAY = timedelta(days=1)

@@ -24,12 +24,12 @@ from holdfast.engine.drills.drill import Runner
 from holdfast.etcd.format.head import read_head
 from holdfast.etcd.format.live import live_keys
 from holdfast.etcd.format.source import BytesSource
-from holdfast.local.etcd_binaries import etcd_binary
 from holdfast.models.backup import Manifest
 from holdfast.models.credentials import KubernetesAccess
 from holdfast.objects.encryption import parse_encryption_config
 from holdfast.transports.cluster_api import ApiStream
 from holdfast.transports.kubernetes.client import KubernetesApi
+from holdfast.workstation.etcd_binaries import etcd_binary
 
 pytestmark = [pytest.mark.exhaustive, pytest.mark.timeout(900)]
 RBAC, DEFINITIONS = "/apis/rbac.authorization.k8s.io/v1", "/apis/apiextensions.k8s.io/v1/customresourcedefinitions"

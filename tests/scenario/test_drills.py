@@ -32,9 +32,9 @@ from holdfast.engine.drills.records import find_record, list_drills
 from holdfast.errors import RefusedError, TransientError
 from holdfast.etcd.format.live import live_keys
 from holdfast.etcd.format.source import BytesSource
-from holdfast.local.etcd_binaries import etcd_binary
 from holdfast.models.drill import DrillRecord
 from holdfast.planning.naming import FILES, MANIFEST, SNAPSHOT, bundle_key
+from holdfast.workstation.etcd_binaries import etcd_binary
 
 TESTS = Path(__file__).parents[1]
 NEWEST_ETCD, KUBERNETES = TESTS.parent / ".tools/etcd", TESTS.parent / ".tools/kubernetes/bin"

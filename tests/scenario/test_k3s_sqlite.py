@@ -31,13 +31,13 @@ from holdfast.engine.nodes.check import check_cluster
 from holdfast.engine.restore.records.run_state import load_plan, run_of
 from holdfast.etcd.format.live import live_keys
 from holdfast.etcd.format.source import BytesSource
-from holdfast.local.etcd_binaries import etcd_binary
 from holdfast.local.machines.k3s import PASSWORD
 from holdfast.local.machines.kine import KeyValue
 from holdfast.models.continuous_spec import ContinuousSpec
 from holdfast.models.drill import DrillRecord, DrillRequest
 from holdfast.planning.drills.record_key import new_drill_id
 from holdfast.planning.naming import RUNBOOK, backup_key
+from holdfast.workstation.etcd_binaries import etcd_binary
 
 
 @pytest.fixture(scope="module")

@@ -18,10 +18,10 @@ from builders.single_backup import convert_to_gzip, one_backup, only_backup
 from holdfast.engine.backups.inspect import unpack_stream
 from holdfast.engine.catalogue.catalog import load_manifest
 from holdfast.engine.catalogue.signing import public_key_info
-from holdfast.local.etcd_binaries import etcd_binary
 from holdfast.planning.naming import backup_key
 from holdfast.signing.memory import MemorySigningKey
 from holdfast.signing.public_keys import pem
+from holdfast.workstation.etcd_binaries import etcd_binary
 
 RUNBOOK = Path(__file__).resolve().parents[2] / "docs" / "runbooks" / "restore-by-hand.md"
 

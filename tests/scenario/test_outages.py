@@ -21,11 +21,11 @@ from builders.restore_scene import ADDED_PREFIX, RestoreScene, restore_scene
 from holdfast.engine.catalogue.catalog import load_manifest
 from holdfast.engine.services import Services
 from holdfast.errors import HoldfastError
-from holdfast.local.etcd_binaries import etcd_binary
 from holdfast.local.machines.kubeadm_files import KUBELET_CLIENT, MANIFESTS, PKI
 from holdfast.local.machines.waiting import wait_for
 from holdfast.models.health import Diagnosis
 from holdfast.models.restore import ChangeRun
+from holdfast.workstation.etcd_binaries import etcd_binary
 
 pytestmark = [pytest.mark.exhaustive, pytest.mark.timeout(600)]
 QUOTA = "--quota-backend-bytes=8000000"

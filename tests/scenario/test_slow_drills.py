@@ -13,13 +13,13 @@ import pytest
 from builders.control_plane import PROGRAMS, require_programs
 from builders.proc import scan_processes
 from holdfast.errors import HoldfastError
-from holdfast.local.etcd_binaries import etcd_binary
 from holdfast.models.run import ErrorInfo
 from holdfast.planning.drills.verdict import result_of
 from holdfast.testbed.certificate import CERTIFICATE, KEY, write_certificate
 from holdfast.testbed.etcd import EtcdClient
 from holdfast.testbed.local import LocalTestbed
 from holdfast.testbed.process import Deadline, Process
+from holdfast.workstation.etcd_binaries import etcd_binary
 
 
 def pid_of(testbed: LocalTestbed, program: str) -> int:

@@ -13,8 +13,8 @@ from pathlib import Path
 
 import pytest
 
-from holdfast.local import artifacts
 from holdfast.version import release
+from holdfast.workstation import artifacts
 from template.stack import ROOT, functions, resources
 
 pytestmark = pytest.mark.builds
@@ -49,7 +49,7 @@ def test_layers_contain_no_workstation_tools(unpacked: Path) -> None:
     assert {path.name for path in unpacked.iterdir()} == {"python"}
     holdfast = {path.name for path in (unpacked / "python" / "holdfast").iterdir()}
     assert "handler.py" in holdfast
-    assert not {"cli", "deployment", "local", "project"} & holdfast
+    assert not {"cli", "deployment", "local", "project", "workstation"} & holdfast
     assert not {"rich", "typer", "uv"} & {path.name for path in (unpacked / "python").iterdir()}
 
 

@@ -15,9 +15,9 @@ from pathlib import Path
 import pytest
 from hatch_build import PROJECT_FILES
 
-from holdfast.local.commands import uv
-from holdfast.local.etcd_binaries import ENV_VAR
 from holdfast.version import release
+from holdfast.workstation.commands import uv
+from holdfast.workstation.etcd_binaries import ENV_VAR
 
 PROJECT = Path(__file__).resolve().parents[2]
 SNAPSHOT = PROJECT / "tests" / "data" / "kubeadm-b.db.zst"
@@ -87,7 +87,7 @@ folder.close()
 def test_the_wheel_has_the_files_that_the_demo_needs(installed: Path, tmp_path: Path) -> None:
     """Covers only the preparation; tests/e2e/test_demo.py runs the whole demo in a clone."""
     code = """
-from holdfast.local import template
+from holdfast.workstation import template
 from holdfast.local.demo.workspace import prepare
 folder = prepare(print)
 paths = list(template.local_paths(template.read(folder.home.template), folder.home.root))

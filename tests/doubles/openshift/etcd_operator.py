@@ -16,8 +16,8 @@ from doubles.openshift.seed import Object, condition, require_kind, secret
 from doubles.openshift.static_pods import StaticPodOperator, digest
 from doubles.openshift.vendor import major_minor
 from holdfast.errors import HoldfastError
-from holdfast.local.etcd_binaries import etcd_binary
 from holdfast.models.etcd import EtcdFacts
+from holdfast.workstation.etcd_binaries import etcd_binary
 
 QUORUM_GUARD_OVERRIDE = "useUnsupportedUnsafeNonHANonProductionUnstableEtcd"
 MIN_SAFE_VOTERS = 3

@@ -17,10 +17,10 @@ from builders.object_backups import RestrictedBucket
 from builders.services import START
 from builders.single_backup import CLUSTER
 from holdfast.engine.drills.records import write_record
-from holdfast.local.etcd_binaries import etcd_version
 from holdfast.local.pki import issue_ca
 from holdfast.models.drill import DrillResult
 from holdfast.planning.drills.record_key import record_key
+from holdfast.workstation.etcd_binaries import etcd_version
 
 
 @pytest.fixture

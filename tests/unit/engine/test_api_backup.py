@@ -25,13 +25,13 @@ from holdfast.engine.drills.drill import Runner
 from holdfast.engine.evidence.report import build_report
 from holdfast.engine.objects.find import recent_deletions
 from holdfast.errors import TransientError
-from holdfast.local.etcd_binaries import etcd_binary
 from holdfast.models.evidence import Period
 from holdfast.models.listing import ApiListing
 from holdfast.models.retention import RetentionSpec
 from holdfast.planning.text.evidence import summary
 from holdfast.planning.text.listing import describe_gaps, gap_warnings
 from holdfast.transports.cluster_api import ApiStream
+from holdfast.workstation.etcd_binaries import etcd_binary
 
 PEM = f"-----BEGIN PRIVATE KEY-----\n{'A' * 64}\n-----END PRIVATE KEY-----\n"
 

@@ -27,8 +27,8 @@ from holdfast.etcd.format.source import BytesSource
 from holdfast.etcd.format.writer import write_pages
 from holdfast.etcd.wal.log import read_log
 from holdfast.etcd.wal.requests import Message
-from holdfast.local.etcd_binaries import etcd_binary
 from holdfast.models.salvage import SalvageReport
+from holdfast.workstation.etcd_binaries import etcd_binary
 
 type Keys = dict[str, tuple[int, str]]
 

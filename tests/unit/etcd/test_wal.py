@@ -19,8 +19,8 @@ from holdfast.etcd.format.writer import write_pages
 from holdfast.etcd.wal.log import read_log
 from holdfast.etcd.wal.requests import Message, UnknownRequestError, parse_request
 from holdfast.etcd.wal.salvage import Base, salvage
-from holdfast.local.etcd_binaries import etcd_binary
 from holdfast.models.salvage import SalvageReport
+from holdfast.workstation.etcd_binaries import etcd_binary
 
 type Files = Mapping[str, bytes]
 PROGRAMS = etcd_binary("etcd").parent

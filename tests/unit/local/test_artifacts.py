@@ -7,7 +7,7 @@ from pathlib import Path
 import pytest
 
 from holdfast.errors import InvalidInputError, PermanentError
-from holdfast.local.artifacts import Source, archive, sources_digest
+from holdfast.workstation.artifacts import Source, archive, sources_digest
 
 
 def ignore(_: str) -> None:

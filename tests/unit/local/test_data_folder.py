@@ -11,7 +11,7 @@ from builders import embedded
 from builders.capabilities import NOBODY, require_chown
 from holdfast.errors import HoldfastError
 from holdfast.local import data_folder, stack
-from holdfast.local.plugin.data_files import SIGNING_KEY, STAGING, DataFiles
+from holdfast.workstation.data_files import SIGNING_KEY, STAGING, DataFiles
 
 
 @pytest.fixture

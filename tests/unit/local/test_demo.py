@@ -16,9 +16,9 @@ from holdfast.local.demo import workspace
 from holdfast.local.demo.distributions import DEFAULT, DemoDistribution, scene_of
 from holdfast.local.demo.figures import Comparison
 from holdfast.local.demo.k3s import K3sScene
-from holdfast.local.home import Home
 from holdfast.local.machines.k3s import ServerCluster
 from holdfast.models.etcd import HashKV
+from holdfast.workstation.home import Home
 
 HASH = HashKV(hash=7, revision=99, compact_revision=-1)
 

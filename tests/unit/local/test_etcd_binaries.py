@@ -5,7 +5,7 @@ from pathlib import Path
 import pytest
 
 from holdfast.errors import PermanentError
-from holdfast.local.etcd_binaries import ENV_VAR, etcd_binary
+from holdfast.workstation.etcd_binaries import ENV_VAR, etcd_binary
 
 
 @pytest.fixture

@@ -5,7 +5,7 @@ from pathlib import Path
 import pytest
 
 from builders.clones import clone_in
-from holdfast.local import home
+from holdfast.workstation import home
 
 
 @pytest.fixture(autouse=True)

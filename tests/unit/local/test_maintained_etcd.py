@@ -16,10 +16,10 @@ from builders.https_server import https_server
 from builders.messages import mentions
 from holdfast.engine.drills.tools import machine_arch
 from holdfast.local.environments import locate_etcd
-from holdfast.local.etcd_binaries import ENV_VAR
-from holdfast.local.home import Home
 from holdfast.local.maintained_etcd import OFFICIAL_VERSION, fetch_etcd
 from holdfast.local.pki import issue_ca
+from holdfast.workstation.etcd_binaries import ENV_VAR
+from holdfast.workstation.home import Home
 
 TOOLS = ("etcd", "etcdctl", "etcdutl")
 NAME = f"etcd-v{OFFICIAL_VERSION}-linux-{machine_arch()}"

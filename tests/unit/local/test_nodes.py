@@ -7,8 +7,8 @@ import pytest
 from builders import embedded
 from holdfast.errors import InvalidInputError
 from holdfast.local import nodes
-from holdfast.local.home import Home
 from holdfast.local.plugin.ssm_nodes import ManagedNode, managed_node
+from holdfast.workstation.home import Home
 
 INSTANCE = "i-0123456789abcdef0"
 

@@ -6,9 +6,9 @@ import pytest
 from hatch_build import PROJECT_FILES
 
 from holdfast.errors import InvalidInputError
-from holdfast.local import project
 from holdfast.local.demo.workspace import SNAPSHOT
-from holdfast.local.template import local_paths, read
+from holdfast.workstation import project
+from holdfast.workstation.template import local_paths, read
 
 PROJECT = Path(__file__).resolve().parents[3]
 

@@ -6,7 +6,7 @@ import pytest
 
 from builders.embedded import PROBE_TEMPLATE, PROJECT
 from holdfast.errors import InvalidInputError
-from holdfast.local.template import LocalPath, local_paths, read, with_locations
+from holdfast.workstation.template import LocalPath, local_paths, read, with_locations
 
 TEMPLATE = """
 Transform: AWS::Serverless-2016-10-31

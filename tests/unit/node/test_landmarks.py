@@ -6,7 +6,7 @@ from pathlib import Path
 import holdfast
 from builders.real_etcd import running_etcd
 from builders.wal_writer import message
-from holdfast.local.etcd_binaries import etcd_binary
+from holdfast.workstation.etcd_binaries import etcd_binary
 
 SOURCE = Path(holdfast.__file__).parent
 CALLS = {"node/etcd_facts.sh": "list_folder", "distributions/k3s/scripts/k3s_etcd_facts.sh": "list_landmarks"}

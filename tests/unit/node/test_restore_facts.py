@@ -17,9 +17,9 @@ from builders.real_etcd import supports_revision_bump
 from builders.restore_node import RestoreNode
 from builders.surveyed_files import survey_of
 from holdfast.distributions.kubeadm.values import facts_command
-from holdfast.local.etcd_binaries import etcd_version
 from holdfast.local.machines import kubeadm_files
 from holdfast.models.restore import PodFile, RestoreFacts
+from holdfast.workstation.etcd_binaries import etcd_version
 
 NAMES = ("etcd", "kube-apiserver", "kube-controller-manager", "kube-scheduler")
 SIDECAR_POD = """apiVersion: v1

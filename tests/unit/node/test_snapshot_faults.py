@@ -20,8 +20,8 @@ from builders.real_etcd import RealEtcd, two_free_ports
 from builders.s3_server import client_of
 from builders.shell import ScriptResult, Shell
 from builders.waiting import wait_for
-from holdfast.local.etcd_binaries import etcd_binary
 from holdfast.local.pki import issue_ca
+from holdfast.workstation.etcd_binaries import etcd_binary
 
 ETCDCTL = etcd_binary("etcdctl")
 EVERY_TIME = 99

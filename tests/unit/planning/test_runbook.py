@@ -13,7 +13,6 @@ from builders.messages import mentions
 from builders.restore_shapes import KUBEADM, NOW, Shape, backup, observed_cluster, one_down, replacement, request, spec
 from holdfast.engine.backups.backup_runbook import runbook_of_backup
 from holdfast.etcd.format.trailer import TRAILER_BYTES
-from holdfast.local.etcd_binaries import etcd_binary, etcd_version
 from holdfast.models.plan import Finding
 from holdfast.models.restore import RestoreMode, RestorePlan
 from holdfast.planning.restores.approvals.gate import restored_revision
@@ -21,6 +20,7 @@ from holdfast.planning.restores.execution.restore_plan import plan_restore, revi
 from holdfast.planning.restores.plan.replace_plan import plan_replacement
 from holdfast.planning.runbooks.runbook import Buckets, runbook
 from holdfast.planning.runbooks.runbook_blocks import revision_bump_block
+from holdfast.workstation.etcd_binaries import etcd_binary, etcd_version
 
 BUCKETS = Buckets(snapshots="our-snapshots", secrets="our-secrets")
 

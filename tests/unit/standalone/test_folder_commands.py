@@ -18,7 +18,7 @@ from builders.webhook_receiver import receiver
 from holdfast.engine.evidence.recording import record_configuration
 from holdfast.engine.registry.clusters import apply_cluster
 from holdfast.errors import TransientError
-from holdfast.local.plugin.data_files import DataFiles
+from holdfast.workstation.data_files import DataFiles
 
 HOURLY = {"rate": "1 hour"}
 

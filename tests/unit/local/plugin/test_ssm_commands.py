@@ -10,8 +10,8 @@ from builders import embedded
 from builders.node import Node
 from builders.waiting import wait_for
 from holdfast.local import nodes
-from holdfast.local.home import Home
 from holdfast.local.plugin.ssm_commands import RunCommands, SsmApiError
+from holdfast.workstation.home import Home
 
 INSTANCE = "mi-0123456789abcdef0"
 

@@ -129,7 +129,7 @@ def _stack_missing(name: str, account: str, region: str) -> PermanentError:
 def _with_embedded_hint(hint: str) -> str:
     """If an embedded stack is running, append instructions for using it. Commands never select it automatically."""
     from holdfast.local import stack
-    from holdfast.local.home import find
+    from holdfast.workstation.home import find
 
     try:
         running = stack.status(find())

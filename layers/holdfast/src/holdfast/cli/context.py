@@ -79,8 +79,8 @@ class Session:
     def folder(self) -> "DataFolder":
         """The data folder that the options select. `main` closes it."""
         from holdfast.cli.output.render import print_note
-        from holdfast.local.folder_checks import is_missing
         from holdfast.standalone.folder import DataFolder, MissingFolder
+        from holdfast.workstation.folder_checks import is_missing
 
         root, is_seen = self.folder_path, COMPLETION_VARIABLE not in os.environ
         if not self.creates_folder and is_missing(root):
@@ -107,7 +107,7 @@ class Session:
     def refuse_missing_folder(self) -> None:
         """For commands whose success says that all is well. Raises PermanentError `file_failed`."""
         if self.options.data:
-            from holdfast.local.folder_checks import is_missing, missing_folder
+            from holdfast.workstation.folder_checks import is_missing, missing_folder
 
             if is_missing(self.folder_path):
                 raise missing_folder(self.folder_path)

@@ -13,8 +13,8 @@ from holdfast.aws import error_code, outputs_of, tag_list
 from holdfast.deployment.decisions import ChangeKind
 from holdfast.deployment.target import ERRORS, Target
 from holdfast.errors import PermanentError
-from holdfast.local.deploy import CAPABILITIES, failure_reasons
 from holdfast.planning.text.figures import plural
+from holdfast.workstation.stack_build import CAPABILITIES, failure_reasons
 
 POLL_S = 2.0
 # CloudFormation's messages for an empty change set.

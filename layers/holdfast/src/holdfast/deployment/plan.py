@@ -22,8 +22,8 @@ from holdfast.deployment.decisions import (
 from holdfast.deployment.legacy_log_groups import log_groups_to_retain
 from holdfast.deployment.target import Target
 from holdfast.deployment.uploads import Uploads
-from holdfast.local import deploy, project, template
-from holdfast.local.home import Home
+from holdfast.workstation import project, stack_build, template
+from holdfast.workstation.home import Home
 
 # The template parameter for CloudFormation's service role.
 ROLE_PARAMETER = "DeploymentRole"
@@ -71,7 +71,7 @@ def plan_deployment(
     kind = kind_of_change(target.stack, stack)
     if kind == "UPDATE" and moves_storage(overrides, previous):
         progress("warning: Storage names another location; Holdfast loses access to the backups you do not copy there")
-    content, files = deploy.build(home.template, home.builds, progress)
+    content, files = stack_build.build(home.template, home.builds, progress)
     if kind == "UPDATE":
         content["Resources"] |= log_groups_to_retain(target, content["Resources"])
     uploads = Uploads(target, request.bucket)

@@ -20,16 +20,10 @@ from pydantic import ValidationError
 from holdfast.engine.services import Services
 from holdfast.errors import InvalidInputError, PermanentError, RefusedError
 from holdfast.local import deploy
-from holdfast.local.folder_checks import (
-    ensure_signing_key,
-    make_private,
-    read_signing_key,
-    rebuild_table,
-    refuse_other_files,
-    unusable_folder,
-)
-from holdfast.local.home import Home
-from holdfast.local.plugin.data_files import (
+from holdfast.models.continuous import CaptureState
+from holdfast.settings import Settings
+from holdfast.wiring import AwsServices
+from holdfast.workstation.data_files import (
     CAPTURES,
     CREDENTIALS,
     SECRETS_BUCKET,
@@ -37,9 +31,15 @@ from holdfast.local.plugin.data_files import (
     DataFiles,
     create_folder,
 )
-from holdfast.models.continuous import CaptureState
-from holdfast.settings import Settings
-from holdfast.wiring import AwsServices
+from holdfast.workstation.folder_checks import (
+    ensure_signing_key,
+    make_private,
+    read_signing_key,
+    rebuild_table,
+    refuse_other_files,
+    unusable_folder,
+)
+from holdfast.workstation.home import Home
 
 
 def prepare(folder: Path, home: Home, progress: Callable[[str], None] = lambda _: None) -> None:

@@ -4,8 +4,6 @@ Always creates a new stack, because LocalStack 4.14.0 silently ignores updates t
 """
 
 import json
-import re
-import textwrap
 import time
 from collections.abc import Callable, Mapping, Sequence
 from concurrent.futures import ThreadPoolExecutor
@@ -17,16 +15,14 @@ from botocore.config import Config
 
 from holdfast.aws import outputs_of
 from holdfast.errors import PermanentError
-from holdfast.local import artifacts, locks, template
+from holdfast.workstation import template
+from holdfast.workstation.stack_build import CAPABILITIES, failure_reasons
 
 REGION = "eu-west-1"
 ARTIFACTS_BUCKET = "holdfast-artifacts"
 STACK = "holdfast"
-# Failure reasons are truncated, because LocalStack's parser errors list every token that it expected.
-MAX_REASON_CHARACTERS = 400
 POLL_S = 1.5
 DEADLINE_S = 600.0  # a busy machine needs several minutes
-CAPABILITIES = ["CAPABILITY_IAM", "CAPABILITY_NAMED_IAM", "CAPABILITY_AUTO_EXPAND"]
 
 
 def client(service: str, endpoint: str) -> Any:
@@ -39,21 +35,6 @@ def client(service: str, endpoint: str) -> Any:
         aws_secret_access_key="test",  # noqa: S106 - LocalStack accepts any
         config=Config(retries={"max_attempts": 2}, max_pool_connections=8),
     )
-
-
-def build(path: Path, builds: Path, progress: Callable[[str], None]) -> tuple[dict[str, Any], dict[str, Path]]:
-    """Return the parsed template and the built files, keyed by the logical id of the resource that uses each."""
-    content = template.with_build_id(template.read(path), path.parent)
-    files: dict[str, Path] = {}
-    for local in template.local_paths(content, path.parent):
-        if local.path.is_file():
-            files[local.logical_id] = local.path
-            continue
-        target = f"build-{local.logical_id}" if local.build_method == "makefile" else None
-        source = artifacts.Source(local.logical_id, local.path, target)
-        with locks.acquire(builds / "lock"):  # stacks that start at the same time share one build
-            files[local.logical_id] = artifacts.archive(source, builds, progress).path
-    return content, files
 
 
 def deploy(
@@ -115,16 +96,3 @@ def _outputs(cloudformation: Any, events: Sequence[Mapping[str, Any]]) -> dict[s
     if stack["StackStatus"] != "CREATE_COMPLETE":
         raise PermanentError("deploy_failed", f"the stack is {stack['StackStatus']}:\n{failure_reasons(stack, events)}")
     return outputs_of(stack)
-
-
-def failure_reasons(stack: Mapping[str, Any], events: Sequence[Mapping[str, Any]]) -> str:
-    """Return one line per failed resource that has a reason, except those that another failure cancelled."""
-    failed = [
-        each for each in events if each["ResourceStatus"].endswith("_FAILED") and each.get("ResourceStatusReason")
-    ]
-    lines = [
-        f"  {event['LogicalResourceId']}: {textwrap.shorten(event['ResourceStatusReason'], MAX_REASON_CHARACTERS)}"
-        for event in failed
-        if not re.fullmatch(r"Resource \w+ cancelled", event["ResourceStatusReason"])
-    ]
-    return "\n".join(lines) or f"  {stack.get('StackStatusReason', 'no reason given')}"

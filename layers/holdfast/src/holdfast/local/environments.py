@@ -7,9 +7,9 @@ from collections.abc import Callable
 from dataclasses import dataclass
 from pathlib import Path
 
-from holdfast.local import etcd_binaries, locks
-from holdfast.local.commands import MIRROR_HINT, python_3_13, run, uv
-from holdfast.local.home import Home
+from holdfast.workstation import etcd_binaries, locks
+from holdfast.workstation.commands import MIRROR_HINT, python_3_13, run, uv
+from holdfast.workstation.home import Home
 
 REQUIREMENTS_STAMP = "requirements.sha256"
 PLUGIN_STAMP = "plugin.sha256"

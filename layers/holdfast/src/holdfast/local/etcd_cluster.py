@@ -12,12 +12,12 @@ from typing import Self
 from holdfast.errors import HoldfastError, PermanentError, TransientError
 from holdfast.etcd.base import EtcdDeadlines
 from holdfast.etcd.client import GrpcEtcdCluster
-from holdfast.local.etcd_binaries import EtcdTool, etcd_binary
 from holdfast.local.etcd_member import LocalMember, free_port
 from holdfast.local.etcd_writer import EtcdWriter
 from holdfast.local.pki import CertificateAuthority, issue_ca
 from holdfast.models.credentials import EtcdTls
 from holdfast.models.etcd import EtcdFacts
+from holdfast.workstation.etcd_binaries import EtcdTool, etcd_binary
 
 START_ATTEMPTS = 4
 # etcd's suggested maximum. With the default quota of 2 GiB, restoring a larger snapshot would trigger a NOSPACE alarm.

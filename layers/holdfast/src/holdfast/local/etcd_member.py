@@ -7,9 +7,9 @@ import subprocess
 from dataclasses import dataclass
 from pathlib import Path
 
-from holdfast.local.etcd_binaries import etcd_binary
 from holdfast.local.pki import CertificateAuthority
 from holdfast.testbed.child import kill_with_parent_argv
+from holdfast.workstation.etcd_binaries import etcd_binary
 
 # etcd's defaults are 100 and 1,000 ms. A shorter election timeout elects the first leader in under a second.
 _HEARTBEAT_MS = 100

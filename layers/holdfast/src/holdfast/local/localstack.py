@@ -14,7 +14,7 @@ from holdfast.errors import PermanentError, RefusedError
 from holdfast.local import processes
 from holdfast.local.deploy import REGION
 from holdfast.local.environments import CATALOG, Environments
-from holdfast.local.home import Home
+from holdfast.workstation.home import Home
 
 DEFAULT_PORT = 4566  # LocalStack's default, so that a saved AWS_ENDPOINT_URL keeps working
 READY_DEADLINE_S = 90.0

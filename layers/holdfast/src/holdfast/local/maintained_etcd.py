@@ -10,11 +10,11 @@ from typing import get_args
 
 from holdfast.engine.drills.tools import MAX_TOOL_BYTES, machine_arch, verified_programs
 from holdfast.errors import HoldfastError
-from holdfast.local import locks
-from holdfast.local.commands import run
-from holdfast.local.etcd_binaries import EtcdTool
 from holdfast.planning.drills.tools import Release, parse_checksum
 from holdfast.testbed.download import download
+from holdfast.workstation import locks
+from holdfast.workstation.commands import run
+from holdfast.workstation.etcd_binaries import EtcdTool
 
 OFFICIAL_VERSION = "3.5.30"
 _TOOLS = get_args(EtcdTool)

@@ -10,8 +10,8 @@ from pathlib import Path
 from pydantic import TypeAdapter, ValidationError
 
 from holdfast.errors import InvalidInputError
-from holdfast.local.home import Home
 from holdfast.models.cluster import InstanceId
+from holdfast.workstation.home import Home
 
 # The tags that Holdfast's roles require on a node (template.yaml).
 TAGS = {"holdfast": "node"}

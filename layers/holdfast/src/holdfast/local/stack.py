@@ -15,8 +15,9 @@ from typing import Literal
 from pydantic import BaseModel, ConfigDict
 
 from holdfast.errors import InvalidInputError, RefusedError
-from holdfast.local import deploy, environments, localstack, locks, processes, project
-from holdfast.local.home import Home
+from holdfast.local import deploy, environments, localstack, processes
+from holdfast.workstation import locks, project, stack_build
+from holdfast.workstation.home import Home
 
 ACCOUNT = "000000000000"
 INSTALLATION_VARIABLES = ("HOLDFAST_CONTEXT", "HOLDFAST_DATA", "HOLDFAST_STACK")
@@ -103,7 +104,7 @@ def up(
             data_folder.prepare(data, home, progress)
         project.ensure_copied(home.root)
         installed = environments.ensure(home, progress)
-        content, files = deploy.build(home.template, home.builds, progress)
+        content, files = stack_build.build(home.template, home.builds, progress)
         stack_id = uuid.uuid4().hex
         _write(home.state, {"stack_id": stack_id})
         try:

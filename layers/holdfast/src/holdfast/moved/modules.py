@@ -61,6 +61,8 @@ _GROUPED = {
         """,
     },
 }
+# The modules of `local` that data folders and deployments need too.
+_SHARED = "artifacts commands demo.signals etcd_binaries folder_checks home locks plugin.data_files project template"
 MODULES: Mapping[str, tuple[str, ...]] = {
     **{
         f"{parent}.{name}": (f"{parent}.{package}.{name}",)
@@ -68,6 +70,7 @@ MODULES: Mapping[str, tuple[str, ...]] = {
         for package, names in packages.items()
         for name in names.split()
     },
+    **{f"holdfast.local.{name}": (f"holdfast.workstation.{name.rpartition('.')[2]}",) for name in _SHARED.split()},
     "holdfast.credentials.saved": ("holdfast.credentials.decoding",),
     "holdfast.distributions.gke.kubeception_words": ("holdfast.distributions.gke.kubeception_runbook",),
     "holdfast.rancher.by_action": ("holdfast.rancher.v3_operations",),

@@ -33,13 +33,13 @@ from holdfast.executions.base import ExecutionView
 from holdfast.executions.processes import Processes
 from holdfast.executions.runner import Runner
 from holdfast.executions.sqlite import Execution
-from holdfast.local import folder_checks
-from holdfast.local.folder_checks import STATE
-from holdfast.local.plugin.data_files import CREDENTIALS, DataFiles, create_folder
 from holdfast.standalone.functions import Functions, LocalFunction
 from holdfast.standalone.interruptions import describe_interruption
 from holdfast.standalone.rebuild import rebuild_if_needed
 from holdfast.wiring.folder import FolderParts, FolderServices
+from holdfast.workstation import folder_checks
+from holdfast.workstation.data_files import CREDENTIALS, DataFiles, create_folder
+from holdfast.workstation.folder_checks import STATE
 
 if TYPE_CHECKING:
     from cryptography.hazmat.primitives.asymmetric.ec import EllipticCurvePrivateKey

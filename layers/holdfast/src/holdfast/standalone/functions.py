@@ -18,7 +18,7 @@ from typing import TYPE_CHECKING, Any
 
 from holdfast.errors import FAMILIES, HoldfastError, PermanentError, TransientError
 from holdfast.executions.asl import Json, StatesError, checked
-from holdfast.local import project
+from holdfast.workstation import project
 
 if TYPE_CHECKING:
     from holdfast.engine.services import Services

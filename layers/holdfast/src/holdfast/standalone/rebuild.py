@@ -13,10 +13,10 @@ from holdfast.database import Database
 from holdfast.engine.evidence.trail import entries
 from holdfast.engine.services import Services
 from holdfast.errors import HoldfastError, none_on
-from holdfast.local.folder_checks import rebuild_table
 from holdfast.models.audit import Configuration
 from holdfast.models.cluster import ClusterSpec
 from holdfast.models.schedule import Purpose
+from holdfast.workstation.folder_checks import rebuild_table
 
 # The newest record of each cluster that the SQLite file is known to reflect.
 _SEEN = "seen records"

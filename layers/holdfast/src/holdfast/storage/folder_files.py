@@ -1,6 +1,6 @@
 """Durable changes to the files of a data folder, from any number of threads and processes.
 
-The layout is that of local/plugin/data_files.py, which runs inside LocalStack and cannot share this code. A change is
+The layout is that of workstation/data_files.py, which runs inside LocalStack and cannot share this code. A change is
 on disk when its method returns, and a crash leaves either the old or the new file.
 
 A file is synced to disk before it gets its name, so a crash or a full disk leaves no partial object.

@@ -48,7 +48,7 @@ def deploy(
     from holdfast.cli.learn.local import progress_printer
     from holdfast.deployment.plan import DeployRequest, plan_deployment
     from holdfast.deployment.target import resolve_target
-    from holdfast.local.home import find
+    from holdfast.workstation.home import find
 
     session = session_of(context)
     session.require_aws("holdfast deploy")

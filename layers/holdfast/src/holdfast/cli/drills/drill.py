@@ -108,8 +108,8 @@ def _run_here(
     session: Session, request: "DrillRequest", drill_id: str, work_dir: Path | None, timeout: int | None
 ) -> "DrillRecord":
     from holdfast.engine.drills.drill import Runner, run_drill
-    from holdfast.local.demo.signals import termination_as_interrupt
-    from holdfast.local.etcd_binaries import etcd_folder
+    from holdfast.workstation.etcd_binaries import etcd_folder
+    from holdfast.workstation.signals import termination_as_interrupt
 
     with termination_as_interrupt(), spinner(f"restoring {_subject(request)}") as status:
         runner = Runner(

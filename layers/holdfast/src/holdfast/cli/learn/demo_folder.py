@@ -7,9 +7,9 @@ from functools import partial
 from pathlib import Path
 
 from holdfast.local.demo.in_process import Installation
-from holdfast.local.folder_checks import STATE
 from holdfast.standalone.folder import DataFolder
 from holdfast.standalone.scheduler import Scheduler
+from holdfast.workstation.folder_checks import STATE
 
 
 @contextmanager

@@ -52,7 +52,7 @@ def replace_doc_paths(text: str) -> str:
 
 
 def _pages() -> Mapping[str, Path]:
-    from holdfast.local import project
+    from holdfast.workstation import project
 
     root = project.editable_clone(project.PACKAGE) or project.BUNDLED
     return dict(_pages_in(root))

@@ -51,7 +51,7 @@ def up(
     start from the same folder has the clusters, credentials, schedules and backups again.
     """
     from holdfast.local import stack
-    from holdfast.local.home import find
+    from holdfast.workstation.home import find
 
     options = session_of(context).parsed_options
     if data is None and options.data and "data" in options.explicit:
@@ -70,7 +70,7 @@ def up(
 def down(context: typer.Context) -> None:
     """Stop the embedded stack. Discards its backups, unless it was started with --data."""
     from holdfast.local import stack
-    from holdfast.local.home import find
+    from holdfast.workstation.home import find
 
     stopped = stack.down(find())
     print_result(
@@ -84,7 +84,7 @@ def down(context: typer.Context) -> None:
 def status(context: typer.Context) -> None:
     """Show whether the embedded stack is running, and its addresses."""
     from holdfast.local import stack
-    from holdfast.local.home import find
+    from holdfast.workstation.home import find
 
     running = stack.status(find())
     print_result(

@@ -95,7 +95,7 @@ def _lost_clusters(session: Session, driver: str) -> "list[LostCluster]":
     """A diagnosis creates no data folder, and works without a sound one."""
     from holdfast.engine.registry.lost_clusters import find_lost_clusters
     from holdfast.errors import HoldfastError
-    from holdfast.local.folder_checks import is_missing
+    from holdfast.workstation.folder_checks import is_missing
 
     try:
         return [] if is_missing(session.folder_path) else find_lost_clusters(session.services, driver)

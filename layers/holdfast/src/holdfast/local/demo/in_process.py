@@ -26,16 +26,16 @@ from holdfast.local.demo.kubeadm import KubeadmScene
 from holdfast.local.demo.measurements import figures_of
 from holdfast.local.demo.recovery import approve_and_restore
 from holdfast.local.demo.scene import ADDED, MEMBERS, Scene
-from holdfast.local.demo.signals import signals_ignored, termination_as_interrupt
 from holdfast.local.demo.source import Source, SourceCluster
 from holdfast.local.demo.ssh_server import ssh_server
 from holdfast.local.demo.story import DemoResult, LoadSpec
 from holdfast.local.demo.view import DemoView
 from holdfast.local.demo.workspace import CLUSTER_ID, Folder
-from holdfast.local.folder_checks import STATE
 from holdfast.local.machines.keys import host_key
 from holdfast.models.drill_schedule import DrillSpec
 from holdfast.pages.fleet import fleet_page
+from holdfast.workstation.folder_checks import STATE
+from holdfast.workstation.signals import signals_ignored, termination_as_interrupt
 
 _SSH_SECRET = f"holdfast/{CLUSTER_ID}/ssh"
 

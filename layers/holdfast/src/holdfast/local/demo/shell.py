@@ -10,9 +10,9 @@ from pathlib import Path
 
 from holdfast.local.demo.kubeadm import KubeadmScene
 from holdfast.local.demo.workspace import CLUSTER_ID, Folder
-from holdfast.local.etcd_binaries import etcd_binary
 from holdfast.local.machines.kubeadm_files import PKI
 from holdfast.local.stack import INSTALLATION_VARIABLES, StackInfo
+from holdfast.workstation.etcd_binaries import etcd_binary
 
 # It has no schedule, which would start backups in the middle of the tutorial.
 CLUSTER_YAML = f"""\

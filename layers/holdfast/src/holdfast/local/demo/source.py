@@ -9,8 +9,8 @@ from types import TracebackType
 from typing import Self
 
 from holdfast.local.demo.scene import MEMBERS, Scene
-from holdfast.local.demo.signals import signals_ignored
 from holdfast.local.etcd_cluster import LocalEtcd
+from holdfast.workstation.signals import signals_ignored
 
 # The timeout is long because nodes cannot be stopped until their boot has succeeded or failed.
 STOP_TIMEOUT_S = 90.0

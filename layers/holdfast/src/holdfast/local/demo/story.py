@@ -32,7 +32,6 @@ from holdfast.local.demo.measurements import figures_of
 from holdfast.local.demo.recovery import destroy_and_restore
 from holdfast.local.demo.scene import MEMBERS, Scene
 from holdfast.local.demo.shell import run_shell
-from holdfast.local.demo.signals import signals_ignored, termination_as_interrupt
 from holdfast.local.demo.source import Source, SourceCluster
 from holdfast.local.demo.view import DemoView
 from holdfast.local.demo.workspace import CLUSTER_ID, Folder
@@ -42,6 +41,7 @@ from holdfast.models.evidence import EvidenceEvent, Period
 from holdfast.pages.fleet import fleet_page
 from holdfast.settings import Settings
 from holdfast.wiring import AwsServices
+from holdfast.workstation.signals import signals_ignored, termination_as_interrupt
 
 type LoadSpec = Callable[[Path], ClusterSpec]
 

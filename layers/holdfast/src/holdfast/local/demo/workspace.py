@@ -11,15 +11,16 @@ from typing import Any
 import zstandard
 
 from holdfast.errors import InvalidInputError, RefusedError
-from holdfast.local import deploy, environments, locks, nodes, project
-from holdfast.local.commands import python_3_13
+from holdfast.local import deploy, environments, nodes
 from holdfast.local.demo.scene import Scene
 from holdfast.local.demo.source import Source
-from holdfast.local.etcd_binaries import etcd_binary
 from holdfast.local.etcd_cluster import LocalEtcd
-from holdfast.local.home import Home, find
 from holdfast.local.machines.kubeadm_files import PKI
 from holdfast.local.stack import StackInfo
+from holdfast.workstation import locks, project
+from holdfast.workstation.commands import python_3_13
+from holdfast.workstation.etcd_binaries import etcd_binary
+from holdfast.workstation.home import Home, find
 
 CLUSTER_ID = "demo"
 SECRET = f"holdfast/{CLUSTER_ID}/etcd"

@@ -6,7 +6,7 @@ from collections.abc import Sequence
 from pathlib import Path
 from typing import NamedTuple
 
-from holdfast.local.etcd_binaries import etcd_binary
+from holdfast.workstation.etcd_binaries import etcd_binary
 
 
 class NewMember(NamedTuple):

@@ -8,8 +8,8 @@ import yaml
 from cryptography.hazmat.primitives.asymmetric import ec
 from cryptography.hazmat.primitives.serialization import Encoding, NoEncryption, PrivateFormat, PublicFormat
 
-from holdfast.local.etcd_binaries import etcd_version
 from holdfast.local.pki import CertificateAuthority, KeyPair, issue_ca
+from holdfast.workstation.etcd_binaries import etcd_version
 
 PKI = "/etc/kubernetes/pki"
 MANIFESTS = "/etc/kubernetes/manifests"

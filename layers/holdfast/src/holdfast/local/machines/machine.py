@@ -19,11 +19,11 @@ from pathlib import Path
 from typing import Literal, Self
 
 from holdfast.errors import PermanentError
-from holdfast.local.etcd_binaries import etcd_binary
 from holdfast.local.etcd_member import free_port
 from holdfast.local.machines.keys import HostKey, host_key
 from holdfast.local.machines.waiting import wait_for
-from holdfast.local.project import PACKAGE
+from holdfast.workstation.etcd_binaries import etcd_binary
+from holdfast.workstation.project import PACKAGE
 
 Sudo = Literal["nopasswd", "password", "none", "requiretty"]
 

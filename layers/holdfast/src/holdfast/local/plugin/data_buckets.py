@@ -16,7 +16,7 @@ from localstack.services.s3.models import S3DeleteMarker, S3Object, VersionedKey
 from localstack.services.s3.provider import generate_version_id
 from localstack.services.s3.storage.ephemeral import EphemeralS3ObjectStore, EphemeralS3StoredObject, LockedFileMixin
 
-from holdfast.local.plugin.data_files import BUCKET_FOLDERS, DataFiles
+from holdfast.workstation.data_files import BUCKET_FOLDERS, DataFiles
 
 
 class FolderBackend(EphemeralS3ObjectStore):  # type: ignore[misc] # untyped base class

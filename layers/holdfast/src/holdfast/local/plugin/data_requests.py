@@ -14,7 +14,7 @@ from pathlib import Path
 from typing import Any
 from urllib.parse import quote
 
-from holdfast.local.plugin.data_files import BUCKET_FOLDERS, CAPTURES, CREDENTIALS, DataFiles
+from holdfast.workstation.data_files import BUCKET_FOLDERS, CAPTURES, CREDENTIALS, DataFiles
 
 _LOG = logging.getLogger(__name__)
 _LOCK_CHANGES = ("PutObjectRetention", "PutObjectLegalHold")

@@ -15,7 +15,7 @@ from dataclasses import dataclass
 from pathlib import Path
 
 from holdfast.errors import InvalidInputError, PermanentError
-from holdfast.local.commands import MIRROR_HINT, run, uv
+from holdfast.workstation.commands import MIRROR_HINT, run, uv
 
 EPOCH = (1980, 1, 1, 0, 0, 0)  # the oldest date that a zip entry can have
 COMPRESSION_LEVEL = 4

@@ -7,7 +7,7 @@ from pathlib import Path
 from typing import TYPE_CHECKING
 
 from holdfast.errors import InvalidInputError, PermanentError
-from holdfast.local.plugin.data_files import SIGNING_KEY, STAGING, DataFiles
+from holdfast.workstation.data_files import SIGNING_KEY, STAGING, DataFiles
 
 if TYPE_CHECKING:
     from cryptography.hazmat.primitives.asymmetric.ec import EllipticCurvePrivateKey

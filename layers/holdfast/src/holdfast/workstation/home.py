@@ -4,7 +4,7 @@ import os
 from dataclasses import dataclass
 from pathlib import Path
 
-from holdfast.local import project
+from holdfast.workstation import project
 
 
 @dataclass(frozen=True)

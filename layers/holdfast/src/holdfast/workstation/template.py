@@ -8,8 +8,8 @@ from typing import Any
 import yaml
 
 from holdfast.errors import InvalidInputError
-from holdfast.local.project import SOURCE
 from holdfast.version import build_id
+from holdfast.workstation.project import SOURCE
 
 PATH_PROPERTIES = {
     "AWS::Serverless::Function": "CodeUri",

@@ -1,0 +1,1 @@
+"""Files, builds and programs on the user's machine. Data folders, deployments and the embedded stack share them."""
