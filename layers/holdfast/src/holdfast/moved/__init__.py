@@ -83,7 +83,8 @@ class _MovedModule(_ForwardingModule):
 
     @property
     def __all__(self) -> list[str]:
-        names = {key.partition(":")[2] for key in NAMES if key.startswith(f"{self.__name__}:")}
+        modules = {self.__name__, *MODULES[self.__name__]}
+        names = {key.partition(":")[2] for key in NAMES if key.partition(":")[0] in modules}
         for location in MODULES[self.__name__]:
             names |= {*vars(importlib.import_module(location)), *RENAMED.get(location, ())}
         return sorted(name for name in names if not name.startswith("_") and "." not in name)

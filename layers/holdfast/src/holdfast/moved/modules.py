@@ -71,6 +71,8 @@ MODULES: Mapping[str, tuple[str, ...]] = {
         for name in names.split()
     },
     **{f"holdfast.local.{name}": (f"holdfast.workstation.{name.rpartition('.')[2]}",) for name in _SHARED.split()},
+    "holdfast.engine.restore.before_approval": ("holdfast.moved.retired.before_approval",),
+    "holdfast.planning.backups.legacy_phases": ("holdfast.moved.retired.legacy_phases",),
     "holdfast.credentials.saved": ("holdfast.credentials.decoding",),
     "holdfast.distributions.gke.kubeception_words": ("holdfast.distributions.gke.kubeception_runbook",),
     "holdfast.rancher.by_action": ("holdfast.rancher.v3_operations",),

@@ -2,8 +2,35 @@
 
 from collections.abc import Mapping
 
+# The functions in retired/, by their former package.
+_RETIRED = {
+    "engine": (
+        "backups.companions:pack_companion",
+        "backups.secrets:find_orphaned_secrets",
+        "backups.server_token:token_findings",
+        "continuous.damage:mark_named_damage",
+        "nodes.machines:machines_to_diagnose",
+        "nodes.machines:machines_to_change",
+        "objects.encryption_keys:keys_in_bundle",
+        "restore.inspection.diagnosis:newer_log_end",
+        "restore.inspection.observe:load_backup_for_display",
+        "restore.inspection.observe:load_backup_plan",
+        "restore.source.node_copies:waiting_plan",
+    ),
+    "planning": (
+        "outages.node_health:has_full_disk",
+        "restores.plan.members:count_voters",
+        "restores.source.rivals:import_ahead_of",
+        "text.last_runs:has_recovered",
+    ),
+}
 # Maps the old `module:name` to the new one. `Class.name` is a method, which has become a function that takes `self`.
 NAMES: Mapping[str, str] = {
+    **{
+        f"holdfast.{package}.{name}": f"holdfast.moved.retired.of_{package}:{name.partition(':')[2]}"
+        for package, names in _RETIRED.items()
+        for name in names
+    },
     "holdfast.engine.restore.started:findings_of": "holdfast.engine.restore.stages.node_plan:findings_of",
     "holdfast.engine.restore.started:plan_of": "holdfast.engine.restore.stages.node_plan:plan_of",
     "holdfast.engine.restore.started_stage:Stage": "holdfast.moved.of_started:Stage",
@@ -38,7 +65,7 @@ NAMES: Mapping[str, str] = {
     "holdfast.engine.node_snapshot:PAUSES_S": "holdfast.distributions.openshift.distribution:RETRY_DELAYS_S",
     "holdfast.models.restore_reports:REPORTS": "holdfast.distributions:REPORTS",
     "holdfast.planning.backup_plan:FORCED": "holdfast.distributions.openshift.distribution:FORCE_OVERRIDES",
-    "holdfast.planning.backup_plan:backup_phases": "holdfast.planning.backups.legacy_phases:backup_phases",
+    "holdfast.planning.backup_plan:backup_phases": "holdfast.moved.retired.legacy_phases:backup_phases",
     "holdfast.planning.members:OPENSHIFT": "holdfast.distributions.openshift.distribution:NAME",
     "holdfast.planning.rounds:after_round": "holdfast.distributions.openshift.csr:after_round",
     "holdfast.credentials.fields:json_object": "holdfast.credentials.decoding:decode_secret",

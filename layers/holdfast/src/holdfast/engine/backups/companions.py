@@ -71,16 +71,11 @@ def archive_beside(snapshot: Path) -> Path | None:
     return min(snapshot.parent.glob(f"static_kuberesources_{stamp[0]}*.tar.gz"), default=None) if stamp else None
 
 
-def pack_companion(driver: Distribution, path: Path, snapshot: Path, source: PageSource) -> bytes:
-    """Check that `path` belongs to the snapshot, and return it as a gzipped tar.
+def read_companion(driver: Distribution, path: Path, snapshot: Path, source: PageSource) -> Companion:
+    """Check that `path` belongs to the snapshot. Return it as a gzipped tar, and name the files kept and left out.
 
     Raises InvalidInputError `companion_invalid`, or RefusedError `server_token_unfit`.
     """
-    return read_companion(driver, path, snapshot, source).packed
-
-
-def read_companion(driver: Distribution, path: Path, snapshot: Path, source: PageSource) -> Companion:
-    """Like `pack_companion`, but also name the files in `path` that are kept and left out."""
     if driver.companion is None:
         raise _invalid(f"a snapshot of {driver.name} has no companion", "Omit --with.")
     try:
@@ -97,7 +92,7 @@ def read_companion(driver: Distribution, path: Path, snapshot: Path, source: Pag
 def find_companion(driver: Distribution, files: NamedFiles, snapshot: str, source: PageSource) -> Companion | None:
     """Return the first companion among the files that fits the snapshot, or None if there is no candidate.
 
-    If none of the candidates fits, raises the first one's error, which is one of those of `pack_companion`.
+    If none of the candidates fits, raises the first one's error, which is one of those of `read_companion`.
     """
     errors: list[InvalidInputError | RefusedError] = []
     pattern = _NAMES.get(driver.companion or "")

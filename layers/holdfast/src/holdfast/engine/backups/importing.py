@@ -98,7 +98,7 @@ def check_file(
 
     With `force`, doubts about the file's origin and time become warnings. Damage is never overridden. With `new_keys`,
     a kubeadm cluster whose keys are lost gets new ones. Raises the same
-    errors as `open_file`, `time_of_import` and `pack_companion`, and RefusedError `own_snapshot_of_other_cluster`,
+    errors as `open_file`, `time_of_import` and `read_companion`, and RefusedError `own_snapshot_of_other_cluster`,
     `own_snapshot_known`, `server_token_missing`, `bundle_missing` or `backup_possibly_dirty`.
     """
     name = None if name is None else backup_name(name)

@@ -4,14 +4,13 @@ This is a separate phase because only its IAM role may write to the secrets buck
 certificates.
 """
 
-from collections.abc import Set as AbstractSet
 from dataclasses import dataclass
 from datetime import datetime
 
 from holdfast.distributions.base import Distribution
 from holdfast.engine.backups.node_snapshot import URL_LIFETIME_S, survey_of
 from holdfast.engine.backups.urls import script_variables
-from holdfast.engine.catalogue.bundles import backups_with_secrets, secret_keys, with_own_secrets
+from holdfast.engine.catalogue.bundles import secret_keys
 from holdfast.engine.nodes.node_steps import MAX_ATTEMPTS, new_step, parse_step_report, poll_short_steps
 from holdfast.engine.services import Services
 from holdfast.errors import DamagedError, HoldfastError, TransientError
@@ -160,13 +159,3 @@ def secrets_of(services: Services, cluster_id: str, backup: str) -> list[str]:
 
 def remove_secrets(services: Services, cluster_id: str, backup: str) -> None:
     services.secrets_remover.remove(secrets_of(services, cluster_id, backup))
-
-
-def find_orphaned_secrets(services: Services, cluster_id: str, *, known: AbstractSet[str]) -> tuple[str, ...]:
-    """Return the ids of backups that have secrets but no other objects.
-
-    `known` has the ids of the backups with objects in the snapshots bucket. Secrets are orphaned when a removal is
-    interrupted, or when a node uploads them after its run was cleaned up.
-    """
-    secrets = services.secrets_reader
-    return with_own_secrets(secrets, cluster_id, backups_with_secrets(secrets, cluster_id) - known)

@@ -6,15 +6,12 @@ server's secrets bundle (engine/backups/secrets.py).
 
 from holdfast.distributions import distribution_of
 from holdfast.engine.catalogue.bundles import store_one_file_bundle
-from holdfast.engine.nodes.etcd_access import check_server_token, etcd_secret_name
+from holdfast.engine.nodes.etcd_access import etcd_secret_name
 from holdfast.engine.services import Services
 from holdfast.errors import HoldfastError, RefusedError
-from holdfast.etcd.base import EtcdCluster
 from holdfast.models.backup import Manifest
 from holdfast.models.cluster import ClusterSpec
 from holdfast.models.credentials import EtcdTls
-from holdfast.models.etcd import EtcdFacts
-from holdfast.models.plan import Finding
 from holdfast.models.run import BackupState
 from holdfast.planning.naming import TOKEN_BUNDLE
 
@@ -22,11 +19,6 @@ from holdfast.planning.naming import TOKEN_BUNDLE
 def load_etcd_tls(services: Services, spec: ClusterSpec) -> EtcdTls:
     """Return the etcd credentials named in the cluster's file."""
     return services.credentials.etcd_tls(etcd_secret_name(spec))
-
-
-def token_findings(services: Services, spec: ClusterSpec, etcd: EtcdCluster, facts: EtcdFacts) -> tuple[Finding, ...]:
-    """Check that the stored server token matches the database, if the distribution uses such a token."""
-    return check_server_token(spec, load_etcd_tls(services, spec), etcd, facts)
 
 
 def bundle_token(services: Services, spec: ClusterSpec, state: BackupState) -> BackupState:

@@ -59,10 +59,3 @@ def mark_damage_at(services: Services, cluster_id: str, key: str) -> None:
     if key.startswith(log_prefix(cluster_id)):
         files = read_listing(services.reader, cluster_id).files
         mark_damaged_files(services, cluster_id, (file for file in files if file.key == key))
-
-
-def mark_named_damage(services: Services, cluster_id: str, message: str) -> None:
-    """Check the files of the log that a message names."""
-    if log_prefix(cluster_id) in message:
-        files = read_listing(services.reader, cluster_id).files
-        mark_damaged_files(services, cluster_id, (file for file in files if file.key in message))

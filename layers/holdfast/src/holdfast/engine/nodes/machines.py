@@ -169,12 +169,6 @@ def _worth_diagnosing(machines: SortedMachines) -> Collection[str]:
 FOR_DIAGNOSIS = MachineSurvey(_worth_diagnosing, is_urgent=True, is_for_restore=True, landmarks=True)
 
 
-def machines_to_diagnose(services: Services, spec: ClusterSpec, wait: _Wait) -> tuple[ClusterSpec, tuple[str, ...]]:
-    """Also return notes on those left out."""
-    spec, answers = FOR_DIAGNOSIS.run(services, spec, wait)
-    return spec, left_out_notes(answers)
-
-
 def left_out_notes(answers: Pending | None) -> tuple[str, ...]:
     return tuple(f"{each.text}. {each.hint}" for each in left_out_machines(answers))
 
@@ -214,12 +208,6 @@ def survey_for_change(request: ChangeRequest) -> MachineSurvey:
         return {*(machines.own if request.replace in machines.blank else _own(machines)), request.replace}
 
     return MachineSurvey(choose, is_urgent=True, is_for_restore=True)
-
-
-def machines_to_change(
-    services: Services, spec: ClusterSpec, request: ChangeRequest, wait: _Wait = _sleep
-) -> ClusterSpec:
-    return spec if request.objects else survey_for_change(request).run(services, spec, wait)[0]
 
 
 def list_tagged(services: Services, spec: ClusterSpec) -> tuple[TaggedInstance, ...]:

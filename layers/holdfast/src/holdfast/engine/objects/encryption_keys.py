@@ -37,7 +37,7 @@ def keyring_from_bundles(secrets: ObjectReader, manifest: Manifest) -> Keyring:
     """Return the encryption keys from all nodes' bundles, because nodes have different keys during a rotation.
 
     A backup without bundles has no keys. Raises RefusedError `encryption_keys_denied` if the caller may not read
-    bundles, and any error from `keys_in_bundle`.
+    bundles, and DamagedError if a bundle was altered.
     """
     return merge_keyrings(keyrings_by_node(secrets, manifest).values(), manifest)
 
@@ -84,15 +84,8 @@ def merge_keyrings(found: Collection[Keyring], manifest: Manifest) -> Keyring:
     return Keyring(keys, origin, (config for each in found for config in each.configs))
 
 
-def keys_in_bundle(bundle: SecretsBundle, data: bytes) -> Iterator[EncryptionKey]:
-    """Yield the keys of every EncryptionConfiguration in a bundle. Raises DamagedError if the bundle was altered.
-
-    Files are recognized by their content, because the path varies by distribution and by installation.
-    """
-    return (key for config in _configs_in_bundle(bundle, data) for key in config.keys)
-
-
 def _configs_in_bundle(bundle: SecretsBundle, data: bytes) -> Iterator[Keyring]:
+    """Files are recognized by their content, because the path varies by distribution and by installation."""
     hint = "Pass the keys with --encryption-config FILE, or use another backup."
     if hashlib.sha256(data).hexdigest() != bundle.object_sha256:
         raise DamagedError("object_sha256_mismatch", f"{bundle.key} does not match the manifest's SHA-256", hint=hint)

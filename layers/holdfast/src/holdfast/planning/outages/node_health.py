@@ -25,11 +25,10 @@ the line. For a stopped kubelet, only a fatal error is shown.
 from dataclasses import dataclass
 from functools import cached_property
 
-from holdfast.models.etcd import EndpointFailure
 from holdfast.models.health import Check, NodeHealth
 from holdfast.planning.node_facts import ETCD_CLUSTERS_DIFFER
 from holdfast.planning.outages.node_state import NodeState
-from holdfast.planning.outages.subjects.reported_node import DISK_CODES, ETCD
+from holdfast.planning.outages.subjects.reported_node import ETCD
 from holdfast.planning.text.figures import human_bytes
 
 _OK, _UNKNOWN, _ABSENT = (
@@ -37,10 +36,6 @@ _OK, _UNKNOWN, _ABSENT = (
     Check(state="unknown", text="unknown"),
     Check(state="absent", text="-"),
 )
-
-
-def has_full_disk(failure: EndpointFailure) -> bool:
-    return failure.code in DISK_CODES
 
 
 @dataclass(frozen=True, eq=False)

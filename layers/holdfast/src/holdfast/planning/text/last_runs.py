@@ -17,7 +17,6 @@ RUNS_TO_COMPARE = 20
 # How many show the history of a fault: four days of hourly backups.
 RUNS_OF_A_FAULT = 100
 # Longer than the longest interval between freshness checks.
-_RECENT = timedelta(hours=1)
 _MAX_MESSAGE_LENGTH = 200
 # These refusals only mean that another run was in progress.
 _HARMLESS_CODES = frozenset(("lease_held", "cluster_being_changed"))
@@ -94,11 +93,6 @@ def explains_lateness(records: Iterable[RunRecord], expected_s: int | None, now:
     return (
         last is not None and _is_known_failure(last) and (now - last.finished_at).total_seconds() <= (expected_s or 0)
     )
-
-
-def has_recovered(records: Iterable[RunRecord], now: datetime) -> bool:
-    """Return whether a backup has just ended a series of failures."""
-    return any(each.outcome.recovered and now - each.outcome.finished_at < _RECENT for each in records if each.outcome)
 
 
 def is_routine_outcome(outcome: Outcome) -> bool:

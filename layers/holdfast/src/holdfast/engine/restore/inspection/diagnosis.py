@@ -4,33 +4,13 @@ from collections.abc import Sequence
 from datetime import datetime
 
 from holdfast.engine.catalogue.data_loss import find_data_loss
-from holdfast.engine.catalogue.standing import read_standings
 from holdfast.engine.services import Services
 from holdfast.errors import HoldfastError
-from holdfast.models.backup import BackupEntry
 from holdfast.models.cluster import ClusterSpec
-from holdfast.models.continuous import LogRange
 from holdfast.models.data_loss import LostData
 from holdfast.planning.lifecycle.data_loss import Sample, with_last_point
 from holdfast.planning.lifecycle.standing import Standing
-from holdfast.planning.restores.source.copy_choice import choose_copy
-from holdfast.planning.restores.source.copy_list import backup_copies, log_copy
 from holdfast.storage.base import ObjectReader
-
-
-def newer_log_end(services: Services, spec: ClusterSpec, latest: BackupEntry) -> LogRange | None:
-    """Return the range that ends at `--at latest`, if that point has writes which the backup `latest` lacks."""
-    if spec.continuous is None:
-        return None
-    from holdfast.engine.continuous.points import timeline_to_latest  # imported late, because it loads cryptography
-
-    try:
-        ranges = timeline_to_latest(services, spec.id).ranges
-    except HoldfastError:  # the backup can be restored without the log, and its plan reports this error
-        return None
-    backups = backup_copies(read_standings(services.reader, spec.id, services.clock(), drills=False))
-    named = next((each for each in backups if each.name == latest.backup_id), None)
-    return ranges[-1] if ranges and choose_copy([log_copy(ranges[-1], backups)], named).copies else None
 
 
 def log_end(services: Services, spec: ClusterSpec) -> datetime | None:

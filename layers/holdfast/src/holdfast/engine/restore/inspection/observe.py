@@ -7,7 +7,7 @@ from datetime import datetime
 
 from holdfast.distributions import distribution_of
 from holdfast.distributions.base import Distribution
-from holdfast.engine.catalogue.plans import describe_backup, describe_unchecked, read_backup_plan
+from holdfast.engine.catalogue.plans import describe_backup
 from holdfast.engine.catalogue.signing import load_signed
 from holdfast.engine.catalogue.standing import read_standings, standing_findings
 from holdfast.engine.drills.history import failed_drill_of
@@ -18,12 +18,10 @@ from holdfast.engine.restore.inspection.diagnosis import diagnose_cluster, log_e
 from holdfast.engine.restore.inspection.silence import silence_error
 from holdfast.engine.services import Services
 from holdfast.errors import HoldfastError, PermanentError, TransientError
-from holdfast.models.backup import Manifest
 from holdfast.models.cluster import ClusterSpec, SshTransport, SsmTransport
 from holdfast.models.command import Command
 from holdfast.models.etcd import EndpointFailure
 from holdfast.models.node import NodeSurvey
-from holdfast.models.plan import BackupPlan
 from holdfast.models.restore import NodeAnswers, RestoreFacts, StartedPoll
 from holdfast.models.run import Pending
 from holdfast.planning.edits.named_files import paths_to_find
@@ -299,11 +297,6 @@ def load_backup_for_plan(services: Services, cluster_id: str, backup_id: str) ->
     return replace(backup, standing=standing_findings(services.reader, cluster_id, backup_id, services.clock()))
 
 
-def load_backup_for_display(services: Services, cluster_id: str, backup_id: str) -> ChosenBackup:
-    """Load a backup for display, without verifying its signature."""
-    return describe_unchecked(services.reader, cluster_id, backup_id)
-
-
 def newest_backup_for_node(services: Services, cluster_id: str, node: str) -> ChosenBackup | None:
     """Return the newest backup that has the node's files, or None. Unverified and misdated ones come last."""
     ranked = read_standings(services.reader, cluster_id, services.clock(), drills=False)
@@ -329,8 +322,3 @@ def load_first_usable(
         if fits(backup):
             return backup
     return None
-
-
-def load_backup_plan(services: Services, manifest: Manifest) -> BackupPlan | None:
-    """Load a backup's plan. Raises the same errors as `read_backup_plan`."""
-    return read_backup_plan(services.reader, manifest)

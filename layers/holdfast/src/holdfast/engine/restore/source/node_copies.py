@@ -199,10 +199,6 @@ def waiting_plans(services: Services, run: ChangeRun, copy: NodeCopy) -> tuple[R
     return RestorePlan.model_validate(plans.plan), plans.next_backup
 
 
-def waiting_plan(services: Services, run: ChangeRun, copy: NodeCopy) -> RestorePlan:
-    return waiting_plans(services, run, copy)[0]
-
-
 def _load(services: Services, run: ChangeRun, copy: NodeCopy) -> tuple[_CopyPlans, str]:
     body = emergency.read_separate(services, run, copy.backup_id, emergency.COPY)
     return _CopyPlans.model_validate_json(body), hashlib.sha256(body).hexdigest()

@@ -11,7 +11,7 @@ from holdfast.models.restore import ChangeRequest
 from holdfast.planning.backups.corruption import corrupt_members
 from holdfast.planning.restores.checks.replace_findings import QuorumForecast, forecast_quorum
 from holdfast.planning.restores.inspection.observed_cluster import ChosenBackup, ObservedCluster, node_names
-from holdfast.planning.restores.inspection.quorum import Tally, healthy_voters
+from holdfast.planning.restores.inspection.quorum import healthy_voters
 from holdfast.planning.restores.plan.planner import Planner
 
 _NO_MEMBER_LIST_NOTE = "the member list is unavailable: each node or endpoint that should run etcd counts as a voter"
@@ -92,12 +92,6 @@ def _left_out_notes(spec: ClusterSpec, observed: ObservedCluster, member_nodes: 
         survey = observed.survey_of(node)
         if survey and survey.etcd and node not in member_nodes.values():
             yield f"{node} should run etcd, but is not a member of the emptied cluster"
-
-
-def count_voters(spec: ClusterSpec, observed: ObservedCluster) -> Tally:
-    """Return `observed.voters()`."""
-    del spec
-    return observed.voters()
 
 
 def _member_nodes(planner: Planner | None, spec: ClusterSpec, observed: ObservedCluster) -> dict[str, str]:

@@ -29,7 +29,6 @@ from holdfast.planning.continuous.keys import parse_timeline_id
 from holdfast.planning.continuous.merges import target_options
 from holdfast.planning.lifecycle.rewinds import find_rewinds
 from holdfast.planning.lifecycle.standing import Standing, is_restorable, is_verified, standings
-from holdfast.planning.restores.source.copy_choice import choose_copy, undecided_import
 from holdfast.planning.restores.source.copy_list import backup_copies, log_copy, uploaded_copy
 from holdfast.planning.text.figures import minute
 
@@ -104,14 +103,6 @@ def rivals_in_log(timeline: Timeline, ranked: Sequence[Standing]) -> Iterator[Ri
             target = RecoveryTarget(at=found.end)  # unlike `latest`, it means the same after the restore
             command = f"holdfast restore run {timeline.cluster_id} {target_options(target)}"
             yield Rival(f"the continuous log up to {minute(found.end)}", command, found, found in abandoned)
-
-
-def import_ahead_of(source: RestoreSource, search: SourceSearch, ranked: Sequence[Standing]) -> BackupEntry | None:
-    """Return an import, such as a salvage, that goes further than the source and all other stored states."""
-    reached = max(source.revision, search.history.revision)
-    named = DataCopy(kind="backup", name="", condition="unread", revision=reached, backup=source.backup)
-    ahead = undecided_import(choose_copy(backup_copies(ranked), named))
-    return next((each.entry for each in ranked if ahead and each.backup_id == ahead.name), None)
 
 
 def _starts_other_history(later: LogRange, earlier: LogRange) -> bool:
