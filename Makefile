@@ -54,7 +54,7 @@ REST := -m 'slow and not exhaustive'
 # The unit tests, except those that run shells, nodes and stacks.
 QUICK = $(filter-out tests/unit/node tests/unit/transports tests/unit/local %__pycache__,$(wildcard tests/unit/*))
 
-.PHONY: help setup system tools platform requirements proto iam-page openapi cluster-schema commands-page released golden lint lint-quick lint-types lint-template check format test test-rest test-all suite slow-checks before-tests before-rest compile-tests programs optional-axe page-test newest-etcd simulate e2e demo demo-aws recording samples picture local bench build clean
+.PHONY: help setup system tools platform requirements proto iam-page openapi cluster-schema commands-page released golden lint lint-quick lint-types lint-template check format test test-rest test-all suite slow-checks before-tests before-rest compile-tests programs packages optional-axe page-test newest-etcd simulate e2e demo demo-aws recording samples picture local bench build clean
 
 help: ## list the targets
 	@awk -F ':.*## ' '/^[a-z0-9-]+:.*## / {printf "  make %-14s %s\n", $$1, $$2}' Makefile
@@ -183,7 +183,7 @@ before-tests: OPTIONAL =
 before-tests: system tools compile-tests lint-quick $(SAM)
 
 before-rest: OPTIONAL += $(CEPH) $(BROWSER) $(NETWORK)
-before-rest: system tools compile-tests programs optional-axe $(SAM) $(AWS_CLI)
+before-rest: system tools compile-tests programs packages optional-axe $(SAM) $(AWS_CLI)
 
 # Compile the modules once, or all test processes would do so at the same time. The test run reports any errors.
 compile-tests: setup
@@ -197,6 +197,9 @@ programs: system
 	@.ci/actionlint.sh .tools/actionlint || echo "NOT TESTED with actionlint, for the reason above" >&2
 	@.ci/promtool.sh .tools/promtool || echo "NOT TESTED with promtool, for the reason above" >&2
 	@.ci/kubernetes.sh .tools/kubernetes || echo "NOT TESTED on a real Kubernetes, for the reason above" >&2
+
+packages: setup ## download the packages of the stack and the layers, which the tests install without a network
+	@PYTHONPATH=tests $(BIN)/python -m builders.packages
 
 # npm installs next to package.json, so use a copy to keep the checkout clean.
 $(AXE): tests/page/package.json tests/page/package-lock.json | system
@@ -220,7 +223,7 @@ simulate: setup ## simulate clusters' lives for MINUTES=5, or replay SEED=N or S
 	@PYTHONPATH=tests $(BIN)/python -m simulation $(if $(MINUTES),--minutes $(MINUTES)) $(if $(SEED),--seed $(SEED)) $(if $(STORY),--story $(STORY))
 
 e2e: SYSTEM += $(NETWORK) $(OPTIONAL)
-e2e: setup system ## back up and restore a real cluster, created locally or set by HOLDFAST_E2E_KUBECONFIG (tests/README.md)
+e2e: setup system packages ## back up and restore a real cluster, created locally or set by HOLDFAST_E2E_KUBECONFIG (tests/README.md)
 	@[ -n "$$HOLDFAST_E2E_KUBECONFIG" ] || { $(KUBERNETES); }
 	$(BIN)/pytest --quiet tests/cluster
 

@@ -3,6 +3,7 @@
 import gc
 import os
 from collections.abc import Iterator
+from pathlib import Path
 from tempfile import TemporaryDirectory
 from typing import Any
 
@@ -11,6 +12,7 @@ from hypothesis import settings
 from xdist.scheduler import LoadScopeScheduling
 
 from builders.disk_space import FixtureCleanup, StopWhenFull
+from builders.own_network import leave_the_network
 from builders.progress import Progress
 from builders.quick_run import QuickRun
 from builders.run_depth import IS_EXHAUSTIVE
@@ -124,6 +126,13 @@ def pytest_xdist_auto_num_workers(config: pytest.Config) -> int:
 
 def pytest_addoption(parser: pytest.Parser) -> None:
     parser.addoption("--quick", action="store_true", help="skip the tests that start a program or a server")
+
+
+def pytest_configure(config: pytest.Config) -> None:
+    """Only a run of nothing but tests/cluster keeps its network, and only if the user has named a cluster for it."""
+    is_for_cluster = all(Path(each).resolve().is_relative_to(config.rootpath / "tests/cluster") for each in config.args)
+    if not (is_for_cluster and os.environ.get("HOLDFAST_E2E_KUBECONFIG")):
+        leave_the_network()
 
 
 def pytest_sessionstart(session: pytest.Session) -> None:

@@ -1,6 +1,6 @@
 """The deployed layers are built by their own Makefiles, fit Lambda's size limit and satisfy every function's imports.
 
-Building them needs the package registry or uv's cache. Builds are cached in .build by the digest of their sources.
+Building them needs `make packages`. Builds are cached in .build by the digest of their sources.
 """
 
 import json
