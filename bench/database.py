@@ -54,7 +54,8 @@ def write_snapshot(
     """
     with path.open("w+b") as file:
         writer = _FileWriter(file)
-        buckets = bolt.etcd_buckets([]) | {name: [] for name in _EMPTY_BUCKETS}
+        buckets = bolt.etcd_buckets([])
+        buckets.update({name: [] for name in _EMPTY_BUCKETS})
         roots = {name: writer.tree(items) for name, items in buckets.items() if name != b"key"}
         roots[b"key"] = _write_keys(
             writer, size, omit_every, _with_sample(writer, size) if with_sample else _generated(change_every)

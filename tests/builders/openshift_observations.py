@@ -31,7 +31,8 @@ def name(number: int) -> str:
 def spec(**changes: Any) -> ClusterSpec:
     nodes = [{"name": f"m{number}", "host": f"10.0.0.{number}", "host_keys": []} for number in (1, 2, 3)]
     transport = {"kind": "ssh", "nodes": nodes, "user": "core", "credentials": "holdfast/prod-1/ssh"}
-    return cluster_spec(**({"driver": "openshift", "transport": transport} | changes))
+    defaults: dict[str, Any] = {"driver": "openshift", "transport": transport}
+    return cluster_spec(**(defaults | changes))
 
 
 def member(number: int, **changes: Any) -> Member:

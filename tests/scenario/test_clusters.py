@@ -247,7 +247,8 @@ def test_removing_an_unregistered_cluster_fails() -> None:
 def openshift(**changes: Any) -> ClusterSpec:
     """Return an OpenShift spec whose transport needs no credentials."""
     nodes = {"kind": "ssm", "nodes": [{"name": "n1", "instance": "i-0123456789abcdef0"}]}
-    return cluster_spec(**{"driver": "openshift", "transport": nodes} | changes)
+    defaults: dict[str, Any] = {"driver": "openshift", "transport": nodes}
+    return cluster_spec(**defaults | changes)
 
 
 def openshift_services() -> MemoryServices:

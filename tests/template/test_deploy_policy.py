@@ -32,6 +32,7 @@ GENERATED = {
 }
 # Patterns of permissions that no resource of the template needs, each with the reason.
 NOT_NEEDED = {
+    "ecr:*": "functions are deployed as zip files, not as images",
     "elasticfilesystem:*": "functions mount no file system",
     "firehose:TagDeliveryStream": "log groups deliver to no stream",
     "kinesis:*": "the table has no Kinesis stream",

@@ -324,6 +324,6 @@ def test_such_a_backup_is_refused_after_the_driver_has_changed(scene: Scene) -> 
     ],
 )
 def test_the_cluster_file_refuses_what_needs_etcd(fields: dict[str, Any], message: str) -> None:
-    valid = {"driver": "kubernetes", "transport": {"kind": "api", "credentials": "holdfast/a"}}
+    valid: dict[str, Any] = {"driver": "kubernetes", "transport": {"kind": "api", "credentials": "holdfast/a"}}
     with pytest.raises(ValueError, match=message):
         cluster_spec(**valid | fields)

@@ -36,7 +36,8 @@ DEFINITION = stored_object("apiextensions.k8s.io/v1", "CustomResourceDefinition"
 
 
 def config_map(name: str, **fields: Any) -> Object:
-    return stored_object("v1", "ConfigMap", name, **({"data": {"color": "red"}} | fields))
+    defaults: dict[str, Any] = {"data": {"color": "red"}}
+    return stored_object("v1", "ConfigMap", name, **(defaults | fields))
 
 
 def code(outcome: Outcome) -> str:

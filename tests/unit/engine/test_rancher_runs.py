@@ -65,7 +65,7 @@ def execute(
         scene.services.clock.advance(timedelta(seconds=seconds * pace))
         on_wait()
 
-    fields = {"cluster": "prod-1"} | ({} if "resume" in request else {"rancher": {}}) | request
+    fields: dict[str, Any] = {"cluster": "prod-1"} | ({} if "resume" in request else {"rancher": {}}) | request
     return ChangeMachine(scene.services, on_wait=wait, approve=approved).execute(name, ChangeRequest(**fields))
 
 

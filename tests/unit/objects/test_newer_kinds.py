@@ -1,6 +1,7 @@
 """Kinds that the sample snapshots lack, as a real kube-apiserver stores and serves them."""
 
 from pathlib import Path
+from typing import Any
 
 import yaml
 
@@ -79,7 +80,7 @@ def test_newer_kinds_are_shown_as_the_api_server_serves_them(tmp_path: Path) -> 
         # The server's own certificate file ends with the certificate of its CA.
         ca = "-----BEGIN" + (tmp_path / "apiserver.crt").read_text().rpartition("-----BEGIN")[2]
         bundle = {"apiVersion": "certificates.k8s.io/v1beta1", "kind": "ClusterTrustBundle", "metadata": {"name": "ca"}}
-        created = [*yaml.safe_load_all(OBJECTS), bundle | {"spec": {"trustBundle": ca}}]
+        created: list[Any] = [*yaml.safe_load_all(OBJECTS), bundle | {"spec": {"trustBundle": ca}}]
         plane.create(*created)
         plane.snapshot()
         wanted = {(each["kind"], each["metadata"]["name"]) for each in created}

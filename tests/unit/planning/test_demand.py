@@ -69,7 +69,8 @@ def test_a_month_has_the_backups_of_the_schedule(schedule: dict[str, Any] | None
     ],
 )
 def test_captures_are_billed_only_on_hybrid_nodes(changes: dict[str, Any], billed: int) -> None:
-    spec = cluster_spec(**{"continuous": True} | changes)
+    defaults: dict[str, Any] = {"continuous": True}
+    spec = cluster_spec(**defaults | changes)
     assert cluster_demand(spec).continuous.hybrid_commands == billed
     assert quote(spec).continuous == estimated_dollars(spec) == pytest.approx(0.002 * billed + 2, abs=1.2)
 

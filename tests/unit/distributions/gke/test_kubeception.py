@@ -59,7 +59,8 @@ def survey(*changes: tuple[str, str], **replaced: str) -> NodeSurvey:
 
 def seen(workstation: NodeSurvey | None = None, facts: RestoreFacts = FACTS, **changes: Any) -> ObservedCluster:
     workstation = workstation or survey()
-    return shapes.observed_cluster(ONE, **{"surveys": (workstation,), "facts": {"n1": facts}, "etcd": None} | changes)
+    defaults: dict[str, Any] = {"surveys": (workstation,), "facts": {"n1": facts}, "etcd": None}
+    return shapes.observed_cluster(ONE, **defaults | changes)
 
 
 def backup(**changes: Any) -> ChosenBackup:

@@ -62,7 +62,8 @@ def fenced(observed: ObservedCluster) -> ObservedCluster:
 
 def bare_metal(**changes: Any) -> ObservedCluster:
     machines = (machine(1, state=""), machine(2, state=""), machine(3, state=""))
-    return lost(platform="BareMetal", **({"machines": machines} | changes))
+    defaults: dict[str, Any] = {"machines": machines}
+    return lost(platform="BareMetal", **(defaults | changes))
 
 
 def user_provided() -> ObservedCluster:

@@ -71,7 +71,7 @@ class Document:
         """Describe an item with its dash or comma, so that an empty text removes it. A comment stays."""
         start, end = node.start_mark.index, self._span(node)[1]
         if _is_flow(parent):
-            commas = [each.start_mark.index for each in self._tokens if isinstance(each, yaml.FlowEntryToken)]
+            commas = [first for first, _ in self._spans_of(yaml.FlowEntryToken)]
             commas = [each for each in commas if parent.start_mark.index < each < parent.end_mark.index]
             if commas and commas[-1] >= end:
                 return Setting(name, value, start, min(each for each in commas if each >= end) + 1)
@@ -92,13 +92,16 @@ class Document:
         """Leave out a scalar's anchor and tag, and the line breaks that end a block."""
         start, end = node.start_mark.index, node.end_mark.index
         if self.text[start:end].startswith(("&", "!")):
-            scalars = (each for each in self._tokens if isinstance(each, yaml.ScalarToken))
-            start = next((each.start_mark.index for each in scalars if each.end_mark.index == end), end)
+            start = next((first for first, last in self._spans_of(yaml.ScalarToken) if last == end), end)
         return start, start + len(self.text[start:end].rstrip())
 
     def _dash_column(self, start: int) -> int:
         dash = self.text.rindex("-", 0, start)
         return dash - self.text.rfind("\n", 0, dash) - 1
+
+    def _spans_of(self, kind: type[yaml.Token]) -> list[tuple[int, int]]:
+        marks = ((each.start_mark, each.end_mark) for each in self._tokens if isinstance(each, kind))
+        return [(start.index, end.index) for start, end in marks if start and end]
 
     @cached_property
     def _tokens(self) -> list[yaml.Token]:

@@ -18,7 +18,8 @@ class Model(BaseModel):
 
         pydantic copies them by default, which can crash Python 3.13.0 if the caller is in a comprehension.
         """
-        return super().model_rebuild(**options | {"_parent_namespace_depth": 0})
+        options["_parent_namespace_depth"] = 0
+        return super().model_rebuild(**options)
 
 
 class StoredModel(Model):

@@ -12,6 +12,7 @@ from holdfast.models.base import Model
 # `cryptography` is imported lazily: every Lambda function loads these models, but few read a secret.
 if TYPE_CHECKING:
     from cryptography.hazmat.primitives.asymmetric.types import PrivateKeyTypes
+    from cryptography.hazmat.primitives.serialization import SSHPrivateKeyTypes
     from cryptography.x509 import Certificate
 
 
@@ -97,7 +98,7 @@ class SshKey(Model):
     private_key: Annotated[SecretStr, _pem("PRIVATE KEY")]
     passphrase: SecretStr | None = None
 
-    def load(self) -> "PrivateKeyTypes":
+    def load(self) -> "PrivateKeyTypes | SSHPrivateKeyTypes":
         from cryptography.hazmat.primitives import serialization
 
         pem = self.private_key.get_secret_value()
