@@ -1,6 +1,8 @@
 """Faults in S3, the network and the client, over real HTTP: which are retried, and how the rest are reported."""
 
 import os
+import socket
+from functools import partial
 from typing import Any
 
 import pytest
@@ -67,7 +69,9 @@ def test_a_refused_connection_is_unavailable() -> None:
     assert error.value.code == "storage_unavailable"
 
 
-def test_an_endpoint_that_does_not_resolve_is_named() -> None:
+def test_an_endpoint_that_does_not_resolve_is_named(monkeypatch: pytest.MonkeyPatch) -> None:
+    # The tests reach no name server. With this flag, the resolver rejects a name as one would.
+    monkeypatch.setattr(socket, "getaddrinfo", partial(socket.getaddrinfo, flags=socket.AI_NUMERICHOST))
     with pytest.raises(PermanentError) as error:
         S3Bucket(client_of("http://no-such-host.invalid", attempts=1), "bucket").read("a")
     assert error.value.code == "storage_endpoint_unknown"
