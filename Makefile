@@ -235,12 +235,13 @@ demo: platform setup system ## in one process: schedule and verify a backup, dam
 demo-aws: platform setup system ## the same on an emulation of AWS, with object restores, continuous backup and a drill
 	$(BIN)/holdfast demo
 
-recording: setup ## record demo-aws as docs/demo.svg
+recording: setup ## record the demo as docs/demo.svg
 	$(BIN)/python -m bench.recording
 
 samples: SYSTEM = $(NODES)
 samples: setup system ## follow docs/tutorial.md and docs/emergency.md on the demo's machines, and update their samples and the README's
-	HOLDFAST_UPDATE_SAMPLES=1 $(BIN)/pytest --quiet -m exhaustive tests/e2e/test_tutorial.py
+	@.ci/newest_etcd.sh .tools/etcd
+	HOLDFAST_UPDATE_SAMPLES=1 $(BIN)/pytest --quiet -m exhaustive -k folder tests/e2e/test_tutorial.py
 
 picture: SYSTEM = $(BROWSER)
 picture: setup system $(AXE) ## save a screenshot of the fleet page as docs/fleet.png

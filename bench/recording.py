@@ -1,4 +1,4 @@
-"""Record `holdfast demo` as a scrolling terminal in docs/demo.svg. Run with `make recording`.
+"""Record `make demo` as a scrolling terminal in docs/demo.svg. Run with `make recording`.
 
 The output is real, but it is sped up, pauses after the key steps, and has another path for the checkout.
 """
@@ -20,7 +20,7 @@ CHARACTER, LINE, EDGE = 7.8, 18, 14  # pixels: the width of a character, the hei
 SPEEDUP = 6.0
 MAX_PAUSE_S, LAST_PAUSE_S = 1.2, 12.0
 # The steps whose output is worth reading: the disaster, the diagnosis with the plan, and the result.
-KEY_STEPS = re.compile(r"\d+\. (Disaster|Start a restore|The cluster is back)")
+KEY_STEPS = re.compile(r"\d+\. (Disaster|Diagnose|Start a restore|The cluster is back)")
 WORDS_PER_S = 5
 LABEL = re.compile(r" *[a-z]+(?: [a-z]+)? {2,}")  # of a row in a table of names and values
 HEADING = re.compile(r"\$ |\d+\. ")
@@ -113,7 +113,7 @@ def _line(row: int, text: str) -> str:
 
 def main() -> int:
     demo = Path(sys.executable).with_name("holdfast")
-    TARGET.write_text(render_svg([(0.0, "$ make demo-aws"), *record([str(demo), "demo"])]))
+    TARGET.write_text(render_svg([(0.0, "$ make demo"), *record([str(demo), "demo", "--in-process"])]))
     return 0
 
 

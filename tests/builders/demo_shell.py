@@ -20,10 +20,10 @@ _STOP_TIMEOUT_S = 120
 
 
 @contextmanager
-def demo_shell(project: Path, environment: Mapping[str, str]) -> Iterator[Shell]:
+def demo_shell(project: Path, environment: Mapping[str, str], *options: str) -> Iterator[Shell]:
     """Only the input is a terminal, so that progress is printed as lines."""
     keyboard, terminal = pty.openpty()
-    command = (sys.executable, "-c", "from holdfast.cli.main import run; run()", "demo", "--shell")
+    command = (sys.executable, "-c", "from holdfast.cli.main import run; run()", "demo", "--shell", *options)
     with subprocess.Popen(
         command,
         cwd=project,

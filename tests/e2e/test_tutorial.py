@@ -1,6 +1,7 @@
 """A new user follows the tutorial and the emergency page on the demo's machines.
 
-With HOLDFAST_UPDATE_SAMPLES=1 (`make samples`), their samples and the README's are rewritten from this run.
+With HOLDFAST_UPDATE_SAMPLES=1 (`make samples`), their samples and the README's are rewritten from the run on a
+data folder.
 """
 
 import json
@@ -35,20 +36,22 @@ def login_with(run: Shell, policies: set[str]) -> str:
 @pytest.mark.exhaustive
 @pytest.mark.skipif(bool(why_no_demo_nodes()), reason=why_no_demo_nodes())
 @pytest.mark.timeout(2400)
-def test_the_tutorial_and_the_emergency_page_work_on_the_demos_machines(tmp_path: Path) -> None:
+@pytest.mark.parametrize("on_stack", [False, True], ids=["folder", "stack"])
+def test_the_tutorial_and_the_emergency_page_work_on_the_demos_machines(tmp_path: Path, on_stack: bool) -> None:
     homes = {"HOLDFAST_LOCAL_HOME": str(tmp_path), "HOLDFAST_LOCAL_ENVS": str(PROJECT / ".local" / "env")}
-    update = os.environ.get("HOLDFAST_UPDATE_SAMPLES") == "1"
+    update = os.environ.get("HOLDFAST_UPDATE_SAMPLES") == "1" and not on_stack
+    options = () if on_stack else ("--in-process",)
     # The samples are of the etcd that the demo chooses, not of the tests' older one.
     inherited = {name: value for name, value in os.environ.items() if name != ENV_VAR}
     greetings: list[str] = []
     logins: dict[str, str] = {}
-    with demo_shell(PROJECT, inherited | homes | {"HOLDFAST_LOCAL_IAM": "enforce"}) as run:
+    with demo_shell(PROJECT, inherited | homes | {"HOLDFAST_LOCAL_IAM": "enforce"}, *options) as run:
 
         def reader(command: str) -> str:
             """Also write and read the tutorial's key, for which it shows no sample."""
             if command == "disaster etcd" and not greetings:
                 assert run("etcdctl put /greeting hello") == "OK\n"
-            if command == "disaster kubelet":  # the emergency page begins
+            if command == "disaster kubelet" and on_stack:  # the emergency page begins
                 named = set(re.findall(r"`(\w+Policy)`", PAGES[1].read_text()))
                 logins["holdfast member status"] = login_with(run, {"OperatorPolicy"})
                 logins["holdfast"] = login_with(run, named)
@@ -63,4 +66,4 @@ def test_the_tutorial_and_the_emergency_page_work_on_the_demos_machines(tmp_path
         assert run("etcdutl version").startswith("etcdutl version")
     assert greetings == ["/greeting\nhello\n"]
     assert not differences, "\n".join(differences)
-    assert not (tmp_path / "demo" / "work").exists()
+    assert [*tmp_path.glob("*/work"), *tmp_path.glob("*/data")] == []

@@ -2,6 +2,7 @@
 
 import json
 import os
+import re
 import subprocess
 import sys
 from pathlib import Path
@@ -52,6 +53,8 @@ def test_a_power_cut_is_diagnosed_and_the_restore_keeps_the_last_write(tmp_path:
     assert restore["keys"] == dict.fromkeys(("n1", "n2", "n3"), restore["keys_backup"])
     assert restore["keys_backup"] > 1500
     assert len(result.stderr.splitlines()) <= 65
+    recorded = re.findall(r'class="head">(\d+\. \w+)', (PROJECT / "docs/demo.svg").read_text())
+    assert re.findall(r"^\d+\. \w+", result.stderr, re.MULTILINE) == recorded, "run: make recording"
     assert_only_reports_are_left(tmp_path / "home")
 
 
@@ -67,7 +70,7 @@ def test_without_namespaces_it_recovers_the_data_and_says_what_it_left_out(tmp_p
     assert_only_reports_are_left(tmp_path / "home")
 
 
-@pytest.mark.parametrize("option", ["--keep", "--shell", "--distribution=k3s"])
+@pytest.mark.parametrize("option", ["--keep", "--distribution=k3s"])
 def test_the_options_of_the_stack_are_refused(tmp_path: Path, option: str) -> None:
     result = run_demo(tmp_path / "home", option)
 

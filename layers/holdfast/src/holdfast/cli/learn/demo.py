@@ -33,10 +33,11 @@ def demo(
     ] = DEFAULT,
     keep: Annotated[bool, typer.Option("--keep", help="Keep the stack running, and show how to use it.")] = False,
     shell: Annotated[
-        bool, typer.Option("--shell", help="Only start the stack and kubeadm nodes, and open a shell for the tutorial.")
+        bool, typer.Option("--shell", help="Only start the kubeadm nodes, and open a shell for the tutorial.")
     ] = False,
     in_process: Annotated[
-        bool, typer.Option("--in-process", help="Run a shorter demo on a data folder, without the emulation of AWS.")
+        bool,
+        typer.Option("--in-process", help="Use a data folder instead of the emulation of AWS, for a shorter demo."),
     ] = False,
 ) -> None:
     """Back up, destroy and restore a cluster on this machine.
@@ -46,23 +47,25 @@ def demo(
     namespaces are unavailable, it backs up, destroys and recovers etcd members without nodes.
     """
     from holdfast.cli.files.spec_file import load_cluster_spec
+    from holdfast.cli.learn.demo_folder import open_installation
     from holdfast.cli.learn.demo_view import BriefView, ConsoleView
+    from holdfast.local.demo.in_process import run_in_process, run_shell_in_process
     from holdfast.local.demo.story import run_demo, run_demo_shell
     from holdfast.local.demo.user_namespace import WHERE_NODES_RUN
 
     session = session_of(context)
-    if in_process and (keep or shell or distribution != DEFAULT):
-        context.fail("--in-process cannot be combined with --keep, --shell or another distribution")
+    if in_process and (keep or distribution != DEFAULT):
+        context.fail("--in-process cannot be combined with --keep or another distribution")
     if shell:
         if keep or distribution != DEFAULT or session.as_json:
             context.fail("--shell cannot be combined with --keep, another distribution, or -o json or yaml")
         with ConsoleView(console()) as view:
-            run_demo_shell(view)
+            if in_process:
+                run_shell_in_process(view, open_installation)
+            else:
+                run_demo_shell(view)
         return
     if in_process:
-        from holdfast.cli.learn.demo_folder import open_installation
-        from holdfast.local.demo.in_process import run_in_process
-
         with BriefView(console(stderr=session.as_json)) as view:
             demo_run = run_in_process(view, load_cluster_spec, open_installation)
     else:
@@ -92,9 +95,12 @@ def _brief_summary(demo_run: "DemoResult") -> "Iterable[RenderableType]":
         f"; the restore took {human_seconds(figures.restore.seconds)} from its approval" if figures.restore else ""
     )
     yield ""
-    yield f"Done in {human_seconds(figures.total_seconds)}{restore}."
     yield f"Fleet report (open it in a browser): {demo_run.page.as_uri()}"
     yield "For the full demo, on an emulation of AWS: make demo-aws. Without a clone: holdfast demo"
+    yield ""
+    yield f"Done in {human_seconds(figures.total_seconds)}{restore}."
+    if figures.restore and figures.restore.kept:
+        yield f"The cluster is back with all {figures.restore.keys_backup} keys, including the write after the backup."
 
 
 def _summary(demo_run: "DemoResult") -> "Iterable[RenderableType]":
@@ -120,11 +126,11 @@ def _summary(demo_run: "DemoResult") -> "Iterable[RenderableType]":
     suggestions = {
         f"holdfast snapshot inspect {shlex.quote(str(snapshot))}": "show the contents of a snapshot",
         f"holdfast demo{option} --keep": "run the demo again, and keep the stack running",
-        "holdfast demo --shell": "back up and restore it yourself: holdfast explain tutorial",
+        "holdfast demo --shell --in-process": "back up and restore it yourself: holdfast explain tutorial",
         "holdfast local up": "start a stack of your own",
     }
     if demo_run.figures.not_shown:
-        del suggestions["holdfast demo --shell"]  # it needs nodes
+        del suggestions["holdfast demo --shell --in-process"]  # it needs nodes
     width = min(60, max(map(len, suggestions)))  # capped, because the snapshot path can be very long
     yield from (f"  {command:{width}}   {description}" for command, description in suggestions.items())
 

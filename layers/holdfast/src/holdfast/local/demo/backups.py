@@ -83,10 +83,7 @@ def back_up_again(
         raise DamagedError(
             "demo_mismatch", "; ".join(backup.differences), hint="the backup does not match the members' data"
         )
-    hashes = ", ".join(f"{node} {each.hash}" for node, each in member_hashes.items())
-    view.note(
-        f"verified; HashKV at revision {revision}: {hashes}, and {database.hash_kv.hash} in backup {backup.backup_id}"
-    )
+    view.note(f"verified: at revision {revision}, backup {backup.backup_id} has the same data as every member")
     return backup
 
 

@@ -7,6 +7,7 @@ from collections.abc import Callable
 from contextlib import AbstractContextManager, ExitStack
 from dataclasses import dataclass, replace
 from pathlib import Path
+from typing import cast
 
 from pydantic import SecretStr
 
@@ -26,9 +27,10 @@ from holdfast.local.demo.kubeadm import KubeadmScene
 from holdfast.local.demo.measurements import figures_of
 from holdfast.local.demo.recovery import approve_and_restore
 from holdfast.local.demo.scene import ADDED, MEMBERS, Scene
+from holdfast.local.demo.shell import run_folder_shell
 from holdfast.local.demo.source import Source, SourceCluster
 from holdfast.local.demo.ssh_server import ssh_server
-from holdfast.local.demo.story import DemoResult, LoadSpec
+from holdfast.local.demo.story import DemoResult, LoadSpec, prepare_shell
 from holdfast.local.demo.view import DemoView
 from holdfast.local.demo.workspace import CLUSTER_ID, Folder
 from holdfast.local.machines.keys import host_key
@@ -49,7 +51,7 @@ class Installation:
     run_schedules: Callable[[], None]
 
 
-# Takes the data folder and the log file. The caller supplies it, because `standalone` is a higher layer.
+# Takes the data folder and the log file.
 type OpenInstallation = Callable[[Path, Path], AbstractContextManager[Installation]]
 
 
@@ -94,6 +96,23 @@ def run_in_process(view: DemoView, load_spec: LoadSpec, open_installation: OpenI
         KubeadmScene, backup, recovery, backup_after, None, no_nodes_reason, time.monotonic() - started
     )
     return DemoResult(figures.model_copy(update={"data_recovery": data_recovery}), page, folder, None)
+
+
+def run_shell_in_process(view: DemoView, open_installation: OpenInstallation) -> None:
+    """Start the kubeadm nodes, and run a shell on a new data folder. Raises the same errors as `run_demo_shell`."""
+    folder = _own_folder(prepare_shell(view))
+    with termination_as_interrupt(), workspace.exclusive(folder), ExitStack() as cleanup:
+        _delete_data(folder)
+        cleanup.callback(_delete_data, folder)
+        scene = cast("KubeadmScene", _start_cluster(view, folder, cleanup, KubeadmScene))
+        transport, secret_name, secret = _open_access(scene, cleanup)
+        view.step("Store the nodes' SSH key in a new data folder")
+        with open_installation(_data_folder(folder), folder.log) as installation:
+            installation.secret_writer.put(secret_name, SecretStr(secret), replace=False)
+        scene.wait_for_heartbeats()
+        view.step("Open a shell; exit deletes the data folder and the nodes")
+        view.note("to continue: holdfast explain tutorial")
+        run_folder_shell(folder, _data_folder(folder), scene, transport or ())
 
 
 def _own_folder(folder: Folder) -> Folder:

@@ -5,7 +5,7 @@ import shlex
 import shutil
 import subprocess
 import sys
-from collections.abc import Mapping
+from collections.abc import Mapping, Sequence
 from pathlib import Path
 
 from holdfast.local.demo.kubeadm import KubeadmScene
@@ -15,13 +15,12 @@ from holdfast.local.stack import INSTALLATION_VARIABLES, StackInfo
 from holdfast.workstation.etcd_binaries import etcd_binary
 
 # It has no schedule, which would start backups in the middle of the tutorial.
-CLUSTER_YAML = f"""\
+_BEFORE_TRANSPORT = f"""\
 id: {CLUSTER_ID}
 driver: kubeadm
 transport:
-  kind: ssm
-  nodes:
 """
+CLUSTER_YAML = f"{_BEFORE_TRANSPORT}  kind: ssm\n  nodes:\n"
 # These would point a command at another installation than the demo's.
 _OTHER_INSTALLATIONS = ("AWS_", *INSTALLATION_VARIABLES)
 
@@ -32,23 +31,36 @@ def cluster_file(instances: Mapping[str, str]) -> str:
 
 
 def shell_environment(inherited: Mapping[str, str], stack: StackInfo, work: Path) -> dict[str, str]:
+    return _environment(inherited, stack.environment, work)
+
+
+def _environment(inherited: Mapping[str, str], installation: dict[str, str], work: Path) -> dict[str, str]:
     kept = {name: value for name, value in inherited.items() if not name.startswith(_OTHER_INSTALLATIONS)}
     path = os.pathsep.join((str(work / "bin"), str(Path(sys.executable).parent), inherited.get("PATH", os.defpath)))
     # Without its startup files, bash would truncate the user's own history to the default length.
-    return kept | stack.environment | {"PATH": path, "PS1": f"({CLUSTER_ID}) $ ", "HISTFILE": str(work / "history")}
+    return kept | installation | {"PATH": path, "PS1": f"({CLUSTER_ID}) $ ", "HISTFILE": str(work / "history")}
 
 
 def run_shell(folder: Folder, stack: StackInfo, scene: KubeadmScene) -> None:
     """Run a shell on this process's terminal until the user leaves it."""
+    instances = {instance: node.name for instance, node in scene.instances().items()}
+    _run(folder, scene, cluster_file(instances), shell_environment(os.environ, stack, folder.work))
+
+
+def run_folder_shell(folder: Folder, data: Path, scene: KubeadmScene, transport: Sequence[str]) -> None:
+    """Like `run_shell`, but on the data folder `data`. `transport` has the lines of the cluster file's transport."""
+    cluster_yaml = _BEFORE_TRANSPORT + "".join(f"  {line}\n" for line in transport)
+    _run(folder, scene, cluster_yaml, _environment(os.environ, {"HOLDFAST_DATA": str(data)}, folder.work))
+
+
+def _run(folder: Folder, scene: KubeadmScene, cluster_yaml: str, environment: Mapping[str, str]) -> None:
     directory = folder.work / "shell"
     directory.mkdir()
-    instances = {instance: node.name for instance, node in scene.instances().items()}
-    (directory / "cluster.yaml").write_text(cluster_file(instances))
+    (directory / "cluster.yaml").write_text(cluster_yaml)
     _install_disaster(folder.work / "bin", scene)
     _install_etcd_tools(folder.work / "bin", scene)
     # The user's startup files could set AWS_PROFILE or PATH again.
     command = [bash, "--noprofile", "--norc"] if (bash := shutil.which("bash")) else ["/bin/sh"]
-    environment = shell_environment(os.environ, stack, folder.work)
     subprocess.run(command, cwd=directory, env=environment, check=False)  # noqa: S603 - our own arguments
 
 

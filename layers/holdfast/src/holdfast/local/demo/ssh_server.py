@@ -1,10 +1,12 @@
 """An SSH server in this process for each of the demo's nodes, so that the demo needs neither sshd nor root.
 
-It listens on the node's loopback address, accepts one key, and runs commands. It has no terminal and forwards no port.
+It listens on the node's loopback address, accepts one key, runs commands and forwards ports on loopback. It has no
+terminal.
 """
 
 import io
 import logging
+import re
 import socket
 import subprocess
 import threading
@@ -51,7 +53,9 @@ def ssh_server(address: str, enter: Sequence[str], public_key: str) -> Iterator[
             connection.set_log_channel(_LOG.name)
             connection.add_server_key(server_key)
             connections.append(connection)
-            connection.start_server(threading.Event(), _Commands(enter, public_key))
+            commands = _Commands(enter, public_key)
+            connection.start_server(threading.Event(), commands)
+            _start(commands.forward_ports, connection)
 
     with socket.create_server((address, 0)) as listener:
         acceptor = _start(accept, listener)
@@ -67,6 +71,31 @@ def ssh_server(address: str, enter: Sequence[str], public_key: str) -> Iterator[
 class _Commands(paramiko.ServerInterface):
     def __init__(self, enter: Sequence[str], public_key: str) -> None:
         self._enter, self._authorized = enter, public_key.split()[1]
+        self._targets: dict[int, socket.socket] = {}  # by channel id
+
+    def forward_ports(self, connection: paramiko.Transport) -> None:
+        sessions: list[paramiko.Channel] = []  # paramiko closes a channel to which nothing refers
+        while connection.is_active():
+            if (channel := connection.accept(1)) is None:
+                continue
+            if target := self._targets.pop(channel.chanid, None):
+                _start(_forward, channel, target)
+            else:
+                sessions = [*(each for each in sessions if not each.closed), channel]
+
+    def check_channel_direct_tcpip_request(
+        self,
+        chanid: int,
+        origin: tuple[str, int],  # noqa: ARG002
+        destination: tuple[str, int],
+    ) -> int:
+        if not re.fullmatch(r"localhost|127(\.\d+){3}", destination[0]):
+            return common.OPEN_FAILED_ADMINISTRATIVELY_PROHIBITED
+        try:
+            self._targets[chanid] = socket.create_connection(destination)
+        except OSError:
+            return common.OPEN_FAILED_CONNECT_FAILED
+        return common.OPEN_SUCCEEDED
 
     def get_allowed_auths(self, username: str) -> str:  # noqa: ARG002
         return "publickey"
@@ -97,6 +126,19 @@ def _run(channel: paramiko.Channel, argv: list[str]) -> None:
     with suppress(*_CLOSED):
         channel.shutdown_write()
         channel.send_exit_status(exit_code if exit_code >= 0 else 128 - exit_code)
+
+
+def _forward(channel: paramiko.Channel, target: socket.socket) -> None:
+    def send_requests() -> None:
+        with suppress(*_CLOSED):
+            while data := channel.recv(_CHUNK):
+                target.sendall(data)
+            target.shutdown(socket.SHUT_WR)
+
+    with suppress(*_CLOSED), channel, target:
+        _start(send_requests)
+        while data := target.recv(_CHUNK):
+            channel.sendall(data)
 
 
 def _feed(channel: paramiko.Channel, stdin: IO[bytes]) -> None:

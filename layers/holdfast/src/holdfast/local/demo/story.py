@@ -114,11 +114,8 @@ def run_demo(
     return DemoResult(figures, page, folder, stack_info if keep else None)
 
 
-def run_demo_shell(view: DemoView) -> None:
-    """Start the stack and the kubeadm nodes, and run a shell for the user. Call this from the main thread.
-
-    Raises `demo_busy`, `demo_incomplete`, and any error from `workspace.prepare`, `stack.up` or the nodes.
-    """
+def prepare_shell(view: DemoView) -> Folder:
+    """Like `workspace.prepare`, but raise `demo_incomplete` if this machine cannot have nodes."""
     folder = workspace.prepare(view.note)
     user_namespace.become_root()
     if reason := user_namespace.why_no_nodes():
@@ -127,6 +124,15 @@ def run_demo_shell(view: DemoView) -> None:
             f"the demo cannot create its nodes: {reason}",
             hint=f"Run it {user_namespace.WHERE_NODES_RUN}. For what works without nodes: holdfast demo",
         )
+    return folder
+
+
+def run_demo_shell(view: DemoView) -> None:
+    """Start the stack and the kubeadm nodes, and run a shell for the user. Call this from the main thread.
+
+    Raises `demo_busy`, `demo_incomplete`, and any error from `workspace.prepare`, `stack.up` or the nodes.
+    """
+    folder = prepare_shell(view)
     with termination_as_interrupt(), workspace.exclusive(folder), _cleanup(folder, view):
         _announce_start(view, KubeadmScene, "")
         workspace.unpack(folder)
