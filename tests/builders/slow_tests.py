@@ -13,6 +13,7 @@ from pathlib import Path
 
 TESTS = Path(__file__).parents[1]
 LINK = re.compile(r"\[`?([^\]`]+)`?\]\(([^)]+\.py)\)")
+_FOLDER_CONTRACT = re.compile(r"contract/test_\w+_contract\.py::\w+\[(.*-)?(folder|file)[]-]")
 _DURATION = re.compile(r"^(\d+\.\d+)s (?:setup|call|teardown) +tests/([^\s\[]+)(.*)$")
 
 
@@ -30,8 +31,11 @@ def _cited_in_memory() -> frozenset[str]:
 
 
 def _listed_as_slow(test: str) -> bool | None:
-    """Return the decision on a test, or None if there is none. A guarantee's tests in memory are never slow."""
-    if test.partition("[")[0] in _cited_in_memory():
+    """Return the decision on a test, or None if there is none.
+
+    A guarantee's tests in memory are never slow, and neither are the contracts on a data folder.
+    """
+    if test.partition("[")[0] in _cited_in_memory() or _FOLDER_CONTRACT.match(test):
         return False
     matching = [start for start in rules() if test.startswith(start)]
     return rules()[max(matching, key=len)] if matching else None

@@ -17,6 +17,7 @@ from builders.specs import cluster_spec
 from builders.webhook_receiver import receiver
 from holdfast.engine.registry.clusters import apply_cluster
 from holdfast.executions.processes import Processes
+from holdfast.models.credentials import Webhook
 from holdfast.models.run import Outcome
 from holdfast.planning.naming import SNAPSHOT, backup_id, backup_key, run_id, run_key
 from holdfast.standalone import scheduler
@@ -53,6 +54,12 @@ def root(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Path:
 
 def on(root: Path, line: str) -> CliResult:
     return holdfast(*line.split(), "--data", str(root))
+
+
+def store_webhook(root: Path, webhook: Webhook) -> None:
+    assert webhook.ca
+    secret = {"url": webhook.url.get_secret_value(), "ca": webhook.ca.get_secret_value()}
+    (root / WEBHOOK).write_text(json.dumps(secret))
 
 
 def folder_problems(root: Path) -> dict[str, str]:
@@ -147,16 +154,32 @@ def test_an_unavailable_receiver_fails_status_after_an_hour_and_heals(root: Path
         return folder_problems(root)
 
     with receiver() as hook:
-        webhook = hook.webhook()
-        assert webhook.ca
-        secret = {"url": webhook.url.get_secret_value(), "ca": webhook.ca.get_secret_value()}
-        (root / WEBHOOK).write_text(json.dumps(secret))
+        store_webhook(root, hook.webhook())
         hook.statuses += [503, 503]
         on(root, "backup run prod-1 -o json")
         assert retry() == {"notifications_failing": "warn"}
         clock.advance(61)
         assert retry() == {"notifications_failing": "refuse"}
         assert retry() == {}
+
+
+def test_a_late_backup_reaches_the_webhook_within_15_minutes(root: Path, clock: Clock) -> None:
+    """The backup of 02:20 fails for lack of its secret, which is the first report. From 03:20, it is late too."""
+    clock.now = (clock.now + timedelta(days=1)).replace(hour=2, minute=10)
+    with data_folder(root) as folder:
+        spec = cluster_spec(schedule={"cron": "20 2 * * *", "flexible_minutes": 0})
+        apply_cluster(folder.services, spec, check_credentials=False)
+
+    with receiver() as hook:
+        store_webhook(root, hook.webhook())
+
+        def reports_after(minutes: int) -> int:
+            clock.advance(minutes)
+            on(root, "scheduler --once")
+            messages = (json.loads(body) for _, _, body in hook.requests)
+            return sum(each["kind"] == "freshness" and "no verified backup" in each["text"] for each in messages)
+
+        assert [reports_after(minutes) for minutes in (54, 15, 15)] == [1, 1, 2]
 
 
 def test_the_metrics_name_each_problem(root: Path) -> None:
