@@ -17,26 +17,30 @@ concurrency:
 
 jobs:
   quick:
-    name: make check
+    name: make check on Python ${{ matrix.python }}
     if: github.event_name != 'schedule'
     runs-on: ubuntu-24.04
     timeout-minutes: 15
+    strategy:
+      fail-fast: false
+      matrix:
+        python: ["3.13", "3.14"]
     env:
       HOLDFAST_EXPECTED_SKIPS: starts a program or a server
     steps:
-      - uses: actions/checkout@v5
+      - uses: actions/checkout@v7
         with:
           persist-credentials: false
-      - uses: actions/setup-python@v6
+      - uses: actions/setup-python@v7
         with:
-          python-version: "3.13"
-      - uses: actions/cache@v5
+          python-version: ${{ matrix.python }}
+      - uses: actions/cache@v6
         with:
           path: |
             ~/.cache/uv
             .mypy_cache
-          key: quick-${{ hashFiles('requirements/*.txt') }}
-      - run: make check
+          key: quick-${{ matrix.python }}-${{ hashFiles('requirements/*.txt') }}
+      - run: make check PYTHON=python${{ matrix.python }}
 
   full:
     name: make test test-rest

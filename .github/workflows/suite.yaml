@@ -26,7 +26,7 @@ jobs:
       PYTEST_ADDOPTS: --junitxml=.build/results.xml
       TARGET: ${{ inputs.target }}
     steps:
-      - uses: actions/checkout@v5
+      - uses: actions/checkout@v7
         with:
           fetch-depth: 0 # the upgrade test deploys an earlier commit
           persist-credentials: false
@@ -34,7 +34,7 @@ jobs:
         with:
           micromamba-binary-path: /usr/local/bin/micromamba
           init-shell: none
-      - uses: actions/cache@v5
+      - uses: actions/cache@v6
         with:
           path: ~/.cache/uv
           key: suite-${{ hashFiles('requirements/*.txt') }}
@@ -44,7 +44,7 @@ jobs:
           # shellcheck disable=SC2086 # one target or several
           .ci/run $TARGET
       - if: failure()
-        uses: actions/upload-artifact@v6
+        uses: actions/upload-artifact@v7
         with:
           name: results-${{ inputs.target }}
           path: .build/results.xml
