@@ -153,7 +153,7 @@ def test_restore_can_be_abandoned_by_a_partial_id() -> None:
     ("spec", "text"),
     [
         (None, "the installation's storage"),
-        ({"folder": "team"}, "the stack's buckets/team"),
+        ({"folder": "team"}, "the installation's storage/team"),
         (storage(folder="team").model_dump(), "snapshots/team at http://127.0.0.1:9000"),
     ],
 )

@@ -101,7 +101,11 @@ def test_quoted_numeric_id_is_accepted() -> None:
         ("id: prod-1", "id: Prod_1", "1:5: id: ... 48 lower-case ... digits ... hyphens"),
         ("id: prod-1", "id: 123", "1:5: id: ... string ... quotes"),
         ("id: prod-1\n", "", "1:1: id: is missing (up to 48 lower-case letters"),
-        ("  credentials: holdfast/prod-1/etcd\n", "", "4:3: transport.credentials: is missing (the name of a secret"),
+        (
+            "  credentials: holdfast/prod-1/etcd\n",
+            "",
+            "4:3: transport.credentials: is missing (the name of a stored secret",
+        ),
         (
             "id: prod-1",
             "```yaml\nid: prod-1",

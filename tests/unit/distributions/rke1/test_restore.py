@@ -19,6 +19,7 @@ from holdfast.errors import RefusedError
 from holdfast.models.node import ApiServerLayout, EtcdLayout, NodeSurvey
 from holdfast.models.restore import ChangeRequest, RestoreFacts
 from holdfast.planning.restores.inspection.observed_cluster import ChosenBackup, ObservedCluster
+from holdfast.planning.runbooks.runbook import Buckets
 
 THREE = Shape(3)
 SSL = "/etc/kubernetes/ssl"
@@ -63,9 +64,8 @@ def facts(survey: NodeSurvey) -> RestoreFacts:
 
 def seen(*hosts: NodeSurvey, **changes: Any) -> ObservedCluster:
     surveys = hosts or tuple(host(number) for number in (1, 2, 3))
-    return shapes.observed_cluster(
-        THREE, **{"surveys": surveys, "facts": {each.node: facts(each) for each in surveys}} | changes
-    )
+    defaults: dict[str, Any] = {"surveys": surveys, "facts": {each.node: facts(each) for each in surveys}}
+    return shapes.observed_cluster(THREE, **defaults | changes)
 
 
 def backup() -> ChosenBackup:
@@ -188,6 +188,13 @@ def test_runbook_restores_with_docker() -> None:
     assert "disable_restart() {" in page
     assert page.count("### ") > len([step for step in RESTORE.plan.steps if step.commands])
     assert "9 (start-api)" in page.partition("Start everything")[2]
+
+
+def test_a_data_folders_runbook_copies_the_state_file_without_aws() -> None:
+    page = runbook_of_backup(SPEC, backup(), NOW, Buckets("/my data/snapshots", "/my data/secrets"))
+    assert page
+    assert "cp '/my data/secrets'/prod-1/" in page
+    assert "aws " not in page
 
 
 def test_plan_warns_that_rke1_is_end_of_life(capsys: pytest.CaptureFixture[str]) -> None:

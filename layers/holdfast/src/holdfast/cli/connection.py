@@ -75,7 +75,7 @@ def aws_session(options: "GlobalOptions") -> "BotocoreSession":
         raise PermanentError(
             "aws_credentials_missing",
             "no AWS credentials were found",
-            hint=_with_embedded_hint("log in or set AWS_PROFILE; without AWS: --data FOLDER, or `holdfast local up`"),
+            hint=_with_embedded_hint("log in or set AWS_PROFILE; without AWS: --data FOLDER"),
         )
     if session.region_name is None:
         raise InvalidInputError("aws_region_missing", "no AWS region is set", hint="pass --region or set AWS_REGION")

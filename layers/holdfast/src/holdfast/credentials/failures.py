@@ -59,5 +59,5 @@ def client_certificate_expired(name: str, expired_at: datetime) -> PermanentErro
     return PermanentError(
         "secret_expired",
         f"the client certificate in the secret {name} expired on {expired_at:%Y-%m-%d %H:%M} UTC",
-        hint="issue a new certificate and store it: aws secretsmanager put-secret-value",
+        hint="issue a new certificate, and replace the secret: see docs/reference/transports.md",
     )

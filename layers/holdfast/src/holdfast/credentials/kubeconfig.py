@@ -106,7 +106,7 @@ def _check_cluster(name: str, cluster: Section) -> None:
         )
     _refuse_files(name, cluster, "certificate-authority")
     # Our websockets do not support proxies. Refuse now rather than fail during an incident.
-    _refuse_unsupported(name, cluster, "proxy-url", hint="give the Lambda functions a direct route to the server")
+    _refuse_unsupported(name, cluster, "proxy-url", hint="give Holdfast a direct route to the server")
 
 
 def _check_user(name: str, user: Section) -> None:

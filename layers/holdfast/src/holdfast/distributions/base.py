@@ -72,12 +72,14 @@ class DiscoveredCluster:
     """A cluster that is managed by an admin cluster.
 
     If no spec can be derived, `spec` is None, `draft` has the known fields, and `missing` explains what is missing.
+    If `secret` is set, `missing` ends with the command that prints that secret's value.
     """
 
     name: str
     spec: ClusterSpec | None = None
     draft: Mapping[str, object] = field(default_factory=dict)
     missing: str = ""
+    secret: str = ""
 
 
 class Distribution(ABC):

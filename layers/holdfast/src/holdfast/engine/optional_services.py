@@ -1,8 +1,10 @@
 """Access to services that a custom `Services`, written for an earlier release, may lack or know by a former name."""
 
+import shlex
 from typing import TYPE_CHECKING, Any, Literal
 
 from holdfast.engine.services import Services
+from holdfast.errors import HoldfastError
 from holdfast.executions.base import Executions, Function
 from holdfast.models.access import AccessSpec
 from holdfast.models.cluster import ClusterSpec
@@ -23,6 +25,23 @@ def capturing(services: Services) -> Capturing:
 def has_own_ssh(services: Services) -> bool:
     """Return whether runs take place on the user's own machine, where they can use their `ssh`."""
     return getattr(services, "has_own_ssh", False) is True
+
+
+def has_data_folder(services: Services | None) -> bool:
+    """Return whether the installation is a data folder, whose user has no stack, policies or log group."""
+    return getattr(services, "has_data_folder", False) is True
+
+
+def permission_hint(services: Services, error: HoldfastError, on_aws: str) -> str:
+    """Return `on_aws` if one of the stack's policies would cure the error, and otherwise the error's own hint."""
+    return on_aws if error.code == "storage_access_denied" and not has_data_folder(services) else error.hint
+
+
+def store_secret_command(services: Services, name: str) -> str:
+    """Return the command that stores its standard input as a new secret."""
+    if path_of := getattr(services, "secret_path", None):
+        return f"install -m 600 /dev/stdin {shlex.quote(str(path_of(name)))}"
+    return f"aws secretsmanager create-secret --name {name} --secret-string file:///dev/stdin"
 
 
 def trusted_keys_file(services: Services) -> "TrustedKeysFile | None":

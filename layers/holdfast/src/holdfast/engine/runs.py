@@ -206,5 +206,5 @@ def _outcome_missing_error(run_id: str) -> PermanentError:
     return PermanentError(
         "run_outcome_missing",
         f"execution {run_id} ended without storing an outcome",
-        hint="Check its history in Step Functions and the functions' logs.",
+        hint="Find the cause in the log. To see where that is: holdfast explain run_outcome_missing",
     )

@@ -95,7 +95,7 @@ _BROKEN_STREAM = _Translation(
 _TOO_SLOW = _Translation(
     PermanentError,
     "etcd_stream_too_slow",
-    "The whole database must be transferred within Lambda's 15 minutes. Check the member's disk and the network, then "
+    "The whole database must be transferred within 15 minutes. Check the member's disk and the network, then "
     "compact and defragment.",
 )
 # Statuses that gRPC reports when a stream's connection fails.

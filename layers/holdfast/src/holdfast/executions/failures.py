@@ -7,7 +7,7 @@ def run_unknown(name: str) -> PermanentError:
     return PermanentError(
         "run_unknown",
         f"there is no execution {name}",
-        hint="Step Functions keeps executions for 90 days; holdfast run list CLUSTER shows older ones",
+        hint="Old executions expire. To list the runs: holdfast run list CLUSTER",
     )
 
 

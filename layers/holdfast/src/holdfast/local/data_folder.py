@@ -49,7 +49,7 @@ def prepare(folder: Path, home: Home, progress: Callable[[str], None] = lambda _
     """
     if folder.is_relative_to(home.path) or home.path.is_relative_to(folder):
         text = f"{folder} overlaps {home.path}, where the stack keeps its temporary files"
-        raise InvalidInputError("input_invalid", text, hint="Choose another folder: holdfast local up --data FOLDER")
+        raise InvalidInputError("input_invalid", text, hint="Pass another folder as --data.")
     files = DataFiles(folder)
     try:
         _refuse_vanished(folder, home)

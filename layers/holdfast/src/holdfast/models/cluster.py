@@ -58,7 +58,7 @@ def _not_a_provider(driver: object) -> object:
 
 def _secret_name(name: str) -> str:
     if "-----BEGIN" in name or "\n" in name:
-        raise ValueError("credentials must be the name of a secret in Secrets Manager, never the value itself")
+        raise ValueError("credentials must be the name of a stored secret, never the value itself")
     if not re.fullmatch(r"holdfast/[A-Za-z0-9/_+=.@-]{1,400}", name):
         raise ValueError("the secret's name must start with holdfast/ (the functions cannot read other secrets)")
     return name

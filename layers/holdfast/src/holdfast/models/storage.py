@@ -91,7 +91,7 @@ def _ca_certificates(text: str) -> str:
 def _secret_under(folder: str) -> AfterValidator:
     def check(name: str) -> str:
         if "-----BEGIN" in name or "\n" in name:
-            raise ValueError("credentials must be the name of a secret in Secrets Manager, never the value itself")
+            raise ValueError("credentials must be the name of a stored secret, never the value itself")
         if not re.fullmatch(rf"{folder}/[A-Za-z0-9/_+=.@-]{{1,400}}", name):
             raise ValueError(f"the secret's name must start with {folder}/ (the functions cannot read other secrets)")
         return name

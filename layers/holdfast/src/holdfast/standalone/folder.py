@@ -1,8 +1,4 @@
-"""Opens a data folder for one command. Its layout is that of `holdfast local up --data`, and `state/` in addition:
-
-state/holdfast.db   clusters, leases, runs, executions, schedules and undelivered notifications
-state/processes/    a locked file for each process that is running something
-state/errors.log    the stack traces of unexpected errors
+"""Opens a data folder for one command.
 
 What the folder holds:
 
@@ -13,6 +9,7 @@ What the folder holds:
 - `signing-key.pem`: the private key that signs the backups.
 - `trusted-keys.pem`: the public keys of earlier folders, which `holdfast recover` has added.
 - `state/holdfast.db`: an SQLite file with the clusters, schedules, leases, runs and undelivered notifications.
+- `state/processes/`: a locked file for each process that is running something.
 - `state/errors.log`: the stack traces of unexpected errors.
 """
 

@@ -123,6 +123,9 @@ class Functions:
         if isinstance(error, HoldfastError) and error.code == "unclassified" and error.__context__:
             kind = PermanentError.__name__
             message = json.dumps(json.loads(message) | {"hint": self._log(name, error.__context__)})
+        elif not isinstance(error, HoldfastError):  # outside its handler, such as while that is loaded
+            fields = {"code": "unclassified", "message": f"{kind}: {message}"[:500], "hint": self._log(name, error)}
+            kind, message = PermanentError.__name__, json.dumps(fields)
         return StatesError(kind, json.dumps({"errorMessage": message, "errorType": kind}))
 
     def _log(self, name: str, error: BaseException) -> str:

@@ -121,8 +121,8 @@ def clock_skew(where: str) -> PermanentError:
 
 def access_denied(where: str, detail: str = "") -> PermanentError:
     hint = (
-        "grant the role the S3 action on this bucket, and kms:GenerateDataKey and kms:Decrypt on its key; if the "
-        "bucket policy requires encryption headers, set `encryption` in the storage settings "
+        "allow the role or the access keys this S3 action on the bucket, and kms:GenerateDataKey and kms:Decrypt if it "
+        "has a KMS key; if the bucket policy requires encryption headers, set `encryption` in the storage settings "
         "(docs/reference/storage.md)"
     )
     return PermanentError("storage_access_denied", f"{where}: access denied{': ' if detail else ''}{detail}", hint=hint)

@@ -1,4 +1,4 @@
-"""The files in the folder of `holdfast local up --data`. The command line uses this module too.
+"""The files of a data folder. The embedded stack's plugin uses this module too, so it needs only the standard library.
 
     snapshots/KEY, secrets/KEY   the objects of the two buckets; a file's modification time is the object's
     locks/BUCKET/KEY             an object's retention and legal hold

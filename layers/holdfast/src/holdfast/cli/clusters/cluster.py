@@ -187,7 +187,7 @@ def _storage_summary(spec: "ClusterSpec") -> str:
     storage = spec.storage
     if storage is None:
         return "the installation's storage"
-    bucket = storage.bucket or "the stack's buckets"
+    bucket = storage.bucket or "the installation's storage"
     folder = f"/{storage.folder}" if storage.folder else ""
     return f"{bucket}{folder}" + (f" at {storage.endpoint}" if storage.endpoint else "")
 

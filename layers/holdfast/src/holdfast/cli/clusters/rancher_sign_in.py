@@ -23,7 +23,7 @@ CredentialsOption = Annotated[
         "--credentials",
         metavar="NAME",
         help=(
-            "Secrets Manager secret that holds a Rancher API token. Without this option, the token is read from "
+            "Stored secret that holds a Rancher API token. Without this option, the token is read from "
             f"${TOKEN_VARIABLE}, standard input or a prompt."
         ),
     ),

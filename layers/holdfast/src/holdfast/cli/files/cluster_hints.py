@@ -29,7 +29,7 @@ _HINTS = {
     "kubeconfig": _HOST_PATH,
     "jump.host": "the jump host's address",
     "endpoints": "a list of https://HOST:2379, one per member",
-    "credentials": "the name of a secret in Secrets Manager (holdfast/…), never the value itself",
+    "credentials": "the name of a stored secret (holdfast/…), never the value itself",
     "nodes": "a list of all hosts that run etcd or a control plane",
     "name": "the node's name",
     "host": "the node's address",

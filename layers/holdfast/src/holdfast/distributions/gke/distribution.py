@@ -26,8 +26,7 @@ _MISSING_NODE_ACCESS = """The addresses of its control-plane nodes:
 Their host key fingerprints, for host_keys (run on each node):
   ssh-keygen -lf /etc/ssh/ssh_host_ed25519_key.pub
 Their SSH private key, stored in the secret that `credentials` refers to:
-  kubectl --kubeconfig ADMIN_KUBECONFIG get secret ssh-keys -n {name} -o jsonpath='{{.data.ssh\\.key}}' | base64 -d |
-    aws secretsmanager create-secret --name {secret} --secret-string file:///dev/stdin"""
+  kubectl --kubeconfig ADMIN_KUBECONFIG get secret ssh-keys -n {name} -o jsonpath='{{.data.ssh\\.key}}' | base64 -d"""
 _MAYBE_ADVANCED = """It may be an advanced cluster: release {release} does not record the cluster type. If
 `gkectl backup cluster` works on it, register the admin cluster with driver gke-onprem-advanced instead.
 """
@@ -103,4 +102,4 @@ def _draft_with_own_nodes(admin: ClusterSpec, cluster: UserCluster, cluster_id: 
         transport["jump"] = {"user": admin.transport.user, "credentials": admin.transport.credentials} | jump
     draft = {"id": cluster_id, "driver": GkeUser.name, "transport": transport}
     caveat = _MAYBE_ADVANCED.format(release=cluster.release) if cluster.is_advanced is None else ""
-    return DiscoveredCluster(name, draft=draft, missing=caveat + _MISSING_NODE_ACCESS.format(name=name, secret=secret))
+    return DiscoveredCluster(name, draft=draft, missing=caveat + _MISSING_NODE_ACCESS.format(name=name), secret=secret)

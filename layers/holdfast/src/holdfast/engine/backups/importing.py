@@ -37,7 +37,7 @@ from holdfast.engine.backups.transfer import transfer_snapshot
 from holdfast.engine.backups.unpacking import READ_BYTES
 from holdfast.engine.catalogue.names import backups_named
 from holdfast.engine.catalogue.standing import read_standings
-from holdfast.engine.optional_services import pin_storage
+from holdfast.engine.optional_services import permission_hint, pin_storage
 from holdfast.engine.services import Services
 from holdfast.errors import DamagedError, InvalidInputError, PermanentError, RefusedError
 from holdfast.etcd.format.inventory import read_summary
@@ -353,7 +353,7 @@ def start_import(
     except PermanentError as error:
         if error.code != "storage_access_denied":
             raise
-        hint = "Attach ImporterPolicy: see docs/reference/iam.md."
+        hint = permission_hint(services, error, "Attach ImporterPolicy: see docs/reference/iam.md.")
         raise PermanentError(error.code, error.message, hint=hint) from error
     if file.companion:
         services.secrets_writer.put(key, file.companion, content_type="application/x-tar")

@@ -30,7 +30,7 @@ def require_disk_space(directory: Path, size: int) -> None:
     """Raise RefusedError `disk_short` unless `size` bytes fit into the directory."""
     free = shutil.disk_usage(directory).free
     if free < size:
-        hint = "Choose a directory with more space. In Lambda, the limit is EphemeralStorage in template.yaml."
+        hint = "Choose a directory with more space. On AWS, the limit is EphemeralStorage in template.yaml."
         raise RefusedError("disk_short", f"{directory} has {free} bytes free, but the database needs {size}", hint=hint)
 
 

@@ -149,8 +149,8 @@ def _invalid(object_key: str, reason: str) -> RefusedError:
     return RefusedError(
         "manifest_signature_invalid",
         f"{object_key} is not a valid signature of its manifest: {reason}",
-        hint="If the signing key has changed, trust the old one: a stack needs it in TrustedKeys, and a new data "
-        "folder gets it from `holdfast recover`. Otherwise use another backup, and find out who wrote to the bucket.",
+        hint="If the signing key has changed, trust the old one (docs/reference/signing.md). "
+        "Otherwise use another backup, and find out who wrote to the bucket.",
     )
 
 

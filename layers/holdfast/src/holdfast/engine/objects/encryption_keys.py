@@ -52,7 +52,7 @@ def keyrings_by_node(secrets: ObjectReader, manifest: Manifest) -> dict[str, Key
             if error.code != "storage_access_denied":
                 raise
             text = f"not allowed to read the encryption keys in {bundle.key}"
-            hint = "Assume the break-glass role, or pass the keys with --encryption-config FILE."
+            hint = "Pass the keys with --encryption-config FILE. On AWS, the break-glass role may read them too."
             raise RefusedError("encryption_keys_denied", text, hint=hint) from error
         if configs := list(_configs_in_bundle(bundle, data)):
             found[bundle.node] = merge_keyrings(configs, manifest)

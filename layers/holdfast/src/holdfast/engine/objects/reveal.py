@@ -4,6 +4,7 @@ import hashlib
 import json
 from typing import Literal
 
+from holdfast.engine.optional_services import permission_hint
 from holdfast.engine.permission import authorize
 from holdfast.engine.services import Services
 from holdfast.errors import PermanentError, RefusedError
@@ -55,6 +56,8 @@ def record_reveal(
         if error.code != "storage_access_denied":
             raise
         text = f"{record['by']} is not allowed to {action} {subject}"
-        hint = "Ask for the stack's SecretRevealPolicy, or assume the break-glass role."
+        hint = permission_hint(
+            services, error, "Ask for the stack's SecretRevealPolicy, or assume the break-glass role."
+        )
         raise RefusedError("reveal_denied", text, hint=hint) from error
     return key

@@ -19,7 +19,7 @@ from holdfast.engine.catalogue.standing import omitted_entries, standings_of
 from holdfast.engine.catalogue.standing_facts import describe_omitted, find_future_dated
 from holdfast.engine.catalogue.suspicion import find_suspicions
 from holdfast.engine.drills.history import drill_results, with_causes
-from holdfast.engine.optional_services import trusted_keys_file
+from holdfast.engine.optional_services import has_data_folder, trusted_keys_file
 from holdfast.engine.overview.bundles import with_lost_bundles
 from holdfast.engine.recovery.losses import lost_clusters
 from holdfast.engine.services import Services
@@ -167,7 +167,7 @@ def _check_cluster(
     log, log_findings = check_log(spec, present)
     findings += log_findings
     drills = drill_results(reader, spec.id, now, with_points=spec.continuous is not None, backups=entries)
-    findings += drill_findings(spec, with_causes(reader, spec, drills, now), now)
+    findings += drill_findings(spec, with_causes(reader, spec, drills, now), now, on_aws=not has_data_folder(services))
     # A backup that has lost objects still shows what the cluster held, so it takes part in the comparisons.
     judged = [each.model_copy(update={"state": "damaged"}) if each.backup_id in defects else each for each in entries]
     findings += rewind_findings(find_rewinds(judged, find_future_dated(reader, judged, now)))

@@ -7,6 +7,7 @@ from functools import partial
 from holdfast.engine.continuous.cluster_log import ClusterLog
 from holdfast.engine.continuous.incidents import history_incidents, range_incidents
 from holdfast.engine.continuous.past_objects import PastObjects
+from holdfast.engine.optional_services import permission_hint
 from holdfast.engine.restore.inspection.observe import load_chosen_backup
 from holdfast.engine.restore.source.wal_point import reads_wal
 from holdfast.engine.restore.source.wal_reading import open_member_history
@@ -34,7 +35,7 @@ def report_incidents(
             return report.model_copy(update={"searched": f"the write-ahead log of {member.node} {report.searched}"})
         return _in_continuous_log(services, cluster_id, limit, since)
     except HoldfastError as error:
-        hint = "Reading a log needs ObjectReaderPolicy." if error.code == "storage_access_denied" else error.hint
+        hint = permission_hint(services, error, "Reading a log needs ObjectReaderPolicy.")
         return IncidentReport(notes=(f"Incidents are unknown: {error.message} ({error.code}). {hint}".strip(),))
 
 

@@ -10,7 +10,7 @@ from holdfast.engine.catalogue.catalog import list_backups, load_manifest, read_
 from holdfast.engine.catalogue.merged_retention import bundles_used_by
 from holdfast.engine.catalogue.signing import load_signed, signature_state
 from holdfast.engine.catalogue.standing import read_standings
-from holdfast.engine.optional_services import trusted_keys_file
+from holdfast.engine.optional_services import has_data_folder, trusted_keys_file
 from holdfast.engine.recovery.source import Folder, Source
 from holdfast.engine.restore.records.run_state import EMERGENCY, PLAN
 from holdfast.engine.services import Services
@@ -83,7 +83,7 @@ def plan_backups(
         *in_place_findings(services, cluster_id, newest_present),
         *_damage_findings(cluster_id, own, recovered),
         *_bundle_findings([each.manifest for each in accepted], bundles | own_bundles),
-        *_state_findings(source, cluster_id, stored),
+        *_state_findings(services, source, cluster_id, stored),
         *_doubt_findings(cluster_id, [each for each in ranked if each.backup_id in recovered]),
     ]
     return cluster.model_copy(update=changes), findings
@@ -221,10 +221,14 @@ def _doubt_findings(cluster_id: str, recovered: Sequence[Standing]) -> Iterator[
     yield warn("backup_doubted", text + fallback, f"Compare them before you restore: holdfast backup list {cluster_id}")
 
 
-def _state_findings(source: Source, cluster_id: str, stored: Sequence[BackupEntry]) -> Iterator[Finding]:
+def _state_findings(
+    services: Services, source: Source, cluster_id: str, stored: Sequence[BackupEntry]
+) -> Iterator[Finding]:
     if held := [entry.backup_id for entry in stored if entry.held and entry.state in ("damaged", "unsealed")]:
         text = f"{cluster_id}: leaving out {join_first(held, 3)}: on hold, but damaged or incomplete"
         yield refuse("backup_damaged", text, "Keep the source bucket for as long as the hold applies.")
     if not any(is_verified(entry.state) for entry in stored):
         hint = "If the old stack had the parameter Storage, deploy with the same value, or pass that store as --from."
+        if has_data_folder(services):
+            hint = "If its backups are in another store, pass that as --from."
         yield warn("no_verified_backup", f"{source.name} has no verified backup of {cluster_id}", hint)

@@ -11,7 +11,7 @@ from holdfast.engine.catalogue.catalog import UNUSABLE_MANIFEST, load_manifest, 
 from holdfast.engine.catalogue.last_plan import shared_nodes, with_known_machines
 from holdfast.engine.continuous.pauses import note_resume
 from holdfast.engine.evidence.recording import record_configuration, record_if_unrecorded
-from holdfast.engine.optional_services import has_own_ssh, records_machines
+from holdfast.engine.optional_services import has_data_folder, has_own_ssh, records_machines
 from holdfast.engine.registry.lookup import look_up_clusters, recorded_spec
 from holdfast.engine.registry.unfinished import refuse_unfinished, registration_lease
 from holdfast.engine.services import Services
@@ -188,7 +188,7 @@ def _check_secrets(services: Services, spec: ClusterSpec) -> tuple[str, ...]:
         try:
             read(name)
         except PermanentError as error:
-            if error.code != "secret_access_denied":
+            if error.code != "secret_access_denied" or has_data_folder(services):
                 raise
             return (
                 "the secrets were not checked, because you may not read them. To see if they exist: holdfast doctor",

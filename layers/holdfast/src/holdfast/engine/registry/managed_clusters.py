@@ -7,11 +7,12 @@ from collections.abc import Callable, Mapping
 from contextlib import closing
 from typing import Literal
 
-from holdfast.distributions import distribution_of
+from holdfast.distributions import base, distribution_of
 from holdfast.distributions.base import DiscoveredCluster, Distribution
 from holdfast.engine.nodes.host_query import query_host
 from holdfast.engine.nodes.machines import find_machines
 from holdfast.engine.nodes.observe import node_transport
+from holdfast.engine.optional_services import store_secret_command
 from holdfast.engine.registry.clusters import apply_cluster
 from holdfast.engine.registry.discover import slug
 from holdfast.engine.services import Services
@@ -72,7 +73,7 @@ def find_managed(
                 name=managed.name,
                 cluster_id=cluster_id,
                 spec=None,
-                why=managed.missing,
+                why=_what_is_missing(services, managed),
                 draft=draft,
             )
         changes = {"description": managed_description(admin), "schedule": None if is_group_leader(admin) else schedule}
@@ -163,3 +164,9 @@ def register_managed(
         return cluster.model_copy(update={"state": "created"}) if cluster.state == "new" else cluster
 
     return tuple(map(register_one, clusters))
+
+
+def _what_is_missing(services: Services, managed: base.DiscoveredCluster) -> str:
+    if not managed.secret:
+        return managed.missing
+    return f"{managed.missing} |\n    {store_secret_command(services, managed.secret)}"

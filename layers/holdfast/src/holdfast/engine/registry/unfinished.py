@@ -13,7 +13,7 @@ from datetime import timedelta
 from pydantic import ValidationError
 
 from holdfast.engine.leases import REGISTRATION_OWNER_PREFIX, take_lease
-from holdfast.engine.optional_services import restore_executions
+from holdfast.engine.optional_services import has_data_folder, restore_executions
 from holdfast.engine.runs import none_if_run_unknown
 from holdfast.engine.services import Services
 from holdfast.errors import HoldfastError, RefusedError
@@ -53,10 +53,8 @@ def _lease_held_error(services: Services, cluster_id: str, error: LeaseHeldError
     if record is None or record.outcome is not None:
         return error
     expiry_note = f" If the run has died, its lease expires at {moment(error.expires_at)}." if error.expires_at else ""
-    hint = (
-        f"To follow it: holdfast run watch {error.owner}. "
-        f"To end it now, stop its execution in Step Functions.{expiry_note}"
-    )
+    stop = "the command that runs it" if has_data_folder(services) else "its execution in Step Functions"
+    hint = f"To follow it: holdfast run watch {error.owner}. To end it now, stop {stop}.{expiry_note}"
     return RefusedError("cluster_at_work", error.message, hint=hint)
 
 

@@ -131,7 +131,9 @@ def backup_to_keep(results: DrillResults, backups: Sequence[BackupEntry]) -> str
     return drill.backup_id or ""
 
 
-def drill_findings(spec: ClusterSpec, results: DrillResults, now: datetime) -> Iterator[Finding]:
+def drill_findings(
+    spec: ClusterSpec, results: DrillResults, now: datetime, *, on_aws: bool = True
+) -> Iterator[Finding]:
     """Yield the findings about a cluster's drills.
 
     A finding includes the drill's error and hint only if the drill is a full `DrillRecord`, not just a `DrillEntry`.
@@ -151,7 +153,8 @@ def drill_findings(spec: ClusterSpec, results: DrillResults, now: datetime) -> I
     if latest and is_scheduled and is_overdue(spec, latest, now) and not lacked_tool(latest):
         text = f"no drill has finished since {minute(latest.requested_at)}"
         query = log_query(phase="ScheduleDrills")
-        hint = f"Check the log of the function schedule-drills: {query}. Then run: holdfast drill run {spec.id}"
+        log = f"the log of the function schedule-drills: {query}" if on_aws else "the scheduler's output"
+        hint = f"Check {log}. Then run: holdfast drill run {spec.id}"
         yield warn("drill_overdue", text, hint)
     if restored and target and (seconds := restored.restore_seconds or 0) > target:
         text = f"restoring {restored.backup_id} took {human_seconds(seconds)}; the target is {human_seconds(target)}"

@@ -190,7 +190,7 @@ def _unfinished(facts: OutageFacts) -> Verdict | None:
         "Its status says whether to wait, resume it or abort it. If the run no longer exists, undo its steps manually.",
         (CureCommand(line=f"holdfast restore status {run}"),),
         nodes=facts.nodes,
-        without_stack="Use the stack that started it.",
+        without_stack="Use the stack or data folder that started it.",
     )
 
 

@@ -28,6 +28,8 @@ def objects_runbook(manifest: Manifest, buckets: Buckets | None) -> str:
         *(f"{_read(buckets.secrets or 'SECRETS_BUCKET', each.key)} | tar -xz" for each in manifest.bundles),
     )
     read = "holdfast snapshot get snapshot.db KIND/NAME -n NAMESPACE --encryption-config encryption-config.json"
+    is_open = is_in_folder(buckets.secrets) or buckets.store
+    permission = "" if is_open else " The secrets bucket needs the break-glass role."
     paragraphs = (
         f"# Restore the objects of {cluster} from {backup}",
         _SCOPE,
@@ -35,10 +37,10 @@ def objects_runbook(manifest: Manifest, buckets: Buckets | None) -> str:
         "## With Holdfast",
         "To restore into a new cluster, register it and add `--into ID`.",
         fenced(f"holdfast object restore {cluster} {backup} -A --decrypt", "sh"),
-        "## Without the stack",
-        "Download the snapshot and the key for its Secrets. The secrets bucket needs the break-glass role.",
+        "## From the files",
+        f"Fetch the snapshot and the key for its Secrets.{permission}",
         fenced("\n".join(download), "sh"),
-        "The command line reads these files without an AWS account:",
+        "The command line reads these files on its own:",
         fenced(f"holdfast snapshot list snapshot.db\n{read} --reveal", "sh"),
         "## Without Holdfast",
         _WITHOUT_HOLDFAST,

@@ -50,6 +50,11 @@ class RunbookText:
         del plan
         return ()
 
+    def opening_for(self, plan: RestorePlan, buckets: "Buckets") -> Iterable[str]:
+        """Return the opening. Override this if it depends on where the backups are."""
+        del buckets
+        return self.opening(plan)
+
     def manual_backup(self, plan: RestorePlan) -> str:
         """Return how to save the current state if Holdfast took no emergency backup."""
         del plan
@@ -136,7 +141,7 @@ def _introduction(plan: RestorePlan, text: RunbookText, buckets: Buckets) -> Ite
     yield (
         f"Generated {plan.made_at:%Y-%m-%d %H:%M} UTC for run `{plan.run_id}` ({plan.driver}, {scope}). You need a "
         f"root shell on {', '.join(nodes_of(plan))}, and one machine with {tools}. "
-        "You do not need Holdfast, its stack or Python."
+        "You do not need Holdfast or Python."
     )
     yield (
         "Work from top to bottom. Paste each block unchanged into a root shell on every node listed above it (sh, dash "
@@ -144,7 +149,7 @@ def _introduction(plan: RestorePlan, text: RunbookText, buckets: Buckets) -> Ite
         "on failure. After `STOP`, fix the problem and run the block again: blocks are always safe to repeat. Old "
         "data is never deleted, only moved aside on the same disk."
     )
-    yield from text.opening(plan)
+    yield from text.opening_for(plan, buckets)
     if plan.job == "restore":
         yield ("If the cluster has been restored since this page was generated, start with *Restoring again*.")
     if plan.emergency:

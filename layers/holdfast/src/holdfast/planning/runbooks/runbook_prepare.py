@@ -118,7 +118,7 @@ def _signature(plan: RestorePlan, copy: str) -> Iterator[str]:
     signed, commands = _plan_signature(plan, copy) if plan.mixture else _manifest_signature(plan, copy)
     yield (
         f"Verify the signature. First save the installation's public key as `{_WORK_DIR}/public-key.pem`. Use a copy "
-        "that you keep outside the bucket (from `holdfast backup signing-key` or `aws kms get-public-key`)."
+        "that you keep outside the bucket (from `holdfast backup signing-key`)."
     )
     yield command_group(
         [

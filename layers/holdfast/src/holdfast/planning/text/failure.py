@@ -13,7 +13,7 @@ AWS_ERRORS = {
     "States.Timeout": (
         "phase_timeout",
         "a phase took longer than its timeout",
-        "Run the backup again. A large database may need more time than a Lambda function allows.",
+        "Run the backup again. A large database may need more time than a phase may take.",
     ),
     "Sandbox.Timedout": (
         "function_timeout",

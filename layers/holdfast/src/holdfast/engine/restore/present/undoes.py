@@ -552,7 +552,11 @@ def _attempt[T](subject: str, work: Callable[[], T], problems: list[str]) -> T |
     except _NotComparableError as error:
         problems.append(f"{subject} {error}")
     except HoldfastError as error:
-        cause = "that needs ObjectReaderPolicy" if error.code == "storage_access_denied" else error.code
+        cause = (
+            "access denied; on AWS, that needs ObjectReaderPolicy"
+            if error.code == "storage_access_denied"
+            else error.code
+        )
         problems.append(f"{subject} could not be read ({cause})")
     except Exception as error:  # noqa: BLE001 - a fault in the comparison must not block a restore
         _LOG.warning("warning: could not compare with %s: %s", subject, type(error).__name__)

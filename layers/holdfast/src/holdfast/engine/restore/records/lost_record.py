@@ -124,8 +124,8 @@ def _check_signature(services: Services, request: ChangeRequest, plan: RestorePl
         raise RefusedError(
             "plan_changed",
             f"{key} was modified, or signed with a key that this installation does not trust",
-            hint="If the signing key has changed, add the old one to TrustedKeys. Otherwise check who wrote to the "
-            f"bucket, and restore the object's original version. {_RUNBOOK_HINT}",
+            hint="If the signing key has changed, trust the old one (docs/reference/signing.md). Otherwise check who "
+            f"wrote to the bucket, and restore the object's original version. {_RUNBOOK_HINT}",
         )
     if state != "valid" and not request.unsigned_plan:
         raise RefusedError(

@@ -8,6 +8,7 @@ from holdfast.engine.continuous.merge_runs import merge_result, merge_run_id, re
 from holdfast.engine.continuous.merged import await_point, backup_of_point
 from holdfast.engine.continuous.points import SAME_COMMAND, timeline_to_latest
 from holdfast.engine.drills.history import failed_drill_of
+from holdfast.engine.optional_services import permission_hint
 from holdfast.engine.restore.inspection.observe import load_chosen_backup
 from holdfast.engine.restore.records.run_state import record_of, require_ownership
 from holdfast.engine.runs import none_if_run_unknown
@@ -73,7 +74,7 @@ def preview_point(
         if error.code != "storage_access_denied":
             raise
         hint = "Reading the log needs ObjectReaderPolicy. Without it, start the run: it shows its plan for approval."
-        raise PermanentError(error.code, error.message, hint=hint) from error
+        raise PermanentError(error.code, error.message, hint=permission_hint(services, error, hint)) from error
     backup, exists = backup_of_point(services.reader, point, allowed)
     if exists:
         return replace(load_chosen_backup(services, source, backup), point=point)
