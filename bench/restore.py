@@ -30,7 +30,7 @@ approval, until the first acknowledged write and until it returns. `--source` se
 
 Up to the first write, it also counts the round trips to one node, the calls of functions and the time in Wait states.
 `--transport folder` uses SSH and a data folder instead of the stack; its command also waits for the following backup.
-With `--baseline`, `ratio_to_baseline` compares each time until the first write with the baseline's on its stack.
+With `--baseline`, `ratio_to_baseline` compares each time until the first write with the baseline's.
 
 python -m bench.restore --move      as root, after `make before-rest`; 4 minutes a round
 
