@@ -16,6 +16,7 @@ from builders.control_plane import control_plane
 from builders.folder_user import FolderUser
 from builders.kubeadm_node import kubeadm_cluster
 from builders.minio import minio_site, why_no_minio
+from builders.release import last_release
 from builders.shifted_clock import ShiftedClock
 from builders.waiting import wait_for
 from holdfast.etcd import methods
@@ -99,6 +100,36 @@ def test_a_restore_that_is_killed_at_every_step_ends_well(cluster: KubeadmCluste
 
     assert user.json(f"restore status {run}")["status"]["record"]["status"] == "succeeded"
     assert (kills >= 14, has_key(cluster), backup in user.verified_backups()) == (True, False, True), kills
+
+
+@pytest.mark.exhaustive
+def test_a_folder_of_the_last_release_updates_with_a_waiting_restore(cluster: KubeadmCluster, tmp_path: Path) -> None:
+    source = last_release(tmp_path / "release").folder / "layers/holdfast/src"
+    old, new = (FolderUser(tmp_path / "user", cluster.nodes, source=each) for each in (source, None))
+    assert old.shell("holdfast --version") != new.shell("holdfast --version")
+    old.register()
+    old.shell("holdfast backup run prod-1")
+    (backup,) = old.verified_backups()
+    old.shell(f"holdfast backup hold prod-1 {backup} --reason update")
+    cluster.writer().put(KEY.encode(), b"{}")
+    run = old.json(RESTORE.removeprefix("holdfast "))["started"]["run_id"]
+
+    def contents(user: FolderUser) -> object:
+        backups = [
+            (each["backup_id"], each["state"], each["held"]) for each in user.json("backup list prod-1")["backups"]
+        ]
+        runs = [(each["run_id"], each["status"]) for each in user.json("run list prod-1")["runs"]]
+        return backups, runs, user.json("cluster show prod-1")["schedule"], user.shell("holdfast backup signing-key")
+
+    assert contents(old) == contents(new)
+    new.shell(f"holdfast {APPROVE}")
+
+    assert not has_key(cluster)
+    assert new.json(f"restore status {run}")["status"]["record"]["status"] == "succeeded"
+    assert new.json("cluster apply -f prod-1.yaml")["applied"]["change"] == "unchanged"
+    assert len(new.verified_backups()) == 3, "the first backup, the emergency backup and the one after the restore"
+    for each in new.verified_backups():
+        new.shell(f"holdfast backup verify prod-1 {each}")
 
 
 @pytest.mark.exhaustive
