@@ -66,7 +66,7 @@ GROUPS = (
     ),
     ("scenario/test_object_",),
     ("simulation/test_simulation",),
-    ("scenario/test_without_aws", "scenario/test_folder_on_kubeadm"),
+    ("scenario/test_without_aws", "scenario/test_folder_on_kubeadm", "scenario/test_shared_pages"),
     ("e2e/test_demo",),
     ("e2e/test_proof",),
     ("e2e/test_tutorial",),

@@ -1,7 +1,9 @@
 #!/bin/sh
-# A stand-in for two commands of crictl, which has no package in Debian 12, on the real containerd:
+# A stand-in for four commands of crictl, which has no package in Debian 12, on the real containerd:
 #   crictl pods --quiet --namespace NAMESPACE --name ^NAME$
 #   crictl stopp ID...
+#   crictl ps --name PATTERN -q
+#   crictl exec ID COMMAND...
 set -eu
 list() { ctr -n k8s.io containers list --quiet "$1"; }
 
@@ -10,6 +12,16 @@ pods)
 	[ "$2 $3 $5" = "--quiet --namespace --name" ] || { echo "crictl: unknown options: $*" >&2 && exit 1; }
 	pod='labels."io.kubernetes.pod'
 	list "labels.\"io.cri-containerd.kind\"==sandbox,$pod.namespace\"==$4,$pod.name\"~=\"$6\""
+	;;
+ps)
+	[ "$2 $4" = "--name -q" ] || { echo "crictl: unknown options: $*" >&2 && exit 1; }
+	for each in $(list "labels.\"io.kubernetes.container.name\"~=\"$3\""); do
+		if ctr -n k8s.io tasks list | grep -q "^$each .*RUNNING"; then echo "$each"; fi
+	done
+	;;
+exec)
+	shift
+	ctr -n k8s.io tasks exec --exec-id "crictl-$$" "$@"
 	;;
 stopp)
 	shift

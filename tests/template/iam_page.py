@@ -41,7 +41,7 @@ Attach these managed policies to users, groups or permission sets. Outputs such 
 | `ReviewerPolicy` | signing off [evidence](evidence.md) and accepting gaps in it |
 | `DrillPolicy` | `holdfast drill run --here` |
 | `ApiCallerPolicy` | calling the [HTTP API](#the-http-api) |
-| `ObjectReaderPolicy` | reading [objects in backups](objects.md#permissions) and logs, and downloading snapshots |
+| `ObjectReaderPolicy` | reading [objects in backups](objects.md) and logs, and downloading snapshots |
 | `SecretRevealPolicy` | `--reveal` and `--encryption-config` of the `object` commands |
 
 Only `ObjectReaderPolicy` and `DrillPolicy` allow reading snapshots, which contain the cluster's Secrets.
@@ -55,6 +55,24 @@ and IAM cannot tell a cluster's lease from its run records, so the policy allows
 governance locks, delete objects manually, read secrets bundles, and change the buckets' policies, lifecycle and lock
 configuration. `BreakGlassPrincipal` names who can assume it (default: anyone in the account whose own policies allow
 it). CloudTrail records each use.
+
+### What each task needs
+
+| task | besides `AuditorPolicy` |
+|---|---|
+| import a snapshot | `OperatorPolicy`, `ImporterPolicy` |
+| restore or download a point | `OperatorPolicy` |
+| list, get or compare objects; list incidents | `ObjectReaderPolicy`; for `live`, the cluster's credentials |
+| `--reveal`, or copy objects | also `SecretRevealPolicy` |
+| apply cluster files | `RegistrarPolicy` |
+| `evidence accept`, `evidence sign-off` | `ReviewerPolicy` |
+| `drill run --here` | `DrillPolicy`; the drill then checks no secrets bundles, and decrypts nothing |
+| add drill tools | an administrator |
+| `retention apply`; decrypt with a bundle's keys, or download its files | `BreakGlassRole` |
+
+Give people who must not see Secrets the [HTTP API](api.md) instead of `ObjectReaderPolicy`. There, every
+[role](access.md) may find, list and compare objects, `restorer` and `approver` may get them, and only `admin` may
+reveal Secrets.
 
 ### Break-glass through Identity Center or SAML
 

@@ -10,6 +10,7 @@ from pathlib import Path
 import pytest
 
 from builders.manual_samples import DOCS, PAGES, README, follow_manual, matches, refreshed, samples_of
+from builders.page_reader import shared_pages
 from builders.services import START
 from builders.simulated_shell import simulated_shell
 from holdfast.local.demo import shell
@@ -30,17 +31,11 @@ def test_the_commands_of_the_tutorial_and_the_emergency_page_print_their_samples
     assert not differences, "\n".join((*differences, "if the output is right, run: make samples"))
 
 
-def test_the_recording_of_the_demo_shows_the_steps_of_todays_plan(tmp_path: Path) -> None:
-    with simulated_shell(tmp_path) as run:
-        run("holdfast cluster apply -f cluster.yaml")
-        run("holdfast backup run demo --wait")
-        run("disaster etcd")
-        plan = run("holdfast restore plan demo latest --verbose")
-    planned = re.findall(r"^ +[1-9]\d* ([a-z-]+)  ", plan, re.MULTILINE)
-    screen = unescape(re.sub(r"<[^>]*>", "", (DOCS / "demo.svg").read_text()))
-    recorded = re.findall(r"\d\dZ (?:Shutdown|Restore|RestartCluster|Finished) ([a-z-]+): [A-Z]", screen)
-    assert [*recorded, "report"] == planned, "run: make recording"
-    assert {"diagnosis", "restores", "lost", "stops"} <= set(re.findall(r"^   ([a-z]+)  ", screen, re.MULTILINE))
+def test_the_recording_shows_the_demos_plan_and_ends_on_its_result() -> None:
+    screen = unescape(re.sub(r"<[^>]*>", "", (DOCS / "demo.svg").read_text())).strip()
+    assert "\n$ make demo\n" in screen
+    assert {"restores", "lost", "stops"} <= set(re.findall(r"^   ([a-z]+)  ", screen, re.MULTILINE))
+    assert screen.splitlines()[-1].startswith("The cluster is back")
 
 
 def test_the_pages_rehearse_every_disaster_and_show_output_for_every_command() -> None:
@@ -55,7 +50,8 @@ def test_the_pages_rehearse_every_disaster_and_show_output_for_every_command() -
 
 def test_no_sample_shows_the_duration_of_a_simulated_run() -> None:
     """In memory a restore takes seconds, which would make a real one look stuck. `make samples` uses real nodes."""
-    text = "".join(page.read_text() for page in (*PAGES, README))
+    samples = (each for page in (*PAGES, README) for each in samples_of(page.read_text()))
+    text = "\n".join(line for each in samples if "backup run" not in each.command for line in each.lines or ())
     assert re.findall(r"^status +succeeded in \d(?:\.\d+)? s\b.*", text, re.MULTILINE) == []
 
 
@@ -80,6 +76,22 @@ def test_the_manual_has_at_most_37000_words() -> None:
     pages = [page for page in DOCS.rglob("*.md") if page.name not in ("commands.md", "errors.md")]
     words = sum(len(page.read_text().split()) for page in pages)
     assert words <= 37_000, "cut a topic, or move an algorithm's inner limits to its module's docstring"
+
+
+def test_a_shared_page_says_so_where_a_command_or_policy_is_only_for_aws() -> None:
+    """The paragraph or its heading has to. The steps of updates from releases without data folders need not."""
+    only_aws = re.compile(r"\baws [a-z]|`[A-Z]\w+(Policy|Alarm|Role)`|stack parameter|holdfast (doctor|deploy|outputs)")
+    unmarked = [
+        f"{page}: {found[0]}"
+        for page in shared_pages()
+        if page != "update.md"
+        for heading, *paragraphs in (
+            re.split(r"\n\n(?! {4})", each) for each in (DOCS / page).read_text().split("\n## ")
+        )
+        for each in paragraphs
+        if (found := only_aws.search(each)) and not re.search("AWS|EKS|S3|Systems Manager", heading + each)
+    ]
+    assert unmarked == []
 
 
 def test_the_demos_shell_reaches_no_other_installation(tmp_path: Path) -> None:

@@ -1,4 +1,4 @@
-"""The examples of docs/reference/python.md run unchanged, in the order of the page."""
+"""The examples of docs/reference/python.md run on AWS. scenario/test_shared_pages.py runs them on a data folder."""
 
 import json
 import re
@@ -49,6 +49,7 @@ def test_every_example_runs(
         installation(client)
         for example in EXAMPLES:
             code = re.sub(r"(?<!file = )\bPath\(", f"{path_type}(", example)
+            code = code.replace('data="~/holdfast-data"', 'stack="holdfast"')
             exec(compile(code, str(PAGE), "exec"), {})  # noqa: S102 - our own page
         services = holdfast.connect()
         with pytest.raises(holdfast.HoldfastError, match=r"file_failed: cluster\.yaml"):
