@@ -197,7 +197,7 @@ def test_the_page_on_continuous_backup(scene: Scene) -> None:
     def wait_for_log(name: str) -> None:
         scene.write(name)
         history = f"sleep 3; holdfast object history prod-1 cm/{name} -n shop || true"
-        wait_for(lambda: "created" in user.shell(history), f"{name} in the log", 240)
+        wait_for(lambda: "added" in user.shell(history), f"{name} in the log", 240)
 
     user.edit_cluster(continuous={"every": "10s"}, schedule=None, drill=False)
     with user.start("scheduler") as scheduler:

@@ -33,7 +33,7 @@ WRITTEN = {
     "a user name": "back_up.1-a",
     "an absolute path": "/home/ubuntu/kubeconfig",
     "a list of https://HOST:2379": "https://192.0.2.10:2379",
-    "the name of a secret in Secrets Manager (holdfast/…)": "holdfast/lab/key",
+    "the name of a stored secret (holdfast/…)": "holdfast/lab/key",
     "the node's name": "cp-1",
     "the node's address": "192.0.2.10",
     "the jump host's address": "jump.example",

@@ -191,7 +191,7 @@ def _steps(plan: RestorePlan, text: RunbookText) -> Iterator[str]:
             yield from _step(numbers[step.name], step, plan)
     yield (
         f"Once the cluster works, remove `{MANUAL_DIR}` (functions, snapshot and bundles) from every node, and the "
-        "working directory from the machine with `aws`: they contain every Secret. Delete the old data when you no "
+        "working directory from your own machine: they contain every Secret. Delete the old data when you no "
         f"longer need it. It is in {text.old_data}."
     )
 
