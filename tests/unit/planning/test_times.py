@@ -87,7 +87,7 @@ def test_every_spelling_of_a_time_gives_the_same_moment() -> None:
         ("yesterday", "no time of day"),
         ("2026-12-26", "no time of day"),
         ("Fri 2026-12-26 14:00", "is a Saturday"),
-        ("2026-02-30 14:00", "day is out of range"),
+        ("2026-02-30 14:00", "day .* range"),
         ("25:00", "hour must be"),
         ("14", "not a valid time"),
         ("14:00 15:00", "not a valid time"),

@@ -1,6 +1,5 @@
 """Calls the handlers in functions/ as Lambda would, and reads the definitions in statemachine/."""
 
-import ctypes
 import json
 import logging
 import re
@@ -18,6 +17,7 @@ from typing import TYPE_CHECKING, Any
 
 from holdfast.errors import FAMILIES, HoldfastError, PermanentError, TransientError
 from holdfast.executions.asl import Json, StatesError, checked
+from holdfast.standalone.overdue import Overdue, end_thread
 from holdfast.workstation import project
 
 if TYPE_CHECKING:
@@ -27,10 +27,6 @@ type _Handler = Callable[[Json, Any], Any]
 
 _REPORT_TIMEOUT_S = 300
 _REPORTERS = {"backup": "backup_stopped", "restore": "restore_stopped"}
-
-
-class _Overdue(BaseException):
-    """Ends a handler that has timed out, so that it does not keep working beside its retry."""
 
 
 @cache
@@ -85,7 +81,7 @@ class Functions:
         result: Future[Any] = Future()
 
         def work() -> None:
-            with suppress(_Overdue):
+            with suppress(Overdue):
                 try:
                     result.set_result(self._handle(name, json.loads(json.dumps(event))))
                 except Exception as error:  # noqa: BLE001 - the state machine decides what an error means
@@ -95,7 +91,7 @@ class Functions:
         thread.start()
         thread.join(timeout_s)
         if not result.done():
-            ctypes.pythonapi.PyThreadState_SetAsyncExc(ctypes.c_ulong(thread.ident or 0), ctypes.py_object(_Overdue))
+            end_thread(thread)
             raise StatesError("States.Timeout")
         return result.result()
 
