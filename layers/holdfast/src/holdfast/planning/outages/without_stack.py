@@ -251,9 +251,9 @@ def _save_and_replace(node: InspectedNode, nodes: Nodes, steps: ManualSteps, wor
         *(each for each in replacement.commands if each not in stop),
     )
     advice = (
-        f"Save the data of {node.name} first. {snapshot} then has any objects that the cluster has lost, and its "
-        "Secrets. To keep the running cluster, do not restore that file: replace the member, and take the objects out "
-        f"with holdfast snapshot get. {replacement.advice}"
+        f"What was written only on {node.name} leaves the cluster, so save its data first. {snapshot} then has those "
+        "objects, and the cluster's Secrets. To keep the running cluster, do not restore that file: replace the "
+        f"member, and take the objects out with holdfast snapshot get. {replacement.advice}"
     )
     return Repair(advice, commands)
 
