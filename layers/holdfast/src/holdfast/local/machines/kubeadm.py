@@ -43,6 +43,7 @@ DATA = "/var/lib/etcd"
 _PROGRAMS = Path(__file__).with_name("programs")
 _MANIFEST = f"{MANIFESTS}/etcd.yaml"
 _MOVED_MANIFEST = "/etc/kubernetes/etcd.yaml"
+_FAULTY_NSENTER = '#!/bin/sh\n! grep -qsx silent /run/crictl.fault && exec /usr/bin/nsenter "$@"\n'
 # The libraries prepended to each program.
 _LIBRARIES = {"kubelet": ("runtime", "heartbeat"), "crictl": ("runtime",), "ctr": ("runtime",)}
 
@@ -111,6 +112,8 @@ class KubeadmMachine(Machine):
         "silent": exec succeeds but does nothing. "down": the runtime is unreachable, even for ctr. "" clears the fault.
         """
         self.write("/run/crictl.fault", how)
+        # Holdfast uses exec only if nsenter fails, so the fault has to cover both.
+        self.write("/usr/local/bin/nsenter", _FAULTY_NSENTER, mode=0o755)
 
     def _add_programs(self, api: bool) -> None:
         for name in (*_LIBRARIES, "systemctl", "journalctl"):
