@@ -86,9 +86,22 @@ def _inspect_over_ssh(session: Session, hosts: list[str], options: tuple[str, ..
         with wait_indicator() as wait:
             find_lost = partial(_lost_clusters, session) if session.options.data else None
             report = inspect_unregistered(cast("Services", services), cluster, options, wait=wait, find_lost=find_lost)
-    if session.options.data and not session.has_open_folder:  # it is opened only for blank machines
+    if _has_unread_folder(session):
         print_note(_BACKUPS_UNUSED)
     return report
+
+
+def _has_unread_folder(session: Session) -> bool:
+    """The folder is opened only for blank machines. One that is missing or unusable has no backups to point to."""
+    from holdfast.errors import HoldfastError
+    from holdfast.workstation.folder_checks import is_missing
+
+    if not session.options.data or session.has_open_folder:
+        return False
+    try:
+        return not is_missing(session.folder_path)
+    except HoldfastError:
+        return False
 
 
 def _lost_clusters(session: Session, driver: str) -> "list[LostCluster]":
