@@ -71,7 +71,8 @@ def test_layer_build_is_reproducible(tmp_path: Path) -> None:
 def test_layer_has_the_whole_package_except_its_doubles(unpacked: Path) -> None:
     package, layer = ROOT / "layers/holdfast/src/holdfast", unpacked / "python" / "holdfast"
     ours = {path.relative_to(package) for path in package.rglob("*.py")}
-    ours = {path for path in ours if path.parts[0] not in {"__main__.py", "cli", "deployment", "local", "standalone"}}
+    never_on_aws = {"__main__.py", "cli", "deployment", "local", "standalone", "workstation"}
+    ours = {path for path in ours if path.parts[0] not in never_on_aws}
     doubles = {path for path in ours if path.name in {"doubles.py", "memory.py", "memory_grants.py", "faulty.py"}}
     assert ours - {path.relative_to(layer) for path in layer.rglob("*.py")} == {
         *doubles,
