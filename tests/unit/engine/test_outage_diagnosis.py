@@ -101,6 +101,7 @@ UNREACHABLE = TransientError("node_unreachable", "timed out")
             ("data_damaged", "restore_backup", "lost"),
         ),
         (ALL, {"etcd_log": "walpb: crc mismatch", **SOUND}, ("data_damaged", "restore_own_data", "intact")),
+        (ALL, {"etcd_log": "panic: cannot use none as id", **SOUND}, ("data_damaged", "restore_own_data", "intact")),
         (ALL, SOUND, ("unknown", "repair", "intact")),
         (ALL, {"data": "sound", "revision": 2}, ("data_lost", "restore_backup", "lost")),
         (ALL, {}, ("unknown", "repair", "unchecked")),

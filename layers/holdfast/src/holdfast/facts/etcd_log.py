@@ -7,6 +7,7 @@ _DAMAGE = re.compile(
     r"invalid database|checksum error|file size too small|freepages: |invalid page type|invalid freelist page"
     r"|page \d+ already freed|assertion failed|failed to recover v3 backend|failed to find database snapshot file"
     r"|snapshot file doesn't exist|database file .* (is )?missing|crc mismatch|wal: |failed to read WAL"
+    r"|cannot use none as id"  # Raft's panic if the write-ahead log is empty, and so names no member
     r"|tocommit\(\d+\) is out of range|is out of range \[|failed to unmarshal|^panic: failed to open database$",
     re.IGNORECASE,
 )
