@@ -1,4 +1,4 @@
-"""A dry run's check that the secrets bundles are still stored. A run's Started state may not list their bucket."""
+"""Check that the secrets bundles are still stored. On AWS, a run's Started state may not list their bucket."""
 
 from holdfast.engine.services import Services
 from holdfast.errors import HoldfastError
@@ -21,7 +21,7 @@ def check_stored_bundles(services: Services, manifest: Manifest, nodes: tuple[st
         return ()
     text = f"the secrets bundle of {', '.join(lost)} was deleted or changed after the backup"
     hint = (
-        "Check the secrets bucket for deleted versions, or choose another backup. If the nodes still have their files, "
-        "use `--mode etcd` instead."
+        "Put it back from a copy or an earlier version, or choose another backup. If the nodes still have their "
+        "files, use `--mode etcd` instead."
     )
     return (refuse("bundle_missing", text, hint),)

@@ -5,6 +5,7 @@ from datetime import datetime
 
 from holdfast.distributions import planner_of
 from holdfast.engine.nodes.machines import left_out_machines
+from holdfast.engine.optional_services import has_data_folder
 from holdfast.engine.restore.inspection.workers import observe_workers
 from holdfast.engine.restore.plan.plan_inputs import (
     changes_etcd,
@@ -66,7 +67,8 @@ def _plan(job: Job, _: Waiting | None) -> None:
     findings = findings_of(scope, observed, backup, request, job.emergency, job.now, lost)
     findings += tuple(left_out_machines(job.machines))
     restores_files = isinstance(request.task, RestoreBackup) and request.mode in FILE_RESTORING_MODES
-    may_list = job.dry_run and not job.dry_run.is_diagnosis  # the functions' roles may not
+    # On AWS, the functions' roles may not.
+    may_list = not job.dry_run.is_diagnosis if job.dry_run else has_data_folder(services)
     if backup and restores_files and may_list:
         stored = check_stored_bundles(services, backup.manifest, node_names(scope, observed))
         findings = override_and_sort((), (*findings, *stored))
