@@ -20,10 +20,11 @@ def test_only_a_stacks_user_is_sent_to_a_policy() -> None:
     assert permission_hint(services_with(), denied, "Attach a policy.") == "Attach a policy."
 
 
-def test_the_printed_command_stores_a_private_secret(tmp_path: Path) -> None:
+def test_the_printed_command_stores_a_private_secret_and_keeps_it_if_its_source_fails(tmp_path: Path) -> None:
     with data_folder(tmp_path / "my data") as folder:
         command = store_secret_command(folder.services, "holdfast/user-1/ssh")
         subprocess.run(["sh", "-c", f"echo key | {command}"], check=True)
+        assert subprocess.run(["sh", "-c", f"false | {command}"], check=False).returncode == 1
         file = folder.services.secret_path("holdfast/user-1/ssh")
     assert (file.read_text(), file.stat().st_mode & 0o777) == ("key\n", 0o600)
 
@@ -33,6 +34,14 @@ def test_an_unreadable_secret_is_named_instead_of_the_doctor() -> None:
         folder.services.secret_path("holdfast/prod-1/etcd").mkdir()
         with pytest.raises(PermanentError, match=r"secret_access_denied: cannot read .*holdfast%2Fprod-1%2Fetcd"):
             apply_cluster(folder.services, cluster_spec())
+
+
+def test_an_empty_secret_gets_the_command_that_replaces_it() -> None:
+    with data_folder() as folder:
+        (file := folder.services.secret_path("holdfast/prod-1/ssh")).touch()
+        with pytest.raises(PermanentError, match="it is empty") as error:
+            folder.services.credentials.ssh_key("holdfast/prod-1/ssh")
+    assert error.value.hint.endswith(f"install -m 600 ssh.json {file}")
 
 
 def test_a_function_that_cannot_be_loaded_points_to_the_folders_log(tmp_path: Path) -> None:

@@ -22,6 +22,13 @@ def secret_path(folder: Path, name: str) -> Path:
     return folder / quote(name, safe="")
 
 
+def _how_to_store(path: Path, secret_format: SecretFormat) -> str:
+    return (
+        f"The file {secret_format.file} needs {secret_format.content}. To store it: "
+        f"install -m 600 {secret_format.file} {shlex.quote(str(path))}"
+    )
+
+
 class FolderCredentials(ParsedCredentials):
     def __init__(self, folder: Path) -> None:
         self._folder = folder
@@ -31,16 +38,16 @@ class FolderCredentials(ParsedCredentials):
         try:
             text = decode_text(path.read_bytes())
         except FileNotFoundError:
-            hint = (
-                f"Put {secret_format.content} into the file {secret_format.file}. Then store it: "
-                f"install -m 600 {secret_format.file} {shlex.quote(str(path))}"
-            )
+            hint = _how_to_store(path, secret_format)
             raise PermanentError("secret_not_found", f"the secret {name} does not exist", hint=hint) from None
         except OSError as error:
             hint = "Make it a file that the folder's owner can read."
             raise PermanentError("secret_access_denied", f"cannot read {path}: {error.strerror}", hint=hint) from None
         if text is None:
             raise secret_malformed(name, "it is not UTF-8 text", secret_format)
+        if not text.strip():
+            hint = _how_to_store(path, secret_format)
+            raise PermanentError("secret_malformed", f"the secret {name} is invalid: it is empty", hint=hint)
         return text
 
 

@@ -38,9 +38,10 @@ def permission_hint(services: Services, error: HoldfastError, on_aws: str) -> st
 
 
 def store_secret_command(services: Services, name: str) -> str:
-    """Return the command that stores its standard input as a new secret."""
+    """Return the command that stores its standard input as a secret. Empty input replaces none."""
     if path_of := getattr(services, "secret_path", None):
-        return f"install -m 600 /dev/stdin {shlex.quote(str(path_of(name)))}"
+        install = f"install -m 600 /dev/stdin {shlex.quote(str(path_of(name)))}"
+        return rf"""(key=$(cat) && [ "$key" ] && printf '%s\n' "$key" | {install})"""
     return f"aws secretsmanager create-secret --name {name} --secret-string file:///dev/stdin"
 
 
