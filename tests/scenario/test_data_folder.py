@@ -16,6 +16,7 @@ from builders.control_plane import control_plane
 from builders.folder_user import FolderUser
 from builders.kubeadm_node import kubeadm_cluster
 from builders.minio import minio_site, why_no_minio
+from builders.page_reader import commands_in
 from builders.release import last_release
 from builders.shifted_clock import ShiftedClock
 from builders.waiting import wait_for
@@ -130,6 +131,26 @@ def test_a_folder_of_the_last_release_updates_with_a_waiting_restore(cluster: Ku
     assert len(new.verified_backups()) == 3, "the first backup, the emergency backup and the one after the restore"
     for each in new.verified_backups():
         new.shell(f"holdfast backup verify prod-1 {each}")
+
+
+@pytest.mark.exhaustive
+def test_a_restore_after_a_power_cut_has_emptied_files_everywhere(cluster: KubeadmCluster, tmp_path: Path) -> None:
+    """It has hit the folder's signing key, a secrets bundle, and the member's write-ahead log."""
+    user = backed_up(cluster, tmp_path)
+    user.shell("holdfast backup signing-key >public-key.pem")
+    user.shell("truncate -s 0 data/signing-key.pem data/secrets/prod-1/*/n1/bundle.tar")
+    kill = "systemctl stop kubelet; read -r pid _ </run/containers/etcd; kill -KILL $pid"
+    cluster.nodes[0].run("sh", "-c", f"{kill}; truncate -s 0 /var/lib/etcd/member/wal/*.wal; systemctl start kubelet")
+
+    page = (DOCS / "how-to/without-aws.md").read_text()
+    user.shell("\n".join(commands_in(page.partition("If `signing-key.pem` is lost")[2])))
+
+    wait_for(
+        lambda: user.json("member status prod-1")["members"]["verdict"]["cause"] == "data_damaged", "the cause", 60
+    )
+    assert "bundle_missing" in user.shell("! holdfast restore run prod-1 latest --mode full 2>&1")
+    user.shell(f"holdfast restore run prod-1 latest && holdfast {APPROVE}")
+    assert user.json("restore status latest")["status"]["record"]["status"] == "succeeded"
 
 
 @pytest.mark.exhaustive
