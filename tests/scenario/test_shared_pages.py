@@ -272,7 +272,7 @@ def test_the_manual_restore(scene: Scene) -> None:
     )
 
     checks = user.shell("\n".join(("set -e", *at_home)))
-    work = user.folder / "restore"
+    (work,) = user.folder.glob("restore.*")
     assert checks.count(json.loads((work / "manifest.json").read_text())["snapshot"]["sha256"]) == 2
     assert "Verified OK" in checks
     assert (work / "files/etc/kubernetes/pki/ca.key").read_text() == node.path("/etc/kubernetes/pki/ca.key").read_text()

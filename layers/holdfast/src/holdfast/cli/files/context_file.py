@@ -49,7 +49,7 @@ class Contexts:
         """Return the named context. Raises InvalidInputError `context_unknown`."""
         if name not in self.named:
             known = ", ".join(sorted(self.named)) or "none"
-            hint = "holdfast context add NAME --stack … --profile … --region …"
+            hint = "holdfast context add NAME --data FOLDER. For a stack: holdfast context add NAME --stack STACK"
             raise InvalidInputError("context_unknown", f"unknown context {name}; known contexts: {known}", hint=hint)
         return self.named[name]
 

@@ -15,7 +15,7 @@ from holdfast.planning.text.safe_text import printable
 def runbook(context: typer.Context, cluster: ClusterArgument, backup: BackupArgument) -> None:
     """Print a backup's runbook, which explains how to restore it without Holdfast.
 
-    The steps need only a shell, aws and zstd. The runbook is also stored with the backup.
+    The steps need only a shell, zstd and access to the backups. The runbook is also stored with the backup.
     """
     from holdfast.engine.catalogue.catalog import load_runbook
 

@@ -25,7 +25,7 @@ def revision_bump_block(plan: RestorePlan | None = None) -> str:
     lines = (
         "(",
         "# Raise `highest` if the cluster has had a higher revision: see etcdctl endpoint status, the newest backup,",
-        f"# and the second number of each name in {history_prefix(plan.cluster_id if plan else 'ID')} in the bucket.",
+        f"# and the second number of each name in {history_prefix(plan.cluster_id if plan else 'ID')} in the store.",
         f"highest={highest}",
         f"by_history=$((highest + {MIN_REVISION_BUMP})) by_clock=$(($(date +%s) * {REVISIONS_PER_S}))",
         f"echo $(((by_history > by_clock ? by_history : by_clock) - {revision}))",

@@ -45,7 +45,7 @@ def prepare_bundles(plan: RestorePlan, secrets: str) -> Iterator[str]:
     commands = _commands(plan, "fetch-bundle")
     if not commands:
         return
-    yield "In the same terminal, download each node's certificates, keys and manifests from the secrets bucket:"
+    yield "In the same terminal, download each node's certificates, keys and manifests:"
     yield from _bucket(secrets, "SECRETS", "the secrets bucket")
     lines = []
     for command in commands:
@@ -79,6 +79,8 @@ def _bucket(name: str, variable: str, description: str) -> Iterator[str]:
     """Set the bucket variable in a separate block, because the operator may need to edit it."""
     if not name:
         yield f"Replace BUCKET with the name of {description}:"
+    elif is_in_folder(name):
+        yield "If the data folder has been moved or copied since, correct this path:"
     yield shell_code_block(f"{variable}={shlex.quote(name) if name else 'BUCKET'}")
 
 
@@ -118,7 +120,7 @@ def _signature(plan: RestorePlan, copy: str) -> Iterator[str]:
     signed, commands = _plan_signature(plan, copy) if plan.mixture else _manifest_signature(plan, copy)
     yield (
         f"Verify the signature. First save the installation's public key as `{_WORK_DIR}/public-key.pem`. Use a copy "
-        "that you keep outside the bucket (from `holdfast backup signing-key`)."
+        "that you keep away from the backups (from `holdfast backup signing-key`)."
     )
     yield command_group(
         [
@@ -131,7 +133,7 @@ def _signature(plan: RestorePlan, copy: str) -> Iterator[str]:
     yield (
         "Continue when it prints `Verified OK` and then a `sha256` line. `Verification Failure` or a "
         "missing line means that someone else wrote this backup: use another one, and find out who writes to the "
-        "bucket. A backup that predates the signing key has no signature, so you must decide whether to trust it."
+        "backups. A backup that predates the signing key has no signature, so you must decide whether to trust it."
     )
 
 
