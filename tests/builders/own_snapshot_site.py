@@ -44,6 +44,8 @@ class Owner(Stranger):
         for line in _ROUTE.findall(output):
             own = line.replace("SNAPSHOT", "snapshot.db").replace(" --with FOLDER", f" --with {keys}" if keys else "")
             output = self.type(own)
+            if "backup import" in line:  # the cure for those without a snapshot may follow
+                break
         return output
 
     def restore(self, advice: str) -> str:

@@ -108,7 +108,7 @@ def without_stack(verdict: Diagnosis, nodes: Nodes, steps: ManualSteps, workstat
         return _from_snapshot(verdict, route)
     if verdict.cure in ("restore_backup", "restore_own_data") or _may_be_new(nodes):
         verdict = verdict.model_copy(update={"notes": (*verdict.notes, route.with_snapshot)})
-        if verdict.cure != "none":
+        if not _may_need_snapshot(verdict, nodes):
             verdict = verdict.model_copy(update={"background": (*verdict.background, route.with_snapshot)})
     if verdict.cure == "none":
         return verdict
@@ -121,6 +121,13 @@ def without_stack(verdict: Diagnosis, nodes: Nodes, steps: ManualSteps, workstat
             update={"assisted": _assisted_cure(_keeping_files(own_cure, nodes, steps), nodes, route)}
         )
     return verdict
+
+
+def _may_need_snapshot(verdict: Diagnosis, nodes: Nodes) -> bool:
+    """A log may need one to be replayed onto. A cluster that was just set up works, or lacks its network plugin."""
+    if verdict.cure == "restore_own_data":
+        return not any(node.data == "intact" for node in nodes)
+    return verdict.cure == "none" or verdict.cause == "node_not_ready"
 
 
 def _keeping_files(verdict: Diagnosis, nodes: Nodes, steps: ManualSteps) -> Diagnosis:
