@@ -121,6 +121,14 @@ def test_a_webhook_trusts_both_authorities_while_a_pod_of_it_runs(name: str, tru
     assert result.named("trust_kept") == ["ValidatingWebhookConfiguration guard"] * (name == "web")
 
 
+@pytest.mark.parametrize(("workers", "cause"), [(2, "unchecked"), (3, "healthy")])
+def test_a_cluster_is_not_healthy_while_all_its_workers_are_silent(workers: int, cause: str) -> None:
+    healthy = Diagnosis(cause="healthy", summary="the cluster is healthy", data="intact")
+    faults = ServingFaults(silent=Names(count=2, first=("w1", "w2")))
+    found = with_serving_advice(healthy, faults, "restart", was_restored=True, workers=workers)
+    assert (found.cause, "healthy" in found.summary) == (cause, cause == "healthy")
+
+
 def test_a_cluster_whose_rollback_is_stuck_is_not_called_healthy() -> None:
     healthy = Diagnosis(cause="healthy", summary="the cluster is healthy", data="intact")
     faults = ServingFaults(blocked=Names(count=1, first=("shop/deployment/web",)))

@@ -123,15 +123,19 @@ def _without_ready_pod(idle: Names, services: Names, *, has_silent_nodes: bool) 
 
 
 def with_serving_advice(
-    diagnosis: Diagnosis, faults: ServingFaults, restart: str, *, was_restored: bool = False
+    diagnosis: Diagnosis, faults: ServingFaults, restart: str, *, was_restored: bool = False, workers: int = 0
 ) -> Diagnosis:
     """Add the advice after a restore, or if a Node or kubelet is at fault. A workload may be down for other reasons.
 
-    Services are left out: only the backup shows which of them ever had endpoints.
+    Services are left out: only the backup shows which of them ever had endpoints. Kubernetes still shows a silent Node
+    as Ready for most of a minute, so a cluster with as many silent Nodes as `workers` is not proved healthy.
     """
     has_lost_nodes = bool(faults.silent.count or faults.unregistered.count)
     shown = faults if has_lost_nodes or was_restored else ServingFaults(requests=faults.requests)
     advice = tuple(map(str, serving_advice(shown.model_copy(update={"services": Names()}), restart)))
+    if diagnosis.cause == "healthy" and 0 < workers <= faults.silent.count:
+        summary = f"the control plane works, but it has not heard from {plural(faults.silent.count, 'Node')}"
+        diagnosis = diagnosis.model_copy(update={"cause": "unchecked", "summary": summary})
     if diagnosis.cause == "healthy" and shown.blocked.count:
         summary = f"the control plane works, but {plural(shown.blocked.count, 'workload')} cannot create pods"
         diagnosis = diagnosis.model_copy(update={"summary": summary})

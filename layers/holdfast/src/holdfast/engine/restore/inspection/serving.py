@@ -29,6 +29,7 @@ from holdfast.planning.object_restore.workloads import entries
 from holdfast.planning.outages.workloads import cluster_state
 from holdfast.planning.restores.approvals.gate import restored_revision
 from holdfast.planning.restores.execution.member_steps import api_server_variables
+from holdfast.planning.restores.inspection.cluster_keys import silent_workers
 from holdfast.planning.restores.inspection.history import last_serial
 from holdfast.planning.restores.inspection.observed_cluster import ObservedCluster
 from holdfast.planning.restores.outcomes.tasks import reported_sentences, stored_sentences
@@ -114,7 +115,8 @@ def with_applications_checked(
             )
         faults = parse_step_report(survey.node, result, ServingFaults)
         restart = planner_of(spec.driver).kubelet_restart()
-        diagnosis = with_serving_advice(diagnosis, faults, restart, was_restored=was_restored)
+        _, workers = silent_workers(observed)
+        diagnosis = with_serving_advice(diagnosis, faults, restart, was_restored=was_restored, workers=workers)
     except HoldfastError as error:
         diagnosis = diagnosis.model_copy(update={"notes": (*diagnosis.notes, _not_checked(error.message))})
     return replace(observed, diagnosis=diagnosis)
