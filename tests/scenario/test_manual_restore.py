@@ -111,7 +111,7 @@ def test_public_key_is_extracted_from_the_kms_response(tmp_path: Path) -> None:
     (tmp_path / "answer").write_text(base64.b64encode(key.public_key()).decode() + "\n")
     (get,) = commands("aws kms")
     shell(get.replace(get.partition(" | ")[0], "cat answer"), tmp_path)
-    (convert,) = (command for command in commands("openssl") if "pkey" in command)
+    (convert,) = (command for command in commands("openssl") if "pkey -pubin" in command)
     shell(convert, tmp_path)
     assert (tmp_path / "public-key.pem").read_text() == pem(key.public_key())
 
