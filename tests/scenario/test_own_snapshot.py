@@ -13,6 +13,7 @@ import pytest
 from builders.own_snapshot_site import OwnSnapshotSite
 from builders.serving_cluster import ServingCluster
 from builders.stranger import POWER_CUT
+from builders.waiting import wait_for
 from lab.cluster import Site
 from lab.pod_network import why_no_pod_network
 from scenario.test_folder_on_kubeadm import programs, public
@@ -110,6 +111,7 @@ def test_without_keys_every_object_is_back_and_the_workers_join_again(site: OwnS
     assert (len(owner.typed), site.cluster.kubectl(listing)) == (6, objects)
     assert "healthy" not in owner.type("holdfast member status my-cluster").splitlines()[0]
     join = site.node.run("sh", "-c", command(output, "kubeadm init phase")).strip()
+    wait_for(lambda: site.cluster.kubectl("get nodes").count("NotReady") == len(site.workers), "NotReady workers", 120)
     for worker in site.workers:  # the lab's machines fail kubeadm's checks of the kernel
         worker.run(
             "sh", "-c", f"{command(output, 'systemctl stop kubelet')} && {join} --skip-phases=preflight", timeout_s=300

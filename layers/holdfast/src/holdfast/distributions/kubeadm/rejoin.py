@@ -27,6 +27,10 @@ def rejoin_actions(plan: RestorePlan) -> tuple[str, ...]:
     node = plan.step("write-watch").commands[0].node
     return (
         Task(f"get a join command; as root, run: {_PUBLISH}", node, Urgency.RECONNECT),
-        Task(f"as root, run this, and then that join command: {_FORGET}", "each worker", Urgency.RECONNECT),
+        Task(
+            f"as root, run this, and that join command once the Node is NotReady: {_FORGET}",
+            "each worker",
+            Urgency.RECONNECT,
+        ),
         Task(f"{_RESTART}; as root, run: {_RENEW}", node, Urgency.RECONNECT),
     )
