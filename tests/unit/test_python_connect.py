@@ -33,6 +33,14 @@ def test_a_missing_folder_is_not_created(tmp_path: Path) -> None:
     assert (raised.value.code, (tmp_path / "unmounted").exists()) == ("file_failed", False)
 
 
+@pytest.mark.parametrize("value", ["", " "])
+def test_an_empty_folder_or_context_does_not_select_aws(value: str) -> None:
+    with pytest.raises(HoldfastError, match="the argument data is empty"):
+        holdfast.connect(data=value)
+    with pytest.raises(HoldfastError, match="the argument context is empty"):
+        holdfast.connect(context=value)
+
+
 def test_without_aws_the_error_names_the_other_arguments(tmp_path: Path) -> None:
     program = "import holdfast\ntry: holdfast.connect()\nexcept holdfast.HoldfastError as error: print(error.hint)"
     assert "connect(data=FOLDER)" in python(tmp_path, "-c", program)

@@ -72,7 +72,7 @@ def connect(
         profile=profile,
         region=region or os.environ.get("AWS_REGION") or None,  # botocore reads only AWS_DEFAULT_REGION
         endpoint_url=endpoint_url,
-        data=os.fspath(data) if data else None,
+        data=None if data is None else os.fspath(data),
         context=context,
         explicit=frozenset(name for name, value in (given | {"data": data, "named": context}).items() if value),
     )

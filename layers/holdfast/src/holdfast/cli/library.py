@@ -5,7 +5,7 @@ from typing import TYPE_CHECKING
 
 from holdfast.cli import connection
 from holdfast.cli.options import GlobalOptions
-from holdfast.errors import HoldfastError
+from holdfast.errors import HoldfastError, InvalidInputError
 
 if TYPE_CHECKING:
     from holdfast.engine.services import Services
@@ -15,6 +15,9 @@ _NOT_ON_AWS = ("aws_credentials_missing", "aws_region_missing", "stack_missing")
 
 def connect_program(options: GlobalOptions) -> "Services":
     """Only the arguments select a folder or a context, so that a program's earlier calls keep reaching AWS."""
+    for name, value in {"data": options.data, "context": options.context}.items():
+        if value is not None and not value.strip():  # an unset variable must not select another installation
+            raise InvalidInputError("usage", f"the argument {name} is empty", hint="Give it a value, or omit it.")
     if options.data or options.context:
         return _connect_as_selected(options)
     try:
