@@ -155,6 +155,17 @@ def test_a_broken_setting_is_named_in_the_first_line(operator: Operator, name: s
     assert operator.lost_writes() == []
 
 
+@one_node
+def test_etcds_authentication_is_named_and_turned_off(operator: Operator) -> None:
+    etcdctl = f"/opt/etcd/etcdctl {TLS}"
+    steps = ("user add root:secret", "user grant-role root root", "auth enable")
+    operator.site.run(operator.site.nodes, " && ".join(f"{etcdctl} {each}" for each in steps))
+    (command,) = {operator.verdict("authentication", has_stack).commands[-1].line for has_stack in (True, False)}
+    operator.site.run(operator.site.nodes, command.replace("--user root", "--user root:secret"))
+    operator.verdict("is healthy", has_stack=True)
+    assert operator.lost_writes() == []
+
+
 @either_way
 @one_node
 def test_expired_certificates_are_renewed_in_two_rounds(operator: Operator, has_stack: bool) -> None:

@@ -248,11 +248,17 @@ def test_a_broken_admission_policy_is_named() -> None:
 def test_only_a_prefix_that_hides_the_data_is_a_fault() -> None:
     assert recordings()["another etcd prefix"].diagnose().cause == "data_misplaced"
     returned = recordings()["etcd's authentication turned on"].diagnose()
-    assert ("--etcd-prefix removed" in returned.notes[0], returned.cause) == (True, "unknown")
+    assert ("--etcd-prefix removed" in returned.notes[0], returned.cause) == (True, "etcd_down")
 
 
 def test_members_that_run_but_reject_the_queries_may_have_a_quorum() -> None:
     assert "no quorum" not in recordings()["etcd's authentication turned on"].diagnose().summary
+
+
+def test_authentication_that_rejects_the_control_plane_is_named_and_turned_off_once() -> None:
+    verdict = recordings()["etcd's authentication turned on"].diagnose()
+    assert verdict.summary.startswith("etcd has authentication turned on")
+    assert [each.nodes for each in verdict.commands if each.line.endswith(" --user root auth disable")] == [("n1",)]
 
 
 def test_no_member_is_removed_because_of_a_mistyped_host() -> None:

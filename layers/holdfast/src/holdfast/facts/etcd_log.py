@@ -53,6 +53,11 @@ def shows_other_cluster(line: str) -> bool:
     return "cluster ID mismatch" in line
 
 
+def shows_rejected_user(error: str) -> bool:
+    """Return whether etcd's authentication has rejected a client. (Source: `v3rpc/rpctypes/error.go`.)"""
+    return re.search(r"etcdserver: (user name not found|user name is empty|permission denied)", error) is not None
+
+
 def shows_lost_address(line: str) -> bool:
     return _ADDRESS in line
 

@@ -1,10 +1,11 @@
 """What the diagnosis means for a plan: it is shown first, and a run that would wait for a broken node is refused.
 
 A plan is refused with `node_needs_repair` if a node could not start the restored control plane: its kubelet or
-container runtime is down, its address has changed, etcd's disk is unmounted or read-only, a peer's port is blocked, or
-a stopped pod lacks its image. Unless the mode restores the node's files, the same goes for a missing file, an invalid
-manifest, settings that etcd rejects, a leftover `--force-new-cluster` in its manifest, and an API server that is down
-although etcd is healthy. A running pod whose image is gone causes a warning.
+container runtime is down, its address has changed, etcd's disk is unmounted or read-only, a peer's port is blocked, a
+stopped pod lacks its image, or etcd's authentication rejects its certificate. Unless the mode restores the node's
+files, the same goes for a missing file, an invalid manifest, settings that etcd rejects, a leftover
+`--force-new-cluster` in its manifest, and an API server that is down although etcd is healthy. A running pod whose
+image is gone causes a warning.
 """
 
 from collections.abc import Iterator, Sequence

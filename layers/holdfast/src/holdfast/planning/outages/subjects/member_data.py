@@ -10,6 +10,7 @@ from typing import Literal
 from holdfast.facts.etcd_log import (
     shows_damaged_data,
     shows_damaged_sqlite,
+    shows_rejected_user,
 )
 from holdfast.models.health import CureCommand, Effects, Fault
 from holdfast.models.node import EtcdLayout
@@ -182,6 +183,9 @@ def etcd_faults(node: DataFacts) -> Iterator[Fault]:
         return
     elif node.is_etcd_silent and node.probe.api == "up" and node.is_running(ETCD):
         yield Fault(cause="unchecked", text="Holdfast cannot query etcd on {nodes}", detail=node.reported)
+    elif shows_rejected_user(node.reported):
+        text = "etcd has authentication turned on, and rejects the client certificate on {nodes}"
+        yield Fault(cause="etcd_down", text=text, detail=node.reported, component=ETCD, blocks_restore="always")
     elif node.is_etcd_silent:
         state = "runs but does not respond" if node.is_running(ETCD) else "is down"
         text = f"etcd {state} on {{nodes}}, for an unknown reason"

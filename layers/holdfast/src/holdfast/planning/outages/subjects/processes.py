@@ -4,9 +4,10 @@ import shlex
 from collections.abc import Iterator, Sequence
 
 from holdfast.facts.etcd_log import (
+    shows_rejected_user,
     shows_wrong_settings,
 )
-from holdfast.models.health import Fault
+from holdfast.models.health import CureCommand, Fault
 from holdfast.planning.outages.restarts import restart, show_log, start_stopped
 from holdfast.planning.outages.subjects.log_quotes import quote, quote_program
 from holdfast.planning.outages.subjects.member_data import DataFacts
@@ -155,6 +156,18 @@ def fix_program(nodes: Sequence[DataFacts]) -> Repair:
     return Repair(advice, on_nodes(nodes, lines))
 
 
+def _fix_etcd(nodes: Sequence[DataFacts]) -> Repair:
+    node = nodes[0]
+    if not shows_rejected_user(node.reported):
+        return fix_program(nodes)
+    advice = (
+        "That setting is part of etcd's data, so a restart keeps it. Turn it off with the password of etcd's user "
+        "root, or add each client certificate's common name as a user with the role root."
+    )
+    etcdctl, where = (node.controls.etcdctl, (node.name,)) if node.controls.etcdctl else ("etcdctl", ())
+    return Repair(advice, (CureCommand(line=f"{etcdctl} --user root auth disable", nodes=where),))
+
+
 def investigate(nodes: Sequence[DataFacts]) -> Repair:
     """Without a cause, nothing shows that a program would start again, so whatever runs is left running."""
 
@@ -181,6 +194,6 @@ REPAIRS: RepairTable[DataFacts] = {
     "process_frozen": _resume,
     "image_missing": _pull_images,
     "data_owner": _fix_owner,
-    "etcd_down": fix_program,
+    "etcd_down": _fix_etcd,
     "unknown": investigate,
 }
