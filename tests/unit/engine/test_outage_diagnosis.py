@@ -145,6 +145,16 @@ def test_a_restore_that_would_be_refused_gives_way_to_what_blocks_it(site: Site)
     assert mentions(verdict.advice, "not possible yet", "n1")
 
 
+def test_an_unfinished_manual_restore_leads_to_its_runbook_and_not_to_a_run(site: Site) -> None:
+    site.nodes.facts = site.nodes.facts | {"unfinished": [f"prod-1-{site.backup}-by-hand"]}
+    verdict = site.verdict
+    assert (verdict.cause, "manual restore" in verdict.summary) == ("restore_unfinished", True)
+    assert f"holdfast-prod-1-{site.backup}-by-hand" in site.run(*verdict.commands[0].line.split()[1:]).stdout
+    refusal = site.run("restore", "plan", "prod-1", "latest").stdout
+    assert refusal.startswith("refused: unfinished_restore")
+    assert (verdict.commands[0].line in refusal, "restore resume" in refusal) == (True, False)
+
+
 def test_a_healthy_verdict_points_to_the_timeline(site: Site) -> None:
     assert site.verdict.advice.endswith("holdfast timeline prod-1")
 

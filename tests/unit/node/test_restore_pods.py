@@ -2,6 +2,7 @@
 
 import os
 import signal
+import subprocess
 from pathlib import Path
 
 import pytest
@@ -262,6 +263,16 @@ def test_manifests_are_put_back_even_if_the_pods_do_not_run(node: RestoreNode) -
 def test_missing_manifest_is_reported(node: RestoreNode, script: str) -> None:
     (node.manifests / FILES[1]).unlink()
     assert node.run(script).code == "restore_manifest_missing"
+
+
+def test_a_second_runbook_takes_over_the_manifests_that_the_first_moved_aside(node: RestoreNode) -> None:
+    node.run_ok("stop_pods")
+    first = node.aside.rename(node.aside.with_name("holdfast-first"))
+    failure = node.run("stop_pods")
+    assert failure.code == "restore_manifest_missing"
+    subprocess.run(["sh", "-c", failure.report["message"].partition("To take over from it: ")[2]], check=True)
+    node.run_ok("stop_pods")
+    assert (file_names(node.aside), file_names(first)) == (FILES, [])
 
 
 @pytest.mark.parametrize("script", ["stop_pods", "start_pods"])

@@ -163,8 +163,12 @@ put_file() { # FROM TO [OLD]: copy FROM to TO; keep the original as OLD, or reco
 
 put() { # FROM TO: move a manifest, unless it has already been moved
 	if [ ! -e "$1" ]; then
-		[ -e "$2" ] || give_up restore_manifest_missing "neither $1 nor $2 exists"
-		return 0
+		[ ! -e "$2" ] || return 0
+		for other in "${1%/*/*}"/holdfast-*/"${1##*/}"; do
+			[ ! -e "$other" ] || give_up restore_manifest_missing \
+				"another restore has moved ${1##*/} aside. To take over from it: mv ${other%/*}/* ${2%/*}/"
+		done
+		give_up restore_manifest_missing "neither $1 nor $2 exists"
 	fi
 	if [ -e "$2" ] && [ "$(cat "$1")" != "$(cat "$2")" ]; then
 		give_up restore_manifest_twice "$1 and $2 both exist and differ"

@@ -152,6 +152,17 @@ def backup_key(cluster_id: str, backup: str, name: str) -> str:
     return f"{backup_prefix(cluster_id, backup)}{name}"
 
 
+def manual_run_id(cluster_id: str, backup: str) -> str:
+    """Return the name under which a backup's runbook sets files aside. No such run is recorded."""
+    return f"{cluster_id}-{backup}-by-hand"
+
+
+def parse_manual_run_id(run: str) -> tuple[str, str] | None:
+    """Return the cluster and the backup of a `manual_run_id`, or None for any other run."""
+    found = re.fullmatch(r"([a-z0-9-]+)-(\d{8}T\d{6}Z-[rmp]-[0-9a-f]{6})-by-hand", run)
+    return (found[1], found[2]) if found else None
+
+
 def run_key(cluster_id: str, run: str, name: str) -> str:
     return f"{cluster_id}/runs/{run}/{name}"
 

@@ -14,7 +14,7 @@ from holdfast.errors import HoldfastError
 from holdfast.models.cluster import ClusterSpec
 from holdfast.models.restore import ChangeRequest, RestoreMode, RestorePlan
 from holdfast.models.run import BackupRun
-from holdfast.planning.naming import RUNBOOK, backup_key
+from holdfast.planning.naming import RUNBOOK, backup_key, manual_run_id
 from holdfast.planning.restores.inspection.observed_cluster import ChosenBackup, cluster_from_backup
 from holdfast.planning.runbooks.objects_runbook import objects_runbook
 from holdfast.planning.runbooks.runbook import Buckets, runbook
@@ -59,7 +59,7 @@ def _plan(
     distribution: Distribution, spec: ClusterSpec, backup: ChosenBackup, mode: RestoreMode, now: datetime
 ) -> RestorePlan:
     """Plan under a separate run id, so that no other restore shares this plan's cluster token or directories."""
-    run_id = f"{spec.id}-{backup.manifest.backup_id}-by-hand"
+    run_id = manual_run_id(spec.id, backup.manifest.backup_id)
     plan = distribution.planner.plan(
         spec,
         cluster_from_backup(distribution.assumed_facts, backup),

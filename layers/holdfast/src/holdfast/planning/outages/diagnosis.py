@@ -34,7 +34,7 @@ The causes in the order of their precedence, each with its meaning and its cure:
 - `image_missing`: A pod is down, and the node lacks its image or the sandbox image. Cure: Pull or import it.
 - `data_owner`: etcd cannot read its own data. Cure: `chown`.
 - `etcd_down`: etcd rejects its settings, or kubelet cannot create its container. Cure: Fix what etcd or kubelet
-  reports.
+  reports. If etcd's authentication rejects the control plane, turn it off.
 - `port_blocked`: A node cannot connect to a peer's port, or to its own etcd or API server. Cure: Open the port.
 - `data_lost`: etcd has started again without its data, as a backup or emptied_data.py shows. Cure: Restore, from the
   former data if a node still has it.
@@ -93,6 +93,7 @@ from dataclasses import replace
 
 from holdfast.models.health import AdvisedRestore, Cause, CureCommand, Diagnosis
 from holdfast.planning.backups.corruption import alarmed_members, has_uncompared_members
+from holdfast.planning.naming import parse_manual_run_id
 from holdfast.planning.outages import data_verdicts, kubernetes_verdicts, member_verdicts, other_cluster
 from holdfast.planning.outages.data_age import age_notes, replaced_data, young_data
 from holdfast.planning.outages.evidence import (
@@ -127,7 +128,7 @@ from holdfast.planning.outages.verdict import (
     repair_verdict,
 )
 from holdfast.planning.restores.checks.advised_restore import advised_restore
-from holdfast.planning.restores.checks.restore_node_checks import check_unfinished_restores
+from holdfast.planning.restores.checks.restore_node_checks import check_unfinished_restores, manual_restore_advice
 from holdfast.planning.restores.plan.restore_scope import are_unreachable_members_running
 from holdfast.planning.text.name_lists import join_all
 
@@ -183,6 +184,16 @@ def _unfinished(facts: OutageFacts) -> Verdict | None:
     if finding is None:
         return None
     run = min(run for each in facts.observed.facts.values() for run in each.unfinished)
+    if manual := parse_manual_run_id(run):
+        return Verdict(
+            "restore_unfinished",
+            f"a manual restore of {manual[1]} has moved the manifests aside, and has not finished",
+            "repair",
+            manual_restore_advice(run),
+            (CureCommand(line=f"holdfast runbook {' '.join(manual)}"),),
+            nodes=facts.nodes,
+            without_stack="The runbook is stored with that backup, as runbook.md.",
+        )
     return Verdict(
         "restore_unfinished",
         f"the run {run} has stopped the control plane, and has not finished",

@@ -8,6 +8,7 @@ from holdfast.models.plan import Finding, info, refuse, warn
 from holdfast.models.restore import ChangeRequest, RestoreFacts
 from holdfast.planning.backups import node_findings
 from holdfast.planning.backups.node_requirements import tools_problem
+from holdfast.planning.naming import parse_manual_run_id
 from holdfast.planning.restores.execution.restore_nodes import FILE_RESTORING_MODES
 from holdfast.planning.restores.inspection.observed_cluster import (
     ChosenBackup,
@@ -67,16 +68,31 @@ def check_root_access(observed: ObservedCluster) -> Iterator[Finding]:
 def check_unfinished_restores(observed: ObservedCluster) -> Iterator[Finding]:
     runs_by_node = {node: facts.unfinished for node, facts in observed.facts.items() if facts.unfinished}
     if runs_by_node:
-        runs = sorted({run for each in runs_by_node.values() for run in each})
+        run = min(run for each in runs_by_node.values() for run in each)
         yield refuse(
             "unfinished_restore",
             "; ".join(
                 f"{node} still has manifests that were moved aside by {', '.join(each)}"
                 for node, each in runs_by_node.items()
             ),
-            f"Finish that run first: holdfast restore resume {runs[0]}. Or abort it if it has not reached its point "
-            "of no return. If the run no longer exists, move the manifests back to the static pod folder manually.",
+            _how_to_finish(run),
         )
+
+
+def _how_to_finish(run: str) -> str:
+    if manual := parse_manual_run_id(run):
+        return f"{manual_restore_advice(run)} To read the runbook: holdfast runbook {' '.join(manual)}"
+    return (
+        f"Finish that run first: holdfast restore resume {run}. Or abort it if it has not reached its point "
+        "of no return. If the run no longer exists, move the manifests back to the static pod folder manually."
+    )
+
+
+def manual_restore_advice(run: str) -> str:
+    return (
+        "Finish that runbook, or follow its steps for rolling back. If the static pod folder has its manifests "
+        f"again, delete the folder holdfast-{run} beside it instead."
+    )
 
 
 def check_layouts(observed: ObservedCluster, backup: ChosenBackup, request: ChangeRequest) -> Iterator[Finding]:
