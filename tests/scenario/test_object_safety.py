@@ -374,3 +374,19 @@ def test_an_overwrite_shows_and_saves_the_fields_that_only_the_stored_version_ha
     assert plane.get(path)["spec"] == {"size": "small"}
     real.scene.restore(undo=outcome.run_id, ready_timeout_s=0)
     assert plane.get(path)["spec"] == edit["spec"]
+
+
+def test_an_object_that_cannot_be_decoded_is_named_and_comes_back_once_its_key_is_deleted(tmp_path: Path) -> None:
+    key = "/registry/configmaps/default/settings"
+    request: Object = {"names": ("cm/settings",), "overwrite": True}
+    with control_plane(tmp_path) as plane:
+        real = real_scene(plane)
+        plane.create(core("ConfigMap", "settings", "default", data={"size": "small"}))
+        real.back_up()
+        plane.etcd.put(key, b"k8s\x00\x0e")
+        error = real.scene.restore(**request).error
+        assert error
+        assert (error.code, "etcdctl del" in error.hint) == ("kubernetes_refused", True)
+        plane.etcd.etcdctl("del", key)
+        assert real.scene.restore(**request).status == "succeeded"
+        assert plane.get("/api/v1/namespaces/default/configmaps/settings")["data"] == {"size": "small"}

@@ -7,6 +7,7 @@ from typing import Any
 from urllib.parse import quote, urlencode
 
 from holdfast.errors import HoldfastError, PermanentError, TransientError, none_on
+from holdfast.facts.api_errors import shows_undecodable_value
 from holdfast.models.text import sanitize
 from holdfast.planning.object_restore.identity import IDENTITY_NAMESPACE
 from holdfast.planning.object_restore.rejections import awaited_in, known_phrase
@@ -154,7 +155,14 @@ def _is_temporary(response: ApiResponse) -> bool:
 
 def _error(method: Method, path: str, response: ApiResponse) -> HoldfastError:
     text = f"{method} {path.partition('?')[0]} failed with HTTP status {response.status}"
-    if _is_temporary(response) and awaited_in(message := str(response.body.get("message"))):
+    message = str(response.body.get("message"))
+    if method == "GET" and _is_temporary(response) and shows_undecodable_value(message):
+        hint = (
+            "Kubernetes can neither replace nor delete such an object. Delete its key with `etcdctl del`, and try "
+            "again. To find the key, take a backup: `holdfast object list` warns of each key that it cannot read."
+        )
+        return PermanentError("kubernetes_refused", f"{text}: an object in etcd cannot be decoded", hint=hint)
+    if _is_temporary(response) and awaited_in(message):
         hint = "Check the pods of the operator that defines this kind."
         return TransientError("conversion_unavailable", f"{text}: {known_phrase(message)}", hint=hint)
     if _is_temporary(response):
