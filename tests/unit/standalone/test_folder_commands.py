@@ -5,7 +5,7 @@ import os
 import shutil
 import time
 from concurrent.futures import ThreadPoolExecutor
-from datetime import timedelta
+from datetime import UTC, datetime, timedelta
 from pathlib import Path
 
 import pytest
@@ -13,11 +13,14 @@ import yaml
 
 from builders.command_line import CliResult, holdfast
 from builders.data_folders import data_folder
+from builders.history import entry
 from builders.specs import cluster_spec
+from builders.stored_history import write_backups
 from builders.webhook_receiver import receiver
 from holdfast.engine.evidence.recording import record_configuration
 from holdfast.engine.registry.clusters import apply_cluster
 from holdfast.errors import TransientError
+from holdfast.planning.naming import SNAPSHOT, backup_key
 from holdfast.workstation.data_files import DataFiles
 
 HOURLY = {"rate": "1 hour"}
@@ -77,6 +80,25 @@ def test_a_folder_with_other_files_is_left_alone(tmp_path: Path, name: str, code
     before = set(tmp_path.rglob("*"))
     assert on(tmp_path, "status -o json").error["code"] == code
     assert (set(tmp_path.rglob("*")), tmp_path.stat().st_mode & 0o777) == (before, 0o755)
+
+
+def test_an_older_backup_that_was_cut_short_is_listed_as_damaged(root: Path) -> None:
+    entries = [entry(datetime.now(UTC) - timedelta(days=days), cluster="prod-1") for days in (1, 2, 3)]
+    with data_folder(root) as folder:
+        write_backups(folder.services.writer, folder.services.writer, entries)
+    (root / "snapshots" / backup_key("prod-1", entries[2].backup_id, SNAPSHOT)).write_bytes(b"")
+    listed = on(root, "backup list prod-1 -o json").value["backups"]
+    assert [each["state"] for each in listed] == ["verified", "verified", "damaged"]
+
+
+@pytest.mark.parametrize("command", ["report --html", "evidence --from 2026-01 --to 2026-01 --json"])
+def test_a_report_replaces_an_earlier_one_but_never_a_private_key(root: Path, command: str) -> None:
+    key = (root / "signing-key.pem").read_bytes()
+    assert on(root, f"{command} {root}/signing-key.pem -o json").error["code"] == "file_exists"
+    assert (root / "signing-key.pem").read_bytes() == key
+    (report := root.parent / "report").write_text("earlier")
+    on(root, f"{command} {report}")
+    assert report.read_text().startswith(("<", "{"))
 
 
 def test_an_unknown_home_folder_is_named() -> None:

@@ -130,7 +130,7 @@ def sample(
     ] = None,
 ) -> None:
     """Draw a reproducible random sample of the backups that were due in a period."""
-    from holdfast.cli.files.atomic_write import write_atomically
+    from holdfast.cli.files.report_file import write_report
     from holdfast.engine.evidence.report import build_report
     from holdfast.engine.evidence.sample import sample_archive
     from holdfast.planning.evidence.period import parse_period
@@ -143,7 +143,7 @@ def sample(
         facts = build_report(session.services, period, _cluster_ids(clusters)).facts
         drawn = draw_sample(facts, seed, count)
         if archive:
-            write_atomically(archive, sample_archive(session.services, drawn))
+            write_report(archive, sample_archive(session.services, drawn))
     rows = [(cluster.cluster_id, minute(slot.due_at), slot.state, slot.backup_id or "-") for cluster, slot in drawn]
     total = f"{len(drawn)} of {facts.coverage.expected:,} expected backups" + (f"; wrote {archive}" if archive else "")
     print_result(
@@ -187,19 +187,19 @@ def _outputs(context: typer.Context, html: Path | None, json: Path | None) -> Ou
 
 
 def _write_unsigned(report: "EvidenceReport", outputs: Outputs) -> None:
-    from holdfast.cli.files.atomic_write import write_atomically
+    from holdfast.cli.files.report_file import write_report
     from holdfast.pages.evidence import evidence_page
 
     for suffix, path in outputs.items():
-        write_atomically(path, evidence_page(report) if suffix == "html" else f"{report.model_dump_json()}\n")
+        write_report(path, evidence_page(report) if suffix == "html" else f"{report.model_dump_json()}\n")
 
 
 def _download(session: Session, report_id: str, outputs: Outputs) -> "EvidenceReport":
-    from holdfast.cli.files.atomic_write import write_atomically
+    from holdfast.cli.files.report_file import write_report
     from holdfast.engine.evidence.issue import load_report, report_file
 
     for suffix, path in outputs.items():
-        write_atomically(path, report_file(session.services, report_id, suffix))
+        write_report(path, report_file(session.services, report_id, suffix))
     return load_report(session.services, report_id)
 
 

@@ -20,7 +20,7 @@ def report(
     group: GroupOption = None,
 ) -> None:
     """Write an HTML report that shows restorable clusters, recent runs and the last 30 days of backups."""
-    from holdfast.cli.files.atomic_write import write_atomically
+    from holdfast.cli.files.report_file import write_report
     from holdfast.engine.overview.report import fleet_report
     from holdfast.pages.fleet import fleet_page
     from holdfast.planning.text.status_text import database_only_summary, restorable_summary, tested_summary
@@ -37,7 +37,7 @@ def report(
     if str(html) == "-":
         sys.stdout.write(page)
         return
-    write_atomically(html, page)
+    write_report(html, page)
     size = len(page.encode())
     value = {
         "file": str(html),

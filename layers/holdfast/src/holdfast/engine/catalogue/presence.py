@@ -69,6 +69,11 @@ def held_defects(reader: ObjectReader, entries: Sequence[BackupEntry], now: date
     return _defects(reader, [*held[first:], *held[:first]][:BATCHES_PER_CHECK])
 
 
+def all_defects(reader: ObjectReader, entries: Sequence[BackupEntry]) -> dict[str, str]:
+    """Check every backup, where listing costs nothing, and return the defects by backup id."""
+    return _defects(reader, batches(entries))
+
+
 def continue_round(services: Services, cluster_id: str, entries: Sequence[BackupEntry]) -> Round:
     """Check the next batches, and report their defects. A new round starts a day after the last one started."""
     key, now = f"{cluster_id}/round.json", services.clock()
