@@ -65,7 +65,7 @@ def test_the_runbook_unpacks_compares_and_restores(fetched: Path) -> None:
 
     (restore,) = commands("etcdutl")
     restore = restore.split("--bump-revision")[0]  # the wheel's etcdutl is older than the flag
-    for word, value in {"/var/lib/etcd.restored": "restored", "NODE": "n1", "DATE": "now", "IP": "10.0.0."}.items():
+    for word, value in {"/var/lib/etcd.restored-TIME": "restored", "NODE": "n1", "IP": "10.0.0."}.items():
         restore = restore.replace(word, value)
     restore = restore.replace("https://10.0.0.:2380", "https://10.0.0.1:2380")
     shell(f"{etcd_binary('etcdutl')} {restore.removeprefix('etcdutl ')}", fetched)

@@ -61,8 +61,8 @@ class Scene:
     def cut_power(self) -> None:
         self.node.run("sh", "-c", POWER_CUT)
 
-    def download(self, name: str) -> None:
-        self.user.shell(f"zstd -d $HOLDFAST_DATA/snapshots/prod-1/{self.backup}/snapshot.db.zst -o {name}")
+    def download(self, name: str, backup: str = "") -> None:
+        self.user.shell(f"zstd -d $HOLDFAST_DATA/snapshots/prod-1/{backup or self.backup}/snapshot.db.zst -o {name}")
 
     def copy(self, path: str, name: str) -> None:
         shutil.copytree(self.node.path(path), self.user.folder / name)
@@ -129,8 +129,9 @@ def test_the_pages_on_deleted_objects(scene: Scene) -> None:
     text = (DOCS / "how-to/undo-a-deletion.md").read_text()
     on_member = [each for each in commands_in(text) if not each.startswith("holdfast ")]
     scene.node.run("sh", "-ec", "\n".join(("PATH=$PATH:/opt/etcd HOME=/home/core", *on_member)))
-    scene.copy("/home/core/wal", "wal")
-    shutil.copy(scene.node.path("/home/core/now.db"), scene.user.folder)
+    (saved,) = scene.node.path("/home/core").glob("saved.*")
+    shutil.copytree(saved / "wal", scene.user.folder / "wal")
+    shutil.copy(saved / "now.db", scene.user.folder)
 
     assert "Deployment" in scene.user.follow_page("reference/objects.md", {"3f2a1c": scene.backup[-6:]})
     scene.user.follow_page("how-to/undo-a-deletion.md", {}, {"now.db": partial(scene.user.shell, "rm -r before*")})
@@ -262,6 +263,9 @@ def test_the_manual_restore(scene: Scene) -> None:
     private_key = (user.data / "signing-key.pem").read_bytes()
     node.write("/usr/local/bin/crictl", (PROJECT / "tests/lab/crictl.sh").read_text(), mode=0o755)
     scene.delete_shop()
+    user.shell("holdfast backup run prod-1 --wait")
+    wrong = max(user.verified_backups())
+    scene.download(str(node.path("/home/core/snapshot.db")), wrong)
     words = {"n1=https://IP1:2380,n2=https://IP2:2380,n3=https://IP3:2380": "n1=https://IP:2380", "IP": node.ip}
     words |= {"CLUSTER": "prod-1", "BACKUP": scene.backup, "NODE": "n1", "OWNER:GROUP": "0:0", "MODE": "700"}
     words |= {"BUMP": "$(($(date +%s) * 10000))"}
@@ -275,18 +279,19 @@ def test_the_manual_restore(scene: Scene) -> None:
     (work,) = user.folder.glob("restore.*")
     assert checks.count(json.loads((work / "manifest.json").read_text())["snapshot"]["sha256"]) == 2
     assert "Verified OK" in checks
-    assert (work / "files/etc/kubernetes/pki/ca.key").read_text() == node.path("/etc/kubernetes/pki/ca.key").read_text()
+    ca_key = "etc/kubernetes/pki/ca.key"
+    assert (work / "files/n1" / ca_key).read_text() == node.path(f"/{ca_key}").read_text()
     assert not re.search(r"\baws\b", (work / "runbook.md").read_text())
     assert (user.data / "signing-key.pem").read_bytes() == private_key
 
-    shutil.copy(work / "snapshot.db", node.path("/home/core"))
     *steps, hashes = (
         re.sub(r"(.*?) +# until it prints nothing.*", r'while [ -n "$(\1)" ]; do sleep 1; done', each)
         for each in on_node
     )
     start = "mv /etc/kubernetes/stopped/* /etc/kubernetes/manifests/ && systemctl restart kubelet"
-    node.run(
-        "sh", "-ec", "\n".join(("cd /home/core", *steps, f"until {hashes}; do sleep 1; done", start)), timeout_s=300
-    )
-    scene.cluster.wait_until_ready()
-    assert scene.has("deploy/web")
+    script = "\n".join(("cd /home/core", *steps, f"until {hashes}; do sleep 1; done", start))
+    for attempt, has_shop in (("1500", False), ("1530", True)):  # the first one uses the wrong snapshot
+        node.run("sh", "-ec", filled_in(script, {"TIME": attempt}), timeout_s=300)
+        scene.cluster.wait_until_ready()
+        assert scene.has("deploy/web") == has_shop
+        shutil.copy(work / "snapshot.db", node.path("/home/core"))

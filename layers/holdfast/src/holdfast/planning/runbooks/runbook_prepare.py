@@ -98,7 +98,7 @@ def _snapshot(plan: RestorePlan, command: NodeCommand, bucket: str) -> Iterator[
     yield from _bucket(bucket, "SNAPSHOTS", "the snapshots bucket")
     yield command_group(
         [
-            f"{copy}{shlex.quote(plan.snapshot_key)} {compressed}",
+            f"{copy}{shlex.quote(plan.snapshot_key)} {compressed} &&",
             f"{_decompress_command(command)} {compressed} >snapshot.db",
             "wc -c <snapshot.db",
             "head -c -32 snapshot.db | sha256sum",
