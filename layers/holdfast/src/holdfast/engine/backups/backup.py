@@ -202,7 +202,7 @@ def load_plan(services: Services, state: BackupState) -> BackupPlan:
         raise RefusedError(
             "backup_plan_changed",
             f"{key} was modified after this run stored it",
-            hint="Find out who wrote to the bucket, then run the backup again.",
+            hint="Find out who wrote to the backups, then run the backup again.",
         )
     return BackupPlan.model_validate_json(body).with_member(state.member)
 

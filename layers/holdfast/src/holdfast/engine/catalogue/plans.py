@@ -62,7 +62,7 @@ def read_backup_plan(reader: ObjectReader, manifest: Manifest) -> BackupPlan | N
             "backup_plan_changed",
             f"{run_key(manifest.cluster_id, manifest.run_id, RUN_PLAN)} does not match the manifest of backup "
             f"{manifest.backup_id}",
-            hint="Check who wrote to the bucket. Use another backup, or an older version of this object.",
+            hint="Check who wrote to the backups. Use another backup, or an older version of this object.",
         )
     return None
 

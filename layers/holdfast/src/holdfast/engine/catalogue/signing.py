@@ -150,7 +150,7 @@ def _invalid(object_key: str, reason: str) -> RefusedError:
         "manifest_signature_invalid",
         f"{object_key} is not a valid signature of its manifest: {reason}",
         hint="If the signing key has changed, trust the old one (docs/reference/signing.md). "
-        "Otherwise use another backup, and find out who wrote to the bucket.",
+        "Otherwise use another backup, and find out who wrote to the backups.",
     )
 
 

@@ -117,7 +117,7 @@ class NodeWatch:
             raise TransientError(
                 "storage_bytes_changed",
                 f"{key} is not what {self.commands.node} uploaded",
-                hint="Wait for the next capture. If this persists, find out who writes to the bucket.",
+                hint="Wait for the next capture. If this persists, find out who writes to the backups.",
             )
         services.writer.put(key, b"", content_type="application/gzip")
         revisions = Revisions(first, report.revision)

@@ -24,7 +24,7 @@ def load_records(reader: ObjectReader, signing: Signing, cluster_id: str) -> Tim
     body = read_or_none(reader, key)
     if body is None:
         return None
-    hint = "Find out who wrote to the bucket. The next roll-up records the timelines again, from what is left of them."
+    hint = "Find out who wrote to the backups. The next roll-up records the timelines again, from what is left of them."
     try:
         records = TimelineRecords.model_validate_json(body)
         signature = base64.b64decode(records.signature, validate=True)

@@ -35,7 +35,7 @@ def rollup_signature(reader: ObjectReader, signing: Signing, key: str, header_by
         raise DamagedError(
             "log_damaged",
             f"{key} was modified, or was not signed with a trusted key",
-            hint="Use a backup, and find out who wrote to the bucket. If you changed the signing key, trust the old "
+            hint="Use a backup, and find out who wrote to the backups. If you changed the signing key, trust the old "
             "one: see docs/reference/signing.md.",
             key=key,
         )

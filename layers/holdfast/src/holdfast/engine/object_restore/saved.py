@@ -100,7 +100,7 @@ def _secrets(services: Services, record: RunRecord, name: str, sha256: str) -> t
     if hashlib.sha256(body).hexdigest() != sha256:
         text = f"{key} in the secrets bucket was modified after Holdfast stored it"
         raise RefusedError(
-            "plan_changed", text, hint="Check who wrote to the bucket, and restore the original version."
+            "plan_changed", text, hint="Check who wrote to the backups, and restore the original version."
         )
     return _Copies.model_validate_json(body).objects
 

@@ -95,4 +95,4 @@ def plan_import(spec: ClusterSpec, run: BackupRun, upload: Upload, now: datetime
 
 def changed_upload_error(key: str) -> DamagedError:
     text = f"{key} is not the file that was checked before its upload"
-    return DamagedError("object_sha256_mismatch", text, hint="Find out who wrote to the bucket, then import it again.")
+    return DamagedError("object_sha256_mismatch", text, hint="Find out who wrote to the backups, then import it again.")

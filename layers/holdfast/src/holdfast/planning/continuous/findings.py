@@ -169,7 +169,7 @@ def _capture_findings(facts: LogFacts, status: LogStatus, now: datetime) -> Iter
         yield refuse("log_lagging", text, hint)
     if survey.record_problem:
         yield refuse(
-            "log_damaged", survey.record_problem, f"Find out who wrote to the bucket: holdfast timeline {name}"
+            "log_damaged", survey.record_problem, f"Find out who wrote to the backups: holdfast timeline {name}"
         )
     if survey.unsigned_since and survey.at - survey.unsigned_since > _ROLLUP_OVERDUE_AFTER:
         text = f"the log since {minute(survey.unsigned_since)} is in no roll-up, so it is not signed or locked"

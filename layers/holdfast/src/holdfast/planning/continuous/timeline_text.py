@@ -134,7 +134,7 @@ def _file_findings(cluster: str, files: Sequence[LogFile], unknown: Sequence[str
         yield warn("log_mismatch", text, f"Compare the members: holdfast member status {cluster}")
     if unknown:
         text = f"ignored {plural(len(unknown), 'unknown file')} in the log, so the ranges may be wrong: {unknown[0]}"
-        yield warn("log_file_unknown", text, "Upgrade Holdfast, or find out who wrote to the bucket.")
+        yield warn("log_file_unknown", text, "Upgrade Holdfast, or find out who wrote to the backups.")
 
 
 def damage_finding(proof: LogProof) -> Finding:

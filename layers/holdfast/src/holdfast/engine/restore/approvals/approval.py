@@ -140,7 +140,7 @@ def approve(
         raise RefusedError(
             "plan_changed",
             f"the plan of {run_id} differs from the plan submitted for approval",
-            hint="Abort the run, check who wrote to the bucket, and start a new run.",
+            hint="Abort the run, check who wrote to the backups, and start a new run.",
         )
     if needs_second_person(services, approved_by):
         self_approval_reason = break_glass_reason(

@@ -109,7 +109,7 @@ def _parse_plan(body: bytes, cluster_id: str, run_id: str) -> RestorePlan:
         raise PermanentError("not_a_change", text, hint="Check the run's id and Holdfast's version.") from None
     if (plan.cluster_id, plan.run_id) != (cluster_id, run_id):
         text = f"{key} is the plan of another run, {plan.run_id}"
-        raise RefusedError("plan_changed", text, hint=f"Check who wrote to the bucket. {_RUNBOOK_HINT}")
+        raise RefusedError("plan_changed", text, hint=f"Check who wrote to the backups. {_RUNBOOK_HINT}")
     if plan.objects:
         text = f"the record of {run_id} is lost, but a new run can restore the remaining objects"
         raise RefusedError("nothing_to_resume", text, hint=f"Start one: {rerun_command(plan)}")
@@ -125,7 +125,7 @@ def _check_signature(services: Services, request: ChangeRequest, plan: RestorePl
             "plan_changed",
             f"{key} was modified, or signed with a key that this installation does not trust",
             hint="If the signing key has changed, trust the old one (docs/reference/signing.md). Otherwise check who "
-            f"wrote to the bucket, and restore the object's original version. {_RUNBOOK_HINT}",
+            f"wrote to the backups, and restore the object's original version. {_RUNBOOK_HINT}",
         )
     if state != "valid" and not request.unsigned_plan:
         raise RefusedError(

@@ -56,7 +56,7 @@ def load_and_check_hash(services: Services, run: ChangeRun, name: str, record: R
         raise RefusedError(
             "plan_changed",
             f"{run_key(run.cluster_id, run.run_id, name)} was modified after Holdfast stored it",
-            hint="Check who wrote to the bucket. Then restore the object's original version and resume the run, or "
+            hint="Check who wrote to the backups. Then restore the object's original version and resume the run, or "
             "start a new run.",
         )
     return body
