@@ -160,7 +160,7 @@ def test_etcds_authentication_is_named_and_turned_off(operator: Operator) -> Non
     etcdctl = f"/opt/etcd/etcdctl {TLS}"
     steps = ("user add root:secret", "user grant-role root root", "auth enable")
     operator.site.run(operator.site.nodes, " && ".join(f"{etcdctl} {each}" for each in steps))
-    (command,) = {operator.verdict("authentication", has_stack).commands[-1].line for has_stack in (True, False)}
+    (command,) = {operator.verdict("authentication", has_stack).commands[0].line for has_stack in (True, False)}
     operator.site.run(operator.site.nodes, command.replace("--user root", "--user root:secret"))
     operator.verdict("is healthy", has_stack=True)
     assert operator.lost_writes() == []

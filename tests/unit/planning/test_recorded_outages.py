@@ -258,7 +258,8 @@ def test_members_that_run_but_reject_the_queries_may_have_a_quorum() -> None:
 def test_authentication_that_rejects_the_control_plane_is_named_and_turned_off_once() -> None:
     verdict = recordings()["etcd's authentication turned on"].diagnose()
     assert verdict.summary.startswith("etcd has authentication turned on")
-    assert [each.nodes for each in verdict.commands if each.line.endswith(" --user root auth disable")] == [("n1",)]
+    (command,) = verdict.commands
+    assert (command.nodes, command.line.endswith(" --user root auth disable")) == (("n1",), True)
 
 
 def test_no_member_is_removed_because_of_a_mistyped_host() -> None:

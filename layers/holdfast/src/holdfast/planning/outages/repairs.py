@@ -8,6 +8,7 @@ that still serves, certificates are renewed one node at a time.
 
 from collections.abc import Sequence
 
+from holdfast.facts.etcd_log import shows_rejected_user
 from holdfast.models.cluster import ClusterSpec
 from holdfast.models.health import Cause
 from holdfast.planning.outages.node_health import InspectedNode
@@ -48,4 +49,6 @@ def repair_of(cause: Cause, nodes: Nodes, spec: ClusterSpec, buckets: Buckets) -
     if cause == "certificates_foreign":
         return certificates.fetch_own_certificates(nodes, spec, buckets)
     repair = _REPAIRS[cause](nodes)
-    return files.with_former_files(repair, nodes[0], spec, buckets) if cause in _CAUSED_BY_FILES else repair
+    if cause not in _CAUSED_BY_FILES or shows_rejected_user(nodes[0].reported):
+        return repair
+    return files.with_former_files(repair, nodes[0], spec, buckets)
