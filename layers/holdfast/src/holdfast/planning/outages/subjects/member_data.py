@@ -185,7 +185,7 @@ def etcd_faults(node: DataFacts) -> Iterator[Fault]:
         yield Fault(cause="unchecked", text="Holdfast cannot query etcd on {nodes}", detail=node.reported)
     elif shows_rejected_user(node.reported):
         text = "etcd has authentication turned on, and rejects the client certificate on {nodes}"
-        yield Fault(cause="etcd_down", text=text, detail=node.reported, component=ETCD, blocks_restore="always")
+        yield Fault(cause="etcd_down", text=text, detail=quote_etcd(node), component=ETCD, blocks_restore="always")
     elif node.is_etcd_silent:
         state = "runs but does not respond" if node.is_running(ETCD) else "is down"
         text = f"etcd {state} on {{nodes}}, for an unknown reason"
