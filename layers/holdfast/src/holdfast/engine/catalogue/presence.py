@@ -70,7 +70,7 @@ def held_defects(reader: ObjectReader, entries: Sequence[BackupEntry], now: date
 
 
 def all_defects(reader: ObjectReader, entries: Sequence[BackupEntry]) -> dict[str, str]:
-    """Check every backup, where listing costs nothing, and return the defects by backup id."""
+    """Check every batch at once, and return the defects by backup id."""
     return _defects(reader, batches(entries))
 
 

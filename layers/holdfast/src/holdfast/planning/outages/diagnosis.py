@@ -187,7 +187,7 @@ def _unfinished(facts: OutageFacts) -> Verdict | None:
     if manual := parse_manual_run_id(run):
         return Verdict(
             "restore_unfinished",
-            f"a manual restore of {manual[1]} has moved the manifests aside, and has not finished",
+            f"a manual restore of {manual[1]} has stopped the control plane, and has not finished",
             "repair",
             manual_restore_advice(run),
             (CureCommand(line=f"holdfast runbook {' '.join(manual)}"),),

@@ -90,7 +90,7 @@ def _how_to_finish(run: str) -> str:
 
 def manual_restore_advice(run: str) -> str:
     return (
-        "Finish that runbook, or follow its steps for rolling back. If the static pod folder has its manifests "
+        "Finish that runbook, or follow its steps for rolling back. If the static pod folder has all its manifests "
         f"again, delete the folder holdfast-{run} beside it instead."
     )
 
