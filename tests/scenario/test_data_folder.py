@@ -65,7 +65,7 @@ def has_entered(user: FolderUser, state: str) -> bool:
 def test_a_killed_restore_is_reported_and_resumed(cluster: KubeadmCluster, tmp_path: Path) -> None:
     user = backed_up(cluster, tmp_path)
     runbook = user.shell("holdfast runbook prod-1 latest")
-    user.shell("\n".join(re.findall(r'^(?:SNAPSHOTS=.*|cp "\$SNAPSHOTS/.*zst)$', runbook, re.MULTILINE)))
+    user.shell("\n".join(re.findall(r'^(?:SNAPSHOTS=.*|cp "\$SNAPSHOTS/.*zst(?= &&$))', runbook, re.MULTILINE)))
     assert ((user.folder / "snapshot.db.zst").exists(), "aws s3" in runbook) == (True, False)
     cluster.writer().put(KEY.encode(), b"{}")
     user.shell(RESTORE)

@@ -154,9 +154,9 @@ def test_the_runbook_unpacks_a_bundle_with_its_modes(tool: str, tmp_path: Path) 
     key.chmod(0o600)
     with tarfile.open(tmp_path / "plain.tar", "w") as tar:
         tar.add(key, "etc/kubernetes/pki/sa.key")
-    shell(f"{tool} -c plain.tar > bundle.tar", tmp_path)
+    shell(f"{tool} -c plain.tar > NODE.tar", tmp_path)
 
-    (unpack,) = (command for command in commands("umask") if "bundle.tar" in command)
+    (unpack,) = (command for command in commands("umask") if "NODE.tar" in command)
     shell(unpack.replace("zstd -dc", f"{tool} -dc"), tmp_path)
-    unpacked = tmp_path / "files" / "etc" / "kubernetes" / "pki" / "sa.key"
+    unpacked = tmp_path / "files" / "NODE" / "etc" / "kubernetes" / "pki" / "sa.key"
     assert (unpacked.read_bytes(), unpacked.stat().st_mode & 0o777) == (b"not a real key", 0o600)
