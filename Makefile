@@ -166,6 +166,7 @@ test-rest: platform ## run what test leaves out: the slow tests, the stack, real
 test-all: platform ## test and test-rest, with every run on stacks and nodes, every shell and the benchmarks (tests/README.md)
 	@.ci/oc.sh .tools/oc || echo "NOT TESTED with a real oc, for the reason above" >&2
 	@.ci/patroni.sh .tools/patroni || echo "NOT TESTED with a real Patroni, for the reason above" >&2
+	@.ci/s3_servers.sh .tools seaweedfs rclone || echo "NOT TESTED with SeaweedFS and rclone, for the reason above" >&2
 	@.ci/restic.sh .tools/restic || echo "NOT TESTED with restic, for the reason above" >&2
 	@$(MAKE) $(PARALLEL) before-rest lint-quick
 	@HOLDFAST_TEST_SHELLS=all $(MAKE) --no-print-directory --jobs 2 suite slow-checks SELECTION="-m ''"
@@ -194,6 +195,7 @@ programs: system
 	@.ci/old_etcd.sh .tools/etcd-3.4 || echo "NOT TESTED on etcd 3.4, for the reason above" >&2
 	@.ci/docker.sh .tools/docker || echo "NOT TESTED with a real Docker, for the reason above" >&2
 	@.ci/minio.sh .tools/minio || echo "NOT TESTED with a real MinIO, for the reason above" >&2
+	@.ci/s3_servers.sh .tools garage || echo "NOT TESTED with a real Garage, for the reason above" >&2
 	@.ci/actionlint.sh .tools/actionlint || echo "NOT TESTED with actionlint, for the reason above" >&2
 	@.ci/promtool.sh .tools/promtool || echo "NOT TESTED with promtool, for the reason above" >&2
 	@.ci/kubernetes.sh .tools/kubernetes || echo "NOT TESTED on a real Kubernetes, for the reason above" >&2
