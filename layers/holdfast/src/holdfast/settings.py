@@ -4,7 +4,7 @@ import json
 from collections.abc import Mapping
 from typing import Annotated, Literal, Self
 
-from pydantic import BeforeValidator, Field, ValidationError
+from pydantic import AfterValidator, BeforeValidator, Field, ValidationError
 
 from holdfast.errors import InvalidInputError
 from holdfast.models.base import Model
@@ -16,6 +16,12 @@ PREFIX = "HOLDFAST_"
 def _from_json(value: object) -> object:
     """Parse `storage`, the only structured setting, from the JSON in its template parameter."""
     return json.loads(value or "{}") if isinstance(value, str) else value
+
+
+def _usable_on_aws(storage: StorageSpec) -> StorageSpec:
+    if storage.problem_on_aws:
+        raise ValueError(storage.problem_on_aws)
+    return storage
 
 
 class Settings(Model):
@@ -46,7 +52,7 @@ class Settings(Model):
     snapshots_key_arn: str = ""
     secrets_key_arn: str = ""
     trusted_keys: str = ""
-    storage: Annotated[StorageSpec, BeforeValidator(_from_json)] = StorageSpec()
+    storage: Annotated[StorageSpec, BeforeValidator(_from_json), AfterValidator(_usable_on_aws)] = StorageSpec()
     stack_name: str = "holdfast"
     four_eyes: Literal["yes", "no"] = "no"
     scheduled_drills: Literal["yes", "no"] = "yes"

@@ -32,6 +32,8 @@ Checksums = Literal["sha256", "none"]
 # The CA is sent with every node command, so its size is limited. In a stack parameter, the limit is lower: 4096
 # characters.
 MAX_CA_LENGTH = 16_384
+# Where the secrets bundles are if there is only one bucket. No cluster id starts with an underscore.
+_SECRETS_FOLDER = "_secrets"
 _NO_CUSTOMER_KEYS = (
     "customer keys (SSE-C) are not supported: losing the key would lose every backup, and each node's presigned "
     "request would have to carry it; use kind: kms, which never exposes the key"
@@ -57,12 +59,21 @@ def _split_address(url: str, label: str, expected_format: str) -> tuple[str, str
     return parts.scheme, parts.hostname
 
 
-def _endpoint(url: str) -> str:
+def is_unencrypted(endpoint: str | None) -> bool:
+    """Return whether requests to a store would cross the network as plain http."""
+    parts = urlsplit(endpoint or "")
+    return parts.scheme == "http" and not _is_loopback(parts.hostname or "")
+
+
+def _endpoint(url: str, info: ValidationInfo) -> str:
     url = url.strip()
-    scheme, host = _split_address(url, "a store's endpoint", "https://HOST[:PORT]")
-    if scheme != "https" and not _is_loopback(host):
+    scheme, _ = _split_address(url, "a store's endpoint", "https://HOST[:PORT]")
+    fields = info.data or {}
+    if is_unencrypted(url) and not fields.get("allow_http"):
+        way_out = "; on a network that you trust, a data folder accepts `allow_http: true`"
         raise ValueError(
             "a store's endpoint must start with https:// (plain http would expose every Secret in transit)"
+            + (way_out if "allow_http" in fields else "")
         )
     # Normalize it, because endpoints are compared to detect clusters with overlapping storage.
     return url.rstrip("/").lower().removesuffix(":443" if scheme == "https" else ":80")
@@ -93,7 +104,7 @@ def _secret_under(folder: str) -> AfterValidator:
         if "-----BEGIN" in name or "\n" in name:
             raise ValueError("credentials must be the name of a stored secret, never the value itself")
         if not re.fullmatch(rf"{folder}/[A-Za-z0-9/_+=.@-]{{1,400}}", name):
-            raise ValueError(f"the secret's name must start with {folder}/ (the functions cannot read other secrets)")
+            raise ValueError(f"the secret's name must start with {folder}/")
         return name
 
     return AfterValidator(check)
@@ -173,6 +184,7 @@ class StoreAddress(Model):
     `attempts` includes the first try. `checksums: none` is for stores that reject SHA-256 checksums.
     """
 
+    allow_http: bool = Field(default=False, exclude_if=lambda value: not value)  # before `endpoint`, which reads it
     endpoint: Endpoint | None = None
     region: Region | None = None
     addressing: Literal["auto", "path", "virtual"] = "auto"
@@ -199,10 +211,9 @@ class StoreAddress(Model):
 
 
 class StorageSpec(StoreAddress):
-    """An S3 store and its two buckets. The default is the stack's buckets, with the caller's own permissions.
+    """An S3 store and its buckets. The default is the installation's own storage.
 
-    Set `conditional_puts: false` if the store ignores `If-None-Match`, and `object_lock: false` if it lacks Object
-    Lock.
+    A data folder needs only `bucket`. AWS needs two buckets, each with its own role or keys (`problem_on_aws`).
     """
 
     bucket: BucketName | None = None
@@ -225,40 +236,74 @@ class StorageSpec(StoreAddress):
 
     @model_validator(mode="after")
     def _check_consistency(self) -> Self:
-        if (self.bucket is None) != (self.secrets_bucket is None):
-            raise ValueError("bucket and secrets_bucket must be set together")
-        if self.bucket is not None and self.bucket == self.secrets_bucket:
-            raise ValueError("bucket and secrets_bucket must differ: snapshots and secrets need separate buckets")
-        if (self.credentials is None) != (self.secrets_credentials is None):
-            raise ValueError("credentials and secrets_credentials must be set together: each bucket needs its own keys")
-        if (self.role is None) != (self.secrets_role is None):
-            raise ValueError("role and secrets_role must be set together: each bucket needs its own role")
-        if self.role is not None and self.secrets_role is not None and self.role.arn == self.secrets_role.arn:
-            raise ValueError("role and secrets_role must differ: snapshots and secrets need separate roles")
+        if self.bucket is None and self.secrets_bucket is not None:
+            raise ValueError("secrets_bucket needs bucket")
+        if self.credentials is None and self.secrets_credentials is not None:
+            raise ValueError("secrets_credentials needs credentials")
+        if self.role is None and self.secrets_role is not None:
+            raise ValueError("secrets_role needs role")
         if self.role is not None and self.credentials is not None:
             raise ValueError("set either role or credentials, not both")
         self.check_ca_has_endpoint()
         if self.is_external and self.bucket is None:
             raise ValueError("`endpoint`, `region`, `role` or `credentials` selects another store: set its bucket too")
-        if self.bucket is not None and self.role is None and self.credentials is None:
-            raise ValueError(
-                "a custom bucket needs role or credentials: the functions' roles cover only the stack's buckets"
-            )
         return self
+
+    @property
+    def problem_on_aws(self) -> str:
+        """Why an installation on AWS, whose roles keep snapshots and secrets apart, refuses these settings, or ""."""
+        if self.bucket is None:
+            return ""
+        problems = {
+            "allow_http needs a data folder": self.allow_http,
+            "bucket and secrets_bucket must be set together": self.secrets_bucket is None,
+            "bucket and secrets_bucket must differ: snapshots and secrets need separate buckets": (
+                self.bucket == self.secrets_bucket
+            ),
+            "credentials and secrets_credentials must be set together: each bucket needs its own keys": (
+                self.credentials and not self.secrets_credentials
+            ),
+            "role and secrets_role must be set together: each bucket needs its own role": (
+                self.role and not self.secrets_role
+            ),
+            "role and secrets_role must differ: snapshots and secrets need separate roles": (
+                self.role and self.secrets_role and self.role.arn == self.secrets_role.arn
+            ),
+            "a custom bucket needs role or credentials: the functions' roles cover only the stack's buckets": (
+                not (self.role or self.credentials)
+            ),
+        }
+        return "; ".join(text for text, applies in problems.items() if applies)
 
     @property
     def is_external(self) -> bool:
         """Whether objects are stored outside the stack's own buckets."""
-        return any((self.endpoint, self.region, self.role, self.credentials))
+        return any((self.endpoint, self.region, self.role, self.credentials, self.bucket))
 
     def role_of(self, side: Side) -> RoleSpec | None:
-        return self.role if side == "snapshots" else self.secrets_role
+        return self.role if side == "snapshots" else self.secrets_role or self.role
 
     def credentials_of(self, side: Side) -> str | None:
-        return self.credentials if side == "snapshots" else self.secrets_credentials
+        """Return the secret with the access keys. A bucket without a role has one named after it by default."""
+        if side == "secrets" and self.secrets_credentials:
+            return self.secrets_credentials
+        if self.credentials is None and self.bucket and self.role is None:
+            return f"holdfast-store/{self.bucket}"
+        return self.credentials
+
+    @property
+    def secret_names(self) -> tuple[str, ...]:
+        """The secrets with the access keys of both sides."""
+        return tuple(dict.fromkeys(filter(None, (self.credentials_of("snapshots"), self.credentials_of("secrets")))))
 
     def bucket_of(self, side: Side) -> str | None:
-        return self.bucket if side == "snapshots" else self.secrets_bucket
+        return self.bucket if side == "snapshots" else self.secrets_bucket or self.bucket
+
+    def folder_of(self, side: Side) -> str:
+        """Return the prefix of the clusters' folders, without a trailing slash."""
+        if side == "secrets" and self.bucket is not None and self.bucket_of(side) == self.bucket:
+            return f"{self.folder}/{_SECRETS_FOLDER}" if self.folder else _SECRETS_FOLDER
+        return self.folder or ""
 
 
 class StoreKeys(Model):

@@ -12,9 +12,9 @@ FeatureState = Literal["on", "off", "unknown"]
 class StoreFacts(Model):
     """One bucket as the caller sees it. `error` is set if it could not be checked at all.
 
-    `listing`, `writing`, `uploading` (multipart) and `reading` each hold the error of one test, or None if it did not
-    fail. `tried` means that the write tests ran. `denied` lists missing permissions, and `left` lists the test objects
-    that could not be removed. `clock_off_s` is this machine's time minus the store's.
+    `listing`, `writing`, `uploading` (multipart), `reading` and `removing` each hold the error of one test, or None if
+    it did not fail. `tried` means that the write tests ran. `denied` lists missing permissions, and `left` lists the
+    test objects that could not be removed. `clock_off_s` is this machine's time minus the store's.
     """
 
     side: Side
@@ -29,6 +29,8 @@ class StoreFacts(Model):
     writing: ErrorInfo | None = None
     uploading: ErrorInfo | None = None
     reading: ErrorInfo | None = None
+    removing: ErrorInfo | None = None
+    cleans_uploads: bool = True  # unfinished uploads can be found, and so aborted
     same_bytes: bool = True  # the test object was read back unchanged
     left: tuple[str, ...] = ()
     checksums: FeatureState = "unknown"

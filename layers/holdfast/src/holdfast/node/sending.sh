@@ -7,6 +7,7 @@
 # to a refreshed list. Anyone with write access to the bucket could alter the list, so every URL must start with
 # $only_below.
 FRAME=4194304 BLOCK=131072
+MAX_MD5S=400 # more would not fit into Systems Manager's output
 started=$(date +%s)
 jobs="" parts=0
 
@@ -115,7 +116,10 @@ send_part() { # BYTES: upload that much of work/pending in the background, at mo
 	pending_bytes=$((pending_bytes - $1))
 	url=$(sed -n "$parts{p;q;}" work/urls)
 	check_listed_url "$url"
-	send "work/part.$parts" "$url" "part $parts" 9>"work/failure.$parts" 3<&- 4>&- &
+	{
+		send "work/part.$parts" "$url" "part $parts"
+		echo "$parts:${md5:-}" >>work/md5s || :
+	} 9>"work/failure.$parts" 3<&- 4>&- &
 	eval "upload_$((parts % 2))=$!"
 	jobs="$jobs $!"
 }
@@ -165,6 +169,7 @@ compress() { # compress the snapshot, uploading each part as soon as it is full
 	exec 5<&-
 	: >work/pending
 	: >work/entries
+	: >work/md5s
 	raw=0 size=0 pending_bytes=0 frames=0
 	while [ $raw -lt "$raw_size" ]; do
 		step=$((raw_size - raw))
@@ -197,8 +202,10 @@ send_snapshot() { # sets sha256, object_sha256 and size; the database is checked
 }
 
 report_snapshot() { # MEMBER [MORE JSON]: MEMBER is the member id in hexadecimal, or empty
+	md5s=""
+	[ "$parts" -gt $MAX_MD5S ] || md5s=$(tr -d ' -' <work/md5s | tr '\n' ' ')
 	result "$(printf '{"member_id":"%s","compression":"%s","raw_size":%s,"sha256":"%s","size":%s,"object_sha256":"%s",' \
 		"$1" "$compression" "$raw_size" "$sha256" "$size" "$object_sha256")$(printf \
-		'"parts":%s,"started":%s,"finished":%s%s,"warnings":[%s]}' \
-		"$parts" "$started" "$(date +%s)" "${2:-}" "$warnings")"
+		'"parts":%s,"part_md5s":"%s","started":%s,"finished":%s%s,"warnings":[%s]}' \
+		"$parts" "$md5s" "$started" "$(date +%s)" "${2:-}" "$warnings")"
 }

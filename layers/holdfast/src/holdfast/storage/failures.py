@@ -57,6 +57,21 @@ _BUSY = frozenset(
 _DIGEST = frozenset({"BadDigest", "InvalidDigest", "XAmzContentSHA256Mismatch", "XAmzContentChecksumMismatch"})
 _EXPECTED_REGION = re.compile(r"expecting '([a-z0-9-]+)'")
 _FULL = frozenset({"QuotaExceeded", "InsufficientStorage"})
+# https://docs.aws.amazon.com/AmazonS3/latest/userguide/using-with-s3-policy-actions.html
+_PERMISSIONS = {
+    **dict.fromkeys(("HeadBucket", "ListObjectsV2"), "s3:ListBucket"),
+    **dict.fromkeys(("GetObject", "HeadObject"), "s3:GetObject"),
+    **dict.fromkeys(("PutObject", "CreateMultipartUpload", "UploadPart", "CompleteMultipartUpload"), "s3:PutObject"),
+    "DeleteObject": "s3:DeleteObject (with versioning, s3:DeleteObjectVersion)",
+    "ListObjectVersions": "s3:ListBucketVersions",
+    "ListMultipartUploads": "s3:ListBucketMultipartUploads",
+    "ListParts": "s3:ListMultipartUploadParts",
+    "AbortMultipartUpload": "s3:AbortMultipartUpload",
+    **{
+        name: f"s3:{name}"
+        for name in ("GetObjectRetention", "PutObjectRetention", "GetObjectLegalHold", "PutObjectLegalHold")
+    },
+}
 
 
 @contextmanager
@@ -119,13 +134,15 @@ def clock_skew(where: str) -> PermanentError:
     )
 
 
-def access_denied(where: str, detail: str = "") -> PermanentError:
+def access_denied(where: str, detail: str = "", *, operation: str = "") -> PermanentError:
+    """`operation` is the name of the denied request in the S3 API."""
     hint = (
-        "allow the role or the access keys this S3 action on the bucket, and kms:GenerateDataKey and kms:Decrypt if it "
-        "has a KMS key; if the bucket policy requires encryption headers, set `encryption` in the storage settings "
-        "(docs/reference/storage.md)"
+        f"allow the role or the access keys {_PERMISSIONS.get(operation, 'this S3 action')} on the bucket, and "
+        "kms:GenerateDataKey and kms:Decrypt if it has a KMS key; if the bucket policy requires encryption headers, "
+        "set `encryption` in the storage settings (docs/reference/storage.md)"
     )
-    return PermanentError("storage_access_denied", f"{where}: access denied{': ' if detail else ''}{detail}", hint=hint)
+    text = f"{where}: access denied" + (f" for {operation}" if operation else "") + (f": {detail}" if detail else "")
+    return PermanentError("storage_access_denied", text, hint=hint)
 
 
 def _response_error(error: ClientError, where: str) -> HoldfastError:
@@ -145,7 +162,9 @@ def _response_error(error: ClientError, where: str) -> HoldfastError:
     if code in _CREDENTIALS:
         return _credentials_error(where, message or code)
     if code in _DENIED:
-        return access_denied(where, "" if message == "Forbidden" else message)
+        return access_denied(
+            where, "" if message in ("Forbidden", "Access Denied") else message, operation=error.operation_name
+        )
     if code in _DIGEST:
         return bytes_changed(where, f"the store received corrupted data ({code})")
     if code == "NoSuchUpload":
@@ -188,8 +207,8 @@ def _role_error(error: ClientError, code: str, status: int) -> HoldfastError:
     if code in _BUSY or status in (429, 500, 502, 503, 504):
         return unavailable("the storage role", f"STS returned {status} {code}")
     hint = (
-        "allow the caller and the storage's external id in the role's trust policy; functions can assume only the "
-        "roles in the stack parameters StoreRoleArns and SecretsStoreRoleArns"
+        "allow the caller and the storage's external id in the role's trust policy; on AWS, also list the role in "
+        "the parameter StoreRoleArns or SecretsStoreRoleArns"
     )
     return PermanentError("storage_role_refused", f"cannot assume the storage role: {message}", hint=hint)
 
@@ -234,8 +253,8 @@ def _key_unusable(where: str, message: str) -> PermanentError:
 
 def _credentials_error(where: str, message: str) -> PermanentError:
     hint = (
-        "renew the keys in the storage's secret; for the stack's own buckets, log in again or select a role with "
-        "access (AWS_PROFILE or the AWS_* variables)"
+        "renew the store's access keys (docs/reference/storage.md#access-keys), or log in again and select a profile "
+        "with access (AWS_PROFILE or the AWS_* variables)"
     )
     return PermanentError("storage_credentials", f"{where}: invalid credentials: {message}", hint=hint)
 

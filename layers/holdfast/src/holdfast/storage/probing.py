@@ -3,8 +3,9 @@
 A probe writes objects under `<cluster>/check/` and always tries to remove them. Store errors and denied checks are
 recorded in the facts, not raised.
 
-`cluster check` reads the bucket's configuration, then writes, reads, overwrites and deletes a test object below
-`<cluster>/check/`. It uses the storage's role or access keys, or else your own permissions.
+`cluster check` reads the bucket's configuration. Then it writes, uploads, reads and deletes test objects below
+`<cluster>/check/`, through the adapters that backups use. It uses the storage's role or access keys, or else your own
+permissions.
 """
 
 from typing import Protocol

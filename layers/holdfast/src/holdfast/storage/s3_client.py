@@ -34,10 +34,12 @@ def s3_config(spec: StoreAddress, *, custom_endpoint: bool = False) -> Config:
     the signature version and addressing style to get SigV4 and the regional endpoint. Bucket names with dots always use
     path style.
     """
-    checksum_mode = "when_supported" if spec.checksums == "sha256" else "when_required"
+    # botocore would add a CRC32 to requests that have only an MD5, and many stores reject that.
+    is_aws = not (custom_endpoint or spec.endpoint)
+    checksum_mode = "when_supported" if spec.checksums == "sha256" and is_aws else "when_required"
     style = spec.addressing
     if style == "auto":
-        style = "path" if custom_endpoint or spec.endpoint else "virtual"
+        style = "virtual" if is_aws else "path"
     return Config(
         connect_timeout=spec.connect_timeout_s,
         read_timeout=spec.read_timeout_s,

@@ -14,6 +14,7 @@ from holdfast.models.cluster import LockMode
 from holdfast.storage.base import LockState
 from holdfast.storage.failures import error_code, error_message, is_lock_error, storage_errors
 from holdfast.storage.lock_rules import locked, needs_lock, unsupported, whole_second
+from holdfast.storage.s3_features import has_version
 
 # Codes for an object without a retention or hold, from S3 and Ceph RADOS Gateway respectively.
 _NOT_SET = frozenset({"NoSuchObjectLockConfiguration", "ObjectLockConfigurationNotFoundError"})
@@ -23,26 +24,44 @@ _MODES: dict[str, LockMode] = {"GOVERNANCE": "governance", "COMPLIANCE": "compli
 
 
 class S3Locks:
-    """Object Lock for one bucket. It never bypasses a governance lock and has no permission to do so."""
+    """Object Lock for one bucket. It never bypasses a governance lock and has no permission to do so.
 
-    def __init__(self, client: Any, bucket: str) -> None:
+    With `plain_policy`, no request about locks is sent for an object without versions, which cannot have one. The keys
+    may lack the permissions, and rclone would take a hold for the object's new content.
+    """
+
+    def __init__(self, client: Any, bucket: str, *, plain_policy: bool = False) -> None:
         self._client = client
         self._bucket = bucket
+        self._plain_policy = plain_policy
+
+    def _is_lockable(self, key: str) -> bool:
+        with storage_errors(self._uri(key)):
+            return not self._plain_policy or has_version(self._client, self._bucket, key)
+
+    def _require_lockable(self, key: str) -> None:
+        if not self._is_lockable(key):
+            raise unsupported(self._uri(key), "it has no versioning")
 
     def lock(self, key: str, mode: LockMode, until: datetime) -> None:
         """Set the retention. If two callers race, the store rejects the second request if it is weaker."""
+        self._require_lockable(key)
         until = whole_second(until)
         current = self._retention(key, required=True)
         if needs_lock(current, mode, until, self._uri(key)):
             self._put("put_object_retention", key, Retention={"Mode": mode.upper(), "RetainUntilDate": until})
 
     def hold(self, key: str) -> None:
+        self._require_lockable(key)
         self._put("put_object_legal_hold", key, LegalHold={"Status": "ON"})
 
     def release(self, key: str) -> None:
+        self._require_lockable(key)
         self._put("put_object_legal_hold", key, LegalHold={"Status": "OFF"})
 
     def lock_state(self, key: str) -> LockState:
+        if not self._is_lockable(key):
+            return LockState()
         current = self._retention(key)
         hold = self._get("get_object_legal_hold", key, "LegalHold")
         return LockState(current.mode, current.until, held=hold.get("Status") == "ON")

@@ -1,4 +1,4 @@
-"""Check an S3 store by reading its bucket configuration and writing a probe object."""
+"""Check an S3 store: read the bucket's configuration, and have the real adapters do what a backup and retention do."""
 
 from collections.abc import Callable
 from typing import Any
@@ -6,14 +6,16 @@ from typing import Any
 from botocore.exceptions import BotoCoreError, ClientError
 
 from holdfast.aws import clock_skew_s
-from holdfast.errors import HoldfastError
+from holdfast.errors import HoldfastError, none_on
 from holdfast.models.run import ErrorInfo
 from holdfast.models.storage import Side, StorageSpec
 from holdfast.models.store import StoreFacts
-from holdfast.storage.checksums import put_checksum_args
+from holdfast.storage.base import SentPart
+from holdfast.storage.checksums import md5_digest
 from holdfast.storage.failures import error_code, redirect_region, status_of, storage_errors
-from holdfast.storage.s3_client import encryption_parameters
+from holdfast.storage.s3 import S3Bucket
 from holdfast.storage.s3_stores import S3Stores
+from holdfast.storage.s3_upload import S3Upload
 
 PROBE_BODY = b"holdfast cluster check wrote this, and removes it\n"
 # Codes that AWS, Ceph and moto return for a missing bucket configuration.
@@ -38,10 +40,8 @@ class S3Probe:
 
     def look(self, cluster_id: str, spec: StorageSpec, side: Side, check_id: str) -> StoreFacts:
         bucket = spec.bucket_of(side) or self._default_buckets[side]
-        folder = f"{spec.folder}/" if spec.folder else ""
-        check = _BucketCheck(
-            self._stores.client(spec, side), bucket, spec, side, f"{folder}{cluster_id}/check/{check_id}"
-        )
+        probe_key = f"{spec.folder_of(side)}/{cluster_id}/check/{check_id}".lstrip("/")
+        check = _BucketCheck(self._stores, bucket, spec, side, probe_key)
         facts = StoreFacts(side=side, bucket=bucket).model_copy(update=check.run())
         return facts.model_copy(update=self._key_facts(spec, side, facts))
 
@@ -65,21 +65,24 @@ class S3Probe:
 class _BucketCheck:
     """One check of one bucket. `run` orders the requests so that each can use earlier results."""
 
-    def __init__(self, client: Any, bucket: str, spec: StorageSpec, side: Side, probe_key: str) -> None:
-        self._client, self._bucket, self._probe_key = client, bucket, probe_key
-        self._sha256 = spec.checksums == "sha256"
-        self._encryption = encryption_parameters(spec.encryption.headers(side))
-        self._facts: dict[str, Any] = {"region": client.meta.region_name or ""}
+    def __init__(self, stores: S3Stores, bucket: str, spec: StorageSpec, side: Side, probe_key: str) -> None:
+        self._client = stores.client(spec, side)
+        self._store = stores.open(spec, side, bucket)
+        self._bucket = bucket
+        self._probe_key = probe_key
+        # Unlike the store's own adapter, this one relies on conditional puts, and so shows whether they work.
+        self._unguarded = S3Bucket(
+            self._client, bucket, checksums=spec.checksums, encryption=spec.encryption.headers(side)
+        )
+        self._facts: dict[str, Any] = {"region": self._client.meta.region_name or ""}
         self._denied: list[str] = []
-        self._leftovers: list[str] = []
+        self._written: list[str] = []
 
     def run(self) -> dict[str, Any]:
         self._check_bucket()
         if "error" not in self._facts:
             self._read_configuration()
-            self._facts["listing"] = self._try(
-                lambda: self._client.list_objects_v2(Bucket=self._bucket, Prefix=self._probe_key, MaxKeys=1)
-            )
+            self._facts["listing"] = _try(lambda: next(self._store.bucket.list(self._probe_key), None))
             # Skip the write tests if the bucket has a default retention: it would lock the probe just like a backup.
             if not self._facts.get("default_lock"):
                 self._test_writes()
@@ -150,85 +153,67 @@ class _BucketCheck:
             return None
         return response
 
-    def _try(self, call: Callable[[], Any]) -> ErrorInfo | None:
-        try:
-            with storage_errors(f"s3://{self._bucket}/{self._probe_key}"):
-                call()
-        except HoldfastError as error:
-            return ErrorInfo.of(error)
-        return None
-
     def _test_writes(self) -> None:
         facts = self._facts
+        facts["tried"] = True
         try:
-            facts["tried"] = True
-            facts["writing"] = self._try(lambda: self._put(PROBE_BODY))
-            facts["uploading"] = self._try(self._test_multipart_upload)
+            facts["writing"] = _try(self._write)
+            facts["uploading"] = _try(self._upload) or _try(self._upload_as_node)
             if facts["writing"] is None:
-                facts["reading"] = self._try(self._test_read)
+                facts["reading"] = _try(self._read)
                 facts["conditions"] = self._test_conditional_put()
         finally:
-            self._remove_probe()
-            facts["left"] = tuple(self._leftovers)
+            facts["removing"] = _try(self._remove)
+            facts["left"] = tuple(self._written)
+        facts["cleans_uploads"] = self._store.bucket.may_abort_uploads
+        if not self._store.bucket.lists_versions:  # it has neither, and nothing can turn them on
+            facts["versioning"], facts["object_lock"] = "unknown", "off"
 
-    def _put(self, body: bytes, **conditions: str) -> None:
-        """Write the probe with the same checksum headers that S3Bucket sends.
+    def _write(self) -> None:
+        self._store.bucket.put_if_absent(self._probe_key, PROBE_BODY)
+        self._written.append(self._probe_key)
 
-        By default botocore would send a trailing checksum, which would test a different feature of the store.
-        """
-        checksum_args = put_checksum_args(body, sha256=self._sha256)
-        self._client.put_object(
-            Bucket=self._bucket, Key=self._probe_key, Body=body, **checksum_args, **self._encryption, **conditions
-        )
+    def _upload(self) -> None:
+        key = f"{self._probe_key}.upload"
+        upload = self._store.bucket.start_upload(key)
+        upload.part(1, PROBE_BODY)
+        checksum = upload.complete().checksum
+        self._written.append(key)
+        self._facts["checksums"] = "on" if checksum.startswith("sha256:") else "off"
 
-    def _test_multipart_upload(self) -> None:
-        """Start and abort an upload with SHA-256, to learn whether the store supports it."""
-        target = {"Bucket": self._bucket, "Key": f"{self._probe_key}.upload"}
-        try:
-            response = self._client.create_multipart_upload(**target, ChecksumAlgorithm="SHA256", **self._encryption)
-        except ClientError:
-            if self._sha256:
-                raise
-            # The storage settings do not require SHA-256, and the store may have rejected only that header.
-            response = self._client.create_multipart_upload(**target, **self._encryption)
-        self._facts["checksums"] = "on" if response.get("ChecksumAlgorithm") == "SHA256" else "off"
-        try:
-            self._client.abort_multipart_upload(**target, UploadId=response["UploadId"])
-        except (ClientError, BotoCoreError):
-            self._leftovers.append(target["Key"])
-            raise
+    def _upload_as_node(self) -> None:
+        key, grants = f"{self._probe_key}.node", self._store.grants
+        upload_id = grants.begin_upload(key, content_type="application/zstd")
+        S3Upload(self._client, self._bucket, key, upload_id, "none").part(1, PROBE_BODY)
+        parts = none_on("storage_access_denied", lambda: grants.sent_parts(key, upload_id))
+        grants.complete_upload(key, upload_id, parts or [SentPart(1, len(PROBE_BODY), md5_digest(PROBE_BODY).hex())])
+        self._written.append(key)
 
-    def _test_read(self) -> None:
-        body = self._client.get_object(Bucket=self._bucket, Key=self._probe_key)["Body"].read()
-        self._facts["same_bytes"] = body == PROBE_BODY
+    def _read(self) -> None:
+        bucket, key = self._store.bucket, self._probe_key
+        whole, part = bucket.read(key), bucket.read(key, start=1, end=9)
+        self._facts["same_bytes"] = whole == PROBE_BODY and part == PROBE_BODY[1:9]
+        self._store.locks.lock_state(key)  # as retention does
 
     def _test_conditional_put(self) -> str:
-        """Test conditional writes by overwriting the probe with If-None-Match."""
-        try:
-            self._put(PROBE_BODY[::-1], IfNoneMatch="*")
-        except ClientError as error:
-            if status_of(error) == 412:
-                return "honoured"
-            return "unknown" if status_of(error) in (403, 503) else "refused"
-        except BotoCoreError:
+        error = _try(lambda: self._unguarded.put_if_absent(self._probe_key, PROBE_BODY[::-1]))
+        if error is None:
+            return "ignored"
+        if error.code != "object_exists":
             return "unknown"
-        return "ignored"
+        return "honoured" if self._unguarded.uses_conditional_puts else "refused"
 
-    def _remove_probe(self) -> None:
-        """Delete every version of the probe, or fall back to a plain delete if versions cannot be listed."""
-        target = {"Bucket": self._bucket, "Key": self._probe_key}
+    def _remove(self) -> None:
         try:
-            pages = self._client.get_paginator("list_object_versions").paginate(
-                Bucket=self._bucket, Prefix=self._probe_key
-            )
-            versions = [
-                version for page in pages for part in ("Versions", "DeleteMarkers") for version in page.get(part, ())
-            ]
-            for version in versions:
-                if version["Key"] == self._probe_key:
-                    self._client.delete_object(**target, VersionId=version["VersionId"])
-        except (ClientError, BotoCoreError):
-            deleted = self._try(lambda: self._client.delete_object(**target)) is None
-            # In a versioned bucket, a plain delete only hides the versions.
-            if self._facts["writing"] is None and not (deleted and self._facts.get("versioning") == "off"):
-                self._leftovers.append(self._probe_key)
+            self._store.bucket.remove(self._written)
+            self._written.clear()
+        finally:
+            self._store.bucket.abort_uploads(self._probe_key)
+
+
+def _try(call: Callable[[], object]) -> ErrorInfo | None:
+    try:
+        call()
+    except HoldfastError as error:
+        return ErrorInfo.of(error)
+    return None

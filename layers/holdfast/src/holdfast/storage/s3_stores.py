@@ -59,6 +59,7 @@ class S3Stores:
     def _create(self, spec: StorageSpec, side: Side, bucket: str) -> OpenStore:
         client = self.client(spec, side)
         headers = spec.encryption.headers(side)
+        plain_policy = spec.credentials_of(side) is not None
         return OpenStore(
             bucket=S3Bucket(
                 client,
@@ -66,6 +67,7 @@ class S3Stores:
                 checksums=spec.checksums,
                 conditional_puts=spec.conditional_puts,
                 encryption=headers,
+                plain_policy=plain_policy,
             ),
             grants=S3Grants(
                 client,
@@ -74,8 +76,8 @@ class S3Stores:
                 encryption=headers,
                 url_settings=UrlSettings(ca=spec.ca or "", proxy=spec.proxy or ""),
             ),
-            locks=S3Locks(client, bucket) if spec.object_lock else NoLocks(bucket),
-            folder=spec.folder or "",
+            locks=S3Locks(client, bucket, plain_policy=plain_policy) if spec.object_lock else NoLocks(bucket),
+            folder=spec.folder_of(side),
         )
 
     def open_unmanaged(self, spec: OwnSnapshotsSpec) -> S3Bucket:

@@ -1,11 +1,12 @@
 """Find unfinished multipart uploads, even on stores that list them only by exact key."""
 
 from typing import Any
-from urllib.parse import urlsplit
+
+from botocore.exceptions import ClientError
 
 from holdfast.planning.naming import GZIPPED_SNAPSHOT, SNAPSHOT
-
-_AWS_DOMAINS = (".amazonaws.com", ".amazonaws.com.cn")
+from holdfast.storage.failures import error_code
+from holdfast.storage.s3_features import is_aws
 
 
 def unfinished_uploads(client: Any, bucket: str, prefix: str) -> list[tuple[str, str]]:
@@ -18,7 +19,7 @@ def unfinished_uploads(client: Any, bucket: str, prefix: str) -> list[tuple[str,
     since it started. MinIO itself removes an unfinished upload after a day.
     """
     uploads = _list_uploads(client, bucket, prefix)
-    if (uploads and prefix) or (urlsplit(client.meta.endpoint_url).hostname or "").endswith(_AWS_DOMAINS):
+    if (uploads and prefix) or is_aws(client):
         return uploads
     keys = {key for key, _ in _list_uploads(client, bucket, "") if key.startswith(prefix)}
     if prefix.endswith("/"):
@@ -28,4 +29,9 @@ def unfinished_uploads(client: Any, bucket: str, prefix: str) -> list[tuple[str,
 
 def _list_uploads(client: Any, bucket: str, prefix: str) -> list[tuple[str, str]]:
     pages = client.get_paginator("list_multipart_uploads").paginate(Bucket=bucket, Prefix=prefix)
-    return [(each["Key"], each["UploadId"]) for page in pages for each in page.get("Uploads", ())]
+    try:
+        return [(each["Key"], each["UploadId"]) for page in pages for each in page.get("Uploads", ())]
+    except ClientError as error:
+        if error_code(error) != "NoSuchUpload":  # rclone's response if the bucket has never had one
+            raise
+        return []

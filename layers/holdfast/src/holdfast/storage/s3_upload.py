@@ -13,16 +13,23 @@ from holdfast.storage.s3_client import Checksums
 
 
 class S3Upload:
-    """One upload. `part` is thread-safe; call `complete` or `abort` only after all parts have finished."""
+    """One upload. `part` is thread-safe; call `complete` or `abort` only after all parts have finished.
 
-    def __init__(self, client: Any, bucket: str, key: str, upload_id: str, checksums: Checksums) -> None:
+    With `plain_policy`, an upload that may not be aborted is left to the store.
+    """
+
+    def __init__(
+        self, client: Any, bucket: str, key: str, upload_id: str, checksums: Checksums, *, plain_policy: bool = False
+    ) -> None:
         self._client = client
+        self._harmless_abort_errors = ("NoSuchUpload", "AccessDenied") if plain_policy else ("NoSuchUpload",)
         self._checksums = checksums
         self._target = {"Bucket": bucket, "Key": key, "UploadId": upload_id}
         self._uri = f"s3://{bucket}/{key}"
         self._lock = threading.Lock()
         self._digests: dict[int, bytes] = {}
         self._etags: dict[int, str] = {}
+        self._sizes: dict[int, int] = {}
         self._etags_are_md5 = True
 
     def part(self, number: int, data: bytes | bytearray) -> None:
@@ -36,6 +43,7 @@ class S3Upload:
         with self._lock:
             self._digests[number] = digest
             self._etags[number] = response["ETag"]
+            self._sizes[number] = len(data)
 
     def _check_part(self, number: int, digest: bytes, response: dict[str, Any]) -> None:
         if self._checksums == "sha256":
@@ -94,10 +102,26 @@ class S3Upload:
         else:
             stored = "etag:" + str(response["ETag"]).strip('"')
             sent = composite_etag(digests) if self._etags_are_md5 else stored
+            # The ETag of rclone is the MD5 of the whole file, which the parts' digests cannot predict.
+            if stored != sent and "-" not in stored and self._read_digests(numbers) == digests:
+                sent = stored
         if stored != sent:
             message = f"{self._uri}: checksum mismatch: sent {sent}, but the store has {stored}"
             raise DamagedError("object_checksum_mismatch", message, hint="do not use this object; take a new backup")
         return sent
+
+    def _read_digests(self, numbers: list[int]) -> list[bytes]:
+        """Read the object back, and return the MD5 of each part."""
+        digests, start = [], 0
+        with storage_errors(self._uri):
+            for number in numbers:
+                end = start + self._sizes[number]
+                response = self._client.get_object(
+                    Bucket=self._target["Bucket"], Key=self._target["Key"], Range=f"bytes={start}-{end - 1}"
+                )
+                digests.append(md5_digest(response["Body"].read()))
+                start = end
+        return digests
 
     def abort(self) -> None:
         """Abort the upload. No part may be in flight, or S3 might keep that part."""
@@ -105,7 +129,7 @@ class S3Upload:
             try:
                 self._client.abort_multipart_upload(**self._target)
             except ClientError as error:
-                if error_code(error) != "NoSuchUpload":
+                if error_code(error) not in self._harmless_abort_errors:
                     raise
 
 

@@ -33,7 +33,7 @@ from holdfast.planning.backups.backup_plan import raise_if_refused
 from holdfast.planning.backups.parts import part_count
 from holdfast.planning.naming import backup_key, backup_prefix, run_key, snapshot_name
 from holdfast.planning.waiting import first_wait, next_wait
-from holdfast.storage.base import CompletedUpload
+from holdfast.storage.base import CompletedUpload, SentPart
 from holdfast.transports.base import Running, Transport
 
 PHASE: Final = "Snapshot"
@@ -318,9 +318,11 @@ class _NodeSnapshot:
         try:
             parts = grants.sent_parts(key, upload_id)
         except PermanentError as error:
-            if error.code != "upload_gone":
+            if error.code == "upload_gone":
+                return self._already_completed(key, report, error)
+            parts = _reported_parts(report, self._plan.part_bytes)
+            if error.code != "storage_access_denied" or not parts:
                 raise
-            return self._already_completed(key, report, error)
         sizes = [part.size for part in parts]
         if [part.number for part in parts] != list(range(1, report.parts + 1)) or sum(sizes) != report.size:
             raise DamagedError(
@@ -340,6 +342,18 @@ class _NodeSnapshot:
         if stored.size != report.size:
             raise upload_error
         return CompletedUpload(checksum=stored.checksum, version_id=stored.version_id)
+
+
+def _reported_parts(report: SnapshotReport, part_bytes: int) -> tuple[SentPart, ...]:
+    """Return the parts as the node sent them, for keys that may not list them. A part's ETag is its MD5."""
+    md5s = dict(word.split(":") for word in report.part_md5s.split())
+    numbers = range(1, report.parts + 1)
+    if not all(md5s.get(str(number)) for number in numbers):
+        return ()
+    last_size = report.size - (report.parts - 1) * part_bytes
+    return tuple(
+        SentPart(number, last_size if number == report.parts else part_bytes, md5s[str(number)]) for number in numbers
+    )
 
 
 def survey_of(plan: BackupPlan, node: str) -> NodeSurvey:

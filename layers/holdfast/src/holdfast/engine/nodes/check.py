@@ -18,8 +18,9 @@ from holdfast.models.etcd import EndpointFailure, MemberStatus
 from holdfast.models.node import NodeSurvey
 from holdfast.models.plan import Finding, MemberChoice, info, refuse, warn
 from holdfast.models.run import Pending
-from holdfast.models.storage import Side
+from holdfast.models.storage import Side, StorageSpec
 from holdfast.planning.installation.store_findings import store_findings
+from holdfast.storage.probing import StoreProbe
 
 
 class ClusterCheck(Model):
@@ -84,13 +85,22 @@ def _snapshot_findings(services: Services, spec: ClusterSpec, endpoint: str) -> 
 
 
 def _store_findings(services: Services, spec: ClusterSpec, check_id: str) -> tuple[Finding, ...]:
+    return probe_store(services.store_probe, spec, spec.storage or services.default_storage, check_id)
+
+
+def probe_store(probe: StoreProbe, spec: ClusterSpec, storage: StorageSpec, check_id: str) -> tuple[Finding, ...]:
     """Check the snapshots bucket, and the secrets bucket if backups have a secrets bundle."""
-    storage = spec.storage or services.default_storage
     has_bundle = not spec.transport.reaches_only_etcd or distribution_of(spec.driver).bundle_needed
     sides: tuple[Side, ...] = ("snapshots", "secrets") if has_bundle else ("snapshots",)
-    probes = (services.store_probe.look(spec.id, storage, side, check_id) for side in sides)
-    needs_lock = spec.lock is not None
-    return tuple(finding for facts in probes for finding in store_findings(storage, facts, require_lock=needs_lock))
+    findings: list[Finding] = []
+    for side in sides:
+        facts = probe.look(spec.id, storage, side, check_id)
+        found = store_findings(storage, facts, require_lock=spec.lock is not None)
+        # One bucket has its problems only once.
+        is_same_bucket = storage.bucket is not None and storage.bucket_of(side) == storage.bucket
+        reported = {finding.code for finding in findings} if is_same_bucket else set()
+        findings += [finding for finding in found if finding.code not in reported]
+    return tuple(findings)
 
 
 def _own_snapshot_findings(services: Services, spec: ClusterSpec) -> tuple[Finding, ...]:

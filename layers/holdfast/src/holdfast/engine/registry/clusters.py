@@ -129,6 +129,8 @@ def _check_spec(
     """Return the stored spec, if any, the spec to store in its place, and the result of doing so."""
     if spec.transport.uses_own_ssh and not has_own_ssh(services):
         raise own_ssh_refusal()
+    if not has_data_folder(services):
+        check_storage_for_aws(spec)
     before = _stored_spec(services, spec.id, replace=replace)
     spec = _keep_window(before, spec)
     request, watch = schedule_request(spec), watch_request(spec)
@@ -166,6 +168,13 @@ def _check_spec(
         drift=tuple(_drift(services, before)) if before else (),
     )
     return before, spec, result
+
+
+def check_storage_for_aws(spec: ClusterSpec) -> None:
+    """Raise InvalidInputError `cluster_spec_invalid` for storage settings that only a data folder accepts."""
+    if spec.storage and spec.storage.problem_on_aws:
+        hint = "Correct the file (docs/reference/storage.md), or use a data folder: --data FOLDER"
+        raise InvalidInputError("cluster_spec_invalid", f"{spec.id}: storage: {spec.storage.problem_on_aws}", hint=hint)
 
 
 def check_together(specs: Sequence[ClusterSpec]) -> None:
@@ -293,9 +302,8 @@ def secret_readers(services: Services, spec: ClusterSpec) -> Iterator[tuple[str,
         yield str(spec.capture_transport.etcd_secret), credentials.etcd_tls
         if spec.capture_transport.api_secret:
             yield spec.capture_transport.api_secret, credentials.kubernetes
-    if spec.storage is not None and spec.storage.credentials and spec.storage.secrets_credentials:
-        yield spec.storage.credentials, credentials.store_keys
-        yield spec.storage.secrets_credentials, credentials.store_keys
+    for name in spec.storage.secret_names if spec.storage else ():
+        yield name, credentials.store_keys
     if spec.own_snapshots is not None and spec.own_snapshots.credentials:
         yield spec.own_snapshots.credentials, credentials.store_keys
 

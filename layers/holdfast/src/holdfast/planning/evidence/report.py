@@ -236,7 +236,8 @@ def _encryption(storage: Mapping[str, Any], installation: InstallationFacts) -> 
     spec = storage.get("encryption", {})
 
     def describe(key: str, bucket: str) -> str:
-        fallback = "managed by the store" if "kind" in spec else f"default of bucket {storage.get(bucket)}, not checked"
+        name = storage.get(bucket) or storage["bucket"]
+        fallback = "managed by the store" if "kind" in spec else f"default of bucket {name}, not checked"
         return str(spec.get(key, fallback))
 
     return Encryption(snapshots=describe("key", "bucket"), secrets=describe("secrets_key", "secrets_bucket"))

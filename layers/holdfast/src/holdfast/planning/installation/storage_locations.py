@@ -34,8 +34,12 @@ def storage_locations(spec: ClusterSpec) -> tuple[StorageLocation, ...]:
     """
     storage = spec.storage or StorageSpec()
     sides: tuple[Side, ...] = ("snapshots", "secrets")
-    prefix = f"{storage.folder}/{spec.id}/" if storage.folder else f"{spec.id}/"
-    return tuple(StorageLocation(storage.endpoint or "", storage.bucket_of(side) or side, prefix) for side in sides)
+
+    def location(side: Side) -> StorageLocation:
+        prefix = f"{storage.folder_of(side)}/{spec.id}/".lstrip("/")
+        return StorageLocation(storage.endpoint or "", storage.bucket_of(side) or side, prefix)
+
+    return tuple(map(location, sides))
 
 
 def overlapping_cluster(spec: ClusterSpec, others: Iterable[ClusterSpec]) -> ClusterSpec | None:

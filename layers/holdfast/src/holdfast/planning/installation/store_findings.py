@@ -4,7 +4,7 @@ from collections.abc import Iterator
 
 from holdfast.models.plan import Finding, info, refuse, warn
 from holdfast.models.run import ErrorInfo
-from holdfast.models.storage import StorageSpec
+from holdfast.models.storage import StorageSpec, is_unencrypted
 from holdfast.models.store import StoreFacts
 from holdfast.planning.backups.node_findings import sort_findings
 
@@ -33,6 +33,7 @@ def store_findings(spec: StorageSpec, facts: StoreFacts, *, require_lock: bool =
         _versioning,
         _encryption,
         _public,
+        _plain_http,
         _leftovers,
     )
     findings = [finding for check in checks for finding in check(spec, facts)]
@@ -83,8 +84,14 @@ def _clock(_: StorageSpec, facts: StoreFacts) -> Iterator[Finding]:
 
 def _operations(spec: StorageSpec, facts: StoreFacts) -> Iterator[Finding]:
     """Report failed operations. With the user's own credentials, a denied operation is merely counted as untested."""
-    has_store_identity = spec.role is not None or spec.credentials is not None
-    operations = {"list": facts.listing, "write": facts.writing, "upload": facts.uploading, "read": facts.reading}
+    has_store_identity = spec.bucket is not None or spec.role is not None or spec.credentials is not None
+    operations = {
+        "list": facts.listing,
+        "write": facts.writing,
+        "upload": facts.uploading,
+        "read": facts.reading,
+        "delete": facts.removing,
+    }
     untested = list(facts.denied)
     for operation, error in operations.items():
         if error is None:
@@ -113,7 +120,7 @@ def _round_trip(_: StorageSpec, facts: StoreFacts) -> Iterator[Finding]:
 
 
 def _checksums(spec: StorageSpec, facts: StoreFacts) -> Iterator[Finding]:
-    if spec.checksums == "sha256" and facts.checksums == "off":
+    if spec.checksums == "sha256" and facts.checksums == "off" and spec.endpoint is None:
         yield refuse(
             "store_checksums_missing",
             f"{_location(facts)} does not support SHA-256 checksums",
@@ -128,7 +135,9 @@ def _checksums(spec: StorageSpec, facts: StoreFacts) -> Iterator[Finding]:
 
 
 def _conditions(spec: StorageSpec, facts: StoreFacts) -> Iterator[Finding]:
-    if spec.conditional_puts and facts.conditions in ("ignored", "refused"):
+    # With its own endpoint and access keys, a store is asked first whether the object exists.
+    is_guarded = spec.endpoint is not None and (facts.conditions == "refused" or bool(spec.secret_names))
+    if spec.conditional_puts and facts.conditions in ("ignored", "refused") and not is_guarded:
         ignored = facts.conditions == "ignored"
         yield Finding(
             level="warn" if ignored else "refuse",
@@ -150,7 +159,7 @@ def _locks(spec: StorageSpec, facts: StoreFacts) -> Iterator[Finding]:
         yield info(
             "store_lock_off",
             f"{_location(facts)} has no Object Lock: anyone with delete permission can delete backups",
-            "Enable Object Lock when you create the bucket, or set `object_lock: false` under storage.",
+            "If the store has Object Lock, create a bucket with it. To hide this note, set `object_lock: false`.",
         )
     if facts.default_lock:
         yield warn(
@@ -209,9 +218,25 @@ def _public(spec: StorageSpec, facts: StoreFacts) -> Iterator[Finding]:
 
 
 def _leftovers(_: StorageSpec, facts: StoreFacts) -> Iterator[Finding]:
-    for key in facts.left:
+    if facts.left:
         yield info(
             "store_probe_left",
-            f"{_location(facts)}: the probe {key} could not be removed with all its versions",
+            f"{_location(facts)}: could not remove all versions of the probe: {', '.join(facts.left)}",
             "Remove it manually. It contains no secrets.",
         )
+    if not facts.cleans_uploads:
+        yield info(
+            "store_uploads_unlisted",
+            f"{_location(facts)}: unfinished uploads cannot be listed, so an interrupted backup leaves its parts there",
+            "Allow s3:ListBucketMultipartUploads and s3:AbortMultipartUpload, or let a lifecycle rule abort them.",
+        )
+
+
+def _plain_http(spec: StorageSpec, facts: StoreFacts) -> Iterator[Finding]:
+    if is_unencrypted(spec.endpoint) and facts.side == "snapshots":
+        yield plain_http_warning(str(spec.endpoint))
+
+
+def plain_http_warning(endpoint: str) -> Finding:
+    text = f"{endpoint} is plain http: anyone on the network path can read the cluster's keys and Secrets"
+    return warn("store_plain_http", text, "Use it only on a network that you trust, or put a TLS proxy in front of it.")

@@ -91,8 +91,8 @@ class Buckets:
 
 def buckets_of(spec: StorageSpec, default_snapshots: str, default_secrets: str) -> Buckets:
     """Return the spec's buckets, defaulting to the stack's."""
-    names = (spec.bucket or default_snapshots, spec.secrets_bucket or default_secrets)
-    snapshots, secrets = (f"{name}/{spec.folder}" if spec.folder else name for name in names)
+    snapshots = f"{spec.bucket_of('snapshots') or default_snapshots}/{spec.folder_of('snapshots')}".removesuffix("/")
+    secrets = f"{spec.bucket_of('secrets') or default_secrets}/{spec.folder_of('secrets')}".removesuffix("/")
     return Buckets(snapshots, secrets, store_lines(spec))
 
 

@@ -18,8 +18,8 @@ def _lines(spec: StorageSpec) -> Iterator[str]:
         yield f"export AWS_DEFAULT_REGION={shlex.quote(spec.region)}"
     if spec.proxy:
         yield f"export HTTPS_PROXY={shlex.quote(spec.proxy)}"
-    if spec.checksums == "none":
-        # Without these settings the AWS CLI requests checksums that the store does not support.
+    if spec.checksums == "none" or spec.endpoint:
+        # Without these settings the AWS CLI requests checksums that the store may not support.
         yield "export AWS_REQUEST_CHECKSUM_CALCULATION=when_required AWS_RESPONSE_CHECKSUM_VALIDATION=when_required"
     if spec.ca:
         yield "cat >store-ca.pem <<'CA'"
