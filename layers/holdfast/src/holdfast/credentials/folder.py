@@ -2,7 +2,7 @@
 
 import os
 import shlex
-from collections.abc import Callable
+from collections.abc import Callable, Iterable
 from pathlib import Path
 from urllib.parse import quote
 
@@ -32,8 +32,15 @@ def _how_to_store(path: Path, secret_format: SecretFormat) -> str:
 class FolderCredentials(ParsedCredentials):
     def __init__(self, folder: Path) -> None:
         self._folder = folder
+        self._assumed: dict[str, SecretStr] = {}
+
+    def assume(self, names: Iterable[str], text: SecretStr) -> None:
+        """Let a dry run read secrets that it does not store."""
+        self._assumed |= dict.fromkeys(names, text)
 
     def _text(self, name: str, secret_format: SecretFormat) -> str:
+        if name in self._assumed:
+            return self._assumed[name].get_secret_value()
         path = secret_path(self._folder, name)
         try:
             text = decode_text(path.read_bytes())

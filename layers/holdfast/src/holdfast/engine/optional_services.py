@@ -11,6 +11,7 @@ from holdfast.models.cluster import ClusterSpec
 from holdfast.notify.base import WebhookSender
 
 if TYPE_CHECKING:
+    from holdfast.engine.catalogue.store_owner import StoreOwner
     from holdfast.signing.trusted_file import TrustedKeysFile
 
 # Who captures a continuous log: schedules elsewhere, this machine, or at present nobody.
@@ -48,6 +49,26 @@ def store_secret_command(services: Services, name: str) -> str:
 def trusted_keys_file(services: Services) -> "TrustedKeysFile | None":
     """Return a data folder's trusted keys. A stack has none that a command could add to."""
     return getattr(services, "trusted_keys_file", None)
+
+
+def store_owner(services: Services) -> "StoreOwner | None":
+    """Return what keeps other data folders from writing to a cluster's store. On AWS, permissions do that."""
+    return getattr(services, "store_owner", None)
+
+
+def take_over(services: Services, cluster_id: str) -> None:
+    """Make a data folder the owner of a cluster's store, for a backup or restore that a user starts.
+
+    Raises RefusedError `store_owned`.
+    """
+    if owner := store_owner(services):
+        owner.take_over(cluster_id)
+
+
+def schedule_key(services: Services, cluster_id: str) -> str:
+    """Return what keeps the ids of scheduled backups apart from those of a replaced folder with the same schedule."""
+    owner = store_owner(services)
+    return owner.schedule_key(cluster_id) if owner else ""
 
 
 def pin_storage(services: Services, spec: ClusterSpec) -> None:

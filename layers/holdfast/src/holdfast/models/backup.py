@@ -31,6 +31,7 @@ DoubtCode = Literal[
     "inexact",
     "uncommitted",
     "no_cluster",
+    "foreign",
 ]
 DamageFinder = Literal["verification", "drill", "download", "restore", "check"]
 # The start of a manifest's warning about a node whose upload failed. Older manifests have no other record of it.
@@ -260,6 +261,7 @@ class BackupEntry(Model):
     lacks_cluster: bool = Field(default=False, exclude=True)  # it has no namespace kube-system
     without_quorum: bool = Field(default=False, exclude=True)  # the members had no leader then, or disagreed
     has_new_keys: bool = Field(default=False, exclude=True)  # an import whose bundles lack the cluster's own keys
+    is_foreign: bool = Field(default=False, exclude=True)  # a replaced data folder of an earlier release took it
 
     @property
     def may_lag(self) -> bool:
@@ -269,4 +271,4 @@ class BackupEntry(Model):
     @property
     def is_witness(self) -> bool:
         """Whether it shows what the cluster held. An imported file may be from anywhere, until it is restored."""
-        return self.imported_at is None or self.restored
+        return not self.is_foreign and (self.imported_at is None or self.restored)

@@ -9,6 +9,7 @@ What the folder holds:
 - `signing-key.pem`: the private key that signs the backups.
 - `trusted-keys.pem`: the public keys of earlier folders, which `holdfast recover` has added.
 - `state/holdfast.db`: an SQLite file with the clusters, schedules, leases, runs and undelivered notifications.
+- `state/folder-id`: tells this folder from its copies, so that only one writes to a store.
 - `state/processes/`: a locked file for each process that is running something.
 - `state/errors.log`: the stack traces of unexpected errors.
 """
@@ -75,6 +76,7 @@ class DataFolder:
             write=self._write,
             signing_key=self._read_signing_key,
             function=partial(LocalFunction, self.functions),
+            report=self.report,
         )
         self.services: FolderServices = FolderServices(parts, profile, region)
         for close in (self.services.close, processes.close, self.functions.close, self.runner.closing.set):

@@ -11,6 +11,7 @@ from holdfast.notify.receiver_faults import read_fault
 from holdfast.planning.text.figures import minute
 from holdfast.schedules.rounds import allowed_silence
 from holdfast.standalone.scheduler import is_neglected, last_heartbeat
+from holdfast.standalone.store_health import owner_findings
 from holdfast.wiring.folder import SLACK_SECRET, WEBHOOK_SECRET
 
 if TYPE_CHECKING:
@@ -22,7 +23,12 @@ _PATIENCE = timedelta(hours=1)
 
 
 def folder_findings(folder: "DataFolder") -> tuple[Finding, ...]:
-    return (*_unused_findings(folder), *_scheduler_findings(folder), *_receiver_findings(folder))
+    return (
+        *_unused_findings(folder),
+        *owner_findings(folder.services),
+        *_scheduler_findings(folder),
+        *_receiver_findings(folder),
+    )
 
 
 def _unused_findings(folder: "DataFolder") -> Iterator[Finding]:

@@ -12,6 +12,7 @@ from collections.abc import Callable, Iterable, Iterator, Sequence
 from dataclasses import dataclass, replace
 from datetime import datetime
 from itertools import groupby
+from typing import Protocol
 
 from pydantic import SecretStr
 
@@ -86,9 +87,23 @@ def cluster_of(key: str) -> str:
     return cluster_id
 
 
+class ChangeGuard(Protocol):
+    def before_change(self, key: str, *, is_removal: bool) -> None:
+        """Raise an error if the object with this key, or those with this prefix, must not be changed."""
+
+
 class _Routed[Adapter]:
-    def __init__(self, location_of: Callable[[str], StorageLocation[Adapter]]) -> None:
+    def __init__(
+        self, location_of: Callable[[str], StorageLocation[Adapter]], guard: ChangeGuard | None = None
+    ) -> None:
         self._location_of = location_of
+        self._guard = guard
+
+    def _route_change(self, key: str, *, is_removal: bool = False) -> StorageLocation[Adapter]:
+        location = self._route(key)
+        if self._guard:
+            self._guard.before_change(key, is_removal=is_removal)
+        return location
 
     def _route(self, key: str) -> StorageLocation[Adapter]:
         return self._location_of(cluster_of(key))
@@ -114,39 +129,43 @@ class RoutedBucket(_Routed[Bucket]):
         return (location.strip_folder(folder) for folder in location.adapter.folders(location.key(prefix)))
 
     def put_if_absent(self, key: str, body: bytes, *, content_type: str = "application/json") -> str | None:
-        location = self._route(key)
+        location = self._route_change(key)
         return location.adapter.put_if_absent(location.key(key), body, content_type=content_type)
 
     def put(self, key: str, body: bytes, *, content_type: str = "application/json") -> str | None:
-        location = self._route(key)
+        location = self._route_change(key)
         return location.adapter.put(location.key(key), body, content_type=content_type)
 
     def start_upload(self, key: str) -> Upload:
-        location = self._route(key)
+        location = self._route_change(key)
         return location.adapter.start_upload(location.key(key))
 
     def abort_uploads(self, prefix: str) -> int:
-        location = self._route(prefix)
+        location = self._route_change(prefix, is_removal=True)
         return location.adapter.abort_uploads(location.key(prefix))
 
     def remove(self, keys: Iterable[str]) -> int:
-        groups = groupby(((self._route(key), key) for key in keys), key=lambda pair: pair[0])
-        return sum(location.adapter.remove([location.key(key) for _, key in group]) for location, group in groups)
+        removed = 0
+        for _, group in groupby(keys, key=cluster_of):
+            batch = list(group)
+            location = self._route_change(batch[0], is_removal=True)
+            removed += location.adapter.remove([location.key(key) for key in batch])
+        return removed
 
 
 class RoutedLocks(_Routed[ObjectLocks]):
     """Routes Object Lock calls to the bucket of the key's cluster."""
 
     def lock(self, key: str, mode: LockMode, until: datetime) -> None:
-        location = self._route(key)
+        location = self._route_change(key)
         location.adapter.lock(location.key(key), mode, until)
 
     def hold(self, key: str) -> None:
-        location = self._route(key)
+        location = self._route_change(key)
         location.adapter.hold(location.key(key))
 
     def release(self, key: str) -> None:
-        location = self._route(key)
+        location = self._route_change(key)
         location.adapter.release(location.key(key))
 
     def lock_state(self, key: str) -> LockState:
@@ -158,11 +177,11 @@ class RoutedGrants(_Routed[UploadGrants]):
     """Presigns URLs for the bucket of the key's cluster."""
 
     def begin_upload(self, key: str, *, content_type: str) -> str:
-        location = self._route(key)
+        location = self._route_change(key)
         return location.adapter.begin_upload(location.key(key), content_type=content_type)
 
     def part_urls(self, key: str, upload_id: str, count: int, *, expires_s: int) -> list[SecretStr]:
-        location = self._route(key)
+        location = self._route_change(key)
         return location.adapter.part_urls(location.key(key), upload_id, count, expires_s=expires_s)
 
     def sent_parts(self, key: str, upload_id: str) -> tuple[SentPart, ...]:
@@ -170,7 +189,7 @@ class RoutedGrants(_Routed[UploadGrants]):
         return location.adapter.sent_parts(location.key(key), upload_id)
 
     def complete_upload(self, key: str, upload_id: str, parts: Sequence[SentPart]) -> CompletedUpload:
-        location = self._route(key)
+        location = self._route_change(key)
         return location.adapter.complete_upload(location.key(key), upload_id, parts)
 
     def abort_upload(self, key: str, upload_id: str) -> None:
@@ -178,7 +197,7 @@ class RoutedGrants(_Routed[UploadGrants]):
         location.adapter.abort_upload(location.key(key), upload_id)
 
     def put_url(self, key: str, *, expires_s: int) -> SecretStr:
-        location = self._route(key)
+        location = self._route_change(key)
         return location.adapter.put_url(location.key(key), expires_s=expires_s)
 
     def read_url(self, key: str, *, expires_s: int) -> SecretStr:

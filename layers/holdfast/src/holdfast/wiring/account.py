@@ -13,6 +13,7 @@ if TYPE_CHECKING:
     from holdfast.credentials.writer import SecretWriter
     from holdfast.installation.base import EksAccount, InstallationProbe
     from holdfast.models.eks import EksRoles
+    from holdfast.models.storage import StoreKeys
     from holdfast.storage.base import ObjectReader
 
 
@@ -104,3 +105,39 @@ class Account:
             if error.code != errors.denied:
                 raise
             return {}
+
+
+def configured_keys(profile: str | None) -> tuple[StoreKeys | None, str]:
+    """Return the permanent access keys of the AWS variables or of a profile, and where they are from.
+
+    Nothing is asked of a metadata service or a login: their keys would expire. Raises InvalidInputError
+    `aws_profile_unknown` or `secret_malformed`.
+    """
+    import os
+
+    import botocore.session
+    from botocore.exceptions import BotoCoreError
+    from pydantic import ValidationError
+
+    from holdfast.errors import InvalidInputError
+    from holdfast.models.storage import StoreKeys
+
+    names = ("aws_access_key_id", "aws_secret_access_key", "aws_session_token")
+    settings = {name: os.environ.get(name.upper()) for name in names}
+    origin = "AWS_ACCESS_KEY_ID"
+    if profile or not settings["aws_access_key_id"]:
+        session = botocore.session.Session(profile=profile)
+        try:
+            settings = session.get_scoped_config()
+        except BotoCoreError as error:
+            hint = "Unset AWS_PROFILE, or list the profiles: aws configure list-profiles"
+            raise InvalidInputError("aws_profile_unknown", str(error), hint=hint) from error
+        origin = f"the AWS profile {session.get_config_variable('profile') or 'default'}"
+    access_key, secret_key, token = ((settings.get(name) or "").strip() for name in names)
+    if token or not (access_key and secret_key):
+        return None, origin
+    try:
+        return StoreKeys.model_validate({"access_key": access_key, "secret_key": secret_key}), origin
+    except ValidationError:
+        text = f"the access keys from {origin} contain spaces or unprintable characters"
+        raise InvalidInputError("secret_malformed", text, hint="Copy them again.") from None

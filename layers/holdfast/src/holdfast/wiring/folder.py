@@ -18,16 +18,18 @@ if TYPE_CHECKING:
     from cryptography.hazmat.primitives.asymmetric.ec import EllipticCurvePrivateKey
 
     from holdfast.aws import AwsSession
-    from holdfast.credentials.base import CredentialStore, DataKeys
+    from holdfast.credentials.base import DataKeys
+    from holdfast.credentials.folder import FolderCredentials
     from holdfast.credentials.writer import SecretWriter
     from holdfast.database import Database
+    from holdfast.engine.catalogue.store_owner import StoreOwner
     from holdfast.engine.optional_services import Capturing
     from holdfast.executions.base import Executions, Function
     from holdfast.executions.runner import Runner
     from holdfast.identity.base import Identity
     from holdfast.models.cluster import ClusterSpec, NodeTransport, SshTransport
     from holdfast.models.own_snapshots import OwnSnapshotsSpec
-    from holdfast.models.storage import Side, StorageSpec
+    from holdfast.models.storage import Side, StorageSpec, StoreKeys
     from holdfast.models.store import StoreFacts
     from holdfast.notify.outbox import Outbox
     from holdfast.planning.runbooks.runbook import Buckets
@@ -36,6 +38,7 @@ if TYPE_CHECKING:
     from holdfast.signing.base import Signing, SigningKey
     from holdfast.signing.trusted_file import TrustedKeysFile
     from holdfast.state.base import AccessFile, Captures, ClusterRegistry, FreshnessNotes, Leases
+    from holdfast.state.folder_identity import FolderIdentity
     from holdfast.state.sqlite import SqliteRuns
     from holdfast.storage.base import Bucket, ObjectLocks, ObjectReader, UploadGrants
     from holdfast.storage.probing import StoreProbe
@@ -74,7 +77,8 @@ def _ssm_refusal() -> RefusedError:
 class FolderParts:
     """What the adapters of a data folder are made from.
 
-    `write` replaces a file in the folder atomically. `function` takes the name of a function and its timeout.
+    `write` replaces a file in the folder atomically. `function` takes the name of a function and its timeout. `report`
+    gets lines for the user.
     """
 
     root: Path
@@ -83,6 +87,7 @@ class FolderParts:
     write: Callable[[Path, bytes], None]
     signing_key: Callable[[], EllipticCurvePrivateKey]
     function: Callable[[str, float], Function]
+    report: Callable[[str], None] = lambda _: None
 
 
 @dataclass(frozen=True)
@@ -206,9 +211,37 @@ class FolderServices(AwsServices):
 
     @cached_property
     def captures(self) -> Captures:
+        from holdfast.engine.continuous.stored_heads import StoredHeads
         from holdfast.state.capture_files import FileCaptures
 
-        return FileCaptures(self._database, self._root / "captures", self._parts.write)
+        def has_store(cluster_id: str) -> bool:
+            return bool(self.storage_of(cluster_id).bucket)
+
+        def stored_clusters() -> list[str]:
+            return [spec.id for spec in self.clusters.readable()[0] if spec.continuous and has_store(spec.id)]
+
+        files = FileCaptures(self._database, self._root / "captures", self._parts.write)
+        return StoredHeads(files, self._snapshots, has_store, stored_clusters, lambda: self.signing)
+
+    @cached_property
+    def folder_identity(self) -> FolderIdentity:
+        from holdfast.state.folder_identity import folder_identity
+
+        return folder_identity(self._root, self._database, self._parts.write)
+
+    @cached_property
+    def store_owner(self) -> StoreOwner:
+        from holdfast.engine.catalogue.store_owner import StoreOwner
+
+        return StoreOwner(
+            bucket=self._bucket("snapshots", is_guarded=False),
+            storage_of=self.storage_of,
+            notes=self._database,
+            identity=lambda: self.folder_identity,
+            public_key=lambda: self._signing_key.public_key(),
+            clock=lambda: self.clock(),
+            report=self._parts.report,
+        )
 
     @cached_property
     def schedules(self) -> SqliteSchedules:
@@ -227,7 +260,7 @@ class FolderServices(AwsServices):
         return "local" if self.attendance.is_expected else "idle"
 
     @cached_property
-    def credentials(self) -> CredentialStore:
+    def credentials(self) -> FolderCredentials:
         from holdfast.credentials.folder import FolderCredentials
 
         return FolderCredentials(self._root / "credentials")
@@ -322,6 +355,13 @@ class FolderServices(AwsServices):
 
         return S3Stores(self._session, self.credentials.store_keys, endpoint_url=None)
 
+    def probe_with(self, keys: StoreKeys) -> StoreProbe:
+        """Return a probe that uses these access keys in place of any stored ones."""
+        from holdfast.storage.s3_stores import S3Stores
+
+        stores = S3Stores(self._session, lambda _: keys)
+        return _S3Probe(lambda: stores)
+
     def store_reader(self, storage: StorageSpec) -> ObjectReader:
         """Return a reader for the whole snapshots bucket of a store."""
         return self._s3_stores.open(storage, "snapshots", "").bucket
@@ -339,23 +379,24 @@ class FolderServices(AwsServices):
 
         return location_of
 
-    def _bucket(self, side: Side) -> RoutedBucket:
+    def _bucket(self, side: Side, *, is_guarded: bool = True) -> RoutedBucket:
         from holdfast.storage.folder import FolderBucket
         from holdfast.storage.routing import RoutedBucket
 
-        return RoutedBucket(self._locator(side, FolderBucket(self._root, side), "bucket"))
+        guard = self.store_owner if is_guarded else None
+        return RoutedBucket(self._locator(side, FolderBucket(self._root, side), "bucket"), guard)
 
     def _locks(self, side: Side) -> ObjectLocks:
         from holdfast.storage.folder import FolderBucket
         from holdfast.storage.routing import RoutedLocks
 
-        return RoutedLocks(self._locator(side, FolderBucket(self._root, side), "locks"))
+        return RoutedLocks(self._locator(side, FolderBucket(self._root, side), "locks"), self.store_owner)
 
     def _grants(self, side: Side) -> UploadGrants:
         from holdfast.storage.folder_grants import FolderGrants
         from holdfast.storage.routing import RoutedGrants
 
-        return RoutedGrants(self._locator(side, FolderGrants(self._root, side), "grants"))
+        return RoutedGrants(self._locator(side, FolderGrants(self._root, side), "grants"), self.store_owner)
 
     @cached_property
     def _snapshots(self) -> RoutedBucket:

@@ -1,7 +1,7 @@
 """`holdfast recover`: rebuild an installation from buckets."""
 
 import re
-from collections.abc import Sequence
+from collections.abc import Iterator, Sequence
 from dataclasses import replace
 from functools import partial
 from pathlib import Path
@@ -16,6 +16,7 @@ from holdfast.errors import InvalidInputError, RefusedError, none_on
 
 if TYPE_CHECKING:
     from holdfast.engine.recovery.source import Source
+    from holdfast.models.audit import Configuration
     from holdfast.models.plan import Finding
     from holdfast.models.recovery import RecoveryPlan
 
@@ -44,7 +45,8 @@ def recover(
     ] = None,
     region: Annotated[str | None, typer.Option("--from-region", metavar="REGION", help="Their region.")] = None,
     endpoint: Annotated[
-        str | None, typer.Option("--from-endpoint", metavar="URL", help="Their S3 endpoint; needs --from-profile.")
+        str | None,
+        typer.Option("--from-endpoint", metavar="URL", help="Their S3 endpoint; on AWS, needs --from-profile."),
     ] = None,
     keys: Annotated[
         list[Path] | None,
@@ -61,7 +63,10 @@ def recover(
         ),
     ] = None,
     folder: Annotated[
-        Path | None, typer.Option("--save-files", metavar="DIR", help="Also write the recovered cluster files here.")
+        Path | None,
+        typer.Option(
+            "--save-files", metavar="DIR", help="Write the cluster files here; use those that the source lacks."
+        ),
     ] = None,
     dry_run: Annotated[bool, typer.Option("--dry-run", help="Show the plan; change nothing.")] = False,
     yes: Annotated[bool, typer.Option("--yes", help="Do not ask for confirmation.")] = False,
@@ -78,12 +83,14 @@ def recover(
     session.creates_folder = snapshots is not None  # even a plan needs the folder's signing key
     if snapshots is None and any((secrets, profile, region, endpoint, keys, newest)):
         context.fail("--from is missing: the other --from-… options, --trust-key and --newest apply to its bucket")
-    if endpoint and not profile:
+    if endpoint and not (profile or session.options.data):
         context.fail("--from-endpoint needs --from-profile, so that the stack's credentials are not sent to that store")
     source = None
     if snapshots is not None:
         trusted = tuple(key for path in keys or () for key in _read_keys(path))
         source = replace(_open_source(session, snapshots, secrets, profile, region, endpoint), trusted=trusted)
+        if folder is not None:
+            source = replace(source, own_file=partial(_own_file, folder))
     with spinner("reading the buckets"):
         plan = plan_recovery(session.services, source, clusters=clusters or (), newest=newest)
     if source and session.options.data and source.has_audit_trail():
@@ -95,9 +102,11 @@ def recover(
         _save_files(folder, plan)
     applied = plan.has_work and not dry_run
     findings: tuple[Finding, ...] = ()
+    if applied and not yes:
+        _confirm(session)
+    if source and not dry_run:
+        _note_recovered(session, plan, source)
     if applied:
-        if not yes:
-            _confirm(session)
         plan, findings = _carry_out(session, plan, source, clusters or (), newest)
         if session.options.data:  # or the next command would repeat the recovery
             from holdfast.standalone.rebuild import note_up_to_date
@@ -105,11 +114,54 @@ def recover(
             note_up_to_date(session.services, session.folder.database)
     print_result(
         {"plan": plan, "applied": applied, "findings": findings},
-        lambda: result_view(plan, findings, "" if session.options.data else session.options.stack, applied=applied),
+        lambda: (
+            *result_view(plan, findings, "" if session.options.data else session.options.stack, applied=applied),
+            *(_next_steps(session, plan) if session.options.data and not dry_run else ()),
+        ),
         as_json=session.as_json,
     )
     if any(each.level == "refuse" for each in (*plan.findings, *findings)):
         raise typer.Exit(FAILED)
+
+
+def _own_file(folder: Path, cluster_id: str) -> "Configuration | None":
+    from datetime import UTC, datetime
+
+    from holdfast.cli.files.spec_file import load_cluster_spec
+    from holdfast.models.audit import Configuration
+
+    path = next(filter(Path.is_file, (folder / f"{cluster_id}.{suffix}" for suffix in ("yaml", "yml"))), None)
+    if path is None:
+        return None
+    return Configuration(
+        subject=cluster_id,
+        at=datetime.fromtimestamp(path.stat().st_mtime, UTC),
+        by=f"you, in {path.name}",
+        settings=load_cluster_spec(path).model_dump(mode="json", exclude_defaults=True),
+    )
+
+
+def _note_recovered(session: Session, plan: "RecoveryPlan", source: "Source") -> None:
+    """Keep a data folder from writing to the stores that it has only read, until the user starts a run."""
+    from holdfast.engine.optional_services import store_owner
+    from holdfast.engine.recovery.source import Folder
+
+    owner = store_owner(session.services)
+    for cluster in plan.clusters:
+        if owner and cluster.folder is None:
+            owner.note_recovered(cluster.cluster_id, Folder(source.snapshots, source.folder))
+
+
+def _next_steps(session: Session, plan: "RecoveryPlan") -> Iterator[str]:
+    from holdfast.cli.admin.recover_steps import ownership_lines, restore_lines
+
+    services = session.folder.services
+    registered = {spec.id: spec for spec in services.clusters.readable()[0]}
+    for cluster in plan.clusters:
+        if spec := registered.get(cluster.cluster_id):
+            yield from ownership_lines(services, spec)
+            if cluster.spec and not cluster.interrupted:
+                yield from restore_lines(services, spec)
 
 
 def _carry_out(
@@ -159,7 +211,7 @@ def _open_source(
         own,
         profile=profile or own.profile,
         region=region or (None if profile else own.region),
-        endpoint_url=_checked_endpoint(endpoint) if endpoint else own.endpoint_url,
+        endpoint_url=_checked_endpoint(endpoint, allow_http=bool(own.data)) if endpoint else own.endpoint_url,
     )
     # A profile may have no region. S3 then redirects to the bucket's, and most other stores accept this one.
     account = none_on("aws_region_missing", lambda: account_of(options))
@@ -171,7 +223,7 @@ def _open_source(
         folder=folder,
         bucket=bucket,
         endpoint=options.endpoint_url,
-        access_keys=account.access_keys() if profile else None,
+        access_keys=account.access_keys() if profile or own.data else None,
     )
 
 
@@ -196,18 +248,22 @@ def _parse_location(option: str, text: str) -> tuple[str, str]:
     return match[1], (match[2] or "").strip("/")
 
 
-def _checked_endpoint(url: str) -> str | None:
+def _checked_endpoint(url: str, *, allow_http: bool) -> str | None:
     from pydantic import ValidationError
 
-    from holdfast.models.storage import StoreAddress
+    from holdfast.models.storage import StoreAddress, is_unencrypted
+    from holdfast.planning.installation.store_findings import plain_http_warning
 
     try:
-        return StoreAddress(endpoint=url).endpoint
+        endpoint = StoreAddress(allow_http=allow_http, endpoint=url).endpoint
     except ValidationError as error:
         reason = error.errors(include_input=False)[0]["msg"].removeprefix("Value error, ")
         raise InvalidInputError(
             "endpoint_invalid", f"--from-endpoint: {reason}", hint="Use a URL such as https://s3.example.com"
         ) from None
+    if is_unencrypted(endpoint):
+        echo(console(stderr=True), f"warning: {plain_http_warning(str(endpoint)).text}")
+    return endpoint
 
 
 def _read_keys(path: Path) -> tuple[bytes, ...]:

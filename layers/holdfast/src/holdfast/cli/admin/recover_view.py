@@ -1,6 +1,5 @@
 """Output of `holdfast recover`: the plan, and what the operator must do afterwards."""
 
-import shlex
 from collections.abc import Iterator, Sequence
 from typing import TYPE_CHECKING
 
@@ -8,7 +7,6 @@ from holdfast.cli.admin.access import access_view
 from holdfast.cli.clusters.check_view import finding_row
 from holdfast.cli.files.spec_folder import spec_text
 from holdfast.cli.output.render import human_bytes, key_value_table, moment, table
-from holdfast.models.cluster import ClusterSpec
 from holdfast.models.plan import Finding
 from holdfast.models.recovery import ClusterRecovery, NeededSecret, Recorded, RecoveryPlan
 from holdfast.planning.text.figures import plural
@@ -39,7 +37,7 @@ def plan_view(plan: RecoveryPlan) -> "Iterator[RenderableType]":
         yield "Anyone with write access to the store can add a key. Compare it with the SHA-256 that you saved."
     if plan.store_secrets:
         yield ""
-        yield f"store the access keys of --from-profile as {' and '.join(plan.store_secrets)}"
+        yield f"store the access keys that read the source as {' and '.join(plan.store_secrets)}"
     if plan.secrets:
         yield ""
         rows = ((each.name, each.cluster_id, _secret_state(each)) for each in plan.secrets)
@@ -90,17 +88,11 @@ def _findings(findings: Sequence[Finding]) -> "Iterator[RenderableType]":
         yield table(("RESULT", "CODE", "WHAT"), (finding_row(each, refuse_label="problem") for each in findings))
 
 
-def _lost_ssh_keys(plan: RecoveryPlan) -> dict[str, ClusterSpec]:
-    """Return the clusters whose SSH key is missing, by the name of its secret."""
+def _lost_ssh_keys(plan: RecoveryPlan) -> set[str]:
+    """Return the names of the missing secrets that `cluster init --update` replaces."""
     lost = {each.name for each in plan.secrets if each.error == "secret_not_found"}
     specs = (each.spec for each in plan.clusters if each.spec)
-    return {name: spec for spec in specs for name in spec.transport.ssh_secrets[:1] if name in lost}
-
-
-def _hosts(spec: ClusterSpec) -> Iterator[str]:
-    return (
-        shlex.quote(f"{spec.transport.ssh_user}@{address.removesuffix(':22')}") for address in spec.transport.addresses
-    )
+    return {name for spec in specs for name in spec.transport.ssh_secrets[:1] if name in lost}
 
 
 def result_view(
@@ -113,11 +105,8 @@ def result_view(
         yield "nothing was changed" if plan.has_work or problems else "nothing to recover"
         return
     yield f"recovered, except for {plural(problems, 'problem')}" if problems else "recovered"
-    keyless = {} if stack else _lost_ssh_keys(plan)
-    for spec in keyless.values():
-        hint = f"holdfast cluster init {spec.id} --update --ssh {' '.join(_hosts(spec))}"
-        yield f"Give the nodes a new SSH key. If they are lost too, name new machines in their place: {hint}"
-    if missing := sorted({each.name for each in plan.secrets if each.error} - keyless.keys()):
+    keyless = set() if stack else _lost_ssh_keys(plan)
+    if missing := sorted({each.name for each in plan.secrets if each.error} - keyless):
         yield f"store these secrets: {', '.join(missing)}; see: holdfast explain recover"
     if stack and plan.source and not all(each.error for each in plan.secrets):
         yield "if another stack stored a secret, this stack's functions cannot decrypt it until you run:"

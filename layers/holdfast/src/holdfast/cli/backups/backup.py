@@ -11,7 +11,7 @@ from holdfast.cli.clusters.cluster import ClusterArgument
 from holdfast.cli.context import Session, session_of
 from holdfast.cli.ids import GroupOption, resolve_backup, resolve_cluster
 from holdfast.cli.options import GLOBAL_OPTIONS_HELP
-from holdfast.cli.output.render import console, human_bytes, human_seconds, key_value_table, print_result
+from holdfast.cli.output.render import console, human_bytes, human_seconds, key_value_table, print_note, print_result
 from holdfast.cli.point_backup import BackupOrPoint, split_arguments, stored_backup, target_of
 from holdfast.cli.target_options import AllowUnsignedMergeOption, AtOption, BeforeDeletionOption, RevisionOption
 from holdfast.planning.text.listing import describe_gaps
@@ -189,9 +189,14 @@ def verify(
     from holdfast.engine.catalogue.catalog import load_manifest
     from holdfast.engine.catalogue.damage import reporting_damage
     from holdfast.engine.catalogue.details import unchecked_parts
+    from holdfast.engine.optional_services import store_owner
 
     session = session_of(context)
     cluster = cluster if record else resolve_cluster(session, cluster)
+    owner = store_owner(session.services)
+    if record and owner and owner.refusal(cluster):
+        print_note(f"note: the result is not stored, because {cluster} belongs to another data folder")
+        record = False
     backup = resolve_backup(session, cluster, backup, newest=True)
     with reporting_damage(session.services, cluster, backup, "verification") if record else nullcontext():
         manifest, _ = load_manifest(session.services.reader, cluster, backup)

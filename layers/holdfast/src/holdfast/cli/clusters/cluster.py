@@ -62,7 +62,7 @@ def apply(
     All files are checked before any is applied. No cluster is removed.
     """
     from holdfast.cli.files.spec_files import load_clusters
-    from holdfast.engine.registry.clusters import check_together
+    from holdfast.engine.registry.clusters import check_storage_for_aws, check_together
     from holdfast.planning.installation.shared_nodes import SharedNodes
     from holdfast.planning.schedules.schedule_warnings import schedule_warnings
 
@@ -77,6 +77,13 @@ def apply(
     check_together(specs)
     if not validate and any(spec.transport.kind == "ssm" for spec in specs):
         session.require_aws("the transport ssm", "Use SSH: holdfast cluster init ID --ssh HOST...")
+    if not session.options.data:
+        for spec in specs:
+            check_storage_for_aws(spec)
+    elif not validate and any(spec.storage for spec in specs):
+        from holdfast.cli.clusters.store_setup import set_up_stores
+
+        set_up_stores(session, specs, dry_run=dry_run)
     if validate:
         shared = SharedNodes(specs)
         _warn(text for spec in specs for text in shared.warnings(spec))

@@ -6,10 +6,13 @@ from holdfast.cli.context import Session
 from holdfast.cli.errors import show_error
 from holdfast.cli.output.render import console, echo
 from holdfast.cli.restores.plan_view import plan_screen
+from holdfast.errors import HoldfastError, RefusedError
 
 if TYPE_CHECKING:
     from holdfast.models.approval import Approval
     from holdfast.models.restore import RestorePlan
+
+_REFUSALS = ("n", "no")
 
 
 def ask_and_approve(
@@ -17,9 +20,11 @@ def ask_and_approve(
 ) -> "tuple[RestorePlan, Approval]":
     """Show the plan and approve it, prompting for the cluster id unless it is passed as `confirmation`.
 
-    Raises InvalidInputError `approval_unattended` without a terminal, and the same errors as `approve`.
+    Raises InvalidInputError `approval_unattended` without a terminal, and the same errors as `approve`. The answer
+    "no" cancels the plan, and raises RefusedError `approval_declined`.
     """
     from holdfast.engine.restore.approvals.approval import approve, plan_to_approve, recovery_notes
+    from holdfast.engine.restore.commands import abort_change
     from holdfast.engine.restore.outcomes.follow import wait_for_plan
 
     services = session.services
@@ -44,6 +49,10 @@ def ask_and_approve(
     elif confirmation is None:
         is_abort = recovery is not None and recovery.action == "abort"
         confirmation = _prompt(session, f"This will roll back the run {run}. " if is_abort else "", caller)
+        # A run whose record was rebuilt may be halfway through, and an abort would roll it back.
+        if confirmation != cluster and confirmation.lower() in _REFUSALS and recovery is None:
+            abort_change(services, cluster, run, aborted_by=caller, sleep=session.sleep)
+            raise RefusedError("approval_declined", f"the plan of {run} was cancelled: nothing was changed")
     return plan, approve(
         services, cluster, run, approved_by=caller, confirmation=confirmation, digest=plan.digest, dry_run=dry_run
     )
@@ -57,15 +66,20 @@ def may_approve(session: Session) -> bool:
 
 
 def offer_approval(session: Session, cluster: str, run: str) -> bool:
-    """Ask the user who is following the run to approve it. Return False if the run still needs approval."""
-    from holdfast.errors import HoldfastError
+    """Ask the user who is following the run to approve it. Return False if the run still needs approval.
 
+    Any answer but the cluster's id ends the command: it raises RefusedError `approval_declined` or `approval_mismatch`.
+    """
+    later = f"To approve it later: holdfast restore approve {run}\nTo decline it: holdfast restore abort {run}"
     try:
         ask_and_approve(session, cluster, run, None)
     except HoldfastError as error:
+        if error.code == "approval_declined":
+            raise
+        if error.code == "approval_mismatch":
+            raise RefusedError(error.code, error.message, hint=later) from None
         show_error(error.code, error.family, error.message, error.hint, as_json=False)
-        echo(console(stderr=True), f"to approve it later: holdfast restore approve {run}")
-        echo(console(stderr=True), f"to decline it: holdfast restore abort {run}")
+        echo(console(stderr=True), later)
         return False
     return True
 

@@ -20,7 +20,7 @@ from holdfast.engine.backups.transfer import transfer_snapshot
 from holdfast.engine.catalogue.catalog import find_backup, read_or_none
 from holdfast.engine.catalogue.catalog_index import mark_sealed
 from holdfast.engine.catalogue.last_plan import last_plan, with_known_machines
-from holdfast.engine.catalogue.recovery_files import keep_recovery_files
+from holdfast.engine.catalogue.recovery_files import keep_recovery_files, mark_own
 from holdfast.engine.catalogue.signing import put_signature
 from holdfast.engine.leases import lease_cluster
 from holdfast.engine.nodes.machines import FOR_BACKUP
@@ -344,6 +344,7 @@ def put_manifest(
     # If a different manifest is already stored, leave its signature alone. The put below then fails, unless only an
     # update of Holdfast between two attempts made the difference.
     if stored is None or stored == body:
+        mark_own(services, run.cluster_id, run.backup_id)
         put_signature(services, run.cluster_id, run.backup_id, body)
     elif earlier := _of_another_build(stored, manifest):
         manifest, body = earlier, stored

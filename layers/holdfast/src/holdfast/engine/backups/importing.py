@@ -37,7 +37,7 @@ from holdfast.engine.backups.transfer import transfer_snapshot
 from holdfast.engine.backups.unpacking import READ_BYTES
 from holdfast.engine.catalogue.names import backups_named
 from holdfast.engine.catalogue.standing import read_standings
-from holdfast.engine.optional_services import permission_hint, pin_storage
+from holdfast.engine.optional_services import permission_hint, pin_storage, take_over
 from holdfast.engine.services import Services
 from holdfast.errors import DamagedError, InvalidInputError, PermanentError, RefusedError
 from holdfast.etcd.format.inventory import read_summary
@@ -344,6 +344,7 @@ def start_import(
     services: Services, file: CheckedFile, seed: str, *, progress: Callable[[int], None] = lambda _done: None
 ) -> StartedRun:
     """Upload a checked file, and start its run. `seed` distinguishes two runs that start in the same second."""
+    take_over(services, file.cluster_id)
     run = run_id(file.cluster_id, backup_id(services.clock(), "manual", seed))
     key, upload = upload_key(file.cluster_id, run), file.upload
     blobs = chain(_chunks(file.source), [bytes.fromhex(upload.sha256)])

@@ -26,6 +26,7 @@ from holdfast.planning.lifecycle.catalog_key import (
     gaps_digest,
     hold_key,
     identity_digest,
+    own_key,
     parse_catalog_keys,
 )
 from holdfast.planning.lifecycle.standing import is_verified
@@ -135,7 +136,12 @@ def _stale_keys(keys: Iterable[str], actual: BackupEntry) -> Iterator[str]:
     `keys` was listed before the rebuild began, so a key that a concurrent verification has written since is kept.
     """
     cluster_id, backup = actual.cluster_id, actual.backup_id
-    kept = {hold_key(cluster_id, backup), accept_key(cluster_id, backup), *entry_keys(actual)}
+    kept = {
+        hold_key(cluster_id, backup),
+        accept_key(cluster_id, backup),
+        own_key(cluster_id, backup),
+        *entry_keys(actual),
+    }
     return (key for key in keys if key.startswith(backup_keys_prefix(cluster_id, backup)) and key not in kept)
 
 

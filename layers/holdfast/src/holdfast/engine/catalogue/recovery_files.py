@@ -17,6 +17,7 @@ from holdfast.engine.optional_services import trusted_keys_file
 from holdfast.engine.services import Services
 from holdfast.errors import HoldfastError, none_on
 from holdfast.models.audit import Configuration
+from holdfast.planning.lifecycle.catalog_key import own_key, takeover_key
 from holdfast.planning.naming import cluster_prefix
 from holdfast.signing.public_keys import pem, read_trusted
 from holdfast.storage.base import ObjectReader
@@ -42,6 +43,12 @@ def keep_recovery_files(services: Services, cluster_id: str) -> None:
             services.writer.put(_file_key(cluster_id), record.model_dump_json(indent=2).encode())
     except HoldfastError as error:
         _LOG.warning("warning: the store of %s lacks what `holdfast recover` needs: %s", cluster_id, error.message)
+
+
+def mark_own(services: Services, cluster_id: str, backup: str) -> None:
+    """If a data folder has taken the store over, tell this backup from those of a replaced folder. Call this first."""
+    if any(services.reader.list(takeover_key(cluster_id))):
+        services.writer.put(own_key(cluster_id, backup), b"")
 
 
 def _has_settings(reader: ObjectReader, cluster_id: str, settings: dict[str, object]) -> bool:

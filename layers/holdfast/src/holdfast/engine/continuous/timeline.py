@@ -25,8 +25,10 @@ from holdfast.engine.optional_services import capturing
 from holdfast.engine.services import Services
 from holdfast.errors import DamagedError, PermanentError, none_on
 from holdfast.models.backup import BackupEntry
+from holdfast.models.cluster import ClusterSpec
 from holdfast.models.continuous import CaptureState, LogBase, LogFile, Timeline
 from holdfast.models.log_status import LogProof
+from holdfast.models.plan import warn
 from holdfast.models.timeline import TimelineReport
 from holdfast.planning.continuous.heads import heads_of
 from holdfast.planning.continuous.keys import parse_timeline_id
@@ -40,6 +42,7 @@ from holdfast.planning.continuous.recoverable import (
     standings_at_first_backup,
 )
 from holdfast.planning.continuous.timeline_text import damage_finding, record_findings, state_findings, timeline_report
+from holdfast.planning.continuous.unsigned_end import UnsignedEnd, find_unsigned_end
 from holdfast.planning.lifecycle.standing import Standing, standings
 from holdfast.planning.naming import SIGNATURE, backup_key
 from holdfast.signing.base import Signing
@@ -107,7 +110,8 @@ def read_stored_log(
 
 def _dated(ranked: Sequence[Standing], uploads: Mapping[str, datetime]) -> list[BackupEntry]:
     """Return the usable backups whose date is right. An imported file may be from any history, and of any date."""
-    return without_misdated([each.entry for each in ranked if each.is_usable and not each.entry.imported_at], uploads)
+    own = (each.entry for each in ranked if each.is_usable and not each.has("foreign"))
+    return without_misdated([entry for entry in own if not entry.imported_at], uploads)
 
 
 def _after_data_loss(
@@ -146,6 +150,13 @@ def offered_timeline(services: Services, cluster_id: str) -> Timeline:
     return read_timeline(services.reader, cluster_id, trust_in(services, cluster_id))
 
 
+def unsigned_end(services: Services, spec: ClusterSpec) -> UnsignedEnd | None:
+    """Return the end of the log that needs `--allow log_unsigned`, if there is one."""
+    if spec.continuous is None:
+        return None
+    return find_unsigned_end(read_stored_log(services.reader, spec.id, trust_in(services, spec.id)))
+
+
 def report_timeline(services: Services, cluster_id: str) -> TimelineReport:
     """Return the timeline with its lag and problems. Raises PermanentError `cluster_unknown` if there is no log."""
     state, state_error = read_state(services, cluster_id)
@@ -159,8 +170,10 @@ def report_timeline(services: Services, cluster_id: str) -> TimelineReport:
     report = timeline_report(found.timeline, found.captured, log.listing.unknown, continuous, now, is_idle=is_idle)
     resumed = {each.bases[0].backup_id for each in found.timeline.ranges[1:]}
     damaged = (each for each in reversed(log.proofs) if each.result == "damaged" and each.backup_id in resumed)
+    end = None if state_error else find_unsigned_end(log)
     findings = (
         *state_findings(state_error),
+        *([warn("log_unsigned", end.text, end.hint())] if end else ()),
         *report.findings,
         *map(damage_finding, damaged),
         *record_findings(log.record_error),

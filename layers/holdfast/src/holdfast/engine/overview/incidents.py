@@ -1,4 +1,4 @@
-"""Report a cluster's recent incidents, from whichever log it has."""
+"""Report a cluster's recent incidents, from its continuous log and its members' write-ahead logs."""
 
 from collections.abc import Callable
 from datetime import UTC, datetime, timedelta
@@ -21,29 +21,59 @@ from holdfast.planning.object_restore.undelete import uses_encryption
 
 # How much of a continuous log is searched by default. It can hold weeks.
 _RECENT = timedelta(hours=6)
+_UNKNOWN = "Incidents are unknown"
 
 
 def report_incidents(
     services: Services, cluster_id: str, sleep: Callable[[float], None], *, limit: int, since: datetime | None = None
 ) -> IncidentReport:
     """Return the newest incidents. If no log can be read, nothing is `searched`, and a note says why."""
+    stored = _searched(services, partial(_in_continuous_log, services, cluster_id, limit, since))
+    if not reads_wal(services, cluster_id):
+        return stored
+    in_member_log = _searched(services, partial(_in_member_log, services, cluster_id, sleep, limit, since))
+    if not stored.searched:
+        return in_member_log
+    if not in_member_log.searched:
+        reason = " ".join(in_member_log.notes).replace(_UNKNOWN, "Incidents after the last capture are unknown", 1)
+        return stored.model_copy(update={"notes": (*stored.notes, reason)})
+    return _joined(in_member_log, stored, limit)
+
+
+def _searched(services: Services, search: Callable[[], IncidentReport]) -> IncidentReport:
     try:
-        if reads_wal(services, cluster_id):
-            with open_member_history(services, cluster_id, sleep) as member:
-                command = _command(services, cluster_id, member.backup)
-                report = history_incidents(member.history, member.clock, command, limit=limit, since=since)
-            return report.model_copy(update={"searched": f"the write-ahead log of {member.node} {report.searched}"})
-        return _in_continuous_log(services, cluster_id, limit, since)
+        return search()
     except HoldfastError as error:
         hint = permission_hint(services, error, "Reading a log needs ObjectReaderPolicy.")
-        return IncidentReport(notes=(f"Incidents are unknown: {error.message} ({error.code}). {hint}".strip(),))
+        return IncidentReport(notes=(f"{_UNKNOWN}: {error.message} ({error.code}). {hint}".strip(),))
+
+
+def _joined(newer: IncidentReport, older: IncidentReport, limit: int) -> IncidentReport:
+    """The logs overlap, and an incident that both have begins at the same revision."""
+    known = {incident.revision for incident in newer.incidents}
+    incidents = [*newer.incidents, *(incident for incident in older.incidents if incident.revision not in known)]
+    return IncidentReport(
+        searched=f"{newer.searched}, and {older.searched}",
+        incidents=tuple(incidents[:limit]),
+        truncated=newer.truncated or older.truncated or len(incidents) > limit,
+        notes=tuple(dict.fromkeys((*newer.notes, *older.notes))),
+    )
+
+
+def _in_member_log(
+    services: Services, cluster_id: str, sleep: Callable[[float], None], limit: int, since: datetime | None
+) -> IncidentReport:
+    with open_member_history(services, cluster_id, sleep) as member:
+        command = _command(services, cluster_id, member.backup)
+        report = history_incidents(member.history, member.clock, command, limit=limit, since=since)
+    return report.model_copy(update={"searched": f"the write-ahead log of {member.node} {report.searched}"})
 
 
 def _in_continuous_log(services: Services, cluster_id: str, limit: int, since: datetime | None) -> IncidentReport:
     """Only the newest range is searched: before a restore, the same revisions and names may mean other things."""
     with PastObjects(ClusterLog(services, cluster_id)) as objects:
         if not objects.log.timeline.ranges:
-            return IncidentReport(notes=("Incidents are unknown, because there is no log to search.",))
+            return IncidentReport(notes=(f"{_UNKNOWN}, because there is no log to search.",))
         *older, found = objects.log.timeline.ranges
         command, start = _command(services, cluster_id, found.bases[-1].backup_id), since or found.end - _RECENT
         report = range_incidents(objects, found, command, limit=limit, since=start)

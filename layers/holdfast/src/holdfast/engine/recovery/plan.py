@@ -107,6 +107,7 @@ class _Planner:
         record = last_configuration(self._trail, self._subjects.get(subject, []))
         if self._source and subject not in (*self._subjects, ACCESS):
             record = stored_configuration(Folder(self._source.snapshots, self._source.folder), subject)
+            record = record or self._source.own_file(subject)
         if record is None:
             return None, None
         return model.model_validate(record.settings), Recorded(at=record.at, by=record.by)
@@ -152,6 +153,8 @@ class _Planner:
                 return None
         if spec is None:
             hint = "Register it yourself: holdfast cluster apply -f FILE"
+            if self._source and cluster_id not in self._subjects:
+                hint = f"Put your {cluster_id}.yaml into this folder, and repeat the command with --save-files ."
             self._findings.append(refuse("cluster_unreadable", problem, hint))
         else:
             pin_storage(self._services, spec)
@@ -189,7 +192,7 @@ class _Planner:
             self._keys[key] = KeyToTrust(public_key=pem(key), sha256=digest, is_from_store=is_from_store)
         store = spec.storage
         is_readable = store is not None and source.access_keys is not None and source.is_store(store)
-        names = (store.credentials, store.secrets_credentials) if store and is_readable else ()
+        names = store.secret_names if store and is_readable else ()
         missing = [each.name for each in self._secrets if each.name in names and each.error == "secret_not_found"]
         self._store_secrets += missing
         return is_in_place and bool(new or missing)

@@ -1,7 +1,7 @@
 """The buckets that a recovery reads. They are typed as readers, so a recovery cannot change them."""
 
 from collections import defaultdict
-from collections.abc import Iterator
+from collections.abc import Callable, Iterator
 from dataclasses import dataclass, replace
 
 from pydantic import SecretStr, TypeAdapter, ValidationError
@@ -46,7 +46,8 @@ class Source:
     """Another installation's buckets, or copies of them.
 
     `folder` holds the clusters in both buckets. `trusted` has the public keys (DER) that the operator passed.
-    `access_keys` read `bucket` at `endpoint`, if they are permanent.
+    `access_keys` read `bucket` at `endpoint`, if they are permanent. `own_file` returns the operator's own file of a
+    cluster, for a source that has none.
     """
 
     name: str
@@ -57,6 +58,7 @@ class Source:
     bucket: str = ""
     endpoint: str | None = None
     access_keys: SecretStr | None = None  # as the JSON of a store's secret
+    own_file: Callable[[str], Configuration | None] = lambda _: None
 
     def is_store(self, storage: StorageSpec) -> bool:
         return (storage.endpoint, storage.bucket) == (self.endpoint, self.bucket)

@@ -13,6 +13,7 @@ from holdfast.engine.catalogue.listed_once import with_catalog_listed_once
 from holdfast.engine.restore.inspection.observe import observed_in
 from holdfast.engine.restore.inspection.outage import inspect_hosts
 from holdfast.engine.restore.inspection.outage import with_outage as with_outage
+from holdfast.engine.restore.inspection.silence import readable_unsigned_end
 from holdfast.engine.restore.inspection.stored_state import newest_with_files
 from holdfast.engine.services import Services
 from holdfast.errors import HoldfastError, RefusedError
@@ -59,6 +60,7 @@ def _with_accepted_advice(services: Services, spec: ClusterSpec, observed: Obser
         elif diagnosis.move and (refusal := refusal_of(diagnosis.move)):
             diagnosis = without_move(diagnosis, spec.id, refusal)
         diagnosis = _with_workers(services, spec, observed, diagnosis)
+        diagnosis = _with_unsigned_end(services, spec, diagnosis)
     except HoldfastError:  # a run may read what the diagnosis cannot
         return observed
     return replace(observed, diagnosis=diagnosis)
@@ -73,6 +75,14 @@ def _with_workers(services: Services, spec: ClusterSpec, observed: ObservedClust
     if not (files and new_endpoint(map_hosts(observed, files, spec.transport.node_names))):
         return diagnosis
     return with_workers_listed(diagnosis, spec, unlisted_workers(spec, recorded_workers(files)))
+
+
+def _with_unsigned_end(services: Services, spec: ClusterSpec, diagnosis: Diagnosis) -> Diagnosis:
+    advised = next((command.restore for command in diagnosis.commands if command.restore), None)
+    end = readable_unsigned_end(services, spec) if advised else None
+    if not (advised and end):
+        return diagnosis
+    return diagnosis.model_copy(update={"advice": f"{diagnosis.advice} {end.advice(new_hosts=advised.new_hosts)}"})
 
 
 def _with_accepted_restore(

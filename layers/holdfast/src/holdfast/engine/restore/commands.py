@@ -9,7 +9,7 @@ from pydantic import ValidationError
 
 from holdfast.engine.idempotency import start_once
 from holdfast.engine.object_restore.source_access import record_source_access
-from holdfast.engine.optional_services import restore_executions
+from holdfast.engine.optional_services import restore_executions, take_over
 from holdfast.engine.restore.approvals.approval import approval_hint, decline, recovery_notes
 from holdfast.engine.restore.inspection.acceptance import require_spec_allows
 from holdfast.engine.restore.outcomes.outcome import stop_unreported
@@ -70,6 +70,7 @@ def start_change(
     """
     spec = services.clusters.get(request.cluster)
     require_spec_allows(spec, request)
+    take_over(services, spec.id)
     request = request.model_copy(update={"requested_by": sanitize(requested_by or services.identity.caller())})
     name = idempotent_run_id(spec.id, key) if key else run_id(spec.id, backup_id(services.clock(), "manual", seed))
     record_source_access(services, request, name)
@@ -89,6 +90,7 @@ def resume_change(
     If the run's record is lost, the run needs a new approval, and any error of `rebuilt_record` is raised too.
     `unsigned_plan` overrides `plan_unsigned`.
     """
+    take_over(services, cluster_id)
     if is_record_lost(services, cluster_id, run):
         _stop_executions(services, cluster_id, run, "its record was lost", sleep)
         return _start_recovery(
@@ -125,6 +127,7 @@ def abort_change(
     If the run's record is lost, the rollback needs a new approval, as in `resume_change`.
     """
     if is_record_lost(services, cluster_id, run):
+        take_over(services, cluster_id)
         _stop_executions(services, cluster_id, run, f"{aborted_by} aborted it", sleep)
         request = ChangeRequest(cluster=cluster_id, abort=run, unsigned_plan=unsigned_plan)
         return _start_recovery(services, request, sleep) if _has_journal(services, cluster_id, run) else None

@@ -84,7 +84,7 @@ def next_backup(due: DueBackup, runs: Sequence[RunRecord], now: datetime) -> Due
     """
     if any(_satisfies(run, due) for run in runs):
         return None
-    if any(run.status == "running" and now - run.started_at < _RUNS_LAST_AT_MOST for run in runs):
+    if any(_may_hold_lease(run, now) for run in runs):
         return due
     if due.tried_at and now < due.tried_at + _pause(due.attempts - 1):
         return due
@@ -93,6 +93,11 @@ def next_backup(due: DueBackup, runs: Sequence[RunRecord], now: datetime) -> Due
     if len(taken) >= _PROMPT_BACKUPS and now < max(taken) + _pause(len(taken)):
         return due
     return due.model_copy(update={"attempts": due.attempts + 1, "tried_at": now})
+
+
+def _may_hold_lease(run: RunRecord, now: datetime) -> bool:
+    """A plan that waits for approval holds none."""
+    return run.status == "running" and run.question is None and now - run.started_at < _RUNS_LAST_AT_MOST
 
 
 def due_run_id(cluster_id: str, tried_at: datetime) -> str:

@@ -96,7 +96,8 @@ def _capture_findings(
     emptied = next((gap for gap in timeline.gaps if gap.reason == "data_loss" and gap.end is None), None)
     if spec and loss:
         text = f"no point after {format_time(loss.start, UTC)} can be recovered: {gap_text(loss)}"
-        yield warn(code, text, f"{_FIND_LOST_FILES} A backup starts the next range: {backup}")
+        cause = "" if loss.reason == "unsigned" else f"{_FIND_LOST_FILES} "
+        yield warn(code, text, f"{cause}A backup starts the next range: {backup}")
     elif spec and emptied:
         yield warn(
             code, f"no point after {format_time(emptied.start, UTC)} can be recovered: {gap_text(emptied)}", check

@@ -16,6 +16,8 @@
     <cluster>/catalog/<backup>.accept                                              suspicious content accepted
     <cluster>/catalog/<backup>.fell-<keys>.accept                                  the keys before the accepted fall
     <cluster>/catalog/<time>.restored.<backup>                                     the cluster was restored from it
+    <cluster>/catalog/taken-over.<backup>                                          the newest when a folder took over
+    <cluster>/catalog/<backup>.s.own                                               an owner took it after that
 
 Sizes are in bytes. `resources` is the digest from `backups/suspicion.py`, or "-" if there is none. It is "dirty" if the
 backup was forced while the cluster was changing; such a backup is never verified. It is followed by "-gaps" and a
@@ -78,6 +80,7 @@ _FLAGS = {
 _PROVISIONAL = re.compile(r"v\.(inexact|uncommitted)")
 _ACCEPTED_FALL = re.compile(rf"fell-{_NUMBER}\.accept")
 _HOLD, _ACCEPT = "hold", "accept"
+_TAKEOVER, _OWN = "taken-over", "s.own"
 
 
 @dataclass(frozen=True)
@@ -126,6 +129,16 @@ def accepted_fall_key(cluster_id: str, backup: str, keys_before: int) -> str:
 def restore_key(cluster_id: str, backup: str, restored_at: datetime) -> str:
     """Return the key of a restore's marker. It outlives the backup, so it does not start with the backup's id."""
     return f"{catalog_prefix(cluster_id)}{restored_at:%Y%m%dT%H%M%SZ}.restored.{backup}"
+
+
+def takeover_key(cluster_id: str, newest_backup: str = "") -> str:
+    """Return the marker after which a backup counts only with an `own_key`. Without a backup, it is their prefix."""
+    return f"{catalog_prefix(cluster_id)}{_TAKEOVER}.{newest_backup}"
+
+
+def own_key(cluster_id: str, backup: str) -> str:
+    """Return the marker that tells the owner's backup from one of a release that knows no owners."""
+    return f"{backup_keys_prefix(cluster_id, backup)}{_OWN}"
 
 
 def is_restore_key(key: str) -> bool:
@@ -190,11 +203,12 @@ def identity_digest(cluster_uid: str) -> str:
 def parse_catalog_keys(cluster_id: str, keys: Iterable[str]) -> Catalog:
     """Parse catalogue keys. They may be in any order, and may include keys that Holdfast did not write."""
     best: dict[str, tuple[int, str, BackupEntry]] = {}
-    marked: dict[str, set[str]] = {_HOLD: set(), _ACCEPT: set()}
+    marked: dict[str, set[str]] = {_HOLD: set(), _ACCEPT: set(), _OWN: set()}
     facts: dict[str, dict[str, object]] = defaultdict(dict)
     superseded: list[str] = []
     unrecognized: list[str] = []
     restores: list[tuple[str, str]] = []
+    takeovers: list[str] = []
     for key in keys:
         name = key.removeprefix(catalog_prefix(cluster_id))
         backup, _, marker = name.partition(".")
@@ -206,6 +220,8 @@ def parse_catalog_keys(cluster_id: str, keys: Iterable[str]) -> Catalog:
             superseded += [each[1] for each in (previous, candidate) if each and each is not best[backup]]
         elif marker in marked and _is_backup_id(backup):
             marked[marker].add(backup)
+        elif backup == _TAKEOVER:
+            takeovers.append(marker)
         elif found := _parse_marker(marker):
             facts[backup] |= found
         elif restore := _RESTORE.fullmatch(name):
@@ -214,6 +230,7 @@ def parse_catalog_keys(cluster_id: str, keys: Iterable[str]) -> Catalog:
             unrecognized.append(key)
     lasting = list(_lasting(restores))[::-1]
     held, accepted = frozenset(marked[_HOLD]), frozenset(marked[_ACCEPT])
+    vouched = {*marked[_OWN], *accepted, *(source for _, source in lasting)}
 
     def with_markers(backup: str, entry: BackupEntry) -> BackupEntry:
         source = _next_restore(backup, lasting)
@@ -225,6 +242,7 @@ def parse_catalog_keys(cluster_id: str, keys: Iterable[str]) -> Catalog:
             "undone": is_undone,
             "next_restore": "" if is_undone else source,
             "restored": awaits_restore and any(backup == each for _, each in lasting),
+            "is_foreign": bool(takeovers) and backup > min(takeovers) and backup not in vouched,
         }
         return entry.model_copy(update=facts[backup] | markers) if facts[backup] or any(markers.values()) else entry
 

@@ -19,6 +19,8 @@ The doubts, what each says about a backup, and whether that backup can be `lates
   writes that etcd had committed.
 - `inexact`: is an imported result of `snapshot salvage --best-effort` that has not been restored. Can be `latest`: as a
   last resort, but never for a restore that names no backup.
+- `foreign`: was taken by a data folder of an earlier release after another had taken the store over, and is neither
+  accepted nor restored. Can be `latest`: as a last resort.
 - `future_dated`: was dated in the future by a wrong clock, as the time of its upload shows. Can be `latest`: as a last
   resort.
 - `shrunk`: was taken after an earlier fall in size, and is not accepted. Can be `latest`: yes.
@@ -44,7 +46,15 @@ FALL_HOLD = timedelta(hours=24)
 _RESTORE_JUMP = 500_000_000
 # The doubts that make `latest` pass a backup over. With any other doubt, it is still the best state to return to.
 _UNUSABLE: tuple[DoubtCode, ...] = ("damaged", "not_verified")
-_MISLEADING: tuple[DoubtCode, ...] = ("future_dated", "data_loss", "undone", "stale", "inexact", "uncommitted")
+_MISLEADING: tuple[DoubtCode, ...] = (
+    "future_dated",
+    "data_loss",
+    "undone",
+    "stale",
+    "inexact",
+    "uncommitted",
+    "foreign",
+)
 _PROVISIONAL: dict[DoubtCode, str] = {
     "inexact": "was rescued with --best-effort, so objects may be missing, outdated or revived",
     "uncommitted": "was rebuilt for a plan, and ends with writes that the cluster may never have committed",
@@ -57,6 +67,7 @@ _LABELS: dict[DoubtCode, str] = {
     "shrunk": "shrunk",
     "undone": "undone",
     "stale": "stale",
+    "foreign": "foreign",
     "inexact": "inexact",
     "uncommitted": "uncommitted",
     "no_cluster": "no cluster",
@@ -175,7 +186,7 @@ def _stale_copies(entries: Sequence[BackupEntry]) -> set[str]:
 
     Without a quorum, a backup is taken from any member that is left. An import's date is only what the user said.
     """
-    current = (each for each in verified_entries(entries) if each.revision and not each.undone)
+    current = (each for each in verified_entries(entries) if each.revision and not (each.undone or each.is_foreign))
     stale, reached, imported = set(), dict[str, int](), dict[str, int]()
     for entry in sorted(current, key=lambda each: (each.taken_at, each.revision)):
         is_chosen = entry.accepted or entry.next_restore == entry.backup_id
@@ -233,6 +244,8 @@ def _doubts(
         yield Doubt(code="no_cluster", text="has no namespace kube-system")
     if is_future_dated:
         yield Doubt(code="future_dated", text="is dated in the future by a wrong clock")
+    if entry.is_foreign:
+        yield Doubt(code="foreign", text="was taken by a data folder that has been replaced")
     if entry.undone:
         yield Doubt(code="undone", text="holds changes that a later restore undid")
     if entry.provisional and not entry.restored:
@@ -365,7 +378,7 @@ def is_restorable(state: State) -> bool:
 
 def own_or_imported(entries: Sequence[BackupEntry]) -> Sequence[BackupEntry]:
     """Return the entries that show whether backups work. An import hides no alarm, so it counts only if all are."""
-    return [entry for entry in entries if not entry.imported_at] or entries
+    return [entry for entry in entries if not (entry.imported_at or entry.is_foreign)] or entries
 
 
 def verified_entries(entries: Sequence[BackupEntry]) -> list[BackupEntry]:

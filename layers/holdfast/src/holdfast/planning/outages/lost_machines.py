@@ -11,6 +11,7 @@ from holdfast.errors import HoldfastError
 from holdfast.models.cluster import ClusterSpec
 from holdfast.models.data_copy import DataCopy
 from holdfast.models.health import CureCommand, Diagnosis
+from holdfast.planning.continuous.unsigned_end import UnsignedEnd
 from holdfast.planning.naming import parse_backup_id
 from holdfast.planning.restores.checks.advised_restore import advised_restore
 from holdfast.planning.restores.hosts.workers import (
@@ -37,6 +38,7 @@ class LostCluster:
     backup: ChosenBackup | None
     newest: DataCopy | None
     now: datetime
+    unsigned: UnsignedEnd | None = None
 
     @property
     def recoverable(self) -> str:
@@ -49,6 +51,11 @@ class LostCluster:
             at, name = parse_backup_id(copy.backup)[0], f"backup {copy.backup}"
         when = f", of {minute(at)} ({age(max((self.now - at).total_seconds(), 0) // 1)} ago)" if at else ""
         return f"The newest recoverable point is {name}{when}."
+
+    @property
+    def unsigned_advice(self) -> tuple[str, ...]:
+        """The lines that offer the unsigned end of the log in place of the advised restore, if there is one."""
+        return (self.unsigned.advice(new_hosts=True),) if self.unsigned else ()
 
     @property
     def workers(self) -> dict[str, str]:
@@ -77,16 +84,22 @@ def with_way_back(error: HoldfastError, lost: LostCluster) -> HoldfastError:
     if "new-hosts" not in lost.planner.modes:
         hint = f"{first}\nIf the machines are lost, see docs/distributions/{spec.driver}.md"
         return type(error)(error.code, message, hint=hint)
+    return type(error)(error.code, message, hint="\n".join((first, *way_back(lost))))
+
+
+def way_back(lost: LostCluster, listed_workers: Sequence[str] = ()) -> tuple[str, ...]:
+    """Return the lines that lead onto new machines. `listed_workers` are named again, because they need a new key."""
+    spec = lost.spec
     if not spec.transport.ssh_user:
         how = "Put them into the cluster file, or give them its tags. Then run:"
-    elif lost.workers:
+    elif lost.workers or listed_workers:
         how = f"Put their SSH addresses in place of {_NEW}, and keep the workers after it:"
     else:
         how = f"Put their SSH addresses in place of {_NEW}:"
-    second = f"If the machines are lost, install the same release of {spec.driver} on new ones, without starting it."
+    text = f"If the machines are lost, install the same release of {spec.driver} on new ones, without starting it."
     if spec.transport.ssh_user:
-        second += " A machine that only has a new address can be used as it is."
-    return type(error)(error.code, message, hint="\n".join((first, f"{second} {how}", *lost.commands([_NEW]))))
+        text += " A machine that only has a new address can be used as it is."
+    return (f"{text} {how}", *lost.commands([_NEW, *listed_workers]), *lost.unsigned_advice)
 
 
 def onto_blank_machines(
@@ -106,6 +119,7 @@ def onto_blank_machines(
             "onto these, and do not set up a new cluster first."
         )
         advice += f" {_why_workers(lost.workers)}" if lost.workers else ""
+        advice = " ".join((advice, *lost.unsigned_advice))
         lines = list(lost.commands(machines, ssh_options))
     commands = tuple(CureCommand(line=each) for each in lines)
     return verdict.model_copy(update={"advice": advice, "commands": commands})

@@ -10,6 +10,7 @@ from holdfast.engine.restore.records.stored_copies import list_stored_copies
 from holdfast.engine.services import Services
 from holdfast.errors import HoldfastError
 from holdfast.models.cluster import ClusterSpec
+from holdfast.planning.continuous.unsigned_end import UnsignedEnd
 from holdfast.planning.outages.lost_machines import LostCluster, with_way_back
 from holdfast.planning.restores.inspection.observed_cluster import ChosenBackup
 from holdfast.planning.restores.plan.restore_scope import is_gone
@@ -43,4 +44,14 @@ def lost_cluster(services: Services, spec: ClusterSpec, backup: ChosenBackup | N
     now = services.clock()
     ranked = read_standings(services.reader, spec.id, now, drills=False)
     newest = choose_copy(list_stored_copies(services, spec, ranked, None)).source
-    return LostCluster(spec, planner_of(spec.driver), backup, newest, now)
+    return LostCluster(spec, planner_of(spec.driver), backup, newest, now, readable_unsigned_end(services, spec))
+
+
+def readable_unsigned_end(services: Services, spec: ClusterSpec) -> UnsignedEnd | None:
+    """Return the unsigned end of the log. If the log cannot be listed, the restore's plan reports that."""
+    from holdfast.engine.continuous.timeline import unsigned_end  # imported late, because it loads cryptography
+
+    try:
+        return unsigned_end(services, spec)
+    except HoldfastError:
+        return None

@@ -47,7 +47,7 @@ def backup_for(services: Services, spec: ClusterSpec, request: ChangeRequest) ->
     match request.task:
         case RestoreBackup(backup=backup):
             chosen = require_etcd_backup(load_backup_for_plan(services, request.cluster, backup))
-            return with_log_facts(services, spec, chosen)
+            return with_log_facts(services, spec, chosen, new_hosts=request.mode == "new-hosts")
         case RestoreObjects(backup=backup, objects=objects) if not objects.undo:
             source = objects.from_cluster or request.cluster
             return with_log_facts(services, spec, load_backup_for_plan(services, source, backup))

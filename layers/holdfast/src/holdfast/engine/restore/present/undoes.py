@@ -22,6 +22,7 @@ from holdfast.engine.catalogue.signing import load_signed
 from holdfast.engine.catalogue.standing import find_latest
 from holdfast.engine.continuous.log import open_log
 from holdfast.engine.continuous.points import timeline_to_latest
+from holdfast.engine.continuous.timeline import unsigned_end
 from holdfast.engine.live.cluster import LiveCluster
 from holdfast.engine.objects.changed_objects import READ, Limits, ObjectReading, State
 from holdfast.engine.objects.snapshot import Snapshot
@@ -208,7 +209,7 @@ def _keep_and_compare(
     with _limited_comparison(services, spec, plan.made_at, plan.allowed, timer) as comparison:
         newest = None
         if may_keep and not is_postponed:
-            kept = MixResult(Applications(exact_because=NO_NEWER_STATE))
+            kept = MixResult(Applications(exact_because=comparison.unsigned_reason(restored) or NO_NEWER_STATE))
         for newest in comparison.newer_states(restored, emergency):
             if may_keep:
                 is_current = is_postponed or newest == emergency
@@ -364,12 +365,19 @@ class Comparison:
                 gaps = (*found.gaps, *(f"Passed over: {each}." for each in problems))
                 return replace(found, gaps=gaps, nodes=self.known_nodes(restored, present), present=present)
         nothing = "no later backup can be trusted" if self._passed_over else "nothing newer can be read"
-        reason = "; ".join(problems) or nothing
+        reason = "; ".join(problems) or self.unsigned_reason(restored) or nothing
         alone = _attempt("the backup", partial(self._alone, restored), problems)
         basis = f"Not compared: {reason}."
         if alone is None:
             return Assessment(basis, gaps=(f"Not inspected: {problems[-1]}.",))
         return replace(alone, basis=basis, nodes=self.known_nodes(restored))
+
+    def unsigned_reason(self, restored: Moment) -> str:
+        """Return why the log's newest writes do not count as a newer state, or "". Raises nothing."""
+        end = _attempt("the continuous log", partial(unsigned_end, self._services, self._spec), [])
+        if end is None or "log_unsigned" in self._allow or end.range.end <= restored.at:
+            return ""
+        return "the newer writes in the continuous log are not signed"
 
     def known_nodes(self, restored: Moment, present: Moment | None = None) -> KnownNodes:
         """Read the Nodes. Raises nothing: without them, a plan goes by the machines' roles."""

@@ -14,6 +14,7 @@ from holdfast.models.continuous import RecoveryTarget
 from holdfast.models.data_copy import DataCopy
 from holdfast.models.data_loss import LostData
 from holdfast.planning.continuous.timeline_text import ranges_with
+from holdfast.planning.continuous.unsigned_end import find_unsigned_end
 from holdfast.planning.lifecycle.standing import Standing, is_restorable
 from holdfast.planning.restores.source.copy_list import (
     backup_copies,
@@ -71,7 +72,7 @@ def _log_copies(
     backups: Sequence[DataCopy],
     reads_log: bool,
 ) -> Iterator[DataCopy]:
-    """Yield the newest good point, and the ends of the ranges that go beyond it."""
+    """Yield the newest good point, the ends of the ranges that go beyond it, and an unsigned end."""
     # Imported late, because they load cryptography.
     from holdfast.engine.continuous.cluster_log import ClusterLog
     from holdfast.engine.continuous.past_objects import PastObjects
@@ -80,6 +81,8 @@ def _log_copies(
     log = ClusterLog(services, cluster_id, rechecks_damage=False)
     if log.state_error:
         raise log.state_error
+    if end := find_unsigned_end(log.stored):
+        yield log_copy(end.range, backups).model_copy(update={"objection": "unproved"})
     ranges, good = log.timeline.ranges, last_good_backup(ranked, loss)
     if not ranges:
         return

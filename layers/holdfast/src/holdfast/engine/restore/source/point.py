@@ -7,6 +7,7 @@ from holdfast.engine.continuous.log import list_log
 from holdfast.engine.continuous.merge_runs import merge_result, merge_run_id, request_merge
 from holdfast.engine.continuous.merged import await_point, backup_of_point
 from holdfast.engine.continuous.points import SAME_COMMAND, timeline_to_latest
+from holdfast.engine.continuous.timeline import unsigned_end
 from holdfast.engine.drills.history import failed_drill_of
 from holdfast.engine.optional_services import permission_hint
 from holdfast.engine.restore.inspection.observe import load_chosen_backup
@@ -88,7 +89,9 @@ def _source_of(request: ChangeRequest) -> str:
     return (request.objects and request.objects.from_cluster) or request.cluster
 
 
-def with_log_facts(services: Services, spec: ClusterSpec, backup: ChosenBackup) -> ChosenBackup:
+def with_log_facts(
+    services: Services, spec: ClusterSpec, backup: ChosenBackup, *, new_hosts: bool = False
+) -> ChosenBackup:
     """Add what the cluster's log knows about the time after the backup. An unreadable log never blocks a restore."""
     has_log = spec.continuous is not None and backup.manifest.cluster_id == spec.id
     if not has_log and backup.manifest.merge is None:
@@ -97,15 +100,25 @@ def with_log_facts(services: Services, spec: ClusterSpec, backup: ChosenBackup) 
         mismatch = tuple(_mismatch_warning(services, backup.manifest))
         if not has_log:
             return replace(backup, notes=mismatch)
+        unsigned = tuple(_unsigned_note(services, spec, backup, new_hosts=new_hosts))
         if backup.point:
             state = services.captures.get(spec.id)
             is_current = state is not None and state.timeline == backup.point.timeline
-            notes = (*mismatch, *_stand_in_note(backup), *_drill_warning(services, backup.point))
+            notes = (*mismatch, *unsigned, *_stand_in_note(backup), *_drill_warning(services, backup.point))
             return replace(backup, on_current_timeline=is_current, notes=notes)
-        return replace(backup, notes=tuple(newer_in_log(timeline_to_latest(services, spec.id), backup.manifest)))
+        newer = newer_in_log(timeline_to_latest(services, spec.id), backup.manifest)
+        return replace(backup, notes=(*newer, *unsigned))
     except HoldfastError as error:
         text = f"the continuous log may have newer writes, but cannot be read: {error.message}"
         return replace(backup, notes=(warn(NEWER_IN_LOG, text, error.hint),))
+
+
+def _unsigned_note(
+    services: Services, spec: ClusterSpec, backup: ChosenBackup, *, new_hosts: bool
+) -> Iterator[Finding]:
+    end = unsigned_end(services, spec)
+    if end and backup.manifest.database.revision < end.range.last_revision:
+        yield info(NEWER_IN_LOG, end.text, end.hint(new_hosts=new_hosts))
 
 
 def _mismatch_warning(services: Services, manifest: Manifest) -> Iterator[Finding]:

@@ -49,7 +49,7 @@ def backup_copies(ranked: Sequence[Standing], loss: LostData | None = None) -> l
             since, identity = entry.backup_id, entry.identity
         copies.append(
             DataCopy(
-                kind="backup" if entry.is_witness else "import",
+                kind="backup" if entry.is_witness or entry.is_foreign else "import",
                 name=entry.backup_id,
                 condition=_condition(standing),
                 identity=entry.identity,

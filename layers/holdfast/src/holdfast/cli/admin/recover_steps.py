@@ -1,0 +1,57 @@
+"""What to do with a cluster that `holdfast recover` has brought into a data folder."""
+
+from collections.abc import Iterable, Iterator
+
+from holdfast.engine.optional_services import store_owner
+from holdfast.engine.restore.inspection.silence import lost_cluster
+from holdfast.engine.restore.inspection.stored_state import newest_with_files
+from holdfast.engine.services import Services
+from holdfast.errors import HoldfastError
+from holdfast.models.cluster import ClusterSpec
+from holdfast.planning.outages.lost_machines import way_back
+from holdfast.planning.restores.hosts.workers import update_commands
+
+
+def ownership_lines(services: Services, spec: ClusterSpec) -> Iterator[str]:
+    """Say so if this folder does not write to the cluster's store yet."""
+    owner = store_owner(services)
+    try:
+        is_owned_elsewhere = owner is not None and owner.refusal(spec.id) is not None
+    except HoldfastError:  # the plan has reported that the store cannot be read
+        return
+    if is_owned_elsewhere:
+        yield f"This folder only reads the store of {spec.id}. Your first backup or restore here takes it over."
+
+
+def restore_lines(services: Services, spec: ClusterSpec) -> Iterator[str]:
+    """Yield the way back to a cluster whose machines are intact, and then the commands of `member status`."""
+    transport = spec.transport
+    needs_key = _lacks_ssh_key(services, spec)
+    workers = _destinations(spec, (f"{host.host}:{host.port}" for host in transport.listed_workers if needs_key))
+    yield ""
+    if needs_key:
+        hosts = [*_destinations(spec, transport.addresses), *workers]
+        yield f"If the machines of {spec.id} are intact, give them a new SSH key: {update_commands(spec, hosts, {})[0]}"
+    try:
+        lost = lost_cluster(services, spec, newest_with_files(services, spec))
+    except HoldfastError as error:
+        yield f"warning: the backups of {spec.id} cannot be read: {error.message}"
+        return
+    yield lost.recoverable
+    if transport.can_restore and "new-hosts" in lost.planner.modes:
+        yield from way_back(lost, workers)
+    elif lost.unsigned:
+        yield lost.unsigned.advice()
+
+
+def _lacks_ssh_key(services: Services, spec: ClusterSpec) -> bool:
+    try:
+        for name in spec.transport.ssh_secrets[:1]:
+            services.credentials.ssh_key(name)
+    except HoldfastError as error:
+        return error.code == "secret_not_found"
+    return False
+
+
+def _destinations(spec: ClusterSpec, addresses: Iterable[str]) -> list[str]:
+    return [f"{spec.transport.ssh_user}@{address.removesuffix(':22')}" for address in addresses]

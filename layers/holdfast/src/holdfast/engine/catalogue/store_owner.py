@@ -1,0 +1,184 @@
+"""Keep every data folder but one from changing a cluster's store. planning/lifecycle/ownership.py has the rule.
+
+<cluster>/recovery/owner/<generation>-<folder id>.json
+"""
+
+import hashlib
+import shlex
+import time
+from collections.abc import Callable
+from dataclasses import dataclass, field
+from datetime import datetime
+from typing import Protocol
+
+from pydantic import ValidationError
+
+from holdfast.engine.catalogue.catalog import read_or_none, stored_backup_ids
+from holdfast.errors import RefusedError
+from holdfast.models.ownership import OwnerClaim
+from holdfast.models.storage import StorageSpec
+from holdfast.planning.lifecycle.catalog_key import takeover_key
+from holdfast.planning.lifecycle.ownership import (
+    Claims,
+    describe_owner,
+    may_claim_unasked,
+    may_take_over,
+    parse_claims,
+)
+from holdfast.planning.naming import cluster_prefix, reveals_prefix
+from holdfast.storage.base import Bucket, ObjectReader
+
+# A backup writes dozens of objects, so the owner does not list the claims before each one. It does before a removal.
+_TRUSTED_FOR_S = 2.0
+_RECOVERED, _TOOK_OVER = "recovered", "took over"
+
+
+class _Notes(Protocol):
+    def note(self, name: str) -> str | None: ...
+
+    def put_note(self, name: str, value: str) -> None: ...
+
+
+class _Identity(Protocol):
+    @property
+    def folder_id(self) -> str: ...
+
+    @property
+    def host(self) -> str: ...
+
+    @property
+    def path(self) -> str: ...
+
+
+@dataclass
+class StoreOwner:
+    """A data folder's view of who owns its clusters' stores. A cluster without a store needs no owner.
+
+    `bucket` is the routed snapshots bucket, without this guard. `report` gets lines for the user.
+    """
+
+    bucket: Bucket
+    storage_of: Callable[[str], StorageSpec]
+    notes: _Notes
+    identity: Callable[[], _Identity]
+    public_key: Callable[[], bytes]
+    clock: Callable[[], datetime]
+    report: Callable[[str], None]
+    _confirmed_at: dict[tuple[str, StorageSpec], float] = field(default_factory=dict)
+
+    def before_change(self, key: str, *, is_removal: bool) -> None:
+        """Raise RefusedError `store_owned` unless this folder owns the key's cluster, or can claim it unasked."""
+        cluster_id = key.partition("/")[0]
+        storage = self.storage_of(cluster_id)
+        # Reading a Secret leaves a record, in any folder.
+        if not storage.bucket or key.startswith(reveals_prefix(cluster_id)):
+            return
+        confirmed_at = self._confirmed_at.get((cluster_id, storage))
+        if not is_removal and confirmed_at and time.monotonic() - confirmed_at < _TRUSTED_FOR_S:
+            return
+        self._confirmed_at.pop((cluster_id, storage), None)
+        claims = self._claims(cluster_id)
+        if may_claim_unasked(claims, is_recovered=self._is_recovered(cluster_id)):
+            claims = self._claim(cluster_id, claims)
+        if not claims.is_owner(self.identity().folder_id):
+            raise self._refusal(cluster_id, claims)
+        self._confirmed_at[cluster_id, storage] = time.monotonic()
+
+    def refusal(self, cluster_id: str) -> RefusedError | None:
+        """Return the error that a write would raise, without writing."""
+        if not self.storage_of(cluster_id).bucket:
+            return None
+        claims = self._claims(cluster_id)
+        if claims.is_owner(self.identity().folder_id):
+            return None
+        if may_claim_unasked(claims, is_recovered=self._is_recovered(cluster_id)):
+            return None
+        return self._refusal(cluster_id, claims)
+
+    def take_over(self, cluster_id: str) -> None:
+        """Become the owner for a run that a user starts. Raises RefusedError `store_owned` if this folder may not."""
+        if self.refusal(cluster_id) is None:
+            return
+        claims = self._claims(cluster_id)
+        if not self._may_take_over(cluster_id, claims):
+            raise self._refusal(cluster_id, claims)
+        former = self._read(cluster_id, claims)
+        # Before the claim, so that no backup of a folder that ignores claims can ever count.
+        newest = max(stored_backup_ids(self.bucket, cluster_id, merged=True), default="")
+        self.bucket.put(takeover_key(cluster_id, newest), b"")
+        claims = self._claim(cluster_id, claims)
+        if not claims.is_owner(self.identity().folder_id):
+            raise self._refusal(cluster_id, claims)
+        self.notes.put_note(_note(cluster_id), _TOOK_OVER)
+        self.report(f"note: this folder has taken {cluster_id} over from {describe_owner(former)}")
+
+    def note_recovered(self, cluster_id: str, source: ObjectReader) -> None:
+        """Let the user's next backup or restore take over, and nothing else.
+
+        `source` reads the store, because the folder may not have the cluster or its keys yet.
+        """
+        if not self._claims(cluster_id, source).is_owner(self.identity().folder_id):
+            self.notes.put_note(_note(cluster_id), _RECOVERED)
+
+    def schedule_key(self, cluster_id: str) -> str:
+        """Return what sets this folder's scheduled runs apart from those of a replaced folder, or ""."""
+        return self.identity().folder_id if self.notes.note(_note(cluster_id)) == _TOOK_OVER else ""
+
+    def _is_recovered(self, cluster_id: str) -> bool:
+        return self.notes.note(_note(cluster_id)) == _RECOVERED
+
+    def _may_take_over(self, cluster_id: str, claims: Claims) -> bool:
+        owner = self._read(cluster_id, claims)
+        return may_take_over(
+            claims,
+            self.identity().folder_id,
+            is_recovered=self._is_recovered(cluster_id),
+            has_owners_key=owner is not None and owner.key_sha256 == self._key_sha256(),
+        )
+
+    def _key_sha256(self) -> str:
+        return hashlib.sha256(self.public_key()).hexdigest()
+
+    def _claims(self, cluster_id: str, reader: ObjectReader | None = None) -> Claims:
+        prefix = _claims_prefix(cluster_id)
+        return parse_claims(info.key.removeprefix(prefix) for info in (reader or self.bucket).list(prefix))
+
+    def _read(self, cluster_id: str, claims: Claims) -> OwnerClaim | None:
+        if claims.current is None:
+            return None
+        body = read_or_none(self.bucket, _claims_prefix(cluster_id) + claims.current)
+        try:
+            return OwnerClaim.model_validate_json(body or b"")
+        except ValidationError:
+            return None
+
+    def _claim(self, cluster_id: str, claims: Claims) -> Claims:
+        """Add this folder's claim, and return the claims that the store then has."""
+        identity = self.identity()
+        name = claims.next_name(identity.folder_id)
+        claim = OwnerClaim(host=identity.host, path=identity.path, key_sha256=self._key_sha256(), at=self.clock())
+        self.bucket.put(_claims_prefix(cluster_id) + name, claim.model_dump_json(indent=2).encode())
+        # A store's listing may lag behind its writes.
+        return parse_claims({name, *self._claims(cluster_id).names})
+
+    def _refusal(self, cluster_id: str, claims: Claims) -> RefusedError:
+        owner = describe_owner(self._read(cluster_id, claims))
+        text = f"{cluster_id} belongs to {owner}, so this folder changes nothing in its store"
+        backup = f"holdfast backup run {cluster_id} --wait"
+        if self._may_take_over(cluster_id, claims):
+            return RefusedError("store_owned", text, hint=f"To take over, start a restore or a backup here: {backup}")
+        storage = self.storage_of(cluster_id)
+        location = shlex.quote(f"{storage.bucket}/{storage.folder or ''}".removesuffix("/"))
+        hint = (
+            "If that folder has replaced this one, stop this machine's scheduler. To take the cluster back instead:\n"
+            f"holdfast recover {cluster_id} --from {location}\n{backup}"
+        )
+        return RefusedError("store_owned", text, hint=hint)
+
+
+def _claims_prefix(cluster_id: str) -> str:
+    return f"{cluster_prefix(cluster_id)}recovery/owner/"
+
+
+def _note(cluster_id: str) -> str:
+    return f"store of {cluster_id}"

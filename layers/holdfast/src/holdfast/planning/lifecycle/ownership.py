@@ -1,0 +1,71 @@
+"""Decide which data folder may write to a store: one writer, without conditional puts.
+
+A folder claims the store by adding an object named `<generation>-<folder id>.json`. Claims are never changed or
+removed, and the highest name wins. If two folders claim the same generation at once, both see the same winner when they
+list the claims again.
+
+A scheduler claims only a store that has no owner. Taking over needs a backup or restore that a user starts, in a folder
+that was recovered from the store or is a copy of its owner. A folder that has been replaced must be recovered again, so
+that the cron jobs of a machine that returns take nothing back.
+"""
+
+import re
+from collections.abc import Iterable
+from dataclasses import dataclass
+
+from holdfast.models.ownership import OwnerClaim
+from holdfast.planning.text.figures import minute
+
+_NAME = re.compile(r"([0-9]{8})-([0-9a-f]{16})\.json")
+
+
+@dataclass(frozen=True)
+class Claims:
+    """The names of a store's claims, oldest first."""
+
+    names: tuple[str, ...]
+
+    @property
+    def current(self) -> str | None:
+        return self.names[-1] if self.names else None
+
+    def is_owner(self, folder_id: str) -> bool:
+        return self.current is not None and _folder_of(self.current) == folder_id
+
+    def was_owner(self, folder_id: str) -> bool:
+        return any(_folder_of(name) == folder_id for name in self.names)
+
+    def next_name(self, folder_id: str) -> str:
+        generation = int(self.current.partition("-")[0]) if self.current else 0
+        return f"{generation + 1:08}-{folder_id}.json"
+
+
+def parse_claims(names: Iterable[str]) -> Claims:
+    """Return the claims among the names of some objects."""
+    return Claims(tuple(sorted(name for name in names if _NAME.fullmatch(name))))
+
+
+def _folder_of(name: str) -> str:
+    return name.removesuffix(".json").partition("-")[2]
+
+
+def may_claim_unasked(claims: Claims, *, is_recovered: bool) -> bool:
+    """Return whether any write may make a folder the owner. Releases before 0.10 left no claim."""
+    return claims.current is None and not is_recovered
+
+
+def may_take_over(claims: Claims, folder_id: str, *, is_recovered: bool, has_owners_key: bool) -> bool:
+    """Return whether a backup or restore that a user starts makes a folder the owner.
+
+    `is_recovered` says that `holdfast recover` has run since the folder was last the owner.
+    """
+    if is_recovered or claims.current is None:
+        return True
+    return has_owners_key and not claims.was_owner(folder_id)
+
+
+def describe_owner(claim: OwnerClaim | None) -> str:
+    """Name the owner. None stands for a claim that is missing or unreadable."""
+    if claim is None:
+        return "another data folder"
+    return f"the data folder {claim.path} on {claim.host} (since {minute(claim.at)})"
