@@ -48,13 +48,11 @@ def test_probe_leaves_nothing_behind(site: Site, locks: bool) -> None:
     assert (facts.object_lock, facts.versioning) == (("on", "on") if locks else ("off", "off"))
 
 
-def test_features_that_ceph_lacks_are_reported_unless_they_are_turned_off(ceph: Site) -> None:
-    bucket = new_bucket(ceph.client(), locks=True)
-    spec = spec_of(ceph, bucket)
-    found = finding_codes(spec, probe(ceph, spec))
-    assert {"store_checksums_missing", "store_conditions_ignored"} <= found
-    adjusted = spec_of(ceph, bucket, checksums="none", conditional_puts=False)
-    assert not {"store_checksums_missing", "store_conditions_ignored"} & finding_codes(adjusted, probe(ceph, adjusted))
+def test_features_that_ceph_lacks_are_detected_and_need_no_setting(ceph: Site) -> None:
+    spec = spec_of(ceph, new_bucket(ceph.client(), locks=True))
+    facts = probe(ceph, spec)
+    assert (facts.checksums, facts.conditions) == ("off", "ignored")
+    assert not {"store_checksums_missing", "store_conditions_ignored"} & finding_codes(spec, facts)
 
 
 def test_features_that_localstack_supports_are_detected(localstack: Site) -> None:

@@ -115,8 +115,9 @@ def test_a_backup_of_an_untrusted_key_is_not_fresh_whatever_was_applied_before(s
     (cluster,) = status.value["clusters"]
     assert (status.code, cluster["state"]) == (1, "unknown")
     first_backup = cluster["backup_id"]
-    must("backup run prod-1")  # which must not hide the old key
+    assert run("backup run prod-1 -o json").error["code"] == "store_owned"
     must(cluster["findings"][0]["hint"].rpartition(": holdfast ")[2] + " --yes")
+    must("backup run prod-1")  # which must not hide the old key
     must(f"backup download prod-1 {first_backup} files")
 
 

@@ -107,8 +107,7 @@ def test_minios_address_and_keys_bring_the_cluster_back(scene: Scene, tmp_path: 
         scene.new.type(f"mkdir .aws && printf '%s\\n' {shlex.join(profile)} >.aws/config")
         recover = manual_line("holdfast recover --from").replace("SNAPSHOTS-BUCKET", buckets["bucket"])
         recovered = scene.new.type(recover.replace("https://s3.example", minio.url), approves="yes")
-        initialized = scene.paste(commands_in(recovered)[:1])
-        scene.paste(commands_in(initialized))
+        scene.paste(commands_in(recovered)[-3:])
 
     scene.cluster.assert_works()
     assert len(scene.typed) <= 6, scene.typed

@@ -13,10 +13,13 @@ from contextlib import ExitStack, contextmanager
 from pathlib import Path
 
 import pytest
+import yaml
 from bench.restore_operator import operator_of
 
 from builders.embedded import PROJECT
 from builders.patroni import PatroniCluster, why_no_patroni
+from builders.s3_server import new_bucket
+from builders.s3_servers import garage_site, why_no_server
 from builders.serving_cluster import ServingCluster
 from builders.terminal_user import TerminalUser, commands_in
 from builders.undoes import Object, obj
@@ -241,3 +244,43 @@ def test_a_snapshot_file_and_the_pki_folder_are_enough(site: Site, tmp_path: Pat
         scene.finish(outcome)
 
     assert first + second <= 6
+
+
+@pytest.mark.skipif(bool(why_no_server("garage")), reason=why_no_server("garage"))
+def test_a_bucket_is_enough_if_the_backup_machine_is_lost_too_and_then_returns(tmp_path: Path, programs: Path) -> None:
+    with garage_site(tmp_path / "garage") as garage, ExitStack() as stack:
+        keys, bucket, client = json.loads(garage.keys), new_bucket(garage.client()), garage.client()
+        variables = {"AWS_ACCESS_KEY_ID": keys["access_key"], "AWS_SECRET_ACCESS_KEY": keys["secret_key"]}
+        site = Site(stack, tmp_path, (int(garage.url.rpartition(":")[2]),))
+        scene = Scene(site, tmp_path, programs, _data_folder(tmp_path) | variables)
+        user, file = scene.user, scene.user.folder / "prod-1.yaml"
+        user.type("holdfast cluster init prod-1 --ssh n1")
+        file.write_text(f"{file.read_text()}storage: {{endpoint: '{garage.url}', bucket: {bucket}}}\n")
+        user.type("holdfast cluster apply -f prod-1.yaml")
+        user.type("holdfast backup run prod-1 --wait")
+        with user.start("holdfast scheduler") as scheduler, ExitStack() as cleanup:
+            cleanup.callback(scheduler.kill)
+            scene.change()
+            scene.wait_for_capture()
+        old_machine = tmp_path / "old"
+        old_machine.mkdir()
+        for path in (tmp_path / "data", file):
+            path.rename(old_machine / path.name)
+
+        with scene.loss("shop", "web", "login", "ledger"):
+            recovered = user.type(f"holdfast recover --from {bucket} --from-endpoint {garage.url}", approves="yes")
+            count, outcome = scene.paste(recovered.rpartition("If the machines are lost")[2], {"NEW": "m2"})
+            scene.finish(outcome)
+
+        assert count == 3
+        assert call(scene.database.client, scene.addresses["ledger"]) == "ledger first-disk"
+        before = client.list_objects_v2(Bucket=bucket)["Contents"]
+        old_file = old_machine / "prod-1.yaml"
+        shorter = {"retention": {"keep_last": 1, "keep_at_least": 1}, "schedule": {"cron": "* * * * *"}}
+        old_file.write_text(yaml.safe_dump(yaml.safe_load(old_file.read_text()) | shorter))
+        on_old_machine = f"HOLDFAST_DATA={old_machine}/data holdfast"
+        user.type(f"{on_old_machine} cluster apply -f {old_file}")
+        user.type(f"sleep 61; {on_old_machine} scheduler --once", fails=True)
+        user.type(f"{on_old_machine} backup run prod-1 --wait", fails=True)
+        assert "store_owned" in user.type(f"{on_old_machine} status", fails=True)
+        assert client.list_objects_v2(Bucket=bucket)["Contents"] == before

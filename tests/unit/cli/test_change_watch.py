@@ -4,10 +4,10 @@ import pytest
 import typer
 
 from builders.changes import RUN, TOKEN, begin, end, record_approval, wait_for_approval
-from builders.messages import inline
 from builders.services import MemoryServices, services_with
 from holdfast.cli.context import Session
 from holdfast.cli.restores.change_watch import watch_change
+from holdfast.errors import RefusedError
 
 
 @pytest.fixture
@@ -41,13 +41,19 @@ def test_run_starts_when_the_cluster_id_is_typed(services: MemoryServices, capsy
     assert "succeeded" in shown.out
 
 
-def test_any_other_answer_leaves_the_run_waiting(services: MemoryServices, capsys: pytest.CaptureFixture[str]) -> None:
-    watched(services, "")
+def test_any_other_answer_ends_the_command_and_leaves_the_run_waiting(services: MemoryServices) -> None:
+    with pytest.raises(RefusedError, match="approval_mismatch") as error:
+        watched(services, "")
     assert services.restore_executions.answers == {}
-    shown = capsys.readouterr()
-    assert "error[approval_mismatch]" in shown.err
-    assert f"to approve it later: holdfast restore approve {RUN}" in inline(shown.err)
-    assert f"to decline it: holdfast restore abort {RUN}" in inline(shown.err)
+    assert f"holdfast restore approve {RUN}" in error.value.hint
+    assert f"holdfast restore abort {RUN}" in error.value.hint
+
+
+@pytest.mark.parametrize("answer", ["no", "N"])
+def test_no_ends_the_command_and_cancels_the_plan(services: MemoryServices, answer: str) -> None:
+    with pytest.raises(RefusedError, match="approval_declined"):
+        watched(services, answer)
+    assert "Holdfast.Declined" in str(services.restore_executions.answers[TOKEN])
 
 
 def test_with_four_eyes_the_requester_is_not_prompted(services: MemoryServices) -> None:

@@ -46,7 +46,7 @@ def test_the_file_of_the_reference_is_valid_with_a_real_certificate() -> None:
     own = "".join(f"    {line}\n" for line in issue_ca().certificate.splitlines())
     spec = parse_cluster_spec(PEM.sub(lambda _: own, text), "storage.md")
     assert spec.storage is not None
-    assert (spec.storage.checksums, spec.storage.conditional_puts) == ("none", False)
+    assert (spec.storage.bucket_of("secrets"), spec.storage.folder_of("secrets")) == ("etcd-backups", "_secrets")
 
 
 def test_a_customer_key_in_a_file_is_refused_with_its_line_and_the_reason() -> None:

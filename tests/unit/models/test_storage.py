@@ -5,9 +5,15 @@ from typing import Any
 import pytest
 from pydantic import ValidationError
 
+from builders import stores
+from builders.services import services_with
+from builders.specs import cluster_spec
 from builders.stores import storage
+from holdfast.engine.registry.clusters import apply_cluster
+from holdfast.errors import InvalidInputError
 from holdfast.local.pki import issue_ca
 from holdfast.models.storage import StorageSpec, StoreKeys
+from holdfast.settings import Settings
 
 CA = issue_ca()
 KEY = "arn:aws:kms:eu-central-1:123456789012:key/1234abcd-12ab-34cd-56ef-1234567890ab"
@@ -108,16 +114,10 @@ def test_customer_keys_are_refused_with_the_reason(changes: dict[str, Any]) -> N
 @pytest.mark.parametrize(
     ("changes", "reason"),
     [
-        ({"secrets_bucket": None}, "set together"),
-        ({"secrets_bucket": "snapshots"}, "separate bucket"),
-        ({"secrets_credentials": None}, "set together"),
         ({"secrets_credentials": "holdfast-store/lab"}, "start with holdfast-store-secrets/"),
         ({"credentials": "holdfast/prod/etcd"}, "start with holdfast-store/"),
         ({"credentials": "holdfast-store/x\n"}, "never the value"),
         ({"role": ROLE, "secrets_role": OTHER_ROLE}, "either role or credentials"),
-        ({"credentials": None, "secrets_credentials": None}, "needs role or credentials"),
-        ({"credentials": None, "secrets_credentials": None, "role": ROLE}, "set together"),
-        ({"credentials": None, "secrets_credentials": None, "role": ROLE, "secrets_role": ROLE}, "separate role"),
         ({"bucket": None, "secrets_bucket": None}, "set its bucket"),
         ({"endpoint": None, "ca": CA.certificate}, "ca requires a custom endpoint"),
         ({"encryption": {"kind": "kms", "key": KEY}}, "needs key and secrets_key"),
@@ -128,6 +128,26 @@ def test_customer_keys_are_refused_with_the_reason(changes: dict[str, Any]) -> N
 )
 def test_related_fields_are_validated_together(changes: dict[str, Any], reason: str) -> None:
     assert reason in refusal(**changes)
+
+
+@pytest.mark.parametrize(
+    ("changes", "reason"),
+    [
+        ({"secrets_bucket": None}, "set together"),
+        ({"secrets_bucket": "snapshots"}, "separate bucket"),
+        ({"secrets_credentials": None}, "set together"),
+        ({"credentials": None, "secrets_credentials": None}, "needs role or credentials"),
+        ({"credentials": None, "secrets_credentials": None, "role": ROLE}, "set together"),
+        ({"credentials": None, "secrets_credentials": None, "role": ROLE, "secrets_role": ROLE}, "separate role"),
+        ({"endpoint": "http://192.0.2.7:3900", "allow_http": True}, "needs a data folder"),
+    ],
+)
+def test_aws_refuses_what_only_a_data_folder_accepts(changes: dict[str, Any], reason: str) -> None:
+    spec = stores.storage(**changes)
+    with pytest.raises(InvalidInputError, match=reason):
+        Settings.from_outputs({"Storage": spec.model_dump_json()})
+    with pytest.raises(InvalidInputError, match=reason):
+        apply_cluster(services_with(), cluster_spec(storage=spec))
 
 
 @pytest.mark.parametrize(

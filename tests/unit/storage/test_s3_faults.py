@@ -246,14 +246,14 @@ def test_objects_are_listed_beyond_the_first_page(direct: Any, bucket: str) -> N
     assert [info.key for info in S3Bucket(direct, bucket).list("many/")] == keys
 
 
-def test_a_store_without_checksums_is_refused_before_anything_is_sent(s3_url: str, bucket: str) -> None:
+def test_a_store_without_checksums_gets_md5_instead(s3_url: str, bucket: str) -> None:
     client = client_of(s3_url)
 
     def drop_checksum(parsed: dict[str, Any], **_: Any) -> None:
         parsed.pop("ChecksumAlgorithm", None)
 
     client.meta.events.register("after-call.s3.CreateMultipartUpload", drop_checksum)
-    with pytest.raises(PermanentError) as error:
-        S3Bucket(client, bucket).start_upload("snapshot")
-    assert error.value.code == "storage_checksum_unsupported"
+    upload = S3Bucket(client, bucket).start_upload("snapshot")
+    upload.part(1, b"data")
+    assert upload.complete().checksum.startswith("etag:")
     assert unfinished_uploads(client, bucket) == []

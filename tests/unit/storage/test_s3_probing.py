@@ -50,7 +50,9 @@ def test_healthy_store_passes_and_is_left_unchanged(
     bucket = new_bucket(direct, versioned=versioned)
     direct.put_object(Bucket=bucket, Key="lab/check/check-1-of-somebody-else", Body=b"x")
     before = contents(direct, bucket)
-    with fault_proxy(s3_url) as proxy:
+    # moto lacks these calls. S3 responds like this for a bucket without Object Lock.
+    locks = [error_response("GET", query, 400, "InvalidRequest") for query in ("?retention", "?legal-hold")]
+    with fault_proxy(s3_url, locks) as proxy:
         facts = check(proxy.url, bucket, folder=folder)
     assert (facts.error, facts.listing, facts.writing, facts.uploading, facts.reading) == (None,) * 5
     assert (facts.checksums, facts.conditions, facts.same_bytes, facts.left) == ("on", "honoured", True, ())
@@ -59,7 +61,8 @@ def test_healthy_store_passes_and_is_left_unchanged(
     assert abs(facts.clock_off_s) < 5
     assert contents(direct, bucket) == before
     puts = [each.split(" ")[1].split("?")[0] for each in proxy.requests if each.startswith("PUT")]
-    assert set(puts) == {f"/{bucket}/{'team/etcd/' if folder else ''}lab/check/check-1"}
+    probe = f"/{bucket}/{'team/etcd/' if folder else ''}lab/check/check-1"
+    assert set(puts) == {probe, f"{probe}.upload", f"{probe}.node"}
 
 
 @pytest.mark.parametrize(
@@ -76,7 +79,7 @@ def test_healthy_store_passes_and_is_left_unchanged(
         (error_response("PUT", "check-1", 400, "ExpiredToken"), "storage_credentials"),
         (error_response("PUT", "check-1", 403, "RequestTimeTooSkewed"), "storage_clock_skew"),
         (error_response("GET", "/lab/check/check-1", 503), "storage_unavailable"),
-        (denied("DELETE", "check-1"), "store_probe_left"),
+        (denied("DELETE", "check-1"), "storage_access_denied"),
     ],
 )
 def test_failure_is_reported_and_the_probe_is_removed_if_possible(

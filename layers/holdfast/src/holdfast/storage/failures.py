@@ -253,7 +253,7 @@ def _key_unusable(where: str, message: str) -> PermanentError:
 
 def _credentials_error(where: str, message: str) -> PermanentError:
     hint = (
-        "renew the store's access keys (docs/reference/storage.md#access-keys), or log in again and select a profile "
+        "renew the keys of the store (docs/reference/storage.md#access-keys), or log in again and select a profile "
         "with access (AWS_PROFILE or the AWS_* variables)"
     )
     return PermanentError("storage_credentials", f"{where}: invalid credentials: {message}", hint=hint)

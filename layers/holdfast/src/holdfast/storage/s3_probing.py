@@ -177,17 +177,17 @@ class _BucketCheck:
         key = f"{self._probe_key}.upload"
         upload = self._store.bucket.start_upload(key)
         upload.part(1, PROBE_BODY)
-        checksum = upload.complete().checksum
         self._written.append(key)
+        checksum = upload.complete().checksum
         self._facts["checksums"] = "on" if checksum.startswith("sha256:") else "off"
 
     def _upload_as_node(self) -> None:
         key, grants = f"{self._probe_key}.node", self._store.grants
         upload_id = grants.begin_upload(key, content_type="application/zstd")
         S3Upload(self._client, self._bucket, key, upload_id, "none").part(1, PROBE_BODY)
+        self._written.append(key)
         parts = none_on("storage_access_denied", lambda: grants.sent_parts(key, upload_id))
         grants.complete_upload(key, upload_id, parts or [SentPart(1, len(PROBE_BODY), md5_digest(PROBE_BODY).hex())])
-        self._written.append(key)
 
     def _read(self) -> None:
         bucket, key = self._store.bucket, self._probe_key

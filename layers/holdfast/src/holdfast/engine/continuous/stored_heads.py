@@ -64,7 +64,7 @@ class StoredHeads:
         return self.own.all() | stored
 
     def advance(self, state: CaptureState) -> bool:
-        is_capture = self.has_store(state.cluster_id) and _position(self.get(state.cluster_id)) != _position(state)
+        is_capture = self.has_store(state.cluster_id) and _is_later(state, self.get(state.cluster_id))
         if not self.own.advance(state):
             return False
         if is_capture:
@@ -103,8 +103,9 @@ class StoredHeads:
         none_on("object_locked", lambda: self.bucket.remove(earlier))  # by the bucket's default retention
 
 
-def _position(state: CaptureState | None) -> tuple[object, ...]:
-    return (state.timeline, state.revision, state.until) if state else ()
+def _is_later(state: CaptureState, previous: CaptureState | None) -> bool:
+    """Return whether a capture has moved the log on. Other updates, such as a failure, need no new head."""
+    return previous is None or _key(state) > _key(previous)
 
 
 def _digest(text: str) -> bytes:

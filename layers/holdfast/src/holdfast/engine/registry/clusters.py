@@ -172,8 +172,11 @@ def _check_spec(
 
 def check_storage_for_aws(spec: ClusterSpec) -> None:
     """Raise InvalidInputError `cluster_spec_invalid` for storage settings that only a data folder accepts."""
+    hint = "Correct the file (docs/reference/storage.md), or use a data folder: --data FOLDER"
+    if spec.own_snapshots and spec.own_snapshots.allow_http:
+        text = f"{spec.id}: own_snapshots: allow_http needs a data folder"
+        raise InvalidInputError("cluster_spec_invalid", text, hint=hint)
     if spec.storage and spec.storage.problem_on_aws:
-        hint = "Correct the file (docs/reference/storage.md), or use a data folder: --data FOLDER"
         raise InvalidInputError("cluster_spec_invalid", f"{spec.id}: storage: {spec.storage.problem_on_aws}", hint=hint)
 
 
