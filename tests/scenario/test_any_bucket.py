@@ -65,7 +65,8 @@ def test_the_advised_restore_after_a_recovery_reaches_the_last_capture(scene: St
     restored = scene.must("new", "restore run prod-1 --wait", "prod-1")
 
     assert "has taken prod-1 over from the data folder" in restored.stderr
-    assert scene.cluster.etcdctl("get", "/registry/configmaps/default/later")["count"] == 1
+    backup = scene.back_up("new")
+    assert "later" in scene.must("new", f"object list prod-1 {backup} -n default").stdout
 
 
 def test_an_existing_object_is_never_overwritten(site: Site) -> None:

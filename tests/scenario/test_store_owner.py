@@ -102,7 +102,7 @@ def test_every_command_offers_an_unsigned_end(scene: StoreScene) -> None:
     screens += [result.stdout + result.stderr for result in (scene.run("new", line) for line in lines)]
 
     for screen in screens:
-        assert re.search(r"unsigned end that is \S+ newer", " ".join(screen.split())), screen
+        assert re.search(r"unsigned end that is \d+ s newer", " ".join(screen.split())), screen
         assert "no newer state is known" not in screen
     (offered,) = (line for line in commands_in(screens[-1]) if "log_unsigned" in line)
     plan = scene.must("new", offered.replace("holdfast restore run", "restore plan").replace("--wait", "-o json"))

@@ -163,7 +163,7 @@ class Watched:
         self.used: set[str] = set()
 
     def __getattr__(self, name: str) -> Any:
-        self.used |= {name} - {"pin_storage", "trusted_keys_file", "capturing", "has_data_folder"}
+        self.used |= {name} - {"pin_storage", "trusted_keys_file", "capturing", "has_data_folder", "store_owner"}
         return getattr(self._services, name)
 
 

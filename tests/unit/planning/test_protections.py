@@ -74,6 +74,7 @@ WEAKER: dict[str, tuple[Fields, Fields, str]] = {
     "storage.checksums": (*change("storage", {}, {"checksums": "none"}), "storage.checksums"),
     "storage.object_lock": (*change("storage", {}, {"object_lock": False}), "storage.object_lock"),
     "storage.conditional_puts": (*change("storage", {}, {"conditional_puts": False}), "storage.conditional_puts"),
+    "storage.allow_http": (*change("storage", {}, {"allow_http": True}), "storage.allow_http"),
     "storage.encryption.kind": ({"storage": {"encryption": {"kind": "s3"}}}, {}, "storage.encryption.kind"),
     "gkectl.config": (*change("gkectl", GKECTL | {"config": "/a"}, {"config": None}, **GKE), "gkectl.config"),
     "gkectl.user_cluster": (*change("gkectl", GKECTL, {"user_cluster": "a"}, **GKE), "gkectl.user_cluster"),
@@ -107,7 +108,7 @@ NEUTRAL = {
     "transport.eks.": "arn endpoint ca",
     "storage.": f"{_CONNECTION} {_ROLE} secrets_credentials encryption.key encryption.secrets_key",
     "storage.secrets_": _ROLE,
-    "own_snapshots.": f"{_CONNECTION} {_ROLE} endpoint checksums bucket folder",
+    "own_snapshots.": f"{_CONNECTION} {_ROLE} endpoint allow_http checksums bucket folder",
 }
 OTHERS = [cluster_spec("user-1", **MEMBER), cluster_spec("admin-2", **LEADER | {"group": "other"})]
 

@@ -12,7 +12,7 @@ import typer
 from holdfast.cli.context import Session, session_of
 from holdfast.cli.errors import FAILED
 from holdfast.cli.output.render import console, echo, print_result, spinner
-from holdfast.errors import InvalidInputError, RefusedError, none_on
+from holdfast.errors import HoldfastError, InvalidInputError, RefusedError, none_on
 
 if TYPE_CHECKING:
     from holdfast.engine.recovery.source import Source
@@ -112,6 +112,8 @@ def recover(
             from holdfast.standalone.rebuild import note_up_to_date
 
             note_up_to_date(session.services, session.folder.database)
+            if source and folder is None:
+                _save_missing_files(plan)
     print_result(
         {"plan": plan, "applied": applied, "findings": findings},
         lambda: (
@@ -297,6 +299,21 @@ def _save_files(folder: Path, plan: "RecoveryPlan") -> None:
             write_spec(folder, cluster.spec)
             continue
         echo(console(stderr=True), f"warning: {path} was not written: {reason}")
+
+
+def _save_missing_files(plan: "RecoveryPlan") -> None:
+    """The printed commands apply `ID.yaml`. Only the recorded file has the schedules as they were before the pause."""
+    from holdfast.cli.files.spec_folder import write_spec
+
+    for spec in (cluster.spec for cluster in plan.clusters if cluster.spec):
+        if any(Path(f"{spec.id}.{suffix}").exists() for suffix in ("yaml", "yml")):
+            continue
+        try:
+            write_spec(Path(), spec)
+        except HoldfastError as error:
+            echo(console(stderr=True), f"warning: {error.message}")
+        else:
+            echo(console(stderr=True), f"wrote {spec.id}.yaml")
 
 
 def _confirm(session: Session) -> None:

@@ -2,6 +2,7 @@
 
 from collections.abc import Iterable, Iterator
 
+from holdfast.cli.output.commands import INDENT
 from holdfast.engine.optional_services import store_owner
 from holdfast.engine.restore.inspection.silence import lost_cluster
 from holdfast.engine.restore.inspection.stored_state import newest_with_files
@@ -39,7 +40,8 @@ def restore_lines(services: Services, spec: ClusterSpec) -> Iterator[str]:
         return
     yield lost.recoverable
     if transport.can_restore and "new-hosts" in lost.planner.modes:
-        yield from way_back(lost, workers)
+        for line in way_back(lost, workers):
+            yield INDENT + line if line.startswith("holdfast ") else line
     elif lost.unsigned:
         yield lost.unsigned.advice()
 

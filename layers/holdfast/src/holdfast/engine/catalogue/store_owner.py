@@ -170,8 +170,8 @@ class StoreOwner:
         storage = self.storage_of(cluster_id)
         location = shlex.quote(f"{storage.bucket}/{storage.folder or ''}".removesuffix("/"))
         hint = (
-            "If that folder has replaced this one, stop this machine's scheduler. To take the cluster back instead:\n"
-            f"holdfast recover {cluster_id} --from {location}\n{backup}"
+            "If that folder has replaced this one, stop this machine's scheduler. To take the cluster back instead: "
+            f"holdfast recover {cluster_id} --from {location}. Then: {backup}"
         )
         return RefusedError("store_owned", text, hint=hint)
 

@@ -22,6 +22,7 @@ from holdfast.engine.continuous.points import resolve_point
 from holdfast.engine.continuous.timeline import Trust, read_timeline
 from holdfast.engine.objects.snapshot import Snapshot
 from holdfast.engine.objects.stored_backup import download_snapshot
+from holdfast.engine.optional_services import capturing
 from holdfast.engine.services import Services
 from holdfast.errors import DamagedError, RefusedError, none_on
 from holdfast.etcd.format.writer import DatabasePages, write_pages
@@ -48,7 +49,7 @@ class PointBackup(NamedTuple):
 def is_capture_due(services: Services, cluster_id: str, target: RecoveryTarget, requested_at: datetime) -> bool:
     """Return whether to wait for the next capture before resolving the target."""
     spec = none_on("cluster_unknown", partial(services.clusters.get, cluster_id))
-    if spec is None or spec.continuous is None or spec.continuous.paused:
+    if spec is None or spec.continuous is None or spec.continuous.paused or capturing(services) == "idle":
         return False
     state, interval = read_state(services, cluster_id)[0], spec.continuous.interval
     return state is not None and awaits_capture(

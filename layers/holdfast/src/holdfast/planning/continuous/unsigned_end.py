@@ -6,6 +6,7 @@ from datetime import datetime
 from holdfast.models.continuous import LogRange
 from holdfast.planning.continuous.heads import heads_of
 from holdfast.planning.continuous.recoverable import StoredLog, find_recoverable
+from holdfast.planning.restores.checks.advised_restore import advised_restore
 from holdfast.planning.text.figures import age, moment, plural
 
 
@@ -28,11 +29,8 @@ class UnsignedEnd:
         )
 
     def hint(self, *, new_hosts: bool = False) -> str:
-        mode = " --new-hosts" if new_hosts else ""
-        return (
-            "Unless someone else may have written to the store, restore that end: "
-            f"holdfast restore run {self.cluster_id}{mode} --at latest --allow log_unsigned --wait"
-        )
+        command = advised_restore(self.cluster_id, allow=["log_unsigned"], new_hosts=new_hosts)
+        return f"Unless someone else may have written to the store, let the restore use that end: {command}"
 
     def advice(self, *, new_hosts: bool = False) -> str:
         return f"However, {self.text}. {self.hint(new_hosts=new_hosts)}"

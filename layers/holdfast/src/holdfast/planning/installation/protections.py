@@ -185,6 +185,7 @@ def _storage(before: ClusterSpec, after: ClusterSpec) -> _Changes:
         "object_lock": (old.object_lock, new.object_lock, "the store no longer enforces holds"),
         "conditional_puts": (old.conditional_puts, new.conditional_puts, "the store no longer refuses overwrites"),
         "checksums": (old.checksums != "none", new.checksums != "none", "the store no longer checks uploads"),
+        "allow_http": (not old.allow_http, not new.allow_http, "backups may cross the network unencrypted"),
     }
     yield from ((f"storage.{name}", text) for name, (was_on, is_on, text) in switches.items() if was_on and not is_on)
 

@@ -1,6 +1,6 @@
 """What is stored of a cluster: the yardstick for the data and the files on its nodes."""
 
-from collections.abc import Sequence
+from collections.abc import Collection, Sequence
 
 from holdfast.distributions import distribution_of
 from holdfast.engine.catalogue.catalog import UNUSABLE_MANIFEST, load_manifest
@@ -70,9 +70,10 @@ def best_stored(
     observed: ObservedCluster,
     *,
     reads_log: bool = False,
+    allow: Collection[str] = (),
 ) -> RestoreSource | None:
-    """Return the source if the nodes have no sound data, or None. `reads_log` is as for `list_stored_copies`."""
-    copies = list_stored_copies(services, spec, ranked, observed.lost_data, reads_log=reads_log)
+    """Return the source if the nodes have no sound data, or None. The options are as for `list_stored_copies`."""
+    copies = list_stored_copies(services, spec, ranked, observed.lost_data, reads_log=reads_log, allow=allow)
     backup = choose_copy(each for each in copies if each.backup).source
     if backup is None:
         return None
@@ -82,7 +83,7 @@ def best_stored(
         if error.code not in UNUSABLE_MANIFEST:
             raise
         others = [each for each in ranked if each.backup_id != backup.name]
-        older = best_stored(services, spec, others, observed, reads_log=reads_log)
+        older = best_stored(services, spec, others, observed, reads_log=reads_log, allow=allow)
         rejected = f"backup {backup.name} cannot be read: {error.message}"
         return older.model_copy(update={"rejected": (rejected, *older.rejected)}) if older else None
     source = _source_among(spec.id, copies)

@@ -100,7 +100,8 @@ def with_remainder(
     if source is None and not isinstance(request.task, RestoreBackup):
         return None, None
     ranked = read_standings(services.reader, spec.id, services.clock(), drills=False)
-    lost = remainder_of(list_stored_copies(services, spec, ranked, observed.lost_data), observed, backup, source)
+    stored = list_stored_copies(services, spec, ranked, observed.lost_data, allow=request.allow)
+    lost = remainder_of(stored, observed, backup, source)
     return lost, settle_imports(source, lost, request).model_copy(update={"copies": ()}) if source else None
 
 

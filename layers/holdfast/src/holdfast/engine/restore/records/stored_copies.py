@@ -1,6 +1,6 @@
 """Read what planning/restores/source/copy_list.py needs to list the backups, the imports and the continuous log."""
 
-from collections.abc import Iterator, Sequence
+from collections.abc import Collection, Iterator, Sequence
 from dataclasses import replace
 from datetime import datetime
 from itertools import islice
@@ -30,17 +30,24 @@ _MAX_MANIFESTS = 10
 
 
 def list_stored_copies(
-    services: Services, spec: ClusterSpec, ranked: Sequence[Standing], loss: LostData | None, *, reads_log: bool = False
+    services: Services,
+    spec: ClusterSpec,
+    ranked: Sequence[Standing],
+    loss: LostData | None,
+    *,
+    reads_log: bool = False,
+    allow: Collection[str] = (),
 ) -> list[DataCopy]:
     """List what is stored. Only with `reads_log` is the log searched for the exact point before a loss of data.
 
     An unreadable log is listed as such, but with `reads_log`, a TransientError is raised so that a run tries again.
+    `allow` has the operator's overrides.
     """
     backups = list_backup_copies(services.reader, ranked, loss)
     if spec.continuous is None:
         return [*backups, *point_copies(read_catalog(services.reader, spec.id).merged, backups)]
     try:
-        return [*backups, *_log_copies(services, spec.id, ranked, loss, backups, reads_log)]
+        return [*backups, *_log_copies(services, spec.id, ranked, loss, backups, reads_log, allow)]
     except HoldfastError as error:  # a backup can be restored without the log, and its plan reports this error
         if reads_log and not isinstance(error, PermanentError):
             raise
@@ -71,6 +78,7 @@ def _log_copies(
     loss: LostData | None,
     backups: Sequence[DataCopy],
     reads_log: bool,
+    allow: Collection[str],
 ) -> Iterator[DataCopy]:
     """Yield the newest good point, the ends of the ranges that go beyond it, and an unsigned end."""
     # Imported late, because they load cryptography.
@@ -78,7 +86,7 @@ def _log_copies(
     from holdfast.engine.continuous.past_objects import PastObjects
     from holdfast.engine.continuous.points import newest_point
 
-    log = ClusterLog(services, cluster_id, rechecks_damage=False)
+    log = ClusterLog(services, cluster_id, allow, rechecks_damage=False)
     if log.state_error:
         raise log.state_error
     if end := find_unsigned_end(log.stored):

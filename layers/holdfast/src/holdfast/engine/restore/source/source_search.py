@@ -5,7 +5,7 @@ run of the backup state machine. If it is not sound, the next one is tried, and 
 restore is planned like one that names its backup.
 """
 
-from collections.abc import Callable, Iterator
+from collections.abc import Callable, Collection, Iterator
 from functools import partial
 
 from holdfast.distributions import planner_of
@@ -109,7 +109,7 @@ def poll_source(
         raise_if_refused(override_and_sort(request.allow, checks))
         if request.backup_if_healthy and _is_serving(observed):
             return RestoreSource(kind="backup", backup=request.backup_if_healthy)
-        search = _new_search(services, spec, observed)
+        search = _new_search(services, spec, observed, request.allow)
         if not reads_nodes(planner_of(spec.driver), observed):
             return with_divergence(services, spec, _vendor_or_stored(spec, request, observed, search), search)
         begin = partial(begin_copies, services, spec, run, observed)
@@ -206,7 +206,7 @@ def preview_source(
     services: Services, spec: ClusterSpec, request: ChangeRequest, observed: ObservedCluster, *, reads_log: bool = True
 ) -> RestoreSource:
     """Predict the source without reading any database. For the nodes' own data, `backup` is a stand-in."""
-    search = _new_search(services, spec, observed, reads_log=reads_log)
+    search = _new_search(services, spec, observed, request.allow, reads_log=reads_log)
     if not reads_nodes(planner_of(spec.driver), observed):
         return _vendor_or_stored(spec, request, observed, search)
     predicted = predict_source(planner_of(spec.driver), observed, search.history)
@@ -230,10 +230,10 @@ def preview_source(
 
 
 def _new_search(
-    services: Services, spec: ClusterSpec, observed: ObservedCluster, *, reads_log: bool = True
+    services: Services, spec: ClusterSpec, observed: ObservedCluster, allow: Collection[str], *, reads_log: bool = True
 ) -> SourceSearch:
     ranked = read_standings(services.reader, spec.id, services.clock(), drills=False)
-    stored = best_stored(services, spec, ranked, observed, reads_log=reads_log)
+    stored = best_stored(services, spec, ranked, observed, reads_log=reads_log, allow=allow)
     history = own_history(services, spec.id, ranked, stored.revision if stored else 0, observed.surveys)
     is_split = bool(stray_failures(observed.etcds)) or has_unequal_members(observed.etcd)
     return SourceSearch(
