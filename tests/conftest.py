@@ -59,6 +59,7 @@ GROUPS = (
     (
         "scenario/test_real_kubernetes",
         "scenario/test_other_machines",
+        "scenario/test_returning_members",
         "scenario/test_serving.",
         "scenario/test_leaders",
         "scenario/test_production",

@@ -111,11 +111,22 @@ class Site:
 
     def lose(self, *nodes: KubernetesNode) -> None:
         """Destroy machines, with their disks. Their addresses no longer respond, and the load balancer drops them."""
+        self.power_off(*nodes)
+        for node in nodes:
+            shutil.rmtree(node.folder)
+
+    def power_off(self, *nodes: KubernetesNode) -> None:
+        """Like `lose`, but the disks survive."""
         for node in nodes:
             node.stop()
-            shutil.rmtree(node.folder)
             self._servers.remove((node.ip, API_PORT))
             self._set_link(node, "down")
+
+    def power_on(self, *nodes: KubernetesNode) -> None:
+        for node in nodes:
+            self._set_link(node, "up")
+            node.start()
+            self._servers.append((node.ip, API_PORT))
 
     def _set_link(self, node: KubernetesNode, state: str) -> None:
         number = next(number for number, each in self._networks.items() if each is node.network)

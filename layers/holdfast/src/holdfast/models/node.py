@@ -14,6 +14,8 @@ from holdfast.models.text import Lines, SafeText, sanitize
 # The name of a step's directory on a node (`step_key` in planning/naming.py).
 StepKey = Annotated[str, StringConstraints(pattern=r"^[A-Za-z0-9][A-Za-z0-9_.-]{0,150}$")]
 NodePath = Annotated[str, StringConstraints(pattern=r"^/[^\x00-\x1f\x7f]{0,1000}$")]
+# A key in `NodeSurvey.own`, where earlier releases can read it: the URL of etcd's HTTP API, if it has its own port.
+HTTP_URL = "etcd-http-url"
 TOOLS = (
     *("curl", "zstd", "gzip", "sha256sum", "md5sum", "base64", "tar", "timeout", "setsid", "openssl"),
     *("crictl", "docker", "ctr", "etcdctl", "kubectl"),
@@ -189,6 +191,11 @@ class NodeSurvey(Model):
         return self.etcd is not None and self.etcd.is_sqlite
 
     @property
+    def etcd_http_url(self) -> str:
+        """Where the node itself reaches its member's HTTP API, or "" if it has no member."""
+        return (self.own.get(HTTP_URL) or self.etcd.client_urls[0]).rstrip("/") if self.etcd else ""
+
+    @property
     def kubelet_certificates(self) -> tuple[str, ...]:
         """The files with kubelet's client certificate."""
         embedded = self.settings.embedded_kubelet_certificate if self.settings else ""
@@ -212,6 +219,13 @@ class MemberContents(Model):
     terminating: tuple[str, ...] = Field(default=(), exclude_if=lambda value: not value)
 
 
+class Abandonment(Model):
+    """The restore that abandoned an etcd, and the last revision that it saw there; 0 if that is unknown."""
+
+    run_id: str
+    revision: int = 0
+
+
 class NodeEtcd(Model):
     """What one node's member reported about itself and the cluster."""
 
@@ -224,6 +238,7 @@ class NodeEtcd(Model):
     notes: tuple[str, ...] = ()  # the tool's messages for failed queries
     contents: MemberContents | None = Field(default=None, exclude_if=lambda value: value is None)  # only on request
     wal_reach_s: int = Field(default=0, exclude_if=lambda value: not value)  # planning/backups/wal_reach.py
+    abandoned: Abandonment | None = Field(default=None, exclude_if=lambda value: value is None)  # from the history
 
 
 class Certificate(StoredModel):

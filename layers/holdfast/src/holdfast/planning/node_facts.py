@@ -5,7 +5,8 @@ from collections.abc import Callable, Sequence
 from holdfast.errors import RefusedError
 from holdfast.facts.etcdctl import alarms_in
 from holdfast.models.etcd import Alarm, EndpointFailure, EtcdFacts, Member, MemberStatus
-from holdfast.models.node import NodeEtcd, NodeSurvey
+from holdfast.models.node import Abandonment, NodeEtcd, NodeSurvey
+from holdfast.planning.text.name_lists import join_all
 
 ETCD_CLUSTERS_DIFFER = "etcd_clusters_differ"
 
@@ -18,8 +19,10 @@ def merge_etcd_reports(
     The member list comes from the most advanced voter that returned one. Listing alarms needs a quorum, so alarms are
     also taken from each member's status. Raises RefusedError `etcd_clusters_differ` if the nodes report several cluster
     ids. If they run separate etcds under one id, only `main_etcd` is merged, and the other nodes count as failed.
+    So do the nodes whose etcd a restore has abandoned, whatever its id.
     """
     del surveys
+    failures, etcds = (*failures, *_abandoned_failures(etcds)), without_abandoned(etcds)
     clusters = {etcd.cluster_id: etcd.node for etcd in sorted(etcds, key=lambda etcd: etcd.node, reverse=True)}
     if len(clusters) > 1:
         details = ", ".join(f"{node} is in {cluster}" for cluster, node in sorted(clusters.items()))
@@ -48,14 +51,48 @@ def merge_etcd_reports(
 def main_etcd(etcds: Sequence[NodeEtcd], cluster_id: str = "") -> tuple[NodeEtcd, ...]:
     """Return the reports of the etcd that is the cluster: all of them, unless it is split.
 
-    The revisions of two histories are not comparable, so they only break a tie of `claim_to_cluster`.
+    An etcd that a restore has abandoned is never the cluster. The revisions of two histories are not comparable, so
+    they only break a tie of `claim_to_cluster`.
     """
+    etcds = without_abandoned(etcds)
     best = max(
         etcds,
         key=lambda each: (claim_to_cluster(each, etcds, cluster_id), each.status.revision, each.node),
         default=None,
     )
     return tuple(each for each in etcds if best and not _are_separate(each, best))
+
+
+def without_abandoned(etcds: Sequence[NodeEtcd]) -> tuple[NodeEtcd, ...]:
+    return tuple(report for report in etcds if report.abandoned is None)
+
+
+def etcd_sides(etcds: Sequence[NodeEtcd]) -> list[list[NodeEtcd]]:
+    """Group the reports by the etcd that they belong to."""
+    sides: list[list[NodeEtcd]] = []
+    for report in etcds:
+        own = next((side for side in sides if not any(_are_separate(report, other) for other in side)), None)
+        if own is None:
+            sides.append([report])
+        else:
+            own.append(report)
+    return sides
+
+
+def abandoned_error(nodes: Sequence[str], abandonment: Abandonment, cluster_id: str = "ID") -> RefusedError:
+    return RefusedError(
+        ETCD_CLUSTERS_DIFFER,
+        f"{join_all(nodes)}: the restore {abandonment.run_id} has abandoned this etcd, so its data is not read",
+        hint=f"For the cure: holdfast member status {cluster_id}",
+    )
+
+
+def _abandoned_failures(etcds: Sequence[NodeEtcd]) -> tuple[EndpointFailure, ...]:
+    return tuple(
+        EndpointFailure.of(report.node, abandoned_error([report.node], report.abandoned))
+        for report in etcds
+        if report.abandoned
+    )
 
 
 def claim_to_cluster(one: NodeEtcd, etcds: Sequence[NodeEtcd], cluster_id: str = "") -> tuple[bool, int, bool]:
@@ -80,14 +117,14 @@ def stray_failures(etcds: Sequence[NodeEtcd]) -> tuple[EndpointFailure, ...]:
     """Return a failure for each node that is not part of `main_etcd`."""
     main = main_etcd(etcds)
     others = ", ".join(sorted(each.node for each in main))
-    return tuple(
+    return _abandoned_failures(etcds) + tuple(
         EndpointFailure(
             endpoint=each.node,
             code=ETCD_CLUSTERS_DIFFER,
             message=f"{each.node}: its etcd is separate from that of {others}, and has data of its own",
             hint="A backup holds the data of only one etcd. For the cure: holdfast member status ID",
         )
-        for each in etcds
+        for each in without_abandoned(etcds)
         if each not in main
     )
 

@@ -12,16 +12,22 @@ How each transport reaches etcd:
 import time
 from collections.abc import Callable, Iterator
 from contextlib import AbstractContextManager, ExitStack, nullcontext
+from datetime import datetime, timedelta
 
 from holdfast.distributions import distribution_of
 from holdfast.engine.continuous.node_watch import NodeCommands, NodeWatch
+from holdfast.engine.nodes.abandoned import refuse_abandoned
 from holdfast.engine.nodes.observe import etcd_of, node_transport
 from holdfast.engine.services import Services
 from holdfast.errors import HoldfastError, PermanentError, combine_errors
 from holdfast.etcd.base import Changes, EtcdCluster, Watch
 from holdfast.models.cluster import ClusterSpec, NodeTransport
 from holdfast.models.continuous import CaptureRoute
+from holdfast.models.etcd import EtcdHead
 from holdfast.transports.base import Transport
+
+# A restore abandons only members that have been unreachable. One that has responded this often is not checked again.
+_UNBROKEN = timedelta(seconds=90)
 
 
 class Source:
@@ -35,6 +41,7 @@ class Source:
         self._members: _Endpoints | _Nodes | None = None
         self._watch: Watch | None = None
         self._open = ExitStack()
+        self._last_seen: dict[str, datetime] = {}  # by member, unless its last poll failed
 
     def poll(self, first: int, route: CaptureRoute | None, previous_size: int = 0) -> Changes:
         """Poll as `Watch` does. `route` is the one that worked last. Raises an error only if every member fails."""
@@ -70,13 +77,21 @@ class Source:
 
     def _poll(self, route: CaptureRoute, first: int, previous_size: int) -> Changes:
         watch, self._watch = self._watch, None
+        last_seen = self._last_seen.pop(route.member, None)
         # A port-forward replaces an error that passes through it with the cause.
         with self._open:
             watch = watch or self._open.enter_context(self._connected().watch(route))
             changes = watch.poll(first, self._services.clock, previous_size)
+            self._check_member(route.member, changes.head, last_seen)
             kept = self._open.pop_all()
         self.route, self._watch, self._open = route, watch, kept
         return changes
+
+    def _check_member(self, member: str, head: EtcdHead, last_seen: datetime | None) -> None:
+        now = self._services.clock()
+        if last_seen is None or now - last_seen > _UNBROKEN:
+            refuse_abandoned(self._services.reader, self.spec.id, member, head)
+        self._last_seen[member] = now
 
     def _disconnect(self) -> None:
         self.close()

@@ -12,7 +12,7 @@ from holdfast.models.command import Command, CommandResult
 from holdfast.models.etcd import EndpointFailure, EtcdFacts
 from holdfast.models.node import EtcdLayout, NodeEtcd, NodeStep, NodeSurvey
 from holdfast.models.run import Pending
-from holdfast.planning.node_facts import main_etcd, merge_etcd_reports, without_stray_sqlite
+from holdfast.planning.node_facts import abandoned_error, main_etcd, merge_etcd_reports, without_stray_sqlite
 from holdfast.planning.waiting import next_wait
 from holdfast.transports.base import Transport, placement_of
 
@@ -82,6 +82,7 @@ def query_nodes(
     *,
     cluster_id: str = "ID",
     is_urgent: bool = False,
+    mark_abandoned: Callable[[NodeReports], NodeReports] = lambda reports: reports,
 ) -> Pending | NodeFacts:
     """Poll the nodes once, and require at least one running etcd member. `cluster_id` is used in hints.
 
@@ -102,6 +103,9 @@ def query_nodes(
         )
     if not reports.etcds:
         raise reports.no_response_error(cluster_id)
+    reports = mark_abandoned(reports)
+    if not reports.nodes and (abandonment := reports.etcds[0].abandoned):
+        raise abandoned_error([report.node for report in reports.etcds], abandonment, cluster_id)
     reaches = tuple(each.wal_reach_s for each in reports.etcds if each.wal_reach_s)
     return NodeFacts(
         surveys=reports.surveys, etcd=reports.etcd, nodes=reports.nodes, wal_reaches_s=reaches, reports=reports

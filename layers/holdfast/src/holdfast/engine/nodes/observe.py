@@ -3,10 +3,12 @@
 from collections.abc import Iterator, Sequence
 from contextlib import closing
 from dataclasses import dataclass
+from functools import partial
 from typing import cast
 
 from holdfast.distributions import distribution_of
 from holdfast.distributions.base import Distribution
+from holdfast.engine.nodes.abandoned import with_abandoned
 from holdfast.engine.nodes.etcd_access import check_server_token, etcd_secret_name
 from holdfast.engine.nodes.node_facts import NodeReports, inspect_nodes, query_nodes
 from holdfast.engine.optional_services import capturing
@@ -85,7 +87,14 @@ def observe_cluster(
                 inspect_nodes(transport, driver, run_id, pending, services.clock, is_urgent=is_urgent), driver, services
             )
         node_facts = query_nodes(
-            transport, driver, run_id, pending, services.clock, cluster_id=spec.id, is_urgent=is_urgent
+            transport,
+            driver,
+            run_id,
+            pending,
+            services.clock,
+            cluster_id=spec.id,
+            is_urgent=is_urgent,
+            mark_abandoned=partial(with_abandoned, services.reader, spec),
         )
     if isinstance(node_facts, Pending):
         return node_facts

@@ -14,9 +14,11 @@ A member is blamed only if it differs from a majority whose members do not diffe
 Hashing may take three seconds, or eight if a member is down or corrupt. If it times out, or etcd compacts meanwhile, a
 note says so. The cure and the plan of a replacement then warn you to compare the hashes yourself.
 
-The revisions of two histories are not comparable. Holdfast keeps the side that has more members, unless it has started
-again empty under the same cluster id. Between equal sides, the backups' cluster id decides. If that leaves a tie, you
-choose. Sides that share a cluster id and have no majority are rebuilt by a restore, which saves each as a backup.
+An etcd that a recorded restore has abandoned always loses. Otherwise the revisions of two histories are not comparable.
+Holdfast keeps the side that has more members, unless it has started again empty under the same cluster id. Between
+equal sides, the backups' cluster id decides. You choose if that leaves a tie, or if the smaller side may come from a
+restore of which there is no record. Sides that share a cluster id and have no majority are rebuilt by a restore, which
+saves each as a backup.
 """
 
 from collections.abc import Iterator
@@ -25,8 +27,10 @@ from dataclasses import replace
 from holdfast.models.health import CureCommand, Effects
 from holdfast.planning.backups.corruption import alarmed_members, has_unattributed_corruption, has_unequal_members
 from holdfast.planning.lifecycle.data_loss import describe_loss
-from holdfast.planning.node_facts import claim_to_cluster
+from holdfast.planning.lifecycle.standing import is_bumped
+from holdfast.planning.node_facts import claim_to_cluster, etcd_sides
 from holdfast.planning.outages.evidence import names
+from holdfast.planning.outages.newest_writes import describe_abandoned, describe_newest
 from holdfast.planning.outages.outage_facts import OutageFacts, common_revision, highest_revision, is_behind_backup
 from holdfast.planning.outages.proof import combined_proof
 from holdfast.planning.outages.repairs import Nodes
@@ -57,6 +61,31 @@ from holdfast.planning.text.figures import human_bytes, plural
 from holdfast.planning.text.name_lists import join_all
 
 
+def returned_members(facts: OutageFacts) -> Verdict | None:
+    """A replacement stops the member and keeps its data, so the abandoned etcd needs no step of its own."""
+    marks = {report.node: report.abandoned for report in facts.observed.etcds if report.abandoned}
+    returned = [node for node in facts.nodes if node.name in marks]
+    if not returned:
+        return None
+    sides = etcd_sides([report for report in facts.observed.etcds if report.abandoned])
+    evidence = tuple(describe_abandoned(side, facts.newest_writes, marks[side[0].node].revision) for side in sides)
+    problem = f"etcd is split: the restore {marks[returned[0].name].run_id} abandoned the etcd on {names(returned)}"
+    verdict = Verdict("etcd_split", problem, "repair", nodes=returned, evidence=evidence, is_whole_sentence=True)
+    salvage = "To get objects out of that data, use `holdfast snapshot salvage` and `holdfast snapshot get`."
+    if not facts.observed.seen_voters().has_quorum or facts.observed.lost_data or is_behind_backup(facts):
+        advice = (
+            f"The restored etcd is not serving its data. Stop the abandoned one, so that clients cannot write "
+            f"to it, and check again. {salvage}"
+        )
+        return replace(verdict, advice=advice, commands=(*stop_members(returned), recheck_command(facts)))
+    advice = (
+        f"Keep the restored etcd on {names(kept_nodes(facts.nodes))}, and join {names(returned)} to it. Until then, "
+        f"clients may write to either. {salvage}"
+    )
+    commands = tuple(replace_command(facts, node) for node in returned)
+    return replace(verdict, cure="replace_member", advice=advice, commands=commands)
+
+
 def split_etcd(facts: OutageFacts) -> Verdict | None:
     etcds, kept = facts.observed.etcds, kept_nodes(facts.nodes)
     strays = [node for node in facts.nodes if node.status and node not in kept]
@@ -65,10 +94,12 @@ def split_etcd(facts: OutageFacts) -> Verdict | None:
     backup = kept[0].files
     recorded = backup.manifest.source.etcd_cluster_id if backup else ""
     evidence = ["revisions: " + ", ".join(f"{each.node} {each.status.revision}" for each in etcds)]
-    evidence += _own_writes(strays)
+    newest = [line for side in etcd_sides(etcds) for line in describe_newest(side, facts.newest_writes)]
+    may_be_restored = _may_be_restored(facts, strays, kept)
+    evidence += newest if may_be_restored else _own_writes(strays)
     has_one_id = len({each.cluster_id for each in etcds}) == 1
-    if not has_one_id and (original := [each.node for each in etcds if each.cluster_id == recorded]):
-        evidence.append(f"the backups have the cluster id of {join_all(original)}")
+    if backup and not has_one_id and (original := [each.node for each in etcds if each.cluster_id == recorded]):
+        evidence.append(f"the backup {backup.manifest.backup_id} has the cluster id of {join_all(original)}")
     problem = f"etcd is split: the data on {names(strays)} is separate from the data on {names(kept)}"
     if len({each.cluster_id for each in etcds}) == len(etcds) > 2:
         problem = f"etcd is split: each of {join_all(sorted(each.node for each in etcds))} runs a separate etcd"
@@ -83,11 +114,18 @@ def split_etcd(facts: OutageFacts) -> Verdict | None:
         )
         command = restore_command(facts, "cluster_healthy")
         return replace(verdict, cure="restore_own_data", advice=advice, commands=(command,))
-    if max(claims[node.name] for node in strays) == max(claims.values()):
-        advice = (
-            "Neither a majority nor a backup shows which side is the cluster, and their revisions are not comparable. "
-            "Choose one. On the others, stop etcd, and move its member folder to a safe place. Then check again."
+    if may_be_restored or max(claims[node.name] for node in strays) == max(claims.values()):
+        reason = (
+            "Neither a majority nor a backup shows which side is the cluster, and their revisions are not comparable."
         )
+        if may_be_restored:
+            reason = (
+                "Size does not show which side is the cluster: after a restore, the smaller one has the new writes."
+            )
+        else:
+            verdict = replace(verdict, evidence=(evidence[0], *newest, *evidence[1:]))
+        advice = f"{reason} Choose one. On the others, stop etcd, and move its member folder to a safe place."
+        advice += " Then check again."
         return replace(verdict, advice=advice, commands=(recheck_command(facts),))
     advice = (
         f"Keep the etcd on {names(kept)}. What was written only on {names(strays)} leaves the cluster. To get those "
@@ -102,6 +140,21 @@ def split_etcd(facts: OutageFacts) -> Verdict | None:
         rejoin = rejoin.model_copy(update={"effects": Effects(removes=(strays[0].name,))})
         return replace(verdict, cure="replace_member", advice=advice, commands=(*stop_members(strays), rejoin))
     return replace(verdict, advice=advice, commands=(*stop_members(strays), recheck_command(facts)))
+
+
+def _may_be_restored(facts: OutageFacts, strays: Nodes, kept: Nodes) -> bool:
+    """Return whether a restore of which there is no record may have abandoned the larger side.
+
+    Without any history, only a stray that is far behind, as after a wipe, is known not to be the cluster.
+    """
+    reached = max(node.status.revision for node in kept if node.status)
+    revisions = [node.status.revision for node in strays if node.status]
+    if facts.is_registered:
+        return any(is_bumped(reached, revision) for revision in revisions)
+    began = {report.node: report.contents.created_at for report in facts.observed.etcds if report.contents}
+    founded = facts.observed.data_began
+    are_younger = all(founded and (at := began.get(node.name)) and at > founded for node in strays)
+    return not are_younger and 2 * max(revisions) >= reached
 
 
 def _own_writes(strays: Nodes) -> Iterator[str]:

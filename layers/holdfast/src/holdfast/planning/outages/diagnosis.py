@@ -13,6 +13,8 @@ The causes in the order of their precedence, each with its meaning and its cure:
   backup, or the running etcd has another database open than its settings name.
   Cure: Mount the disk, or put the setting back. If the present folder has a log too and the quorum is lost, a
   restore's plan shows whether that log continues the backup.
+- `etcd_split`: Members that a restore left out are back, and run the etcd that it abandoned. Cure: Replace each, which
+  keeps its data on its node.
 - `etcd_split`: Nodes run separate etcds, as after a wipe or a manual restore of single members. Or a member does not
   start because its data differs from its peers'. Cure: Keep one side, save the other's data, and let it rejoin. Save
   and compare a member that differs before you replace it.
@@ -245,6 +247,7 @@ _PRECEDENCE: tuple[Cause | Callable[[OutageFacts], Verdict | None], ...] = (
     _unfinished,
     _unsafe_restart,  # it would undo any other cure
     "data_misplaced",  # looks like a split or a loss, but the data may be safe
+    data_verdicts.returned_members,
     data_verdicts.split_etcd,
     data_verdicts.unseen_split,
     member_verdicts.blank_machines,

@@ -1,5 +1,6 @@
 """What a diagnosis is made from, and what that shows about the data."""
 
+from collections.abc import Mapping
 from dataclasses import dataclass, field
 from functools import cached_property
 
@@ -9,6 +10,7 @@ from holdfast.models.health import Cause, DataState
 from holdfast.models.restore_source import RestoreSource
 from holdfast.planning.backups.corruption import has_unattributed_corruption, has_unequal_members
 from holdfast.planning.outages.evidence import names
+from holdfast.planning.outages.newest_writes import NewestWrites
 from holdfast.planning.outages.node_health import InspectedNode
 from holdfast.planning.outages.repairs import Nodes
 from holdfast.planning.outages.unseen import (
@@ -43,6 +45,7 @@ class OutageFacts:
     predecessor: BackupEntry | None = None  # an import of the cluster that ran here before this one was set up
     copies_files: bool = False  # a replacement can give a blank machine the files of another node
     is_registered: bool = True  # otherwise Holdfast cannot know of any backups
+    newest_writes: Mapping[str, NewestWrites] = field(default_factory=dict)  # by node, if etcd is split
 
     @cached_property
     def voters(self) -> Tally:

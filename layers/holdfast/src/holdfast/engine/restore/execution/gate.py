@@ -14,6 +14,7 @@ from functools import cached_property
 
 from holdfast.distributions import distribution_of
 from holdfast.distributions.base import Distribution
+from holdfast.engine.nodes.abandoned import with_abandoned
 from holdfast.engine.nodes.node_facts import RECHECK, NodeReports, recheck_members
 from holdfast.engine.restore.execution import gate_keys
 from holdfast.engine.restore.present import emergency
@@ -187,6 +188,8 @@ class Gate:
         if isinstance(answer, Pending):
             return self._wait(poll.model_copy(update={"query": query, "nodes": answer}), answer.wait_s)
         reports, differences = answer
+        if not past_no_return(self._plan, self._journal):  # from then on, the newest restore is this one
+            reports = with_abandoned(services.reader, self._spec, reports)
         assumed = (self._assumptions() or Assumptions()).datastore
         seen = inspection_of(services.reader, self._plan, self._journal, reports, assumed, now - poll.since)
         seen = replace(

@@ -11,6 +11,7 @@ from holdfast.engine.catalogue.plans import describe_backup
 from holdfast.engine.catalogue.signing import load_signed
 from holdfast.engine.catalogue.standing import read_standings, standing_findings
 from holdfast.engine.drills.history import failed_drill_of
+from holdfast.engine.nodes.abandoned import with_abandoned
 from holdfast.engine.nodes.machines import untrusted_failures
 from holdfast.engine.nodes.node_facts import NodeReports, begin_survey, inspect_nodes
 from holdfast.engine.nodes.node_steps import MAX_ATTEMPTS, new_step, parse_step_report, poll_short_steps
@@ -103,6 +104,7 @@ def observe_for_restore(
                 return StartedPoll(wait_s=reports.wait_s, since=poll.since if poll else now, nodes=reports)
             if not reports.surveys and not (only_diagnoses and any(map(has_responded, reports.failures))):
                 raise silence_error(services, spec, reports, backup)
+            reports = with_abandoned(services.reader, spec, reports)
             surveyed = Pending(
                 stage="told",
                 wait_s=1,
@@ -246,7 +248,9 @@ def _observed_cluster(
     if tolerates_split:
         etcds, failures = main_etcd(etcds), (*failures, *stray_failures(etcds))
     reports = NodeReports(surveyed.surveys, etcds, failures, ())
-    etcd = reports.etcd if reports.etcds else None
+    etcd = reports.etcd if reports.nodes else None
+    if etcd is None:
+        failures = (*failures, *stray_failures(etcds))
     members = (etcd.members if etcd else ()) or listed_by_peers(etcd, peers_in(facts))
     etcd = etcd.model_copy(update={"members": members, "digests": digests_in(facts, reports.nodes)}) if etcd else None
     return ObservedCluster(

@@ -1,11 +1,12 @@
 """Gather what the diagnosis of an outage needs besides the nodes' reports (planning/outages/diagnosis.py decides)."""
 
-from collections.abc import Callable, Iterable, Sequence
+from collections.abc import Callable, Iterable, Mapping, Sequence
 from dataclasses import replace
 
 from holdfast.distributions import distribution_of
 from holdfast.engine.catalogue.standing import read_standings
 from holdfast.engine.nodes.machines import FOR_DIAGNOSIS, left_out_notes
+from holdfast.engine.restore.inspection.newest_writes import read_newest_writes
 from holdfast.engine.restore.inspection.observe import (
     load_first_usable,
     newest_backup_for_node,
@@ -27,6 +28,7 @@ from holdfast.planning.outages.changes import was_healthy
 from holdfast.planning.outages.controls import NodeControls
 from holdfast.planning.outages.deleted_objects import landmark_notes
 from holdfast.planning.outages.diagnosis import OutageFacts, diagnose_outage
+from holdfast.planning.outages.newest_writes import NewestWrites
 from holdfast.planning.outages.node_health import InspectedNode
 from holdfast.planning.outages.other_cluster import import_of_predecessor
 from holdfast.planning.restores.checks.lost_data import live_sample
@@ -77,7 +79,9 @@ def inspect_hosts(
         node: newest_backup_for_node(services, spec.id, node) or template
         for node in nodes_without_files(spec, observed)
     }
-    observed = _with_deletions(_diagnose(services, spec, observed, ranked, files, is_registered=is_registered), files)
+    writes = read_newest_writes(services, spec, observed, query_id, wait)
+    observed = _diagnose(services, spec, observed, ranked, files, is_registered=is_registered, writes=writes)
+    observed = _with_deletions(observed, files)
     observed = with_applications_checked(services, spec, with_notes(observed, left_out_notes(found)), query_id, wait)
     return observed, {node: backup for node, backup in newest.items() if backup}
 
@@ -122,6 +126,7 @@ def _diagnose(
     files: ChosenBackup | None,
     *,
     is_registered: bool = True,
+    writes: Mapping[str, NewestWrites] | None = None,
 ) -> ObservedCluster:
     now = services.clock()
     observed = with_diagnosis(services, spec, observed, ranked)
@@ -133,6 +138,7 @@ def _diagnose(
         stored=None if is_serving else best_stored(services, spec, ranked, observed),
         before_fall=backup_before_fall(ranked, live.keys if live else None),
         is_registered=is_registered,
+        newest_writes=writes or {},
     )
     if _reaches_hosts(spec):
         facts = _with_hosts(services, facts, ranked, files)

@@ -26,6 +26,7 @@ from holdfast.models.run import Pending, RunRecord
 from holdfast.planning.lifecycle.catalog_key import catalog_prefix, is_restore_key, restore_key
 from holdfast.planning.lifecycle.standing import verified_entries
 from holdfast.planning.naming import backup_prefix, parse_backup_id
+from holdfast.planning.node_facts import without_abandoned
 from holdfast.planning.restores.approvals.gate import (
     GateFacts,
     Inspection,
@@ -118,6 +119,7 @@ def inspect_unless_down(
 
 def one_cluster(reports: NodeReports, assumed: Datastore | None) -> ObservedCluster:
     """Return the members of the assumed etcd cluster or, if none responds, of the one with the highest revision."""
+    reports = replace(reports, etcds=without_abandoned(reports.etcds))
     best = max(
         reports.etcds,
         key=lambda each: (assumed is not None and each.cluster_id == assumed.cluster_id, each.status.revision),
@@ -147,7 +149,7 @@ def inspection_of(
         assumed=assumed,
         datastore=datastore_of(one_cluster(reports, assumed), plan),
         unseen=tuple(sorted(node for node in changed if node in unreachable or node not in readable)),
-        is_split=len({each.cluster_id for each in reports.etcds}) > 1,
+        is_split=len({each.cluster_id for each in without_abandoned(reports.etcds)}) > 1,
         is_saved=emergency is not None and emergency.state not in ("unsealed", "damaged"),
         waited=waited,
         returned=returned_nodes(plan.source, reports.surveys),

@@ -1,14 +1,16 @@
 """Reading and extending a cluster's restore history (planning/restores/inspection/history.py)."""
 
+import re
 from collections.abc import Iterable
 from dataclasses import replace
 
-from holdfast.engine.catalogue.catalog import load_manifest, stored_backup_ids
+from holdfast.engine.catalogue.catalog import load_manifest, newest_verified, stored_backup_ids
 from holdfast.engine.services import Services
 from holdfast.errors import PermanentError
 from holdfast.models.data_copy import DataCopy
 from holdfast.models.restore import RestorePlan
 from holdfast.planning.restores.approvals.gate import restored_revision
+from holdfast.planning.restores.inspection.abandoned import FinalRestore, Proof, final_keys
 from holdfast.planning.restores.inspection.history import (
     MAX_REVISION,
     PastRestore,
@@ -25,6 +27,7 @@ from holdfast.storage.base import ObjectReader
 
 # The newest backups show the revisions of restores that are not in the history, such as manual ones.
 _RECENT_BACKUPS = 5
+_ETCD_ID = re.compile(r"[0-9a-f]{1,16}")
 
 
 def read_history(reader: ObjectReader, cluster_id: str) -> tuple[PastRestore, ...]:
@@ -54,7 +57,40 @@ def record_restore(services: Services, plan: RestorePlan, history: tuple[PastRes
         return
     found = plan.assumes.datastore.revision if plan.assumes and plan.assumes.datastore else 0
     entry = PastRestore(next_serial(history, services.clock()), max(found, restored_revision(plan)), plan.run_id)
-    services.writer.put(history_key(plan.cluster_id, entry), b"", content_type="text/plain")
+    final = _final_restore(services.reader, plan, found)
+    for key in (*final_keys(plan.cluster_id, final), history_key(plan.cluster_id, entry)):
+        services.writer.put(key, b"", content_type="text/plain")
+
+
+def _final_restore(reader: ObjectReader, plan: RestorePlan, found: int) -> FinalRestore:
+    """`found` is the revision of the members that responded. If none did, only backups know their cluster id."""
+    running = plan.assumes.datastore if plan.assumes else None
+    backups = {plan.backup_id, newest_verified(reader, plan.cluster_id)}
+    ids = {
+        running.cluster_id if running else "",
+        *(_etcd_id(reader, plan.cluster_id, name) for name in backups if name),
+    }
+    proof: Proof = "nodes"
+    if restored_revision(plan) > plan.revision:
+        proof = "revision"
+    elif any(step.script == "rebuild" for step in plan.steps):  # with a new cluster token
+        proof = "id"
+    steps = () if plan.rancher else plan.steps
+    return FinalRestore(
+        run_id=plan.run_id,
+        proof=proof,
+        start=restored_revision(plan) or found,
+        left_at=max(found, plan.revision),
+        former_ids=frozenset(filter(_ETCD_ID.fullmatch, ids)),
+        nodes=frozenset(command.node for step in steps if step.no_return for command in step.commands),
+    )
+
+
+def _etcd_id(reader: ObjectReader, cluster_id: str, backup: str) -> str:
+    try:
+        return load_manifest(reader, cluster_id, backup)[0].source.etcd_cluster_id
+    except PermanentError:
+        return ""
 
 
 def record_dropped(services: Services, plan: RestorePlan, stored: Iterable[DataCopy]) -> None:

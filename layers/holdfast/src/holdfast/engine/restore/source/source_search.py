@@ -35,7 +35,7 @@ from holdfast.planning.backups.backup_plan import raise_if_refused
 from holdfast.planning.backups.corruption import has_unequal_members
 from holdfast.planning.lifecycle.standing import choose_latest
 from holdfast.planning.naming import backup_id, run_id
-from holdfast.planning.node_facts import stray_failures
+from holdfast.planning.node_facts import stray_failures, without_abandoned
 from holdfast.planning.outages.plan_findings import TWO_HISTORIES, check_repairs, cure_hint
 from holdfast.planning.restores.checks.advised_restore import advised_restore
 from holdfast.planning.restores.checks.restore_findings import override_and_sort
@@ -235,7 +235,7 @@ def _new_search(
     ranked = read_standings(services.reader, spec.id, services.clock(), drills=False)
     stored = best_stored(services, spec, ranked, observed, reads_log=reads_log, allow=allow)
     history = own_history(services, spec.id, ranked, stored.revision if stored else 0, observed.surveys)
-    is_split = bool(stray_failures(observed.etcds)) or has_unequal_members(observed.etcd)
+    is_split = bool(stray_failures(without_abandoned(observed.etcds))) or has_unequal_members(observed.etcd)
     return SourceSearch(
         history=history,
         stored=stored,

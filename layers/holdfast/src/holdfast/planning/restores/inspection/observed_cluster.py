@@ -145,6 +145,10 @@ class ObservedCluster:
     def survey_of(self, node: str) -> NodeSurvey | None:
         return next((survey for survey in self.surveys if survey.node == node), None)
 
+    def is_abandoned(self, node: str) -> bool:
+        """Return whether the node runs an etcd that a restore has abandoned."""
+        return any(report.abandoned for report in self.etcds if report.node == node)
+
     def voters(self) -> Tally:
         """Count etcd's voters, including those that work where Holdfast cannot log in."""
         seen, unseen = self.seen_voters(), [each for each in self.unseen_members() if each.is_voter]

@@ -163,12 +163,16 @@ def reported_copies(observed: ObservedCluster) -> Iterator[DataCopy]:
     statuses = {each.node: each.status for each in observed.etcds}
     if not statuses and observed.etcd:
         statuses = {observed.nodes.get(each.member_id, each.endpoint): each for each in observed.etcd.statuses}
-    yield from (_member_copy(observed, node, status) for node, status in statuses.items())
+    yield from (
+        _member_copy(observed, node, status) for node, status in statuses.items() if not observed.is_abandoned(node)
+    )
     chosen = chosen_folders(observed)
     for copy in folder_copies(observed) if needs_other_data(observed) else ():
         is_eligible = copy in chosen.values() or copy.objection
         yield copy if is_eligible else copy.model_copy(update={"objection": "doubted"})
     for node in (each.node for each in observed.surveys if each.etcd and each.node not in chosen):
+        if observed.is_abandoned(node):
+            continue
         status, facts = statuses.get(node), observed.facts.get(node)
         if status is None and facts is None:
             yield DataCopy(kind="file", name=node, condition="unreachable")

@@ -92,7 +92,7 @@ def data_on_nodes(observed: ObservedCluster) -> list[NodeData]:
     found, folders = [], chosen_folders(observed)
     for survey in observed.surveys:
         status, facts = statuses.get(survey.node), observed.facts.get(survey.node)
-        if survey.etcd is None or survey.etcd.name in corrupt_names:
+        if survey.etcd is None or survey.etcd.name in corrupt_names or observed.is_abandoned(survey.node):
             continue
         if copy := folders.get(survey.node):
             found.append(NodeData(survey.node, files_of(observed, copy).db_size, f"{copy.folder}/snap/db", folder=copy))
@@ -128,6 +128,7 @@ def all_logs(observed: ObservedCluster) -> list[NodeData]:
         NodeData(each.node, facts.wal_size, f"{each.etcd.host_data_dir}/member/wal", is_log=True)
         for each in observed.surveys
         if each.etcd and (facts := observed.facts.get(each.node)) and facts.wal_size
+        if not observed.is_abandoned(each.node)
     ]
 
 
