@@ -77,6 +77,7 @@ FINALES = {
     "deletion-is-undone",
     "lagging-member-is-forced",
     "lagging-member-survives",
+    "lost-members-return",
     "members-diverge",
     "plan-of-a-deposed-leader-is-declined",
     "quorum-is-lost-after-a-clean-up",

@@ -179,7 +179,7 @@ class Nodes(MemoryTransport):
 
     def _leader(self, etcd: Etcd) -> int:
         voters = [name for name, host in self.cluster.hosts.items() if host.data is etcd and host.runs(ETCD)]
-        return etcd.member_id(voters[0]) if self.cluster.etcd is etcd else 0
+        return etcd.member_id(voters[0]) if 2 * len(voters) > len(etcd.members) else 0
 
     def _snapshot(self, host: Host, command: Command) -> CommandResult:
         if host.data is None or not (host.runs(ETCD) or "database_file" in command.values):
@@ -401,6 +401,8 @@ class Nodes(MemoryTransport):
 
     def _join_files(self, host: Host, _: Values) -> Report:
         host.data, host.crashed = self.cluster.etcd, False
+        if host.data and host.name not in host.data.members:
+            host.data.members += (host.name,)
         return {"changed": True}
 
     def _promote(self, host: Host, _: Values) -> Report:

@@ -82,3 +82,15 @@ def test_data_goes_to_the_user_of_the_unit(node: RestoreNode) -> None:
     node.stubs |= {"id": f"echo {pwd.getpwnam('nobody').pw_uid}", "chown": f'echo "$*" >>{node.folder}/owners'}
     node.run_ok("enable_units")
     assert f"-R 65534:65534 {node.data}/member" in (node.folder / "owners").read_text()
+
+
+@pytest.mark.parametrize("state", ["active", "activating", "inactive"])
+def test_a_rollback_starts_only_a_unit_that_was_running(tmp_path: Path, state: str) -> None:
+    file = tmp_path / "state"
+    file.write_text(state)
+    systemctl = f"case $1 in is-active) cat {file} ;; stop) echo inactive >{file} ;; start) echo active >{file} ;; esac"
+    node = RestoreNode(tmp_path / "node", "dash", stubs={"systemctl": systemctl})
+    (tmp_path / "run").mkdir()
+    for script in ("stop_unit", "stop_unit", "put_unit_back"):  # a step may be repeated
+        node.run_ok(script, root=str(tmp_path), run_id="run-1")
+    assert file.read_text().strip() == ("inactive" if state == "inactive" else "active")

@@ -61,11 +61,17 @@ def test_a_file_that_the_control_plane_needs_blocks_the_plan_unless_the_machine_
 def test_what_the_restore_or_a_program_creates_is_not_missed() -> None:
     created = pod(
         "kube-apiserver",
-        *(("DirectoryOrCreate", "/etc/a.conf"), ("FileOrCreate", "/etc/b.conf"), ("Directory", "/etc/c")),
+        *(("DirectoryOrCreate", "/etc/a.conf"), ("FileOrCreate", "/etc/b.lock"), ("Directory", "/etc/c")),
         *(("File", "/var/log/audit.log"), ("Socket", "/opt/kms.socket"), ("", "/opt/kms.sock"), ("", "/etc/conf.d")),
         ("File", "/etc/kubernetes/pki/ca.crt"),
     )
-    assert on_an_empty_machine(machine(created, pod("other", ("File", "/etc/b.conf")), kubelet('resolvConf: ""'))) == []
+    assert on_an_empty_machine(machine(created, kubelet('resolvConf: ""'))) == []
+
+
+def test_a_file_that_kubelet_would_create_empty_is_missed_but_blocks_nothing() -> None:
+    balancer = pod("haproxy", ("FileOrCreate", "/etc/haproxy/haproxy.cfg"), ("FileOrCreate", "/var/log/haproxy.log"))
+    (finding,) = on_an_empty_machine(machine(balancer, pod("kube-apiserver", ("File", "/etc/haproxy/haproxy.cfg"))))
+    assert (finding.level, "haproxy.cfg" in finding.text, ".log" in finding.text) == ("warn", True, False)
 
 
 def test_a_generated_resolver_file_is_replaced_only_if_it_is_absent() -> None:

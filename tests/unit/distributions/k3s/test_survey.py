@@ -10,7 +10,7 @@ import pytest
 from builders.frames import framed_output, parse_outcome
 from holdfast import node
 from holdfast.distributions import distribution_of
-from holdfast.distributions.k3s.survey import FORMAT
+from holdfast.distributions.k3s.survey import FORMAT, moved_data_problem, product_data_dir
 from holdfast.models.command import CommandResult
 from holdfast.models.node import NodeSurvey
 from holdfast.transports.steps import assignments
@@ -197,3 +197,32 @@ def test_bundle_includes_api_server_policies(tmp_path: Path) -> None:
     found = run_survey(tmp_path, 1, {UNIT: ARGUMENTS, policy: "kind: Policy\n", f"{DATA}/server/db/state": ""})
     assert policy in found.bundle_paths
     assert not [path for path in found.bundle_paths if "/db/" in path]
+
+
+@pytest.mark.parametrize(
+    ("urls", "expected"),
+    [
+        ("https://127.0.0.1:2382", "https://127.0.0.1:2382"),
+        ("https://0.0.0.0:2381", "https://10.0.0.1:2381"),
+        ("https://[::]:2381/", "https://10.0.0.1:2381"),
+        ("http://127.0.0.1:1,https://[::1]:2382", "https://[::1]:2382"),
+        ("https://$(reboot):1", "https://10.0.0.1:2379"),
+    ],
+)
+def test_the_survey_has_the_url_of_etcds_http_api(urls: str, expected: str) -> None:
+    assert survey(f"{CONFIGURATION}listen-client-http-urls: {urls}\n", datastore="etcd").etcd_http_url == expected
+
+
+@pytest.mark.parametrize(
+    ("settings", "data", "wal"),
+    [
+        (f"wal-dir: {DATA}/server/db/etcd/member/wal/", f"{DATA}/server/db/etcd", None),
+        ("wal-dir: /ssd/wal", f"{DATA}/server/db/etcd", "/ssd/wal"),
+        ("data-dir: /ssd/data\nwal-dir: /ssd/wal", "/ssd/data", "/ssd/wal"),
+    ],
+)
+def test_etcds_folders_come_from_its_own_configuration(settings: str, data: str, wal: str | None) -> None:
+    found = survey(f"{CONFIGURATION}{settings}\n", datastore="etcd")
+    assert found.etcd
+    assert (found.etcd.host_data_dir, found.etcd.wal_dir, product_data_dir(found.etcd)) == (data, wal, DATA)
+    assert bool(moved_data_problem(found)) == data.startswith("/ssd")

@@ -144,7 +144,6 @@ def test_restore_of_a_down_cluster_is_not_refused() -> None:
     [
         ({"etcd": None}, "has none"),
         ({"apiserver": None}, "had an API server"),
-        ({"own": {"wal_dir": "/ssd/wal"}}, "/ssd/wal"),
     ],
 )
 def test_host_with_an_unexpected_layout_is_refused(changes: dict[str, Any], expected: str) -> None:

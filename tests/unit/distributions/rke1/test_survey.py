@@ -95,7 +95,9 @@ def test_node_name_falls_back_to_the_member_name() -> None:
 
 
 def test_separate_wal_directory_is_reported() -> None:
-    assert survey(etcd=f"{ETCD}argument=--wal-dir=/ssd/wal\n").own == {"wal_dir": "/ssd/wal"}
+    layout = survey(etcd=f"{ETCD}argument=--wal-dir=/ssd/wal\n").etcd
+    assert layout
+    assert layout.wal_dir == "/ssd/wal"
 
 
 def test_worker_has_no_member() -> None:

@@ -16,6 +16,8 @@ StepKey = Annotated[str, StringConstraints(pattern=r"^[A-Za-z0-9][A-Za-z0-9_.-]{
 NodePath = Annotated[str, StringConstraints(pattern=r"^/[^\x00-\x1f\x7f]{0,1000}$")]
 # A key in `NodeSurvey.own`, where earlier releases can read it: the URL of etcd's HTTP API, if it has its own port.
 HTTP_URL = "etcd-http-url"
+# Another: on an agent of K3s or RKE2, the URL of the server that it joins; "" if no setting names one.
+AGENT_URL = "agent-url"
 TOOLS = (
     *("curl", "zstd", "gzip", "sha256sum", "md5sum", "base64", "tar", "timeout", "setsid", "openssl"),
     *("crictl", "docker", "ctr", "etcdctl", "kubectl"),
@@ -57,6 +59,12 @@ class EtcdLayout(Model):
     # The server and peer certificates of an etcd on the host.
     own_certificates: tuple[NodePath, ...] = ()
     quota_bytes: int = Field(default=0, exclude_if=lambda value: not value)  # 0 if it is unknown or turned off
+    # The write-ahead log's folder on the host, if --wal-dir takes it out of the data directory.
+    wal_dir: NodePath | None = Field(default=None, exclude_if=lambda value: value is None)
+
+    @property
+    def wal_folder(self) -> str:
+        return self.wal_dir or f"{self.host_data_dir}/member/wal"
 
     @property
     def is_sqlite(self) -> bool:

@@ -2,26 +2,13 @@
 # Poll etcd's events as etcd/watch.py does, through the member's JSON gateway, and upload them. They contain Secrets,
 # so they never appear in the output, which Systems Manager stores.
 #
-# Variables: http_url (or a function etcd_url), ca, cert, key_file, first (0: the current revision), max_backlog,
+# Variables: http_url, ca, cert, key_file, first (0: the current revision), max_backlog,
 # max_db_size (0: none), max_bytes, watch_s. Secret: events_url.
 MAX_LEASES=200
 
 call_etcd() { # PATH BODY SECONDS; replaces the shell, so that $! is curl
 	exec curl -q -sS -g -N --noproxy '*' --max-time "$3" --cacert "$ca" --cert "$cert" --key "$key_file" \
 		--request POST --data "$2" "$http_url/v3/$1"
-}
-
-# CLIENT-URL: print the URL of that member's JSON gateway. With --listen-client-http-urls, as in OpenShift 4.23 and
-# later, client URLs serve only gRPC.
-gateway_of() {
-	separate=$(grep -ls -e '--listen-client-http-urls=' /proc/[0-9]*/cmdline | while IFS= read -r each; do
-		tr '\0' '\n' <"$each" | grep '^--advertise-client-urls=' | grep -qF "$1" && tr '\0' '\n' <"$each"
-	done 2>/dev/null | sed -n 's|^--listen-client-http-urls=\(https://[^,]*\).*|\1|p' | head -n 1)
-	case $separate in
-	"") echo "$1" ;;
-	https://0.0.0.0:* | 'https://[::]:'*) echo "${1%:*}:${separate##*:}" ;;
-	*) echo "$separate" ;;
-	esac
 }
 
 ask() { # PATH BODY: set $response
@@ -84,7 +71,6 @@ prepare_work_dir
 check_url "$events_url"
 # A step's directory is normally kept for two days, but there is a new one for every poll.
 find .. -maxdepth 1 -type d -name 'capture-*' -mmin +10 -exec rm -rf {} +
-if [ -n "$http_url" ]; then http_url=$(gateway_of "$http_url"); else http_url=$(etcd_url); fi
 ask maintenance/status '{}'
 field version && version=$value
 db_size=$(printf '%s\n' "$response" | values_of dbSizeInUse) # since etcd 3.4

@@ -105,7 +105,7 @@ all_sections() {
 	[ -n "$problem" ] || ask status endpoint status -w json
 	[ "$code" -eq 0 ] || return # the other queries would be useless, and may be slow
 	ask_the_rest
-	cd "${data_dir:-}/member/wal" 2>/dev/null || return
+	cd "${wal_folder:-${data_dir:-}/member/wal}" 2>/dev/null || return
 	set -- *.wal
 	[ $# -le 12 ] || shift $(($# - 12))
 	text_section wal "$(stat -c '%Y %n' -- "$@" 2>/dev/null)"

@@ -4,7 +4,8 @@
 # Variables: peers (lines of "PEER_URL [CLIENT_URL]"), seen_peers (peer URLs that need no query), etcd_ca, etcd_cert and
 # etcd_key. With finds_peers, the member list is unknown or in doubt, so the node's own files name further members.
 # With only_peers, restore/facts.sh runs no other probe. With digest_at, the node's own member is hashed, which
-# needs hash_s, etcd_url, own_peer_url, peer_ca, peer_cert, peer_key and etcd_config (it may name the HTTP API's URL).
+# needs hash_s, etcd_url, own_peer_url, peer_ca, peer_cert and peer_key. http_port is set if etcd serves HTTP on a port
+# of its own, as the node's member does at etcd_url.
 PEER_S=2
 MAX_PEERS=12
 
@@ -15,8 +16,7 @@ post_etcd() { # CLIENT_URL PATH [BODY]
 }
 
 probe_digest() { # the read makes the member catch up, so it has to come first
-	url=$(sed -n 's|^listen-client-http-urls:[^h]*\(https://[][0-9A-Za-z.:-]*\).*|\1|p' "$etcd_config" 2>/dev/null)
-	url=${url:-${etcd_url%/}}
+	url=${etcd_url%/}
 	reached=$(post_etcd "$url" kv/range '{"key":"AA=="}' | number revision)
 	PEER_S=$hash_s request="{\"revision\":$digest_at}" last_s=$(($(uptime_s) + hash_s))
 	response=$(post_etcd "$url" maintenance/hashkv "$request")
@@ -73,6 +73,7 @@ start_peer_probes() { # FILE: probe the members in it that are new
 	while read -r url client; do
 		url=${url%/}
 		case $url in *[!][A-Za-z0-9:/._-]* | '') continue ;; *:2380) : "${client:=${url%:*}:2379}" ;; esac
+		[ -z "${http_port:-}" ] || client=${url%:*}:$http_port
 		case " $seen_peers " in *" $url "*) continue ;; esac
 		seen_peers="$seen_peers $url" probed=$((probed + 1))
 		[ $probed -gt $MAX_PEERS ] || probe_peer "$url" "${client%/}" "$probes/reply.$probed" >"$probes/peer.$probed" &

@@ -4,7 +4,7 @@
 #
 # etcd's arguments contain no secrets, but its environment may, such as a root password. Report only these variables.
 etcd_names='NAME|DATA_DIR|CONFIG_FILE|(ADVERTISE|LISTEN)_CLIENT_URLS|(PEER_)?(CERT|KEY|TRUSTED_CA)_FILE|CLIENT_CERT_AUTH'
-etcd_names="$etcd_names|INITIAL_ADVERTISE_PEER_URLS|QUOTA_BACKEND_BYTES"
+etcd_names="$etcd_names|INITIAL_ADVERTISE_PEER_URLS|QUOTA_BACKEND_BYTES|WAL_DIR|LISTEN_CLIENT_HTTP_URLS"
 KUBELET_FILES='file /var/lib/kubelet/kubeadm-flags.env
 file /etc/default/kubelet
 file /etc/sysconfig/kubelet'

@@ -105,7 +105,12 @@ def quorum_line(report: "MemberReport") -> str:
     ):
         return f"quorum: unknown: {counts}, but the others may be running"
     if report.may_fail < 0:
-        return f"quorum: lost: {counts}; {-report.may_fail} more would bring it back"
+        waiting = sum(row.health == "no leader" and not row.is_learner for row in report.members)
+        missing = -report.may_fail - waiting
+        if missing <= 0:
+            return f"quorum: lost: {counts}; enough members are running, but they have no leader"
+        running = f"; {waiting} running without a leader" if waiting else ""
+        return f"quorum: lost: {counts}{running}; {missing} more would bring it back"
     if report.may_fail == 0:
         return f"quorum: {counts}; one more failure would lose the quorum"
     return f"quorum: {counts}; {report.may_fail} more may fail"

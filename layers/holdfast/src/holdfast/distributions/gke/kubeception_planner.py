@@ -1,6 +1,6 @@
 """Check and plan restores of a control plane that runs as pods. The steps are in kubeception_restore.py."""
 
-from collections.abc import Iterator
+from collections.abc import Iterator, Mapping
 from dataclasses import dataclass, replace
 from datetime import datetime
 from typing import Unpack
@@ -19,6 +19,7 @@ from holdfast.planning.naming import initial_cluster_token
 from holdfast.planning.restores.checks import restore_backup_checks as backup_checks
 from holdfast.planning.restores.checks import restore_node_checks as node_checks
 from holdfast.planning.restores.checks import restore_version_checks as version_checks
+from holdfast.planning.restores.checks.safeguards import FROM_A_WORKSTATION
 from holdfast.planning.restores.execution.restore_plan import plan_restore
 from holdfast.planning.restores.inspection.observed_cluster import ChosenBackup, ObservedCluster
 from holdfast.planning.restores.plan.planner import RunDetails, no_plan_error
@@ -51,6 +52,10 @@ class PodsPlanner(RestoreOnlyPlanner):
     modes = ("etcd",)  # the control plane's files are objects in the admin cluster
     nodes_are_hosts = False
 
+    @property
+    def exemptions(self) -> Mapping[str, str]:
+        return FROM_A_WORKSTATION
+
     def unsupported(self, spec: ClusterSpec, request: ChangeRequest) -> Finding:
         del spec
         return refuse(
@@ -64,9 +69,6 @@ class PodsPlanner(RestoreOnlyPlanner):
         self, spec: ClusterSpec, observed: ObservedCluster, backup: ChosenBackup, request: ChangeRequest, now: datetime
     ) -> Iterator[Finding]:
         del now
-        yield from backup_checks.check_backup_state(backup)
-        yield from backup_checks.check_signature(backup)
-        yield from node_checks.check_root_access(observed)
         target = _find_target(spec, observed)
         if target is None:
             details = "; ".join(f"{survey.node}: {survey.etcd_problem}" for survey in observed.surveys)

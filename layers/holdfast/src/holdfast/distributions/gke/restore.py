@@ -5,7 +5,7 @@ it when the control plane has failed completely but its machines still run. If o
 rebuild the others without a backup.
 """
 
-from collections.abc import Iterator
+from collections.abc import Iterator, Mapping
 from dataclasses import dataclass
 from datetime import datetime, timedelta
 from typing import Unpack
@@ -18,8 +18,7 @@ from holdfast.models.node import NodeSurvey
 from holdfast.models.plan import Finding, refuse, warn
 from holdfast.models.restore import ChangeRequest, NodeCommand, RestorePlan, RestoreStep
 from holdfast.planning.naming import parse_backup_id
-from holdfast.planning.restores.checks import restore_backup_checks as backup_checks
-from holdfast.planning.restores.checks import restore_node_checks as node_checks
+from holdfast.planning.restores.checks.safeguards import FROM_A_WORKSTATION
 from holdfast.planning.restores.execution.restore_plan import plan_from_backup
 from holdfast.planning.restores.execution.restore_task import report_step
 from holdfast.planning.restores.inspection.observed_cluster import ChosenBackup, ObservedCluster
@@ -85,6 +84,10 @@ class GkectlPlanner(RestoreOnlyPlanner):
     nodes_are_hosts = False
     disaster_codes = ("gkectl_archive_expired",)
 
+    @property
+    def exemptions(self) -> Mapping[str, str]:
+        return FROM_A_WORKSTATION
+
     def unsupported(self, spec: ClusterSpec, request: ChangeRequest) -> Finding:
         if request.quorum:
             text = "Holdfast does not restore the quorum of an advanced cluster; gkectl does, without a backup"
@@ -103,9 +106,6 @@ class GkectlPlanner(RestoreOnlyPlanner):
         self, spec: ClusterSpec, observed: ObservedCluster, backup: ChosenBackup, request: ChangeRequest, now: datetime
     ) -> Iterator[Finding]:
         del request
-        yield from backup_checks.check_backup_state(backup)
-        yield from backup_checks.check_signature(backup)
-        yield from node_checks.check_root_access(observed)
         yield from gkectl_findings(observed.surveys)
         if _archive(backup) is None:
             yield refuse(

@@ -20,7 +20,6 @@ from holdfast.distributions.k3s.planner import K3sPlanner
 from holdfast.distributions.k3s.runbook import AGENT_RESTART_HINT, K3sRunbookText, pod_restart_hint
 from holdfast.distributions.k3s.sqlite_restore import restores_sqlite
 from holdfast.distributions.k3s.survey import (
-    ETCD_SUBDIR,
     SNAPSHOT_DIR,
     data_disk_problem,
     node_findings,
@@ -44,6 +43,7 @@ from holdfast.models.restore_reports import (
     ReadyReport,
     RemovedMember,
     ServingReport,
+    WarningsReport,
 )
 from holdfast.planning.backups.node_requirements import why_unusable
 from holdfast.planning.outages.controls import ETCDCTL_OF_CONTAINER, NodeControls, etcdctl_line
@@ -66,6 +66,7 @@ REPORTS: dict[str, type[StoredModel]] = {
     "k3s/api_ready": ServingReport,
     "k3s/remove_member": RemovedMember,
     "k3s/join_settings": ReadyReport,
+    "k3s/point_agent": WarningsReport,
     "k3s/prepare_db": FetchReport,
     "k3s/db_closed": ReadyReport,
     "k3s/put_db_aside": OldDataReport,
@@ -118,11 +119,6 @@ class K3s(Distribution):
         read = sqlite.read_facts if layout.is_sqlite else super().read_etcd_facts
         return read(node, result, layout)
 
-    def capture(self, layout: EtcdLayout) -> Command:
-        """Let the script find etcd's HTTP API, which newer releases serve on a port of its own."""
-        values = {**super().capture(layout).values, **self.access(layout), "http_url": ""}
-        return Command(node.program("capture", _FUNCTIONS), values)
-
     @property
     def manual_steps(self) -> ManualSteps:
         return ManualSteps(
@@ -151,7 +147,6 @@ class K3s(Distribution):
             kubectl="k3s kubectl" if is_embedded else f"{data}/bin/kubectl --kubeconfig {self.admin_kubeconfig}",
             etcdctl="" if is_embedded else etcdctl_line(ETCDCTL_OF_CONTAINER, survey.etcd),
             stop_etcd=f"systemctl stop {self.unit}" if is_embedded else f"{self.name}-killall.sh",
-            etcd_config=f"{data}{ETCD_SUBDIR}/config",
             etcd_peer=(f"{peer}-ca.crt", f"{peer}-server-client.crt", f"{peer}-server-client.key"),
             restart=restart,
             renewal=(restart,),
@@ -206,6 +201,7 @@ class K3s(Distribution):
             "part_bytes": str(part_bytes),
             "native_s": str(seconds),
             "folder": survey.own.get(SNAPSHOT_DIR, ""),
+            "http_url": survey.etcd_http_url,
         }
         return Command(
             node.program("k3s/k3s_backup", _FUNCTIONS, _TOKEN_SCRIPT, "sending"), values, timeout_s=2 * seconds

@@ -9,11 +9,12 @@ from dataclasses import dataclass
 from ipaddress import ip_address
 from urllib.parse import urlsplit
 
+from holdfast.distributions.k3s.agents import reconnect_command
 from holdfast.distributions.k3s.survey import JOIN_URL
 from holdfast.models.advice import Task, Urgency
 from holdfast.models.differences import DifferenceKind
 from holdfast.models.hosts import LOCAL_HOSTS, url_host
-from holdfast.models.node import NodeSurvey
+from holdfast.models.node import AGENT_URL, NodeSurvey
 from holdfast.models.plan import Finding, info, refuse, warn
 from holdfast.models.restore import RestorePlan
 from holdfast.planning.restores.hosts.differences import kubernetes_name
@@ -60,6 +61,18 @@ class MovedServers:
         pair = next((each for each in self.pairs if each.before == target), None)
         is_renamed = pair and short_name(pair.before) != short_name(pair.now) and host not in _addresses(target)
         return f"https://{self.first_host}:{port}" if pair is None or pair.moved_addresses or is_renamed else ""
+
+    def agent_urls(self, agents: Iterable[NodeSurvey]) -> list[tuple[NodeSurvey, str]]:
+        """Return the agents that join a lost or moved server, each with the URL to join instead."""
+        urls = ((agent, self.new_join_url(agent.own.get(AGENT_URL, ""))) for agent in agents)
+        return [(agent, url) for agent, url in urls if url] if self.addresses else []
+
+    @property
+    def successors(self) -> dict[str, str]:
+        """Like `addresses`, but the first server also takes over from those that are lost."""
+        paired = [pair.before for pair in self.pairs]
+        lost = (address for server in self.recorded if server not in paired for address in advertised_addresses(server))
+        return dict.fromkeys(lost, self.first_host.strip("[]")) | self.addresses
 
     def replacements(self) -> dict[str, str]:
         """Return the text to replace in the backup's configuration: join URLs without their scheme, then addresses."""
@@ -130,8 +143,12 @@ def cleanup_hints(plan: RestorePlan) -> Iterator[str]:
         yield Task(text, "the new servers", Urgency.REPLACE)
     if moved := plan.comparison.of_kind("address", "stale-address"):
         changes = ", ".join(f"{each.before} is now {each.now}" for each in moved)
-        text = f"update the server's address in agents, kubeconfigs and load balancers: {changes}"
-        yield Task(text, "each agent", Urgency.RECONNECT)
+        text = f"update the server's address in kubeconfigs and load balancers: {changes}"
+        yield Task(text, "the cluster's clients", Urgency.RECONNECT)
+        command = reconnect_command(plan.driver, {change.before: change.now for change in moved})
+        text = f"give it the server's new address; as root, run: {command}"
+        is_any_listed = any(step.name == "point-agents" for step in plan.steps)
+        yield Task(text, "each agent that was not reconnected" if is_any_listed else "each agent", Urgency.RECONNECT)
 
 
 def outside_urls(recorded: Iterable[NodeSurvey], listed: Sequence[NodeSurvey]) -> tuple[str, ...]:

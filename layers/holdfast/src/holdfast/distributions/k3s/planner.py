@@ -1,10 +1,11 @@
 """Check and plan restores of K3s and RKE2. The steps are in restore.py and sqlite_restore.py."""
 
-from collections.abc import Iterator
+from collections.abc import Iterator, Mapping
 from dataclasses import dataclass, replace
 from datetime import datetime
 from typing import Unpack
 
+from holdfast.distributions.k3s.agents import reconnect_command, reconnect_step
 from holdfast.distributions.k3s.host_needs import check_hardening, check_public_addresses
 from holdfast.distributions.k3s.moved_servers import ON_NEW_HOSTS, MovedServers, outside_urls
 from holdfast.distributions.k3s.replacement import SUPERVISOR_PORTS, Replacement, listed_member, task_node
@@ -19,20 +20,21 @@ from holdfast.distributions.k3s.survey import (
     RANCHER,
     RANCHER_URL,
     describe_rancher,
+    moved_data_problem,
     product_data_dir,
 )
 from holdfast.models.backup import SecretsBundle
 from holdfast.models.cluster import ClusterSpec
 from holdfast.models.differences import Difference
-from holdfast.models.node import NodeSurvey
+from holdfast.models.node import AGENT_URL, NodeSurvey
 from holdfast.models.plan import Finding, info, refuse, warn
 from holdfast.models.restore import ChangeRequest, NodeCommand, RestoreMode, RestorePlan
 from holdfast.planning.backups.node_requirements import tools_problem
 from holdfast.planning.etcd_versions import is_newer, same_minor
 from holdfast.planning.naming import TOKEN_BUNDLE
-from holdfast.planning.restores.checks import restore_backup_checks as backup_checks
-from holdfast.planning.restores.checks import restore_node_checks as node_checks
 from holdfast.planning.restores.checks.restore_findings import override_and_sort
+from holdfast.planning.restores.checks.safeguards import Scene
+from holdfast.planning.restores.checks.worker_findings import ApiMove
 from holdfast.planning.restores.execution.restore_plan import plan_from_backup
 from holdfast.planning.restores.execution.restore_task import RestoreTask, TaskNode, settings_of
 from holdfast.planning.restores.hosts.differences import WITH_OWN_FILES
@@ -41,6 +43,7 @@ from holdfast.planning.restores.inspection.observed_cluster import (
     ChosenBackup,
     ObservedCluster,
     node_names,
+    survey_after_restore,
     with_restored_layout,
 )
 from holdfast.planning.restores.plan.planner import RunDetails, no_plan_error
@@ -61,6 +64,46 @@ class K3sPlanner(RestoreOnlyPlanner):
     modes = ("etcd", "new-hosts")
     restores_own_data = True
     needs_raised_snapshot = True
+    readdresses_workers = True
+
+    @property
+    def exemptions(self) -> Mapping[str, str]:
+        return {
+            "cluster_keys": "the keys are in the database, and a step checks the token that decrypts them",
+            "named_files": "the bundle has the files that the settings name",
+            "etcd_versions": "its own check compares the server's release, which includes etcd",
+            "tools": "its own check asks for no etcdutl, because the server restores the snapshot",
+            "encryption_keys": "the keys are in the database",
+            "certificates": "a server renews them whenever it starts",
+            "member_names": "every reset gives the members new names",
+            "revisions": "its own warning names the agents' service",
+        }
+
+    def scene(self, given: Scene) -> Scene:
+        spec, request = given.spec, given.request
+        pairs = _pairs(spec, given.observed, given.backup, request)
+        backup = with_current_names(given.backup, pairs)
+        observed = _with_layout_to_restore(given.observed, backup, request)
+        api_move = ApiMove()
+        if first := Roles.of(_etcd_servers(spec, observed), backup, request).first:
+            api_move = self._api_move(
+                MovedServers(given.backup.surveys, pairs, _as_reported(observed, first)), observed
+            )
+        problems = {
+            server.node: moved_data_problem(survey_after_restore(request.mode, server, backup))
+            for server in observed.surveys
+        }
+        return replace(given, observed=observed, backup=backup, api_move=api_move, layout_problems=problems)
+
+    def _api_move(self, moved: MovedServers, observed: ObservedCluster) -> ApiMove:
+        """An agent that joins through a load balancer needs no change."""
+        if not moved.addresses:
+            return ApiMove()
+        astray = {
+            agent.node: "its server is unknown" for agent in observed.workers.surveys if not agent.own.get(AGENT_URL)
+        }
+        endpoint = f"https://{moved.first_host}:{SUPERVISOR_PORTS[self.product]}"
+        return ApiMove(endpoint, astray, reconnect_command(self.product, moved.successors))
 
     def why_unmodified(self, plan: RestorePlan) -> str:
         if plan.rancher:
@@ -137,10 +180,6 @@ class K3sPlanner(RestoreOnlyPlanner):
         recorded, pairs = backup.surveys, _pairs(spec, observed, backup, request)
         backup = with_current_names(backup, pairs)
         observed = _with_layout_to_restore(observed, backup, request)
-        yield from backup_checks.check_backup_state(backup)
-        yield from backup_checks.check_signature(backup)
-        yield from node_checks.check_reachability(spec, observed, backup)
-        yield from node_checks.check_root_access(observed)
         yield from _check_rancher(spec, observed, backup, request)
         yield from _check_layout(spec, observed, backup, request)
         if backup.manifest.snapshot.sqlite:
@@ -164,10 +203,6 @@ class K3sPlanner(RestoreOnlyPlanner):
             _etcd_servers(spec, observed), _api_only_servers(spec, observed, backup, request), backup, request
         )
         yield from _check_tools(_etcd_servers(spec, observed), backup)
-        yield from node_checks.check_disk_space(observed, backup, request)
-        yield from node_checks.check_cluster_health(observed, spec.id)
-        yield from node_checks.check_unlisted_members(observed)
-        yield from backup_checks.check_kubernetes_versions(observed, backup)
         yield warn(
             "revisions_repeat",
             "this restore cannot bump the revision, so the watches of agents and controllers may miss changes",
@@ -235,6 +270,9 @@ class K3sPlanner(RestoreOnlyPlanner):
             outside_urls=outside_urls(recorded, observed.reported_surveys),
             join_url=f"https://{moved.first_host}:{SUPERVISOR_PORTS[self.product]}",
             addresses={pair.now.node: pair.now.addresses for pair in pairs if new_hosts or pair.moved_addresses},
+            reconnect_agents=reconnect_step(
+                self.product, moved.agent_urls((*observed.workers.surveys, *observed.surveys))
+            ),
         )
         bundle_nodes = task.servers if new_hosts else nodes[:1]
         if manifest.snapshot.sqlite:
@@ -373,7 +411,6 @@ def _check_rancher(
 
 
 def _no_servers_hint(backup: ChosenBackup, request: ChangeRequest) -> str:
-    """A server that has never run looks like an agent."""
     hint = "List the servers in the cluster file, not the agents."
     if backup.bundle_of(TOKEN_BUNDLE):
         return f"{hint} If they are new, this backup has no configuration for them. {_FORM_EMPTY_CLUSTER}"

@@ -22,6 +22,7 @@ from holdfast.distributions.k3s.survey import (
     JOIN_URL,
     RANCHER,
     describe_rancher,
+    moved_data_problem,
     product_data_dir,
 )
 from holdfast.models.cluster import ClusterSpec
@@ -31,6 +32,7 @@ from holdfast.models.restore import ChangeRequest, RestorePlan
 from holdfast.planning.restores.checks import replace_findings as checks
 from holdfast.planning.restores.checks.restore_backup_checks import check_signature
 from holdfast.planning.restores.checks.restore_node_checks import check_root_access, check_unfinished_restores
+from holdfast.planning.restores.checks.safeguards import check_joined_workers, check_layout_problems, wal_problem
 from holdfast.planning.restores.execution.restore_task import RestoreTask, TaskNode, settings_of
 from holdfast.planning.restores.hosts.host_pairs import HostPair, short_name
 from holdfast.planning.restores.inspection.observed_cluster import ChosenBackup, ObservedCluster, node_names
@@ -111,6 +113,9 @@ class Replacement:
                 f"{self.node} has no etcd member, and no backup has its configuration",
                 "Delete its Node, and join it manually with the server token.",
             )
+        yield from check_joined_workers(self.observed, self.backup, [self.node] if layout.etcd else [])
+        problem = moved_data_problem(layout) or wal_problem(layout, self.observed.facts.get(self.node))
+        yield from check_layout_problems({self.node: problem})
         if facts := self.observed.facts.get(self.node):
             yield from checks.check_disk_space(self.observed, self.node, facts.data_free)
         yield from check_hardening(server, self._settings)

@@ -51,6 +51,7 @@ class ServerTask:
     detours: Mapping[str, str] = field(default_factory=dict)
     join_url: str = ""
     outside_urls: tuple[str, ...] = ()
+    reconnect_agents: RestoreStep | None = None
 
     @property
     def servers(self) -> tuple[TaskNode, ...]:
@@ -72,7 +73,7 @@ def restore_steps(task: ServerTask) -> tuple[RestoreStep, ...]:
         readdress(task),
         check_alone(task),
         check_servers(task),
-        stop_servers(task.servers),
+        stop_servers(task.servers, run_id),
         _wait_for_etcd_exit(task),
         _put_aside(task),
         put_files(task) if task.new_hosts else None,
@@ -83,6 +84,7 @@ def restore_steps(task: ServerTask) -> tuple[RestoreStep, ...]:
         _detour(task, ""),
         _start_without_etcd(task.without_etcd),
         api_ready(task),
+        task.reconnect_agents,
         data_steps.tidy(run_id, task.servers),
         report_step(),
     ]
@@ -109,7 +111,7 @@ def replace_steps(
         readdress(task),
         check_alone(task),
         check,
-        stop_servers((server,)),
+        stop_servers((server,), run_id),
         _wait_for_etcd_exit(task),
         _remove_member(task, helper, member_id) if member_id else None,
         _put_aside(task),
@@ -215,14 +217,15 @@ def check_servers(task: ServerTask, **more: str) -> RestoreStep:
     )
 
 
-def stop_servers(nodes: Sequence[TaskNode]) -> RestoreStep | None:
+def stop_servers(nodes: Sequence[TaskNode], run_id: str = "") -> RestoreStep | None:
+    values = {"limit_s": str(UNIT_S), "run_id": run_id}
     return unless_empty(
         RestoreStep(
             name="stop-servers",
             phase="Shutdown",
             title="Stop all servers",
             script="stop_unit",
-            commands=tuple(node_command(node, {"unit": node.unit, "limit_s": str(UNIT_S)}) for node in nodes),
+            commands=tuple(node_command(node, {"unit": node.unit}, values) for node in nodes),
             timeout_s=UNIT_S + TIMEOUT_MARGIN_S,
             done_when="the systemd service is inactive",
             undo="put_unit_back",

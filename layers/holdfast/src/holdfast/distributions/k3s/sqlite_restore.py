@@ -106,7 +106,7 @@ def sqlite_steps(task: ServerTask) -> tuple[RestoreStep, ...]:
             title="Extract the SQLite database from the snapshot",
             done_when="the new database is next to the old one",
         ),
-        stop_servers((server,)),
+        stop_servers((server,), run_id),
         step(
             "db-closed",
             "Shutdown",
@@ -141,6 +141,7 @@ def sqlite_steps(task: ServerTask) -> tuple[RestoreStep, ...]:
             done_when="K3s is running on the restored database",
         ),
         api_ready(task),
+        task.reconnect_agents,
         data_steps.tidy(run_id, (server,)),
         report_step(),
     )

@@ -8,7 +8,7 @@ from typing import Literal
 
 from holdfast.distributions.k3s.releases import MIN_RELEASE, is_too_old
 from holdfast.distributions.k3s.sqlite import DB_SUBDIR, TOOL_PROBLEM, check_sqlite, sqlite_layout
-from holdfast.facts.etcd_config import quota_bytes, read_etcd_config
+from holdfast.facts.etcd_config import http_url_fact, quota_bytes, read_etcd_config, separate_wal_dir
 from holdfast.facts.host_files import NodeFiles, read_disks, read_paths, reported_node_name
 from holdfast.facts.host_survey import host_fields
 from holdfast.facts.sections import pairs, sections
@@ -16,14 +16,16 @@ from holdfast.facts.settings_files import read_settings
 from holdfast.facts.unreadable import build_model
 from holdfast.models.command import CommandResult
 from holdfast.models.etcd import EtcdFacts
-from holdfast.models.node import ApiServerLayout, EtcdLayout, NodeSurvey
+from holdfast.models.node import AGENT_URL, ApiServerLayout, EtcdLayout, NodeSurvey
 from holdfast.models.plan import Finding, info
 from holdfast.planning.backups import node_findings as checks
 from holdfast.planning.backups.node_requirements import disk_space_problem
 from holdfast.planning.text.figures import human_bytes
 
 FORMAT = "holdfast-k3s-survey-1"
-ETCD_SUBDIR = "/server/db/etcd"  # relative to the data directory
+# Relative to the data directory. The server keeps etcd's configuration there, and its data unless `etcd-arg` moves it.
+ETCD_SUBDIR = "/server/db/etcd"
+_ETCD_CA = "/server/tls/etcd/server-ca.crt"
 # Keys in NodeSurvey.own.
 TOKEN_ORIGIN = "token"  # noqa: S105 - not a secret; the origin of the server token, "set" or "generated"
 IN_CONFIG_FILES = "token-in-files"  # "set" if config.yaml or config.yaml.d has the token
@@ -63,7 +65,9 @@ def read_survey(node: str, result: CommandResult, *, asked_at: datetime, read_at
     match = _RELEASE.search(about.get("release", ""))
     release = match[0] if match else ""
     problem = _why_no_backup(datastore, release)
-    etcd = _layout(context, data, output.get("etcd-config", "")) if datastore == "etcd" and not problem else None
+    config = output.get("etcd-config", "") if datastore == "etcd" and not problem else ""
+    etcd_settings = read_etcd_config(f"{context}: etcd's configuration", config) if config.strip() else {}
+    etcd = _layout(context, data, etcd_settings)
     if datastore == "etcd" and not problem and etcd is None:
         problem = f"{data}{ETCD_SUBDIR}/config lacks the member name or a client URL"
     if datastore == "sqlite" and not problem:
@@ -72,7 +76,11 @@ def read_survey(node: str, result: CommandResult, *, asked_at: datetime, read_at
     own |= {name: about[name] for name in _OPTIONAL_FACTS if datastore and about.get(name)}
     if TOOL_PROBLEM in about:
         own[TOOL_PROBLEM] = about[TOOL_PROBLEM][:200]
-    data_disk = disks.of(f"{data}{ETCD_SUBDIR}")
+    own |= http_url_fact(etcd_settings, etcd.client_urls[0]) if etcd else {}
+    agent_kubeconfig = about.get("agent-kubeconfig")
+    if agent_kubeconfig:
+        own[AGENT_URL] = about.get(AGENT_URL, "")
+    data_disk = disks.of(etcd.host_data_dir if etcd and not etcd.is_sqlite else f"{data}{ETCD_SUBDIR}")
     survey = build_model(
         context,
         NodeSurvey,
@@ -86,6 +94,7 @@ def read_survey(node: str, result: CommandResult, *, asked_at: datetime, read_at
         kubernetes_version=release,
         bundle_paths=paths.existing(_bundle_paths(data, paths)) if datastore else (),
         pinned_data_dir=f"{data}{ETCD_SUBDIR}" if about.get("pinned") else None,
+        kubelet_files=(agent_kubeconfig,) if agent_kubeconfig else (),
         own=own,
         host_settings=pairs(output.get("host-settings", "")),
     )
@@ -105,28 +114,43 @@ def _why_no_backup(datastore: str, release: str) -> str:
 
 def product_data_dir(layout: EtcdLayout) -> str:
     """Return the product's data directory, such as "/var/lib/rancher/k3s"."""
+    if layout.ca.endswith(_ETCD_CA):
+        return layout.ca.removesuffix(_ETCD_CA)
     return layout.data_dir.removesuffix(DB_SUBDIR if layout.is_sqlite else ETCD_SUBDIR)
 
 
-def _layout(context: str, data: str, text: str) -> EtcdLayout | None:
+def moved_data_problem(survey: NodeSurvey) -> str:
+    """Return why a server's data cannot be restored or replaced where `etcd-arg` has put it, or ""."""
+    layout = survey.etcd
+    if layout is None or layout.is_sqlite or not layout.ca.endswith(_ETCD_CA):
+        return ""
+    usual = f"{product_data_dir(layout)}{ETCD_SUBDIR}"
+    return (
+        "" if layout.data_dir == usual else f"etcd's data is in {layout.data_dir}, but the server resets only {usual}"
+    )
+
+
+def _layout(context: str, data: str, settings: Mapping[str, str]) -> EtcdLayout | None:
     """Read the member's layout from the etcd configuration that the server generates."""
-    settings = read_etcd_config(f"{context}: etcd's configuration", text) if text.strip() else {}
     urls = tuple(url for url in settings.get("advertise-client-urls", "").split(",") if url.startswith("https://"))
     if not urls or "name" not in settings:
         return None
     certificates = f"{data}/server/tls/etcd"
+    # The server runs in its own folder, so a relative path starts there.
+    data_dir = str(PurePosixPath(f"{data}/server", settings.get("data-dir", "db/etcd")))
     return build_model(
         context,
         EtcdLayout,
         name=settings["name"],
-        data_dir=f"{data}{ETCD_SUBDIR}",
-        host_data_dir=f"{data}{ETCD_SUBDIR}",
+        data_dir=data_dir,
+        host_data_dir=data_dir,
         client_urls=urls,
         ca=f"{certificates}/server-ca.crt",
         cert=f"{certificates}/client.crt",
         key=f"{certificates}/client.key",
         container=False,
         quota_bytes=quota_bytes(settings),
+        wal_dir=separate_wal_dir(settings, data_dir),
     )
 
 

@@ -6,11 +6,11 @@ the process takes precedence, because that is what Holdfast connects to.
 
 import re
 from collections.abc import Callable, Iterator, Mapping
-from dataclasses import dataclass, replace
+from dataclasses import dataclass, field, replace
 from pathlib import PurePosixPath
 
 from holdfast.distributions.kubeadm.host_etcd import HostEtcd, split_by_role, with_services
-from holdfast.facts.etcd_config import quota_bytes, read_etcd_config
+from holdfast.facts.etcd_config import http_url_fact, quota_bytes, read_etcd_config, separate_wal_dir
 from holdfast.facts.host_files import NodeFiles
 from holdfast.facts.process import etcd_settings, flags
 from holdfast.facts.sections import pairs
@@ -86,6 +86,7 @@ class MemberLookup:
     unit: EtcdUnit | None = None
     events_unit: EtcdUnit | None = None
     data_outside_volumes: bool = False
+    own: Mapping[str, str] = field(default_factory=dict)  # for `NodeSurvey.own`
 
 
 def find_member(
@@ -248,8 +249,9 @@ class _MemberBuilder:
             runs_as=pod.runs_as if pod else "",
             own_certificates=() if pod else self._own_certificates(),
             quota_bytes=quota_bytes(self.settings),
+            wal_dir=separate_wal_dir(self.settings, self.data_dir, self.host_path),
         )
-        return MemberLookup(layout=layout, files=files)
+        return MemberLookup(layout=layout, files=files, own=http_url_fact(self.settings, urls[0]))
 
     def _own_certificates(self) -> tuple[str, ...]:
         paths = {self.settings.get(flag, "") for flag in ("cert-file", "peer-cert-file")}

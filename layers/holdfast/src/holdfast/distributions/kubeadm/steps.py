@@ -87,7 +87,7 @@ def stop_etcd(run_id: str, nodes: Nodes) -> list[RestoreStep | None]:
         update={
             "name": "stop-etcd-units" if pods else "stop-etcd",
             "script": "stop_unit",
-            "commands": tuple(node_command(each, values.unit(each)) for each in units),
+            "commands": tuple(node_command(each, values.unit(each), {"run_id": run_id}) for each in units),
             "timeout_s": UNIT_S + TIMEOUT_MARGIN_S,
             "done_when": "the systemd unit is inactive",
             "undo": "put_unit_back",

@@ -105,7 +105,7 @@ def survey_in(node: str, output: Mapping[str, str], *, asked_at: datetime, read_
         kubelet_files=kubelet_files,
         has_cloud_provider=flags(output.get("kubelet", "").splitlines()).get("cloud-provider") == "external",
         boot_units=tuple(about.get("boot_units", "").split()),
-        own=dict(pairs(output.get("more", ""))),
+        own={**pairs(output.get("more", "")), **member.own},
     )
     return survey.model_copy(update={"settings": read_node_settings(output, survey, services)})
 

@@ -17,6 +17,7 @@ from holdfast.distributions.openshift.backup_findings import backup_script_probl
 from holdfast.distributions.openshift.csr import after_round, describe_refusals, describe_unready_nodes
 from holdfast.distributions.openshift.csr_plan import KubeletRequests
 from holdfast.distributions.openshift.failures import FAILURES
+from holdfast.distributions.openshift.manual_steps import OpenShiftSteps
 from holdfast.distributions.openshift.plan import (
     OpenShiftPlanner,
     network_hints,
@@ -109,13 +110,7 @@ class OpenShift(Distribution):
 
     @property
     def manual_steps(self) -> ManualSteps:
-        return ManualSteps(
-            restoring=(
-                'Then follow "Restoring to a previous cluster state" in the manual of your release, on {first}. Its '
-                "cluster-restore.sh needs {file} as snapshot_DATE.db, next to a static_kuberesources_DATE.tar.gz."
-            ),
-            replacing='Follow "Replacing an unhealthy etcd member" in the manual of your release, for {node}.',
-        )
+        return OpenShiftSteps()
 
     def controls(self, survey: NodeSurvey) -> NodeControls:
         del survey

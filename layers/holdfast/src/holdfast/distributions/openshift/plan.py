@@ -9,6 +9,7 @@ A restore or replacement switches etcd's quorum guard off for a while. If the ru
 or the outcome says first that it could not. A resumed run switches it off again.
 """
 
+from collections.abc import Mapping
 from dataclasses import dataclass
 from datetime import datetime
 from typing import Unpack
@@ -26,7 +27,7 @@ from holdfast.distributions.openshift.hosts import (
     task_host,
 )
 from holdfast.distributions.openshift.replace import openshift_replacement_findings, plan_openshift_replacement
-from holdfast.distributions.openshift.restore_findings import openshift_restore_findings, quorum_findings
+from holdfast.distributions.openshift.restore_findings import EXEMPTIONS, openshift_restore_findings, quorum_findings
 from holdfast.distributions.openshift.restore_steps import quorum_steps, restore_steps
 from holdfast.distributions.openshift.shared_steps import BackupFiles, OpenShiftTask, QuorumTask
 from holdfast.errors import RefusedError
@@ -57,6 +58,10 @@ class OpenShiftPlanner(Planner):
         "openshift_api_silent",
     )
 
+    @property
+    def exemptions(self) -> Mapping[str, str]:
+        return EXEMPTIONS
+
     def quorum_survivor(self, observed: ObservedCluster) -> str:
         host = quorum_host(observed)
         return host.node if host else ""
@@ -77,7 +82,7 @@ class OpenShiftPlanner(Planner):
             case ApproveCsrs():
                 return csr_findings(observed, request)
             case RestoreBackup() if backup:
-                return openshift_restore_findings(spec, observed, backup, request)
+                return openshift_restore_findings(spec, observed, backup, request, now)
         raise _unsupported_job(request)
 
     def plan(

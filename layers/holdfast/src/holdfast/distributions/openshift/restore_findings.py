@@ -1,6 +1,7 @@
 """All checks before an OpenShift restore."""
 
-from collections.abc import Iterator
+from collections.abc import Iterator, Mapping
+from datetime import datetime
 
 from holdfast.distributions.openshift import host_checks
 from holdfast.distributions.openshift.hosts import (
@@ -16,29 +17,43 @@ from holdfast.models.plan import Finding, info, refuse
 from holdfast.models.restore import ChangeRequest
 from holdfast.objects.key_names import missing_keys
 from holdfast.planning.backups.encryption_keys import bundled_keys, needed_keys
-from holdfast.planning.restores.checks import restore_backup_checks as backup_checks
 from holdfast.planning.restores.checks import restore_node_checks as node_checks
 from holdfast.planning.restores.checks.restore_findings import override_and_sort
+from holdfast.planning.restores.checks.safeguards import Scene, with_safeguards
 from holdfast.planning.restores.inspection.observed_cluster import ChosenBackup, ObservedCluster
+
+EXEMPTIONS: Mapping[str, str] = {
+    "workers": "the vendor's script runs only where a control plane is, and Holdfast installs none",
+    "named_files": "the vendor's archive has every file that the static pods mount",
+    "etcd_versions": "its own check compares the releases of OpenShift, which include etcd",
+    "tools": "its own check knows what the vendor's scripts need",
+    "encryption_keys": "its own check knows which releases take the keys from the archive",
+    "certificates": "the operators renew them, and the run approves the kubelets' requests",
+    "disk_space": "its own check counts the copies that the vendor's script makes",
+    "workers_left_behind": "the hosts keep their addresses",
+    "kubernetes_versions": "its own check compares the releases of OpenShift",
+    "revisions": "the vendor's procedure restarts the kubelets, or raises the revision",
+}
 
 
 def openshift_restore_findings(
-    spec: ClusterSpec, observed: ObservedCluster, backup: ChosenBackup, request: ChangeRequest
+    spec: ClusterSpec,
+    observed: ObservedCluster,
+    backup: ChosenBackup,
+    request: ChangeRequest,
+    now: datetime | None = None,
 ) -> tuple[Finding, ...]:
     """Check a restore. Findings are sorted by level, then in the order of the checks."""
-    return override_and_sort(request.allow, _restore_checks(spec, observed, backup, request))
+    scene = Scene(spec, observed, backup, request, now or backup.manifest.sealed_at)
+    own = _restore_checks(spec, observed, backup, request)
+    return override_and_sort(request.allow, with_safeguards(scene, EXEMPTIONS, own))
 
 
 def _restore_checks(
     spec: ClusterSpec, observed: ObservedCluster, backup: ChosenBackup, request: ChangeRequest
 ) -> Iterator[Finding]:
-    yield from backup_checks.check_backup_state(backup)
     yield from _dirty(backup)
-    yield from backup_checks.check_signature(backup)
     yield from _mode(request)
-    yield from node_checks.check_reachability(spec, observed, backup)
-    yield from node_checks.check_root_access(observed)
-    yield from node_checks.check_unfinished_restores(observed)
     if unsupported := [*host_checks.topology(observed, backup.plan.surveys if backup.plan else ())]:
         # The remaining checks assume the standard procedure and files.
         yield from unsupported
@@ -54,11 +69,8 @@ def _restore_checks(
     yield from host_checks.tools(observed, backup)
     yield from host_checks.disks(observed, backup)
     yield from _encryption(observed, backup)
-    yield from node_checks.check_cluster_health(observed, spec.id)
     yield from _prefer_quorum_restore(spec, observed, backup)
     yield from host_checks.same_cluster(observed, backup)
-    yield from backup_checks.check_member_names(observed, backup)
-    yield from node_checks.check_unlisted_members(observed)
     yield from _recovery(observed, backup)
 
 

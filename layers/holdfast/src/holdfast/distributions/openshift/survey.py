@@ -8,7 +8,7 @@ from datetime import datetime
 
 from holdfast.distributions.openshift.api import api_error, read_cluster
 from holdfast.errors import PermanentError
-from holdfast.facts.etcd_config import quota_bytes
+from holdfast.facts.etcd_config import http_url_fact, quota_bytes, separate_wal_dir
 from holdfast.facts.host_files import NodeFiles, read_disks, read_paths, reported_node_name
 from holdfast.facts.host_survey import host_fields, topology
 from holdfast.facts.kubelet import kubelet_version
@@ -149,6 +149,8 @@ def read_survey(node: str, result: CommandResult, *, asked_at: datetime, read_at
     runs_etcd, runs_api = (f"{each}-pod.yaml" in host.manifests for each in ("etcd", "kube-apiserver"))
     problem = _problem(environment, member) if runs_etcd else ""
     data_disk = disks.of(DATA_DIR)
+    settings = etcd_settings(output.get("etcd-flags", "").splitlines(), environment)
+    etcd = _layout(source, member, environment, host.etcd_image, settings) if runs_etcd and not problem else None
     return build_model(
         source,
         NodeSurvey,
@@ -156,13 +158,14 @@ def read_survey(node: str, result: CommandResult, *, asked_at: datetime, read_at
         **host_fields(node, output, disks, data_disk, asked_at, read_at),
         node_name=name,
         topology=topology(has_member=runs_etcd, has_apiserver=runs_api),
-        etcd=_layout(source, member, environment, host.etcd_image) if runs_etcd and not problem else None,
+        etcd=etcd,
         etcd_problem=problem,
         apiserver=_apiserver(source, output, member, environment, paths) if runs_api else None,
         static_pod_path=MANIFESTS if MANIFESTS in paths.folders else None,
         kubernetes_version=kubelet_version(about.get("kubelet_version", "")),
         bundle_paths=tuple(sorted(path for path in paths.folders if _COMPONENT.search(path))),
         openshift=OpenShiftView(host=host, cluster=read_cluster(output), silence=api_error(output)),
+        own=http_url_fact(settings, etcd.client_urls[0]) if etcd else {},
     )
 
 
@@ -190,7 +193,9 @@ def _problem(environment: Mapping[str, str], member: _Member) -> str:
     return "" if member.host else f"etcd.env has no address for {member.name}"
 
 
-def _layout(source: str, member: _Member, environment: Mapping[str, str], image: str) -> EtcdLayout:
+def _layout(
+    source: str, member: _Member, environment: Mapping[str, str], image: str, settings: Mapping[str, str]
+) -> EtcdLayout:
     """Build the layout with host paths. etcdctl runs in the pod, and gets its paths from the pod's variables."""
     return build_model(
         f"{source}: etcd.env",
@@ -207,6 +212,7 @@ def _layout(source: str, member: _Member, environment: Mapping[str, str], image:
         container=True,
         image=image,
         namespace=NAMESPACE,
+        wal_dir=separate_wal_dir(settings, DATA_DIR),
     )
 
 

@@ -3,22 +3,20 @@
 Only the original hosts are supported: new hosts need rke to create their containers and certificates.
 """
 
-from collections.abc import Iterator
-from dataclasses import dataclass
+from collections.abc import Iterator, Mapping
+from dataclasses import dataclass, replace
 from datetime import datetime
 from typing import Unpack
 
 from holdfast.distributions.rke1.new_hosts import download_command, rke_restore_commands
-from holdfast.distributions.rke1.survey import END_OF_LIFE, RANCHER, WAL_DIR
+from holdfast.distributions.rke1.survey import END_OF_LIFE, RANCHER
 from holdfast.models.cluster import ClusterSpec
 from holdfast.models.differences import Difference
 from holdfast.models.node import NodeSurvey
 from holdfast.models.plan import Finding, refuse, warn
 from holdfast.models.restore import ChangeRequest, RestoreMode, RestorePlan
 from holdfast.planning.naming import initial_cluster_token
-from holdfast.planning.restores.checks import restore_backup_checks as backup_checks
-from holdfast.planning.restores.checks import restore_node_checks as node_checks
-from holdfast.planning.restores.checks import restore_version_checks as version_checks
+from holdfast.planning.restores.checks.safeguards import Scene
 from holdfast.planning.restores.execution.restore_plan import plan_restore
 from holdfast.planning.restores.execution.restore_task import MemberRestorer
 from holdfast.planning.restores.hosts.differences import WITH_OWN_FILES
@@ -36,6 +34,17 @@ class Rke1Planner(RestoreOnlyPlanner):
     modes = ("etcd",)
     restores_own_data = True
     reclaims_space = True
+
+    @property
+    def exemptions(self) -> Mapping[str, str]:
+        return {
+            "unfinished_restore": "its own check names the stopped containers",
+            "named_files": "no file is restored",
+            "workers_left_behind": "the hosts keep their addresses",
+        }
+
+    def scene(self, given: Scene) -> Scene:
+        return replace(given, driver=self.driver)
 
     def kubelet_restart(self) -> str:
         return "docker restart kubelet"
@@ -59,24 +68,10 @@ class Rke1Planner(RestoreOnlyPlanner):
     def check_restore(
         self, spec: ClusterSpec, observed: ObservedCluster, backup: ChosenBackup, request: ChangeRequest, now: datetime
     ) -> Iterator[Finding]:
-        yield from backup_checks.check_backup_state(backup)
-        yield from backup_checks.check_signature(backup)
-        yield from node_checks.check_reachability(spec, observed, backup)
-        yield from node_checks.check_root_access(observed)
+        del request, now
         yield from _check_unfinished(observed)
         yield from _check_rancher_agent(spec, observed)
         yield from _check_layouts(observed, backup)
-        yield from version_checks.check_etcd_versions(observed, backup, request)
-        yield from version_checks.check_tool_versions(observed, backup, request)
-        yield from node_checks.check_etcd_tools(observed, backup, request)
-        yield from backup_checks.check_encryption_keys(observed, backup, request)
-        yield from backup_checks.check_certificates(self.driver, observed, backup, request, now)
-        yield from node_checks.check_disk_space(observed, backup, request)
-        yield from node_checks.check_cluster_health(observed, spec.id)
-        yield from backup_checks.check_member_names(observed, backup)
-        yield from node_checks.check_unlisted_members(observed)
-        yield from backup_checks.check_kubernetes_versions(observed, backup)
-        yield from node_checks.check_revision_reuse(observed, observed.facts)
         yield END_OF_LIFE
 
     def build_plan(
@@ -169,8 +164,6 @@ def _layout_problem(survey: NodeSurvey, backup: ChosenBackup) -> str:
         )
     if not survey.etcd.peer_urls:
         return "etcd's arguments have no peer URL"
-    if wal := survey.own.get(WAL_DIR):
-        return f"etcd has a separate WAL directory ({wal}), and Holdfast only swaps the data directory"
     if before is not None and before.apiserver is not None and survey.apiserver is None:
         return "it had an API server at the time of the backup, but has none now"
     return ""

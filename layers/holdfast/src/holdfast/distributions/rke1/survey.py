@@ -14,7 +14,7 @@ from datetime import datetime
 from pathlib import PurePosixPath
 from urllib.parse import urlsplit
 
-from holdfast.facts.etcd_config import quota_bytes
+from holdfast.facts.etcd_config import http_url_fact, quota_bytes, separate_wal_dir
 from holdfast.facts.host_files import NodeFiles, read_disks, read_paths, reported_node_name
 from holdfast.facts.host_survey import host_fields, topology
 from holdfast.facts.process import etcd_settings, flags
@@ -86,6 +86,7 @@ def read_survey(node: str, result: CommandResult, *, asked_at: datetime, read_at
     kubernetes_dir = about.get("kubernetes", "")
     release = _RELEASE.search(apiserver.image) if apiserver else None
     own = {WAL_DIR: settings.get("wal-dir", ""), RANCHER: about.get("rancher", "")}
+    own |= http_url_fact(settings, etcd.client_urls[0]) if etcd else {}
     return build_model(
         context,
         NodeSurvey,
@@ -135,6 +136,7 @@ def _etcd_layout(context: str, container: Container | None) -> tuple[EtcdLayout 
         image=container.image,
         peer_urls=tuple(url for url in settings.get("initial-advertise-peer-urls", "").split(",") if url),
         quota_bytes=quota_bytes(settings),
+        wal_dir=separate_wal_dir(settings, data, container.host_path),
     )
     return layout, ""
 

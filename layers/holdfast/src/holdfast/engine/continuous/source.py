@@ -173,7 +173,8 @@ class _Nodes:
             )
         if self._forwards:
             yield CaptureRoute(member=member, layout=survey.etcd)
-        yield CaptureRoute(member=member, layout=survey.etcd, by_script=True)
+        over_http = survey.etcd.model_copy(update={"client_urls": (survey.etcd_http_url,)})
+        yield CaptureRoute(member=member, layout=over_http, by_script=True)
 
     def watch(self, route: CaptureRoute) -> AbstractContextManager[Watch]:
         node, layout = route.member, route.layout

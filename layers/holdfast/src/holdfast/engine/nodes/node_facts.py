@@ -230,12 +230,17 @@ def _query_members(
 ) -> Pending | NodeReports:
     now = clock()
     layouts = {survey.node: survey.etcd for survey in pending.surveys if survey.etcd}
+    places = {
+        survey.node: {"http_url": survey.etcd_http_url, "wal_folder": survey.etcd.wal_folder}
+        for survey in pending.surveys
+        if survey.etcd
+    }
 
     def command(node: str) -> Command:
         query = driver.etcd_facts(layouts[node])
         if guards:
             query = replace(query, script=scripts.script("unchanged") + query.script)
-        return replace(query, values={**query.values, **asked, **(guards[node] if guards else {})})
+        return replace(query, values={**query.values, **places[node], **asked, **(guards[node] if guards else {})})
 
     def read(node: str, result: CommandResult) -> NodeEtcd:
         return driver.read_etcd_facts(node, result, layouts[node])

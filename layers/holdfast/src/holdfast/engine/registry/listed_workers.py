@@ -8,18 +8,19 @@ from holdfast.engine.restore.inspection.stored_state import newest_with_files
 from holdfast.engine.services import Services
 from holdfast.errors import HoldfastError
 from holdfast.models.cluster import ClusterSpec, SshTransport
-from holdfast.models.node import NodeSurvey
-from holdfast.planning.restores.hosts.workers import kubelet_server, recorded_workers
+from holdfast.models.node import AGENT_URL, NodeSurvey
+from holdfast.planning.restores.hosts.joined import is_joined_worker
+from holdfast.planning.restores.hosts.workers import recorded_workers
 
 # A host in a cluster file.
 type _Entry = Mapping[str, object]
 
 
 def is_worker(spec: ClusterSpec, entry: _Entry, survey: NodeSurvey) -> bool:
-    """A machine that is listed as a node stays one: it may be of the control plane, and have lost its manifests."""
-    if not (planner_of(spec.driver).moves_hosts and survey.topology == "none" and kubelet_server(survey)):
+    """Except for an agent, a listed node stays one: it may be of the control plane, and have lost its manifests."""
+    if "new-hosts" not in planner_of(spec.driver).modes or not is_joined_worker(survey):
         return False
-    return entry["name"] not in spec.transport.node_names
+    return AGENT_URL in survey.own or entry["name"] not in spec.transport.node_names
 
 
 def known_workers(services: Services, spec: ClusterSpec) -> set[str]:

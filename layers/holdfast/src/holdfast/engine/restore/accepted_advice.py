@@ -32,7 +32,12 @@ from holdfast.planning.outages.accepted_restore import (
 )
 from holdfast.planning.outages.lost_machines import with_workers_listed
 from holdfast.planning.restores.hosts.host_moves import map_hosts
-from holdfast.planning.restores.hosts.workers import new_endpoint, recorded_workers, unlisted_workers
+from holdfast.planning.restores.hosts.workers import (
+    have_servers_moved,
+    new_endpoint,
+    recorded_workers,
+    unlisted_workers,
+)
 from holdfast.planning.restores.inspection.observed_cluster import ChosenBackup, ObservedCluster
 
 
@@ -69,10 +74,17 @@ def _with_accepted_advice(services: Services, spec: ClusterSpec, observed: Obser
 def _with_workers(services: Services, spec: ClusterSpec, observed: ObservedCluster, diagnosis: Diagnosis) -> Diagnosis:
     """If the advised restore gives the API another address, have the workers listed first."""
     advised = diagnosis.commands[0].restore if diagnosis.commands else None
-    if not (advised and advised.new_hosts and planner_of(spec.driver).moves_hosts):
+    planner, listed = planner_of(spec.driver), spec.transport.node_names
+    if not (advised and advised.new_hosts and (planner.moves_hosts or planner.readdresses_workers)):
         return diagnosis
     files = newest_with_files(services, spec)
-    if not (files and new_endpoint(map_hosts(observed, files, spec.transport.node_names))):
+    if files is None:
+        return diagnosis
+    if not (
+        new_endpoint(map_hosts(observed, files, listed))
+        if planner.moves_hosts
+        else have_servers_moved(observed, files, listed)
+    ):
         return diagnosis
     return with_workers_listed(diagnosis, spec, unlisted_workers(spec, recorded_workers(files)))
 

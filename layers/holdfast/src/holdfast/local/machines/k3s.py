@@ -230,6 +230,30 @@ class Server(Machine):
         folder = self.path(f"{self.data}/server/db/snapshots")
         return sorted(path.name for path in folder.glob("*"))
 
+    def move_etcd(self, *, wal: str, data: str = "") -> None:
+        """Give a stopped server's etcd other folders with `etcd-arg`, which K3s merges into etcd's configuration."""
+        settings = {"wal-dir": wal} | ({"data-dir": data} if data else {})
+        self.path(wal).parent.mkdir(parents=True, exist_ok=True)
+        shutil.move(self.path(f"{self.etcd}/member/wal"), self.path(wal))
+        if data:
+            self.path(data).mkdir(mode=0o700, parents=True)
+            shutil.move(self.path(f"{self.etcd}/member"), self.path(f"{data}/member"))
+        arguments = {"etcd-arg": [f"{name}={value}" for name, value in settings.items()]}
+        self.write(f"/etc/rancher/{self.product}/config.yaml.d/etcd.yaml", yaml.safe_dump(arguments))
+        installed = self.path(f"{_INSTALLATION}/etcd")
+        installed.write_text(yaml.safe_dump(yaml.safe_load(installed.read_text()) | settings))
+
+    def install_agent(self, server_address: str) -> None:
+        """Make it an agent that has joined. RKE2's packages install both units, and K3s's installer only one."""
+        unit = f"/etc/systemd/system/{self.product}-agent.service"
+        self.write(unit, f"[Service]\nEnvironmentFile=-{unit}.env\nExecStart=/usr/bin/sleep infinity\n")
+        if self.product == "k3s":
+            self.path(self.service_file).unlink()
+            self.write(f"{unit}.env", f"K3S_URL='https://{server_address}:6443'\n", mode=0o600)
+        else:
+            self.write("/etc/rancher/rke2/config.yaml", f"server: https://{server_address}:9345\n", mode=0o600)
+        self.write(f"{self.data}/agent/kubelet.kubeconfig", "apiVersion: v1\nkind: Config\n", mode=0o600)
+
     def _etcd_configuration(self, tls: str) -> str:
         """Return etcd's configuration, with the fields that K3s writes."""
         trust = {
@@ -243,6 +267,8 @@ class Server(Machine):
                 "name": self.member,
                 "data-dir": "/@data@/server/db/etcd",
                 "listen-client-urls": self.endpoint,
+                # K3s listens on 127.0.0.1 here, which the test servers would have to share.
+                "listen-client-http-urls": f"https://{self.address}:2382",
                 "advertise-client-urls": self.endpoint,
                 "listen-peer-urls": self.peer_url,
                 "initial-advertise-peer-urls": self.peer_url,

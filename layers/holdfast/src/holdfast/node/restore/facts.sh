@@ -5,7 +5,7 @@
 # probes_health, the report includes that of health.sh, which has further variables. skips_tool leaves etcd's image
 # unopened, which saves most of the time. former_urls (words) are where the machines in a backup were. pods
 # (lines "CONTAINER MANIFEST") and unread (lines of manifests) are from the survey. named_files (lines) are the paths
-# whose absence is reported.
+# whose absence is reported. wal_folder is set if the survey found the write-ahead log outside data_dir.
 manifests=${manifests:-/etc/kubernetes/manifests} # if empty, we would read every file in /, even a swap file
 [ -z "${is_rehearsal:-}" ] || image_dir=$PWD/image # a backup asks, while a restore may be using the usual folder
 true # library: authorities
@@ -124,10 +124,11 @@ data_exists=false
 [ ! -d "$data_dir/member" ] || data_exists=true
 db_size=$(stat -Lc %s "$data_dir/member/snap/db" 2>/dev/null) || db_size=0
 wal_size=0
-for size in $(stat -Lc %s "$data_dir"/member/wal/*.wal 2>/dev/null); do wal_size=$((wal_size + size)); done
+: "${wal_folder:=$data_dir/member/wal}"
+for size in $(stat -Lc %s "$wal_folder"/*.wal 2>/dev/null); do wal_size=$((wal_size + size)); done
 wal_sum=""
 if [ -n "${sums_wal:-}" ] && [ "${wal_size:-0}" != 0 ]; then
-	for newest_wal in "$data_dir"/member/wal/*.wal; do :; done
+	for newest_wal in "$wal_folder"/*.wal; do :; done
 	{ wal_sum=$(cksum <"$newest_wal") || wal_sum=$(sha256sum <"$newest_wal"); } 2>/dev/null
 	wal_sum=${wal_sum%% *}
 fi

@@ -2,7 +2,8 @@
 
 These are the files that static pods mount, and those in kubelet's configuration and flags. Folders and logs do not
 count, because the restore creates them, nor does what kubelet or a running program creates. A mount without a type
-counts if it is named like a file. A backup from release 0.8 or earlier does not record kubelet's files.
+counts if it is named like a file. So does a `FileOrCreate`, which kubelet would create empty, unless it is a lock.
+A backup from release 0.8 or earlier does not record kubelet's files.
 """
 
 import re
@@ -21,6 +22,7 @@ _CODE = "bundle_missing"
 _OWN_RESOLVER = "/etc/resolv.conf"
 _PLAIN_PATH = re.compile(r"/[\w./@+-]+", re.ASCII)
 _FILE_NAME = re.compile(r".*[^/]\.(?!sock|lock|pid)[a-z]{2,10}")
+_LOCK = re.compile(r".*[./](lock|pid|sock)|/var/lock/.*")
 # The logs are those of node/logs.sh.
 _CREATED = re.compile(r"(/var)?/run/.*|/(dev|proc|sys)/.*|.*/logs?(/.*)?|.*\.log")
 
@@ -46,6 +48,7 @@ class _NamedFile(NamedTuple):
 def is_mounted_file(kind: str, path: str) -> bool:
     """Return whether a hostPath volume of this type, or "-", is a file that has to exist beforehand."""
     is_file = kind == "File" or (kind == "-" and _FILE_NAME.fullmatch(path))
+    is_file = is_file or (kind == "FileOrCreate" and not _LOCK.fullmatch(path))
     return bool(is_file and _PLAIN_PATH.fullmatch(path) and not _CREATED.fullmatch(path))
 
 
@@ -116,10 +119,11 @@ def _mounted(settings: NodeSettings) -> Iterator[_NamedFile]:
     # Of several manifests for one pod, such as etcd.yaml and etcd.yaml.bak, a restore installs one.
     pods = {each.pod or each.path: each for each in sorted(settings.of_kind("pod"), key=lambda each: -len(each.path))}
     mounts = [(file, *each.partition(" ")[::2]) for file in pods.values() for each in file.mounts]
-    created = {path for _, kind, path in mounts if kind.endswith("OrCreate")}
+    created = {path for _, kind, path in mounts if kind == "DirectoryOrCreate"}
+    emptied = {path for _, kind, path in mounts if kind == "FileOrCreate"}
     for file, kind, path in mounts:
         if is_mounted_file(kind, path) and path not in created:
-            yield _NamedFile(path, file, is_vital=kind == "File" and is_control_plane(file))
+            yield _NamedFile(path, file, is_vital=kind == "File" and path not in emptied and is_control_plane(file))
 
 
 def _of_kubelet(settings: NodeSettings, *, is_vital: bool) -> Iterator[_NamedFile]:

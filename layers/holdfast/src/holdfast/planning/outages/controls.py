@@ -7,7 +7,7 @@ from dataclasses import dataclass
 from pathlib import PurePosixPath
 from urllib.parse import urlsplit
 
-from holdfast.models.node import EtcdLayout, NodeSurvey
+from holdfast.models.node import HTTP_URL, EtcdLayout, NodeSurvey
 from holdfast.models.run import Pending
 from holdfast.planning.backups.corruption import corrupt_members, revision_to_compare
 from holdfast.planning.node_facts import main_etcd, merge_etcd_reports
@@ -46,7 +46,7 @@ class NodeControls:
         manifest_copies: A pattern of the folders in which the node keeps copies of its manifests. If it is set, the
             secrets bundle is the vendor's archive, from which no single file can be put back.
         etcd_client: The usual authority, certificate and key of a client of etcd, for a node whose member is unknown.
-        etcd_config: etcd's configuration file, if it may give the HTTP API a port of its own.
+        etcd_config: Ignored. The survey has the URL of etcd's HTTP API.
         etcd_peer: The authority, certificate and key for etcd's peer port, if it does not accept a client's.
     """
 
@@ -122,7 +122,7 @@ def _cached_etcd(survey: NodeSurvey) -> str:
     server = survey.apiserver
     if server is None or survey.uses_sqlite or "/pods" in server.stored_elsewhere:
         return ""
-    return next(iter(survey.etcd.client_urls if survey.etcd else server.etcd_servers), "")
+    return survey.etcd_http_url or next(iter(server.etcd_servers), "")
 
 
 def _own_certificates(layout: EtcdLayout) -> Iterator[str]:
@@ -156,6 +156,7 @@ def peer_variables(
         "peers": "\n".join(dict.fromkeys(" ".join(url for url in each if not is_loopback(url)) for each in urls)),
         "seen_peers": " ".join(url for each in seen for url in each.peer_urls),
         "finds_peers": "1" if len(members) < 2 else "",
+        "http_port": survey.own.get(HTTP_URL, "").rpartition(":")[2],
         **_digest_variables(controls, survey, surveyed),
     }
 
@@ -173,8 +174,7 @@ def _digest_variables(controls: NodeControls, survey: NodeSurvey, surveyed: Pend
         "own_peer_url": next(own, ""),
         "digest_at": str(revision),
         "hash_s": str(_THOROUGH_HASH_S if may_replace else _HASH_S),
-        "etcd_url": survey.etcd.client_urls[0],
-        "etcd_config": controls.etcd_config,
+        "etcd_url": survey.etcd_http_url,
     }
 
 

@@ -233,7 +233,9 @@ def over_quota(facts: OutageFacts) -> Verdict | None:
     largest = max(etcd.statuses, key=lambda status: status.db_size)
     quota = f" of {human_bytes(largest.db_size_quota)}" if largest.db_size_quota else ""
     node = next((each for each in facts.nodes if each.status and each.status.leader_id != "0"), None)
-    repair = reclaim_space(node, common_revision(facts))
+    repair = reclaim_space(
+        node, common_revision(facts), [other for other in facts.nodes if other.status and other is not node]
+    )
     problem = f"etcd has reached its quota{quota} and raised a NOSPACE alarm, so it rejects writes; its data is intact"
     evidence = (
         f"the database has {human_bytes(largest.db_size)}, of which {human_bytes(largest.db_size_in_use)} are in use"

@@ -34,7 +34,7 @@ def latent_faults(observed: ObservedCluster) -> Iterator[LatentFault]:
     for survey in observed.surveys:
         if has_peers:
             yield from _forced_member(survey)
-        yield from _pinned_data(survey)
+        yield from pinned_data(survey)
 
 
 def _forced_member(survey: NodeSurvey) -> Iterator[LatentFault]:
@@ -51,7 +51,7 @@ def _forced_member(survey: NodeSurvey) -> Iterator[LatentFault]:
         )
 
 
-def _pinned_data(survey: NodeSurvey) -> Iterator[LatentFault]:
+def pinned_data(survey: NodeSurvey) -> Iterator[LatentFault]:
     if folder := survey.pinned_data_dir:
         yield LatentFault(
             survey.node,

@@ -61,7 +61,9 @@ class LostCluster:
     def workers(self) -> dict[str, str]:
         """The workers that would be left behind, unless the new machine gets the old one's address."""
         backup = self.backup
-        if not (backup and self.planner.moves_hosts and is_api_on_a_machine(backup.surveys)):
+        if backup is None:
+            return {}
+        if not (self.planner.readdresses_workers or (self.planner.moves_hosts and is_api_on_a_machine(backup.surveys))):
             return {}
         return unlisted_workers(self.spec, recorded_workers(backup), with_nodes=False)
 

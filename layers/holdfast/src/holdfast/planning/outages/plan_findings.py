@@ -105,6 +105,8 @@ def _check_images(observed: ObservedCluster, request: ChangeRequest) -> Iterator
 def _check_latent_faults(observed: ObservedCluster, request: ChangeRequest) -> Iterator[Finding]:
     """A replacement restarts no other member, and a restore of the files replaces the settings."""
     for fault in latent_faults(observed):
+        if request.backup and not fault.breaks_restart:  # one of the planner's safeguards
+            continue
         if fault.breaks_restart and request.mode in FILE_RESTORING_MODES:
             continue
         is_in_the_way = not request.replace or (request.replace == fault.node and not fault.breaks_restart)

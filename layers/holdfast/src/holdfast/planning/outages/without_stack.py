@@ -350,7 +350,10 @@ def _salvage(
             archives.append(f"{folder}/{node.name}.tar.gz")
             other = chosen_folders(node.observed).get(node.name)
             member = PurePosixPath(other.folder if other else f"{node.layout.host_data_dir}/member")
-            pack = ("tar", "-czf", "-", "-C", str(member.parent), member.name)
+            pack: tuple[str, ...] = ("tar", "-czf", "-", "-C", str(member.parent), member.name)
+            if node.layout.wal_dir and not other:
+                wal = PurePosixPath(node.layout.wal_dir)
+                pack += ("--transform=s,^[.],member/wal,", "-C", str(wal), ".")
             line = f"{workstation.as_root(node.name, *pack, reading='/dev/null')} >{archives[-1]}"
             yield CureCommand(line=line, effects=Effects(saves=(node.name,)))
     if only:

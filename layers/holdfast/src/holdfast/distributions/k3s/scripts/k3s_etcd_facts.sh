@@ -1,6 +1,6 @@
 # shellcheck shell=sh disable=SC2034,SC2154 # variables are shared with the caller
 # Report this server's etcd member and cluster in the format of node/etcd_facts.sh. Needs frames.sh and
-# functions/k3s.sh.
+# functions/k3s.sh. Variables: data, http_url, wal_folder.
 
 ask() { # NAME PATH [BODY]
 	answer=$(shift && etcd_http "$@" 2>said </dev/null)
@@ -45,7 +45,7 @@ list_landmarks() {
 	if [ $code -eq 0 ]; then
 		ask members cluster/member/list
 		ask alarms maintenance/alarm
-		(cd "$data/server/db/etcd/member/wal" && stat -c '%Y %n' -- *.wal) 2>/dev/null | tail -n 12 | section wal
+		(cd "${wal_folder:-/nonexistent}" && stat -c '%Y %n' -- *.wal) 2>/dev/null | tail -n 12 | section wal
 		if [ -n "${contents:-}" ]; then # in base64: all keys, /registry/secrets/, /registry/namespaces/kube-system
 			query_timeout_s=5
 			ask keys kv/range '{"key":"AA==","range_end":"AA==","count_only":true,"serializable":true}'

@@ -94,7 +94,7 @@ _service='
 		source = "arg "
 		count = split_words(command, found)
 		for (each = 1; each <= count; each++) add_words(found[each])
-		for (each = 1; each <= number && given[each] != "server"; each++);
+		for (each = 1; each <= number && given[each] !~ /^(server|agent)$/; each++);
 		while (++each <= number) {
 			if (given[each] !~ /^-/) continue
 			name = given[each]

@@ -39,7 +39,7 @@ datastore() {
 		echo elsewhere
 	elif [ -n "$(configured datastore-endpoint)" ]; then
 		echo other
-	elif [ -d "$root$data/server/db/etcd/member" ]; then
+	elif [ -d "$root$etcd_data/member" ]; then
 		echo etcd
 	elif [ -f "$root$data/server/db/state.db" ]; then
 		echo sqlite
@@ -68,6 +68,17 @@ is_pinned() { # FOLDER: whether it is a link or a mount point
 	[ -L "$1" ] || { [ -d "$1" ] && cut -d ' ' -f 5 /proc/self/mountinfo | grep -qxF "$(readlink -f "$1")"; }
 }
 
+agent() ( # if the machine has joined as an agent, print its kubelet's kubeconfig and the URL of its server
+	[ -z "$server" ] || exit 0
+	unit=$product-agent
+	settings=$(settings)
+	data=$(configured data-dir)
+	data=${data:-/var/lib/rancher/$product}
+	if [ -e "$root$data/server/token" ] || [ -d "$root$data/server/db" ]; then exit 0; fi
+	[ ! -f "$root$data/agent/kubelet.kubeconfig" ] ||
+		printf '%s\n' "agent-kubeconfig=$data/agent/kubelet.kubeconfig" "agent-url=$(configured server)"
+)
+
 about() {
 	about_host
 	echo "release=$(within 10 "$product" --version 2>/dev/null | head -n 1)"
@@ -76,6 +87,7 @@ about() {
 	! is_pinned "$root$data/server/db/etcd" || echo pinned=yes
 	store=$(datastore)
 	echo "datastore=$store"
+	[ -n "$store" ] || agent
 	[ "$store" != sqlite ] || choose_sqlite || echo "sqlite-problem=$sqlite_problem"
 	snapshots=$(snapshot_times)
 	echo "kept=$(printf '%s\n' "$snapshots" | grep -c .)"
@@ -111,6 +123,7 @@ paths() { # print the files that a new machine needs besides the database
 		case $each in etcd*) kind_of "$data/server/db/$each" ;; *) kind_of "$data/server/$each" ;; esac
 	done
 	for each in etcd/peer-server-client etcd/server-client serving-kube-apiserver; do kind_of "$data/server/tls/$each.crt"; done
+	[ "$etcd_data" = "$data/server/db/etcd" ] || kind_of "$etcd_data"
 	kind_of "$data/etc" # on servers that Rancher created
 	for each in "$root$data"/*.yaml "$root$data/server"/*.yaml; do kind_of "${each#"$root"}"; done # API server policies
 	kind_of "$configuration"
@@ -147,6 +160,8 @@ settings=$(settings "${server:+$server/environ}" 2>/dev/null)
 data=${database%/server/db/*}
 data=${data:-$(configured data-dir)}
 data=${data:-/var/lib/rancher/$product}
+etcd_data=$(sed -n 's/^data-dir: *//p' "$root$data/server/db/etcd/config" 2>/dev/null | tr -d "\"'") # etcd-arg may move it
+etcd_data=${etcd_data:-$data/server/db/etcd}
 folder=$(configured etcd-snapshot-dir)
 folder=${folder:-$data/server/db/snapshots}
 kubelet="" kubeconfig=$data/agent/kubelet.kubeconfig

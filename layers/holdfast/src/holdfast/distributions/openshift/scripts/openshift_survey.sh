@@ -116,6 +116,8 @@ client_files=$(kubelet_client 2>/dev/null)
 	kubelet_flags | section kubelet
 	kubelet_certificate | section kubelet-certificate
 	scripts | section scripts
+	for each in $(processes etcd); do arguments "$each"; done 2>/dev/null |
+		grep -E '^--(listen-client-http-urls|wal-dir)=' | section etcd-flags
 	[ ! -r "$root$etcd_scripts/etcd.env" ] || head -c 65536 "$root$etcd_scripts/etcd.env" | section etcd-env
 	pods
 	for folder in "$root$manifests"/*.yaml; do [ ! -f "$folder" ] || echo "${folder##*/}"; done | head -n 40 | section manifests

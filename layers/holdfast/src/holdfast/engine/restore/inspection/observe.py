@@ -176,6 +176,8 @@ def _facts_command(
     more["has_no_leader"] = "1" if _has_no_leader(surveyed) or _has_lost_its_etcd(survey, surveyed) else ""
     more["skips_tool"] = "1" if skips_tool and responds else ""  # the tool checks a stopped member's database
     more["reads_folders"] = "" if responds and _has_old_data(surveyed, backup) else "1"
+    if survey.etcd and survey.etcd.wal_dir:
+        more["wal_folder"] = survey.etcd.wal_dir
     if named := paths_to_find(backup.surveys if backup else ()):
         more["named_files"] = "\n".join(named)
     return replace(command, values={**command.values, **more})

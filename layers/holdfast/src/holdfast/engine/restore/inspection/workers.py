@@ -11,8 +11,8 @@ from holdfast.errors import HoldfastError, TransientError
 from holdfast.models.cluster import ClusterSpec
 from holdfast.models.etcd import EndpointFailure
 from holdfast.models.restore import ChangeRequest
-from holdfast.planning.restores.hosts.workers import is_api_on_a_machine, recorded_workers
-from holdfast.planning.restores.inspection.observed_cluster import ChosenBackup, Workers
+from holdfast.planning.restores.hosts.workers import have_servers_moved, is_api_on_a_machine, recorded_workers
+from holdfast.planning.restores.inspection.observed_cluster import ChosenBackup, ObservedCluster, Workers
 from holdfast.transports.base import expedite
 
 # Each waits for up to ten seconds. The cluster is down meanwhile, so a worker that needs longer is left behind.
@@ -20,19 +20,32 @@ _MAX_POLLS = 3
 
 
 def observe_workers(
-    services: Services, spec: ClusterSpec, request: ChangeRequest, backup: ChosenBackup | None, run_id: str
+    services: Services,
+    spec: ClusterSpec,
+    request: ChangeRequest,
+    backup: ChosenBackup | None,
+    run_id: str,
+    observed: ObservedCluster | None = None,
 ) -> Workers:
     """Return nothing unless the run may give the API another address. A worker's failure is part of the result."""
-    is_move = request.mode == "new-hosts" or request.replace
-    if not (backup and is_move and distribution_of(spec.driver).planner.moves_hosts):
-        return Workers()
-    if not (request.api_address or is_api_on_a_machine(backup.surveys)):
+    if backup is None or not _may_move_api(spec, request, backup, observed):
         return Workers()
     newest = backup if backup.point else newest_with_files(services, spec) or backup
     recorded = recorded_workers(newest)
     if not spec.transport.listed_workers:
         return Workers(recorded)
     return _survey(services, spec, run_id, recorded)
+
+
+def _may_move_api(
+    spec: ClusterSpec, request: ChangeRequest, backup: ChosenBackup, observed: ObservedCluster | None
+) -> bool:
+    planner = distribution_of(spec.driver).planner
+    if planner.readdresses_workers and observed:
+        return request.restores_data and have_servers_moved(observed, backup, spec.transport.node_names)
+    if not (planner.moves_hosts and (request.mode == "new-hosts" or request.replace)):
+        return False
+    return bool(request.api_address) or is_api_on_a_machine(backup.surveys)
 
 
 def _survey(services: Services, spec: ClusterSpec, run_id: str, recorded: dict[str, str]) -> Workers:

@@ -62,7 +62,7 @@ def _plan(job: Job, _: Waiting | None) -> None:
     scope, job.request, backup = with_scope(services, spec, job.request, observed, job.backup, source)
     request = job.request
     if not (job.dry_run and job.dry_run.is_diagnosis):
-        observed = replace(observed, workers=observe_workers(services, spec, request, backup, run.run_id))
+        observed = replace(observed, workers=observe_workers(services, spec, request, backup, run.run_id, observed))
     job.emergency = plan_emergency_backup(services, spec, request, observed, run)
     findings = findings_of(scope, observed, backup, request, job.emergency, job.now, lost)
     findings += tuple(left_out_machines(job.machines))

@@ -16,6 +16,8 @@ configure() { # INITIAL_CLUSTER STATE: writes etcd's configuration, as the serve
 	mkdir -p "$etcd" "$server/tls"
 	[ -d "$server/tls/etcd" ] || cp -Rp "$installation/tls" "$server/tls/etcd"
 	{ sed "s|/@data@|$data|" "$installation/etcd" && printf 'initial-cluster: %s\ninitial-cluster-state: %s\n' "$1" "$2"; } >"$etcd/config"
+	# K3s got the separate port for HTTP together with an etcd that has this setting.
+	/opt/etcd/etcd --help 2>&1 | grep -q listen-client-http-urls || sed -i /^listen-client-http-urls:/d "$etcd/config"
 	chmod 700 "$etcd"
 }
 

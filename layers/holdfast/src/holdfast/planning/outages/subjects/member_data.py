@@ -13,7 +13,7 @@ from holdfast.facts.etcd_log import (
     shows_rejected_user,
 )
 from holdfast.models.health import CureCommand, Effects, Fault
-from holdfast.models.node import EtcdLayout
+from holdfast.models.node import NodeSurvey
 from holdfast.planning.backups.corruption import diverged_members, has_unattributed_corruption, has_unequal_members
 from holdfast.planning.outages.restarts import stop_containers
 from holdfast.planning.outages.subjects.files import FileFacts
@@ -196,8 +196,11 @@ def etcd_faults(node: DataFacts) -> Iterator[Fault]:
         )
 
 
-def reclaim_space(node: DataFacts | None, revision: int) -> Repair:
-    """Return etcd's documented cure for a NOSPACE alarm. Without `node`, the user's own etcdctl has to connect."""
+def reclaim_space(node: DataFacts | None, revision: int, others: Sequence[DataFacts] = ()) -> Repair:
+    """Return etcd's documented cure for a NOSPACE alarm. Without `node`, the user's own etcdctl has to connect.
+
+    `others` are the nodes of the other members.
+    """
     etcdctl, where = (node.controls.etcdctl, (node.name,)) if node else ("etcdctl", ())
     lines: Iterable[str] = (
         f'ectl() {{ {etcdctl} --command-timeout=10m "$@"; }}',
@@ -205,26 +208,36 @@ def reclaim_space(node: DataFacts | None, revision: int) -> Repair:
         "ectl defrag --cluster",
         "ectl alarm disarm",
     )
+    commands = tuple(CureCommand(line=line, nodes=where) for line in lines)
     if node and node.layout and not etcdctl:
-        lines = _reclaim_over_http(node.observed, node.layout, revision)
+        commands = tuple(_reclaim_over_http((node, *others), revision))
     advice = (
         "Drop etcd's old revisions, shrink its files and clear the alarm. If the alarm returns, delete large objects "
         "and repeat this, or raise --quota-backend-bytes."
     )
-    return Repair(advice, tuple(CureCommand(line=line, nodes=where) for line in lines))
+    return Repair(advice, commands)
 
 
-def _reclaim_over_http(observed: ObservedCluster, layout: EtcdLayout, revision: int) -> Iterator[str]:
-    tls = shlex.join(("--cacert", layout.ca, "--cert", layout.cert, "--key", layout.key))
-    own = layout.client_urls[0]
-    yield f"""post() {{ curl -sS --noproxy '*' {tls} "$1" -d "$2" && echo; }}"""
-    yield shlex.join(("post", f"{own}/v3/kv/compaction", json.dumps({"revision": revision, "physical": True})))
-    for url in [each.client_urls[0] for each in observed.member_list() if each.client_urls] or [own]:
-        yield shlex.join(("post", f"{url}/v3/maintenance/defragment", "{}"))
-    for alarm in observed.etcd.alarms if observed.etcd else ():
-        if alarm.kind == "NOSPACE":
-            request = {"action": "DEACTIVATE", "alarm": "NOSPACE", "memberID": str(int(alarm.member_id, 16))}
-            yield shlex.join(("post", f"{own}/v3/maintenance/alarm", json.dumps(request)))
+def _reclaim_over_http(nodes: Sequence[DataFacts], revision: int) -> Iterator[CureCommand]:
+    """etcd's HTTP API may listen only on loopback, so each member is defragmented from its own node."""
+    surveys, etcd = [node.survey for node in nodes if node.survey and node.survey.etcd], nodes[0].observed.etcd
+    for survey in surveys:
+        requests: list[tuple[str, dict[str, object]]] = [("maintenance/defragment", {})]
+        if survey is surveys[0]:
+            requests.insert(0, ("kv/compaction", {"revision": revision, "physical": True}))
+        if survey is surveys[-1] and etcd:
+            members = [str(int(alarm.member_id, 16)) for alarm in etcd.alarms if alarm.kind == "NOSPACE"]
+            disarm = {"action": "DEACTIVATE", "alarm": "NOSPACE"}
+            requests += (("maintenance/alarm", {**disarm, "memberID": member}) for member in members)
+        lines = (*_define_post(survey), *(shlex.join(("post", path, json.dumps(body))) for path, body in requests))
+        yield from (CureCommand(line=line, nodes=(survey.node,)) for line in lines)
+
+
+def _define_post(survey: NodeSurvey) -> Iterator[str]:
+    if layout := survey.etcd:
+        tls = shlex.join(("--cacert", layout.ca, "--cert", layout.cert, "--key", layout.key))
+        url = shlex.quote(f"{survey.etcd_http_url}/v3/")
+        yield f"""post() {{ curl -sS -g --noproxy '*' {tls} {url}"$1" -d "$2" && echo; }}"""
 
 
 def delete_undecodable(nodes: Sequence[DataFacts], cluster_id: str) -> Repair:
@@ -276,6 +289,9 @@ def stop_members(nodes: Sequence[DataFacts]) -> tuple[CureCommand, ...]:
         if manifests:
             steps += [shlex.join(("mv", *manifests, folder)), stop_containers(node, list(COMPONENTS))]
         steps += [node.controls.stop_etcd, shlex.join(("mv", f"{data}/member", folder))]
+        if node.layout.wal_dir:
+            steps += [f"mkdir -p {shlex.quote(folder)}/member/wal"]
+            steps += [f"mv {shlex.quote(node.layout.wal_dir)}/*.wal {shlex.quote(folder)}/member/wal"]
         effects = Effects(stops=own, overwrites=own, saves=own, saved_in=folder)
         commands.append(CureCommand(line=" && ".join(filter(None, steps)), nodes=own, effects=effects))
     return tuple(commands)

@@ -31,6 +31,7 @@ from holdfast.planning.restores.checks.restore_node_checks import (
     unit_problem,
     why_unreachable,
 )
+from holdfast.planning.restores.checks.safeguards import check_joined_workers, wal_problem
 from holdfast.planning.restores.execution.restore_task import RestoreDriver, settings_of
 from holdfast.planning.restores.inspection.observed_cluster import (
     ChosenBackup,
@@ -231,12 +232,9 @@ def _check_layout(observed: ObservedCluster, node: str, backup: ChosenBackup | N
     if survey is None:
         return
     layout = target_layout(survey, backup)
-    if facts and facts.wal_dir:
-        yield refuse(
-            "layout_unknown",
-            f"{node}: etcd has a separate WAL directory ({facts.wal_dir}), and Holdfast only moves the data directory",
-            _REPLACE_MANUALLY,
-        )
+    yield from check_joined_workers(observed, backup, [node] if layout.etcd else [])
+    if problem := wal_problem(layout, facts):
+        yield refuse("layout_unknown", f"{node}: {problem}", _REPLACE_MANUALLY)
     elif layout.etcd is None or not layout.etcd.peer_urls:
         yield refuse(
             "layout_unknown",

@@ -16,14 +16,14 @@ from holdfast.models.cluster import ClusterSpec
 from holdfast.models.etcd import EndpointFailure
 from holdfast.models.plan import Finding, info, refuse
 from holdfast.models.restore import Allowance, ChangeRequest
-from holdfast.planning.backups.node_findings import check_api_permissions, sort_findings
-from holdfast.planning.edits.named_files import check_named_files
+from holdfast.planning.backups.node_findings import sort_findings
 from holdfast.planning.restores.checks import restore_backup_checks as backup_checks
 from holdfast.planning.restores.checks import restore_node_checks as node_checks
 from holdfast.planning.restores.checks import restore_version_checks as version_checks
-from holdfast.planning.restores.checks.key_findings import check_cluster_keys
-from holdfast.planning.restores.execution.restore_nodes import FILE_RESTORING_MODES, restore_nodes
-from holdfast.planning.restores.execution.restore_task import RestoreDriver, have_settings
+from holdfast.planning.restores.checks.safeguards import Scene, with_safeguards
+from holdfast.planning.restores.checks.worker_findings import ApiMove
+from holdfast.planning.restores.execution.restore_nodes import FILE_RESTORING_MODES
+from holdfast.planning.restores.execution.restore_task import RestoreDriver
 from holdfast.planning.restores.inspection.observed_cluster import ChosenBackup, ObservedCluster
 
 OVERRIDABLE: frozenset[str] = frozenset(get_args(Allowance))
@@ -36,58 +36,19 @@ def restore_findings(
     backup: ChosenBackup,
     request: ChangeRequest,
     now: datetime,
+    api_move: ApiMove | None = None,
 ) -> tuple[Finding, ...]:
     """Check a restore. Findings are sorted by level, then in the order of the checks."""
-    return override_and_sort(request.allow, _run_checks(driver, spec, observed, backup, request, now))
-
-
-def _run_checks(
-    driver: RestoreDriver,
-    spec: ClusterSpec,
-    observed: ObservedCluster,
-    backup: ChosenBackup,
-    request: ChangeRequest,
-    now: datetime,
-) -> Iterator[Finding]:
-    yield from backup_checks.check_backup_state(backup)
-    yield from backup_checks.check_signature(backup)
-    yield from node_checks.check_reachability(spec, observed, backup)
-    yield from node_checks.check_data_ownership(observed)
-    yield from node_checks.check_root_access(observed)
-    yield from check_api_permissions(observed.surveys)
-    yield from node_checks.check_unfinished_restores(observed)
-    yield from check_cluster_keys(backup, request)
-    yield from backup_checks.check_bundles(driver, spec, observed, backup, request)
-    yield from _check_named_files(driver, observed, backup, request)
-    yield from node_checks.check_layouts(observed, backup, request)
-    yield from node_checks.check_mode(observed, backup, request)
-    yield from version_checks.check_etcd_versions(observed, backup, request)
-    yield from version_checks.check_tool_versions(observed, backup, request)
-    yield from version_checks.check_images(observed, backup, request)
-    yield from version_checks.check_removed_flags(observed, backup, request)
-    yield from node_checks.check_etcd_tools(observed, backup, request)
-    yield from backup_checks.check_encryption_keys(observed, backup, request)
-    yield from backup_checks.check_certificates(driver, observed, backup, request, now)
-    yield from node_checks.check_disk_space(observed, backup, request)
-    yield from node_checks.check_cluster_health(observed, spec.id)
-    yield from backup_checks.check_member_names(observed, backup)
-    yield from node_checks.check_unlisted_members(observed)
-    if request.mode not in FILE_RESTORING_MODES:
-        yield from backup_checks.check_kubernetes_versions(observed, backup)
-    yield from node_checks.check_revision_reuse(observed, observed.facts)
-
-
-def _check_named_files(
-    driver: RestoreDriver, observed: ObservedCluster, backup: ChosenBackup, request: ChangeRequest
-) -> Iterator[Finding]:
-    if not any(each.absent for each in observed.facts.values()):
-        return
-    nodes = [each for each in restore_nodes(driver, observed, backup, request.mode) if each.bundle]
-    for node in nodes:
-        restored, current = backup.survey_of(node.node), observed.survey_of(node.node)
-        kept = current.inventory.files if backup.keeps_files and current and current.inventory else ()
-        if restored:
-            yield from check_named_files(restored, node.absent, kept, can_edit=have_settings(nodes))
+    restores_files = request.mode in FILE_RESTORING_MODES
+    scene = Scene(spec, observed, backup, request, now, driver, api_move or ApiMove(), restores_release=restores_files)
+    own = (
+        *backup_checks.check_bundles(driver, spec, observed, backup, request),
+        *node_checks.check_layouts(observed, backup, request),
+        *node_checks.check_mode(observed, backup, request),
+        *version_checks.check_images(observed, backup, request),
+        *version_checks.check_removed_flags(observed, backup, request),
+    )
+    return override_and_sort(request.allow, with_safeguards(scene, {}, own))
 
 
 def emergency_findings(

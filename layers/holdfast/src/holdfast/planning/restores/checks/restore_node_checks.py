@@ -145,8 +145,6 @@ def _etcd_layout_problem(
         return "etcd's flags have no peer URL" if layout.etcd.container else _NO_PEER_URL
     if facts and (problem := unit_problem(layout, facts, restores_files=pods is None)):
         return problem
-    if facts and facts.wal_dir:
-        return f"etcd has a separate WAL directory ({facts.wal_dir}), and Holdfast only swaps the data directory"
     if layout.etcd.container and pods is not None and "etcd" not in pods:
         return "the etcd manifest is not in the static pod folder"
     return ""

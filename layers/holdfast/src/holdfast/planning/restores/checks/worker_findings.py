@@ -1,6 +1,7 @@
 """Which workers a move reconnects to the API's new address, and which it has to leave behind."""
 
-from collections.abc import Iterator
+from collections.abc import Iterator, Mapping
+from dataclasses import dataclass, field
 
 from holdfast.models.cluster import ClusterSpec
 from holdfast.models.hosts import LOCAL_HOSTS
@@ -27,16 +28,42 @@ _COST = (
 )
 
 
+@dataclass(frozen=True)
+class ApiMove:
+    """The API's new `endpoint`, or "" if it stays.
+
+    `astray` has the listed workers that the run does not reconnect, each with the reason. `command` reconnects one.
+    """
+
+    endpoint: str = ""
+    astray: Mapping[str, str] = field(default_factory=dict)
+    command: str = ""
+
+
+def api_move_of(relocation: Relocation | None, observed: ObservedCluster) -> ApiMove:
+    endpoint = new_endpoint(relocation) if relocation else ""
+    if not (relocation and endpoint):
+        return ApiMove()
+    astray = (worker for worker in observed.workers.surveys if _calls_another_address(relocation, worker, endpoint))
+    return ApiMove(
+        endpoint,
+        {worker.node: f"its kubelet calls {kubelet_server(worker) or 'no known address'}" for worker in astray},
+    )
+
+
 def check_workers(spec: ClusterSpec, relocation: Relocation, observed: ObservedCluster) -> Iterator[Finding]:
-    endpoint, workers = new_endpoint(relocation), observed.workers
-    if not endpoint:
+    return check_api_move(spec, api_move_of(relocation, observed), observed)
+
+
+def check_api_move(spec: ClusterSpec, move: ApiMove, observed: ObservedCluster) -> Iterator[Finding]:
+    if not move.endpoint:
         return
+    workers = observed.workers
     reached = {kubernetes_name(each) for each in (*workers.surveys, *observed.surveys)}
     unlisted = unlisted_workers(spec, {name: each for name, each in workers.recorded.items() if name not in reached})
-    astray = (each for each in workers.surveys if _calls_another_address(relocation, each, endpoint))
     problems = [
         *(f"{each.endpoint} ({each.code})" for each in workers.failures),
-        *(f"{each.node} (its kubelet calls {kubelet_server(each) or 'no known address'})" for each in astray),
+        *(f"{node} ({reason})" for node, reason in move.astray.items()),
         *(f"{name} (not in the cluster file)" for name in unlisted),
     ]
     if not problems:
@@ -44,8 +71,11 @@ def check_workers(spec: ClusterSpec, relocation: Relocation, observed: ObservedC
     hint = "The outcome has the command to run on each."
     if unlisted and (commands := update_commands(spec, (), unlisted)):
         hint = "\n".join(("To have them reconnected, list them, and start the restore again:", *commands))
-    text = f"the API moves to {endpoint}, but Holdfast cannot reconnect {join_first(problems, _MAX_NAMES)}. {_COST}"
-    yield warn(WORKERS_LEFT_BEHIND, text, hint)
+        hint += f"\nOr run this on each after the restore, as root:\n  {move.command}" if move.command else ""
+    names = join_first(problems, _MAX_NAMES)
+    yield warn(
+        WORKERS_LEFT_BEHIND, f"the API moves to {move.endpoint}, but Holdfast cannot reconnect {names}. {_COST}", hint
+    )
 
 
 def _calls_another_address(relocation: Relocation, worker: NodeSurvey, endpoint: str) -> bool:

@@ -22,9 +22,9 @@ from holdfast.models.node import NodeSurvey
 from holdfast.planning.restores.hosts.cloud_names import is_private_dns_name, substituted_name
 from holdfast.planning.restores.hosts.differences import kubernetes_name
 from holdfast.planning.restores.hosts.host_pairs import HostPair, advertised_addresses, short_name, successor_address
+from holdfast.planning.restores.hosts.joined import has_joined
 
 _HOST = re.compile(r"(?<=://)(\[[^\]]*\]|[^:/]*)")
-_KUBECONFIG = re.compile(r"/etc/kubernetes/[^/]+\.conf")
 
 
 @dataclass(frozen=True)
@@ -54,8 +54,7 @@ class HostMove:
 
 def is_blank(survey: NodeSurvey) -> bool:
     """Return whether a machine has neither a control plane nor a kubelet that has joined a cluster."""
-    has_kubeconfig = any(_KUBECONFIG.fullmatch(path) for path in survey.bundle_paths)
-    return survey.topology == "none" and not (survey.node_name or survey.kubelet_files or has_kubeconfig)
+    return survey.topology == "none" and not has_joined(survey)
 
 
 def is_other_machine(pair: HostPair) -> bool:

@@ -11,20 +11,19 @@ from dataclasses import dataclass, replace
 from functools import cached_property
 
 from holdfast.models.node import NodeSurvey
-from holdfast.planning.restores.hosts.differences import kubernetes_name
 from holdfast.planning.restores.hosts.host_identity import (
     HostMove,
     former_hosts,
     host_of,
     hosts_of,
-    is_blank,
     is_other_machine,
     missing_ca_keys,
     move_host,
     service_urls,
     url_hosts,
 )
-from holdfast.planning.restores.hosts.host_pairs import HostPair, pair_hosts
+from holdfast.planning.restores.hosts.host_pairs import HostPair, in_listed_order, pair_hosts
+from holdfast.planning.restores.hosts.joined import is_joined_worker
 from holdfast.planning.restores.inspection.observed_cluster import ChosenBackup, ObservedCluster, with_restored_layout
 
 
@@ -132,12 +131,13 @@ def map_hosts(
     """
     current = observed.reported_surveys
     recorded = [each for each in backup.surveys if each.topology != "none"]
-    candidates = tuple(each for each in current if not _is_worker(each, backup))
+    candidates = tuple(each for each in current if not is_joined_worker(each, backup))
     pairs = pair_hosts(ObservedCluster(candidates, {}), _without_workers(backup), listed)
     predecessors = {pair.now.node: pair.before for pair in pairs}
     unreachable = set(listed) - {each.node for each in current}
     vacant = [each for each in recorded if each not in predecessors.values() and each.node not in unreachable]
     newcomers = [each for each in candidates if each.node not in predecessors] if recorded else []
+    newcomers = in_listed_order(newcomers, listed)
     roles: dict[str, str] = {node: before.topology for node, before in predecessors.items()}
     keeps_count = len(newcomers) == len(vacant)
     for now in sorted(newcomers, key=lambda each: not _evident_role(each, recorded)):
@@ -183,15 +183,6 @@ def plan_move(
 
 def _repeated(values: Iterable[str]) -> set[str]:
     return {value for value, count in Counter(values).items() if count > 1}
-
-
-def _is_worker(now: NodeSurvey, backup: ChosenBackup) -> bool:
-    if now.topology != "none":
-        return False
-    if (before := backup.survey_of(now.node)) and not is_blank(before):
-        return before.topology == "none"
-    control_plane = {kubernetes_name(each) for each in backup.surveys if each.topology != "none"}
-    return not is_blank(now) and kubernetes_name(now) not in control_plane
 
 
 def _without_workers(backup: ChosenBackup) -> ChosenBackup:

@@ -12,6 +12,7 @@ from ipaddress import IPv4Address, IPv6Address, ip_address
 from urllib.parse import urlsplit
 
 from holdfast.models.node import NodeSurvey
+from holdfast.planning.restores.hosts.joined import is_joined_worker
 from holdfast.planning.restores.inspection.observed_cluster import ChosenBackup, ObservedCluster
 
 _LOCALHOST = ("127.0.0.1", "::1")
@@ -50,7 +51,8 @@ def pair_hosts(
     With `new_hosts`, the remaining hosts replace the remaining control-plane hosts, in order. `listed` are the nodes in
     the cluster file: one that is unreachable keeps its place.
     """
-    current = list(observed.reported_surveys)
+    listed = tuple(listed)
+    current = in_listed_order(observed.reported_surveys, listed)
     unreachable = set(listed) - {survey.node for survey in current}
     recorded = [survey for survey in backup.surveys if survey.node not in unreachable]
     recorded.sort(key=lambda survey: survey.etcd is None)
@@ -63,11 +65,19 @@ def pair_hosts(
     pairs: dict[str, HostPair] = {}
     for matches in rules:
         for now in current:
-            before = next((each for each in recorded if matches(each, now)), None)
+            is_worker = is_joined_worker(now, backup)
+            fitting = (each for each in recorded if not is_worker or each.topology == "none" or each.node == now.node)
+            before = next((each for each in fitting if matches(each, now)), None)
             if before and now.node not in pairs:
                 pairs[now.node] = HostPair(before, now)
                 recorded.remove(before)
-    return tuple(pairs[survey.node] for survey in current if survey.node in pairs)
+    return tuple(pairs[survey.node] for survey in observed.reported_surveys if survey.node in pairs)
+
+
+def in_listed_order(surveys: Iterable[NodeSurvey], listed: Iterable[str]) -> list[NodeSurvey]:
+    """Sort the surveys as the cluster file lists their nodes."""
+    places = {node: place for place, node in enumerate(listed)}
+    return sorted(surveys, key=lambda survey: places.get(survey.node, len(places)))
 
 
 def with_current_names(backup: ChosenBackup, pairs: Iterable[HostPair]) -> ChosenBackup:

@@ -12,6 +12,7 @@ from holdfast.planning.edits.addresses import current_server
 from holdfast.planning.restores.hosts.differences import kubernetes_name
 from holdfast.planning.restores.hosts.host_identity import host_of, hosts_of
 from holdfast.planning.restores.hosts.host_moves import Relocation
+from holdfast.planning.restores.hosts.host_pairs import pair_hosts
 from holdfast.planning.restores.inspection.observed_cluster import ChosenBackup, ObservedCluster
 
 
@@ -25,6 +26,12 @@ def is_api_on_a_machine(surveys: Sequence[NodeSurvey]) -> bool:
     """Return whether clients call a machine's own address, and not a load balancer or a virtual one."""
     host = host_of(client_endpoint(surveys))
     return sum(host in hosts_of(each) for each in surveys if each.apiserver) == 1
+
+
+def have_servers_moved(observed: ObservedCluster, backup: ChosenBackup, listed: Iterable[str]) -> bool:
+    """Return whether a machine of the control plane, or its successor, has another address than in the backup."""
+    pairs = pair_hosts(observed, backup, listed, new_hosts=True)
+    return any(pair.moved_addresses for pair in pairs if pair.before.topology != "none")
 
 
 def new_endpoint(relocation: Relocation) -> str:

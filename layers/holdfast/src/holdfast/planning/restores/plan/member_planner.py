@@ -1,5 +1,6 @@
 """The planner for distributions whose members Holdfast restores and replaces individually."""
 
+from collections.abc import Mapping
 from dataclasses import dataclass
 from datetime import datetime
 from typing import Unpack
@@ -18,7 +19,7 @@ from holdfast.planning.restores.checks.key_findings import check_joining_keys
 from holdfast.planning.restores.checks.move_findings import check_moved_member, check_relocation
 from holdfast.planning.restores.checks.replace_findings import target_layout
 from holdfast.planning.restores.checks.restore_findings import override_and_sort, restore_findings
-from holdfast.planning.restores.checks.worker_findings import check_workers
+from holdfast.planning.restores.checks.worker_findings import api_move_of, check_workers
 from holdfast.planning.restores.execution.restore_nodes import FILE_RESTORING_MODES
 from holdfast.planning.restores.execution.restore_plan import plan_restore
 from holdfast.planning.restores.execution.restore_task import RestoreDriver
@@ -44,6 +45,10 @@ class MemberPlanner(Planner):
     release_restoring_modes = FILE_RESTORING_MODES  # the manifests name the images
     restores_own_data = True
     reclaims_space = True
+
+    @property
+    def exemptions(self) -> Mapping[str, str]:
+        return {} if self.moves_hosts else {"workers_left_behind": "new hosts must have the old addresses"}
 
     def handling(self, difference: Difference, backup: ChosenBackup, mode: RestoreMode) -> str:
         """Unless they are adapted, the backup's files fit only hosts with the old names and addresses."""
@@ -77,12 +82,14 @@ class MemberPlanner(Planner):
         if backup and relocation:
             findings += check_relocation(relocation, observed, backup)
             findings += check_moved_files(relocation)
-            findings += check_workers(spec, relocation, observed)
+            findings += check_workers(spec, relocation, observed) if request.replace else ()
             findings += check_moved_member(relocation, observed, backup) if request.replace else ()
             backup = relocation.applied_to(backup)
         if backup and request.backup:
             observed = relocation.with_layouts(observed) if relocation else observed
-            found = restore_findings(self.driver, spec, observed, backup, request, now)
+            found = restore_findings(
+                self.driver, spec, observed, backup, request, now, api_move_of(relocation, observed)
+            )
             findings += (each for each in found if not (relocation and each.code in _FOR_FIXED_HOSTS))
         else:
             node, outgoing = request.replace or "", relocation.outgoing_member if relocation else ""

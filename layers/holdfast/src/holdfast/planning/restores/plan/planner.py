@@ -5,6 +5,7 @@ procedure have their own planner.
 """
 
 from abc import ABC, abstractmethod
+from collections.abc import Mapping
 from dataclasses import dataclass
 from datetime import datetime
 from typing import TypedDict, Unpack, get_args
@@ -68,6 +69,13 @@ class Planner(ABC):
     disaster_codes: tuple[str, ...] = ()
     # Whether its steps cannot raise the revision, so that even an exact restore needs a mixture (planning/running).
     needs_raised_snapshot: bool = False
+    # Whether its workers call a server's own address, so that a restore reconnects them whenever that has changed.
+    readdresses_workers: bool = False
+
+    @property
+    def exemptions(self) -> Mapping[str, str]:
+        """Why each safeguard (checks/safeguards.py) that its restores do not run does not apply, by its name."""
+        return {}
 
     def why_unmodified(self, plan: RestorePlan) -> str:
         """Return why the plan must restore the backup's own file, or "" if it can restore a mixture."""

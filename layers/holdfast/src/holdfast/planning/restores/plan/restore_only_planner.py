@@ -9,6 +9,7 @@ from holdfast.models.cluster import ClusterSpec
 from holdfast.models.plan import Finding
 from holdfast.models.restore import ChangeRequest, RestorePlan
 from holdfast.planning.restores.checks.restore_findings import override_and_sort
+from holdfast.planning.restores.checks.safeguards import Scene, with_safeguards
 from holdfast.planning.restores.inspection.observed_cluster import ChosenBackup, ObservedCluster
 from holdfast.planning.restores.plan.planner import Planner, RunDetails, refusal_error
 
@@ -33,7 +34,13 @@ class RestoreOnlyPlanner(Planner):
     ) -> tuple[Finding, ...]:
         if backup is None or not self.is_supported_restore(request):
             return (self.unsupported(spec, request),)
-        return override_and_sort(request.allow, self.check_restore(spec, observed, backup, request, now))
+        scene = self.scene(Scene(spec, observed, backup, request, now))
+        own = self.check_restore(spec, observed, backup, request, now)
+        return override_and_sort(request.allow, with_safeguards(scene, self.exemptions, own))
+
+    def scene(self, given: Scene) -> Scene:
+        """Add the facts that the safeguards need to what was observed."""
+        return given
 
     def plan(
         self,
@@ -55,7 +62,7 @@ class RestoreOnlyPlanner(Planner):
     def check_restore(
         self, spec: ClusterSpec, observed: ObservedCluster, backup: ChosenBackup, request: ChangeRequest, now: datetime
     ) -> Iterator[Finding]:
-        """Check the restore, and yield findings in any order."""
+        """Yield the findings that the safeguards do not cover, in any order."""
 
     @abstractmethod
     def build_plan(

@@ -125,7 +125,7 @@ def logs_on_nodes(observed: ObservedCluster) -> list[NodeData]:
 def all_logs(observed: ObservedCluster) -> list[NodeData]:
     """Return every member's write-ahead log, whether or not the member is running."""
     return [
-        NodeData(each.node, facts.wal_size, f"{each.etcd.host_data_dir}/member/wal", is_log=True)
+        NodeData(each.node, facts.wal_size, each.etcd.wal_folder, is_log=True)
         for each in observed.surveys
         if each.etcd and (facts := observed.facts.get(each.node)) and facts.wal_size
         if not observed.is_abandoned(each.node)

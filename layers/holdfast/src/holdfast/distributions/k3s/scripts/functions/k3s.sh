@@ -7,7 +7,10 @@ export PATH
 : "${new:=}"
 case ${unit:-}${product:-} in k3s) unit=k3s ;; rke2) unit=rke2-server ;; esac # older plans do not set it
 
-etcd_url() { # print the URL of etcd's HTTP API, which newer releases serve separately from gRPC
+# Print the URL of etcd's HTTP API, unless the caller has http_url from a survey. A restore's steps have none, because
+# the server writes this configuration again whenever it starts.
+etcd_url() {
+	[ -z "${http_url:-}" ] || { echo "$http_url" && return; }
 	for name in listen-client-http-urls listen-client-urls; do
 		urls=$(sed -n "s/^$name:[[:space:]]*//p" "$data/server/db/etcd/config" | tr -d "\"'[:space:]" | tr ',' '\n')
 		own=$(printf '%s\n' "$urls" | grep -E '^https://(127\.|localhost|\[::1\])' | head -n 1)

@@ -1,0 +1,34 @@
+"""Whether a machine has joined a cluster as a worker. No plan gives such a machine a part of the control plane."""
+
+import re
+
+from holdfast.models.node import AGENT_URL, NodeSurvey
+from holdfast.planning.restores.inspection.observed_cluster import ChosenBackup
+
+_KUBECONFIG = re.compile(r"/etc/kubernetes/[^/]+\.conf")
+
+
+def has_joined(survey: NodeSurvey) -> bool:
+    """Return whether the machine's kubelet has a cluster's credentials."""
+    return bool(survey.node_name or survey.kubelet_files or any(map(_KUBECONFIG.fullmatch, survey.bundle_paths)))
+
+
+def is_joined_worker(now: NodeSurvey, backup: ChosenBackup | None = None) -> bool:
+    """A machine of the control plane that has lost its manifests looks like a worker, unless `backup` knows it."""
+    if now.topology != "none":
+        return False
+    if AGENT_URL in now.own:
+        return True
+    recorded = backup.surveys if backup else ()
+    control_plane = {_name(survey) for survey in recorded if survey.topology != "none"}
+    workers = (backup.verified.database.workers if backup and backup.verified else None) or {}
+    if has_joined(now) and _name(now) in workers.keys() - control_plane:
+        return True
+    before = backup.survey_of(now.node) if backup else None
+    if before and (before.topology != "none" or has_joined(before)):
+        return before.topology == "none"
+    return has_joined(now) and _name(now) not in control_plane
+
+
+def _name(survey: NodeSurvey) -> str:
+    return survey.node_name or survey.hostname.lower()
