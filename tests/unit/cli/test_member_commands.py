@@ -10,9 +10,9 @@ from builders.fake_node_restores import restorable_cluster
 from builders.messages import mentions
 from builders.runs import run_record
 from builders.services import services_with
-from holdfast.cli.restores.member_view import member_view
+from holdfast.cli.restores.member_view import member_view, quorum_line
 from holdfast.models.health import CureCommand, Diagnosis
-from holdfast.models.members import MemberReport
+from holdfast.models.members import MemberReport, MemberRow
 from holdfast.models.restore import ChangeRequest
 
 
@@ -120,3 +120,15 @@ def test_a_command_for_the_workstation_is_not_listed_under_a_node() -> None:
         cluster_id="demo", members=(), voters=0, healthy=0, needed=1, may_fail=-1, replacements=(), verdict=verdict
     )
     assert list(member_view(report))[-4:] == ["On n1, as root:", "  there", "On this machine:", "  here"]
+
+
+@pytest.mark.parametrize(("running", "words"), [(2, "1 more would bring it back"), (3, "enough members are running")])
+def test_members_without_a_leader_count_towards_the_missing_quorum(running: int, words: str) -> None:
+    rows = tuple(
+        MemberRow(name=f"n{number}", member_id=str(number), health="no leader" if number < running else "no answer")
+        for number in range(5)
+    )
+    report = MemberReport(
+        cluster_id="prod-1", members=rows, voters=5, healthy=0, needed=3, may_fail=-3, replacements=()
+    )
+    assert words in quorum_line(report)

@@ -17,7 +17,7 @@ from holdfast.engine.continuous.log import Log, keep_segment, list_log, open_log
 from holdfast.engine.continuous.rollup import roll_up
 from holdfast.engine.continuous.scheduled_capture import ScheduledCaptures
 from holdfast.engine.continuous.timeline import read_timeline
-from holdfast.errors import TransientError
+from holdfast.errors import HoldfastError, TransientError
 from holdfast.etcd.base import MAX_BACKLOG
 from holdfast.etcd.format.events import Event, put_event
 from holdfast.models.continuous import CaptureEvent, CaptureState
@@ -25,6 +25,8 @@ from holdfast.models.run import RunRecord
 from holdfast.planning.continuous.heads import head_of
 from holdfast.planning.continuous.keys import parse_timeline_id
 from holdfast.planning.restores.execution.restore_plan import MIN_REVISION_BUMP
+from holdfast.planning.restores.inspection.abandoned import FinalRestore, final_keys
+from holdfast.planning.restores.inspection.history import PastRestore, history_key
 
 MINUTE = timedelta(minutes=1)
 LAST_KEY = "/registry/configmaps/default/b"
@@ -460,3 +462,14 @@ def test_secret_is_read_again_only_after_a_failure(cluster: LoggedCluster, monke
         function.run(services, CaptureEvent(cluster=CLUSTER, scheduled_time=services.clock()))
         counts.append(read.call_count)
     assert counts == [1, 1, 2]
+
+
+def test_an_etcd_that_a_restore_has_abandoned_is_not_captured(new: LoggedCluster) -> None:
+    before = capture(new)
+    restore = FinalRestore("r-1", "revision", 10**13, 1, frozenset({before.etcd_cluster_id}), frozenset({"n1"}))
+    for key in (*final_keys(CLUSTER, restore), history_key(CLUSTER, PastRestore(2 * 10**9, 10**13, "r-1"))):
+        new.services.writer.put(key, b"", content_type="text/plain")
+    new.put(LAST_KEY)
+    with pytest.raises(HoldfastError, match="r-1 has abandoned"):
+        capture(new)
+    assert log_of(new, before).files[-1].last == before.revision

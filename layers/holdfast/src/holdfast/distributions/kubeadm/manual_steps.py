@@ -135,12 +135,18 @@ def _swap(node: InspectedNode) -> Iterator[str]:
     data = _data_dir(node)
     new = f"{data}/new-{_stamp(node)}"
     own = f"chown -R $(stat -Lc %u:%g {data}) {new}/member"
-    yield f"{own} && {_put_aside(node)} && mv {new}/member {data} && rmdir {new}"
+    swap = f"{own} && {_put_aside(node)} && mv {new}/member {data} && rmdir {new}"
+    if node.layout and node.layout.wal_dir:
+        swap += f" && mv {data}/member/wal/*.wal {shlex.quote(node.layout.wal_dir)}"
+    yield swap
 
 
 def _put_aside(node: InspectedNode) -> str:
-    member = f"{_data_dir(node)}/member"
-    return f"{{ [ ! -e {member} ] || mv {member} {_data_dir(node)}/old-{_stamp(node)}; }}"
+    member, old = f"{_data_dir(node)}/member", f"{_data_dir(node)}/old-{_stamp(node)}"
+    line = f"{{ [ ! -e {member} ] || mv {member} {old}; }}"
+    if node.layout and node.layout.wal_dir:
+        line += f" && mkdir -p {old}/wal && find {shlex.quote(node.layout.wal_dir)}/ -name '*.wal' -exec mv {{}} {old}/wal ';'"
+    return line
 
 
 MANUAL_STEPS: ManualSteps = _KubeadmSteps(

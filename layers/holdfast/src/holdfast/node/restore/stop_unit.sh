@@ -1,6 +1,6 @@
 # shellcheck shell=sh disable=SC2034,SC2154 # the caller sets the variables
 # Stop etcd's systemd unit, and wait until it is inactive.
-# Variables: unit, limit_s, run_id (with it, note for put_unit_back that the unit was running; a reboot ends that).
+# Variables: unit, limit_s. With run_id, a file in /run tells put_unit_back that the unit was running.
 unit_is_down() {
 	case $(systemctl is-active "$unit") in inactive | failed | unknown) ;; *) return 1 ;; esac
 }

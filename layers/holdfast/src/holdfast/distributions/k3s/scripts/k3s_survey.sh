@@ -68,16 +68,16 @@ is_pinned() { # FOLDER: whether it is a link or a mount point
 	[ -L "$1" ] || { [ -d "$1" ] && cut -d ' ' -f 5 /proc/self/mountinfo | grep -qxF "$(readlink -f "$1")"; }
 }
 
-agent() ( # if the machine has joined as an agent, print its kubelet's kubeconfig and the URL of its server
-	[ -z "$server" ] || exit 0
-	unit=$product-agent
-	settings=$(settings)
-	data=$(configured data-dir)
-	data=${data:-/var/lib/rancher/$product}
-	if [ -e "$root$data/server/token" ] || [ -d "$root$data/server/db" ]; then exit 0; fi
-	[ ! -f "$root$data/agent/kubelet.kubeconfig" ] ||
-		printf '%s\n' "agent-kubeconfig=$data/agent/kubelet.kubeconfig" "agent-url=$(configured server)"
-)
+agent() { # if the machine has joined as an agent, print its kubelet's kubeconfig and the URL of its server
+	[ -z "$server" ] || return 0
+	of_agent=$(unit=$product-agent settings)
+	agent_data=$(printf '%s\n' "$of_agent" | setting data-dir)
+	agent_data=${agent_data:-/var/lib/rancher/$product}
+	if [ -e "$root$agent_data/server/token" ] || [ -d "$root$agent_data/server/db" ]; then return 0; fi
+	[ -f "$root$agent_data/agent/kubelet.kubeconfig" ] || return 0
+	echo "agent-kubeconfig=$agent_data/agent/kubelet.kubeconfig"
+	echo "agent-url=$(printf '%s\n' "$of_agent" | setting server)"
+}
 
 about() {
 	about_host

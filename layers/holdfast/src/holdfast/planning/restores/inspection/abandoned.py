@@ -120,7 +120,7 @@ def abandoned_nodes(
         if (newest := backed_up_since(last)) and last.supersedes(newest):
             return {}
     has_rival = len(others) < len(sides) and any(map(last.has_started, sides))
-    found = {}
+    found: dict[str, Abandonment] = {}
     for side in others:
         restore = next((restore for restore in restores if restore.has_left(side)), None)
         if restore is None and has_rival and last.supersedes(side) and side.members > 1:
