@@ -145,7 +145,8 @@ def _put_aside(node: InspectedNode) -> str:
     member, old = f"{_data_dir(node)}/member", f"{_data_dir(node)}/old-{_stamp(node)}"
     line = f"{{ [ ! -e {member} ] || mv {member} {old}; }}"
     if node.layout and node.layout.wal_dir:
-        line += f" && mkdir -p {old}/wal && find {shlex.quote(node.layout.wal_dir)}/ -name '*.wal' -exec mv {{}} {old}/wal ';'"
+        logs = f"{shlex.quote(node.layout.wal_dir)}/ -name '*.wal'"
+        line += f" && mkdir -p {old}/wal && find {logs} -exec mv {{}} {old}/wal ';'"
     return line
 
 

@@ -56,6 +56,7 @@ from holdfast.planning.outages.verdict import (
     restore_verdict,
 )
 from holdfast.planning.restores.checks.advised_restore import advised_restore
+from holdfast.planning.restores.inspection.membership import host_of
 from holdfast.planning.restores.source.source_choice import disagrees_with_peers
 from holdfast.planning.text.figures import human_bytes, plural
 from holdfast.planning.text.name_lists import join_all
@@ -96,7 +97,8 @@ def split_etcd(facts: OutageFacts) -> Verdict | None:
     evidence = ["revisions: " + ", ".join(f"{each.node} {each.status.revision}" for each in etcds)]
     newest = [line for side in etcd_sides(etcds) for line in describe_newest(side, facts.newest_writes)]
     may_be_restored = _may_be_restored(facts, strays, kept)
-    evidence += newest if may_be_restored else _own_writes(strays)
+    evidence += newest if may_be_restored or not facts.is_registered else ()
+    evidence += () if may_be_restored else _own_writes(strays)
     has_one_id = len({each.cluster_id for each in etcds}) == 1
     if backup and not has_one_id and (original := [each.node for each in etcds if each.cluster_id == recorded]):
         evidence.append(f"the backup {backup.manifest.backup_id} has the cluster id of {join_all(original)}")
@@ -122,7 +124,7 @@ def split_etcd(facts: OutageFacts) -> Verdict | None:
             reason = (
                 "Size does not show which side is the cluster: after a restore, the smaller one has the new writes."
             )
-        else:
+        elif facts.is_registered:
             verdict = replace(verdict, evidence=(evidence[0], *newest, *evidence[1:]))
         advice = f"{reason} Choose one. On the others, stop etcd, and move its member folder to a safe place."
         advice += " Then check again."
@@ -145,12 +147,17 @@ def split_etcd(facts: OutageFacts) -> Verdict | None:
 def _may_be_restored(facts: OutageFacts, strays: Nodes, kept: Nodes) -> bool:
     """Return whether a restore of which there is no record may have abandoned the larger side.
 
-    Without any history, only a stray that is far behind, as after a wipe, is known not to be the cluster.
+    Without any history, a stray is known not to be the cluster only if it is far behind, as after a wipe, or if it was
+    restored with etcd's default peer URL, at which no other member could join it.
     """
     reached = max(node.status.revision for node in kept if node.status)
     revisions = [node.status.revision for node in strays if node.status]
     if facts.is_registered:
         return any(is_bumped(reached, revision) for revision in revisions)
+    reports = [report for report in facts.observed.etcds if any(report.node == node.name for node in strays)]
+    peer_urls = [url for report in reports for member in report.members for url in member.peer_urls]
+    if peer_urls and all(host_of(url) == "localhost" for url in peer_urls):
+        return False
     began = {report.node: report.contents.created_at for report in facts.observed.etcds if report.contents}
     founded = facts.observed.data_began
     are_younger = all(founded and (at := began.get(node.name)) and at > founded for node in strays)
