@@ -1,8 +1,15 @@
 """Captures from real nodes, compared with what their etcd was given."""
 
+import time
+from contextlib import closing
+
 from builders.node_services import CLUSTER, NodeServices
+from holdfast.distributions import distribution_of
 from holdfast.engine.continuous.capture import capture_once
 from holdfast.engine.continuous.log import open_log
+from holdfast.engine.continuous.node_watch import NodeCommands
+from holdfast.engine.continuous.source import script_route
+from holdfast.engine.nodes.observe import node_transport
 from holdfast.etcd.format.events import delete_event, put_event
 from holdfast.local.etcd_writer import EtcdWriter
 from holdfast.models.continuous import CaptureRoute
@@ -13,7 +20,13 @@ def assert_captures_writes(services: NodeServices, etcd: EtcdWriter, *, by_scrip
     before = capture_once(services, CLUSTER, start_backup=False)
     assert before.route is not None
     if by_script:
-        route = before.route.model_copy(update={"by_script": True})
+        spec = services.clusters.get(CLUSTER)
+        nodes = node_transport(spec.transport)
+        assert nodes
+        with closing(services.capture_nodes(nodes)) as transport:
+            driver = distribution_of(spec.driver)
+            survey = NodeCommands(services, transport, driver, before.route.member, time.sleep).survey()
+        route = script_route(survey)
         assert services.captures.advance(before.model_copy(update={"serial": before.serial + 1, "route": route}))
     revision = etcd.put_many([(b"/captured/a", bytes(range(256))), (b"/captured/b", b"")])
     etcd.delete_prefix(b"/captured/")

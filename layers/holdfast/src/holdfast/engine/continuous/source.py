@@ -24,6 +24,7 @@ from holdfast.etcd.base import Changes, EtcdCluster, Watch
 from holdfast.models.cluster import ClusterSpec, NodeTransport
 from holdfast.models.continuous import CaptureRoute
 from holdfast.models.etcd import EtcdHead
+from holdfast.models.node import NodeSurvey
 from holdfast.transports.base import Transport
 
 # A restore abandons only members that have been unreachable. One that has responded this often is not checked again.
@@ -124,6 +125,12 @@ class Source:
         return self._members
 
 
+def script_route(survey: NodeSurvey) -> CaptureRoute:
+    """The script calls etcd's HTTP API, so its URL takes the place of the client URLs."""
+    layout = survey.etcd.model_copy(update={"client_urls": (survey.etcd_http_url,)}) if survey.etcd else None
+    return CaptureRoute(member=survey.node, layout=layout, by_script=True)
+
+
 class _Endpoints:
     """The members of a transport that connects to etcd."""
 
@@ -173,8 +180,7 @@ class _Nodes:
             )
         if self._forwards:
             yield CaptureRoute(member=member, layout=survey.etcd)
-        over_http = survey.etcd.model_copy(update={"client_urls": (survey.etcd_http_url,)})
-        yield CaptureRoute(member=member, layout=over_http, by_script=True)
+        yield script_route(survey)
 
     def watch(self, route: CaptureRoute) -> AbstractContextManager[Watch]:
         node, layout = route.member, route.layout
