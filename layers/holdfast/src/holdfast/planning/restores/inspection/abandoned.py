@@ -2,7 +2,7 @@
 
 Next to its entry in the history (history.py), a run adds one empty object for each node that it restores:
 
-    <cluster>/restores/final/<run>.<proof>.<start>.<left at>.<former etcd cluster ids>.<node>.entry
+    <cluster>/restores/final/<run>.<proof>.<start>.<left at>.<former etcd cluster ids>/<node>.entry
 
 An etcd that is provably the restored one wins against the former, however many members that has. If only the former
 responds, it still counts as abandoned, unless the user has evidently gone back to it: it runs on a restored node, no
@@ -23,7 +23,7 @@ from holdfast.planning.restores.inspection.history import history_prefix, parse_
 type Proof = Literal["revision", "id", "nodes"]
 
 _NAME = re.compile(
-    r"final/([A-Za-z0-9_-]{1,80})\.(revision|id|nodes)\.([0-9]{1,18})\.([0-9]{1,18})\.([0-9a-f-]*)\.([^/]+)\.entry"
+    r"final/([A-Za-z0-9_-]{1,80})\.(revision|id|nodes)\.([0-9]{1,18})\.([0-9]{1,18})\.([0-9a-f-]*)/([^/]+)\.entry"
 )
 # An entry without such objects, as earlier releases wrote it, has raised the revision if that is this far ahead.
 _RAISED_BY, _REVISIONS_PER_S, _APPROVAL_S = 10**9, 10_000, 7 * 24 * 3600
@@ -77,9 +77,9 @@ class FinalRestore:
 
 
 def final_keys(cluster_id: str, restore: FinalRestore) -> list[str]:
-    ids = "-".join(sorted(restore.former_ids))
+    ids = "-".join(sorted(restore.former_ids)) or "-"  # no part of a path may end with a dot
     stem = f"{history_prefix(cluster_id)}final/{restore.run_id}.{restore.proof}.{restore.start}.{restore.left_at}.{ids}"
-    return [f"{stem}.{node}.entry" for node in sorted(restore.nodes)]
+    return [f"{stem}/{node}.entry" for node in sorted(restore.nodes)]
 
 
 def parse_final_restores(cluster_id: str, keys: Collection[str]) -> tuple[FinalRestore, ...]:
