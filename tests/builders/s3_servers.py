@@ -54,9 +54,9 @@ def _new_keys() -> tuple[str, str]:
     return f"GK{secrets.token_hex(12)}", secrets.token_hex(32)
 
 
-def _ready_site(server: str, port: int, keys: tuple[str, str]) -> Site:
+def _ready_site(server: str, port: int, keys: tuple[str, str], region: str = REGION) -> Site:
     """Return the site once it has stored an object."""
-    site = Site(server, f"http://127.0.0.1:{port}", new_session(*keys, region=REGION), "none")
+    site = Site(server, f"http://127.0.0.1:{port}", new_session(*keys, region=region), "none")
     client = site.client(attempts=1)
 
     def stores_objects() -> bool:
@@ -73,7 +73,7 @@ def _ready_site(server: str, port: int, keys: tuple[str, str]) -> Site:
 
 
 @contextmanager
-def garage_site(folder: Path, address: str = "127.0.0.1") -> Iterator[Site]:
+def garage_site(folder: Path, address: str = "127.0.0.1", region: str = REGION) -> Iterator[Site]:
     """Run one Garage node with its files in the new `folder`. Its key may create buckets."""
     folder.mkdir(parents=True)
     port, rpc_port, keys = free_port(), free_port(), _new_keys()
@@ -81,7 +81,7 @@ def garage_site(folder: Path, address: str = "127.0.0.1") -> Iterator[Site]:
         f'metadata_dir = "{folder}/meta"\ndata_dir = "{folder}/data"\ndb_engine = "sqlite"\nreplication_factor = 1\n'
         f'rpc_bind_addr = "127.0.0.1:{rpc_port}"\nrpc_public_addr = "127.0.0.1:{rpc_port}"\n'
         f'rpc_secret = "{secrets.token_hex(32)}"\n'
-        f'[s3_api]\ns3_region = "{REGION}"\napi_bind_addr = "{address}:{port}"\n'
+        f'[s3_api]\ns3_region = "{region}"\napi_bind_addr = "{address}:{port}"\n'
     )
     variables = {"GARAGE_CONFIG_FILE": str(folder / "garage.toml")}
 
@@ -95,7 +95,7 @@ def garage_site(folder: Path, address: str = "127.0.0.1") -> Iterator[Site]:
         garage("layout", "apply", "--version", "1")
         garage("key", "import", "--yes", "-n", "holdfast", *keys)
         garage("key", "allow", "--create-bucket", "holdfast")
-        yield _ready_site("garage", port, keys)
+        yield _ready_site("garage", port, keys, region)
 
 
 @contextmanager

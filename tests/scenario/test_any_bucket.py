@@ -8,7 +8,7 @@ import pytest
 
 from builders.minio import minio_site, why_no_minio
 from builders.s3_server import new_bucket
-from builders.s3_servers import SITES, why_no_server
+from builders.s3_servers import SITES, garage_site, why_no_server
 from builders.sites import Site
 from builders.store_users import StoreScene, store_scene
 from holdfast.errors import HoldfastError
@@ -107,4 +107,14 @@ def test_the_plain_policy_is_enough_and_the_check_names_what_another_lacks(tmp_p
         assert "access denied for DeleteObject" in check.stdout
 
         assert "stored the access keys from AWS_ACCESS_KEY_ID" in scene.edit("data").stderr
+        scene.back_up("data")
+
+
+@pytest.mark.skipif(bool(why_no_server("garage")), reason=why_no_server("garage"))
+def test_apply_names_garages_own_region_and_keeps_no_keys_until_the_store_works(tmp_path: Path) -> None:
+    with garage_site(tmp_path / "garage", region="garage") as garage, store_scene(garage, tmp_path) as scene:
+        with pytest.raises(AssertionError, match="set `region: garage`"):
+            scene.register("data")
+        assert not list(Path("data/credentials").glob("holdfast-store*"))
+        scene.edit("data", storage={"endpoint": garage.url, "region": "garage", "bucket": scene.bucket})
         scene.back_up("data")

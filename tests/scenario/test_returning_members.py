@@ -1,5 +1,6 @@
 """Most members are lost, Holdfast restores onto the rest, and the lost ones boot again. A real etcd judges the cure."""
 
+import json
 import shlex
 import time
 from collections.abc import Iterator
@@ -64,7 +65,9 @@ def test_the_cure_keeps_every_write_since_the_restore(tmp_path: Path, driver: st
             node.start()
         wait_for(lambda: accepts(EtcdWriter(lost[0].endpoint, cluster.tls), f"{ASTRAY}one"), "the old quorum", 60)
 
-        user.shell("holdfast backup run prod-1 --wait")
+        run = user.json("backup run prod-1 --wait")["run"]["run_id"]
+        compared = json.loads((user.data / f"snapshots/prod-1/runs/{run}/comparison.json").read_text())["members"]
+        assert {member["member"] for member in compared} == {node.name for node in kept}
         shown = user.shell("holdfast backup show prod-1 latest -o json")
         assert any(f'"endpoint": "{node.endpoint}"' in shown for node in kept), shown
 

@@ -3,11 +3,13 @@
 import re
 import shutil
 from collections.abc import Iterator
+from dataclasses import replace
 from pathlib import Path
 
 import pytest
 
 from builders.release import last_release
+from builders.s3_server import new_bucket
 from builders.s3_servers import garage_site, why_no_server
 from builders.sites import Site
 from builders.store_users import StoreScene, store_scene
@@ -131,6 +133,20 @@ def test_the_users_own_file_registers_a_store_that_has_none(scene: StoreScene) -
     scene.recover("new", "--save-files . --trust-key old.pem")
 
     scene.must("new", f"backup verify prod-1 {backup}")
+
+
+def test_a_store_that_has_moved_is_used_where_it_was_read(scene: StoreScene) -> None:
+    scene.register("old", continuous=False)
+    backup = scene.back_up("old")
+    client, mirror = scene.site.client(), replace(scene, bucket=new_bucket(scene.site.client()))
+    for key in scene.objects():
+        client.copy_object(Bucket=mirror.bucket, Key=f"team/{key}", CopySource=f"{scene.bucket}/{key}")
+    scene.remove("")
+
+    recovered = mirror.must("new", f"recover --from {mirror.bucket}/team --from-endpoint {scene.site.url} --yes")
+
+    assert "storage_moved" in recovered.stdout
+    mirror.must("new", f"backup download prod-1 {backup} files")
 
 
 @pytest.mark.exhaustive

@@ -66,3 +66,11 @@ def test_aws_s3_gives_up_no_feature() -> None:
         aws.add_response("abort_multipart_upload", {})
         with pytest.raises(PermanentError, match="storage_checksum_unsupported"):
             store.start_upload("key")
+
+
+def test_garages_quota_is_a_full_store_and_no_missing_permission() -> None:
+    client = client_of("http://127.0.0.1:3900")
+    with Stubber(client) as garage:
+        garage.add_client_error("put_object", "AccessDenied", "Forbidden: Bucket size quota is reached", 403)
+        with pytest.raises(PermanentError, match="storage_full"):
+            S3Bucket(client, "bucket").put("key", b"x")

@@ -216,6 +216,8 @@ class BackupState(Model):
     salvage: SalvageReport | None = Field(default=None, exclude_if=lambda value: value is None)
     # The members to try next if the snapshot fails, and the one that has taken over from the plan's member.
     standbys: tuple[MemberChoice, ...] = Field(default=(), exclude_if=lambda value: not value)
+    # The nodes whose etcd a restore has abandoned. Their data is not compared with the backup.
+    abandoned: tuple[str, ...] = Field(default=(), exclude_if=lambda value: not value)
     member: MemberChoice | None = Field(default=None, exclude_if=lambda value: value is None)
 
 

@@ -56,7 +56,9 @@ _BUSY = frozenset(
 )  # fmt: skip
 _DIGEST = frozenset({"BadDigest", "InvalidDigest", "XAmzContentSHA256Mismatch", "XAmzContentChecksumMismatch"})
 _EXPECTED_REGION = re.compile(r"expecting '([a-z0-9-]+)'")
-_FULL = frozenset({"QuotaExceeded", "InsufficientStorage"})
+_FULL = frozenset({"QuotaExceeded", "InsufficientStorage", "XMinioAdminBucketQuotaExceeded", "XMinioStorageFull"})
+# Garage and Backblaze B2 report a full bucket as AccessDenied.
+_FULL_MESSAGE = re.compile(r"quota is reached|storage cap exceeded", re.IGNORECASE)
 # https://docs.aws.amazon.com/AmazonS3/latest/userguide/using-with-s3-policy-actions.html
 _PERMISSIONS = {
     **dict.fromkeys(("HeadBucket", "ListObjectsV2"), "s3:ListBucket"),
@@ -161,6 +163,9 @@ def _response_error(error: ClientError, where: str) -> HoldfastError:
         return _key_unusable(where, f"{code}: {message}".rstrip(": "))
     if code in _CREDENTIALS:
         return _credentials_error(where, message or code)
+    if code in _FULL or _FULL_MESSAGE.search(message):
+        hint = "raise the bucket's quota or free up space in the store; a restore needs a little room there too"
+        return PermanentError("storage_full", f"{where}: {message or code}", hint=hint)
     if code in _DENIED:
         return access_denied(
             where, "" if message in ("Forbidden", "Access Denied") else message, operation=error.operation_name
@@ -177,7 +182,8 @@ def _response_error(error: ClientError, where: str) -> HoldfastError:
 
 def _permanent_error(error: ClientError, code: str, status: int, message: str, where: str) -> HoldfastError:
     if code in _REGION:
-        hint = "set `region` in the storage settings (docs/reference/storage.md), or AWS_REGION for default buckets"
+        setting = f"region: {redirect_region(error)}" if redirect_region(error) else "region"
+        hint = f"set `{setting}` in the storage settings (docs/reference/storage.md), or AWS_REGION without any"
         return PermanentError(
             "storage_wrong_region",
             f"{where}: the bucket is in another region ({redirect_region(error) or message or code})",
@@ -186,9 +192,6 @@ def _permanent_error(error: ClientError, code: str, status: int, message: str, w
     if code == "InvalidObjectState":
         hint = "restore the object from the archive first, or keep backups out of archive storage classes"
         return PermanentError("object_archived", f"{where} is in an archive storage class", hint=hint)
-    if code in _FULL:
-        hint = "free up space in the store, or raise its quota"
-        return PermanentError("storage_full", f"{where}: {message or code}", hint=hint)
     return PermanentError("storage_failed", f"{where}: the store returned {status} {code}: {message}".rstrip(": "))
 
 

@@ -13,7 +13,15 @@ from holdfast.errors import PermanentError
 from holdfast.models.storage import Checksums, StorageSpec, StoreAddress
 from holdfast.storage.s3_responses import reject_non_s3_responses
 
-__all__ = ["MAX_CONNECTIONS", "Checksums", "encryption_parameters", "require_encryption", "s3_client", "s3_config"]
+__all__ = [
+    "MAX_CONNECTIONS",
+    "Checksums",
+    "disable_redirects",
+    "encryption_parameters",
+    "require_encryption",
+    "s3_client",
+    "s3_config",
+]
 
 MAX_CONNECTIONS = 16
 # PUT headers and their boto3 parameters. UploadPart takes none of them:
@@ -76,9 +84,14 @@ def s3_client(
         verify=ca_file,
         config=s3_config(spec, custom_endpoint=endpoint is not None),
     )
-    client.meta.events.register("before-call.s3.HeadBucket", _disable_redirects)
+    disable_redirects(client, "HeadBucket")
     reject_non_s3_responses(client)
     return client
+
+
+def disable_redirects(client: Any, operation: str) -> None:
+    """Let an operation fail if the bucket is in another region, instead of repeating it for that one."""
+    client.meta.events.register(f"before-call.s3.{operation}", _disable_redirects)
 
 
 def _disable_redirects(params: dict[str, Any], **_: Any) -> None:

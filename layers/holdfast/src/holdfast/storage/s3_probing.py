@@ -14,6 +14,7 @@ from holdfast.storage.base import SentPart
 from holdfast.storage.checksums import md5_digest
 from holdfast.storage.failures import error_code, redirect_region, status_of, storage_errors
 from holdfast.storage.s3 import S3Bucket
+from holdfast.storage.s3_client import disable_redirects
 from holdfast.storage.s3_stores import S3Stores
 from holdfast.storage.s3_upload import S3Upload
 
@@ -101,6 +102,8 @@ class _BucketCheck:
                         error.response["Error"]["Code"] = "NoSuchBucket"
                     elif status_of(error) in (301, 307, 400) and redirect_region(error):
                         error.response["Error"]["Code"] = "PermanentRedirect"
+                    elif status_of(error) == 400:
+                        self._raise_reason()
                     elif status_of(error) == 403:
                         # HEAD needs s3:ListBucket; the other permissions can still be tested.
                         self._denied.append("s3:ListBucket")
@@ -112,6 +115,11 @@ class _BucketCheck:
         self._facts["clock_off_s"] = clock_skew_s(response)
         headers = response.get("ResponseMetadata", {}).get("HTTPHeaders", {})
         self._facts["bucket_region"] = headers.get("x-amz-bucket-region", "")
+
+    def _raise_reason(self) -> None:
+        """Repeat the request as a listing, whose error has a body. Garage names its region only there."""
+        disable_redirects(self._client, "ListObjectsV2")
+        self._client.list_objects_v2(Bucket=self._bucket, MaxKeys=1)
 
     def _read_configuration(self) -> None:
         facts = self._facts

@@ -224,6 +224,8 @@ def _open_source(
         secrets=account.bucket_reader(secrets_bucket) if secrets_bucket else None,
         folder=folder,
         bucket=bucket,
+        secrets_bucket=secrets_bucket,
+        region=region,
         endpoint=options.endpoint_url,
         access_keys=account.access_keys() if profile or own.data else None,
     )

@@ -149,7 +149,9 @@ def plan_and_save(
         saves_pair=bool(observed.surveys) and distribution_of(spec.driver).snapshot_includes_bundle,
         standbys=observed.standbys(),
     )
-    return save_plan(services, spec, run, plan)
+    reports = observed.reports.etcds if observed.reports else ()
+    abandoned = tuple(report.node for report in reports if report.abandoned)
+    return save_plan(services, spec, run, plan).model_copy(update={"abandoned": abandoned})
 
 
 def save_plan(services: Services, spec: ClusterSpec, run: BackupRun, plan: BackupPlan) -> BackupState:

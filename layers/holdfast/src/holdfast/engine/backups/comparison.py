@@ -55,7 +55,8 @@ def compare_members(services: Services, state: CompareState, spec: ClusterSpec |
     revision, transport_spec = snapshot_hash.revision, node_transport(spec.transport)
     if transport_spec is None:
         return _conclude(services, state, snapshot_hash, _query_endpoints(etcd_of(services, spec), revision))
-    layouts = {survey.node: survey.etcd for survey in plan.surveys if survey.etcd}
+    surveys = (survey for survey in plan.surveys if survey.node not in state.abandoned)
+    layouts = {survey.node: survey.etcd for survey in surveys if survey.etcd}
     with closing(services.nodes(transport_spec)) as transport:
         if "exec" in transport.capabilities:
             argvs = {node: driver.etcdctl(layout, *hash_arguments(revision)) for node, layout in layouts.items()}

@@ -146,6 +146,8 @@ class _Planner:
                 problem += f". Its newest record is {keys[0]}; older ones have a file in `settings`"
         if old is not None and old.id != cluster_id:
             old, recorded = None, None
+        if old is not None and not registered and cluster_id not in self._subjects:
+            old = self._at_source(old)
         spec = self._specs.get(cluster_id) or old
         if reason := self._why_another_cluster(cluster_id, old, spec):
             self._findings.append(_other_cluster_finding(cluster_id, reason, is_named=is_named))
@@ -174,6 +176,18 @@ class _Planner:
         cluster, findings = plan_backups(self._services, self._with_new_keys(self._source), cluster, self._newest)
         self._findings += findings
         return self._with_log(cluster, spec, Folder(self._source.snapshots, cluster.folder or ""))
+
+    def _at_source(self, spec: ClusterSpec) -> ClusterSpec:
+        """Point a cluster that was read from its own store to where that store is now."""
+        if self._source is None or spec.storage is None:
+            return spec
+        storage = self._source.as_store(spec.storage)
+        if storage == spec.storage:
+            return spec
+        recorded = f"{spec.storage.bucket} at {spec.storage.endpoint or 'AWS'}"
+        text = f"{spec.id}: its file names the bucket {recorded}, but it will use the one that you passed"
+        self._findings.append(warn("storage_moved", text, "If you keep a cluster file of your own, change it too."))
+        return spec.model_copy(update={"storage": storage})
 
     def _plan_unlocking(self, spec: ClusterSpec, *, is_in_place: bool) -> bool:
         """Note the keys and secrets that a data folder lacks. Returns whether the backups can only then be checked."""

@@ -10,7 +10,7 @@ from holdfast.engine.catalogue.catalog import stored_backup_ids
 from holdfast.engine.evidence.trail import ROOT, entries
 from holdfast.models.audit import ACCESS, Configuration
 from holdfast.models.base import ClusterId
-from holdfast.models.storage import StorageSpec
+from holdfast.models.storage import StorageSpec, is_unencrypted
 from holdfast.storage.base import ObjectInfo, ObjectReader
 
 _CLUSTER_ID: TypeAdapter[str] = TypeAdapter(ClusterId)
@@ -59,9 +59,29 @@ class Source:
     endpoint: str | None = None
     access_keys: SecretStr | None = None  # as the JSON of a store's secret
     own_file: Callable[[str], Configuration | None] = lambda _: None
+    secrets_bucket: str = ""
+    region: str | None = None  # only if the operator has named it
 
     def is_store(self, storage: StorageSpec) -> bool:
         return (storage.endpoint, storage.bucket) == (self.endpoint, self.bucket)
+
+    def as_store(self, storage: StorageSpec) -> StorageSpec:
+        """Return a cluster's storage with this address, because the store has moved or this is a copy of it.
+
+        Without `endpoint`, a profile may have set one, so nothing shows that the recorded one is wrong.
+        """
+        if not (self.bucket and storage.bucket) or (storage.endpoint and not self.endpoint):
+            return storage
+        address = {"endpoint": self.endpoint, "bucket": self.bucket, "folder": self.folder or None}
+        if all(getattr(storage, name) == value for name, value in address.items()):
+            return storage
+        has_one_bucket = storage.bucket_of("secrets") == storage.bucket
+        changes = {
+            "secrets_bucket": None if has_one_bucket else self.secrets_bucket or storage.secrets_bucket,
+            "region": self.region or storage.region,
+            "allow_http": is_unencrypted(self.endpoint),
+        }
+        return StorageSpec.model_validate(storage.model_dump(exclude_defaults=True) | address | changes)
 
     def root(self) -> str:
         """Return the folder with the audit trail: `folder` if whole buckets were copied into it, otherwise ""."""
