@@ -197,6 +197,7 @@ programs: system
 	@.ci/minio.sh .tools/minio || echo "NOT TESTED with a real MinIO, for the reason above" >&2
 	@.ci/s3_servers.sh .tools garage || echo "NOT TESTED with a real Garage, for the reason above" >&2
 	@.ci/actionlint.sh .tools/actionlint || echo "NOT TESTED with actionlint, for the reason above" >&2
+	@.ci/age.sh .tools/age || echo "NOT TESTED with the age program, for the reason above" >&2
 	@.ci/promtool.sh .tools/promtool || echo "NOT TESTED with promtool, for the reason above" >&2
 	@.ci/kubernetes.sh .tools/kubernetes || echo "NOT TESTED on a real Kubernetes, for the reason above" >&2
 

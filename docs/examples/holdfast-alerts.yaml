@@ -30,8 +30,14 @@ groups:
         labels: {severity: critical}
         annotations:
           summary: The backups cannot be checked. Run holdfast status {{ $labels.cluster_id }}.
+      - alert: HoldfastCopyStale
+        expr: holdfast_problem{code="folder_copy_stale", severity="critical"} == 1
+        for: 10m
+        labels: {severity: critical}
+        annotations:
+          summary: The encrypted copy of the data folder is not being updated. Run holdfast copy.
       - alert: HoldfastFolderNeedsAttention
-        expr: holdfast_problem{cluster_id="", severity="critical"} == 1
+        expr: holdfast_problem{cluster_id="", severity="critical", code!="folder_copy_stale"} == 1
         for: 10m
         annotations:
           summary: The data folder has the problem {{ $labels.code }}. Run holdfast status.

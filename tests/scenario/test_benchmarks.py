@@ -10,7 +10,20 @@ from pathlib import Path
 from typing import Any
 
 import pytest
-from bench import api, api_backup, backup, catalogue, chat, continuous, drill, long_life, node_path, salvage, velero
+from bench import (
+    api,
+    api_backup,
+    backup,
+    catalogue,
+    chat,
+    continuous,
+    drill,
+    folder_copy,
+    long_life,
+    node_path,
+    salvage,
+    velero,
+)
 from bench.applications import count_differences
 from bench.etcdbrctl import PROGRAM_VARIABLE
 from bench.problem import BenchError
@@ -55,6 +68,13 @@ def test_a_backup_to_a_data_folder_is_compared_with_ssh() -> None:
 @pytest.mark.skipif(bool(why_no_nodes()), reason=why_no_nodes())
 def test_a_schedulers_long_life_is_measured() -> None:
     assert [each["kept_backups"] for each in long_life.run(3, QUIET)] == [1, 2, 3]
+
+
+@pytest.mark.skipif(bool(folder_copy.why_not()), reason=folder_copy.why_not())
+def test_the_encrypted_copy_is_compared_with_restic() -> None:
+    figures: dict[str, Any] = folder_copy.run(MB, 20, 1, QUIET)
+    ratios = [value for name, value in figures.items() if name.endswith("_ratio")]
+    assert (len(ratios), min(ratios) > 0, 0 < figures["copy_peak_mb"] < 300) == (3, True, True)
 
 
 def test_listing_and_freshness_are_measured_and_counted(s3_url: str, tmp_path: Path) -> None:

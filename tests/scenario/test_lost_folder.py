@@ -105,7 +105,7 @@ def test_minios_address_and_keys_bring_the_cluster_back(scene: Scene, tmp_path: 
             f"ca_bundle={minio.ca_file}",
         )
         scene.new.type(f"mkdir .aws && printf '%s\\n' {shlex.join(profile)} >.aws/config")
-        recover = manual_line("holdfast recover --from").replace("SNAPSHOTS-BUCKET", buckets["bucket"])
+        recover = manual_line("holdfast recover --from SNAPSHOTS").replace("SNAPSHOTS-BUCKET", buckets["bucket"])
         recovered = scene.new.type(recover.replace("https://s3.example", minio.url), approves="yes")
         scene.paste(commands_in(recovered)[-3:])
 
@@ -127,7 +127,7 @@ def test_a_restic_repository_that_was_written_beside_the_scheduler_brings_it_bac
         assert scheduler.poll() is None
     scene.lose_both_machines()
 
-    scene.new.type(manual_line("restic restore"))
+    scene.new.type('restic restore latest --target "$HOLDFAST_DATA"')
     scene.paste(commands_in(scene.new.type("holdfast member status prod-1", fails=True)))
 
     scene.cluster.assert_works()

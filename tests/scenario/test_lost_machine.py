@@ -10,10 +10,12 @@ import shutil
 import time
 from collections.abc import Iterator, Mapping
 from contextlib import ExitStack, contextmanager
+from datetime import UTC, datetime
 from pathlib import Path
 
 import pytest
 import yaml
+import zstandard
 from bench.restore_operator import operator_of
 
 from builders.embedded import PROJECT
@@ -208,6 +210,51 @@ def test_with_a_folders_defaults_and_its_scheduler_the_applications_never_notice
 
     assert count == 3
     assert scene.database.kubectl("get pvc ledger -o jsonpath={.status.phase},{.spec.volumeName}") == "Bound,ledger"
+    assert call(scene.database.client, scene.addresses["ledger"]) == "ledger first-disk"
+
+
+@pytest.mark.skipif(bool(why_no_server("garage")), reason=why_no_server("garage"))
+def test_an_encrypted_copy_is_enough_if_the_backup_machine_is_lost_too(
+    site: Site, tmp_path: Path, programs: Path
+) -> None:
+    with garage_site(tmp_path / "garage") as garage:
+        client, keys = garage.client(), json.loads(garage.keys)
+        bucket = new_bucket(client)
+        store = {"AWS_ACCESS_KEY_ID": keys["access_key"], "AWS_SECRET_ACCESS_KEY": keys["secret_key"]}
+        scene = Scene(site, tmp_path, programs, _data_folder(tmp_path) | store)
+        scene.database.kubectl("create secret generic canary --from-literal=password=swordfish-canary")
+        scene.register_and_back_up()
+        set_up = scene.user.type(f"holdfast copy s3://{bucket} --to-endpoint {garage.url}")
+        with scene.user.start("holdfast scheduler") as scheduler, ExitStack() as cleanup:
+            cleanup.callback(scheduler.kill)
+            scene.change()
+            scene.wait_for_capture()
+            captured_at = datetime.now(UTC)
+
+            def is_copied() -> bool:
+                copy = json.loads(scene.user.shell("holdfast copy -o json"))["copy"]
+                return not copy["waiting"] or datetime.fromisoformat(copy["copied_at"]) > captured_at
+
+            wait_for(is_copied, "the copy of the capture", 60)
+        credentials = [path.read_bytes().strip()[-60:] for path in (tmp_path / "data/credentials").iterdir()]
+        shutil.rmtree(tmp_path / "data")
+        (scene.user.folder / "prod-1.yaml").unlink()
+
+        with scene.loss("shop", "web", "login", "ledger"):
+            first, recovered = scene.paste(set_up)
+            second, outcome = scene.paste(recovered, {"NEW": "m2"})
+            scene.finish(outcome)
+
+        pages = client.get_paginator("list_objects_v2").paginate(Bucket=bucket)
+        for key in (item["Key"] for page in pages for item in page["Contents"]):
+            body = client.get_object(Bucket=bucket, Key=key)["Body"].read()
+            if key.startswith("index/"):
+                body = zstandard.decompress(body.partition(b"\n")[2] if ".head." in key else body)
+            else:
+                assert body.startswith(b"age-encryption.org/v1\n") or key.startswith("owners/"), key
+            assert not any(secret in body for secret in (b"swordfish-canary", b"PRIVATE KEY", *credentials)), key
+
+    assert first + second <= 4
     assert call(scene.database.client, scene.addresses["ledger"]) == "ledger first-disk"
 
 

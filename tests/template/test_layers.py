@@ -50,7 +50,7 @@ def test_layers_contain_no_workstation_tools(unpacked: Path) -> None:
     holdfast = {path.name for path in (unpacked / "python" / "holdfast").iterdir()}
     assert "handler.py" in holdfast
     assert not {"cli", "deployment", "local", "project", "workstation"} & holdfast
-    assert not {"rich", "typer", "uv"} & {path.name for path in (unpacked / "python").iterdir()}
+    assert not {"pyrage", "rich", "typer", "uv"} & {path.name for path in (unpacked / "python").iterdir()}
 
 
 def test_bytecode_is_valid_regardless_of_file_times(unpacked: Path) -> None:

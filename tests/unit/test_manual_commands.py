@@ -16,7 +16,7 @@ COMMANDS = [each for page in sorted(DOCS.rglob("*.md")) for each in commands_in(
 WRITING = [
     each
     for each in COMMANDS
-    if re.search(r" >[ >]?[\w\"]| -out |install -m|restic restore", each) and not re.search(r" /(etc|var)/|^\*", each)
+    if re.search(r" >[ >]?[\w\"]| -out |install -m", each) and not re.search(r" /(etc|var)/|^\*", each)
 ]
 SECRETS = (
     "holdfast%2Fprod-1%2Fssh",
@@ -26,10 +26,9 @@ SECRETS = (
 )
 SAVED = ("public-key.pem", "key.pem", "old.pem", "outputs.txt", "snapshot.db", "clusters/prod-1.yaml")
 INPUTS = ("id_ed25519", "webhook.json", "slack.json")
-# These stand for programs that fail. restic overwrites what it restores, and jq wraps even an empty file.
+# These stand for programs that fail. jq wraps even an empty file.
 PROGRAMS = """
 holdfast() { return 1; }; kubectl() { return 1; }; aws() { return 1; }
-restic() { echo older >"$HOLDFAST_DATA"/signing-key.pem; }
 jq() { cat "$4" && echo '{"private_key": ""}'; }
 """
 

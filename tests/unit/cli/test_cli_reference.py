@@ -55,6 +55,7 @@ KEYS = {
     "outputs": {"outputs"},
     "doctor": {"doctor"},
     "scheduler": {"failures"},
+    "copy": {"copy", "round"},
     "recover": {"plan", "applied", "findings"},
     "backup run": {"started"},
     "backup all": {"fleet"},
@@ -186,7 +187,7 @@ KEYS = {
     "demo": {"demo", "page", "kept"},
 }
 CONTEXTS = {"context add", "context use", "context list", "context remove"}  # tests/unit/cli/test_contexts.py
-LOCAL = {"local up", "local down", "local status", "demo", "scheduler", *CONTEXTS}
+LOCAL = {"local up", "local down", "local status", "demo", "scheduler", "copy", *CONTEXTS}
 # These need AWS APIs that Services lacks, or a Rancher server. Their own tests check their keys.
 NEED_AWS = {
     "cluster init",

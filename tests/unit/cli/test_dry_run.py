@@ -34,7 +34,7 @@ READ_ONLY = {
 # Commands that write only backups, or records about them.
 WRITE_BACKUPS = {
     *("backup run", "backup all", "backup adopt", "backup index", "backup verify", "backup hold", "backup unhold"),
-    *("backup import", "scheduler"),
+    *("backup import", "scheduler", "copy"),
     *("retention accept", "drill run", "drill tools add", "evidence sign-off", "evidence accept"),
 }
 # These need servers, so their dry runs are tested next to their other tests.

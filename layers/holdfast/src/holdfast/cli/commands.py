@@ -55,6 +55,7 @@ GROUPS: dict[str, tuple[Entry, ...]] = {
     ),
     "Administration": (
         Entry("scheduler", "admin.scheduler:scheduler", "Run the schedules of a data folder until stopped."),
+        Entry("copy", "admin.copy:copy", "Keep an encrypted copy of a data folder in a bucket or a directory."),
         Entry("deploy", "admin.deploy:deploy", "Deploy Holdfast on AWS, or update it."),
         Entry("outputs", "admin.deploy:outputs", "Show the stack's outputs: buckets, keys, addresses."),
         Entry("doctor", "admin.doctor:doctor", "Check the installation."),

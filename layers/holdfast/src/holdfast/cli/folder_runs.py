@@ -8,7 +8,8 @@ from typing import TYPE_CHECKING
 import typer
 
 from holdfast.cli.errors import FAILED, OK, REFUSED, show_error
-from holdfast.cli.output.render import print_note
+from holdfast.cli.output.render import print_note, spinner
+from holdfast.errors import HoldfastError
 from holdfast.executions.sqlite import Execution
 from holdfast.planning.text.name_lists import summarize
 
@@ -85,6 +86,30 @@ def _is_rolled_back(folder: "DataFolder", record: "RunRecord") -> bool:
     run = run_of(record)
     plan = find_plan(folder.services, run, record)
     return plan is None or is_rolled_back(plan, Journal(folder.services, run))
+
+
+def update_copy_after_command(folder: "DataFolder", *, has_stored: bool) -> None:
+    """If the command has changed the folder, update its encrypted copy, or leave that to the scheduler.
+
+    `has_stored` covers the credentials, whose changes are not listed. The command's result does not depend on the copy.
+    """
+    from holdfast.standalone.copy.settings import has_settings
+    from holdfast.storage.folder_changes import changes_size
+
+    if not (has_settings(folder.root) and (has_stored or changes_size(folder.root) > folder.known_changes)):
+        return
+    from holdfast.standalone.copy.keeping_up import request_round, update_copy
+
+    try:
+        if folder.services.attendance.is_recent:
+            request_round(folder)
+            return
+        with spinner("updating the encrypted copy"):
+            update_copy(folder, print_note)
+    except HoldfastError as error:
+        if error.code == "folder_copy_taken" and not folder.runner.started:
+            return  # as after a recovery; `status` reports it
+        print_note(f"warning: the encrypted copy was not updated: {error.message}. {error.hint}".rstrip())
 
 
 def remind_of_folder(folder: "DataFolder") -> None:

@@ -134,12 +134,14 @@ def main(arguments: Sequence[str], session: Session | None = None) -> int:
 
 def _leave_folder(session: Session, code: int, guarded: Callable[[Callable[[], object]], int]) -> int:
     """Finish the runs that the command has started, unless it was interrupted, and return the final exit code."""
-    from holdfast.cli.folder_runs import finish_runs, remind_of_folder, report_interrupted
+    from holdfast.cli.folder_runs import finish_runs, remind_of_folder, report_interrupted, update_copy_after_command
 
     with closing(session.folder) as folder:
         if code != INTERRUPTED:
             is_reported = session.has_followed_run or code != OK
             code = guarded(partial(finish_runs, folder, is_reported=is_reported, as_json=session.as_json)) or code
+        if code != INTERRUPTED:
+            guarded(partial(update_copy_after_command, folder, has_stored=session.creates_folder))
         report_interrupted(folder)
         exists = folder.root == session.folder_path
         if exists and "data" in session.options.explicit and session.is_interactive() and not session.as_json:

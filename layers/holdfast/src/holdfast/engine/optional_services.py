@@ -57,12 +57,14 @@ def store_owner(services: Services) -> "StoreOwner | None":
 
 
 def take_over(services: Services, cluster_id: str) -> None:
-    """Make a data folder the owner of a cluster's store, for a backup or restore that a user starts.
+    """Make a data folder the owner of a cluster's store and of its copy, for a backup or restore that a user starts.
 
     Raises RefusedError `store_owned`.
     """
     if owner := store_owner(services):
         owner.take_over(cluster_id)
+    if note_user_run := getattr(services, "note_user_run", None):
+        note_user_run()
 
 
 def schedule_key(services: Services, cluster_id: str) -> str:

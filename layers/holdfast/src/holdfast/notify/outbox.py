@@ -29,6 +29,10 @@ class Outbox(TopicNotifier):
     def pass_on(self, text: str) -> None:
         self._send_message("a message", "", text)
 
+    def publish_copy(self, subject: str, text: str) -> None:
+        """Send a message about the folder's encrypted copy."""
+        self._send_message("the message about the copy", subject, text, audience="people", status="copy")
+
     def _send_events(self, description: str, detail_type: str, details: Sequence[tuple[str, datetime]]) -> None:
         """Do nothing: without EventBridge, programs get the same outcomes through the webhook."""
 

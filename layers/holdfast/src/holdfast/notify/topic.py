@@ -18,7 +18,7 @@ Chats and webhooks skip a new alarm's first `OK`.
 Alarms have no attributes, and the messages of `AlarmTopicArn` lack `outcome`. The attributes:
 
 - `audience`: `people` for what people get, otherwise `programs`.
-- `status`: `succeeded`, `failed`, `refused`, `running`, `freshness`, `deletion`.
+- `status`: `succeeded`, `failed`, `refused`, `running`, `freshness`, `deletion`; on a data folder also `copy`.
 - `cluster`: the cluster's id (outcomes and deletions).
 - `kind`: `recurring` if a schedule started the run, otherwise `manual` (outcomes only).
 - `outcome`: the run's outcome as JSON (outcomes only).

@@ -8,6 +8,7 @@ What the folder holds:
 - `captures/`, `locks/`: the progress of continuous logs; the locks and holds on backups.
 - `signing-key.pem`: the private key that signs the backups.
 - `trusted-keys.pem`: the public keys of earlier folders, which `holdfast recover` has added.
+- `copy.json`, `changed-files`: the settings of the encrypted copy, and the changes that it has yet to follow.
 - `state/holdfast.db`: an SQLite file with the clusters, schedules, leases, runs and undelivered notifications.
 - `state/folder-id`: tells this folder from its copies, so that only one writes to a store.
 - `state/processes/`: a locked file for each process that is running something.
@@ -34,6 +35,7 @@ from holdfast.executions.sqlite import Execution
 from holdfast.standalone.functions import Functions, LocalFunction
 from holdfast.standalone.interruptions import describe_interruption
 from holdfast.standalone.rebuild import rebuild_if_needed
+from holdfast.storage.folder_changes import changes_size
 from holdfast.wiring.folder import FolderParts, FolderServices
 from holdfast.workstation import folder_checks
 from holdfast.workstation.data_files import CREDENTIALS, DataFiles, create_folder
@@ -54,6 +56,7 @@ class DataFolder:
         self, root: Path, report: Callable[[str], None], *, profile: str | None = None, region: str | None = None
     ) -> None:
         self.root, self.report, self._files = root, report, DataFiles(root)
+        self.known_changes = changes_size(root)  # the encrypted copy is updated if this command adds to them
         with ExitStack() as cleanup:
             with self._opening():
                 is_alone = self._claim(cleanup)

@@ -7,6 +7,7 @@ The jobs, and when each runs:
 - continuous capture: as the cluster file says, if the scheduler runs often enough (schedules/attendance.py).
 - drills: every 15 minutes, those that are due, one at a time. One that lacked a tool waits until a tool is added.
 - the freshness check: every 15 minutes.
+- the encrypted copy: after each backup and capture, but at most every 15 seconds, and otherwise every five minutes.
 - notifications: at once. A receiver that is unavailable is retried every minute for a day.
 """
 
@@ -26,6 +27,8 @@ from holdfast.notify.receiver_faults import clear_fault, record_fault
 from holdfast.planning.schedules.due import due_firing
 from holdfast.planning.text.failure import AWS_ERRORS
 from holdfast.schedules.rounds import allowed_silence, record_round, record_service
+from holdfast.standalone.copy.health import has_copy
+from holdfast.standalone.copy.keeping_up import announce, is_requested, update_copy
 from holdfast.standalone.updates import installed_stamp
 from holdfast.wiring.folder import SLACK_SECRET, WEBHOOK_SECRET
 
@@ -42,6 +45,7 @@ _TIMEOUT_S = 900
 _DELIVERY_LIMIT_S = 24 * 3600
 # A process grows by about 25 kB with each run (bench.long_life), so it is replaced after so many.
 _RUNS_PER_PROCESS = 1000
+_COPY, _COPY_PAUSE = "encrypted copy", timedelta(seconds=15)
 _HEARTBEAT = "scheduler"
 # For a scheduler whose pace is not known yet.
 _SILENCE = timedelta(minutes=15)
@@ -69,6 +73,7 @@ class Scheduler:
         self._jobs: dict[threading.Thread, str] = {}
         self._file, self._installed = folder.database.path.stat(), installed_stamp()
         self.failures = 0
+        self._has_news = False  # for the copy
         folder.runner.on_end = self._log_end
 
     def run_forever(self, sleep: Callable[[float], None]) -> None:
@@ -93,13 +98,14 @@ class Scheduler:
                     record_service(self._folder.database, self._services.clock())
                 self._start_schedules(self._services.clock())
                 self._start_checks()
+                self._start_copy()
                 self._start_deliveries()
             except HoldfastError as error:
                 self._fail("checking the schedules", error)
                 pause = 60
             sleep(pause)
         self._log(f"{reason}: finishing the current work, then restarting")
-        self._wait()
+        self._wait(leaving=_COPY)  # it may take hours, and the next process continues it
 
     def _reason_to_restart(self) -> str:
         if self._is_outdated():
@@ -117,14 +123,15 @@ class Scheduler:
         record_round(self._folder.database, now)
         while self._start_schedules(now, captures=captures):
             sleep(1)
-        for start in (self._start_checks, self._start_deliveries):
+        copy = partial(self._start_copy, at_once=True)
+        for start in (self._start_checks, self._start_deliveries, copy, self._start_deliveries):
             self._wait()
             start()
         self._wait()
 
-    def _wait(self) -> None:
-        while jobs := self._jobs.copy():
-            next(iter(jobs)).join()
+    def _wait(self, leaving: str = "") -> None:
+        while jobs := [thread for thread, name in self._jobs.copy().items() if name != leaving]:
+            jobs[0].join()
         self._folder.runner.wait()
 
     def _start_schedules(self, now: datetime, *, captures: bool = True) -> bool:
@@ -151,7 +158,9 @@ class Scheduler:
         at = firing if is_on_time and not self._was_overtaken(schedule, firing) else now
         event: dict[str, Any] = {"cluster": request.cluster_id, "scheduled_time": at.isoformat()}
         if request.purpose in CONTINUOUS_PURPOSES:
-            self._spawn(f"{request.purpose} of {request.cluster_id}", partial(self._call, request.purpose, event))
+            self._spawn(
+                f"{request.purpose} of {request.cluster_id}", partial(self._continue_log, request.purpose, event)
+            )
             return
         event |= {"adopt": request.adopt, "group": request.group}
         if request.purpose == "version-watch":
@@ -163,6 +172,12 @@ class Scheduler:
                 self._services.schedules.move(request, firing, schedule.fired_at)
             raise
         self._log(f"{started['run_id']} started" + ("" if at == firing else f", due since {firing:%Y-%m-%d %H:%M} UTC"))
+
+    def _continue_log(self, function: str, event: dict[str, Any]) -> None:
+        try:
+            self._call(function, event)
+        finally:
+            self._has_news = True
 
     def _was_overtaken(self, schedule: "StoredSchedule", firing: datetime) -> bool:
         """Backups are ordered by their names, so one must not be named before a run that has started in between."""
@@ -182,6 +197,23 @@ class Scheduler:
                 for spec in self._services.clusters.readable()[0]:  # a store may have changed since a run pinned it
                     self._services.pin_storage(spec)
                 self._spawn(name, work)
+
+    def _start_copy(self, *, at_once: bool = False) -> None:
+        if _COPY in self._jobs.copy().values() or not has_copy(self._folder):
+            return
+        has_news = self._has_news or is_requested(self._folder)
+        if at_once or self._is_due(_COPY, _COPY_PAUSE if has_news else timedelta(minutes=5)):
+            self._has_news = False
+            self._spawn(_COPY, self._copy)
+
+    def _copy(self) -> None:
+        try:
+            update_copy(self._folder, self._log)
+        except TransientError:
+            self._has_news = True
+            raise
+        finally:
+            announce(self._folder)
 
     def _drill(self) -> None:
         """Run the drills that are due, one at a time, also across processes: they share this machine."""
@@ -283,6 +315,7 @@ class Scheduler:
 
     def _log_end(self, execution: "Execution") -> None:
         self._runs_left -= 1
+        self._has_news = True
         row = self._folder.runner.table.get(execution)
         if row["status"] == "SUCCEEDED":
             self._log(f"{execution.name} succeeded")

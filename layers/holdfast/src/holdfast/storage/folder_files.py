@@ -17,6 +17,7 @@ from pathlib import Path
 from typing import IO
 
 from holdfast.errors import HoldfastError, PermanentError
+from holdfast.storage.folder_changes import CREATED, REMOVED, REPLACED, record_change
 
 _STAGING = ".holdfast-staging"
 _STAGED_PREFIX = "object-"
@@ -98,6 +99,7 @@ class FolderFiles:
         """Give a synced file its name. Call this inside `locked`."""
         path = self.path(name)
         self.create_folder(path.parent)
+        record_change(self.root, REPLACED if path.exists() else CREATED, name)
         staged.path.replace(path)
         sync_folder(path.parent)
 
@@ -106,6 +108,7 @@ class FolderFiles:
         path = self.path(name)
         if not path.is_file():
             return
+        record_change(self.root, REMOVED, name)
         path.unlink()
         folder = path.parent
         while folder != self.root and _is_empty(folder):

@@ -50,6 +50,8 @@ if TYPE_CHECKING:
 
 # Notifications go to the receivers in these secrets, if they exist.
 WEBHOOK_SECRET, SLACK_SECRET = "holdfast-notify/webhook", "holdfast-notify/slack"
+# Set when a user starts a backup or restore, until the encrypted copy has checked who owns it.
+USER_RUN_NOTE = "copy may take over"
 # Longer than the minute between two captures.
 _SSH_IDLE_S = 90
 _MACHINES = {
@@ -228,6 +230,13 @@ class FolderServices(AwsServices):
         from holdfast.state.folder_identity import folder_identity
 
         return folder_identity(self._root, self._database, self._parts.write)
+
+    def note_user_run(self) -> None:
+        """Let the next update of the encrypted copy take it over. The run itself does not wait for that."""
+        from holdfast.planning.lifecycle.folder_copy import SETTINGS
+
+        if (self._root / SETTINGS).exists():
+            self._database.put_note(USER_RUN_NOTE, "yes")
 
     @cached_property
     def store_owner(self) -> StoreOwner:

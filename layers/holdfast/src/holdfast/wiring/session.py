@@ -7,19 +7,32 @@ https://botocore.amazonaws.com/v1/documentation/api/latest/reference/loaders.htm
 """
 
 import gzip
+import os
 from pathlib import Path
-from typing import Any
+from typing import TYPE_CHECKING, Any
 
 import botocore.session
 from botocore.loaders import JSONFileLoader, Loader
 from pydantic_core import from_json
 
+if TYPE_CHECKING:
+    from holdfast.models.storage import StoreKeys
+
+# botocore's session variables: the name in the config file, that in the environment, the default, and a conversion.
+_NO_PROFILE = {
+    "profile": (None, None, None, None),
+    "config_file": (None, None, os.devnull, None),
+    "ignore_configured_endpoint_urls": (None, None, True, None),
+}
+
 
 class BotocoreSession:
     """The AwsSession on botocore. Arguments that are None default to the environment, then to the AWS config file."""
 
-    def __init__(self, profile: str | None = None, region: str | None = None) -> None:
-        self.botocore = botocore.session.Session(profile=profile)
+    def __init__(
+        self, profile: str | None = None, region: str | None = None, *, variables: dict[str, Any] | None = None
+    ) -> None:
+        self.botocore = botocore.session.Session(variables, profile=profile)
         if region is not None:
             self.botocore.set_config_variable("region", region)
         search_paths = self.botocore.get_component("data_loader").search_paths  # includes AWS_DATA_PATH
@@ -40,6 +53,14 @@ class BotocoreSession:
 
     def client(self, service_name: str, **options: Any) -> Any:
         return self.botocore.create_client(service_name, **options)
+
+
+class KeySession(BotocoreSession):
+    """A session with fixed keys. It reads no profile, so it works the same in a shell and under systemd."""
+
+    def __init__(self, keys: "StoreKeys") -> None:
+        super().__init__(variables=_NO_PROFILE)
+        self.botocore.set_credentials(keys.access_key, keys.secret_key.get_secret_value())
 
 
 class _ModelLoader(Loader):  # type: ignore[misc] # botocore is untyped

@@ -5,6 +5,7 @@
     credentials/NAME             the values in Secrets Manager, with percent-encoded names
     captures/CLUSTER             the state of a continuous log, which vouches for the part that is not signed yet
     signing-key.pem              the private key that signs the backups
+    changed-files                what Holdfast has written or removed, for the encrypted copy
 
 A change is on disk when its method returns, and a crash leaves either the old or the new file.
 """
@@ -16,7 +17,7 @@ import shutil
 import tempfile
 import threading
 from collections.abc import Iterator
-from contextlib import contextmanager
+from contextlib import contextmanager, suppress
 from io import BytesIO
 from pathlib import Path
 from typing import IO
@@ -99,6 +100,7 @@ class DataFiles:
         path = self.path(name)
         with self._tree_lock:
             create_folder(path.parent)
+            self._record_change("=" if path.exists() else "+", name)
             staged.replace(path)
             _sync(path.parent)
 
@@ -108,12 +110,20 @@ class DataFiles:
         with self._tree_lock:
             if not path.exists():
                 return
+            self._record_change("-", name)
             path.unlink()
             folder = path.parent
             while folder != self.root and not any(folder.iterdir()):
                 folder.rmdir()
                 folder = folder.parent
             _sync(folder)
+
+    def _record_change(self, sign: str, name: str) -> None:
+        """Add to the list of storage/folder_changes.py, if the folder has one."""
+        changes = self.root / "changed-files"
+        if name.partition("/")[0] in (*BUCKET_FOLDERS.values(), "locks") and changes.exists():
+            with suppress(OSError), changes.open("ab") as file:
+                file.write(os.fsencode(f"\n{sign}{name}"))
 
 
 def create_folder(path: Path) -> None:

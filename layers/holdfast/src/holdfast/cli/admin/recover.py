@@ -9,6 +9,7 @@ from typing import TYPE_CHECKING, Annotated
 
 import typer
 
+from holdfast.cli.admin.copy_address import refuse_copy_without_key
 from holdfast.cli.context import Session, session_of
 from holdfast.cli.errors import FAILED
 from holdfast.cli.output.render import console, echo, print_result, spinner
@@ -54,6 +55,10 @@ def recover(
             "--trust-key", metavar="FILE", help="Public key of the old installation's signing key; repeatable."
         ),
     ] = None,
+    recovery_keys: Annotated[
+        list[Path] | None,
+        typer.Option("--recovery-key", metavar="FILE", help="Key of the encrypted copy in --from; repeatable."),
+    ] = None,
     newest: Annotated[
         int | None,
         typer.Option(
@@ -74,12 +79,24 @@ def recover(
     """Rebuild the installation from its own bucket, or from the buckets of another one.
 
     Registers the clusters with their schedules paused, and brings back the access file, backups and holds. Never
-    changes the source. Exit code 1 if something cannot be recovered.
+    changes the source. With --recovery-key, brings a whole data folder back from its encrypted copy, in a bucket or a
+    directory, and pauses nothing. Exit code 1 if something cannot be recovered.
     """
     from holdfast.cli.admin.recover_view import plan_view, result_view
     from holdfast.engine.recovery.plan import plan_recovery
 
     session = session_of(context)
+    if recovery_keys:
+        from holdfast.cli.admin.recover_copy import recover_copy
+
+        if snapshots is None or session.options.data is None:
+            context.fail("--recovery-key needs --from, and a data folder: pass --data FOLDER or set HOLDFAST_DATA")
+        if clusters or secrets or folder:
+            context.fail("an encrypted copy is recovered whole: omit the ids, --from-secrets and --save-files")
+        signers = [key for path in keys or () for key in _read_keys(path)]
+        store = endpoint, region, profile
+        problems = recover_copy(session, snapshots, store, recovery_keys, signers, newest=newest, dry_run=dry_run)
+        raise typer.Exit(FAILED if problems else 0)
     session.creates_folder = snapshots is not None  # even a plan needs the folder's signing key
     if snapshots is None and any((secrets, profile, region, endpoint, keys, newest)):
         context.fail("--from is missing: the other --from-… options, --trust-key and --newest apply to its bucket")
@@ -88,7 +105,11 @@ def recover(
     source = None
     if snapshots is not None:
         trusted = tuple(key for path in keys or () for key in _read_keys(path))
+        refuse_copy_without_key(snapshots)
         source = replace(_open_source(session, snapshots, secrets, profile, region, endpoint), trusted=trusted)
+        if session.options.data:
+            index = source.snapshots.list(f"{source.folder}/index/0".removeprefix("/"))
+            refuse_copy_without_key(snapshots, (info.key for info in index))
         if folder is not None:
             source = replace(source, own_file=partial(_own_file, folder))
     with spinner("reading the buckets"):

@@ -22,7 +22,9 @@ _PER_CLUSTER = {
 _SEVERITIES = {"refuse": "critical", "warn": "warning"}
 
 
-def metrics_text(fleet: FleetStatus, of_folder: Sequence[Finding], last_round: datetime | None) -> str:
+def metrics_text(
+    fleet: FleetStatus, of_folder: Sequence[Finding], last_round: datetime | None, copied_at: datetime | None = None
+) -> str:
     registry = CollectorRegistry()
 
     def gauge(name: str, description: str, *labels: str) -> Gauge:
@@ -32,6 +34,8 @@ def metrics_text(fleet: FleetStatus, of_folder: Sequence[Finding], last_round: d
     if last_round:
         description = "When the data folder's scheduler last checked what is due."
         gauge("last_scheduler_round_timestamp_seconds", description).set(last_round.timestamp())
+    if copied_at:
+        gauge("last_copy_timestamp_seconds", "When the encrypted copy last had everything.").set(copied_at.timestamp())
     gauges = [gauge(name, description, "cluster_id") for name, description in _PER_CLUSTER.items()]
     description = "A problem of a cluster or, without cluster_id, of the data folder."
     problems = gauge("problem", description, "cluster_id", "code", "severity")

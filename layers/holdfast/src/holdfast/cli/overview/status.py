@@ -21,6 +21,7 @@ if TYPE_CHECKING:
 
     from holdfast.models.plan import Finding
     from holdfast.models.status import ClusterStatus, FleetStatus
+    from holdfast.standalone.copy.health import CopyStatus
 
 
 def status(
@@ -30,8 +31,8 @@ def status(
 ) -> None:
     """Show the last and next backup, current runs and problems of each cluster.
 
-    Exit code 1 if a cluster needs attention, or if a data folder is missing, has lost its scheduler or drops
-    notifications. For node_exporter's textfile collector, pass -o prometheus.
+    Exit code 1 if a cluster needs attention, or if a data folder is missing, has lost its scheduler, drops
+    notifications or has a stale copy. For node_exporter's textfile collector, pass -o prometheus.
     """
     from holdfast.engine.overview.status import fleet_status
 
@@ -40,15 +41,21 @@ def status(
     cluster_ids = selected_clusters(context, session, cluster, group)
     fleet = fleet_status(session.services, cluster_ids, bundles=True)
     last_round, findings = _folder_health(session)
+    copy = _copy_status(session)
+    findings += copy.findings if copy else ()
     if session.options.output is OutputFormat.prometheus:
         from holdfast.cli.overview.metrics import metrics_text
 
-        typer.echo(metrics_text(fleet, findings, last_round), nl=False)
+        typer.echo(metrics_text(fleet, findings, last_round, copy.copied_at if copy else None), nl=False)
     else:
         scheduler = {"last_run_at": last_round, "missing": any(each.code == "scheduler_stopped" for each in findings)}
-        of_folder = {"scheduler": scheduler, "findings": findings} if session.has_open_folder else {}
+        of_folder = {"scheduler": scheduler, "findings": findings, "copy": copy} if session.has_open_folder else {}
         value = fleet.model_dump() | of_folder
-        print_result(value, lambda: (*_folder_lines(findings), *_view(fleet)), as_json=session.as_json)
+        print_result(
+            value,
+            lambda: (*folder_lines(findings), *_view(fleet), *_copy_lines(session, copy)),
+            as_json=session.as_json,
+        )
     if fleet.needing_attention or any(each.level == "refuse" for each in findings):
         raise typer.Exit(FAILED)
 
@@ -63,7 +70,24 @@ def _folder_health(session: Session) -> "tuple[datetime | None, tuple[Finding, .
     return last_heartbeat(session.folder), folder_findings(session.folder)
 
 
-def _folder_lines(findings: "Sequence[Finding]") -> Iterator[str]:
+def _copy_status(session: Session) -> "CopyStatus | None":
+    if not session.has_open_folder:
+        return None
+    from holdfast.standalone.copy.health import copy_status
+
+    return copy_status(session.folder)
+
+
+def _copy_lines(session: Session, copy: "CopyStatus | None") -> tuple[str, ...]:
+    if not session.has_open_folder:
+        return ()
+    from holdfast.standalone.copy.health import only_copy_note
+
+    line = copy.summary(session.services.clock()) if copy else only_copy_note(session.folder)
+    return ("", line) if line else ()
+
+
+def folder_lines(findings: "Sequence[Finding]") -> Iterator[str]:
     for finding in findings:
         yield f"warning: {finding.text}" if finding.level == "warn" else f"{finding.text} ({finding.code})"
         yield f"hint: {finding.hint}"

@@ -27,6 +27,7 @@ EXAMPLES = {
     "context list": "holdfast context list",
     "context remove": "holdfast context remove prod",
     "context use": "holdfast context use prod",
+    "copy": "holdfast copy s3://backups --to-endpoint https://s3.example",
     "credentials etcd": "holdfast credentials etcd prod-1 --ssh root@cp-1",
     "credentials kubeconfig": "holdfast credentials kubeconfig prod-1 --ssh root@cp-1 --replace",
     "credentials put": "holdfast credentials put prod-1 < etcd.json",

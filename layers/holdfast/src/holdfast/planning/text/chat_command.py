@@ -51,7 +51,7 @@ _ALIASES = {
 _CLI_GROUPS = (
     *("access", "cluster", "context", "credentials", "csr", "deploy", "doctor", "evidence", "explain", "freshness"),
     *("member", "object", "outputs", "rancher", "recover", "report", "retention", "runbook", "snapshot"),
-    *("demo", "local", "scheduler"),
+    *("copy", "demo", "local", "scheduler"),
 )
 _CLI_SUBCOMMANDS = {
     "backup": (

@@ -1,0 +1,173 @@
+"""`holdfast recover --recovery-key`: bring a data folder back from its encrypted copy."""
+
+from collections.abc import Callable, Collection, Iterator, Sequence
+from contextlib import closing
+from datetime import UTC, datetime
+from functools import partial
+from pathlib import Path
+from typing import TYPE_CHECKING
+
+from holdfast.cli.admin.copy import progress_bar
+from holdfast.cli.admin.copy_address import missing_keys, parse_address
+from holdfast.cli.admin.recover_steps import restore_lines
+from holdfast.cli.context import Session
+from holdfast.cli.output.render import print_note, print_result
+from holdfast.cli.overview.status import folder_lines
+from holdfast.database import Database
+from holdfast.errors import HoldfastError, none_on
+from holdfast.models.folder_copy import CopiedFile, CopyAddress
+from holdfast.models.plan import Finding, refuse
+from holdfast.planning.text.figures import human_bytes, minute, plural
+from holdfast.standalone.copy import fetching, settings
+from holdfast.standalone.copy.destinations import open_destination
+from holdfast.standalone.copy.fetching import Fetcher, OpenCopy
+from holdfast.standalone.copy.health import recover_command
+from holdfast.standalone.copy.index import fingerprint
+from holdfast.standalone.copy.ledger import stored_files
+from holdfast.standalone.copy.local_files import start_recording
+from holdfast.standalone.copy.newest_state import files_that_can_wait
+from holdfast.standalone.copy.owners import note_recovered
+from holdfast.standalone.copy.recovery_key import read_recovery_keys
+from holdfast.workstation.data_files import SIGNING_KEY
+from holdfast.workstation.folder_checks import STATE
+
+if TYPE_CHECKING:
+    from holdfast.models.storage import StoreKeys
+
+# How often to start again from a newer index, if the copy's writer is still at work.
+_ATTEMPTS = 5
+_SHOWN_FAILURES = 10
+# Older files of less than this are not worth a note.
+_LONG_WAIT_BYTES = 256 << 20
+
+
+def recover_copy(
+    session: Session,
+    location: str,
+    store: tuple[str | None, str | None, str | None],
+    key_files: Sequence[Path],
+    trusted: Sequence[bytes],
+    *,
+    newest: int | None,
+    dry_run: bool,
+) -> tuple[Finding, ...]:
+    """Fill the folder, and print the result. `store` has the endpoint, the region and the profile."""
+    key = read_recovery_keys(key_files)
+    key = key._replace(signing_keys=key.signing_keys | set(map(fingerprint, trusted)))
+    root = session.folder_path
+    address, keys = parse_address(location, *store, prefix="--from")
+    copy = fetching.open_copy(address, open_destination(address, lambda: _access_keys(root, address, keys)), key)
+    fetching.check_key(copy)
+    fetching.check_folder(root, copy)
+    is_unused = fetching.is_unused(root)
+    damaged = _damaged_files(root)
+    if is_unused or fetching.public_key_of(root) is None:
+        damaged.add(SIGNING_KEY)
+    is_new = is_unused or not (root / STATE).exists()
+    if dry_run:
+        files, findings = fetching.needed(root, copy, damaged), _index_findings(copy)
+    else:
+        fetcher = _fetch(root, copy, damaged, newest, partial(_settle, session, address, keys, is_new=is_new))
+        copy, files, findings = fetcher.copy, fetcher.fetched, (*_index_findings(fetcher.copy), *_failures(fetcher))
+    size = sum(file.size for file in files)
+
+    def view() -> Iterator[str]:
+        yield from folder_lines(findings)
+        yield f"source: the encrypted copy in {address.location}, as of {minute(copy.head.at)}"
+        amount = f"{plural(len(files), 'file')} ({human_bytes(size)})"
+        if dry_run:
+            yield f"would fetch {amount} into {root}; nothing was changed"
+            return
+        yield f"recovered {amount}" + (f", except for {plural(len(findings), 'problem')}" if findings else "")
+        if newest and fetching.needed(root, copy, ()):
+            yield f"To fetch the older backups later: {recover_command(address, str(key_files[0]))}"
+        if is_new:
+            yield from _next_steps(session)
+
+    summary = {"location": address.location, "copied_at": copy.head.at, "files": len(files), "size": size}
+    print_result({"copy": summary, "applied": not dry_run, "findings": findings}, view, as_json=session.as_json)
+    return findings
+
+
+def _next_steps(session: Session) -> Iterator[str]:
+    services = session.folder.services
+    yield "The first backup or restore that you start in this folder makes it the copy's only writer."
+    for spec in services.clusters.readable()[0]:
+        yield f"If the machines of {spec.id} are intact, `holdfast member status {spec.id}` says what it needs."
+        yield from restore_lines(services, spec)
+
+
+def _access_keys(root: Path, address: CopyAddress, given: "StoreKeys | None") -> "StoreKeys":
+    """A folder that is being repaired has the keys of its own copy."""
+    if given:
+        return given
+    own = none_on("file_failed", lambda: settings.read_settings(root).address)
+    if own and (own.location, own.endpoint) == (address.location, address.endpoint):
+        return settings.read_keys(root)
+    raise missing_keys("--from")
+
+
+def _damaged_files(root: Path) -> set[str]:
+    path = root / STATE / "holdfast.db"
+    if not path.exists():
+        return set()
+    with closing(Database(path)) as database:
+        return {name for name, record in stored_files(database).items() if record.damaged_ns}
+
+
+def _fetch(
+    root: Path, copy: OpenCopy, damaged: Collection[str], newest: int | None, settle: Callable[[], None]
+) -> Fetcher:
+    """Fetch the newest state, call `settle`, and fetch the rest unless `newest` limits the backups."""
+    fetcher = Fetcher(root, copy)
+    for _ in range(_ATTEMPTS):
+        can_wait = files_that_can_wait(fetcher.copy, newest or 1, datetime.now(UTC))
+        files = fetching.needed(root, fetcher.copy, set(damaged) - {file.name for file in fetcher.fetched})
+        later = [] if newest else [file for file in files if can_wait(file.name)]
+        _fetch_with_bar(fetcher, "the newest state", [file for file in files if not can_wait(file.name)])
+        if fetcher.follow_writer():
+            continue
+        fetcher.replace_lost_signing_key()
+        settle()
+        if sum(file.size for file in later) > _LONG_WAIT_BYTES:
+            print_note("The older backups follow. To restore meanwhile, start in another terminal: holdfast status")
+        _fetch_with_bar(fetcher, "older backups", later)
+        if not fetcher.follow_writer():
+            break
+    return fetcher
+
+
+def _fetch_with_bar(fetcher: Fetcher, title: str, files: Sequence[CopiedFile]) -> None:
+    with progress_bar(title) as show:
+        fetcher.fetch(files, show)
+
+
+def _settle(session: Session, address: CopyAddress, keys: "StoreKeys | None", *, is_new: bool) -> None:
+    """Open the folder. A new one continues the copy at the address, and with the keys, that have just worked."""
+    root = session.folder_path
+    start_recording(root)
+    if is_new and (copied := none_on("file_failed", lambda: settings.read_settings(root))):
+        settings.write_settings(root, copied.model_copy(update={"address": address}), keys)
+    session.creates_folder = True  # so a round follows, which sees the repair or learns who owns the copy
+    note_recovered(session.folder)
+
+
+def _index_findings(copy: OpenCopy) -> tuple[Finding, ...]:
+    if not copy.passed_over:
+        return ()
+    text = "the copy has a newer index that is damaged, or that this folder has not signed; it was ignored"
+    return (refuse("folder_copy_damaged", text, "Find out who can write to the destination."),)
+
+
+def _failures(fetcher: Fetcher) -> Iterator[Finding]:
+    def finding(name: str, error: HoldfastError) -> Finding:
+        if error.code == "recovery_key_invalid":
+            return refuse(error.code, f"{name} was left out: {error.message}", "Add the earlier --recovery-key.")
+        reason = "the copy has lost it" if error.code == "object_not_found" else error.message
+        hint = "If the old folder still exists, repair the copy from there: holdfast copy --verify"
+        return refuse("folder_copy_damaged", f"{name} was left out: {reason}", hint)
+
+    failures = sorted(fetcher.failures.items())
+    yield from (finding(name, error) for name, error in failures[:_SHOWN_FAILURES])
+    if rest := failures[_SHOWN_FAILURES:]:
+        yield finding(f"each of {plural(len(rest), 'more file')}", rest[0][1])

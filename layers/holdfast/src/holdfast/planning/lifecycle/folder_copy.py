@@ -1,0 +1,146 @@
+"""Decide what the encrypted copy of a data folder gets and loses, and in which order it is fetched."""
+
+import hashlib
+import re
+from collections.abc import Collection, Iterable, Mapping, Sequence
+from datetime import datetime, timedelta
+from typing import NamedTuple
+
+from holdfast.models.folder_copy import CopiedFile, CopySettings
+from holdfast.planning.continuous.keys import is_upload_key, parse_log_key
+from holdfast.planning.naming import MANIFEST, split_backup_key
+
+SETTINGS = "copy.json"
+# In this order: a file may depend on those of later folders, which were written before it.
+COPIED = ("captures", "snapshots", "secrets", "locks", "credentials", "trusted-keys.pem", "signing-key.pem", SETTINGS)
+_BACKUP_ID = re.compile(r"\d{8}T\d{6}Z-[rmp]-[0-9a-f]{6}")
+# A daily sample reads everything within this many days, and a small copy sooner.
+_SAMPLE_DAYS, _SAMPLE_FILES, _SAMPLE_BYTES = 30, 100, 64 << 20
+# The segments that continue a backup may have been captured while it ran.
+_LOG_MARGIN = timedelta(hours=1)
+
+
+class LocalFile(NamedTuple):
+    size: int
+    modified_ns: int
+    changed_ns: int
+
+
+class KnownFile(NamedTuple):
+    """`is_gone` if its object has vanished or changed. `damaged_ns` is the `changed_ns` of a damaged local file."""
+
+    file: CopiedFile
+    is_in_base: bool = False
+    is_gone: bool = False
+    damaged_ns: int = 0
+    read_at: float = 0
+
+
+def is_copied(name: str) -> bool:
+    """Return false for the state, and for files that only pass through the folder."""
+    parts = name.split("/")
+    if parts[0] not in COPIED or not name.isprintable() or any(not part or part[0] == "." for part in parts):
+        return False
+    return not (is_object(name) and (is_upload_key(name) or parts[-1] == "upload.txt" or parts[2:3] == ["imports"]))
+
+
+def is_object(name: str) -> bool:
+    """Return whether the file is one that only Holdfast changes or removes."""
+    return name.startswith(("snapshots/", "secrets/"))
+
+
+def is_seal(name: str) -> bool:
+    """Return whether the file says that others exist, so that it must travel after them."""
+    return name.startswith("captures/") or name.endswith(f"/{MANIFEST}") or name.split("/")[2:3] == ["catalog"]
+
+
+def recipients_hash(settings: CopySettings) -> str:
+    return hashlib.sha256("\n".join(sorted(settings.recipients)).encode()).hexdigest()[:8]
+
+
+def was_sent_by(key: str, writer: str) -> bool:
+    return key.endswith(f"-{writer}.age")
+
+
+def differing(found: Mapping[str, LocalFile], known: Mapping[str, KnownFile], recipients: str) -> list[str]:
+    """Return the files that the copy may lack, except those that are known to be damaged."""
+
+    def differs(local: LocalFile, record: KnownFile | None) -> bool:
+        if record is None:
+            return True
+        if record.damaged_ns:
+            return record.damaged_ns != local.changed_ns
+        file = record.file
+        is_same = (file.size, file.modified_ns) == (local.size, local.modified_ns)
+        return record.is_gone or file.recipients != recipients or not is_same
+
+    return [name for name, local in found.items() if differs(local, known.get(name))]
+
+
+def holds_removals(lost: Iterable[str]) -> bool:
+    """Return whether the copy must keep even what Holdfast removes, given the files that have vanished from the folder.
+
+    Retention takes the rest of a half-deleted backup for leftovers, and removes it.
+    """
+    return any(map(is_object, lost))
+
+
+def daily_sample(known: Collection[KnownFile]) -> list[CopiedFile]:
+    """Return the files that have not been read back for the longest time."""
+    files_left = max(_SAMPLE_FILES, len(known) // _SAMPLE_DAYS + 1)
+    bytes_left = max(_SAMPLE_BYTES, sum(record.file.stored_size for record in known) // _SAMPLE_DAYS)
+    sample = []
+    for record in sorted(known, key=lambda record: (record.read_at, record.file.stored_sha256)):
+        if files_left <= 0 and bytes_left <= 0:
+            break
+        sample.append(record.file)
+        files_left -= 1
+        bytes_left -= record.file.stored_size
+    return sample
+
+
+def backups_in(names: Iterable[str]) -> dict[str, set[str]]:
+    """Return the ids of each cluster's backups."""
+    backups: dict[str, set[str]] = {}
+    for name in names:
+        if name.startswith("snapshots/") and (parts := split_backup_key(name.removeprefix("snapshots/"))):
+            backups.setdefault(parts[0], set()).add(parts[1])
+    return backups
+
+
+def backup_of(name: str) -> tuple[str, str] | None:
+    """Return the cluster and the id of the backup or run that a file belongs to."""
+    parts = name.removeprefix("locks/").split("/")
+    if len(parts) < 4 or parts[2] == "restores" or ".restored." in name:  # a restore's markers outlive its backup
+        return None
+    found = _BACKUP_ID.search(name)
+    return (parts[3] if parts[1] == "_evidence" else parts[1], found[0]) if found else None
+
+
+def can_wait(name: str, *, older: Mapping[str, Collection[str]], since: Mapping[str, datetime]) -> bool:
+    """Return whether a restore of the newest state does without a file.
+
+    `older` has each cluster's backups that it does not need. `since` has the time of the one that it starts from.
+    """
+    if name.startswith("snapshots/_tools/"):
+        return True
+    if log := parse_log_key(name.removeprefix("snapshots/").removesuffix(".sig"), 0):
+        start = since.get(name.split("/")[1])
+        return start is not None and log.until < start - _LOG_MARGIN
+    cluster_id, backup = backup_of(name) or ("", "")
+    return backup in older.get(cluster_id, ())
+
+
+def newest_first(files: Iterable[CopiedFile], batch_size: int) -> Iterable[Sequence[CopiedFile]]:
+    """Yield the files in batches. A backup is never split, so that an interruption leaves most of them whole."""
+    groups: dict[object, list[CopiedFile]] = {}
+    for file in sorted(files, key=lambda file: -file.modified_ns):
+        groups.setdefault(backup_of(file.name) or file.name, []).append(file)
+    batch: list[CopiedFile] = []
+    for group in groups.values():
+        batch += group
+        if len(batch) >= batch_size:
+            yield batch
+            batch = []
+    if batch:
+        yield batch

@@ -1,0 +1,117 @@
+"""The copy has one writer, by the rule of a store: planning/lifecycle/ownership.py."""
+
+from typing import TYPE_CHECKING
+
+from pydantic import ValidationError
+
+from holdfast.errors import RefusedError, none_on
+from holdfast.models.folder_copy import CopySettings
+from holdfast.models.ownership import OwnerClaim
+from holdfast.planning.lifecycle.ownership import (
+    Claims,
+    describe_owner,
+    may_claim_unasked,
+    may_take_over,
+    parse_claims,
+)
+from holdfast.standalone.copy.destinations import Destination, put
+from holdfast.standalone.copy.health import recover_command
+from holdfast.standalone.copy.ledger import Ledger
+from holdfast.wiring.folder import USER_RUN_NOTE
+
+if TYPE_CHECKING:
+    from holdfast.standalone.folder import DataFolder
+
+OWNERS = "owners/"
+_RECOVERED = "copy recovered"
+_MAX_CLAIM_BYTES = 64 * 1024
+
+
+def note_recovered(folder: "DataFolder") -> None:
+    """Let the user's next backup or restore take over, and nothing else."""
+    folder.database.put_note(USER_RUN_NOTE, "")
+    folder.database.put_note(_RECOVERED, "yes")
+
+
+class Ownership:
+    """`is_asked` if a user has started a backup or restore since the last round, or is setting the copy up."""
+
+    def __init__(
+        self, folder: "DataFolder", settings: CopySettings, destination: Destination, ledger: Ledger, *, is_setup: bool
+    ) -> None:
+        self._folder, self._settings, self._destination, self._ledger = folder, settings, destination, ledger
+        self._identity = folder.services.folder_identity
+        self.is_asked = is_setup or bool(folder.database.note(USER_RUN_NOTE))
+        self.took_over_from = ""
+
+    def require(self, sizes: dict[str, int]) -> int:
+        """Return the generation of this folder's claim, given those in the copy. Raises `folder_copy_taken`."""
+        claims, folder_id, own = _claims(sizes), self._identity.folder_id, self._ledger.state.claim
+        if own and own not in claims.names and parse_claims([own]).is_owner(folder_id):
+            claims = self._claim(own)  # the destination has lost it
+        if not claims.is_owner(folder_id):
+            claims = self._take_over(claims, sizes)
+        self._clear(USER_RUN_NOTE)
+        if not (claims.current and claims.is_owner(folder_id)):
+            raise self.refusal(claims)
+        self._clear(_RECOVERED)
+        if own != claims.current:
+            self._ledger.save(claim=claims.current)
+        return int(claims.current.partition("-")[0])
+
+    def refusal(self, claims: Claims | None = None) -> RefusedError:
+        """Without `claims`, the owner is unknown."""
+        owner = self._read(claims, self._destination.sizes(OWNERS)) if claims else None
+        text = f"the encrypted copy belongs to {describe_owner(owner)}, so this folder changes nothing in it"
+        cluster_id = next((spec.id for spec in self._folder.services.clusters.readable()[0]), "ID")
+        backup = f"holdfast backup run {cluster_id} --wait"
+        if claims and self._may_take_over(claims, owner):
+            return RefusedError(
+                "folder_copy_taken", text, hint=f"To take over, start a restore or a backup here: {backup}"
+            )
+        hint = (
+            "If that folder has replaced this one, stop this machine's scheduler. "
+            f"To take the copy back instead: {recover_command(self._settings.address)}. Then: {backup}"
+        )
+        return RefusedError("folder_copy_taken", text, hint=hint)
+
+    def _take_over(self, claims: Claims, sizes: dict[str, int]) -> Claims:
+        name = claims.next_name(self._identity.folder_id)
+        if may_claim_unasked(claims, is_recovered=self._is_recovered):
+            return self._claim(name)
+        if not self.is_asked or not self._may_take_over(claims, former := self._read(claims, sizes)):
+            return claims
+        self.took_over_from = describe_owner(former) if claims.current else ""
+        return self._claim(name)
+
+    @property
+    def _is_recovered(self) -> bool:
+        return bool(self._folder.database.note(_RECOVERED))
+
+    def _may_take_over(self, claims: Claims, owner: OwnerClaim | None) -> bool:
+        has_key = owner is not None and owner.key_sha256 == self._settings.signing_key
+        return may_take_over(claims, self._identity.folder_id, is_recovered=self._is_recovered, has_owners_key=has_key)
+
+    def _claim(self, name: str) -> Claims:
+        """Add a claim, and return those that the copy then has. A listing may lag behind a write."""
+        identity, now = self._identity, self._folder.services.clock()
+        claim = OwnerClaim(host=identity.host, path=identity.path, key_sha256=self._settings.signing_key, at=now)
+        put(self._destination, OWNERS + name, claim.model_dump_json(indent=2).encode())
+        return _claims({OWNERS + name: 0} | self._destination.sizes(OWNERS))
+
+    def _read(self, claims: Claims, sizes: dict[str, int]) -> OwnerClaim | None:
+        key = f"{OWNERS}{claims.current}"
+        size = min(sizes.get(key, 0), _MAX_CLAIM_BYTES)
+        body = none_on("object_not_found", lambda: b"".join(self._destination.chunks(key, size))) if size else None
+        try:
+            return OwnerClaim.model_validate_json(body or b"")
+        except ValidationError:
+            return None
+
+    def _clear(self, name: str) -> None:
+        if self._folder.database.note(name):
+            self._folder.database.put_note(name, "")
+
+
+def _claims(sizes: dict[str, int]) -> Claims:
+    return parse_claims(key.removeprefix(OWNERS) for key in sizes)

@@ -1,0 +1,109 @@
+"""The recovery key: an identity file of age, with a comment that names the folder's signing key.
+
+Anyone who knows a recipient can encrypt for it. So that comment, not the identity, makes a recovery trust the copy.
+"""
+
+import os
+import re
+from collections.abc import Iterable
+from pathlib import Path
+from typing import NamedTuple
+
+import pyrage
+
+from holdfast.credentials.decoding import decode_text
+from holdfast.errors import InvalidInputError, PermanentError
+from holdfast.standalone.copy.streams import Identity, Recipient
+from holdfast.storage.folder_files import sync_folder
+
+_SIGNING_KEY = re.compile(r"^\s*#\s*signing key:\s*([0-9a-f]{64})\s*$", re.MULTILINE | re.IGNORECASE)
+_SSH_KEY = re.compile(r"-----BEGIN [A-Z ]*PRIVATE KEY-----.*?-----END [A-Z ]*PRIVATE KEY-----", re.DOTALL)
+_MAX_BYTES = 64 * 1024
+
+
+class RecoveryKey(NamedTuple):
+    """`signing_keys` has the SHA-256 of each public key that may have signed the copy."""
+
+    identities: tuple[Identity, ...]
+    signing_keys: frozenset[str]
+
+
+def signing_key_line(sha256: str) -> str:
+    return f"# signing key: {sha256}"
+
+
+def parse_recipient(text: str) -> Recipient:
+    """Raises InvalidInputError `input_invalid`, which does not quote the text: it may be a private key."""
+    try:
+        return (pyrage.ssh.Recipient if text.startswith("ssh-") else pyrage.x25519.Recipient).from_str(text)
+    except pyrage.RecipientError:
+        hint = "Pass a public key that starts with age1 or ssh-. To print it: age-keygen -y FILE"
+        raise InvalidInputError("input_invalid", "--recipient is not a valid age recipient", hint=hint) from None
+
+
+def create_recovery_key(path: Path, location: str, signing_key: str) -> str:
+    """Write a new key, and return its recipient. Never replaces a file. Raises PermanentError `file_failed`."""
+    identity = pyrage.x25519.Identity.generate()
+    lines = (
+        f"# The recovery key of Holdfast's encrypted copy in {location}. Keep this whole file, on another machine.",
+        f"# public key: {identity.to_public()}",
+        signing_key_line(signing_key),
+        f"{identity}\n",
+    )
+    try:
+        with os.fdopen(os.open(path, os.O_WRONLY | os.O_CREAT | os.O_EXCL, 0o600), "w", encoding="utf-8") as file:
+            try:
+                file.write("\n".join(lines))
+                file.flush()
+                os.fsync(file.fileno())
+            except OSError:
+                path.unlink()
+                raise
+        sync_folder(path.parent)
+    except OSError as error:
+        hint = "Name a new file with --recovery-key."
+        raise PermanentError("file_failed", f"cannot create {path}: {error.strerror}", hint=hint) from error
+    return str(identity.to_public())
+
+
+def read_recovery_keys(paths: Iterable[Path]) -> RecoveryKey:
+    """Read age identities and SSH keys. Raises InvalidInputError `recovery_key_invalid`."""
+    identities: list[Identity] = []
+    signing_keys: set[str] = set()
+    for path in paths:
+        text = _read(path)
+        signing_keys |= {sha256.lower() for sha256 in _SIGNING_KEY.findall(text)}
+        try:
+            found = _identities(text)
+        except pyrage.IdentityError:
+            raise _invalid(f"{path} has a key that is mistyped, or protected by a passphrase") from None
+        if not found:
+            raise _invalid(f"{path} has no line that starts with AGE-SECRET-KEY-, and no SSH key")
+        identities += found
+    return RecoveryKey(tuple(identities), frozenset(signing_keys))
+
+
+def _identities(text: str) -> list[Identity]:
+    lines = [line.strip() for line in text.splitlines()]
+    of_age = [line for line in lines if line.upper().startswith("AGE-SECRET-KEY-")]
+    of_ssh = _SSH_KEY.findall("\n".join(lines))
+    return [
+        *(pyrage.x25519.Identity.from_str(line) for line in of_age),
+        *(pyrage.ssh.Identity.from_buffer(f"{block}\n".encode()) for block in of_ssh),
+    ]
+
+
+def _read(path: Path) -> str:
+    try:
+        with path.expanduser().open("rb") as file:
+            text = decode_text(file.read(_MAX_BYTES))
+    except OSError as error:
+        raise _invalid(f"cannot read {path}: {error.strerror}") from error
+    if text is None:
+        raise _invalid(f"{path} is not a text file")
+    return text
+
+
+def _invalid(text: str) -> InvalidInputError:
+    hint = "Pass the file that `holdfast copy` has written, or the identity of one of your own recipients."
+    return InvalidInputError("recovery_key_invalid", text, hint=hint)

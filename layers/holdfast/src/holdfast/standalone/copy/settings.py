@@ -1,0 +1,59 @@
+"""The file `copy.json` of a data folder, and the access keys of the copy's bucket."""
+
+import json
+from pathlib import Path
+
+from pydantic import ValidationError
+
+from holdfast.credentials.folder import FolderCredentials, secret_path
+from holdfast.errors import PermanentError
+from holdfast.models.folder_copy import CopySettings
+from holdfast.models.storage import StoreKeys
+from holdfast.planning.lifecycle.folder_copy import SETTINGS
+from holdfast.storage.folder_changes import CHANGES
+from holdfast.storage.folder_files import FolderFiles
+from holdfast.workstation.data_files import CREDENTIALS
+
+_SECRET = "holdfast-copy/keys"  # noqa: S105 - a name
+SETUP_COMMAND = "holdfast copy DESTINATION"
+
+
+def has_settings(root: Path) -> bool:
+    return (root / SETTINGS).exists()
+
+
+def read_settings(root: Path) -> CopySettings:
+    """Raises PermanentError `file_failed`."""
+    try:
+        return CopySettings.model_validate_json((root / SETTINGS).read_bytes())
+    except (OSError, ValidationError) as error:
+        reason = error.strerror if isinstance(error, OSError) else "it is damaged"
+        hint = f"Set the copy up again, with the same destination: {SETUP_COMMAND}"
+        raise PermanentError("file_failed", f"cannot read {root / SETTINGS}: {reason}", hint=hint) from error
+
+
+def read_keys(root: Path) -> StoreKeys:
+    return FolderCredentials(root / CREDENTIALS).store_keys(_SECRET)
+
+
+def write_settings(root: Path, settings: CopySettings, keys: StoreKeys | None) -> None:
+    if keys is not None:
+        fields = {"access_key": keys.access_key, "secret_key": keys.secret_key.get_secret_value()}
+        _write(root, str(secret_path(Path(CREDENTIALS), _SECRET)), json.dumps(fields))
+    _write(root, SETTINGS, settings.model_dump_json(indent=2, exclude_none=True))
+
+
+def remove_settings(root: Path) -> None:
+    for path in (root / SETTINGS, root / CHANGES, secret_path(root / CREDENTIALS, _SECRET)):
+        path.unlink(missing_ok=True)
+
+
+def _write(root: Path, name: str, text: str) -> None:
+    files, content = FolderFiles(root), f"{text}\n".encode()
+    with files.errors(name), files.stage() as staged:
+        if files.path(name).exists() and files.path(name).read_bytes() == content:
+            return
+        staged.file.write(content)
+        staged.sync()
+        with files.locked():
+            files.commit(staged, name)

@@ -1,0 +1,115 @@
+"""Sets the copy up, changes it, or turns it off. Use these functions inside `copy_lock`."""
+
+import secrets
+import shlex
+from collections.abc import Sequence
+from contextlib import suppress
+from pathlib import Path
+from typing import TYPE_CHECKING
+
+from holdfast.errors import DamagedError, HoldfastError, InvalidInputError, RefusedError, none_on
+from holdfast.models.folder_copy import CopyAddress, CopySettings, IndexHead
+from holdfast.models.storage import StoreKeys
+from holdfast.signing.file import FileSigningKey
+from holdfast.standalone.copy import index, ledger
+from holdfast.standalone.copy.destinations import Destination, open_destination, put
+from holdfast.standalone.copy.local_files import start_recording
+from holdfast.standalone.copy.recovery_key import create_recovery_key, parse_recipient
+from holdfast.standalone.copy.sending import trusted_fingerprints
+from holdfast.standalone.copy.settings import read_keys, read_settings, remove_settings, write_settings
+from holdfast.storage.folder_files import FolderFiles
+from holdfast.workstation.data_files import SIGNING_KEY, create_folder
+from holdfast.workstation.folder_checks import read_signing_key
+
+if TYPE_CHECKING:
+    from holdfast.standalone.folder import DataFolder
+
+
+def current_settings(folder: "DataFolder") -> CopySettings | None:
+    """Return None if there are none, or if they are unusable."""
+    return none_on("file_failed", lambda: read_settings(folder.root))
+
+
+def set_up(
+    folder: "DataFolder", address: CopyAddress, keys: StoreKeys | None, recipients: Sequence[str], key_file: Path | None
+) -> CopySettings:
+    """Test the destination, create a recovery key in `key_file`, and store the settings. Nothing is copied yet.
+
+    Without `keys`, the stored ones stay. So do the earlier recipients, unless there is a new key file.
+    """
+    root, earlier = folder.root, current_settings(folder)
+    for text in recipients:
+        parse_recipient(text)
+    if key_file:
+        _check_key_file(key_file, root, address)
+    if not address.is_bucket:
+        _prepare_directory(Path(address.location), root)
+    destination = open_destination(address, lambda: keys or read_keys(root))
+    _refuse_foreign_copy(destination, address, folder)
+    _probe(destination, address)
+
+    signing_key = index.fingerprint(FileSigningKey(SIGNING_KEY, read_signing_key(root)).public_key())
+    if key_file:
+        recipients = (create_recovery_key(key_file, address.location, signing_key), *recipients)
+    elif earlier:
+        recipients, signing_key = (*earlier.recipients, *recipients), earlier.signing_key
+    settings = CopySettings(address=address, recipients=tuple(dict.fromkeys(recipients)), signing_key=signing_key)
+    if earlier is None or earlier.address.location != address.location or earlier.address.endpoint != address.endpoint:
+        ledger.forget(folder.database)
+    start_recording(root)
+    write_settings(root, settings, keys)
+    return settings
+
+
+def turn_off(folder: "DataFolder") -> None:
+    """The destination is left as it is."""
+    with FolderFiles(folder.root).errors(""):
+        remove_settings(folder.root)
+    ledger.forget(folder.database)
+
+
+def _check_key_file(path: Path, root: Path, address: CopyAddress) -> None:
+    hint = "Name a new file in another place with --recovery-key."
+    if path.exists():
+        raise InvalidInputError("input_invalid", f"{path} already exists, and may be another copy's key", hint=hint)
+    if path.is_relative_to(root) or path.is_relative_to(address.location):
+        text = f"the recovery key {path} must not be in the data folder or in its copy"
+        raise InvalidInputError("input_invalid", text, hint=hint)
+
+
+def _prepare_directory(path: Path, root: Path) -> None:
+    """Create only the last part of the path: a missing parent may be a disk that is not mounted."""
+    if path.is_relative_to(root) or root.is_relative_to(path):
+        text = f"{path} and the data folder {root} must not contain each other"
+        raise InvalidInputError("input_invalid", text, hint="Choose a directory on another disk.")
+    if not path.parent.is_dir():
+        hint = f"Mount its disk, or create it: mkdir -p {shlex.quote(str(path.parent))}"
+        raise InvalidInputError("input_invalid", f"there is no directory {path.parent}", hint=hint)
+    with FolderFiles(path.parent).errors(path.name):
+        create_folder(path)
+
+
+def _refuse_foreign_copy(destination: Destination, address: CopyAddress, folder: "DataFolder") -> None:
+    """A round deletes whatever else is under `index/`."""
+    sizes = destination.sizes(index.INDEX)
+    heads = list(index.read_heads(destination, sizes, trusted_fingerprints(folder).__contains__))
+    is_own = any(isinstance(head, IndexHead) for head in heads)
+    if not is_own and (any(heads) or not all(map(index.is_index_key, sizes))):
+        text = f"{address.location} holds the copy of another data folder, or another program's files"
+        hint = f"Choose an empty place, such as {address.location}/new. To get that copy back: holdfast recover --help"
+        raise RefusedError("folder_copy_taken", text, hint=hint)
+
+
+def _probe(destination: Destination, address: CopyAddress) -> None:
+    """Make each kind of request that a round makes."""
+    key, body = f"files/probe-{secrets.token_hex(8)}", secrets.token_bytes(64)
+    put(destination, key, body)
+    try:
+        if b"".join(destination.chunks(key, len(body))) != body:
+            text = f"{address.location} did not return the test file as it was written"
+            raise DamagedError("folder_copy_damaged", text, hint="Choose another destination.")
+    except HoldfastError:
+        with suppress(HoldfastError):  # report the first error
+            destination.remove([key])
+        raise
+    destination.remove([key])

@@ -1,0 +1,383 @@
+"""The encrypted copy of a data folder, in a directory. A recovery into a new folder judges it."""
+
+import json
+import re
+import shutil
+import subprocess
+from collections.abc import Callable, Iterator
+from datetime import UTC, datetime, timedelta
+from pathlib import Path
+
+import pyrage
+import pytest
+from cryptography.hazmat.primitives.asymmetric.ed25519 import Ed25519PrivateKey
+from cryptography.hazmat.primitives.serialization import Encoding, NoEncryption, PrivateFormat, PublicFormat
+from hypothesis import given
+from hypothesis import strategies as st
+
+from builders.alert_rules import firing, needs_promtool
+from builders.capabilities import small_disk
+from builders.command_line import holdfast
+from builders.embedded import PROJECT
+from builders.folder_copies import CopiedFolder, contents, flip_byte
+from builders.shifted_clock import ShiftedClock
+from holdfast.errors import InvalidInputError
+from holdfast.standalone.copy.recovery_key import read_recovery_keys
+from holdfast.standalone.scheduler import Scheduler
+
+AGE = PROJECT / ".tools" / "age" / "age"
+
+
+@pytest.fixture
+def folder(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> CopiedFolder:
+    monkeypatch.setenv("XDG_CONFIG_HOME", str(tmp_path / "config"))
+    monkeypatch.setenv("HOME", str(tmp_path))
+    return CopiedFolder(tmp_path)
+
+
+@pytest.fixture
+def clock(tmp_path: Path) -> Iterator[ShiftedClock]:
+    clock = ShiftedClock(tmp_path / "clock")
+    with clock.in_this_process():
+        yield clock
+
+
+def run_scheduler(folder: CopiedFolder) -> list[str]:
+    """Run one round, and return the subjects of the messages about the copy."""
+    with folder.opened() as opened:
+        scheduler = Scheduler(opened, lambda _: None)
+        opened.services.notifier._receivers = lambda: ["test"]
+        scheduler.run_once(lambda _: None)
+        subjects = [json.loads(row[0])["Subject"] for row in opened.database.rows("SELECT message FROM outbox")]
+        opened.database.change("DELETE FROM outbox")
+    return [subject for subject in subjects if "copy" in subject]
+
+
+def test_a_recovery_has_every_file_with_its_time_and_the_copy_shows_none(folder: CopiedFolder) -> None:
+    first, _ = folder.create()
+    (folder.root / "credentials/holdfast-ssh%2Fprod-1").write_text("swordfish")
+    folder.remove_backup(first)
+    assert folder.succeed("copy --now -o json").value["round"]["deleted"] == 7
+
+    assert contents(folder.recovered().root).items() >= contents(folder.root).items()
+    assert not folder.other("new").snapshot(first).exists()
+    assert "prod-1" in folder.other("new").succeed("cluster list").stdout
+    stored = b"".join(content for content, _ in contents(folder.disk).values())
+    assert not re.search(b"swordfish|PRIVATE KEY|bundle", stored)
+    identity = folder.key.read_text().splitlines()[-1].encode()
+    assert not any(identity in path.read_bytes() for path in folder.root.rglob("*") if path.is_file())
+    assert (folder.key.stat().st_mode & 0o777, folder.problems()) == (0o600, {})
+
+
+def test_an_idle_round_changes_nothing(folder: CopiedFolder) -> None:
+    folder.create()
+    before = contents(folder.disk)
+    folder.succeed("copy --now")
+    assert contents(folder.disk) == before
+
+
+def test_status_notes_the_only_copy_until_there_is_one_and_after_it_is_turned_off(folder: CopiedFolder) -> None:
+    folder.create()
+    assert re.search(r"encrypted copy in \S+: updated .* ago", folder.run("status").stdout)
+    before = contents(folder.disk)
+    folder.succeed("copy --off")
+    assert "the only copy" in folder.succeed("status").stdout
+    assert (folder.run("copy --now").code, contents(folder.disk)) == (2, before)
+
+    folder.succeed(f"copy {folder.disk}")  # with a new key, in the default place
+    folder.key = folder.home / "holdfast-recovery-key.txt"
+    assert contents(folder.recovered().root).items() >= contents(folder.root).items()
+
+
+def test_a_copy_that_falls_behind_fails_status_and_is_announced(folder: CopiedFolder, clock: ShiftedClock) -> None:
+    folder.create()
+    folder.add_backup()
+    assert folder.problems() == {}
+    clock.move(timedelta(minutes=20))
+    assert folder.problems() == {"folder_copy_stale": "refuse"}
+    assert (run_scheduler(folder), folder.problems()) == ([], {})
+
+    unmounted = folder.disk.rename(folder.home / "unmounted")
+    folder.disk.mkdir()
+    assert run_scheduler(folder) == ["Holdfast: the encrypted copy needs attention"]
+    assert (run_scheduler(folder), list(folder.disk.iterdir())) == ([], [])
+    unmounted.replace(folder.disk)
+    assert run_scheduler(folder) == ["Holdfast: the encrypted copy is up to date again"]
+
+    clock.move(timedelta(days=3))
+    assert folder.problems() == {"folder_copy_stale": "refuse"}
+
+
+@needs_promtool
+def test_a_stale_copy_fires_its_own_rule(folder: CopiedFolder, clock: ShiftedClock) -> None:
+    folder.create()
+    metrics = folder.run("status -o prometheus").stdout
+    assert ("holdfast_last_copy_timestamp_seconds " in metrics, firing(metrics, folder.home)) == (True, set())
+    clock.move(timedelta(days=3))
+    assert firing(folder.run("status -o prometheus").stdout, folder.home) == {"HoldfastCopyStale"}
+
+
+def test_vanished_settings_do_not_pass_for_a_copy_that_is_off(folder: CopiedFolder) -> None:
+    folder.create()
+    (folder.root / "copy.json").unlink()
+    assert folder.problems() == {"folder_copy_stale": "refuse"}
+
+
+def _flip_index(kind: str) -> Callable[[CopiedFolder, str], None]:
+    return lambda folder, _: flip_byte(max(folder.disk.glob(f"index/*.{kind}.1")))
+
+
+@pytest.mark.parametrize(
+    "damage",
+    [
+        pytest.param(lambda folder, backup: flip_byte(folder.stored(backup)), id="flipped"),
+        pytest.param(lambda folder, backup: folder.stored(backup).unlink(), id="removed"),
+        pytest.param(lambda folder, _: shutil.rmtree(folder.disk / "index"), id="index"),
+        pytest.param(_flip_index("head"), id="head"),
+        pytest.param(_flip_index("base"), id="base"),
+    ],
+)
+def test_the_daily_check_repairs_the_copy(
+    folder: CopiedFolder, clock: ShiftedClock, damage: Callable[[CopiedFolder, str], None]
+) -> None:
+    backup, _ = folder.create()
+    damage(folder, backup)
+    clock.move(timedelta(days=1))
+    folder.succeed("copy --now")
+    for twin in folder.disk.glob("index/*.2"):
+        twin.unlink()
+    assert contents(folder.recovered().root).items() >= contents(folder.root).items()
+
+
+def test_a_half_deleted_folder_removes_nothing_and_is_repaired_from_the_copy(folder: CopiedFolder) -> None:
+    first, second = folder.create()
+    sound = contents(folder.root)
+    shutil.rmtree(folder.snapshot(first).parent)
+    folder.remove_backup(first)  # as retention does with what is left
+    assert (folder.run("copy --now").code, folder.problems()) == (1, {"folder_damaged": "refuse"})
+    assert contents(folder.recovered().root).items() >= sound.items()
+
+    assert folder.recover().code == 0
+    assert (contents(folder.root), folder.problems()) == (sound, {})
+
+    shutil.rmtree(folder.snapshot(second).parent)
+    folder.succeed("copy --match-folder")
+    assert not folder.recovered("later").snapshot(second).exists()
+
+
+def test_a_half_deleted_folder_without_its_state_removes_nothing_either(folder: CopiedFolder) -> None:
+    first, _ = folder.create()
+    sound = contents(folder.root)
+    shutil.rmtree(folder.snapshot(first).parent)
+    shutil.rmtree(folder.root / "state")
+    folder.start_user_run()
+    assert folder.run("copy --now -o json").value["round"]["sent"] <= 1  # the record of the rebuild
+    assert folder.problems() == {"folder_damaged": "refuse"}
+    assert contents(folder.recovered().root).items() >= sound.items()
+
+
+@pytest.mark.parametrize("keeps_time", [True, False])
+def test_a_damaged_file_never_replaces_the_sound_one(folder: CopiedFolder, keeps_time: bool) -> None:
+    backup, _ = folder.create()
+    sound = folder.snapshot(backup).read_bytes()
+    flip_byte(folder.snapshot(backup), keeps_time=keeps_time)
+    folder.run("copy --verify" if keeps_time else "copy --now")
+    assert folder.problems() == {"folder_damaged": "refuse"}
+
+    assert folder.recover().code == 0
+    assert (folder.snapshot(backup).read_bytes(), folder.problems()) == (sound, {})
+
+
+def test_a_signing_key_that_a_power_cut_has_emptied_comes_back(folder: CopiedFolder) -> None:
+    folder.create()
+    sound = contents(folder.root)
+    (folder.root / "signing-key.pem").write_text("")
+    assert folder.run("copy --now -o json").error["code"] == "signing_key_unusable"
+    assert (folder.recover().code, contents(folder.root), folder.problems()) == (0, sound, {})
+
+
+def test_an_edited_credential_is_copied_but_an_emptied_one_is_not(folder: CopiedFolder) -> None:
+    folder.create(0)
+    for text in ("first", "second", ""):
+        (folder.root / "credentials/token").write_text(text)
+        folder.run("copy --now")
+    assert (folder.recovered().root / "credentials/token").read_text() == "second"
+
+
+def test_a_full_disk_leaves_no_sealed_backup_without_its_files(folder: CopiedFolder) -> None:
+    with small_disk(folder.disk, "1m"):
+        folder.create()
+        large = folder.add_backup(size=2 << 20)
+        assert folder.run("copy --now -o json").error["code"] == "storage_full"
+        assert folder.problems() == {"folder_copy_stale": "refuse"}
+        assert list(folder.disk.glob(f"files/snapshots/*/{large}/manifest.json*")) == []
+        assert not folder.recovered().snapshot(large).parent.exists()
+
+
+@pytest.mark.parametrize("name", ["snapshot", "signing key", "head", "base"])
+def test_a_damaged_object_costs_only_itself(folder: CopiedFolder, name: str) -> None:
+    first, second = folder.create()
+    patterns = {"snapshot": f"**/{first}/snapshot.*", "signing key": "files/signing-key.*"}
+    flip_byte(max(folder.disk.glob(patterns.get(name, f"index/*.{name}.1"))))
+    new = folder.other("new")
+    result = new.recover()
+
+    codes = [finding["code"] for finding in result.value["findings"]]
+    assert (result.code, codes) == ((1, ["folder_copy_damaged"]) if name in patterns else (0, []))
+    assert new.snapshot(second).read_bytes() == folder.snapshot(second).read_bytes()
+    assert new.snapshot(first).exists() == (name != "snapshot")
+    if name == "signing key":
+        assert folder.succeed("backup signing-key").stdout.strip() in (new.root / "trusted-keys.pem").read_text()
+
+
+def test_someone_who_can_only_write_to_the_copy_is_not_trusted(folder: CopiedFolder) -> None:
+    """They know the recipient, so the recovery key opens their files."""
+    folder.create()
+    forger = CopiedFolder(folder.home / "forger")
+    forger.home.mkdir()
+    forger.create()
+    (recipient,) = folder.succeed("copy -o json").value["copy"]["recipients"]
+    forger.succeed(f"copy --recipient {recipient}")
+    shutil.copytree(forger.disk / "files", folder.disk / "files", dirs_exist_ok=True)
+    for head in forger.disk.glob("index/*.head.*"):
+        shutil.copy(head, folder.disk / "index")
+
+    new = folder.other("new")
+    assert [finding["code"] for finding in new.recover().value["findings"]] == ["folder_copy_damaged"]
+    assert contents(new.root).items() >= contents(folder.root).items()
+
+    shutil.rmtree(folder.disk)
+    shutil.copytree(forger.disk, folder.disk)
+    assert folder.other("later").recover().error["code"] == "recovery_key_invalid"
+    assert not (folder.home / "later").exists()
+
+
+def test_a_wrong_key_or_folder_is_refused_before_anything_is_written(folder: CopiedFolder) -> None:
+    folder.create(0)
+    other = CopiedFolder(folder.home / "other")
+    other.home.mkdir()
+    other.create(0)
+    assert other.run(f"copy {folder.disk} -o json").error["code"] == "folder_copy_taken"
+    assert other.run(f"recover --from {folder.disk} --recovery-key {folder.key} -o json").error["code"] == (
+        "directory_not_empty"
+    )
+    assert folder.other("new").recover("--dry-run").value["applied"] is False
+    comments = folder.key.read_text().rpartition("AGE-")[0]
+    for text in (
+        other.key.read_text(),
+        f"{comments}{pyrage.x25519.Identity.generate()}",
+        comments,
+        "AGE-SECRET-KEY-1A",
+    ):
+        folder.key.write_text(text)
+        assert folder.other("new").recover().error["code"] == "recovery_key_invalid"
+    assert not (folder.home / "new").exists()
+
+
+def test_a_new_recovery_key_replaces_the_old_one(folder: CopiedFolder) -> None:
+    folder.create()
+    folder.succeed(f"copy --recovery-key {folder.home}/new.txt")
+    assert folder.other("old").recover().error["code"] == "recovery_key_invalid"
+    folder.key = folder.home / "new.txt"
+    assert contents(folder.recovered().root).items() >= contents(folder.root).items()
+
+
+def test_a_recovery_accepts_the_unused_folder_that_an_earlier_attempt_has_left(folder: CopiedFolder) -> None:
+    folder.create()
+    with folder.other("new").opened():
+        assert "--recovery-key" in folder.other("new").run(f"recover --from {folder.disk} -o json").error["hint"]
+    assert contents(folder.recovered().root).items() >= contents(folder.root).items()
+    assert "prod-1" in folder.other("new").succeed("cluster list").stdout
+
+
+def test_a_command_that_changes_the_folder_updates_the_copy_and_does_not_fail_with_it(folder: CopiedFolder) -> None:
+    first, second = folder.create()
+    folder.succeed(f"backup hold prod-1 {first} --reason audit")
+    assert contents(folder.recovered().root).items() >= contents(folder.root).items()
+    shutil.rmtree(folder.disk)
+    assert "copy was not updated" in folder.succeed(f"backup hold prod-1 {second} --reason audit").stderr
+
+
+def test_each_of_the_users_own_recipients_recovers_the_copy(folder: CopiedFolder) -> None:
+    folder.create()
+    age, ssh = pyrage.x25519.Identity.generate(), Ed25519PrivateKey.generate()
+    ssh_public = ssh.public_key().public_bytes(Encoding.OpenSSH, PublicFormat.OpenSSH).decode()
+    options = ("--recipient", str(age.to_public()), "--recipient", f"{ssh_public} me@example")
+    (line,) = re.findall("# signing key: .*", holdfast("copy", *options, "--data", str(folder.root)).stderr)
+    folder.recovered("with-the-first-key")
+
+    folder.key.write_bytes(f"\ufeff{line} \r\n {age} \r\n".encode())
+    assert contents(folder.recovered().root).items() >= contents(folder.root).items()
+
+    folder.key.write_bytes(ssh.private_bytes(Encoding.PEM, PrivateFormat.OpenSSH, NoEncryption()))
+    assert "--trust-key" in folder.other("ssh").recover().error["hint"]
+    (folder.home / "public.pem").write_text(folder.succeed("backup signing-key").stdout)
+    assert folder.other("ssh").recover(f"--trust-key {folder.home}/public.pem").code == 0
+
+
+@given(st.binary(max_size=80), st.sampled_from([b"", b"AGE-SECRET-KEY-1", b"-----BEGIN OPENSSH PRIVATE KEY-----\n"]))
+def test_any_other_file_is_refused_as_a_recovery_key(
+    tmp_path_factory: pytest.TempPathFactory, content: bytes, start: bytes
+) -> None:
+    path = tmp_path_factory.getbasetemp() / "fuzzed-key"
+    path.write_bytes(start + content + b"\n-----END OPENSSH PRIVATE KEY-----")
+    with pytest.raises(InvalidInputError, match="recovery_key_invalid"):
+        read_recovery_keys([path])
+
+
+@pytest.mark.parametrize(
+    "line", ["{root}/inside", "{home}/absent/disk", "https://s3.example", "{home}/b --recipient x"]
+)
+def test_a_bad_destination_changes_nothing(folder: CopiedFolder, line: str) -> None:
+    folder.create(0)
+    before = (folder.root / "copy.json").read_bytes()
+    assert folder.run(f"copy {line.format(root=folder.root, home=folder.home)}").code == 2
+    assert (folder.root / "copy.json").read_bytes() == before
+
+
+def test_a_rehearsal_only_reads_and_a_replaced_folder_writes_nothing(folder: CopiedFolder) -> None:
+    first, _ = folder.create()
+    before = contents(folder.disk)
+    new = folder.recovered()
+    run_scheduler(new)
+    assert (contents(folder.disk), new.problems()) == (before, {"folder_copy_taken": "refuse"})
+
+    newest = new.add_backup(at=datetime.now(UTC))
+    new.start_user_run()
+    assert str(folder.root) in new.succeed("copy --now").stdout
+    before = contents(folder.disk)
+    folder.remove_backup(first)
+    folder.start_user_run()
+    run_scheduler(folder)
+    assert (contents(folder.disk), folder.problems()) == (before, {"folder_copy_taken": "refuse"})
+    assert str(new.root) in folder.run("status").stdout
+
+    assert folder.recover().code == 0
+    folder.start_user_run()
+    folder.succeed("copy --now")
+    assert (folder.snapshot(newest).exists(), new.run("copy --now").code) == (True, 3)
+
+
+def test_the_newest_state_includes_the_backup_before_a_wipe_and_the_rest_follows(folder: CopiedFolder) -> None:
+    ids = folder.create(4)
+    now = datetime.now(UTC)
+    wiped = [folder.add_backup(live_keys=0, at=now - timedelta(minutes=minutes)) for minutes in (3, 2, 1)]
+    folder.succeed("copy --now")
+    new = folder.other("new")
+    assert new.recover("--newest 1").code == 0
+    assert [new.snapshot(backup).exists() for backup in (*ids, wiped[-1])] == [False, False, False, True, True]
+
+    new.start_user_run()
+    new.run("copy --now")
+    assert new.recover().code == 0
+    assert (contents(new.root).items() >= contents(folder.root).items(), new.problems()) == (True, {})
+
+
+@pytest.mark.skipif(not AGE.exists(), reason="run `.ci/age.sh .tools/age`")
+def test_the_manuals_commands_get_a_snapshot_and_its_bundle_with_age_alone(folder: CopiedFolder) -> None:
+    backup, _ = folder.create()
+    lines = re.findall(r"^    (age -d .*)$", (PROJECT / "docs/how-to/without-aws.md").read_text(), re.MULTILINE)
+    script = "\n".join(lines).replace("BACKUP", backup).replace("holdfast-recovery-key.txt", str(folder.key))
+    subprocess.run(["/bin/sh", "-ec", script], cwd=folder.disk, env={"PATH": str(AGE.parent)}, check=True)
+    assert (folder.disk / "snapshot.db.zst").read_bytes() == folder.snapshot(backup).read_bytes()
+    assert (folder.disk / "bundle.tar").read_bytes() == b"bundle"
