@@ -252,7 +252,7 @@ def test_bucket_in_another_region_is_reported_with_its_region(
             with pytest.raises(PermanentError, match=named) as error:
                 call()
             assert error.value.code == "storage_wrong_region"
-            assert "set `region` in the storage" in error.value.hint
+            assert ("set `region: eu-west-3`" if headers else "set `region`") in error.value.hint
 
 
 def test_denied_listing_is_an_error_not_an_empty_bucket(s3_url: str, bucket: str) -> None:
