@@ -25,7 +25,14 @@ _TRANSPORT = {"kind": "etcd", "endpoints": ["https://127.0.0.1:1"], "credentials
 
 def contents(root: Path) -> dict[str, tuple[bytes, int]]:
     """Return the content and time of all that a recovery needs."""
-    left_out = ("state", "changed-files", "copy.json", ".holdfast-staging", ".holdfast-uploads")
+    left_out = (
+        "state",
+        "changed-files",
+        "changed-files.history",
+        "copy.json",
+        ".holdfast-staging",
+        ".holdfast-uploads",
+    )
     paths = (path for path in root.rglob("*") if path.is_file() and path.relative_to(root).parts[0] not in left_out)
     return {str(path.relative_to(root)): (path.read_bytes(), path.stat().st_mtime_ns) for path in paths}
 

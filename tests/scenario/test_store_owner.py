@@ -65,6 +65,19 @@ def test_a_rehearsal_only_reads(scene: StoreScene) -> None:
     scene.back_up("old")
 
 
+def test_status_fails_if_the_store_has_gone_back_to_an_older_state(scene: StoreScene) -> None:
+    scene.register("old", continuous=False)
+    scene.back_up("old")
+    before = scene.objects()
+    scene.back_up("old")
+    for key in scene.objects().keys() - before.keys():
+        scene.site.client().delete_object(Bucket=scene.bucket, Key=key)
+
+    assert "the store no longer has it" in scene.run("old", "status").stdout
+    scene.back_up("old")
+    assert "backup_object_gone" not in scene.findings("old")
+
+
 def test_the_printed_commands_take_the_cluster_back(scene: StoreScene) -> None:
     scene.register("old", continuous=False)
     scene.back_up("old")

@@ -84,9 +84,33 @@ def test_status_notes_the_only_copy_until_there_is_one_and_after_it_is_turned_of
     assert "the only copy" in folder.succeed("status").stdout
     assert (folder.run("copy --now").code, contents(folder.disk)) == (2, before)
 
-    folder.succeed(f"copy {folder.disk}")  # with a new key, in the default place
-    folder.key = folder.home / "holdfast-recovery-key.txt"
-    assert contents(folder.recovered().root).items() >= contents(folder.root).items()
+
+@pytest.mark.parametrize("meanwhile", ["--off", "{home}/second-disk"])
+def test_a_destination_that_is_used_again_keeps_its_key_and_follows_what_was_removed_but_not_what_was_lost(
+    folder: CopiedFolder, meanwhile: str
+) -> None:
+    removed, lost, _ = folder.create(3)
+    folder.succeed(f"copy {meanwhile.format(home=folder.home)}")
+    folder.remove_backup(removed)
+    folder.add_backup()
+    folder.run("copy --now")
+    folder.succeed(f"copy {folder.disk}")
+    new = folder.recovered()
+    assert contents(new.root).items() >= contents(folder.root).items()
+    assert not new.snapshot(removed).exists()
+
+    folder.succeed(f"copy {meanwhile.format(home=folder.home)}")
+    folder.snapshot(lost).unlink()
+    assert (folder.run(f"copy {folder.disk}").code, folder.problems()) == (1, {"folder_damaged": "refuse"})
+    assert folder.recovered("later").snapshot(lost).exists()
+
+
+def test_a_key_that_is_pasted_in_place_of_its_file_is_not_shown(folder: CopiedFolder) -> None:
+    folder.create(0)
+    identity = folder.key.read_text().splitlines()[-1]
+    result = folder.other("new").run(f"recover --from {folder.disk} --recovery-key {identity}")
+    assert "not the key itself" in result.stderr
+    assert identity not in result.stdout + result.stderr
 
 
 def test_a_copy_that_falls_behind_fails_status_and_is_announced(folder: CopiedFolder, clock: ShiftedClock) -> None:
@@ -230,6 +254,21 @@ def test_a_damaged_object_costs_only_itself(folder: CopiedFolder, name: str) -> 
         assert folder.succeed("backup signing-key").stdout.strip() in (new.root / "trusted-keys.pem").read_text()
 
 
+def test_the_newest_backup_is_recovered_if_the_oldest_objects_have_expired(folder: CopiedFolder) -> None:
+    folder.create()
+    oldest = [path for path in folder.disk.rglob("*") if path.is_file()]
+    newest = folder.add_backup()
+    folder.succeed("copy --now")
+    for path in oldest:
+        path.unlink(missing_ok=True)
+
+    new = folder.other("new")
+    assert [finding["code"] for finding in new.recover().value["findings"]] == ["folder_copy_damaged"]
+    assert new.snapshot(newest).read_bytes() == folder.snapshot(newest).read_bytes()
+    new.register()
+    assert newest in new.succeed("backup list prod-1").stdout
+
+
 def test_someone_who_can_only_write_to_the_copy_is_not_trusted(folder: CopiedFolder) -> None:
     """They know the recipient, so the recovery key opens their files."""
     folder.create()
@@ -276,7 +315,7 @@ def test_a_wrong_key_or_folder_is_refused_before_anything_is_written(folder: Cop
 
 def test_a_new_recovery_key_replaces_the_old_one(folder: CopiedFolder) -> None:
     folder.create()
-    folder.succeed(f"copy --recovery-key {folder.home}/new.txt")
+    assert "the earlier keys no longer" in folder.succeed(f"copy --recovery-key {folder.home}/new.txt").stderr
     assert folder.other("old").recover().error["code"] == "recovery_key_invalid"
     folder.key = folder.home / "new.txt"
     assert contents(folder.recovered().root).items() >= contents(folder.root).items()
@@ -340,6 +379,7 @@ def test_a_rehearsal_only_reads_and_a_replaced_folder_writes_nothing(folder: Cop
     before = contents(folder.disk)
     new = folder.recovered()
     run_scheduler(new)
+    assert "not made yet" not in new.run("status").stdout
     assert (contents(folder.disk), new.problems()) == (before, {"folder_copy_taken": "refuse"})
 
     newest = new.add_backup(at=datetime.now(UTC))

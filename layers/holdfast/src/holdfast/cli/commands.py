@@ -8,7 +8,7 @@ import os
 import re
 import shutil
 from collections.abc import Iterator
-from functools import cache
+from functools import cache, partial
 from importlib import import_module
 from typing import Any, NamedTuple
 
@@ -212,8 +212,13 @@ def _hide_flag_types(command: Any) -> None:
                 parameter.metavar = ""
             elif parameter.param_type_name == "argument":
                 parameter.display_type_rich = lambda **_: None
-            elif parameter.type_descriptor.is_choice and shutil.get_terminal_size().columns >= _MIN_CHOICES_WIDTH:
-                parameter.display_type_rich = parameter.display_type
+            elif parameter.type_descriptor.is_choice and not parameter.multiple:
+                parameter.display_type_rich = partial(_choices_or_metavar, parameter)
         return parameters
 
     command.get_params = without_types
+
+
+def _choices_or_metavar(parameter: Any, ctx: Any) -> str:
+    has_room = shutil.get_terminal_size().columns >= _MIN_CHOICES_WIDTH
+    return str(parameter.display_type(ctx) if has_room else parameter.metavar or parameter.display_type(ctx))

@@ -138,9 +138,9 @@ def _set_up(
     recipients: Sequence[str],
 ) -> None:
     """The key is handed over before the first copy, which may fail or be interrupted."""
-    from holdfast.standalone.copy.health import recover_command
+    from holdfast.standalone.copy.health import has_copy, recover_command
     from holdfast.standalone.copy.recovery_key import signing_key_line
-    from holdfast.standalone.copy.settings import read_settings
+    from holdfast.standalone.copy.settings import last_settings, read_settings
     from holdfast.standalone.copy.setup import current_settings, set_up
 
     folder, earlier = session.folder, current_settings(session.folder)
@@ -153,7 +153,9 @@ def _set_up(
             address = earlier.address.model_copy(update=address.model_dump(exclude_none=True))
         elif address.is_bucket and keys is None:
             raise missing_keys("--to")
-    if key_file is None and earlier is None and not recipients:
+    has_keys = last_settings(folder.root) is not None
+    had_keys = has_keys or has_copy(folder)
+    if key_file is None and not has_keys and not recipients:
         key_file = _KEY_FILE
     key_file = key_file and absolute(key_file)
     settings = set_up(folder, address, keys, [text.strip() for text in recipients], key_file)
@@ -161,6 +163,8 @@ def _set_up(
         print_note(
             f"The recovery key is in {key_file}. Move it off this machine: without it, nobody can read the copy."
         )
+    if had_keys and (key_file or not has_keys):
+        print_note("warning: the earlier keys no longer open the copy. Keep them for any other destination.")
     if recipients:
         line = signing_key_line(settings.signing_key)
         print_note(f"Add this line to your own keys' files, so that a recovery can trust the copy:\n  {line}")
@@ -196,11 +200,14 @@ def _view(status: "CopyStatus | None", result: "Result | None") -> "Iterator[Ren
         again = f", {result.resent} of them because the copy had lost or changed them" if result.resent else ""
         yield f"sent {plural(result.sent, 'file')} ({human_bytes(result.sent_bytes)}){again}"
     waiting = f"; {plural(status.waiting, 'file')} to send" if status.waiting else ""
+    state = (
+        ("updated", (minute(status.copied_at) if status.copied_at else "never") + waiting),
+        ("holds", f"{plural(status.files, 'file')} ({human_bytes(status.size)})"),
+    )
     yield key_value_table(
         (
             ("destination", status.location + (f" at {status.endpoint}" if status.endpoint else "")),
-            ("updated", (minute(status.copied_at) if status.copied_at else "never") + waiting),
-            ("holds", f"{plural(status.files, 'file')} ({human_bytes(status.size)})"),
+            *(() if status.is_taken else state),
             *(("encrypted for", recipient) for recipient in status.recipients),
         )
     )

@@ -22,7 +22,7 @@ from holdfast.standalone.copy import fetching, settings
 from holdfast.standalone.copy.destinations import open_destination
 from holdfast.standalone.copy.fetching import Fetcher, OpenCopy
 from holdfast.standalone.copy.health import recover_command
-from holdfast.standalone.copy.index import fingerprint
+from holdfast.standalone.copy.index import REPAIR_HINT, fingerprint
 from holdfast.standalone.copy.ledger import stored_files
 from holdfast.standalone.copy.local_files import start_recording
 from holdfast.standalone.copy.newest_state import files_that_can_wait
@@ -65,10 +65,11 @@ def recover_copy(
         damaged.add(SIGNING_KEY)
     is_new = is_unused or not (root / STATE).exists()
     if dry_run:
-        files, findings = fetching.needed(root, copy, damaged), _index_findings(copy)
+        files, findings, left_out = fetching.needed(root, copy, damaged), tuple(_index_findings(copy)), 0
     else:
         fetcher = _fetch(root, copy, damaged, newest, partial(_settle, session, address, keys, is_new=is_new))
         copy, files, findings = fetcher.copy, fetcher.fetched, (*_index_findings(fetcher.copy), *_failures(fetcher))
+        left_out = len(fetcher.failures)
     size = sum(file.size for file in files)
 
     def view() -> Iterator[str]:
@@ -78,7 +79,7 @@ def recover_copy(
         if dry_run:
             yield f"would fetch {amount} into {root}; nothing was changed"
             return
-        yield f"recovered {amount}" + (f", except for {plural(len(findings), 'problem')}" if findings else "")
+        yield f"recovered {amount}" + (f"; {left_out} could not be recovered" if left_out else "")
         if newest and fetching.needed(root, copy, ()):
             yield f"To fetch the older backups later: {recover_command(address, str(key_files[0]))}"
         if is_new:
@@ -92,7 +93,10 @@ def recover_copy(
 def _next_steps(session: Session) -> Iterator[str]:
     services = session.folder.services
     yield "The first backup or restore that you start in this folder makes it the copy's only writer."
-    for spec in services.clusters.readable()[0]:
+    specs = services.clusters.readable()[0]
+    if not specs:
+        yield "No cluster was recovered. To use its backups, register it under its old id: holdfast cluster init -h"
+    for spec in specs:
         yield f"If the machines of {spec.id} are intact, `holdfast member status {spec.id}` says what it needs."
         yield from restore_lines(services, spec)
 
@@ -152,11 +156,13 @@ def _settle(session: Session, address: CopyAddress, keys: "StoreKeys | None", *,
     note_recovered(session.folder)
 
 
-def _index_findings(copy: OpenCopy) -> tuple[Finding, ...]:
-    if not copy.passed_over:
-        return ()
-    text = "the copy has a newer index that is damaged, or that this folder has not signed; it was ignored"
-    return (refuse("folder_copy_damaged", text, "Find out who can write to the destination."),)
+def _index_findings(copy: OpenCopy) -> Iterator[Finding]:
+    if copy.passed_over:
+        text = "the copy has a newer index that is damaged, or that this folder has not signed; it was ignored"
+        yield refuse("folder_copy_damaged", text, "Find out who can write to the destination.")
+    if copy.lacks_base:
+        text = f"the copy's list of files, {copy.head.base}, is missing or damaged, so only newer files are recovered"
+        yield refuse("folder_copy_damaged", text, REPAIR_HINT)
 
 
 def _failures(fetcher: Fetcher) -> Iterator[Finding]:

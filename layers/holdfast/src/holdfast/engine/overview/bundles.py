@@ -1,14 +1,36 @@
-"""Check that the secrets bundles of a cluster's newest backup are still in their bucket."""
+"""Check that a cluster's newest backup and its secrets bundles are still in their buckets."""
 
-from holdfast.engine.catalogue.catalog import UNUSABLE_MANIFEST, load_manifest
+from collections.abc import Sequence
+
+from holdfast.engine.catalogue.catalog import UNUSABLE_MANIFEST, find_backup, load_manifest
 from holdfast.engine.catalogue.damage import OBJECT_GONE
+from holdfast.engine.catalogue.removal import begun_removals
 from holdfast.engine.services import Services
 from holdfast.errors import DamagedError, HoldfastError
 from holdfast.models.cluster import ClusterSpec
 from holdfast.models.freshness import Freshness
 from holdfast.models.plan import Finding, refuse, warn
+from holdfast.models.run import RunRecord
 from holdfast.planning.naming import backup_prefix
 from holdfast.planning.text.name_lists import join_first
+
+
+def vanished_backup(services: Services, records: Sequence[RunRecord], freshness: Freshness) -> tuple[Finding, ...]:
+    """Report a store that has gone back to an older state. Makes no request if the last run's backup is listed."""
+    cluster_id, listed = freshness.cluster_id, freshness.backup_id
+    taken = (run.backup_id for run in records if run.job == "backup" and run.status == "succeeded")
+    backup = max(filter(None, taken), default="")
+    if listed is None or backup <= listed:
+        return ()
+    try:
+        if find_backup(services.reader, cluster_id, backup) or backup in begun_removals(services, cluster_id):
+            return ()
+    except HoldfastError as error:
+        return (warn("backups_unchecked", f"{backup} could not be checked: {error.code}: {error.message}", error.hint),)
+    text = f"{backup} was verified, but the store no longer has it, and Holdfast has not removed it"
+    return (
+        refuse(OBJECT_GONE, text, f"Back up again, and then check the store: holdfast backup run {cluster_id} --wait"),
+    )
 
 
 def with_lost_bundles(services: Services, spec: ClusterSpec, freshness: Freshness) -> Freshness:

@@ -8,7 +8,7 @@ from collections.abc import Sequence
 from concurrent.futures import ThreadPoolExecutor
 from datetime import datetime, timedelta
 
-from holdfast.engine.overview.bundles import with_lost_bundles
+from holdfast.engine.overview.bundles import vanished_backup, with_lost_bundles
 from holdfast.engine.overview.freshness import THREADS, LogCheck, cluster_freshness, log_check, registered_specs
 from holdfast.engine.overview.run_findings import CHANGE_UNFINISHED as CHANGE_UNFINISHED
 from holdfast.engine.overview.run_findings import run_findings, runs_unknown
@@ -60,6 +60,8 @@ def cluster_status(
     if bundles:
         freshness = with_lost_bundles(services, spec, freshness)
     runs, findings, records = _runs(services, spec.id)
+    if bundles:
+        findings += vanished_backup(services, records, freshness)
     is_failing = any(each.code == BACKUP_FAILED for each in findings)
     next_at, interval = _next_backup(spec, services.clock())
     return ClusterStatus.model_validate(

@@ -34,7 +34,10 @@ _OF_ONE_FILE = ("folder_copy_damaged", "object_not_found", "recovery_key_invalid
 
 @dataclass
 class OpenCopy:
-    """A copy whose index a trusted key has signed. `passed_over` if a newer index is damaged or not trusted."""
+    """A copy whose index a trusted key has signed. `passed_over` if a newer index is damaged or not trusted.
+
+    With `lacks_base`, the full list is lost, and `files` has only those that the head names.
+    """
 
     address: CopyAddress
     destination: Destination
@@ -42,6 +45,7 @@ class OpenCopy:
     head: IndexHead
     files: dict[str, CopiedFile]
     passed_over: bool
+    lacks_base: bool = False
     stopping: threading.Event = field(default_factory=threading.Event)
 
     def decrypt(self, file: CopiedFile, write: Callable[[bytes], object], on_bytes: Callable[[int], None]) -> None:
@@ -64,12 +68,12 @@ def open_copy(address: CopyAddress, destination: Destination, key: RecoveryKey) 
     """Raises `recovery_key_invalid`, `folder_copy_damaged`, and `bucket_not_found` if there is no copy."""
     sizes = destination.sizes(index.INDEX)
     for _ in range(_INDEX_ATTEMPTS - 1):
-        try:
-            return _open(address, destination, key, sizes)
-        except DamagedError:
-            earlier, sizes = sizes, destination.sizes(index.INDEX)
-            if sizes == earlier:
-                raise
+        copy = none_on("folder_copy_damaged", partial(_open, address, destination, key, sizes))
+        if copy and not copy.lacks_base:
+            return copy
+        earlier, sizes = sizes, destination.sizes(index.INDEX)
+        if sizes == earlier:
+            break
     return _open(address, destination, key, sizes)
 
 
@@ -80,13 +84,18 @@ def _open(address: CopyAddress, destination: Destination, key: RecoveryKey, size
         raise PermanentError("bucket_not_found", f"{address.location} has no complete encrypted copy", hint=hint)
     for head in index.read_heads(destination, sizes, key.signing_keys.__contains__):
         if isinstance(head, IndexHead):
-            listed = index.read_files(destination, head, sizes)
+            passed_over = max(positions) > (head.generation, head.serial)
+            try:
+                listed, lacks_base = index.read_files(destination, head, sizes), False
+            except DamagedError:
+                if not head.changed:
+                    raise
+                listed, lacks_base = {file.name: file for file in head.changed}, True
             files = {name: file for name, file in listed.items() if rules.is_copied(name)}
-            return OpenCopy(address, destination, key, head, files, max(positions) > (head.generation, head.serial))
+            return OpenCopy(address, destination, key, head, files, passed_over, lacks_base)
         signers.append(head)
     if not (signer := next(filter(None, signers), "")):
-        hint = "If the folder still exists, repair the copy from there: holdfast copy --verify"
-        raise DamagedError("folder_copy_damaged", f"the index of {address.location} is damaged", hint=hint)
+        raise DamagedError("folder_copy_damaged", f"the index of {address.location} is damaged", hint=index.REPAIR_HINT)
     if key.signing_keys:
         text = f"this is not the recovery key of {address.location}, or someone else has written that copy"
         raise InvalidInputError("recovery_key_invalid", text, hint="Pass the key that `holdfast copy` wrote for it.")

@@ -40,7 +40,14 @@ class CopyStatus:
     waiting: int = 0
     findings: tuple[Finding, ...] = ()
 
+    @property
+    def is_taken(self) -> bool:
+        """Then this folder knows neither the copy's age nor its size."""
+        return any(finding.code == "folder_copy_taken" for finding in self.findings)
+
     def summary(self, now: datetime) -> str:
+        if self.is_taken:
+            return f"encrypted copy in {self.location}: not updated by this folder"
         when = (
             f"updated {age(max(0, (now - self.copied_at).total_seconds()))} ago" if self.copied_at else "not made yet"
         )

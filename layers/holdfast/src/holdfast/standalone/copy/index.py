@@ -23,6 +23,10 @@ from holdfast.signing.public_keys import is_valid_signature
 from holdfast.standalone.copy.destinations import Destination, put
 
 INDEX = "index/"
+REPAIR_HINT = (
+    "If the old folder still exists, repair the copy from there: holdfast copy --verify. "
+    "Otherwise decrypt the files by hand: docs/how-to/without-aws.md#keep-an-encrypted-copy"
+)
 _HEAD = re.compile(r"index/([0-9]{1,12})-([0-9]{1,12})\.head\.[12]")
 _FILES = TypeAdapter(list[CopiedFile])
 # Enough for two million files.
@@ -88,8 +92,8 @@ def read_files(destination: Destination, head: IndexHead, sizes: Mapping[str, in
     """Raises DamagedError `folder_copy_damaged`."""
     body = next(filter(None, _read_bases(destination, head, sizes)), None)
     if body is None:
-        hint = "If the folder still exists, repair the copy from there: holdfast copy --verify"
-        raise DamagedError("folder_copy_damaged", f"the copy's list of files, {head.base}, is damaged", hint=hint)
+        text = f"the copy's list of files, {head.base}, is missing or damaged"
+        raise DamagedError("folder_copy_damaged", text, hint=REPAIR_HINT)
     dropped = set(head.dropped)
     base = (file for file in _FILES.validate_json(zstandard.decompress(body)) if file.name not in dropped)
     return {file.name: file for file in (*base, *head.changed)}

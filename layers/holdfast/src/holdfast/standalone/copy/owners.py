@@ -66,9 +66,8 @@ class Ownership:
         cluster_id = next((spec.id for spec in self._folder.services.clusters.readable()[0]), "ID")
         backup = f"holdfast backup run {cluster_id} --wait"
         if claims and self._may_take_over(claims, owner):
-            return RefusedError(
-                "folder_copy_taken", text, hint=f"To take over, start a restore or a backup here: {backup}"
-            )
+            hint = f"In a rehearsal, leave it so. To replace that folder, start a restore or a backup here: {backup}"
+            return RefusedError("folder_copy_taken", text, hint=hint)
         hint = (
             "If that folder has replaced this one, stop this machine's scheduler. "
             f"To take the copy back instead: {recover_command(self._settings.address)}. Then: {backup}"

@@ -94,6 +94,8 @@ def _identities(text: str) -> list[Identity]:
 
 
 def _read(path: Path) -> str:
+    if re.search("AGE-SECRET-KEY-|PRIVATE KEY-", str(path), re.IGNORECASE):
+        raise _invalid("--recovery-key takes the name of a file, not the key itself")
     try:
         with path.expanduser().open("rb") as file:
             text = decode_text(file.read(_MAX_BYTES))

@@ -1,6 +1,7 @@
 """The file `copy.json` of a data folder, and the access keys of the copy's bucket."""
 
 import json
+from contextlib import suppress
 from pathlib import Path
 
 from pydantic import ValidationError
@@ -15,6 +16,8 @@ from holdfast.storage.folder_files import FolderFiles
 from holdfast.workstation.data_files import CREDENTIALS
 
 _SECRET = "holdfast-copy/keys"  # noqa: S105 - a name
+# The settings of a copy that was turned off. They keep the recovery key valid.
+_FORMER_SETTINGS = "copy.off.json"
 SETUP_COMMAND = "holdfast copy DESTINATION"
 
 
@@ -32,6 +35,14 @@ def read_settings(root: Path) -> CopySettings:
         raise PermanentError("file_failed", f"cannot read {root / SETTINGS}: {reason}", hint=hint) from error
 
 
+def last_settings(root: Path) -> CopySettings | None:
+    """Return the usable settings, also if the copy has been turned off since."""
+    for name in (SETTINGS, _FORMER_SETTINGS):
+        with suppress(OSError, ValidationError):
+            return CopySettings.model_validate_json((root / name).read_bytes())
+    return None
+
+
 def read_keys(root: Path) -> StoreKeys:
     return FolderCredentials(root / CREDENTIALS).store_keys(_SECRET)
 
@@ -41,10 +52,13 @@ def write_settings(root: Path, settings: CopySettings, keys: StoreKeys | None) -
         fields = {"access_key": keys.access_key, "secret_key": keys.secret_key.get_secret_value()}
         _write(root, str(secret_path(Path(CREDENTIALS), _SECRET)), json.dumps(fields))
     _write(root, SETTINGS, settings.model_dump_json(indent=2, exclude_none=True))
+    (root / _FORMER_SETTINGS).unlink(missing_ok=True)
 
 
 def remove_settings(root: Path) -> None:
-    for path in (root / SETTINGS, root / CHANGES, secret_path(root / CREDENTIALS, _SECRET)):
+    if has_settings(root):
+        (root / SETTINGS).replace(root / _FORMER_SETTINGS)
+    for path in (root / CHANGES, secret_path(root / CREDENTIALS, _SECRET)):
         path.unlink(missing_ok=True)
 
 

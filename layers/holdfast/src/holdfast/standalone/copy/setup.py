@@ -16,7 +16,15 @@ from holdfast.standalone.copy.destinations import Destination, open_destination,
 from holdfast.standalone.copy.local_files import start_recording
 from holdfast.standalone.copy.recovery_key import create_recovery_key, parse_recipient
 from holdfast.standalone.copy.sending import trusted_fingerprints
-from holdfast.standalone.copy.settings import read_keys, read_settings, remove_settings, write_settings
+from holdfast.standalone.copy.settings import (
+    has_settings,
+    last_settings,
+    read_keys,
+    read_settings,
+    remove_settings,
+    write_settings,
+)
+from holdfast.storage.folder_changes import CHANGES, keep_history, replay_history
 from holdfast.storage.folder_files import FolderFiles
 from holdfast.workstation.data_files import SIGNING_KEY, create_folder
 from holdfast.workstation.folder_checks import read_signing_key
@@ -51,19 +59,27 @@ def set_up(
     signing_key = index.fingerprint(FileSigningKey(SIGNING_KEY, read_signing_key(root)).public_key())
     if key_file:
         recipients = (create_recovery_key(key_file, address.location, signing_key), *recipients)
-    elif earlier:
-        recipients, signing_key = (*earlier.recipients, *recipients), earlier.signing_key
+    elif last := last_settings(root):
+        recipients, signing_key = (*last.recipients, *recipients), last.signing_key
     settings = CopySettings(address=address, recipients=tuple(dict.fromkeys(recipients)), signing_key=signing_key)
-    if earlier is None or earlier.address.location != address.location or earlier.address.endpoint != address.endpoint:
-        ledger.forget(folder.database)
     start_recording(root)
+    if earlier is None or earlier.address.location != address.location or earlier.address.endpoint != address.endpoint:
+        files = FolderFiles(root)
+        with files.errors(CHANGES), files.locked():
+            if earlier:
+                keep_history(root)
+            replay_history(root)
+        ledger.forget(folder.database)
     write_settings(root, settings, keys)
     return settings
 
 
 def turn_off(folder: "DataFolder") -> None:
     """The destination is left as it is."""
-    with FolderFiles(folder.root).errors(""):
+    files = FolderFiles(folder.root)
+    with files.errors(""), files.locked():
+        if has_settings(folder.root):
+            keep_history(folder.root)
         remove_settings(folder.root)
     ledger.forget(folder.database)
 
