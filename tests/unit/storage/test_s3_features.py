@@ -68,9 +68,17 @@ def test_aws_s3_gives_up_no_feature() -> None:
             store.start_upload("key")
 
 
-def test_garages_quota_is_a_full_store_and_no_missing_permission() -> None:
+@pytest.mark.parametrize(
+    ("response", "code"),
+    [
+        (("AccessDenied", "Forbidden: Bucket size quota is reached", 403), "storage_full"),
+        (("InvalidRequest", "Bad request: Date is too old", 400), "storage_clock_skew"),
+    ],
+)
+def test_garages_own_words_get_the_usual_codes(response: tuple[str, str, int], code: str) -> None:
     client = client_of("http://127.0.0.1:3900")
     with Stubber(client) as garage:
-        garage.add_client_error("put_object", "AccessDenied", "Forbidden: Bucket size quota is reached", 403)
-        with pytest.raises(PermanentError, match="storage_full"):
-            S3Bucket(client, "bucket").put("key", b"x")
+        for _ in range(2):  # the second request is without the checksum header
+            garage.add_client_error("get_object", *response)
+        with pytest.raises(PermanentError, match=code):
+            S3Bucket(client, "bucket").read("key")

@@ -153,7 +153,8 @@ def _response_error(error: ClientError, where: str) -> HoldfastError:
     if error.operation_name == "AssumeRole":
         return _role_error(error, code, status)
     message = error_message(error)
-    if code == "RequestTimeTooSkewed" or (code in _DENIED and _has_clock_skew(error)):
+    is_skewed = code == "RequestTimeTooSkewed" or "Date is too old" in message  # the latter is Garage's
+    if is_skewed or (code in _DENIED and _has_clock_skew(error)):
         return clock_skew(where)
     if code == "NoSuchBucket":
         return bucket_not_found(where)

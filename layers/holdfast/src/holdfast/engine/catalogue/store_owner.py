@@ -166,7 +166,8 @@ class StoreOwner:
         text = f"{cluster_id} belongs to {owner}, so this folder changes nothing in its store"
         backup = f"holdfast backup run {cluster_id} --wait"
         if self._may_take_over(cluster_id, claims):
-            return RefusedError("store_owned", text, hint=f"To take over, start a restore or a backup here: {backup}")
+            hint = f"In a rehearsal, leave it so. To replace that folder, start a restore or a backup here: {backup}"
+            return RefusedError("store_owned", text, hint=hint)
         storage = self.storage_of(cluster_id)
         location = shlex.quote(f"{storage.bucket}/{storage.folder or ''}".removesuffix("/"))
         hint = (
