@@ -14,8 +14,9 @@ from holdfast.cli.output.commands import laid_out
 from holdfast.cli.restores.member_view import member_view
 from holdfast.distributions import distribution_of
 from holdfast.engine.restore.stages.node_plan import findings_of
+from holdfast.models.applications import Names, ServingFaults
 from holdfast.models.etcd import Alarm, EndpointFailure
-from holdfast.models.health import Diagnosis, Effects, Proof
+from holdfast.models.health import Diagnosis, Effects, Program, Proof
 from holdfast.models.members import MemberReport
 from holdfast.models.plan import Finding
 from holdfast.models.restore import ChangeRequest
@@ -25,6 +26,7 @@ from holdfast.planning.outages.node_health import InspectedNode
 from holdfast.planning.outages.plan_findings import check_repairs
 from holdfast.planning.outages.without_stack import NEW_CLUSTER, Login, Workstation, without_stack
 from holdfast.planning.restores.source.source_choice import data_on_nodes
+from holdfast.planning.running.advice import with_serving_advice
 
 REPORTS = Path(__file__).parents[2] / "data/outage-reports.jsonl.xz"
 HARMLESS = ("load", "Pod Security enforced", "a cordoned node", "a harmless flag")
@@ -193,6 +195,56 @@ def test_an_etcd_whose_log_is_behind_its_database_is_rebuilt_only_if_writes_fail
 
 def test_a_renamed_host_is_noticed_without_a_backup() -> None:
     assert "kubelet's certificate is for n1" in recordings()["host renamed"].diagnose(has_backup=False).advice
+
+
+@pytest.mark.parametrize("has_backup", [True, False])
+def test_a_renamed_host_is_named_first_and_nothing_else_guesses_at_its_silence(has_backup: bool) -> None:
+    recording = recordings()["host renamed"]
+    verdict = recording.diagnose(has_backup=has_backup)
+    faults = ServingFaults(silent=Names(count=1, first=("n1",)), unregistered=Names(count=1, first=("renamed",)))
+    assert "host name no longer matches kubelet's certificate" in verdict.summary
+    assert with_serving_advice(verdict, faults, "restart", surveys=recording.observed.reported_surveys) == verdict
+
+
+@pytest.mark.parametrize(
+    ("checks", "api_log", "restarts"),
+    [
+        ("etcd etcd-readiness ", "", False),
+        ("etcd informer-sync ", "", True),
+        ("etcd ", "x509: unknown authority", True),
+    ],
+)
+def test_an_api_server_that_only_waits_for_etcd_is_not_restarted(checks: str, api_log: str, restarts: bool) -> None:
+    programs = {"etcd": Program(state="running", pid=1, age_s=600, log="slow fdatasync: took 3s")}
+    proofs = {"readiness": Proof(state="failed", detail=f"/readyz fails: {checks}")}
+    verdict = with_probe(
+        recordings()["load"], api="unready", api_log=api_log, programs=programs, proofs=proofs
+    ).diagnose()
+    assert any("kill" in command.line for command in verdict.commands) == restarts
+    assert ("etcd's disk is slow" in verdict.summary) != restarts
+
+
+def test_no_address_is_given_to_a_node_while_another_has_it() -> None:
+    recording = recordings()["load"]
+    first, second, third = sorted(recording.observed.reported_surveys, key=lambda survey: survey.node)
+    surveys = (
+        first,
+        second.model_copy(update={"addresses": third.addresses}),
+        third.model_copy(update={"addresses": ("192.0.2.99",)}),
+    )
+    etcds = tuple(report for report in recording.observed.etcds if report.node == first.node)
+    observed = replace(recording.observed, surveys=surveys, reported=surveys, etcds=etcds)
+    verdict = replace(recording, observed=observed).diagnose()
+    assert (verdict.cause, "n2 has n3's" in verdict.advice) == ("address_changed", True)
+    assert [command.line for command in verdict.commands] == ["ip -brief address"]
+
+
+def test_a_crash_loop_has_one_cause_even_if_the_container_outlives_its_process() -> None:
+    recording = recordings()["load"]
+    recording = replace(recording, observed=replace(recording.observed, etcds=()))
+    crashed = Program(state="stopped", log="flag provided but not defined: -snapshot-cuont", is_fatal=True)
+    for program in (crashed, crashed.model_copy(update={"state": "running", "age_s": 30})):
+        assert with_probe(recording, programs={"etcd": program}).diagnose().cause == "etcd_down"
 
 
 def test_a_corrupt_alarm_is_not_taken_for_a_fault_of_the_controllers() -> None:

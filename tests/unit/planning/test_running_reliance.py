@@ -129,6 +129,16 @@ def test_a_cluster_is_not_healthy_while_all_its_workers_are_silent(workers: int,
     assert (found.cause, "healthy" in found.summary) == (cause, cause == "healthy")
 
 
+@pytest.mark.parametrize(
+    ("silent", "new", "deletes"),
+    [("w1", "w2", True), ("w1", "w1.corp.example", False), ("192.0.2.1", "192.0.2.2", True)],
+)
+def test_the_node_of_a_host_that_has_only_gained_a_domain_is_not_deleted(silent: str, new: str, deletes: bool) -> None:
+    healthy = Diagnosis(cause="healthy", summary="the cluster is healthy", data="intact")
+    faults = ServingFaults(silent=Names(count=1, first=(silent,)), unregistered=Names(count=1, first=(new,)))
+    assert ("delete node" in " ".join(with_serving_advice(healthy, faults, "restart").notes)) == deletes
+
+
 def test_a_cluster_whose_rollback_is_stuck_is_not_called_healthy() -> None:
     healthy = Diagnosis(cause="healthy", summary="the cluster is healthy", data="intact")
     faults = ServingFaults(blocked=Names(count=1, first=("shop/deployment/web",)))

@@ -58,6 +58,11 @@ def shows_rejected_user(error: str) -> bool:
     return re.search(r"etcdserver: (user name not found|user name is empty|permission denied)", error) is not None
 
 
+def shows_slow_disk(line: str) -> bool:
+    """etcd logs this if writing its log to the disk takes more than a second."""
+    return "slow fdatasync" in line
+
+
 def shows_lost_address(line: str) -> bool:
     return _ADDRESS in line
 

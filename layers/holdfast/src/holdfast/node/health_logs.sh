@@ -34,20 +34,21 @@ telling_line() {
 		}
 		/Caches are synced.*garbage collector/ { as_leader = "" }
 		/ready to serve client requests|Started kubelet|Serving securely|is up and running|containerd successfully booted/ {
-			fatal = error = ""
+			fatal = error = slow = ""
 			next
 		}
 		/failed to find remote peer/ && field("remote-peer-id-from") == field("local-member-id") {
 			error = message() ": that peer has the id of this member"
 		}
+		/"msg":"slow fdatasync/ { slow = "slow fdatasync: took " field("took"); slow_at = NR }
 		# Its timeouts only follow from these.
 		error ~ /cluster ID mismatch|mismatch member|the id of this member/ && /"level":"warn"/ { next }
 		# What a controller was denied while the API server started is over by now.
 		/Caches are synced|[Ss]uccessfully acquired lease/ { error = "" }
 		# A warning without an error, or an error about one pod or volume, does not explain why a program fails.
 		/"level":"warn"/ && !/"error":/ || /^E.*( pod="|MountVolume|UnmountVolume| for pod |projected\.go)/ { next }
-		# A busy etcd logs the first two, and port_state causes the third.
-		/request took too long|"msg":"slow fdatasync|does not look like a TLS handshake/ { next }
+		# A busy etcd logs the first, and port_state causes the second.
+		/request took too long|does not look like a TLS handshake/ { next }
 		# The line before this panic has the reason, which may be only a permission.
 		/^panic: failed to open database/ && fatal ~ /^failed to open database: / { next }
 		/^panic: |^fatal error: |^[Ee]rror: |^F[0-9][0-9][0-9][0-9] |"level":"(fatal|panic)"|level=fatal|"command failed"/ ||
@@ -59,6 +60,7 @@ telling_line() {
 		/^E[0-9][0-9][0-9][0-9] |"level":"(error|warn)"|level=error|createTransport failed.*(x509|tls:|dial tcp [0-9])/ { error = message() }
 		END {
 			if (fatal == "") fatal = as_leader
+			if (slow != "" && NR - slow_at < 100) error = error (error == "" ? "" : "; ") slow
 			if (fatal error != "") print fatal != "" ? "fatal " fatal : "error " error
 		}
 	'

@@ -10,7 +10,8 @@ The findings, each with its evidence and its cure:
   Event since the restore. Cure: correct the webhook, policy or quota that the Event names.
 - a kubelet has no Node: it has posted an Event since the restore. Cure: restart it, and label its Node.
 - a Node is silent: its Lease has not been renewed since the restore. Cure: repair the machine. Deleting the Node
-  is offered only if as many kubelets without a Node have appeared. Its pods may still serve, so while a Node is silent,
+  is offered only if as many kubelets without a Node have appeared, under other names, and its machine has not
+  responded. Its pods may still serve, so while a Node is silent,
   the findings of a missing ready pod are reported only as not confirmed.
 - a serving certificate is pending: its request. Cure: approve it.
 
@@ -23,11 +24,12 @@ or a webhook is down.
 """
 
 import shlex
-from collections.abc import Collection, Iterator
+from collections.abc import Collection, Iterator, Sequence
 
 from holdfast.models.advice import Task, Urgency
 from holdfast.models.applications import Names, ServingFaults
 from holdfast.models.health import Diagnosis
+from holdfast.models.node import NodeSurvey
 from holdfast.planning.restores.hosts.node_objects import chosen_labels
 from holdfast.planning.text.figures import plural
 from holdfast.planning.text.name_lists import join_first
@@ -36,16 +38,19 @@ from holdfast.planning.text.name_lists import join_first
 _MAX_NAMES, _MAX_SERVICES = 10, 25
 
 
-def serving_advice(faults: ServingFaults, restart: str, never_ready: Collection[str] = ()) -> Iterator[str]:
+def serving_advice(
+    faults: ServingFaults, restart: str, never_ready: Collection[str] = (), running: Collection[str] = ()
+) -> Iterator[str]:
     """Yield sentences in the order in which to act on them. A command ends its sentence, so that it can be pasted.
 
     `restart` restarts kubelet. `never_ready` are the workloads and Services that had no ready pod in the backup either.
+    `running` are the Nodes whose machines have responded.
     """
     idle, unconfirmed = (_without(each, never_ready) for each in (faults.idle, faults.unconfirmed))
     services = _without(faults.services, never_ready)
     yield from _unregistered(faults, restart)
     if faults.silent.count:
-        yield _silent(faults)
+        yield _silent(faults, running)
     if faults.requests.count:
         requests = dict(each.split("/", 1) for each in faults.requests.first[:_MAX_NAMES])
         more = " and more" if faults.requests.count > _MAX_NAMES else ""
@@ -86,16 +91,22 @@ def _unregistered(faults: ServingFaults, restart: str) -> Iterator[Task]:
         )
 
 
-def _silent(faults: ServingFaults) -> Task:
+def _silent(faults: ServingFaults, running: Collection[str]) -> Task:
     """Silence does not show that a machine is gone. That as many unknown machines have reported in is evidence."""
     names = _listed(faults.silent)
     text = f"silent Nodes, whose kubelet has not reported in: {names}"
-    if faults.unregistered.count < faults.silent.count:
+    alive = {_short_name(name) for name in (*running, *faults.unregistered.first)}
+    if faults.unregistered.count < faults.silent.count or alive.intersection(map(_short_name, faults.silent.first)):
         return Task(
             f"{text}. Check that each machine runs, and that its kubelet reaches the API", names, Urgency.SILENT
         )
     command = shlex.join(("kubectl", "delete", "node", *faults.silent.first[:_MAX_NAMES]))
     return Task(f"{text}. If they were replaced by {_listed(faults.unregistered)}, free their pods: {command}")
+
+
+def _short_name(node: str) -> str:
+    """A host that gains or loses its domain is still the same machine. Some Nodes are named by their address."""
+    return node if node.replace(".", "").isdigit() else node.partition(".")[0]
 
 
 def _without_ready_pod(idle: Names, services: Names, *, has_silent_nodes: bool) -> Iterator[str]:
@@ -123,16 +134,32 @@ def _without_ready_pod(idle: Names, services: Names, *, has_silent_nodes: bool) 
 
 
 def with_serving_advice(
-    diagnosis: Diagnosis, faults: ServingFaults, restart: str, *, was_restored: bool = False, workers: int = 0
+    diagnosis: Diagnosis,
+    faults: ServingFaults,
+    restart: str,
+    *,
+    was_restored: bool = False,
+    workers: int = 0,
+    surveys: Sequence[NodeSurvey] = (),
 ) -> Diagnosis:
     """Add the advice after a restore, or if a Node or kubelet is at fault. A workload may be down for other reasons.
 
     Services are left out: only the backup shows which of them ever had endpoints. Kubernetes still shows a silent Node
-    as Ready for most of a minute, so a cluster with as many silent Nodes as `workers` is not proved healthy.
+    as Ready for most of a minute, so a cluster with as many silent Nodes as `workers` is not proved healthy. If the
+    verdict has a fault of a surveyed node, that explains its silence.
     """
+    faulty = {node.node for node in diagnosis.nodes if node.faults}
+    explained = {
+        name for survey in surveys if survey.node in faulty for name in (survey.node_name, survey.hostname.lower())
+    }
+    if explained:
+        silent = _without(faults.silent, explained)
+        unregistered = _without(faults.unregistered, explained)
+        faults = faults.model_copy(update={"silent": silent, "unregistered": unregistered})
+    running = [survey.node_name or survey.hostname.lower() for survey in surveys]
     has_lost_nodes = bool(faults.silent.count or faults.unregistered.count)
     shown = faults if has_lost_nodes or was_restored else ServingFaults(requests=faults.requests)
-    advice = tuple(map(str, serving_advice(shown.model_copy(update={"services": Names()}), restart)))
+    advice = tuple(map(str, serving_advice(shown.model_copy(update={"services": Names()}), restart, running=running)))
     if diagnosis.cause == "healthy" and 0 < workers <= faults.silent.count:
         summary = f"the control plane works, but it has not heard from {plural(faults.silent.count, 'Node')}"
         diagnosis = diagnosis.model_copy(update={"cause": "unchecked", "summary": summary})

@@ -116,7 +116,9 @@ def with_applications_checked(
         faults = parse_step_report(survey.node, result, ServingFaults)
         restart = planner_of(spec.driver).kubelet_restart()
         _, workers = silent_workers(observed)
-        diagnosis = with_serving_advice(diagnosis, faults, restart, was_restored=was_restored, workers=workers)
+        diagnosis = with_serving_advice(
+            diagnosis, faults, restart, was_restored=was_restored, workers=workers, surveys=observed.reported_surveys
+        )
     except HoldfastError as error:
         diagnosis = diagnosis.model_copy(update={"notes": (*diagnosis.notes, _not_checked(error.message))})
     return replace(observed, diagnosis=diagnosis)

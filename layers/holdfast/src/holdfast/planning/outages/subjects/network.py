@@ -13,7 +13,7 @@ from holdfast.planning.outages.restarts import start_stopped
 from holdfast.planning.outages.subjects.repair import Repair, RepairTable, on_nodes
 from holdfast.planning.outages.subjects.reported_node import address_in
 from holdfast.planning.outages.subjects.running import ProcessFacts
-from holdfast.planning.text.name_lists import join_first
+from holdfast.planning.text.name_lists import join_all, join_first
 
 
 @dataclass(frozen=True, eq=False)
@@ -74,6 +74,13 @@ def port_faults(node: NetworkFacts) -> Iterator[Fault]:
 def _return_address(nodes: Sequence[NetworkFacts]) -> Repair:
     """etcd rejects a peer whose source address is not in its certificate, so the routes to the peers change too."""
 
+    if taken := list(_taken_addresses(nodes)):
+        advice = (
+            f"The certificates and etcd's member list name the old addresses, but {join_all(taken)}. Correct the "
+            "leases in DHCP or the hosts' network settings, so that each host gets its own back, and reboot them."
+        )
+        return Repair(advice, on_nodes(nodes, lambda _: ["ip -brief address"]))
+
     def steps(node: NetworkFacts) -> Iterator[str]:
         yield f"ip address add {node.lost_address} dev {node.probe.device or 'DEVICE'}"
         if peers := " ".join(node.peer_addresses):
@@ -88,6 +95,14 @@ def _return_address(nodes: Sequence[NetworkFacts]) -> Repair:
     if nodes[0].controls.restore_readdresses:
         advice += " To keep the new address instead, run the server once with --cluster-reset, and rejoin any others."
     return Repair(advice, on_nodes(nodes, lambda node: [" && ".join(filter(None, steps(node)))]))
+
+
+def _taken_addresses(nodes: Sequence[NetworkFacts]) -> Iterator[str]:
+    """Name the inspected hosts that have an address which another has lost."""
+    for node in nodes:
+        for survey in node.observed.reported_surveys:
+            if node.lost_address in survey.addresses:
+                yield f"{survey.node} has {node.name}'s {node.lost_address}"
 
 
 def show_network(node: NetworkFacts) -> list[str]:

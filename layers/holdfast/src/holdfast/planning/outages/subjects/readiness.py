@@ -8,17 +8,20 @@ from dataclasses import replace
 from http import HTTPStatus
 
 from holdfast.facts.api_errors import shows_broken_policy
+from holdfast.facts.etcd_log import shows_slow_disk
 from holdfast.facts.inventory import flag_mark
 from holdfast.models.health import CureCommand, Fault
 from holdfast.planning.outages.proof import combined_proof
-from holdfast.planning.outages.restarts import restart
+from holdfast.planning.outages.restarts import restart, show_log
 from holdfast.planning.outages.subjects.log_quotes import quote, quote_program
 from holdfast.planning.outages.subjects.member_data import DataFacts
 from holdfast.planning.outages.subjects.processes import fix_program, investigate
 from holdfast.planning.outages.subjects.repair import Repair, RepairTable, on_nodes
-from holdfast.planning.outages.subjects.reported_node import API, CONDITIONS, CONTROLLERS
+from holdfast.planning.outages.subjects.reported_node import API, CONDITIONS, CONTROLLERS, ETCD
 
 _ACCOUNTS_FLAG = "use-service-account-credentials"
+_ONLY_ETCD_FAILS = re.compile(r"/readyz fails:( etcd(-readiness)?)+ ?")
+_TLS_ERROR = re.compile(r"x509|tls:")
 _DENIED_WORK = re.compile(r'User "system:kube-controller-manager" cannot (?!list|watch)\w+ resource "(?!leases)')
 
 
@@ -28,6 +31,12 @@ def api_faults(node: DataFacts) -> Iterator[Fault]:
         text = f"the admission webhook {probe.webhook} cannot be called, so the API server rejects writes"
         detail = probe.proof("pods").detail or probe.proof("configmaps").detail
         yield Fault(cause="webhook_down", text=text, detail=quote("API server", detail))
+    elif _waits_for_etcd(node):
+        said = quote_program(node, ETCD)
+        reason = "etcd's disk is slow" if shows_slow_disk(said) else "its requests to etcd fail"
+        detail = "; ".join(filter(None, (probe.proof("readiness").detail.strip(), said)))
+        text = f"the API server is not ready on {{nodes}}, because {reason}"
+        yield Fault(cause="api_down", text=text, detail=detail, component=API)
     elif node.api in ("down", "unready"):
         said, response = quote_program(node, API) or quote(API, probe.api_log), probe.proof("readiness").detail.strip()
         is_down = node.api == "down"
@@ -48,6 +57,19 @@ def api_faults(node: DataFacts) -> Iterator[Fault]:
     elif probe.proof("cache").state == "failed":
         detail = "; ".join(filter(None, (probe.proof("cache").detail, quote_program(node, API))))
         yield Fault(cause="api_down", text="the API server cannot list Pods on {nodes}", detail=detail, component=API)
+
+
+def _waits_for_etcd(node: DataFacts) -> bool:
+    """Return whether the API server only waits for an etcd that responds. Its own settings could look the same."""
+    probe = node.probe
+    if node.api != "unready" or node.status is None or node.changes_of(API):
+        return False
+    if _TLS_ERROR.search(quote_program(node, API) + probe.api_log):
+        return False
+    detail = probe.proof("readiness").detail
+    if detail.startswith("/readyz fails:"):
+        return _ONLY_ETCD_FAILS.fullmatch(detail) is not None
+    return shows_slow_disk(probe.program(ETCD).log)
 
 
 def _has_stale_cache(node: DataFacts) -> bool:
@@ -87,7 +109,10 @@ def node_faults(node: DataFacts) -> Iterator[Fault]:
     if probe.proof("node").state == "failed":
         said = quote(node.controls.service, probe.program("service").log)
         detail = " ".join(filter(None, (probe.proof("node").detail, said)))
-        yield Fault(cause="node_not_ready", text="kubelet is not Ready on {nodes}", detail=detail, component="service")
+        text = "kubelet is not Ready on {nodes}"
+        if _was_renamed(node):
+            text += ", whose host name no longer matches kubelet's certificate"
+        yield Fault(cause="node_not_ready", text=text, detail=detail, component="service")
     for condition in CONDITIONS:
         if (proof := probe.proof(condition)).state == "failed":
             text = f"Kubernetes reports {condition} on {{nodes}}, which keeps new pods away"
@@ -98,7 +123,22 @@ def node_faults(node: DataFacts) -> Iterator[Fault]:
             yield Fault(cause="writes_fail", text=text, detail=probe.proof(resource).detail, component=API)
 
 
+def _was_renamed(node: DataFacts) -> bool:
+    """The two names may differ on purpose, so a backup or kubelet's log must show that the host's is new."""
+    survey = node.survey
+    if survey is None or survey.node_name in ("", survey.hostname.lower()):
+        return False
+    is_new = node.before is not None and node.before.hostname != survey.hostname
+    return is_new or f'"{survey.hostname.lower()}"' in node.probe.program("service").log.replace("\\", "")
+
+
 def _fix_api_server(nodes: Sequence[DataFacts]) -> Repair:
+    if waiting := [node for node in nodes if _waits_for_etcd(node)]:
+        advice = (
+            "Restart nothing: the API server is ready again once etcd keeps up. Read the logs, and check the load on "
+            "etcd's disk, its processor and its network."
+        )
+        return Repair(advice, on_nodes(waiting, lambda node: (show_log(node, ETCD), show_log(node, API))))
     if not (stale := [node for node in nodes if node.api == "up" and _has_stale_cache(node)]):
         return fix_program(nodes)
     advice = "Restart the API server and the controllers. Afterwards, restart the workers' kubelets and any operators."
@@ -112,6 +152,8 @@ def _fix_kubelet(nodes: Sequence[DataFacts]) -> Repair:
             "reporting pressure for five more minutes."
         )
         return Repair(advice, (kubectl_command(nodes[0], "describe nodes"),))
+    if renamed := [node for node in nodes if _was_renamed(node)]:
+        return _return_name(renamed)
     repair, survey = fix_program(nodes), nodes[0].survey
     if runtime := nodes[0].controls.runtime:
         advice = f"If you put back a network plugin's configuration, restart {runtime} too."
@@ -123,6 +165,20 @@ def _fix_kubelet(nodes: Sequence[DataFacts]) -> Repair:
         "renamed, first give it its old name back."
     )
     return Repair(f"{repair.advice} {advice}", repair.commands)
+
+
+def _return_name(nodes: Sequence[DataFacts]) -> Repair:
+    surveys = [node.survey for node in nodes if node.survey]
+    advice = (
+        f"The host is named {surveys[0].hostname}, but kubelet's certificate is for {surveys[0].node_name}. Give it "
+        "its old name back, also in /etc/hostname, DHCP or cloud-init, and keep its Node."
+    )
+
+    def lines(node: DataFacts) -> Iterator[str]:
+        if node.survey:
+            yield f"hostname {shlex.quote(node.survey.node_name)} && {node.controls.restart}"
+
+    return Repair(advice, on_nodes(nodes, lines))
 
 
 def _fix_writes(nodes: Sequence[DataFacts]) -> Repair:

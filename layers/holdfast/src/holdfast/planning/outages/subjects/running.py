@@ -20,7 +20,9 @@ class ProcessFacts(ReportedNode):
         program = self.probe.program(component)
         if self.responds(component) or not (self.manifests(component) or (component == ETCD and self.layout)):
             return False
-        return program.state == "stopped" or (program.is_fatal and program.age_s < _SETTLED_S)
+        # Without a pid, only its container was seen, which outlives a crash for a moment.
+        is_unsettled = program.age_s < _SETTLED_S or not program.pid
+        return program.state == "stopped" or (program.is_fatal and is_unsettled)
 
     def is_running(self, component: str) -> bool:
         return self.probe.program(component).state in ("running", "frozen") and not self.has_stopped(component)
