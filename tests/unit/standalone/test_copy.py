@@ -4,6 +4,7 @@ import json
 import re
 import shutil
 import subprocess
+import threading
 from collections.abc import Callable, Iterator
 from datetime import UTC, datetime, timedelta
 from pathlib import Path
@@ -398,6 +399,42 @@ def test_a_rehearsal_only_reads_and_a_replaced_folder_writes_nothing(folder: Cop
     assert (folder.snapshot(newest).exists(), new.run("copy --now").code) == (True, 3)
 
 
+def test_a_kept_rehearsal_hears_of_a_newer_state_and_takes_over_only_once_it_has_that(folder: CopiedFolder) -> None:
+    folder.create()
+    kept = folder.recovered()
+    assert "encrypted copy" not in kept.run("restore plan prod-1").stderr
+    newest = folder.add_backup()
+    folder.succeed("copy --now")
+    before = contents(folder.disk)
+
+    assert "has 1 newer backup" in kept.run("restore plan prod-1").stderr
+    kept.start_user_run()
+    assert "1 newer backup" in kept.run("copy --now -o json").error["message"]
+    assert contents(folder.disk) == before
+
+    assert kept.recover().code == 0
+    kept.start_user_run()
+    kept.succeed("copy --now")
+    assert kept.snapshot(newest).exists()
+
+
+def test_a_command_does_not_wait_for_a_destination_that_hangs(
+    folder: CopiedFolder, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    backup, _ = folder.create()
+    released = threading.Event()
+    monkeypatch.setattr("holdfast.standalone.copy.destinations._PATIENCE_S", 0.1)
+    monkeypatch.setattr("holdfast.standalone.copy.destinations._Directory.sizes", lambda *_: released.wait(30))
+    assert "has not responded" in folder.succeed(f"backup hold prod-1 {backup} --reason audit").stderr
+    released.set()
+
+
+def test_a_relative_path_is_a_directory_and_no_bucket(folder: CopiedFolder, monkeypatch: pytest.MonkeyPatch) -> None:
+    folder.create(0)
+    monkeypatch.chdir(folder.home)
+    assert folder.succeed("copy usb -o json").value["copy"]["location"] == str(folder.home / "usb")
+
+
 def test_the_newest_state_includes_the_backup_before_a_wipe_and_the_rest_follows(folder: CopiedFolder) -> None:
     ids = folder.create(4)
     now = datetime.now(UTC)
@@ -408,7 +445,9 @@ def test_the_newest_state_includes_the_backup_before_a_wipe_and_the_rest_follows
     assert [new.snapshot(backup).exists() for backup in (*ids, wiped[-1])] == [False, False, False, True, True]
 
     new.start_user_run()
-    new.run("copy --now")
+    new.succeed("copy --now")
+    assert new.problems() == {"folder_damaged": "warn"}
+    assert "recovery has not finished" in new.run("status").stdout
     assert new.recover().code == 0
     assert (contents(new.root).items() >= contents(folder.root).items(), new.problems()) == (True, {})
 

@@ -14,6 +14,7 @@ from holdfast.executions.sqlite import Execution
 from holdfast.planning.text.name_lists import summarize
 
 if TYPE_CHECKING:
+    from holdfast.cli.context import Session
     from holdfast.models.run import RunRecord
     from holdfast.standalone.folder import DataFolder
 
@@ -93,23 +94,46 @@ def update_copy_after_command(folder: "DataFolder", *, has_stored: bool) -> None
 
     `has_stored` covers the credentials, whose changes are not listed. The command's result does not depend on the copy.
     """
-    from holdfast.standalone.copy.settings import has_settings
+    from holdfast.standalone.copy.settings import has_settings, read_keys, read_settings
     from holdfast.storage.folder_changes import changes_size
 
     if not (has_settings(folder.root) and (has_stored or changes_size(folder.root) > folder.known_changes)):
         return
+    from holdfast.standalone.copy.destinations import open_destination, require_response
     from holdfast.standalone.copy.keeping_up import request_round, update_copy
+    from holdfast.standalone.copy.recovered import is_recovered
 
     try:
-        if folder.services.attendance.is_recent:
+        if folder.services.attendance.is_recent and not is_recovered(folder):  # the user must see a takeover
             request_round(folder)
             return
         with spinner("updating the encrypted copy"):
+            address = read_settings(folder.root).address
+            require_response(open_destination(address, lambda: read_keys(folder.root)), address)
             update_copy(folder, print_note)
     except HoldfastError as error:
         if error.code == "folder_copy_taken" and not folder.runner.started:
             return  # as after a recovery; `status` reports it
         print_note(f"warning: the encrypted copy was not updated: {error.message}. {error.hint}".rstrip())
+
+
+def warn_of_newer_copy(session: "Session") -> None:
+    """Before a restore is advised or planned in a recovered folder, say if its copy has a newer state."""
+    if not session.options.data:
+        return
+    from holdfast.standalone.copy.settings import has_settings
+
+    if not has_settings(session.folder_path):
+        return
+    from holdfast.standalone.copy.recovered import find_newer_state, is_recovered
+
+    try:
+        newer = find_newer_state(session.folder) if is_recovered(session.folder) else None
+    except HoldfastError as error:
+        print_note(f"warning: the encrypted copy may have a newer state, but cannot be read: {error.message}")
+        return
+    if newer:
+        print_note(f"warning: {newer.text}. {newer.hint}")
 
 
 def remind_of_folder(folder: "DataFolder") -> None:

@@ -51,7 +51,7 @@ def _split_address(url: str, label: str, expected_format: str) -> tuple[str, str
     """Return the scheme and host of a URL, which must be exactly SCHEME://HOST[:PORT]."""
     parts = urlsplit(url)
     if parts.username is not None or parts.password is not None:
-        raise ValueError(f"{label} must not contain a user or password: keep secrets out of this file")
+        raise ValueError(f"{label} must not contain a user or password")
     if not re.fullmatch(r"https?://(?:[A-Za-z0-9.-]+|\[[0-9A-Fa-f:]+\])(?::\d{1,5})?/?", url) or not parts.hostname:
         raise ValueError(f"{label} must be {expected_format}, without a path")
     if parts.port == 0:

@@ -9,6 +9,8 @@ What the folder holds:
 - `signing-key.pem`: the private key that signs the backups.
 - `trusted-keys.pem`: the public keys of earlier folders, which `holdfast recover` has added.
 - `copy.json`, `changed-files`: the settings of the encrypted copy, and the changes that it has yet to follow.
+  `copy.off.json` and `changed-files.history` keep them for a destination that the folder has left.
+- `recovery-unfinished`: exists while a recovery from that copy has files left to fetch.
 - `state/holdfast.db`: an SQLite file with the clusters, schedules, leases, runs and undelivered notifications.
 - `state/folder-id`: tells this folder from its copies, so that only one writes to a store.
 - `state/processes/`: a locked file for each process that is running something.

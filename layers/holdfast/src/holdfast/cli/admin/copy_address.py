@@ -22,8 +22,9 @@ def parse_address(
     from holdfast.models.folder_copy import CopyAddress
 
     text = text.strip()
-    if text.startswith(_PATH_STARTS):
-        if endpoint or region or profile:
+    names_store = bool(endpoint or region or profile)
+    if text.startswith(_PATH_STARTS) or not (names_store or ":" in text or text == ""):
+        if names_store:
             raise InvalidInputError("input_invalid", f"{text} is a directory", hint=f"Omit the {prefix}-… options.")
         return CopyAddress(location=str(absolute(Path(text)))), None
     match = _BUCKET.fullmatch(text)

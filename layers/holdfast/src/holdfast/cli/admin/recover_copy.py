@@ -26,7 +26,7 @@ from holdfast.standalone.copy.index import REPAIR_HINT, fingerprint
 from holdfast.standalone.copy.ledger import stored_files
 from holdfast.standalone.copy.local_files import start_recording
 from holdfast.standalone.copy.newest_state import files_that_can_wait
-from holdfast.standalone.copy.owners import note_recovered
+from holdfast.standalone.copy.recovered import note_recovered
 from holdfast.standalone.copy.recovery_key import read_recovery_keys
 from holdfast.workstation.data_files import SIGNING_KEY
 from holdfast.workstation.folder_checks import STATE
@@ -120,7 +120,7 @@ def _damaged_files(root: Path) -> set[str]:
 
 
 def _fetch(
-    root: Path, copy: OpenCopy, damaged: Collection[str], newest: int | None, settle: Callable[[], None]
+    root: Path, copy: OpenCopy, damaged: Collection[str], newest: int | None, settle: Callable[[OpenCopy], None]
 ) -> Fetcher:
     """Fetch the newest state, call `settle`, and fetch the rest unless `newest` limits the backups."""
     fetcher = Fetcher(root, copy)
@@ -132,12 +132,14 @@ def _fetch(
         if fetcher.follow_writer():
             continue
         fetcher.replace_lost_signing_key()
-        settle()
+        settle(fetcher.copy)
         if sum(file.size for file in later) > _LONG_WAIT_BYTES:
             print_note("The older backups follow. To restore meanwhile, start in another terminal: holdfast status")
         _fetch_with_bar(fetcher, "older backups", later)
         if not fetcher.follow_writer():
             break
+    if all(file.name in fetcher.failures for file in fetching.needed(root, fetcher.copy, ())):
+        (root / settings.UNFINISHED).unlink(missing_ok=True)
     return fetcher
 
 
@@ -146,14 +148,14 @@ def _fetch_with_bar(fetcher: Fetcher, title: str, files: Sequence[CopiedFile]) -
         fetcher.fetch(files, show)
 
 
-def _settle(session: Session, address: CopyAddress, keys: "StoreKeys | None", *, is_new: bool) -> None:
+def _settle(session: Session, address: CopyAddress, keys: "StoreKeys | None", copy: OpenCopy, *, is_new: bool) -> None:
     """Open the folder. A new one continues the copy at the address, and with the keys, that have just worked."""
     root = session.folder_path
     start_recording(root)
     if is_new and (copied := none_on("file_failed", lambda: settings.read_settings(root))):
         settings.write_settings(root, copied.model_copy(update={"address": address}), keys)
     session.creates_folder = True  # so a round follows, which sees the repair or learns who owns the copy
-    note_recovered(session.folder)
+    note_recovered(session.folder, copy.head)
 
 
 def _index_findings(copy: OpenCopy) -> Iterator[Finding]:

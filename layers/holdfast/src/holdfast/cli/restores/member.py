@@ -55,6 +55,7 @@ def status(
     if ssh or local:
         require_posix("a diagnosis without a stack")
     from holdfast.cli.clusters.check_view import wait_indicator
+    from holdfast.cli.folder_runs import warn_of_newer_copy
     from holdfast.cli.restores.member_view import member_view
     from holdfast.engine.nodes.members import inspect_here_or_in_stack
     from holdfast.models.command import THIS_MACHINE
@@ -68,6 +69,7 @@ def status(
     elif cluster is None or more or ssh_config or identity or local:
         context.fail("pass one cluster id, or the control-plane hosts with --ssh [USER@]HOST...")
     else:
+        warn_of_newer_copy(session)
         with wait_indicator() as wait:
             report = inspect_here_or_in_stack(session.services, cluster, wait=wait)
     print_result({"members": report}, lambda: member_view(report, verbose=verbose), as_json=session.as_json)

@@ -104,7 +104,10 @@ def plan(
 
     Exit code 3 if the restore would be refused.
     """
+    from holdfast.cli.folder_runs import warn_of_newer_copy
+
     session = session_of(context)
+    warn_of_newer_copy(session)
     cluster, target = resolve_cluster(session, cluster), target_of(context, at, revision, before_deletion)
     mode = _mode(context, mode, new_hosts=new_hosts)
     request = _restore_request(
@@ -225,7 +228,10 @@ def run(
     Without BACKUP or a point, restores the newest sound data from the nodes, the continuous log or a backup, and any
     missing files. If the cluster is down, the nodes download and rebuild the snapshot while the plan awaits approval.
     """
+    from holdfast.cli.folder_runs import warn_of_newer_copy
+
     session = session_of(context)
+    warn_of_newer_copy(session)
     mode = _mode(context, mode, new_hosts=new_hosts)
     target = target_of(context, at, revision, before_deletion)
     request = _restore_request(

@@ -1,6 +1,7 @@
 """The places that can hold a copy: a bucket or a directory. Both raise the errors of storage/base.py."""
 
 import os
+import threading
 from collections import deque
 from collections.abc import Callable, Iterable, Iterator
 from concurrent.futures import Future, ThreadPoolExecutor
@@ -8,7 +9,7 @@ from contextlib import AbstractContextManager, contextmanager, suppress
 from pathlib import Path
 from typing import TYPE_CHECKING, Protocol
 
-from holdfast.errors import DamagedError, HoldfastError, PermanentError
+from holdfast.errors import DamagedError, HoldfastError, PermanentError, TransientError
 from holdfast.models.folder_copy import CopyAddress
 from holdfast.models.storage import StoreAddress, StoreKeys
 from holdfast.storage.base import Upload
@@ -19,6 +20,7 @@ if TYPE_CHECKING:
 
 type Write = Callable[[bytes], object]
 
+_PATIENCE_S = 10
 _PART_BYTES = 8 << 20
 _MAX_PARTS = 9_000
 # For each file, beside the part that is being encrypted or decrypted.
@@ -56,6 +58,21 @@ def open_destination(address: CopyAddress, keys: Callable[[], StoreKeys]) -> Des
     authority = ca_file(address.ca) if address.ca else None
     client = s3_client(KeySession(keys()), store, endpoint_url=address.endpoint, ca_file=authority)
     return _BucketFolder(S3Bucket(client, name, checksums="none", plain_policy=True), f"{folder}/" if folder else "")
+
+
+def require_response(destination: Destination, address: CopyAddress) -> None:
+    """Raise TransientError if a listing hangs, so that a command does not wait for all its retries."""
+
+    def list_one_folder() -> None:
+        with suppress(HoldfastError):  # the caller's own request reports it
+            destination.sizes("owners/")
+
+    thread = threading.Thread(target=list_one_folder, daemon=True)
+    thread.start()
+    thread.join(_PATIENCE_S)
+    if thread.is_alive():
+        text = f"{address.location} has not responded for {_PATIENCE_S} seconds"
+        raise TransientError("storage_unavailable", text, hint="Check the destination, then: holdfast copy --now")
 
 
 def put(destination: Destination, key: str, body: bytes) -> None:

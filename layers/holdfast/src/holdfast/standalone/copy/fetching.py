@@ -18,8 +18,10 @@ from holdfast.signing.public_keys import read_trusted
 from holdfast.signing.trusted_file import TrustedKeysFile
 from holdfast.standalone.copy import index
 from holdfast.standalone.copy.destinations import Destination
+from holdfast.standalone.copy.health import recover_command
 from holdfast.standalone.copy.local_files import scan
 from holdfast.standalone.copy.recovery_key import RecoveryKey, signing_key_line
+from holdfast.standalone.copy.settings import UNFINISHED
 from holdfast.standalone.copy.streams import decrypt
 from holdfast.storage.folder_files import FolderFiles
 from holdfast.workstation import folder_checks
@@ -191,6 +193,9 @@ class Fetcher:
         with self._in_use():
             if key := wanted.pop(SIGNING_KEY, None):
                 self._fetch_all([key], count)
+            if wanted and (self._files.root / SIGNING_KEY).exists():
+                with self._files.errors(UNFINISHED):
+                    (self._files.root / UNFINISHED).write_text(recover_command(self.copy.address))
             for batch in rules.newest_first(wanted.values(), _BATCH_FILES):
                 self._fetch_all([file for file in batch if not rules.is_seal(file.name)], count)
                 self._fetch_all([file for file in batch if rules.is_seal(file.name)], count)

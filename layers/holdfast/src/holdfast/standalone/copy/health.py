@@ -14,7 +14,7 @@ from holdfast.planning.text.figures import age, minute, plural
 from holdfast.schedules.rounds import allowed_silence
 from holdfast.standalone.copy.ledger import stored_files, stored_state
 from holdfast.standalone.copy.local_files import Changes, scan
-from holdfast.standalone.copy.settings import SETUP_COMMAND, has_settings, read_settings
+from holdfast.standalone.copy.settings import SETUP_COMMAND, UNFINISHED, has_settings, read_settings
 
 if TYPE_CHECKING:
     from holdfast.standalone.folder import DataFolder
@@ -61,7 +61,8 @@ def has_copy(folder: "DataFolder") -> bool:
 
 def copy_status(folder: "DataFolder") -> CopyStatus | None:
     if not has_copy(folder):
-        return None
+        unfinished = _unfinished_recovery(folder)
+        return CopyStatus("an unknown place", findings=unfinished) if unfinished else None
     try:
         return _judge(folder, read_settings(folder.root))
     except HoldfastError as error:
@@ -94,9 +95,11 @@ def _judge(folder: "DataFolder", settings: CopySettings) -> CopyStatus:
     unsent_since = None if oldest_ns is None else datetime.fromtimestamp(oldest_ns / 1e9, UTC)
     waiting_since = min(filter(None, (unsent_since, state.unlisted_since)), default=None)
     patience = max(_PATIENCE, allowed_silence(folder.database) or _PATIENCE)
+    unfinished = _unfinished_recovery(folder)
     findings = (
+        *unfinished,
         *_stale_findings(state, waiting_since, folder.services.clock(), patience),
-        *_damage_findings(settings.address, sorted(lost), sorted(damaged)),
+        *_damage_findings(settings.address, () if unfinished else sorted(lost), sorted(damaged)),
     )
     return CopyStatus(
         location=settings.address.location,
@@ -109,6 +112,15 @@ def _judge(folder: "DataFolder", settings: CopySettings) -> CopyStatus:
         waiting=len(waiting),
         findings=findings,
     )
+
+
+def _unfinished_recovery(folder: "DataFolder") -> tuple[Finding, ...]:
+    try:
+        command = (folder.root / UNFINISHED).read_text()
+    except OSError:
+        return ()
+    text = "this folder's recovery has not finished, so it lacks files of its copy, which frees no space meanwhile"
+    return (warn("folder_damaged", text, f"Fetch the rest: {command}"),)
 
 
 def _stale_findings(

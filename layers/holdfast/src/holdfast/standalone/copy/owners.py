@@ -17,20 +17,14 @@ from holdfast.planning.lifecycle.ownership import (
 from holdfast.standalone.copy.destinations import Destination, put
 from holdfast.standalone.copy.health import recover_command
 from holdfast.standalone.copy.ledger import Ledger
+from holdfast.standalone.copy.recovered import RECOVERED_NOTE, is_recovered, newer_state
 from holdfast.wiring.folder import USER_RUN_NOTE
 
 if TYPE_CHECKING:
     from holdfast.standalone.folder import DataFolder
 
 OWNERS = "owners/"
-_RECOVERED = "copy recovered"
 _MAX_CLAIM_BYTES = 64 * 1024
-
-
-def note_recovered(folder: "DataFolder") -> None:
-    """Let the user's next backup or restore take over, and nothing else."""
-    folder.database.put_note(USER_RUN_NOTE, "")
-    folder.database.put_note(_RECOVERED, "yes")
 
 
 class Ownership:
@@ -54,7 +48,7 @@ class Ownership:
         self._clear(USER_RUN_NOTE)
         if not (claims.current and claims.is_owner(folder_id)):
             raise self.refusal(claims)
-        self._clear(_RECOVERED)
+        self._clear(RECOVERED_NOTE)
         if own != claims.current:
             self._ledger.save(claim=claims.current)
         return int(claims.current.partition("-")[0])
@@ -80,12 +74,16 @@ class Ownership:
             return self._claim(name)
         if not self.is_asked or not self._may_take_over(claims, former := self._read(claims, sizes)):
             return claims
+        newer = newer_state(self._folder, self._settings, self._destination)
+        if newer and newer.bars_takeover:
+            self._clear(USER_RUN_NOTE)
+            raise RefusedError("folder_copy_taken", f"{newer.text}, so this one does not take it over", hint=newer.hint)
         self.took_over_from = describe_owner(former) if claims.current else ""
         return self._claim(name)
 
     @property
     def _is_recovered(self) -> bool:
-        return bool(self._folder.database.note(_RECOVERED))
+        return is_recovered(self._folder)
 
     def _may_take_over(self, claims: Claims, owner: OwnerClaim | None) -> bool:
         has_key = owner is not None and owner.key_sha256 == self._settings.signing_key

@@ -35,7 +35,7 @@ from holdfast.standalone.copy.file_sender import FileSender, UnreadableError
 from holdfast.standalone.copy.ledger import Ledger
 from holdfast.standalone.copy.local_files import Changes, scan, start_recording
 from holdfast.standalone.copy.owners import OWNERS, Ownership
-from holdfast.standalone.copy.settings import has_settings, read_keys, read_settings
+from holdfast.standalone.copy.settings import UNFINISHED, has_settings, read_keys, read_settings
 from holdfast.standalone.copy.streams import hash_of
 from holdfast.storage.folder_changes import changes_size
 from holdfast.storage.folder_files import FolderFiles
@@ -154,6 +154,8 @@ class _Round:
             self._store_index(self._require_ownership())
         changes.forget(kept_removals=held)
         self._delete_unused(stored_index)
+        if self._request.trusts_folder:
+            (self._root / UNFINISHED).unlink(missing_ok=True)
 
         for error in self._unreadable.values():
             raise PermanentError(

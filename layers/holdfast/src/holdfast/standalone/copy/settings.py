@@ -18,6 +18,8 @@ from holdfast.workstation.data_files import CREDENTIALS
 _SECRET = "holdfast-copy/keys"  # noqa: S105 - a name
 # The settings of a copy that was turned off. They keep the recovery key valid.
 _FORMER_SETTINGS = "copy.off.json"
+# While a recovery has files left to fetch, this file has the command that continues it.
+UNFINISHED = "recovery-unfinished"
 SETUP_COMMAND = "holdfast copy DESTINATION"
 
 

@@ -1,0 +1,70 @@
+"""A folder that was recovered from its copy, and has not taken it over yet. The copy may have moved on since."""
+
+from dataclasses import dataclass
+from datetime import datetime, timedelta
+from functools import partial
+from typing import TYPE_CHECKING
+
+from holdfast.models.folder_copy import CopySettings, IndexHead
+from holdfast.planning.naming import MANIFEST
+from holdfast.planning.text.figures import minute, plural
+from holdfast.standalone.copy import index
+from holdfast.standalone.copy.destinations import Destination, open_destination, require_response
+from holdfast.standalone.copy.health import recover_command
+from holdfast.standalone.copy.settings import read_keys, read_settings
+from holdfast.wiring.folder import USER_RUN_NOTE
+
+if TYPE_CHECKING:
+    from holdfast.standalone.folder import DataFolder
+
+# Its value is the time of the state that was recovered.
+RECOVERED_NOTE = "copy recovered"
+# While the old folder still captures, a recovery is always a little behind.
+_MAX_LAG = timedelta(minutes=15)
+
+
+@dataclass(frozen=True)
+class NewerState:
+    """What the copy has gained since the recovery. With `bars_takeover`, this folder would overwrite too much of it."""
+
+    text: str
+    hint: str
+    bars_takeover: bool
+
+
+def note_recovered(folder: "DataFolder", head: IndexHead) -> None:
+    """Let the user's next backup or restore take over, and nothing else."""
+    folder.database.put_note(USER_RUN_NOTE, "")
+    folder.database.put_note(RECOVERED_NOTE, head.at.isoformat())
+
+
+def is_recovered(folder: "DataFolder") -> bool:
+    return bool(folder.database.note(RECOVERED_NOTE))
+
+
+def find_newer_state(folder: "DataFolder") -> NewerState | None:
+    """Raises the errors of the destination, also if that is slow to respond."""
+    settings = read_settings(folder.root)
+    destination = open_destination(settings.address, partial(read_keys, folder.root))
+    require_response(destination, settings.address)
+    return newer_state(folder, settings, destination)
+
+
+def newer_state(folder: "DataFolder", settings: CopySettings, destination: Destination) -> NewerState | None:
+    if not (note := folder.database.note(RECOVERED_NOTE)):
+        return None
+    recovered_at = datetime.fromisoformat(note)
+    sizes = destination.sizes(index.INDEX)
+    heads = index.read_heads(destination, sizes, settings.signing_key.__eq__)
+    head = next((found for found in heads if isinstance(found, IndexHead)), None)
+    if head is None or head.at <= recovered_at:
+        return None
+    files = index.read_files(destination, head, sizes)
+    manifests = (file for file in files.values() if file.name.endswith(f"/{MANIFEST}"))
+    newer = [file for file in manifests if file.modified_ns > recovered_at.timestamp() * 1e9]
+    backups = sum(not (folder.root / file.name).exists() for file in newer)
+    text = f"the encrypted copy has changed since this folder was recovered, last at {minute(head.at)}"
+    if backups:
+        text += f", and has {plural(backups, 'newer backup')}"
+    hint = f"Fetch that first: {recover_command(settings.address)}"
+    return NewerState(text, hint, bars_takeover=bool(backups) or head.at - recovered_at > _MAX_LAG)
