@@ -163,7 +163,8 @@ class Watched:
         self.used: set[str] = set()
 
     def __getattr__(self, name: str) -> Any:
-        self.used |= {name} - {"pin_storage", "trusted_keys_file", "capturing", "has_data_folder", "store_owner"}
+        of_folders = {"trusted_keys_file", "capturing", "has_data_folder", "store_owner", "note_user_run"}
+        self.used |= {name} - of_folders - {"pin_storage"}
         return getattr(self._services, name)
 
 

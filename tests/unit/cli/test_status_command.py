@@ -98,9 +98,10 @@ def test_failed_backup_and_restore_are_reported_even_if_the_backup_is_fresh() ->
 
 
 def test_failure_is_cleared_by_a_later_success() -> None:
-    services = site("prod-1").services
+    made = site("prod-1")
+    services = made.services
     etcd_is_gone(services)
-    later = "prod-1-20261121T115500Z-m-1a2b3c"
+    later = f"prod-1-{made.put('prod-1', NOW - timedelta(minutes=5), stored_at=NOW)}"
     ids: dict[str, Any] = {"backup_id": later.removeprefix("prod-1-"), "started_at": NOW - timedelta(minutes=5)}
     services.runs.open(run_record(later, **ids))
     services.runs.close(succeeded(later, **ids, finished_at=NOW - timedelta(minutes=4)))

@@ -147,6 +147,11 @@ def test_vanished_settings_do_not_pass_for_a_copy_that_is_off(folder: CopiedFold
     (folder.root / "copy.json").unlink()
     assert folder.problems() == {"folder_copy_stale": "refuse"}
 
+    assert "--recipient KEY" in folder.run(f"copy {folder.disk} -o json").error["hint"]
+    (recipient,) = re.findall(r"public key: (\S+)", folder.key.read_text())
+    folder.succeed(f"copy {folder.disk} --recipient {recipient}")
+    assert contents(folder.recovered().root).items() >= contents(folder.root).items()
+
 
 def _flip_index(kind: str) -> Callable[[CopiedFolder, str], None]:
     return lambda folder, _: flip_byte(max(folder.disk.glob(f"index/*.{kind}.1")))
@@ -195,6 +200,7 @@ def test_a_half_deleted_folder_without_its_state_removes_nothing_either(folder: 
     sound = contents(folder.root)
     shutil.rmtree(folder.snapshot(first).parent)
     shutil.rmtree(folder.root / "state")
+    assert "the data folder that had this path" in folder.run("copy --now").stderr
     folder.start_user_run()
     assert folder.run("copy --now -o json").value["round"]["sent"] <= 1  # the record of the rebuild
     assert folder.problems() == {"folder_damaged": "refuse"}
@@ -416,6 +422,17 @@ def test_a_kept_rehearsal_hears_of_a_newer_state_and_takes_over_only_once_it_has
     kept.start_user_run()
     kept.succeed("copy --now")
     assert kept.snapshot(newest).exists()
+
+
+def test_the_log_of_a_rehearsals_scheduler_is_not_mixed_with_a_newer_one(folder: CopiedFolder) -> None:
+    folder.create()
+    kept = folder.recovered()
+    run_scheduler(kept)
+    assert kept.recover().code == 0
+    folder.add_backup()
+    folder.succeed("copy --now")
+    assert "into a new data folder" in kept.run("restore plan prod-1").stderr
+    assert kept.recover().error["code"] == "directory_not_empty"
 
 
 def test_a_command_does_not_wait_for_a_destination_that_hangs(

@@ -97,7 +97,9 @@ def update_copy_after_command(folder: "DataFolder", *, has_stored: bool) -> None
     from holdfast.standalone.copy.settings import has_settings, read_keys, read_settings
     from holdfast.storage.folder_changes import changes_size
 
-    if not (has_settings(folder.root) and (has_stored or changes_size(folder.root) > folder.known_changes)):
+    # A run on a cluster with its own store may change no file here, but still lets a recovered folder take over.
+    has_news = has_stored or folder.runner.started or changes_size(folder.root) > folder.known_changes
+    if not (has_settings(folder.root) and has_news):
         return
     from holdfast.standalone.copy.destinations import open_destination, require_response
     from holdfast.standalone.copy.keeping_up import request_round, update_copy

@@ -26,6 +26,11 @@ def record_service(database: Database, now: datetime) -> None:
     database.put_note(_NOTE, json.dumps([(minute - back * _MINUTE).isoformat() for back in reversed(range(_KEPT))]))
 
 
+def has_rounds(database: Database) -> bool:
+    """Return whether a scheduler has ever run in the folder."""
+    return bool(_rounds(database))
+
+
 def _usual_interval(database: Database) -> timedelta | None:
     """Return the longest of the last three intervals, or None if there are not that many."""
     rounds = _rounds(database)

@@ -155,15 +155,16 @@ def _set_up(
             raise missing_keys("--to")
     has_keys = last_settings(folder.root) is not None
     had_keys = has_keys or has_copy(folder)
-    if key_file is None and not has_keys and not recipients:
+    is_first_key = key_file is None and not has_keys and not recipients
+    if is_first_key:
         key_file = _KEY_FILE
     key_file = key_file and absolute(key_file)
-    settings = set_up(folder, address, keys, [text.strip() for text in recipients], key_file)
+    settings = set_up(folder, address, keys, [text.strip() for text in recipients], key_file, is_first_key=is_first_key)
     if key_file:
         print_note(
             f"The recovery key is in {key_file}. Move it off this machine: without it, nobody can read the copy."
         )
-    if had_keys and (key_file or not has_keys):
+    if had_keys and key_file:
         print_note("warning: the earlier keys no longer open the copy. Keep them for any other destination.")
     if recipients:
         line = signing_key_line(settings.signing_key)

@@ -14,7 +14,7 @@ from holdfast.cli.context import Session
 from holdfast.cli.output.render import print_note, print_result
 from holdfast.cli.overview.status import folder_lines
 from holdfast.database import Database
-from holdfast.errors import HoldfastError, none_on
+from holdfast.errors import HoldfastError, RefusedError, none_on
 from holdfast.models.folder_copy import CopiedFile, CopyAddress
 from holdfast.models.plan import Finding, refuse
 from holdfast.planning.text.figures import human_bytes, minute, plural
@@ -26,7 +26,7 @@ from holdfast.standalone.copy.index import REPAIR_HINT, fingerprint
 from holdfast.standalone.copy.ledger import stored_files
 from holdfast.standalone.copy.local_files import start_recording
 from holdfast.standalone.copy.newest_state import files_that_can_wait
-from holdfast.standalone.copy.recovered import note_recovered
+from holdfast.standalone.copy.recovered import has_own_history, note_recovered
 from holdfast.standalone.copy.recovery_key import read_recovery_keys
 from holdfast.workstation.data_files import SIGNING_KEY
 from holdfast.workstation.folder_checks import STATE
@@ -59,6 +59,7 @@ def recover_copy(
     copy = fetching.open_copy(address, open_destination(address, lambda: _access_keys(root, address, keys)), key)
     fetching.check_key(copy)
     fetching.check_folder(root, copy)
+    _refuse_own_history(root, copy)
     is_unused = fetching.is_unused(root)
     damaged = _damaged_files(root)
     if is_unused or fetching.public_key_of(root) is None:
@@ -109,6 +110,16 @@ def _access_keys(root: Path, address: CopyAddress, given: "StoreKeys | None") ->
     if own and (own.location, own.endpoint) == (address.location, address.endpoint):
         return settings.read_keys(root)
     raise missing_keys("--from")
+
+
+def _refuse_own_history(root: Path, copy: OpenCopy) -> None:
+    path = root / STATE / "holdfast.db"
+    if not path.exists():
+        return
+    with closing(Database(path)) as database:
+        if has_own_history(database, copy.head):
+            text = f"a scheduler has run in {root} while another folder wrote the copy, so their logs would be mixed"
+            raise RefusedError("directory_not_empty", text, hint="Choose a new folder with --data or HOLDFAST_DATA.")
 
 
 def _damaged_files(root: Path) -> set[str]:

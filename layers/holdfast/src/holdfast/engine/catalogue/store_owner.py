@@ -162,7 +162,8 @@ class StoreOwner:
         return parse_claims({name, *self._claims(cluster_id).names})
 
     def _refusal(self, cluster_id: str, claims: Claims) -> RefusedError:
-        owner = describe_owner(self._read(cluster_id, claims))
+        identity = self.identity()
+        owner = describe_owner(self._read(cluster_id, claims), host=identity.host, path=identity.path)
         text = f"{cluster_id} belongs to {owner}, so this folder changes nothing in its store"
         backup = f"holdfast backup run {cluster_id} --wait"
         if self._may_take_over(cluster_id, claims):

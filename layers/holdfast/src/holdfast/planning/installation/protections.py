@@ -178,7 +178,7 @@ def _storage(before: ClusterSpec, after: ClusterSpec) -> _Changes:
     if storage_locations(before) != storage_locations(after):
         yield "storage", "backups that stay in the old location are no longer found"
     if new.bucket and not old.bucket:
-        yield "storage.bucket", "the stack's copies, if it has any, do not include this bucket"
+        yield "storage.bucket", "the installation's copies, if it has any, do not include this bucket"
     if _ENCRYPTION_RANK[new.encryption.kind] < _ENCRYPTION_RANK[old.encryption.kind]:
         yield "storage.encryption.kind", f"uploads no longer request encryption of kind {old.encryption.kind}"
     switches: Mapping[str, tuple[bool, bool, str]] = {

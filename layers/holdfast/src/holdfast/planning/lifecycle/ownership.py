@@ -64,8 +64,10 @@ def may_take_over(claims: Claims, folder_id: str, *, is_recovered: bool, has_own
     return has_owners_key and not claims.was_owner(folder_id)
 
 
-def describe_owner(claim: OwnerClaim | None) -> str:
-    """Name the owner. None stands for a claim that is missing or unreadable."""
+def describe_owner(claim: OwnerClaim | None, *, host: str = "", path: str = "") -> str:
+    """Name the owner, for the folder at `path` on `host`. None stands for a claim that is missing or unreadable."""
     if claim is None:
         return "another data folder"
+    if (claim.host, claim.path) == (host, path):
+        return "the data folder that had this path before a move, a replacement or the loss of state/"
     return f"the data folder {claim.path} on {claim.host} (since {minute(claim.at)})"

@@ -56,7 +56,8 @@ class Ownership:
     def refusal(self, claims: Claims | None = None) -> RefusedError:
         """Without `claims`, the owner is unknown."""
         owner = self._read(claims, self._destination.sizes(OWNERS)) if claims else None
-        text = f"the encrypted copy belongs to {describe_owner(owner)}, so this folder changes nothing in it"
+        name = describe_owner(owner, host=self._identity.host, path=self._identity.path)
+        text = f"the encrypted copy belongs to {name}, so this folder changes nothing in it"
         cluster_id = next((spec.id for spec in self._folder.services.clusters.readable()[0]), "ID")
         backup = f"holdfast backup run {cluster_id} --wait"
         if claims and self._may_take_over(claims, owner):

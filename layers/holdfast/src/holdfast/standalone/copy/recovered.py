@@ -5,9 +5,11 @@ from datetime import datetime, timedelta
 from functools import partial
 from typing import TYPE_CHECKING
 
+from holdfast.database import Database
 from holdfast.models.folder_copy import CopySettings, IndexHead
 from holdfast.planning.naming import MANIFEST
 from holdfast.planning.text.figures import minute, plural
+from holdfast.schedules.rounds import has_rounds
 from holdfast.standalone.copy import index
 from holdfast.standalone.copy.destinations import Destination, open_destination, require_response
 from holdfast.standalone.copy.health import recover_command
@@ -42,6 +44,12 @@ def is_recovered(folder: "DataFolder") -> bool:
     return bool(folder.database.note(RECOVERED_NOTE))
 
 
+def has_own_history(database: Database, head: IndexHead) -> bool:
+    """Return whether a recovered folder's scheduler has run beside the copy's writer. Their logs cannot be merged."""
+    note = database.note(RECOVERED_NOTE)
+    return bool(note) and head.at > datetime.fromisoformat(note) and has_rounds(database)
+
+
 def find_newer_state(folder: "DataFolder") -> NewerState | None:
     """Raises the errors of the destination, also if that is slow to respond."""
     settings = read_settings(folder.root)
@@ -66,5 +74,6 @@ def newer_state(folder: "DataFolder", settings: CopySettings, destination: Desti
     text = f"the encrypted copy has changed since this folder was recovered, last at {minute(head.at)}"
     if backups:
         text += f", and has {plural(backups, 'newer backup')}"
-    hint = f"Fetch that first: {recover_command(settings.address)}"
+    place = "into a new data folder" if has_own_history(folder.database, head) else "first"
+    hint = f"Fetch that {place}: {recover_command(settings.address)}"
     return NewerState(text, hint, bars_takeover=bool(backups) or head.at - recovered_at > _MAX_LAG)

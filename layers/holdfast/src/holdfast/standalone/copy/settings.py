@@ -21,6 +21,10 @@ _FORMER_SETTINGS = "copy.off.json"
 # While a recovery has files left to fetch, this file has the command that continues it.
 UNFINISHED = "recovery-unfinished"
 SETUP_COMMAND = "holdfast copy DESTINATION"
+LOST_SETTINGS = (
+    f"To keep your recovery key, pass the public key that its file names: {SETUP_COMMAND} --recipient KEY. "
+    f"To replace it: {SETUP_COMMAND} --recovery-key NEW-FILE"
+)
 
 
 def has_settings(root: Path) -> bool:
@@ -33,8 +37,7 @@ def read_settings(root: Path) -> CopySettings:
         return CopySettings.model_validate_json((root / SETTINGS).read_bytes())
     except (OSError, ValidationError) as error:
         reason = error.strerror if isinstance(error, OSError) else "it is damaged"
-        hint = f"Set the copy up again, with the same destination: {SETUP_COMMAND}"
-        raise PermanentError("file_failed", f"cannot read {root / SETTINGS}: {reason}", hint=hint) from error
+        raise PermanentError("file_failed", f"cannot read {root / SETTINGS}: {reason}", hint=LOST_SETTINGS) from error
 
 
 def last_settings(root: Path) -> CopySettings | None:

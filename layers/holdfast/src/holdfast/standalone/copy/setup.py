@@ -17,6 +17,7 @@ from holdfast.standalone.copy.local_files import start_recording
 from holdfast.standalone.copy.recovery_key import create_recovery_key, parse_recipient
 from holdfast.standalone.copy.sending import trusted_fingerprints
 from holdfast.standalone.copy.settings import (
+    LOST_SETTINGS,
     has_settings,
     last_settings,
     read_keys,
@@ -39,21 +40,30 @@ def current_settings(folder: "DataFolder") -> CopySettings | None:
 
 
 def set_up(
-    folder: "DataFolder", address: CopyAddress, keys: StoreKeys | None, recipients: Sequence[str], key_file: Path | None
+    folder: "DataFolder",
+    address: CopyAddress,
+    keys: StoreKeys | None,
+    recipients: Sequence[str],
+    key_file: Path | None,
+    *,
+    is_first_key: bool = False,
 ) -> CopySettings:
     """Test the destination, create a recovery key in `key_file`, and store the settings. Nothing is copied yet.
 
     Without `keys`, the stored ones stay. So do the earlier recipients, unless there is a new key file.
+    With `is_first_key`, the user has not asked for that file, so it must replace no key.
     """
     root, earlier = folder.root, current_settings(folder)
     for text in recipients:
         parse_recipient(text)
-    if key_file:
-        _check_key_file(key_file, root, address)
     if not address.is_bucket:
         _prepare_directory(Path(address.location), root)
     destination = open_destination(address, lambda: keys or read_keys(root))
-    _refuse_foreign_copy(destination, address, folder)
+    if _has_own_copy(destination, address, folder) and is_first_key:
+        text = f"{address.location} has this folder's copy, but the folder no longer knows its recovery key"
+        raise InvalidInputError("input_invalid", text, hint=LOST_SETTINGS)
+    if key_file:
+        _check_key_file(key_file, root, address)
     _probe(destination, address)
 
     signing_key = index.fingerprint(FileSigningKey(SIGNING_KEY, read_signing_key(root)).public_key())
@@ -105,8 +115,8 @@ def _prepare_directory(path: Path, root: Path) -> None:
         create_folder(path)
 
 
-def _refuse_foreign_copy(destination: Destination, address: CopyAddress, folder: "DataFolder") -> None:
-    """A round deletes whatever else is under `index/`."""
+def _has_own_copy(destination: Destination, address: CopyAddress, folder: "DataFolder") -> bool:
+    """Raises RefusedError for anything else under `index/`, because a round would delete that."""
     sizes = destination.sizes(index.INDEX)
     heads = list(index.read_heads(destination, sizes, trusted_fingerprints(folder).__contains__))
     is_own = any(isinstance(head, IndexHead) for head in heads)
@@ -114,6 +124,7 @@ def _refuse_foreign_copy(destination: Destination, address: CopyAddress, folder:
         text = f"{address.location} holds the copy of another data folder, or another program's files"
         hint = f"Choose an empty place, such as {address.location}/new. To get that copy back: holdfast recover --help"
         raise RefusedError("folder_copy_taken", text, hint=hint)
+    return is_own
 
 
 def _probe(destination: Destination, address: CopyAddress) -> None:
