@@ -221,7 +221,7 @@ def test_a_kill_in_mid_copy_leaves_the_earlier_state_and_no_waste(site: Site) ->
     assert (site.recover(backup).data / "snapshots/_tools/large").read_bytes() == large.read_bytes()
     assert unfinished() == []
     large.unlink()
-    site.user.shell("holdfast copy --match-folder")
+    site.user.shell("holdfast copy --match-folder --yes")
 
 
 def test_an_emptied_bucket_is_filled_again(site: Site) -> None:

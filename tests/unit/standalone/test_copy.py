@@ -191,7 +191,9 @@ def test_a_half_deleted_folder_removes_nothing_and_is_repaired_from_the_copy(fol
     assert (contents(folder.root), folder.problems()) == (sound, {})
 
     shutil.rmtree(folder.snapshot(second).parent)
-    folder.succeed("copy --match-folder")
+    unconfirmed = folder.run("copy --match-folder")
+    assert (unconfirmed.code, second in unconfirmed.stderr, folder.stored(second).exists()) == (2, True, True)
+    folder.succeed("copy --match-folder --yes")
     assert not folder.recovered("later").snapshot(second).exists()
 
 
@@ -422,6 +424,35 @@ def test_a_kept_rehearsal_hears_of_a_newer_state_and_takes_over_only_once_it_has
     kept.start_user_run()
     kept.succeed("copy --now")
     assert kept.snapshot(newest).exists()
+
+
+def test_a_folder_from_before_a_change_of_the_key_does_not_bring_the_old_key_back(folder: CopiedFolder) -> None:
+    folder.create()
+    kept = folder.recovered()
+    folder.key = folder.home / "new.txt"
+    folder.succeed(f"copy --recovery-key {folder.key}")
+    kept.start_user_run()
+    assert kept.run("copy --now -o json").error["code"] == "folder_copy_taken"
+    folder.recovered("later")
+
+
+def test_a_recovery_from_the_older_of_two_disks_does_not_hide_the_backups_of_the_newer(folder: CopiedFolder) -> None:
+    folder.create()
+    older = shutil.copytree(folder.disk, folder.home / "older")
+    newest = folder.add_backup()
+    folder.succeed("copy --now")
+    newer = folder.disk.rename(folder.home / "newer")
+    older.rename(folder.disk)
+    new = folder.recovered()
+    new.add_backup(at=datetime.now(UTC))
+    new.start_user_run()
+    new.succeed("copy --now")
+
+    shutil.rmtree(folder.disk)
+    newer.rename(folder.disk)
+    assert "1 newer backup" in new.run("copy --now -o json").error["message"]
+    assert (new.recover().code, new.snapshot(newest).exists(), new.problems()) == (0, True, {})
+    assert contents(new.recovered("later").root).items() >= contents(new.root).items()
 
 
 def test_the_log_of_a_rehearsals_scheduler_is_not_mixed_with_a_newer_one(folder: CopiedFolder) -> None:

@@ -11,8 +11,9 @@ from holdfast.cli.admin.copy_address import absolute, missing_keys, parse_addres
 from holdfast.cli.context import Session, session_of
 from holdfast.cli.errors import FAILED
 from holdfast.cli.output.render import console, key_value_table, print_note, print_result
-from holdfast.errors import HoldfastError
+from holdfast.errors import HoldfastError, RefusedError
 from holdfast.planning.text.figures import human_bytes, minute, plural
+from holdfast.planning.text.name_lists import summarize
 
 if TYPE_CHECKING:
     from rich.console import RenderableType
@@ -54,6 +55,7 @@ def copy(
     match_folder: Annotated[
         bool, typer.Option("--match-folder", help="Also delete or replace what was lost or changed in the folder.")
     ] = False,
+    yes: Annotated[bool, typer.Option("--yes", "-y", help="Do not ask before --match-folder deletes backups.")] = False,
     off: Annotated[bool, typer.Option("--off", help="Stop copying; the destination keeps its files.")] = False,
 ) -> None:
     """Keep an encrypted copy of a data folder in a bucket or a directory.
@@ -72,6 +74,8 @@ def copy(
     runs_round = is_setup or now or verify or match_folder
     if destination is None and (endpoint or profile or region):
         context.fail("DESTINATION is missing: the --to-… options apply to its bucket")
+    if match_folder and is_setup:
+        context.fail("set the copy up first, and then pass --match-folder alone")
     if off and runs_round:
         context.fail("--off takes no destination and no other option")
     session.refuse_missing_folder()
@@ -84,6 +88,8 @@ def copy(
         with _waiting(session), copy_lock(folder), _copy_hints():
             if is_setup:
                 _set_up(session, destination, (endpoint, region, profile), key_file, recipients or ())
+            if match_folder:
+                _confirm_deletion(session, is_confirmed=yes)
             with progress_bar("copying") as show:
                 request = Request(
                     verifies_all=verify,
@@ -176,6 +182,19 @@ def _set_up(
         print_note(f"warning: {address.location} is on the same disk as the data folder, and would be lost with it")
 
 
+def _confirm_deletion(session: Session, *, is_confirmed: bool) -> None:
+    from holdfast.standalone.copy.health import backups_only_in_copy
+
+    if not (backups := backups_only_in_copy(session.folder)):
+        return
+    print_note(f"This deletes {plural(len(backups), 'backup')} that only the copy has in full: {summarize(backups)}")
+    if is_confirmed:
+        return
+    session.require_interactive("approval_unattended", hint="pass --yes")
+    if session.ask('Type "yes" to delete them for good').strip().lower() != "yes":
+        raise RefusedError("retention_declined", "nothing was deleted", hint="To see what to do instead: holdfast copy")
+
+
 def _turn_off(session: Session) -> None:
     from holdfast.standalone.copy.sending import copy_lock
     from holdfast.standalone.copy.setup import current_settings, turn_off
@@ -199,7 +218,8 @@ def _view(status: "CopyStatus | None", result: "Result | None") -> "Iterator[Ren
         yield f"this folder has taken the copy over from {result.took_over_from}"
     if result:
         again = f", {result.resent} of them because the copy had lost or changed them" if result.resent else ""
-        yield f"sent {plural(result.sent, 'file')} ({human_bytes(result.sent_bytes)}){again}"
+        deleted = f"; deleted {plural(result.deleted, 'object')}" if result.deleted else ""
+        yield f"sent {plural(result.sent, 'file')} ({human_bytes(result.sent_bytes)}){again}{deleted}"
     waiting = f"; {plural(status.waiting, 'file')} to send" if status.waiting else ""
     state = (
         ("updated", (minute(status.copied_at) if status.copied_at else "never") + waiting),

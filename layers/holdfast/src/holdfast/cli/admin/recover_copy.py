@@ -119,7 +119,11 @@ def _refuse_own_history(root: Path, copy: OpenCopy) -> None:
     with closing(Database(path)) as database:
         if has_own_history(database, copy.head):
             text = f"a scheduler has run in {root} while another folder wrote the copy, so their logs would be mixed"
-            raise RefusedError("directory_not_empty", text, hint="Choose a new folder with --data or HOLDFAST_DATA.")
+            hint = (
+                "Choose a new folder with --data or HOLDFAST_DATA. "
+                f"To go on with this one instead, give it a copy in another place: {settings.SETUP_COMMAND}"
+            )
+            raise RefusedError("directory_not_empty", text, hint=hint)
 
 
 def _damaged_files(root: Path) -> set[str]:

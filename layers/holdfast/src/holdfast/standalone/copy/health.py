@@ -84,6 +84,13 @@ def recover_command(address: CopyAddress, key_file: str = "KEY-FILE") -> str:
     return shlex.join(("holdfast", "recover", *words, "--recovery-key", key_file))
 
 
+def backups_only_in_copy(folder: "DataFolder") -> list[str]:
+    """Return the ids of the backups that lack a file in the folder which Holdfast has not removed."""
+    removed = Changes(folder.root).removed
+    lost = (name for name in stored_files(folder.database).keys() - removed if not (folder.root / name).exists())
+    return sorted({backup[1] for backup in map(rules.backup_of, filter(rules.is_object, lost)) if backup})
+
+
 def _judge(folder: "DataFolder", settings: CopySettings) -> CopyStatus:
     # In this order, a file that retention and a round remove meanwhile is not taken for a lost one.
     found, removed = scan(folder.root), Changes(folder.root).removed

@@ -42,6 +42,7 @@ class Ownership:
         """Return the generation of this folder's claim, given those in the copy. Raises `folder_copy_taken`."""
         claims, folder_id, own = _claims(sizes), self._identity.folder_id, self._ledger.state.claim
         if own and own not in claims.names and parse_claims([own]).is_owner(folder_id):
+            self._refuse_newer_state()  # this may be another disk in the same place
             claims = self._claim(own)  # the destination has lost it
         if not claims.is_owner(folder_id):
             claims = self._take_over(claims, sizes)
@@ -75,12 +76,14 @@ class Ownership:
             return self._claim(name)
         if not self.is_asked or not self._may_take_over(claims, former := self._read(claims, sizes)):
             return claims
-        newer = newer_state(self._folder, self._settings, self._destination)
-        if newer and newer.bars_takeover:
-            self._clear(USER_RUN_NOTE)
-            raise RefusedError("folder_copy_taken", f"{newer.text}, so this one does not take it over", hint=newer.hint)
+        self._refuse_newer_state()
         self.took_over_from = describe_owner(former) if claims.current else ""
         return self._claim(name)
+
+    def _refuse_newer_state(self) -> None:
+        if newer := newer_state(self._folder, self._settings, self._destination):
+            self._clear(USER_RUN_NOTE)
+            raise RefusedError("folder_copy_taken", f"{newer.text}, so this one does not take it over", hint=newer.hint)
 
     @property
     def _is_recovered(self) -> bool:

@@ -1,7 +1,7 @@
-"""A folder that was recovered from its copy, and has not taken it over yet. The copy may have moved on since."""
+"""A folder that was recovered from its copy must not overwrite what another folder has written there since."""
 
 from dataclasses import dataclass
-from datetime import datetime, timedelta
+from datetime import datetime
 from functools import partial
 from typing import TYPE_CHECKING
 
@@ -13,31 +13,32 @@ from holdfast.schedules.rounds import has_rounds
 from holdfast.standalone.copy import index
 from holdfast.standalone.copy.destinations import Destination, open_destination, require_response
 from holdfast.standalone.copy.health import recover_command
+from holdfast.standalone.copy.ledger import stored_state
 from holdfast.standalone.copy.settings import read_keys, read_settings
 from holdfast.wiring.folder import USER_RUN_NOTE
 
 if TYPE_CHECKING:
     from holdfast.standalone.folder import DataFolder
 
-# Its value is the time of the state that was recovered.
+# Set until the folder has taken the copy over.
 RECOVERED_NOTE = "copy recovered"
-# While the old folder still captures, a recovery is always a little behind.
-_MAX_LAG = timedelta(minutes=15)
+# The time of the state that was recovered. It stays, because another disk may have a newer state.
+_STATE_NOTE = "copy recovered as of"
 
 
 @dataclass(frozen=True)
 class NewerState:
-    """What the copy has gained since the recovery. With `bars_takeover`, this folder would overwrite too much of it."""
+    """What another folder has written to the copy since the recovery."""
 
     text: str
     hint: str
-    bars_takeover: bool
 
 
 def note_recovered(folder: "DataFolder", head: IndexHead) -> None:
     """Let the user's next backup or restore take over, and nothing else."""
     folder.database.put_note(USER_RUN_NOTE, "")
-    folder.database.put_note(RECOVERED_NOTE, head.at.isoformat())
+    folder.database.put_note(_STATE_NOTE, head.at.isoformat())
+    folder.database.put_note(RECOVERED_NOTE, "yes")
 
 
 def is_recovered(folder: "DataFolder") -> bool:
@@ -46,8 +47,9 @@ def is_recovered(folder: "DataFolder") -> bool:
 
 def has_own_history(database: Database, head: IndexHead) -> bool:
     """Return whether a recovered folder's scheduler has run beside the copy's writer. Their logs cannot be merged."""
-    note = database.note(RECOVERED_NOTE)
-    return bool(note) and head.at > datetime.fromisoformat(note) and has_rounds(database)
+    if not (database.note(RECOVERED_NOTE) and has_rounds(database)):
+        return False
+    return head.at > datetime.fromisoformat(database.note(_STATE_NOTE) or head.at.isoformat())
 
 
 def find_newer_state(folder: "DataFolder") -> NewerState | None:
@@ -59,13 +61,16 @@ def find_newer_state(folder: "DataFolder") -> NewerState | None:
 
 
 def newer_state(folder: "DataFolder", settings: CopySettings, destination: Destination) -> NewerState | None:
-    if not (note := folder.database.note(RECOVERED_NOTE)):
+    if not (note := folder.database.note(_STATE_NOTE)):
         return None
     recovered_at = datetime.fromisoformat(note)
     sizes = destination.sizes(index.INDEX)
     heads = index.read_heads(destination, sizes, settings.signing_key.__eq__)
     head = next((found for found in heads if isinstance(found, IndexHead)), None)
     if head is None or head.at <= recovered_at:
+        return None
+    state = stored_state(folder.database)
+    if state and head.generation == state.generation and head.serial <= state.serial:  # this folder wrote it
         return None
     files = index.read_files(destination, head, sizes)
     manifests = (file for file in files.values() if file.name.endswith(f"/{MANIFEST}"))
@@ -75,5 +80,5 @@ def newer_state(folder: "DataFolder", settings: CopySettings, destination: Desti
     if backups:
         text += f", and has {plural(backups, 'newer backup')}"
     place = "into a new data folder" if has_own_history(folder.database, head) else "first"
-    hint = f"Fetch that {place}: {recover_command(settings.address)}"
-    return NewerState(text, hint, bars_takeover=bool(backups) or head.at - recovered_at > _MAX_LAG)
+    hint = f"Stop the other folder's scheduler, and fetch that {place}: {recover_command(settings.address)}"
+    return NewerState(text, hint)
