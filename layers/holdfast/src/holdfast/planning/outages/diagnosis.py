@@ -26,7 +26,8 @@ The causes in the order of their precedence, each with its meaning and its cure:
   and restart the containers that mounted a deleted folder; on OpenShift, copy a manifest from its revision's folder. If
   the data is gone too, a replacement or a restore brings back both.
 - `address_changed`: A host no longer has the IP address in etcd's URLs. Cure: Give it back, also as the source address
-  of connections to the peers. If that is impossible, restore with `--new-hosts`, which keeps the new address.
+  of connections to the peers. If another node has it, correct the leases instead. If that is impossible, restore with
+  `--new-hosts`, which keeps the new address.
 - `certificates_expired`: A certificate of the control plane or of kubelet has expired. Cure: Renew it, kubelet's first.
 - `certificates_foreign`: A member does not work, and its peer certificate is not valid for its address, as after
   copying another node's. Cure: Take the node's own from the backup, or issue them again.
