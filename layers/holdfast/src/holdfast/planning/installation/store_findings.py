@@ -37,6 +37,9 @@ def store_findings(spec: StorageSpec, facts: StoreFacts, *, require_lock: bool =
         _leftovers,
     )
     findings = [finding for check in checks for finding in check(spec, facts)]
+    if any(finding.code == "storage_credentials" for finding in findings):
+        # A rejected HEAD request has no body that would name the keys as the cause.
+        findings = [finding for finding in findings if finding.code != "storage_access_denied"]
     if require_lock:
         findings += _required_locks(facts)
     return sort_findings(findings) or (_success(facts),)
