@@ -112,26 +112,29 @@ def _access_keys(root: Path, address: CopyAddress, given: "StoreKeys | None") ->
     raise missing_keys("--from")
 
 
-def _refuse_own_history(root: Path, copy: OpenCopy) -> None:
+def _read_state[T](root: Path, read: Callable[[Database], T]) -> T | None:
+    """Return None if there is no state yet. The folder itself may be too damaged to open."""
     path = root / STATE / "holdfast.db"
     if not path.exists():
-        return
+        return None
     with closing(Database(path)) as database:
-        if has_own_history(database, copy.head):
-            text = f"a scheduler has run in {root} while another folder wrote the copy, so their logs would be mixed"
-            hint = (
-                "Choose a new folder with --data or HOLDFAST_DATA. "
-                f"To go on with this one instead, give it a copy in another place: {settings.SETUP_COMMAND}"
-            )
-            raise RefusedError("directory_not_empty", text, hint=hint)
+        return read(database)
+
+
+def _refuse_own_history(root: Path, copy: OpenCopy) -> None:
+    if not _read_state(root, lambda database: has_own_history(database, copy.head)):
+        return
+    text = f"a scheduler has run in {root} while another folder wrote the copy, so their logs would be mixed"
+    hint = (
+        "Choose a new folder with --data or HOLDFAST_DATA. "
+        f"To go on with this one instead, give it a copy in another place: {settings.SETUP_COMMAND}"
+    )
+    raise RefusedError("directory_not_empty", text, hint=hint)
 
 
 def _damaged_files(root: Path) -> set[str]:
-    path = root / STATE / "holdfast.db"
-    if not path.exists():
-        return set()
-    with closing(Database(path)) as database:
-        return {name for name, record in stored_files(database).items() if record.damaged_ns}
+    known = _read_state(root, stored_files) or {}
+    return {name for name, record in known.items() if record.damaged_ns}
 
 
 def _fetch(

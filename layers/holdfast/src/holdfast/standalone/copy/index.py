@@ -88,6 +88,13 @@ def read_heads(
         yield head if (head.generation, head.serial) == positions[key] else ""
 
 
+def newest_head(
+    destination: Destination, sizes: Mapping[str, int], is_trusted: Callable[[str], bool]
+) -> IndexHead | None:
+    """Return the newest head among `sizes` that is sound and trusted."""
+    return next((found for found in read_heads(destination, sizes, is_trusted) if isinstance(found, IndexHead)), None)
+
+
 def read_files(destination: Destination, head: IndexHead, sizes: Mapping[str, int]) -> dict[str, CopiedFile]:
     """Raises DamagedError `folder_copy_damaged`."""
     body = next(filter(None, _read_bases(destination, head, sizes)), None)

@@ -72,7 +72,7 @@ class Ownership:
 
     def _take_over(self, claims: Claims, sizes: dict[str, int]) -> Claims:
         name = claims.next_name(self._identity.folder_id)
-        if may_claim_unasked(claims, is_recovered=self._is_recovered):
+        if may_claim_unasked(claims, is_recovered=is_recovered(self._folder)):
             return self._claim(name)
         if not self.is_asked or not self._may_take_over(claims, former := self._read(claims, sizes)):
             return claims
@@ -85,13 +85,11 @@ class Ownership:
             self._clear(USER_RUN_NOTE)
             raise RefusedError("folder_copy_taken", f"{newer.text}, so this one does not take it over", hint=newer.hint)
 
-    @property
-    def _is_recovered(self) -> bool:
-        return is_recovered(self._folder)
-
     def _may_take_over(self, claims: Claims, owner: OwnerClaim | None) -> bool:
         has_key = owner is not None and owner.key_sha256 == self._settings.signing_key
-        return may_take_over(claims, self._identity.folder_id, is_recovered=self._is_recovered, has_owners_key=has_key)
+        return may_take_over(
+            claims, self._identity.folder_id, is_recovered=is_recovered(self._folder), has_owners_key=has_key
+        )
 
     def _claim(self, name: str) -> Claims:
         """Add a claim, and return those that the copy then has. A listing may lag behind a write."""

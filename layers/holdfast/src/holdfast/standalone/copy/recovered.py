@@ -65,8 +65,7 @@ def newer_state(folder: "DataFolder", settings: CopySettings, destination: Desti
         return None
     recovered_at = datetime.fromisoformat(note)
     sizes = destination.sizes(index.INDEX)
-    heads = index.read_heads(destination, sizes, settings.signing_key.__eq__)
-    head = next((found for found in heads if isinstance(found, IndexHead)), None)
+    head = index.newest_head(destination, sizes, settings.signing_key.__eq__)
     if head is None or head.at <= recovered_at:
         return None
     state = stored_state(folder.database)

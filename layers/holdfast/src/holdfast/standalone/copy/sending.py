@@ -185,8 +185,7 @@ class _Round:
         state = self._ledger.state
         own = state.generation, state.serial
         newer = {key: size for key, size in sizes.items() if (index.position_of(key) or own) > own}
-        heads = index.read_heads(self._destination, newer, trusted_fingerprints(self._folder).__contains__)
-        head = next((found for found in heads if isinstance(found, IndexHead)), None)
+        head = index.newest_head(self._destination, newer, trusted_fingerprints(self._folder).__contains__)
         if head is None:
             return
         if head.generation > generation and not self._ownership.is_asked:  # its claim is gone
