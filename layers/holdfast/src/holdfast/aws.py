@@ -15,13 +15,16 @@ from botocore.config import Config
 from botocore.exceptions import (
     BotoCoreError,
     ClientError,
+    CredentialRetrievalError,
     HTTPClientError,
+    LoginError,
     NoCredentialsError,
     NoRegionError,
     PartialCredentialsError,
+    RefreshWithMFAUnsupportedError,
     SSLError,
+    SSOError,
     TokenRetrievalError,
-    UnauthorizedSSOTokenError,
 )
 from botocore.exceptions import ConnectionError as NoConnectionError
 
@@ -68,7 +71,15 @@ _BAD_CREDENTIALS_CODES = frozenset(
         "UnrecognizedClientException",
     }
 )
-_NO_CREDENTIALS = (NoCredentialsError, PartialCredentialsError, TokenRetrievalError, UnauthorizedSSOTokenError)
+_NO_CREDENTIALS = (
+    CredentialRetrievalError,
+    LoginError,
+    NoCredentialsError,
+    PartialCredentialsError,
+    RefreshWithMFAUnsupportedError,
+    SSOError,
+    TokenRetrievalError,
+)
 _LOG_IN_HINT = "log in again, or select a role with this permission (AWS_PROFILE or the AWS_* variables)"
 
 
@@ -93,6 +104,13 @@ def error_code(error: ClientError) -> str:
 def error_text(error: ClientError) -> str:
     """Return the service's error message, or the error code if there is no message."""
     return str(error.response.get("Error", {}).get("Message", "")) or error_code(error)
+
+
+def is_credentials_error(error: BaseException | None) -> bool:
+    """Return whether botocore could not get or renew credentials, or AWS has rejected them."""
+    if isinstance(error, ClientError):
+        return error_code(error) in _BAD_CREDENTIALS_CODES
+    return isinstance(error, _NO_CREDENTIALS)
 
 
 def find_stack(cloudformation: Any, name: str) -> Mapping[str, Any] | None:

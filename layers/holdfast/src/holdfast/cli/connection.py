@@ -30,11 +30,11 @@ def connect(options: "GlobalOptions") -> "Services":
     return AwsServices(Settings.from_outputs(outputs), session, options.endpoint_url)
 
 
-def account_of(options: "GlobalOptions") -> "Account":
+def account_of(options: "GlobalOptions", default_region: str | None = None) -> "Account":
     """Return the AWS account, for commands that need no stack. Raises the same errors as `aws_session`."""
     from holdfast.wiring.account import Account
 
-    return Account(aws_session(options), options.endpoint_url)
+    return Account(aws_session(options, default_region), options.endpoint_url)
 
 
 def _account_number(services: "Services") -> str:
@@ -54,31 +54,24 @@ def _check_endpoint(url: str | None) -> None:
         )
 
 
-def aws_session(options: "GlobalOptions") -> "BotocoreSession":
+def aws_session(options: "GlobalOptions", default_region: str | None = None) -> "BotocoreSession":
     """Return a session with credentials and a region.
 
-    Raises `endpoint_invalid`, `aws_profile_unknown`, `aws_credentials_missing` or `aws_region_missing`.
+    Raises `endpoint_invalid`, `aws_region_missing`, and the same errors as `open_session` and `log_in`.
     """
-    from botocore.exceptions import ProfileNotFound
-
-    from holdfast.wiring.session import BotocoreSession
+    from holdfast.cli.login import log_in, open_session
 
     _check_endpoint(options.endpoint_url)
-    try:
-        session = BotocoreSession(options.profile, options.region)
-        credentials = session.get_credentials()
-    except ProfileNotFound as error:
-        raise InvalidInputError(
-            "aws_profile_unknown", str(error), hint="list the profiles: aws configure list-profiles"
-        ) from error
-    if credentials is None:
+    session = open_session(options, default_region)
+    if session.get_credentials() is None:
         raise PermanentError(
             "aws_credentials_missing",
             "no AWS credentials were found",
-            hint=_with_embedded_hint("log in or set AWS_PROFILE; without AWS: --data FOLDER"),
+            hint=_with_embedded_hint("Log in: aws login. Or set AWS_PROFILE; without AWS: --data FOLDER"),
         )
     if session.region_name is None:
         raise InvalidInputError("aws_region_missing", "no AWS region is set", hint="pass --region or set AWS_REGION")
+    log_in(options, session)
     return session
 
 

@@ -139,6 +139,13 @@ def main(arguments: Sequence[str], session: Session | None = None) -> int:
             from holdfast.engine.registry.lookup import explain_error
 
             raise explain_error(session.services, error) from error.__cause__
+        except Exception as error:
+            if session.parsed_options.logins:
+                from holdfast.cli.login import explain_expiry
+
+                if explained := explain_expiry(session.parsed_options, error):
+                    raise explained from error
+            raise
 
     guarded = partial(run_guarded, as_json=wants_json(arguments, os.environ), debug=wants_debug(arguments))
     with ExitStack() as cleanup:

@@ -2,8 +2,12 @@
 
 from collections.abc import Mapping, Sequence
 from contextvars import ContextVar
-from dataclasses import dataclass
+from dataclasses import dataclass, field
 from enum import StrEnum
+from typing import TYPE_CHECKING
+
+if TYPE_CHECKING:
+    from holdfast.cli.login import Login
 
 DEFAULT_STACK = "holdfast"
 # Set by the shell completion scripts.
@@ -47,6 +51,8 @@ class GlobalOptions:
     context: str | None = None  # from --context or HOLDFAST_CONTEXT
     explicit: frozenset[str] = frozenset()  # fields set on the command line, not by the environment
     data: str | None = None  # a data folder, which takes the place of a stack
+    # The AWS credentials that the command has got, by profile. Copies of the options share them.
+    logins: "dict[str, Login]" = field(default_factory=dict, compare=False, repr=False)
 
 
 def move_globals_first(arguments: Sequence[str]) -> list[str]:

@@ -12,20 +12,16 @@ from botocore.exceptions import (
     FlexibleChecksumError,
     HTTPClientError,
     IncompleteReadError,
-    NoCredentialsError,
     NoRegionError,
-    PartialCredentialsError,
     ProxyConnectionError,
     ResponseStreamingError,
     SSLError,
-    TokenRetrievalError,
-    UnauthorizedSSOTokenError,
 )
 from botocore.exceptions import (
     ConnectionError as BotoConnectionError,
 )
 
-from holdfast.aws import clock_skew_s
+from holdfast.aws import clock_skew_s, is_credentials_error
 from holdfast.errors import HoldfastError, PermanentError, TransientError
 from holdfast.storage.s3_responses import NotS3ResponseError
 
@@ -219,9 +215,7 @@ def _role_error(error: ClientError, code: str, status: int) -> HoldfastError:
 
 def _request_error(error: BotoCoreError, where: str) -> HoldfastError:
     """Translate an error for a request that was not sent or got no response."""
-    if isinstance(
-        error, NoCredentialsError | PartialCredentialsError | TokenRetrievalError | UnauthorizedSSOTokenError
-    ):
+    if is_credentials_error(error):
         return _credentials_error(where, str(error))
     if isinstance(error, NotS3ResponseError):
         hint = (

@@ -51,6 +51,10 @@ class BotocoreSession:
     def get_credentials(self) -> Any:
         return self.botocore.get_credentials()
 
+    def use_credentials(self, credentials: Any) -> None:
+        """Sign with the credentials of another session. botocore's public setter takes only fixed keys."""
+        self.botocore._credentials = credentials
+
     def client(self, service_name: str, **options: Any) -> Any:
         return self.botocore.create_client(service_name, **options)
 

@@ -39,8 +39,8 @@ def doctor(context: typer.Context) -> None:
     session = session_of(context)
     hint = "For AWS, omit --data or unset HOLDFAST_DATA. To check the folder and the nodes: holdfast cluster check ID"
     session.require_aws("holdfast doctor", hint)
-    clusters = _clusters(session)
     stack, probe = session.options.stack, account_of(session.options).installation
+    clusters = _clusters(session)
     with spinner(f"checking the stack {stack}"):
         report = inspect_installation(
             probe,

@@ -35,8 +35,10 @@ ProfileOption = Annotated[
 
 def open_eks(session: Session, region: str, profile: str) -> "tuple[EksAccount, EksRoles]":
     from holdfast.cli.connection import account_of
+    from holdfast.cli.login import share_mfa_code
 
     session.require_aws("registering an EKS cluster")
+    share_mfa_code(session.options, profile)
     own = account_of(session.options)
     roles, region = own.eks_roles(session.options.stack), region.strip() or own.region
     return account_of(
