@@ -183,6 +183,11 @@ class BenchServices:
     ) -> tuple[TaggedInstance, ...]:
         raise BenchError(f"this benchmark has no machines tagged {tags} in {region}, as {role}")
 
+    def listed_instances(
+        self, instances: object, region: str | None = None, role: object = None
+    ) -> tuple[TaggedInstance, ...]:
+        raise BenchError(f"this benchmark has no machines {instances} in {region}, as {role}")
+
     @property
     def capture_nodes(self) -> Callable[[NodeTransport], Transport]:
         return self.nodes

@@ -147,13 +147,17 @@ wait_for_kubernetes() { # commands fail until the instance's agent has registere
 }
 
 register() {
+	local folder status
+	folder=$(mktemp -d) || return
 	has_cluster=1
-	holdfast cluster apply -f - <<END
-id: $name
-driver: kubeadm
-drill: false
-transport: {kind: ssm, nodes: [{name: cp-1, instance: $instance}]}
-END
+	# Without a schedule or drills, nothing runs after the proof if its clean-up fails.
+	holdfast cluster init "$name" --ssm "$instance" --schedule none --write "$folder" &&
+		echo "drill: false" >>"$folder/$name.yaml" &&
+		holdfast cluster apply -f "$folder/$name.yaml" &&
+		holdfast cluster check "$name"
+	status=$?
+	rm -rf "$folder"
+	return $status
 }
 
 back_up() {

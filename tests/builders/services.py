@@ -2,7 +2,7 @@
 
 import io
 import json
-from collections.abc import Callable
+from collections.abc import Callable, Sequence
 from dataclasses import dataclass, field
 from datetime import UTC, datetime, timedelta
 from functools import cached_property, lru_cache
@@ -243,6 +243,11 @@ class MemoryServices:
         self, tags: Tags, region: str | None = None, role: RoleSpec | None = None
     ) -> tuple[TaggedInstance, ...]:
         raise AssertionError(f"the test has no machines tagged {tags} in {region}, as {role}")
+
+    def listed_instances(
+        self, instances: Sequence[str], region: str | None = None, role: RoleSpec | None = None
+    ) -> tuple[TaggedInstance, ...]:
+        raise AssertionError(f"the test has no machines {instances} in {region}, as {role}")
 
     @property
     def capture_nodes(self) -> Callable[[NodeTransport], Transport]:

@@ -24,7 +24,7 @@ HOLDFAST = f"""
 [ "$1 $2" != "$INTERRUPTED" ] || kill -TERM $PPID
 case "$1 $2" in
 "outputs -o") echo "$OUTPUTS" ;;
-"cluster apply") cat >"$HOME/cluster" ;;
+"cluster apply") cp "$4" "$HOME/cluster" ;;
 "cluster show") [ -e "$HOME/cluster" ] ;;
 "cluster remove") if [ -e "$HOME/busy" ]; then rm "$HOME/busy" && exit 3; else rm "$HOME/cluster"; fi ;;
 "restore run") echo '{{"started": {{"run_id": "run-1"}}}}' ;;

@@ -5,7 +5,7 @@ from __future__ import annotations
 from typing import TYPE_CHECKING, Protocol
 
 if TYPE_CHECKING:
-    from collections.abc import Callable
+    from collections.abc import Callable, Sequence
     from datetime import datetime
     from pathlib import Path
 
@@ -218,6 +218,11 @@ class Services(Protocol):
         self, tags: Tags, region: str | None = None, role: RoleSpec | None = None
     ) -> tuple[TaggedInstance, ...]:
         """List the running managed nodes that have all the tags."""
+
+    def listed_instances(
+        self, instances: Sequence[str], region: str | None = None, role: RoleSpec | None = None
+    ) -> tuple[TaggedInstance, ...]:
+        """List those of the instances that are running managed nodes."""
 
     @property
     def capture_nodes(self) -> Callable[[NodeTransport], Transport]:

@@ -2,14 +2,21 @@
 
 import json
 import socket
+import time
+from collections.abc import Callable
 from typing import Any
 
-from holdfast.aws import AwsErrors
+from botocore.exceptions import ClientError
+
+from holdfast.aws import AwsErrors, error_code
 from holdfast.errors import FAMILIES
 from holdfast.planning.text.failure import error_of
 
 _FAMILIES = {each.family: each for each in FAMILIES}
 _KEEP_ALIVE_S = 60
+# Lambda returns the first for an inactive function, and the second while it is pending.
+_NOT_READY = ("ResourceNotReadyException", "ResourceConflictException")
+_READY_POLL_S = 2
 
 
 def keep_alive(client: Any) -> None:
@@ -24,11 +31,19 @@ def keep_alive(client: Any) -> None:
 
 
 class LambdaFunction:
-    """A Function on AWS Lambda. The client does not retry, since a second call would race with the first."""
+    """A Function on AWS Lambda. The client does not retry, since a second call would race with the first.
 
-    def __init__(self, client: Any, name: str) -> None:
+    Lambda deactivates a function in a VPC after 14 idle days. It then rejects calls without running the function, until
+    the first of them has reactivated it. A call waits up to `ready_within_s` for that.
+    """
+
+    def __init__(
+        self, client: Any, name: str, *, ready_within_s: int = 0, sleep: Callable[[float], None] = time.sleep
+    ) -> None:
         self._client = client
         self._name = name
+        self._ready_within_s = ready_within_s
+        self._sleep = sleep
         self._errors = AwsErrors(
             unavailable="functions_unavailable",
             denied="functions_refused",
@@ -38,9 +53,19 @@ class LambdaFunction:
 
     def call(self, payload: str) -> str:
         with self._errors.translate(f"call the function {self._name}"):
-            response = self._client.invoke(FunctionName=self._name, Payload=payload.encode())
+            response = self._invoke_when_ready(payload)
             text: str = response["Payload"].read().decode()
         if "FunctionError" not in response:
             return text
         error = error_of(str(json.loads(text).get("errorType", "")), text)
         raise _FAMILIES[error.family](error.code, error.message, hint=error.hint)
+
+    def _invoke_when_ready(self, payload: str) -> Any:
+        for _ in range(self._ready_within_s // _READY_POLL_S):
+            try:
+                return self._client.invoke(FunctionName=self._name, Payload=payload.encode())
+            except ClientError as error:
+                if error_code(error) not in _NOT_READY:
+                    raise
+            self._sleep(_READY_POLL_S)
+        return self._client.invoke(FunctionName=self._name, Payload=payload.encode())

@@ -10,7 +10,7 @@ from functools import cache, cached_property, partial
 from typing import TYPE_CHECKING, Any
 
 if TYPE_CHECKING:
-    from collections.abc import Callable
+    from collections.abc import Callable, Sequence
     from pathlib import Path
 
     from holdfast.aws import AwsSession
@@ -163,6 +163,13 @@ class AwsServices:
         from holdfast.transports.ssm.tags import tagged_instances
 
         return tagged_instances(self._ssm(region, role), tags)
+
+    def listed_instances(
+        self, instances: Sequence[str], region: str | None = None, role: RoleSpec | None = None
+    ) -> tuple[TaggedInstance, ...]:
+        from holdfast.transports.ssm.tags import listed_instances
+
+        return listed_instances(self._ssm(region, role), instances)
 
     def _ssm(self, region: str | None, role: RoleSpec | None) -> Any:
         from holdfast.aws import client_config
@@ -398,7 +405,7 @@ class AwsServices:
 
         config = client_config(attempts=1, read_timeout=timeout_s)
         client = self._session.client("lambda", endpoint_url=self._endpoint_url, config=config)
-        return LambdaFunction(client, f"{self._settings.stack_name}-diagnose")
+        return LambdaFunction(client, f"{self._settings.stack_name}-diagnose", ready_within_s=timeout_s // 2)
 
     @cached_property
     def copy_log_function(self) -> Function:
@@ -407,7 +414,7 @@ class AwsServices:
 
         config = client_config(attempts=1, read_timeout=310)  # longer than the function's own timeout
         client = self._session.client("lambda", endpoint_url=self._endpoint_url, config=config)
-        return LambdaFunction(client, f"{self._settings.stack_name}-copy-log")
+        return LambdaFunction(client, f"{self._settings.stack_name}-copy-log", ready_within_s=120)
 
     @cached_property
     def audit_trail(self) -> Bucket:

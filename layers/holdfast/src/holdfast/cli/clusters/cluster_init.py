@@ -2,12 +2,13 @@
 
 With `--update`, the caller must be able to read the secret of the cluster's key. Without the cluster's file, the
 command starts from the registered cluster. All hosts may be blank, for a restore with `--new-hosts`. Workers among them
-are added to `transport.workers`; if there are only workers, the nodes stay.
+are added to `transport.workers`; if there are only workers, the nodes stay. Over Systems Manager, they are listed
+among the nodes, and `--update` also switches a cluster from another transport.
 """
 
 import re
 import shlex
-from collections.abc import Callable, Iterator, Sequence
+from collections.abc import Callable, Iterator, Mapping, Sequence
 from contextlib import suppress
 from dataclasses import dataclass
 from enum import StrEnum
@@ -30,7 +31,8 @@ from holdfast.cli.clusters.root_shell import (
     ssh_targets,
 )
 from holdfast.cli.clusters.service_account import AdminKubeconfig, KubeContextOption, init_with_account
-from holdfast.cli.context import session_of
+from holdfast.cli.clusters.ssm_hosts import Selection, open_shells, parse_selection
+from holdfast.cli.context import Session, session_of
 from holdfast.cli.dry_run_option import NOTHING_CHANGED, DryRunOption
 from holdfast.cli.output.render import print_note, print_result, spinner
 from holdfast.cli.usage.examples import EXAMPLES
@@ -42,7 +44,7 @@ from holdfast.planning.text.name_lists import join_all, summarize
 if TYPE_CHECKING:
     from holdfast.credentials.writer import SecretWriter
     from holdfast.engine.registry.new_cluster import Host, NewKey
-    from holdfast.models.cluster import ClusterSpec, SshTransport
+    from holdfast.models.cluster import ClusterSpec, SshTransport, SsmTransport
     from holdfast.models.node import NodeSurvey
 
 
@@ -52,14 +54,20 @@ class TransportChoice(StrEnum):
 
 
 @dataclass(frozen=True)
-class _SurveyedHost:
-    """A control-plane node. `name` is the host as the operator typed it."""
+class _InspectedHost:
+    """A control-plane node. `name` is the host as the operator typed it, or its instance id."""
 
     name: str
-    address: Destination
     host: "Host"
     survey: "NodeSurvey"
     run: Callable[[str], bytes]
+
+
+@dataclass(frozen=True)
+class _SurveyedHost(_InspectedHost):
+    """A node that is reached over SSH."""
+
+    address: Destination
 
 
 @dataclass(frozen=True)
@@ -75,7 +83,7 @@ def init(
     cluster: Annotated[str, typer.Argument(metavar="ID", help="Id of the new cluster.")],
     more: Annotated[
         list[str] | None,
-        typer.Argument(metavar="HOST", help="Additional control-plane nodes, after the one given with --ssh."),
+        typer.Argument(metavar="HOST", help="Additional control-plane nodes, after the one given with --ssh or --ssm."),
     ] = None,
     ssh: Annotated[
         list[str] | None,
@@ -109,39 +117,56 @@ def init(
     own_ssh: Annotated[
         bool, typer.Option("--own-ssh", help="Always connect with your own ssh, and install no key (data folder only).")
     ] = False,
+    ssm: Annotated[
+        list[str] | None,
+        typer.Option(
+            "--ssm", metavar="ID|KEY=VALUE", help="Control-plane nodes in Systems Manager: instance ids, or their tags."
+        ),
+    ] = None,
 ) -> None:
     """Inspect a new cluster's hosts and write its cluster file.
 
-    Detects the distribution, pins the host keys, authorizes a new SSH key on the hosts and stores it as a
+    Detects the distribution. With --ssm, it needs no key, open port or VPC.
+
+    With --ssh, it pins the host keys, authorizes a new SSH key on the hosts and stores it as a
     secret. If that key cannot log in, a data folder uses your own ssh. With --transport etcd it stores a client
     certificate instead.
 
     For a cluster without etcd access, --kubeconfig creates a ServiceAccount that can only list and stores its token,
     and --eks creates access entries for the stack's roles.
     """
-    from holdfast.cli.files.spec_folder import write_spec
     from holdfast.engine.registry.etcd_client import known_transport, refuse_existing
 
     session = session_of(context)
-    names = ssh_targets((*(ssh or ()), *(more or ())))
-    if not (names or kubeconfig or eks):
+    names = ssh_targets((*(ssh or ()), *(() if ssm else more or ())))
+    selection = parse_selection((*ssm, *(more or ()))) if ssm else None
+    if not (names or selection or kubeconfig or eks):
         raise typer.BadParameter(
-            f"specify the control-plane nodes, for example: {EXAMPLES['cluster init']}; "
-            "without access to them, pass --kubeconfig FILE or --eks NAME",
+            f"specify the control-plane nodes, for example: {EXAMPLES['cluster init']}; on AWS, pass --ssm with their "
+            "instance ids; without access to them, pass --kubeconfig FILE or --eks NAME",
             ctx=context,
         )
-    if sum(map(bool, (names, kubeconfig, eks))) > 1:
-        raise typer.BadParameter("pass only one of --ssh, --kubeconfig and --eks", ctx=context)
+    if sum(map(bool, (names, selection, kubeconfig, eks))) > 1:
+        raise typer.BadParameter("pass only one of --ssh, --ssm, --kubeconfig and --eks", ctx=context)
+    if selection and (ssh_config or identity or transport != TransportChoice.ssh):
+        raise typer.BadParameter("--ssh-config, --identity and --transport need --ssh, not --ssm", ctx=context)
+    has_hosts = bool(names or selection)
     if (kube_context and not kubeconfig) or ((eks_region or eks_profile) and not eks):
         raise typer.BadParameter(
             "--kube-context needs --kubeconfig; --eks-region and --eks-profile need --eks", ctx=context
         )
-    if (driver and (driver == "kubernetes") == bool(names)) or (not names and transport != TransportChoice.ssh):
+    if (driver and (driver == "kubernetes") == has_hosts) or (not names and transport != TransportChoice.ssh):
         raise typer.BadParameter("--kubeconfig and --eks mean driver kubernetes, and only they do", ctx=context)
     if own_ssh and (not names or update or transport != TransportChoice.ssh):
         raise typer.BadParameter("--own-ssh needs --ssh, without --update and --transport", ctx=context)
     if own_ssh and not session.options.data:
         raise own_ssh_refusal()
+    if selection:
+        session.require_aws("the transport ssm", "Use SSH: holdfast cluster init ID --ssh HOST...")
+    if eks_profile:
+        from holdfast.cli.login import share_mfa_code
+
+        share_mfa_code(session.options, eks_profile)
     if update:
         session.refuse_missing_folder()
     session.creates_folder = not dry_run
@@ -149,9 +174,12 @@ def init(
     settings = spec_fields_from_options(schedule, "", adopt=False)
     path = write / f"{cluster}.yaml"
     if update:
-        if not names or replace or driver or transport != TransportChoice.ssh or schedule != DEFAULT_SCHEDULE:
-            raise typer.BadParameter("--update needs --ssh, and changes nothing but the nodes", ctx=context)
-        _update_nodes(context, path, names, config_options(ssh_config, identity), dry_run=dry_run)
+        if not has_hosts or replace or driver or transport != TransportChoice.ssh or schedule != DEFAULT_SCHEDULE:
+            raise typer.BadParameter("--update needs --ssh or --ssm, and changes nothing but the nodes", ctx=context)
+        if selection:
+            _update_over_ssm(context, path, selection, dry_run=dry_run)
+        else:
+            _update_nodes(context, path, names, config_options(ssh_config, identity), dry_run=dry_run)
         return
     if path.exists() and not replace:
         raise PermanentError(
@@ -161,6 +189,9 @@ def init(
         )
     if eks:
         init_eks(session, path, eks, eks_region, eks_profile, settings, replace=replace, dry_run=dry_run)
+        return
+    if selection:
+        _init_over_ssm(session, path, selection, driver, settings, replace=replace, dry_run=dry_run)
         return
     writer = session.secret_writer()
     secret = f"holdfast/{cluster}/{'backup' if kubeconfig else transport}"
@@ -190,12 +221,105 @@ def init(
         else:
             with spinner("storing the credentials"):
                 _store_certificate(cluster, writer, secret, surveyed[0].run, replace=replace)
-    value = {"cluster": spec, "file": str(path), "secret": getattr(spec.transport, "credentials", secret)}
+    _write_new_file(session, spec, path, access, surveyed, replace=replace, dry_run=dry_run)
+
+
+def _write_new_file(
+    session: Session,
+    spec: "ClusterSpec",
+    path: Path,
+    access: str,
+    hosts: Sequence[_InspectedHost],
+    *,
+    replace: bool,
+    dry_run: bool,
+) -> None:
+    """Write the cluster file, and print the next steps. `access` says how Holdfast gets to the hosts."""
+    from holdfast.cli.files.spec_folder import write_spec
+
+    value = {"cluster": spec, "file": str(path), "secret": getattr(spec.transport, "credentials", "")}
     if dry_run:
         print_result(value | {"dry_run": True}, lambda: _preview(spec, path, access), as_json=session.as_json)
         return
-    write_spec(write, spec, replace=replace)
-    print_result(value, lambda: _view(spec, path, access, is_blank=_are_blank(surveyed)), as_json=session.as_json)
+    write_spec(path.parent, spec, replace=replace)
+    lines = _view(spec, path, access, is_blank=_are_blank(hosts), count=len(hosts))
+    print_result(value, lambda: lines, as_json=session.as_json)
+
+
+def _init_over_ssm(
+    session: Session,
+    path: Path,
+    selection: Selection,
+    driver: str,
+    settings: Mapping[str, object],
+    *,
+    replace: bool,
+    dry_run: bool,
+) -> None:
+    driver, hosts, workers = _inspect_over_ssm(session, path, selection, driver, {})
+    _check_control_plane(driver, hosts or workers, may_be_blank=True, option="--ssm")
+    if workers:
+        print_note(f"note: backups leave out the workers: {summarize(each.name for each in workers)}")
+    machines = {"tags": selection.tags} if selection.tags else {"nodes": _ssm_nodes(hosts, {})}
+    spec = _spec(path, {"id": path.stem, "driver": driver, "transport": {"kind": "ssm", **machines}, **settings})
+    access = "Holdfast will run its commands through Systems Manager, so it has stored no key"
+    _write_new_file(session, spec, path, access, hosts, replace=replace, dry_run=dry_run)
+
+
+def _update_over_ssm(context: typer.Context, path: Path, selection: Selection, *, dry_run: bool) -> None:
+    from holdfast.cli.files.node_list import with_node_list, with_transport
+
+    session = session_of(context)
+    path, text, before = _read_for_update(context, path)
+    if before.objects_only or before.transport.hosted_namespace:
+        raise typer.BadParameter(f"--update needs a cluster with nodes of its own, not {before.id}", ctx=context)
+    route, listed = _ssm_route(before), before.transport.instances
+    _, hosts, workers = _inspect_over_ssm(session, path, selection, before.driver, route)
+    adds_workers = not hosts and bool(selection.instances and listed)
+    if not adds_workers:
+        _check_control_plane(before.driver, hosts or workers, may_be_blank=True, is_update=bool(hosts), option="--ssm")
+    nodes = _ssm_nodes([*hosts, *workers], listed)
+    if adds_workers:
+        kept = [{"name": name, "instance": instance} for name, instance in listed.items()]
+        nodes = [*kept, *(node for node in nodes if node not in kept)]
+    if selection.instances and listed:
+        text = with_node_list(text, str(path), nodes)
+    else:
+        machines = {"tags": selection.tags} if selection.tags else {"nodes": nodes}
+        text = with_transport(text, str(path), {"kind": "ssm", **machines, **route})
+    if dropped := [each.name for each in before.transport.listed_workers]:
+        print_note(f"warning: the file no longer lists the workers that were reached over SSH: {summarize(dropped)}")
+    _write_updated_file(session, before, path, text, is_blank=bool(hosts) and _are_blank(hosts), dry_run=dry_run)
+
+
+def _inspect_over_ssm(
+    session: Session, path: Path, selection: Selection, driver: str, route: Mapping[str, object]
+) -> tuple[str, list[_InspectedHost], list[_InspectedHost]]:
+    """Return the distribution, the hosts for the control plane, and the workers."""
+    from holdfast.planning.restores.hosts.joined import is_joined_worker
+
+    nodes = [{"name": instance, "instance": instance} for instance in selection.instances]
+    machines = {"tags": selection.tags} if selection.tags else {"nodes": nodes}
+    unchecked = _spec(path, {"id": path.stem, "driver": "other", "transport": {"kind": "ssm", **machines, **route}})
+    shells = open_shells(session, cast("SsmTransport", unchecked.transport))
+    driver, hosts = _inspect(shells, driver, may_have_workers=True)
+    workers = [each for each in hosts if is_joined_worker(each.survey)]
+    return driver, [each for each in hosts if each not in workers], workers
+
+
+def _ssm_nodes(hosts: Sequence[_InspectedHost], listed: Mapping[str, str]) -> list[dict[str, str]]:
+    """Return the hosts' entries for the cluster file. The instances that are `listed` there keep their names."""
+    from holdfast.engine.registry.new_cluster import node_name
+
+    names = {instance: name for name, instance in listed.items()}
+    return [
+        {"name": names.get(each.name) or node_name(each.host, each.survey), "instance": each.name} for each in hosts
+    ]
+
+
+def _ssm_route(spec: "ClusterSpec") -> dict[str, object]:
+    """Return the transport's `region` and `role`, which an update keeps."""
+    return spec.transport.model_dump(mode="json", include={"region", "role"}, exclude_defaults=True)
 
 
 @dataclass(frozen=True)
@@ -264,25 +388,16 @@ def _own_ssh_node(surveyed: _SurveyedHost, all_hosts: Sequence[_SurveyedHost]) -
 def _update_nodes(
     context: typer.Context, path: Path, names: Sequence[str], options: Sequence[str], *, dry_run: bool
 ) -> None:
-    from holdfast.cli.files.cluster_hints import CLUSTER
-    from holdfast.cli.files.node_list import replace_file, with_node_list, with_worker_list
-    from holdfast.cli.files.spec_file import parse_cluster_spec
-    from holdfast.cli.files.spec_folder import spec_text
-    from holdfast.cli.files.spec_source import read_source
-    from holdfast.engine.registry.etcd_client import known_transport
+    from holdfast.cli.files.node_list import with_node_list, with_worker_list
     from holdfast.engine.registry.listed_workers import is_worker, merged_workers
     from holdfast.engine.registry.new_cluster import authorize_key, existing_key, new_key, ssh_node
     from holdfast.models.cluster import SshTransport
 
     session, cluster = session_of(context), path.stem
-    path = next((each for each in (path, path.with_suffix(".yml")) if each.exists()), path)
-    text = read_source(path, CLUSTER)[1] if path.exists() else spec_text(session.services.clusters.get(cluster))
-    before = parse_cluster_spec(text, str(path))
+    path, text, before = _read_for_update(context, path)
     transport = before.transport
-    if not isinstance(transport, SshTransport) or before.id != cluster:
-        raise typer.BadParameter(
-            f"--update needs {cluster} over ssh, not {before.id} over {transport.kind}", ctx=context
-        )
+    if not isinstance(transport, SshTransport):
+        raise typer.BadParameter(f"--update --ssh needs {cluster} over ssh, not over {transport.kind}", ctx=context)
     key, is_new_key = None, False
     if not transport.own_ssh:
         stored = none_on("secret_not_found", lambda: session.services.credentials.ssh_key(transport.credentials))
@@ -318,16 +433,46 @@ def _update_nodes(
         except HoldfastError as error:
             _warn_of_worker(before, each.name, each.address.host, error)
     text = with_worker_list(text, str(path), merged_workers(transport, nodes, added))
+    if key and is_new_key and not dry_run:
+        session.secret_writer().put(transport.credentials, key.secret(), replace=False)
+        print_note(f"the secret {transport.credentials} was missing, so these hosts got a new key")
+    _write_updated_file(session, before, path, text, is_blank=bool(servers) and _are_blank(servers), dry_run=dry_run)
+
+
+def _read_for_update(context: typer.Context, path: Path) -> "tuple[Path, str, ClusterSpec]":
+    """Return the cluster's file, its text and its content. Without a file, the registered cluster supplies the text."""
+    from holdfast.cli.files.cluster_hints import CLUSTER
+    from holdfast.cli.files.spec_file import parse_cluster_spec
+    from holdfast.cli.files.spec_folder import spec_text
+    from holdfast.cli.files.spec_source import read_source
+
+    clusters, cluster = session_of(context).services.clusters, path.stem
+    path = next((each for each in (path, path.with_suffix(".yml")) if each.exists()), path)
+    text = read_source(path, CLUSTER)[1] if path.exists() else spec_text(clusters.get(cluster))
+    before = parse_cluster_spec(text, str(path))
+    if before.id != cluster:
+        raise typer.BadParameter(f"--update needs the file of {cluster}, but {path} has {before.id}", ctx=context)
+    return path, text, before
+
+
+def _write_updated_file(
+    session: Session, before: "ClusterSpec", path: Path, text: str, *, is_blank: bool, dry_run: bool
+) -> None:
+    from holdfast.cli.files.node_list import replace_file
+    from holdfast.cli.files.spec_file import parse_cluster_spec
+    from holdfast.engine.registry.etcd_client import known_transport
+
     spec = parse_cluster_spec(text, str(path))
     if not dry_run:
-        if key and is_new_key:
-            session.secret_writer().put(transport.credentials, key.secret(), replace=False)
-            print_note(f"the secret {transport.credentials} was missing, so these hosts got a new key")
         replace_file(path, text)
-    value = {"cluster": spec, "file": str(path), "secret": transport.credentials, "dry_run": dry_run}
-    registered = known_transport(session.services.clusters, cluster) or transport  # the file may be ahead of it
+    value = {
+        "cluster": spec,
+        "file": str(path),
+        "secret": getattr(spec.transport, "credentials", ""),
+        "dry_run": dry_run,
+    }
+    registered = known_transport(session.services.clusters, spec.id) or before.transport  # the file may be ahead of it
     is_move = set(registered.addresses).isdisjoint(spec.transport.addresses)
-    is_blank = bool(servers) and _are_blank(servers)
     lines = _update_view(before, spec, path, is_move=is_move, is_blank=is_blank, dry_run=dry_run)
     print_result(value, lambda: lines, as_json=session.as_json)
 
@@ -339,9 +484,10 @@ def _update_view(
     from holdfast.planning.restores.checks.advised_restore import advised_restore
 
     old, new = before.transport, spec.transport
-    change = f"{path}: {join_all(new.node_names)}"
-    if old.node_names != new.node_names:
-        change += f", in place of {join_all(old.node_names)}"
+    old_names, new_names = old.node_names or old.addresses, new.node_names or new.addresses
+    change = f"{path}: {join_all(new_names)}"
+    if old_names != new_names:
+        change += f", in place of {join_all(old_names)}"
     elif old.addresses != new.addresses:
         change += f", now at {join_all(new.addresses)}"
     if new.listed_workers:
@@ -377,7 +523,7 @@ def _survey_for_update(
                 raise
             _warn_of_worker(spec, name, settings.get("hostname", name), error)
         else:
-            surveyed.append(_SurveyedHost(name, address, host, survey, run))
+            surveyed.append(_SurveyedHost(name, host, survey, run, address))
     return surveyed
 
 
@@ -393,24 +539,38 @@ def _survey(
     context: typer.Context, names: Sequence[str], driver: str, options: Sequence[str], *, may_be_blank: bool = False
 ) -> tuple[str, tuple[_SurveyedHost, ...]]:
     """Log in and survey the hosts, and detect the distribution if the user did not specify one."""
-    from holdfast.engine.registry.new_cluster import driver_for, read_host, survey_host
     from holdfast.transports.own_ssh import own_ssh
 
     ssh = context.with_resource(own_ssh(names, options))
     any_route = bool(session_of(context).options.data)
-    addresses = [destination(name, ssh.settings(name), any_route=any_route) for name in names]
-    shells = {name: open_shell(ssh, name) for name in names}
-    with spinner(f"inspecting {plural(len(names), 'host')}"):
-        hosts = [read_host(name, run) for name, run in shells.items()]
-        driver = driver or driver_for(hosts)
-        surveys = [survey_host(name, driver, run, check=False) for name, run in shells.items()]
-    surveyed = tuple(map(_SurveyedHost, names, addresses, hosts, surveys, shells.values()))
+    addresses = {name: destination(name, ssh.settings(name), any_route=any_route) for name in names}
+    driver, hosts = _inspect({name: open_shell(ssh, name) for name in names}, driver)
+    surveyed = tuple(_SurveyedHost(each.name, each.host, each.survey, each.run, addresses[each.name]) for each in hosts)
     _check_control_plane(driver, surveyed, may_be_blank=may_be_blank)
     return driver, surveyed
 
 
+def _inspect(
+    shells: Mapping[str, Callable[[str], bytes]], driver: str, *, may_have_workers: bool = False
+) -> tuple[str, list[_InspectedHost]]:
+    """Survey the hosts, and detect the distribution unless `driver` names it. Workers do not show a distribution."""
+    from holdfast.engine.registry.new_cluster import driver_for, read_host, survey_host
+
+    with spinner(f"inspecting {plural(len(shells), 'host')}"):
+        hosts = [read_host(name, run) for name, run in shells.items()]
+        servers = [host for host in hosts if host.drivers or not may_have_workers]
+        driver = driver or driver_for(servers or hosts)
+        surveys = [survey_host(name, driver, run, check=False) for name, run in shells.items()]
+    return driver, list(map(_InspectedHost, shells, hosts, surveys, shells.values()))
+
+
 def _check_control_plane(
-    driver: str, surveyed: Sequence[_SurveyedHost], *, may_be_blank: bool, is_update: bool = False
+    driver: str,
+    surveyed: Sequence[_InspectedHost],
+    *,
+    may_be_blank: bool,
+    is_update: bool = False,
+    option: str = "--ssh",
 ) -> None:
     """Raise PermanentError `no_etcd_here` unless the hosts are a control plane.
 
@@ -439,11 +599,11 @@ def _check_control_plane(
     with spinner("listing etcd's members"):
         omitted = omitted_members(surveys, driver, shells)
     if omitted:
-        warning = f"warning: etcd also has members on {join_all(omitted)}. A restore needs them: name them after --ssh."
-        print_note(warning)
+        names = join_all(omitted)
+        print_note(f"warning: etcd also has members on {names}. A restore needs them: name them after {option}.")
 
 
-def _are_blank(surveyed: Sequence[_SurveyedHost]) -> bool:
+def _are_blank(surveyed: Sequence[_InspectedHost]) -> bool:
     return not any(each.survey.etcd or each.survey.apiserver for each in surveyed)
 
 
@@ -555,14 +715,13 @@ def _preview(spec: "ClusterSpec", path: Path, access: str) -> Iterator[str]:
     yield NOTHING_CHANGED
 
 
-def _view(spec: "ClusterSpec", path: Path, access: str, *, is_blank: bool = False) -> Iterator[str]:
+def _view(spec: "ClusterSpec", path: Path, access: str, *, is_blank: bool, count: int) -> Iterator[str]:
     from holdfast.distributions import distribution_of
     from holdfast.planning.text.import_command import import_command
 
-    count = len(spec.transport.addresses)
     yield f"wrote {path}: {spec.driver}, {count} control-plane node{'s' * (count != 1)} over {spec.transport.kind}"
     yield access
-    if not spec.transport.uses_own_ssh:
+    if not spec.transport.uses_own_ssh and spec.transport.kind != "ssm":
         yield f"Holdfast connects to {', '.join(spec.transport.addresses)}; to use other addresses, edit {path}"
     yield "Next:"
     yield f"  holdfast cluster apply -f {path}"

@@ -1,4 +1,4 @@
-"""Replace the nodes or the workers in a cluster file, and leave the rest of its text as it is."""
+"""Replace the nodes, the workers or the transport in a cluster file, and leave the rest of its text as it is."""
 
 import json
 import re
@@ -46,19 +46,41 @@ def with_worker_list(text: str, name: str, workers: Sequence[Mapping[str, object
     return updated
 
 
-def _transport_and_nodes(text: str, name: str) -> tuple[yaml.MappingNode, yaml.SequenceNode]:
+def with_transport(text: str, name: str, fields: Mapping[str, object]) -> str:
+    """Return the text with another `transport`. Raises the same errors as `with_node_list`."""
+    old = _transport(text)
+    if not isinstance(old, yaml.MappingNode):
+        raise _not_updatable(name, "transport is not a plain mapping")
+    new = json.dumps(fields)
+    if not old.flow_style:
+        indent = ("\r\n" if "\r\n" in text else "\n") + " " * old.start_mark.column
+        new = indent.join(yaml.safe_dump(dict(fields), sort_keys=False).splitlines())
+    updated = text[: old.start_mark.index] + new + text[len(text[: _end(old)].rstrip()) :]
+    parse_cluster_spec(updated, name)
+    return updated
+
+
+def _transport(text: str) -> yaml.Node | None:
     try:
         root = yaml.compose(text, yaml.SafeLoader)
-        transport = _value(_value(root, "cluster") or root, "transport")  # `cluster show` wraps the fields
     except yaml.YAMLError:
-        transport = None
+        return None
+    return _value(_value(root, "cluster") or root, "transport")  # `cluster show` wraps the fields
+
+
+def _not_updatable(name: str, reason: str) -> InvalidInputError:
+    return InvalidInputError(
+        "cluster_spec_invalid",
+        f"{name}: {reason} in a single document, so it cannot be updated",
+        hint="Move the file away and run the command again, which then starts from the registered cluster.",
+    )
+
+
+def _transport_and_nodes(text: str, name: str) -> tuple[yaml.MappingNode, yaml.SequenceNode]:
+    transport = _transport(text)
     nodes = _value(transport, "nodes")
     if not (isinstance(transport, yaml.MappingNode) and isinstance(nodes, yaml.SequenceNode)):
-        raise InvalidInputError(
-            "cluster_spec_invalid",
-            f"{name}: transport.nodes is not a plain list in a single document, so it cannot be updated",
-            hint="Move the file away and run the command again, which then starts from the registered cluster.",
-        )
+        raise _not_updatable(name, "transport.nodes is not a plain list")
     return transport, nodes
 
 

@@ -18,7 +18,7 @@ from holdfast.engine.catalogue.last_plan import known_cluster
 from holdfast.engine.nodes.node_facts import NodeReports, inspect_nodes
 from holdfast.engine.services import Services
 from holdfast.errors import HoldfastError, PermanentError, RefusedError, TransientError
-from holdfast.models.cluster import ClusterSpec
+from holdfast.models.cluster import ClusterSpec, Transport
 from holdfast.models.etcd import EndpointFailure
 from holdfast.models.plan import Finding
 from holdfast.models.restore import ChangeRequest
@@ -211,21 +211,26 @@ def survey_for_change(request: ChangeRequest) -> MachineSurvey:
 
 
 def list_tagged(services: Services, spec: ClusterSpec) -> tuple[TaggedInstance, ...]:
+    return _list_tagged(services, spec.transport)
+
+
+def _list_tagged(services: Services, transport: Transport) -> tuple[TaggedInstance, ...]:
     """Services that predate `region` and `role` take only the tags."""
-    tags, route = spec.transport.open_tags, spec.transport.aws_route
+    tags, route = transport.open_tags, transport.aws_route
     return services.tagged_instances(tags, *route) if any(route) else services.tagged_instances(tags)
 
 
 def _candidates(services: Services, spec: ClusterSpec, known: KnownCluster) -> tuple[dict[str, str], tuple[str, ...]]:
     """Return the tagged and the known machines by node, and the names of the former."""
-    tagged = _tagged(services, spec, known)
+    tagged = tagged_candidates(services, spec.transport, known)
     candidates, listed = name_machines(tagged, known), {each.instance for each in tagged}
     return candidates, tuple(node for node, instance in candidates.items() if instance in listed)
 
 
-def _tagged(services: Services, spec: ClusterSpec, known: KnownCluster) -> list[TaggedInstance]:
-    tagged = without_retired(list_tagged(services, spec), known, services.clock())
-    tags = describe_tags(spec.transport.open_tags)
+def tagged_candidates(services: Services, transport: Transport, known: KnownCluster) -> list[TaggedInstance]:
+    """List the machines with the tags. Raises PermanentError `ssm_tags_match_nothing` or `ssm_tags_match_too_many`."""
+    tagged = without_retired(_list_tagged(services, transport), known, services.clock())
+    tags = describe_tags(transport.open_tags)
     if not tagged:
         last = describe_instances(known.instances)
         raise PermanentError(

@@ -191,10 +191,14 @@ def revoke_key(ssh_target: str, user: str, key: NewKey, run: ScriptRunner) -> No
     _script_output(ssh_target, run(_program(Command(node.script("allow_key"), values))))
 
 
+def node_name(host: Host, survey: NodeSurvey) -> str:
+    """Return the host's name in the cluster's file."""
+    return (survey.node_name or host.hostname).lower()
+
+
 def ssh_node(host: Host, survey: NodeSurvey, address: str, port: int) -> Mapping[str, object]:
     """Return the host's entry for the cluster's file."""
-    name = (survey.node_name or host.hostname).lower()
-    return {"name": name, "host": address, "port": port, "host_keys": list(host.host_keys)}
+    return {"name": node_name(host, survey), "host": address, "port": port, "host_keys": list(host.host_keys)}
 
 
 def etcd_endpoints(surveys: Sequence[NodeSurvey]) -> list[str]:

@@ -24,6 +24,11 @@ def with_update_advice(
         elif each.code == "nodes_missing" and transport.machine_tags:
             text = each.text.replace("are not in the cluster file", "were not found by their tags")
             yield warn(each.code, text, "Check their tags and agents: aws ssm describe-instance-information")
+        elif each.code == "nodes_missing" and transport.instances:
+            command = f"holdfast cluster init {spec.id} --update --ssm {' '.join(transport.addresses)} NEW"
+            yield warn(
+                each.code, each.text, f"Put their ids in place of NEW, and omit any machine that is gone: {command}"
+            )
         elif each.code == "endpoint_failed" and isinstance(transport, SshTransport) and _may_be_stale(surveys, facts):
             command = _update_command(spec.id, transport, surveys, facts)
             hint = f"{each.hint} etcd has no member of that name. If the machine was retired or replaced: {command}"

@@ -11,7 +11,9 @@ from holdfast.errors import HoldfastError
 from holdfast.models.cluster import ClusterSpec
 from holdfast.models.data_copy import DataCopy
 from holdfast.models.health import CureCommand, Diagnosis
+from holdfast.models.tags import describe_tags
 from holdfast.planning.continuous.unsigned_end import UnsignedEnd
+from holdfast.planning.installation.managed_nodes import ACCESS_TAG
 from holdfast.planning.naming import parse_backup_id
 from holdfast.planning.restores.checks.advised_restore import advised_restore
 from holdfast.planning.restores.hosts.workers import (
@@ -31,7 +33,10 @@ _MAX_NAMES = 5
 
 @dataclass(frozen=True)
 class LostCluster:
-    """`backup` has the cluster's machines, and `newest` is the copy that a restore would use."""
+    """`backup` has the cluster's machines, and `newest` is the copy that a restore would use.
+
+    `folder` has the cluster file, unless it is in the current one.
+    """
 
     spec: ClusterSpec
     planner: Planner
@@ -39,6 +44,7 @@ class LostCluster:
     newest: DataCopy | None
     now: datetime
     unsigned: UnsignedEnd | None = None
+    folder: str = ""
 
     @property
     def recoverable(self) -> str:
@@ -69,10 +75,11 @@ class LostCluster:
 
     def commands(self, machines: Sequence[str], ssh_options: Sequence[str] = ()) -> tuple[str, ...]:
         """Return the commands that restore the cluster onto these machines."""
-        listing = update_commands(self.spec, machines, self.workers, ssh_options)
-        apply = f"holdfast cluster apply --replace -f {self.spec.id}.yaml"
+        if self.spec.transport.kind == "ssm":  # the user has named them for SSH, or not at all
+            machines = [_NEW]
+        listing = update_commands(self.spec, machines, self.workers, ssh_options, self.folder)
         imports = () if self.newest else (f"holdfast backup import {self.spec.id} SNAPSHOT --wait",)
-        return (*(listing or (apply,)), *imports, advised_restore(self.spec.id, new_hosts=True))
+        return (*listing, *imports, advised_restore(self.spec.id, new_hosts=True))
 
 
 def with_way_back(error: HoldfastError, lost: LostCluster) -> HoldfastError:
@@ -92,8 +99,10 @@ def with_way_back(error: HoldfastError, lost: LostCluster) -> HoldfastError:
 def way_back(lost: LostCluster, listed_workers: Sequence[str] = ()) -> tuple[str, ...]:
     """Return the lines that lead onto new machines. `listed_workers` are named again, because they need a new key."""
     spec = lost.spec
-    if not spec.transport.ssh_user:
-        how = "Put them into the cluster file, or give them its tags. Then run:"
+    if tags := spec.transport.machine_tags:
+        how = f"Register them with Systems Manager, with the tags {describe_tags(tags)} and {ACCESS_TAG}. Then run:"
+    elif not spec.transport.ssh_user:
+        how = f"Register them with Systems Manager, and put their instance ids in place of {_NEW}:"
     elif lost.workers or listed_workers:
         how = f"Put their SSH addresses in place of {_NEW}, and keep the workers after it:"
     else:

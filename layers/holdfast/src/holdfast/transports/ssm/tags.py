@@ -1,8 +1,9 @@
-"""Find managed nodes by their tags. Systems Manager omits stopped and terminated instances.
+"""Find managed nodes by their tags or ids. Systems Manager omits stopped and terminated instances.
 
 https://docs.aws.amazon.com/systems-manager/latest/APIReference/API_DescribeInstanceInformation.html
 """
 
+from collections.abc import Sequence
 from typing import Any
 
 from botocore.exceptions import ClientError
@@ -44,6 +45,15 @@ def tagged_instances(client: Any, tags: Tags) -> tuple[TaggedInstance, ...]:
                 query.read_page()
         rarest, *others = sorted(queries, key=lambda each: not each.is_complete)
         return tuple(rarest.found[name] for name in sorted(rarest.found) if all(each.finds(name) for each in others))
+
+
+def listed_instances(client: Any, instances: Sequence[str]) -> tuple[TaggedInstance, ...]:
+    """Return those of the instances that are managed nodes, in their order."""
+    request = {"Filters": [{"Key": "InstanceIds", "Values": list(instances)}], "MaxResults": _PAGE}
+    with translate_errors("list the machines", _DENIED_HINT):
+        pages = client.get_paginator("describe_instance_information").paginate(**request)
+        found = {each["InstanceId"]: _instance(each) for page in pages for each in page["InstanceInformationList"]}
+    return tuple(found[instance] for instance in instances if instance in found)
 
 
 def _combined(client: Any, tags: Tags) -> _Query | None:

@@ -3,6 +3,7 @@
 Holdfast logs in only to machines that the user has listed, so an address from a backup is only ever printed.
 """
 
+import posixpath
 import shlex
 from collections.abc import Iterable, Mapping, Sequence
 
@@ -84,15 +85,32 @@ def unlisted_workers(spec: ClusterSpec, workers: Mapping[str, str], *, with_node
 
 
 def update_commands(
-    spec: ClusterSpec, machines: Sequence[str], workers: Mapping[str, str], ssh_options: Sequence[str] = ()
+    spec: ClusterSpec,
+    machines: Sequence[str],
+    workers: Mapping[str, str],
+    ssh_options: Sequence[str] = (),
+    folder: str = "",
 ) -> tuple[str, ...]:
-    """Return the commands that put new `machines` and the workers into the cluster file, or none if it has no SSH."""
+    """Return the commands that put new `machines` and the workers into the cluster file, which is in `folder`.
+
+    There are none if the file cannot list them: only SSH reaches workers, and tags need no list.
+    """
     transport = spec.transport
-    if not transport.ssh_user:
+    if transport.ssh_user:
+        room = MAX_WORKERS - len(transport.listed_workers)
+        addresses = list(workers.values())[:room]
+        hosts = (*ssh_options, "--ssh", *machines, *(f"{transport.ssh_user}@{address}" for address in addresses))
+    elif machines and transport.instances and not transport.machine_tags:
+        hosts = ("--ssm", *machines)
+    else:
         return ()
-    room = MAX_WORKERS - len(transport.listed_workers)
-    targets = (*machines, *(f"{transport.ssh_user}@{address}" for address in list(workers.values())[:room]))
+    write = ("--write", folder) if folder else ()
     return (
-        shlex.join(("holdfast", "cluster", "init", spec.id, "--update", *ssh_options, "--ssh", *targets)),
-        f"holdfast cluster apply{' --replace' if machines else ''} -f {spec.id}.yaml",
+        shlex.join(("holdfast", "cluster", "init", spec.id, "--update", *write, *hosts)),
+        apply_command(spec.id, folder, replace=bool(machines)),
     )
+
+
+def apply_command(cluster_id: str, folder: str = "", *, replace: bool = False) -> str:
+    file = posixpath.join(folder, f"{cluster_id}.yaml")
+    return f"holdfast cluster apply{' --replace' if replace else ''} -f {shlex.quote(file)}"
