@@ -6,11 +6,11 @@ from typing import Any
 import pytest
 
 from builders.fault_proxy import HttpFault, fault_proxy
-from builders.s3_server import SESSION, new_bucket
+from builders.s3_server import SESSION, client_of, new_bucket
 from builders.stores import server_tls, storage, stores
 from holdfast.errors import PermanentError
 from holdfast.local.pki import issue_ca
-from holdfast.models.storage import StoreKeys
+from holdfast.models.storage import StorageSpec, StoreKeys
 from holdfast.models.store import StoreFacts
 from holdfast.planning.installation.store_findings import store_findings
 from holdfast.storage.s3_probing import S3Probe
@@ -102,6 +102,14 @@ def test_wrong_region_is_reported_with_the_buckets_region(s3_url: str, bucket: s
     assert codes(facts) == ["storage_wrong_region"]
     assert facts.error is not None
     assert "eu-west-3" in facts.error.message
+
+
+def test_nothing_is_written_to_the_stacks_own_bucket(s3_url: str) -> None:
+    client, s3_stores = client_of(s3_url), S3Stores(SESSION, lambda name: pytest.fail(name), endpoint_url=s3_url)
+    bucket = new_bucket(client, versioned=True)
+    facts = S3Probe(s3_stores, {"snapshots": bucket}, s3_stores.kms_client).look("lab", StorageSpec(), "snapshots", "c")
+    assert (facts.tried, facts.versioning, facts.listing) == (False, "on", None)
+    assert "Versions" not in client.list_object_versions(Bucket=bucket)
 
 
 def test_redirect_without_a_region_is_reported_and_not_followed(s3_url: str, bucket: str) -> None:

@@ -15,6 +15,7 @@ from holdfast.engine.catalogue.catalog import find_backup, list_backups, load_ma
 from holdfast.engine.catalogue.standing import standings_of
 from holdfast.engine.catalogue.uploads import remove_uploads
 from holdfast.engine.nodes.stop_node_steps import stop_node_steps
+from holdfast.engine.optional_services import has_data_folder
 from holdfast.engine.remote_diagnosis import with_verdict
 from holdfast.engine.restore.inspection.diagnosis import diagnose_cluster
 from holdfast.engine.run_spec import pin_run_storage, spec_of_run
@@ -27,12 +28,14 @@ from holdfast.models.run import (
     UNKNOWN_CLUSTER,
     BackupRequest,
     BackupRun,
+    ErrorInfo,
     FailedEvent,
     Figures,
     Outcome,
     Progress,
     StatusChangeEvent,
 )
+from holdfast.planning.installation.stack_reach import hint_with_ways_out
 from holdfast.planning.lifecycle.data_loss import loss_finding
 from holdfast.planning.lifecycle.rewinds import find_rewinds, rewind_findings
 from holdfast.planning.lifecycle.standing import is_verified
@@ -138,6 +141,7 @@ def fail(services: Services, event: FailedEvent) -> Outcome:
     if run:
         with suppress(HoldfastError):  # report the failure anyway
             pin_run_storage(services, run)
+        error = _with_ways_out(services, run, error)
     outcome = Outcome(
         run_id=event.run_id,
         cluster_id=run.cluster_id if run else UNKNOWN_CLUSTER,
@@ -153,6 +157,17 @@ def fail(services: Services, event: FailedEvent) -> Outcome:
         warnings=_clean_up(services, run) if run else (),
     )
     return _conclude(services, outcome)
+
+
+def _with_ways_out(services: Services, run: BackupRun, error: ErrorInfo) -> ErrorInfo:
+    """On a stack, a cluster that does not respond may only be out of the functions' reach."""
+    if has_data_folder(services):
+        return error
+    try:
+        spec = spec_of_run(services, run)
+    except HoldfastError:  # report the failure anyway
+        return error
+    return error.model_copy(update={"hint": hint_with_ways_out(spec, error.code, error.hint)})
 
 
 def stop(services: Services, event: StatusChangeEvent) -> Outcome:

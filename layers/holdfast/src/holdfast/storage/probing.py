@@ -5,7 +5,7 @@ recorded in the facts, not raised.
 
 `cluster check` reads the bucket's configuration. Then it writes, uploads, reads and deletes test objects below
 `<cluster>/check/`, through the adapters that backups use. It uses the storage's role or access keys, or else your own
-permissions.
+permissions. It only reads a stack's own buckets.
 """
 
 from typing import Protocol

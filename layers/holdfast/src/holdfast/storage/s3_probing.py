@@ -32,7 +32,11 @@ _NOT_CONFIGURED = frozenset(
 
 
 class S3Probe:
-    """The StoreProbe for S3. `default_buckets` are the stack's own buckets; `kms` creates a KMS client."""
+    """The StoreProbe for S3. `default_buckets` are the stack's own buckets; `kms` creates a KMS client.
+
+    Nothing is written to those buckets. Their policies let nobody remove a probe, and the caller's access would prove
+    nothing about that of the functions.
+    """
 
     def __init__(
         self, stores: S3Stores, default_buckets: dict[Side, str], kms: Callable[[StorageSpec, Side], Any]
@@ -43,7 +47,8 @@ class S3Probe:
         bucket = spec.bucket_of(side) or self._default_buckets[side]
         probe_key = f"{spec.folder_of(side)}/{cluster_id}/check/{check_id}".lstrip("/")
         check = _BucketCheck(self._stores, bucket, spec, side, probe_key)
-        facts = StoreFacts(side=side, bucket=bucket).model_copy(update=check.run())
+        is_stacks_own = spec.endpoint is None and bucket in self._default_buckets.values()
+        facts = StoreFacts(side=side, bucket=bucket).model_copy(update=check.run(may_write=not is_stacks_own))
         return facts.model_copy(update=self._key_facts(spec, side, facts))
 
     def _key_facts(self, spec: StorageSpec, side: Side, facts: StoreFacts) -> dict[str, Any]:
@@ -79,13 +84,13 @@ class _BucketCheck:
         self._denied: list[str] = []
         self._written: list[str] = []
 
-    def run(self) -> dict[str, Any]:
+    def run(self, *, may_write: bool) -> dict[str, Any]:
         self._check_bucket()
         if "error" not in self._facts:
             self._read_configuration()
             self._facts["listing"] = _try(lambda: next(self._store.bucket.list(self._probe_key), None))
             # Skip the write tests if the bucket has a default retention: it would lock the probe just like a backup.
-            if not self._facts.get("default_lock"):
+            if may_write and not self._facts.get("default_lock"):
                 self._test_writes()
         return {**self._facts, "denied": tuple(self._denied)}
 

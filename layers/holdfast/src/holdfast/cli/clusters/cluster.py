@@ -237,18 +237,17 @@ def show(context: typer.Context, cluster: ClusterArgument) -> None:
 def check(context: typer.Context, cluster: ClusterArgument) -> None:
     """Check members and nodes, and show what would block a backup.
 
-    Exit code 3 if a backup would be refused.
+    On a stack, also checks that its functions reach the nodes. Exit code 3 if a backup would be refused.
     """
     from holdfast.cli.clusters.check_view import check_view, wait_indicator
     from holdfast.distributions import distribution_of
-    from holdfast.engine.nodes.check import check_cluster
-    from holdfast.engine.nodes.roles import role_findings
+    from holdfast.engine.nodes.check import check_cluster, check_with_stack
 
     session = session_of(context)
     spec = session.services.clusters.get(resolve_cluster(session, cluster))
+    run_check = check_cluster if session.options.data else check_with_stack
     with wait_indicator() as wait:
-        report = check_cluster(session.services, spec, f"check-{secrets.token_hex(6)}", wait=wait)
-        report = report.model_copy(update={"findings": (*role_findings(session.services, [spec]), *report.findings)})
+        report = run_check(session.services, spec, f"check-{secrets.token_hex(6)}", wait=wait)
     rows = distribution_of(spec.driver).extra_rows(report.nodes) if report.nodes else ()
     print_result({"check": report}, lambda: check_view(report, rows), as_json=session.as_json)
     if report.refused:

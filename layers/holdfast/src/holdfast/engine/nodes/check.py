@@ -10,6 +10,7 @@ from holdfast.engine.catalogue.signing import signing_findings
 from holdfast.engine.nodes.machines import find_machines
 from holdfast.engine.nodes.observe import ClusterObservation, etcd_of, node_transport
 from holdfast.engine.nodes.rehearsal import observe_and_rehearse
+from holdfast.engine.nodes.roles import reach_finding
 from holdfast.engine.nodes.snapshot_stream import StreamError, can_stream, snapshot_stream
 from holdfast.engine.nodes.store_route import route_findings
 from holdfast.engine.services import Services
@@ -69,6 +70,20 @@ def check_cluster(
         last_findings = route_findings(services, spec, transport, observed, check_id, wait)
         last_findings += _stream_findings(services, spec, transport, observed)
     return result.model_copy(update={"findings": (*result.findings, *last_findings)})
+
+
+def check_with_stack(
+    services: Services, spec: ClusterSpec, check_id: str, *, wait: Callable[[Pending], None]
+) -> ClusterCheck:
+    """Like `check_cluster`, and have the stack's functions try their own route to the cluster."""
+    try:
+        result = check_cluster(services, spec, check_id, wait=wait)
+    except HoldfastError as error:
+        reach = reach_finding(services, spec)
+        if reach.hint != error.hint:
+            error.hint = f"{error.hint}\nThat was your own access. Separately, {reach.text}. {reach.hint}".strip()
+        raise
+    return result.model_copy(update={"findings": (reach_finding(services, spec), *result.findings)})
 
 
 def _sqlite_findings(spec: ClusterSpec, observed: ClusterObservation) -> tuple[Finding, ...]:

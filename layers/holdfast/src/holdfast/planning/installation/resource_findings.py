@@ -9,6 +9,7 @@ from holdfast.models.plan import Finding, info, refuse, warn
 from holdfast.planning.installation.bucket_policy import policy_weaknesses
 from holdfast.planning.installation.demand import COMMON_SERVICES, cluster_demand
 from holdfast.planning.installation.network_routes import SERVICES, UnreachableService, unreachable_services
+from holdfast.planning.installation.stack_reach import private_address_findings
 from holdfast.planning.text.name_lists import summarize
 
 # A new stack's alarms may fire for this long because they have no data yet.
@@ -27,6 +28,8 @@ def resource_findings(
         yield from _versioning(bucket)
         yield from _policy(bucket, facts, facts.stack)
     yield from _routes(facts, _required_services(facts.stack, specs))
+    if not facts.stack.parameters.get("SubnetIds"):
+        yield from private_address_findings(specs)
     yield from _subscriptions(facts)
     is_new = now and facts.stack.created_at and now - facts.stack.created_at < _ALARM_WARM_UP
     if not is_new:

@@ -52,6 +52,8 @@ def _from_error(facts: StoreFacts, error: ErrorInfo, level: str) -> Finding:
 
 
 def _success(facts: StoreFacts) -> Finding:
+    if not facts.tried:
+        return info("store_works", f"{_location(facts)}: its settings are right; a backup tests the functions' writes")
     text = f"{_location(facts)}: a probe was written, read back and removed"
     return info("store_works", text)
 
