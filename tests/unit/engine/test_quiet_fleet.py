@@ -3,6 +3,7 @@
 import random
 from contextlib import suppress
 from datetime import datetime, timedelta
+from typing import Any
 
 import pytest
 
@@ -12,8 +13,10 @@ from builders.etcd_facts import etcd_facts, failure, member, status
 from builders.machine import BackupMachine
 from builders.subscribers import Subscribers
 from holdfast.engine.chat.answers import fleet_message
+from holdfast.engine.overview.freshness import check_freshness
 from holdfast.engine.overview.status import fleet_status
 from holdfast.errors import PermanentError, TransientError
+from holdfast.state.memory import MemoryClusters
 
 DAY, HOUR = timedelta(days=1), timedelta(hours=1)
 START = at("10-01 00:00")
@@ -173,6 +176,23 @@ def test_a_large_group_is_late_only_after_its_queue() -> None:
     assert subscribers.alarms == set()
     subscribers.services.clock.now = due + 6 * HOUR
     assert subscribers.check() == ["Holdfast: check shop-29: never_backed_up"]
+
+
+def test_late_members_of_a_group_share_their_reads_of_the_registry() -> None:
+    class CountingClusters(MemoryClusters):
+        reads = 0
+
+        def readable(self) -> Any:
+            self.reads += 1
+            return super().readable()
+
+    services, clusters = empty_fleet(), CountingClusters()
+    services.clusters = clusters
+    for number in range(10):
+        apply_at(services, START, f"shop-{number}", group="shops", schedule=None if number else nightly(2, group=True))
+    services.clock.now, clusters.reads = START + 3 * DAY, 0
+    assert all(each.late for each in check_freshness(services, threads=1).clusters)
+    assert clusters.reads == 2
 
 
 def test_a_schedule_that_stops_firing_is_announced_once(subscribers: Subscribers) -> None:

@@ -11,6 +11,7 @@ continuous log adds the requests that engine/continuous/status.py describes.
 from collections.abc import Callable, Collection, Mapping, Sequence
 from concurrent.futures import ThreadPoolExecutor
 from datetime import datetime, timedelta
+from functools import cache
 
 from holdfast.engine.catalogue.catalog import inspect_backup, list_backups, read_report
 from holdfast.engine.catalogue.damage import OBJECT_GONE, damage_if_readable
@@ -57,6 +58,8 @@ COPY_GRACE = timedelta(hours=6)
 _MAX_ROUND_DURATION = timedelta(days=6)
 
 type ReplicaReaderFactory = Callable[[str], ObjectReader | None]
+# Returns the registered clusters.
+type Fleet = Callable[[], Sequence[ClusterSpec]]
 type LogCheck = Callable[[ClusterSpec, Sequence[BackupEntry]], tuple[LogStatus | None, list[Finding]]]
 
 
@@ -77,10 +80,13 @@ def check_freshness(
     reader, now = services.reader, services.clock()
     copies_of = services.copies if copies else _no_copies
     check_log = log_check(services, specs)
+    fleet = cache(lambda: services.clusters.readable()[0])
 
     def check_one(spec: ClusterSpec) -> Freshness:
         recorder = services if record else None
-        result = cluster_freshness(reader, spec, now, copies_of, recorder, check_log=check_log, services=services)
+        result = cluster_freshness(
+            reader, spec, now, copies_of, recorder, check_log=check_log, services=services, fleet=fleet
+        )
         return with_lost_bundles(services, spec, result) if copies else result
 
     with ThreadPoolExecutor(max_workers=threads) as pool:
@@ -130,10 +136,13 @@ def cluster_freshness(
     *,
     check_log: LogCheck = _no_log,
     services: Services | None = None,
+    fleet: Fleet | None = None,
 ) -> Freshness:
-    """Check one cluster. `services` is as for `diagnose_cluster`."""
+    """Check one cluster. `services` is as for `diagnose_cluster`. `fleet` saves reading the registry for a group."""
     try:
-        return _check_cluster(reader, spec, now, copies_of, recorder, check_log=check_log, services=services)
+        return _check_cluster(
+            reader, spec, now, copies_of, recorder, check_log=check_log, services=services, fleet=fleet
+        )
     except HoldfastError as error:
         return unknown_freshness(spec.id, error)
     except Exception as error:  # noqa: BLE001 - an error in one cluster must not hide the others
@@ -152,6 +161,7 @@ def _check_cluster(
     *,
     check_log: LogCheck,
     services: Services | None,
+    fleet: Fleet | None,
 ) -> Freshness:
     entries, omitted, findings = _entries(reader, spec.id)
     overtaken = overtaken_backups(entries, now + CLOCK_SKEW)
@@ -179,8 +189,11 @@ def _check_cluster(
         from holdfast.engine.overview.past_schedules import past_schedules  # `holdfast status` must start quickly
 
         is_import = any(each.backup_id == result.backup_id and each.imported_at for each in judged)
-        past = past_schedules(services, spec, result.at, was_registered=result.at is not None and not is_import)
-        place = place_in_queue(services.clusters.readable()[0], spec) if spec.schedule and spec.schedule.group else 0
+        read_fleet = fleet or (lambda: services.clusters.readable()[0])
+        others = read_fleet() if spec.group else ()
+        was_registered = result.at is not None and not is_import
+        past = past_schedules(services, spec, result.at, was_registered=was_registered, specs=others)
+        place = place_in_queue(others, spec) if spec.schedule and spec.schedule.group else 0
         result = freshness(spec, complete, findings, suspicions, now, past, queued_behind=place)
     if services and trusted_keys_file(services):
         from holdfast.engine.overview.signatures import with_refused_signature  # it loads cryptography

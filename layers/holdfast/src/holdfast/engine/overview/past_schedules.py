@@ -1,6 +1,6 @@
 """The schedules that a cluster had since its last backup, from the audit trail."""
 
-from collections.abc import Iterator
+from collections.abc import Iterator, Sequence
 from datetime import UTC, datetime, timedelta
 
 from holdfast.engine.evidence.trail import entries
@@ -18,19 +18,25 @@ _BEGINNING = datetime(2000, 1, 1, tzinfo=UTC)
 
 
 def past_schedules(
-    services: Services, spec: ClusterSpec, since: datetime | None, *, was_registered: bool = False
+    services: Services,
+    spec: ClusterSpec,
+    since: datetime | None,
+    *,
+    was_registered: bool = False,
+    specs: Sequence[ClusterSpec] | None = None,
 ) -> tuple[ScheduleSpan, ...]:
     """Return the schedules from `since`, or from the registration, until now.
 
     Returns none if the trail is unreadable or does not reach that far back. The caller then assumes that the schedule
     has never changed, which can raise a false alarm but hides no missed backup. If the cluster `was_registered` at
-    `since`, a trail that begins later is that of a new stack.
+    `since`, a trail that begins later is that of a new stack. `specs` are the registered clusters.
     """
     if not hasattr(services, "audit_trail"):  # see optional_services.py
         return ()
     start = since or _BEGINNING
     try:
-        specs = services.clusters.readable()[0] if spec.group else ()
+        if specs is None:
+            specs = services.clusters.readable()[0] if spec.group else ()
         subjects = {spec.id, *(each.id for each in specs if each.group == spec.group and is_group_leader(each))}
         history = History(record for subject in subjects for record in _records(services, subject, start))
     except (HoldfastError, ValueError):
