@@ -80,7 +80,9 @@ def test_dry_run_shows_the_changes_and_leaves_no_stack(aws: Callable[[str], Any]
     assert value["deployment"] == {"account": ACCOUNT, "region": REGION, "stack": "holdfast", "change": "planned"}
     assert [(each["action"], each["resource"]) for each in value["changes"]] == [("Add", "Topic")]
     assert (value["outputs"], levels(aws)) == (None, {})
-    assert aws("s3").list_buckets()["Buckets"] == []
+    # S3 may refuse for a while to create a bucket that was just deleted.
+    (bucket,) = aws("s3").list_buckets()["Buckets"]
+    assert aws("s3").list_objects_v2(Bucket=bucket["Name"])["KeyCount"] == 0
     assert aws("cloudformation").list_stacks(StackStatusFilter=["REVIEW_IN_PROGRESS"])["StackSummaries"] == []
 
 

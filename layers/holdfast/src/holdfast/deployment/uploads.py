@@ -23,7 +23,6 @@ class Uploads:
     def __init__(self, target: Target, bucket: str | None = None) -> None:
         self.bucket = bucket or f"holdfast-artifacts-{target.account}-{target.region}"
         self._is_default = bucket is None
-        self._created = False
         self._target = target
         self._s3 = target.client("s3")
 
@@ -43,7 +42,6 @@ class Uploads:
         if tags:  # in the same request, because an organization may deny creating untagged buckets
             settings["Tags"] = tag_list(tags)
         self._s3.create_bucket(Bucket=self.bucket, **({"CreateBucketConfiguration": settings} if settings else {}))
-        self._created = True
 
     def _unusable(self, code: str) -> PermanentError:
         reasons = {"404": "no such bucket", "403": "it belongs to another account, or access is denied"}
@@ -79,11 +77,9 @@ class Uploads:
         return f"{self._s3.meta.endpoint_url}/{self.bucket}/{key}"
 
     def remove_template(self, body: bytes) -> None:
-        """Remove the template, and the bucket too if `prepare` created it."""
+        """Remove the template. The bucket stays, because S3 may refuse for a while to recreate a deleted one."""
         with ERRORS.translate(f"remove the template from {self.bucket}"):
             self._s3.delete_object(Bucket=self.bucket, Key=_template_key(body), **self._owner)
-            if self._created:
-                self._s3.delete_bucket(Bucket=self.bucket, **self._owner)
 
     def _exists(self, key: str) -> bool:
         with ERRORS.translate(f"check for artifacts in {self.bucket}"):

@@ -151,7 +151,7 @@ def _summary(target: "Target", change: str, outputs: Mapping[str, str]) -> "Iter
     if change == "none":
         return [f"the stack {target.stack} is up to date"]
     if change == "planned":
-        return ["Nothing was deployed or left behind. To deploy, run the same command without --dry-run"]
+        return ["Nothing was deployed. To deploy, run the same command without --dry-run"]
     stack_option = "" if target.stack == "holdfast" else f" --stack {target.stack}"
     return [
         f"the stack {target.stack} is deployed",
@@ -159,5 +159,5 @@ def _summary(target: "Target", change: str, outputs: Mapping[str, str]) -> "Iter
         key_value_table(sorted(outputs.items())),
         "",
         f"To see these outputs again: holdfast outputs{stack_option}",
-        f"To create your first cluster file: holdfast cluster init ID --ssh [USER@]HOST...{stack_option}",
+        f"To create your first cluster file: holdfast cluster init ID --ssm INSTANCE_ID...{stack_option}",
     ]
