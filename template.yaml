@@ -6,6 +6,91 @@ Description: Holdfast - backup and restore of Kubernetes control planes, from ou
 # the stack: deleting it deletes no backup. A failed first deployment removes its buckets and keys, so they do not block
 # the next attempt. Each function's role is declared right after it.
 
+Metadata:
+  AWS::CloudFormation::Interface:
+    ParameterGroups:
+      - Label: {default: Start here (all parameters are optional)}
+        Parameters: [NotificationEmail, FourEyes, PermissionsBoundary]
+      - Label: {default: Network (not needed with Systems Manager)}
+        Parameters: [SubnetIds, SecurityGroupIds, StoreInVpc, NodeRoleArns]
+      - Label: {default: Copies in another account or region}
+        Parameters:
+          - ReplicaAccount
+          - ReplicaSnapshotsBucketArn
+          - ReplicaSnapshotsKeyArn
+          - ReplicaSecretsBucketArn
+          - ReplicaSecretsKeyArn
+      - Label: {default: Notifications}
+        Parameters: [NotifyRoutine, SlackSecret, WebhookSecret, EventBusName]
+      - Label: {default: Chat and HTTP API}
+        Parameters:
+          - HttpApi
+          - ChatSecret
+          - ChatChannel
+          - AmazonQSlackWorkspaceId
+          - AmazonQSlackChannelId
+          - AmazonQTeamsTenantId
+          - AmazonQTeamsTeamId
+          - AmazonQTeamsChannelId
+      - Label: {default: Storage}
+        Parameters:
+          - SnapshotsBucketName
+          - SecretsBucketName
+          - Storage
+          - StoreCredentials
+          - StoreRoleArns
+          - SecretsStoreRoleArns
+          - KeepIncompleteUploadsDays
+          - KeepReplacedVersionsDays
+      - Label: {default: Signing and emergency access}
+        Parameters: [SigningKeyArn, TrustedKeys, BreakGlassPrincipal, BreakGlassWithoutMfa, DeploymentRole]
+      - Label: {default: Operation}
+        Parameters: [ScheduledDrills, FreshnessMinutes, LargestMemory, RestoreConcurrency, LogLevel, LogRetentionDays]
+    ParameterLabels:
+      NotificationEmail: {default: Email address for notifications}
+      FourEyes: {default: Require a second person to approve restores}
+      PermissionsBoundary: {default: Permissions boundary}
+      SubnetIds: {default: Subnets}
+      SecurityGroupIds: {default: Security groups}
+      StoreInVpc: {default: The store is reachable only from the subnets}
+      NodeRoleArns: {default: Roles for nodes in other accounts or regions}
+      ReplicaAccount: {default: Account of the copies}
+      ReplicaSnapshotsBucketArn: {default: Bucket for copies of snapshots}
+      ReplicaSnapshotsKeyArn: {default: Key for copies of snapshots}
+      ReplicaSecretsBucketArn: {default: Bucket for copies of secrets bundles}
+      ReplicaSecretsKeyArn: {default: Key for copies of secrets bundles}
+      NotifyRoutine: {default: Also send routine messages}
+      SlackSecret: {default: Secret with a Slack webhook}
+      WebhookSecret: {default: Secret with another webhook}
+      EventBusName: {default: Event bus}
+      HttpApi: {default: Deploy the HTTP API}
+      ChatSecret: {default: Secret of the Slack app}
+      ChatChannel: {default: Slack channel for approvals}
+      AmazonQSlackWorkspaceId: {default: Amazon Q - Slack workspace}
+      AmazonQSlackChannelId: {default: Amazon Q - Slack channel}
+      AmazonQTeamsTenantId: {default: Amazon Q - Teams tenant}
+      AmazonQTeamsTeamId: {default: Amazon Q - Teams team}
+      AmazonQTeamsChannelId: {default: Amazon Q - Teams channel}
+      SnapshotsBucketName: {default: Name of the snapshots bucket}
+      SecretsBucketName: {default: Name of the secrets bucket}
+      Storage: {default: Default store}
+      StoreCredentials: {default: Allow stores with their own access keys}
+      StoreRoleArns: {default: Roles for other snapshot stores}
+      SecretsStoreRoleArns: {default: Roles for other secrets stores}
+      KeepIncompleteUploadsDays: {default: Days to keep incomplete uploads}
+      KeepReplacedVersionsDays: {default: Days to keep replaced versions}
+      SigningKeyArn: {default: Signing key}
+      TrustedKeys: {default: Other trusted public keys}
+      BreakGlassPrincipal: {default: Who may assume the break-glass role}
+      BreakGlassWithoutMfa: {default: Role that may assume it without MFA}
+      DeploymentRole: {default: CloudFormation service role}
+      ScheduledDrills: {default: Run nightly restore drills}
+      FreshnessMinutes: {default: Minutes between freshness checks}
+      LargestMemory: {default: Memory of the largest functions (MB)}
+      RestoreConcurrency: {default: Reserved concurrency for restores}
+      LogLevel: {default: Log level}
+      LogRetentionDays: {default: Days to keep logs}
+
 Parameters:
   NotificationEmail:
     Type: String
@@ -4633,12 +4718,16 @@ Resources:
             Action: scheduler:GetSchedule
             Resource: !Sub arn:${AWS::Partition}:scheduler:${AWS::Region}:${AWS::AccountId}:schedule/${AWS::StackName}/*
           - Effect: Allow
-            Action: [states:DescribeExecution, states:GetExecutionHistory]
+            Action: [states:DescribeExecution, states:DescribeStateMachineForExecution, states:GetExecutionHistory]
             Resource:
               - !Sub arn:${AWS::Partition}:states:${AWS::Region}:${AWS::AccountId}:execution:${StateMachine.Name}:*
               - !Sub arn:${AWS::Partition}:states:${AWS::Region}:${AWS::AccountId}:execution:${FleetStateMachine.Name}:*
               - !Sub arn:${AWS::Partition}:states:${AWS::Region}:${AWS::AccountId}:execution:${DrillStateMachine.Name}:*
               - !Sub arn:${AWS::Partition}:states:${AWS::Region}:${AWS::AccountId}:execution:${RestoreStateMachine.Name}:*
+          # For the console's page of a state machine (docs/how-to/console.md).
+          - Effect: Allow
+            Action: [states:DescribeStateMachine, states:ListExecutions]
+            Resource: [!Ref StateMachine, !Ref FleetStateMachine, !Ref RestoreStateMachine, !Ref DrillStateMachine]
           # For `holdfast doctor` (docs/reference/doctor.md): status and settings, but no content.
           - Effect: Allow
             Action: [cloudformation:DescribeStackEvents, cloudformation:ListStackResources]
@@ -4674,6 +4763,7 @@ Resources:
               - lambda:GetAccountSettings
               - scheduler:ListSchedules
               - secretsmanager:ListSecrets
+              - states:ListStateMachines
             Resource: "*"
           - !If
             - InVpc

@@ -97,6 +97,7 @@ UNUSED: tuple[UnusedGrant, ...] = (
     UnusedGrant("VpcPolicy", ".*", ".*", "only in a VPC (InVpc); the embedded stack has none"),
     UnusedGrant("AuditorPolicy", "ec2:.*", ".*", "only in a VPC (InVpc); the embedded stack has none"),
     UnusedGrant("AuditorPolicy", "cloudwatch:.*", ".*", "the gate checks no metrics and alarms"),
+    UnusedGrant("AuditorPolicy", "states:(DescribeStateMachine.*|List.*)", ".*", "only for the AWS console's pages"),
     UnusedGrant("AuditorPolicy", "cloudformation:ListStacks", ".*", "only if no stack has the given name"),
     UnusedGrant("AuditorPolicy", "cloudformation:DescribeStackEvents", ".*", "only after a failed stack update"),
     UnusedGrant(
