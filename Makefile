@@ -141,10 +141,11 @@ lint-quick: setup tools
 
 lint-template: .build/template-linted
 
+EXAMPLE_TEMPLATES := $(addprefix docs/examples/,copies.yaml node-role.yaml proof-cluster.yaml)
 # This linter has no cache of its own.
-.build/template-linted: $(SAM) template.yaml $(wildcard statemachine/*) docs/examples/proof-cluster.yaml docs/examples/node-role.yaml
+.build/template-linted: $(SAM) template.yaml $(wildcard statemachine/*) $(EXAMPLE_TEMPLATES)
 	SAM_CLI_TELEMETRY=0 AWS_DEFAULT_REGION=eu-west-1 $(SAM) validate --lint
-	$(dir $(SAM))cfn-lint --regions eu-west-1 --template docs/examples/proof-cluster.yaml docs/examples/node-role.yaml
+	$(dir $(SAM))cfn-lint --regions eu-west-1 --template $(EXAMPLE_TEMPLATES)
 	@mkdir -p $(@D) && touch $@
 
 check: lint ## lint, and run the template and unit tests that start no program or server (needs no root)

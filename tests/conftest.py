@@ -70,6 +70,7 @@ GROUPS = (
     ("scenario/test_without_aws", "scenario/test_folder_on_kubeadm", "scenario/test_shared_pages"),
     ("e2e/test_demo",),
     ("e2e/test_proof",),
+    ("e2e/test_first_steps_on_aws",),
     ("e2e/test_tutorial",),
     ("scenario/test_power_cut",),
     ("e2e/test_upgrade",),

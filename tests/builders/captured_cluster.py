@@ -1,6 +1,7 @@
 """A cluster whose log is written by the product's own captures, roll-ups and proofs."""
 
 import tempfile
+from collections.abc import Collection
 from contextlib import suppress
 from datetime import timedelta
 from pathlib import Path
@@ -89,9 +90,9 @@ def content_at(history: list[Event], revision: int) -> dict[bytes, bytes]:
     return {key: event.value for key, event in newest.items() if not event.deleted}
 
 
-def content_of(services: MemoryServices, point: RecoveryPoint) -> dict[bytes, bytes]:
+def content_of(services: MemoryServices, point: RecoveryPoint, allow: Collection[str] = ()) -> dict[bytes, bytes]:
     base = load_manifest(services.reader, CLUSTER, point.base)[0].snapshot
-    with merged_file(services, point, base, Path(tempfile.gettempdir())) as file:
+    with merged_file(services, point, base, Path(tempfile.gettempdir()), allow) as file:
         records = merged_records(database_in(file), (), point.revision)
         events = [Event(0, 0, False, data) for position, data in records if not position.endswith(b"t")]
     return {event.key: event.value for event in events}

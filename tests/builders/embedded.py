@@ -6,6 +6,7 @@ from collections.abc import Callable, Iterator
 from pathlib import Path
 
 from holdfast.local import environments, localstack, processes
+from holdfast.local.stack import IamMode
 from holdfast.workstation.home import Home
 
 PROJECT = Path(__file__).resolve().parents[2]
@@ -19,15 +20,15 @@ def home(path: Path, template: Path = PROBE_TEMPLATE) -> Home:
 
 @contextlib.contextmanager
 def bare_localstack(
-    path: Path, progress: Callable[[str], None] = lambda _: None, data: Path | None = None
+    path: Path, progress: Callable[[str], None] = lambda _: None, data: Path | None = None, iam: IamMode = "record"
 ) -> Iterator[str]:
-    """Yield the URL of the embedded stack's LocalStack, with nothing deployed and every call allowed."""
+    """Yield the URL of the embedded stack's LocalStack, with nothing deployed and by default every call allowed."""
     stack_home = home(path)
     path.mkdir(parents=True, exist_ok=True)
     stack_id = uuid.uuid4().hex
     try:
         _, port = localstack.start(
-            stack_home, environments.ensure(stack_home, progress), stack_id, None, "record", progress, data=data
+            stack_home, environments.ensure(stack_home, progress), stack_id, None, iam, progress, data=data
         )
         yield f"http://127.0.0.1:{port}"
     finally:

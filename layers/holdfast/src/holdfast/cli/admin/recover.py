@@ -13,7 +13,7 @@ from holdfast.cli.admin.copy_address import refuse_copy_without_key
 from holdfast.cli.context import Session, session_of
 from holdfast.cli.errors import FAILED
 from holdfast.cli.output.render import console, echo, print_result, spinner
-from holdfast.errors import HoldfastError, InvalidInputError, RefusedError, none_on
+from holdfast.errors import HoldfastError, InvalidInputError, RefusedError
 
 if TYPE_CHECKING:
     from holdfast.engine.recovery.source import Source
@@ -102,6 +102,10 @@ def recover(
         context.fail("--from is missing: the other --from-… options, --trust-key and --newest apply to its bucket")
     if endpoint and not (profile or session.options.data):
         context.fail("--from-endpoint needs --from-profile, so that the stack's credentials are not sent to that store")
+    if profile and not session.options.data:
+        from holdfast.cli.login import share_mfa_code
+
+        share_mfa_code(session.options, profile)
     source = None
     if snapshots is not None:
         trusted = tuple(key for path in keys or () for key in _read_keys(path))
@@ -133,13 +137,15 @@ def recover(
             from holdfast.standalone.rebuild import note_up_to_date
 
             note_up_to_date(session.services, session.folder.database)
-            if source and folder is None:
-                _save_missing_files(plan)
+        if source and folder is None:
+            _save_missing_files(plan)
+    shows_steps = not dry_run and bool(session.options.data or (source and applied))
+    stack = "" if session.options.data else session.options.stack
     print_result(
         {"plan": plan, "applied": applied, "findings": findings},
         lambda: (
-            *result_view(plan, findings, "" if session.options.data else session.options.stack, applied=applied),
-            *(_next_steps(session, plan) if session.options.data and not dry_run else ()),
+            *result_view(plan, findings, stack, applied=applied, has_steps=shows_steps),
+            *(_next_steps(session, plan, folder) if shows_steps else ()),
         ),
         as_json=session.as_json,
     )
@@ -175,16 +181,16 @@ def _note_recovered(session: Session, plan: "RecoveryPlan", source: "Source") ->
             owner.note_recovered(cluster.cluster_id, Folder(source.snapshots, source.folder))
 
 
-def _next_steps(session: Session, plan: "RecoveryPlan") -> Iterator[str]:
+def _next_steps(session: Session, plan: "RecoveryPlan", folder: Path | None) -> Iterator[str]:
     from holdfast.cli.admin.recover_steps import ownership_lines, restore_lines
 
-    services = session.folder.services
+    services, path = session.services, "" if folder in (None, Path()) else str(folder)
     registered = {spec.id: spec for spec in services.clusters.readable()[0]}
     for cluster in plan.clusters:
         if spec := registered.get(cluster.cluster_id):
             yield from ownership_lines(services, spec)
             if cluster.spec and not cluster.interrupted:
-                yield from restore_lines(services, spec)
+                yield from restore_lines(services, spec, path)
 
 
 def _carry_out(
@@ -237,8 +243,7 @@ def _open_source(
         endpoint_url=_checked_endpoint(endpoint, allow_http=bool(own.data)) if endpoint else own.endpoint_url,
     )
     # A profile may have no region. S3 then redirects to the bucket's, and most other stores accept this one.
-    account = none_on("aws_region_missing", lambda: account_of(options))
-    account = account or account_of(replace(options, region="us-east-1"))
+    account = account_of(options, default_region="us-east-1")
     return Source(
         name=f"s3://{bucket}/{folder}".rstrip("/"),
         snapshots=account.bucket_reader(bucket),

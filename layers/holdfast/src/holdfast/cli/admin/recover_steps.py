@@ -1,16 +1,17 @@
-"""What to do with a cluster that `holdfast recover` has brought into a data folder."""
+"""What to do with a cluster that `holdfast recover` has brought back."""
 
 from collections.abc import Iterable, Iterator
+from dataclasses import replace
 
 from holdfast.cli.output.commands import INDENT
-from holdfast.engine.optional_services import store_owner
+from holdfast.engine.optional_services import has_data_folder, store_owner
 from holdfast.engine.restore.inspection.silence import lost_cluster
 from holdfast.engine.restore.inspection.stored_state import newest_with_files
 from holdfast.engine.services import Services
 from holdfast.errors import HoldfastError
 from holdfast.models.cluster import ClusterSpec
 from holdfast.planning.outages.lost_machines import way_back
-from holdfast.planning.restores.hosts.workers import update_commands
+from holdfast.planning.restores.hosts.workers import apply_command, update_commands
 
 
 def ownership_lines(services: Services, spec: ClusterSpec) -> Iterator[str]:
@@ -24,17 +25,28 @@ def ownership_lines(services: Services, spec: ClusterSpec) -> Iterator[str]:
         yield f"This folder only reads the store of {spec.id}. Your first backup or restore here takes it over."
 
 
-def restore_lines(services: Services, spec: ClusterSpec) -> Iterator[str]:
-    """Yield the way back to a cluster whose machines are intact, and then the commands of `member status`."""
+def restore_lines(services: Services, spec: ClusterSpec, folder: str = "") -> Iterator[str]:
+    """Yield the way back to a cluster whose machines are intact, and then the commands of `member status`.
+
+    `folder` has the cluster's file, with its schedules as they were before the pause.
+    """
     transport = spec.transport
     needs_key = _lacks_ssh_key(services, spec)
     workers = _destinations(spec, (f"{host.host}:{host.port}" for host in transport.listed_workers if needs_key))
+    resume = apply_command(spec.id, folder)
     yield ""
     if needs_key:
         hosts = [*_destinations(spec, transport.addresses), *workers]
-        yield f"If the machines of {spec.id} are intact, give them a new SSH key: {update_commands(spec, hosts, {})[0]}"
+        new_key = update_commands(spec, hosts, {}, folder=folder)[0]
+        yield f"If the machines of {spec.id} are intact, give them a new SSH key: {new_key}"
+    elif not has_data_folder(services):
+        yield f"If the machines of {spec.id} are intact, check the route to them: holdfast cluster check {spec.id}"
+    if transport.instances and not has_data_folder(services):
+        new_ids = update_commands(spec, ["NEW"], {}, folder=folder)
+        yield "In another account or region, register them there, and put their new instance ids in place of NEW:"
+        yield from (INDENT + command for command in new_ids)
     try:
-        lost = lost_cluster(services, spec, newest_with_files(services, spec))
+        lost = replace(lost_cluster(services, spec, newest_with_files(services, spec)), folder=folder)
     except HoldfastError as error:
         yield f"warning: the backups of {spec.id} cannot be read: {error.message}"
         return
@@ -44,6 +56,8 @@ def restore_lines(services: Services, spec: ClusterSpec) -> Iterator[str]:
             yield INDENT + line if line.startswith("holdfast ") else line
     elif lost.unsigned:
         yield lost.unsigned.advice()
+    if not has_data_folder(services):
+        yield f"Once {spec.id} is healthy, make sure that its schedules run: {resume}"
 
 
 def _lacks_ssh_key(services: Services, spec: ClusterSpec) -> bool:

@@ -96,8 +96,9 @@ def _lost_ssh_keys(plan: RecoveryPlan) -> set[str]:
 
 
 def result_view(
-    plan: RecoveryPlan, findings: Sequence[Finding], stack: str, *, applied: bool
+    plan: RecoveryPlan, findings: Sequence[Finding], stack: str, *, applied: bool, has_steps: bool = False
 ) -> "Iterator[RenderableType]":
+    """With `has_steps`, each cluster's next steps follow. They replace its SSH key and, on a stack, resume it."""
     yield from _findings(findings)
     yield ""
     problems = sum(each.level == "refuse" for each in (*plan.findings, *findings))
@@ -105,7 +106,7 @@ def result_view(
         yield "nothing was changed" if plan.has_work or problems else "nothing to recover"
         return
     yield f"recovered, except for {plural(problems, 'problem')}" if problems else "recovered"
-    keyless = set() if stack else _lost_ssh_keys(plan)
+    keyless = _lost_ssh_keys(plan) if has_steps else set()
     if missing := sorted({each.name for each in plan.secrets if each.error} - keyless):
         yield f"store these secrets: {', '.join(missing)}; see: holdfast explain recover"
     if stack and plan.source and not all(each.error for each in plan.secrets):
@@ -117,5 +118,7 @@ def result_view(
             yield f"check whether it still needs that run: holdfast cluster check {cluster.cluster_id}"
         elif run:
             yield f"to finish the interrupted {JOB_NAMES[run.job]}: holdfast restore resume {run.run_id}"
-    if any(each.spec for each in plan.clusters):
+    if stack and has_steps and not any(each.interrupted for each in plan.clusters):
+        yield "schedules are paused until you apply a cluster's file"
+    elif any(each.spec for each in plan.clusters):
         yield "schedules are paused; once a cluster is healthy, resume them: holdfast cluster apply -f FILE"

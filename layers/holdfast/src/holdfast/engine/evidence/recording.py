@@ -4,17 +4,21 @@ Failing to write a record never fails the action that it describes. The error is
 
 For the audit trail to record that you ran `cluster apply`, `cluster remove` or `access apply`, you need `s3:PutObject`
 on `_evidence/configuration/*`, and `kms:GenerateDataKey` on the snapshots key. `RegistrarPolicy` has both.
+
+S3 replicates only what is written after the copies were set up, and their expiry rule removes it again. So a stack with
+copies writes the newest record of each file again every hour. The key and the content stay, so the trail does not grow.
 """
 
 import hashlib
 import json
 import logging
+from concurrent.futures import ThreadPoolExecutor
 from datetime import datetime, timedelta
 from typing import Any
 
 from pydantic import BaseModel
 
-from holdfast.engine.evidence.trail import TrailEntry, append, entries
+from holdfast.engine.evidence.trail import ROOT, TrailEntry, append, entries
 from holdfast.engine.services import Services
 from holdfast.errors import HoldfastError
 from holdfast.models.audit import ACCESS, INSTALLATION, Alert, AuditRecord, Configuration, ManualRun
@@ -23,6 +27,9 @@ from holdfast.models.cluster import ClusterSpec
 _LOG = logging.getLogger(__name__)
 # The label of a record that says that its subject vanished. Other configuration records are labelled with a digest.
 _MISSING = "missing"
+# Tells a stack that never had an access file from a copy that lacks it. Its name has no time, so it is not a record.
+NO_ACCESS_FILE = f"{ROOT}/{Configuration.topic}/{ACCESS}/none.json"
+_THREADS = 8
 
 
 def record(services: Services, entry: AuditRecord, label: str = "record") -> None:
@@ -93,7 +100,7 @@ def record_alert(services: Services, cluster_id: str, codes: tuple[str, ...]) ->
 
 
 def reconcile(services: Services, installation: BaseModel) -> None:
-    """Record any settings that changed without an audit record, for example because an older CLI changed them."""
+    """Record any settings that changed without an audit record, and keep the newest records in the stack's copies."""
     # Read the clock first, so that the record of a concurrent change is dated later than the records written here.
     now = services.clock()
     specs, unreadable = services.clusters.readable()
@@ -105,6 +112,22 @@ def reconcile(services: Services, installation: BaseModel) -> None:
         if recorded.get(subject, _MISSING) not in (label, _digest(settings)):
             observed = Configuration(subject=subject, at=now, settings=settings, observed=True)
             append(services.audit_trail, observed, label)
+    if getattr(installation, "copy_bucket", ""):
+        _refresh_for_copies(services)
+
+
+def _refresh_for_copies(services: Services) -> None:
+    """Write the records again from which a recovery would take the settings."""
+    trail, in_effect = services.audit_trail, dict[str, str]()
+    for entry in entries(trail, Configuration):
+        if has_settings(entry):
+            in_effect[entry.subject] = entry.key
+        elif is_removal(entry) and entry.subject != ACCESS:
+            in_effect.pop(entry.subject, None)
+    if not expected_subjects(services, ACCESS):
+        trail.put(NO_ACCESS_FILE, b"{}")
+    with ThreadPoolExecutor(max_workers=_THREADS) as pool:
+        list(pool.map(lambda key: trail.put(key, trail.read(key)), in_effect.values()))
 
 
 def record_missing(services: Services, subject: str) -> None:

@@ -9,7 +9,7 @@ from pydantic import BaseModel, ValidationError
 from holdfast.engine.catalogue.catalog import read_catalog, stored_backup_ids
 from holdfast.engine.catalogue.recovery_files import stored_configuration, stored_keys
 from holdfast.engine.catalogue.standing import find_latest
-from holdfast.engine.evidence.recording import expected_subjects
+from holdfast.engine.evidence.recording import NO_ACCESS_FILE, expected_subjects
 from holdfast.engine.optional_services import pin_storage, trusted_keys_file
 from holdfast.engine.recovery.backups import in_place_findings, plan_backups
 from holdfast.engine.recovery.interrupted import find_interrupted, is_behind
@@ -20,7 +20,7 @@ from holdfast.engine.restore.records.run_state import PLAN
 from holdfast.engine.services import Services
 from holdfast.errors import HoldfastError, InvalidInputError, PermanentError
 from holdfast.models.access import AccessSpec
-from holdfast.models.audit import ACCESS
+from holdfast.models.audit import ACCESS, INSTALLATION
 from holdfast.models.cluster import ClusterSpec
 from holdfast.models.plan import Finding, info, refuse, warn
 from holdfast.models.recovery import ClusterRecovery, KeyToTrust, NeededSecret, Recorded, RecoveryPlan
@@ -116,8 +116,8 @@ class _Planner:
         if self._services.access.get() is not None:
             return None, None
         hint = "Store one: holdfast access apply -f FILE"
-        if self._source and not self._subjects and trusted_keys_file(self._services) is None:  # a folder has no API
-            text = "the source has no audit trail, so it is unknown whether there was an access file"
+        if self._source and (doubt := self._access_doubt()) and trusted_keys_file(self._services) is None:
+            text = f"{doubt}, so it is unknown whether there was one. Without one, IAM alone limits the API"
             self._findings.append(warn("access_unknown", text, hint))
         try:
             access, recorded = self._recorded(ACCESS, AccessSpec)
@@ -127,6 +127,20 @@ class _Planner:
             text = "the audit trail has no access file that this version can read, so the API denies everyone"
             self._findings.append(refuse("access_unreadable", text, hint))
         return access, recorded
+
+    def _access_doubt(self) -> str:
+        """Return why the source may lack an access file that its stack had, or "". A data folder needs none."""
+        if not self._subjects:
+            return "the source has no audit trail with an access file"
+        if ACCESS in self._subjects or any(self._trail.list(NO_ACCESS_FILE)):
+            return ""
+        try:
+            installation = last_configuration(self._trail, self._subjects.get(INSTALLATION, []))
+        except ValidationError:
+            installation = None
+        if installation and not (installation.settings or {}).get("copy_bucket"):
+            return ""  # this is the stack's own bucket, which has every record
+        return "the source has no access file, but may be a copy that lacks older records"
 
     def _cluster(self, cluster_id: str, *, is_named: bool) -> ClusterRecovery | None:
         registered = cluster_id in self._registered
