@@ -147,7 +147,7 @@ def test_the_printed_commands_restore_the_last_capture_onto_an_instance_in_anoth
 
 
 def has_log(user: TerminalUser, revision: int = 0) -> bool:
-    ranges = value_of(user, "timeline prod-1")["timeline"]["ranges"]
+    ranges = value_of(user, "timeline prod-1 --limit 0")["ranges"]
     is_idle = all(run["outcome"] for run in value_of(user, "run list prod-1")["runs"])
     return is_idle and any(each["last_revision"] >= revision for each in ranges)
 

@@ -1,7 +1,8 @@
 """Let a stack update switch conditional resources on and off, as `--parameter HttpApi=yes` does.
 
 LocalStack 4.14.0 evaluates each expression for both the old and the new stack, and fails on a reference to a resource
-that exists in only one of them. It also never deletes a resource whose condition has become false.
+that exists in only one of them, or on selecting from a parameter that is empty in one of them. It also never deletes a
+resource whose condition has become false.
 """
 
 from typing import Any
@@ -14,7 +15,7 @@ def install() -> None:
     from localstack.services.cloudformation.engine.v2.change_set_model_preproc import ChangeSetModelPreproc as Evaluator
 
     attribute, reference = Evaluator._resolve_attribute, Evaluator._resolve_reference
-    visit_resources = Evaluator.visit_node_resources
+    visit_resources, select = Evaluator.visit_node_resources, Evaluator.visit_node_intrinsic_function_fn_select
 
     def resolve_attribute(evaluator: Any, arguments: str | list[str], select_before: bool) -> Any:
         name = arguments.partition(".")[0] if isinstance(arguments, str) else arguments[0]
@@ -34,6 +35,15 @@ def install() -> None:
             if _switch(evaluator, resource.name) == "off":
                 evaluator.visit(resource)
 
+    def select_where_set(evaluator: Any, node: Any) -> Any:
+        arguments = evaluator.visit(node.arguments)
+        sides = arguments.before, arguments.after
+        if not all(isinstance(side, list) for side in sides) or sum(values == [""] for _, values in sides) != 1:
+            return select(evaluator, node)
+        before, after = (_ABSENT if values == [""] else values[int(index)] for index, values in sides)
+        return type(arguments)(before=before, after=after)
+
+    Evaluator.visit_node_intrinsic_function_fn_select = select_where_set
     Evaluator._resolve_attribute = resolve_attribute
     Evaluator._resolve_reference = resolve_reference
     Evaluator.visit_node_resources = visit_switched_off_too
