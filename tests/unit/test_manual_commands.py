@@ -8,7 +8,7 @@ from pathlib import Path
 import pytest
 
 from builders.data_folders import data_folder
-from builders.manual_samples import DOCS
+from builders.manual_samples import DOCS, README
 from builders.page_reader import commands_in
 
 COMMANDS = [each for page in sorted(DOCS.rglob("*.md")) for each in commands_in(page.read_text())]
@@ -18,6 +18,7 @@ WRITING = [
     for each in COMMANDS
     if re.search(r" >[ >]?[\w\"]| -out |install -m", each) and not re.search(r" /(etc|var)/|^\*", each)
 ]
+WORKSTATION_PROGRAMS = "(holdfast|aws|call|docker|docs/|kubectl|uv) "
 SECRETS = (
     "holdfast%2Fprod-1%2Fssh",
     "holdfast%2Fsite-a-admin%2Fssh",
@@ -74,3 +75,16 @@ def test_a_lost_signing_key_is_replaced_once_and_only_with_its_public_key(tmp_pa
     assert (bool(run(recipe, tmp_path)), key.read_bytes(), key.stat().st_mode & 0o777) == (True, new_key, 0o600)
     with data_folder(root):
         assert public_key in (root / "trusted-keys.pem").read_text()
+
+
+def test_what_is_pasted_on_a_workstation_works_in_zsh_and_with_bsds_tools() -> None:
+    """zsh passes a comment on, which only `holdfast` ignores, and fails on a pattern that matches no file."""
+    pasted = [*COMMANDS, *commands_in(README.read_text())]
+    quoted = r"'[^']*'|\"[^\"]*\""
+    unquoted = [re.sub(quoted, "QUOTED", each) for each in pasted if re.match(WORKSTATION_PROGRAMS, each)]
+    assert len(unquoted) > 100
+    assert [each for each in unquoted if re.search(r" # .*[;&|<>()'`?*\[]", each)] == []
+    assert [each for each in unquoted if " # " in each and not each.startswith("holdfast ")] == []
+    is_synopsis = re.compile(r"\[[A-Z]+").search
+    assert [each for each in unquoted if re.search(r"\[\S|[?*]", each) and not is_synopsis(each)] == []
+    assert [each for each in pasted if re.search(r"head -c -|install .*/dev/stdin|sed -i|date -d", each)] == []

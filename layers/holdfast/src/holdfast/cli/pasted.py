@@ -1,6 +1,7 @@
 """Clean up arguments that were pasted from a chat or web page.
 
-Such text contains long dashes instead of `--`, typographic quotes, non-breaking spaces and invisible characters.
+Such text contains long dashes instead of `--`, typographic quotes, non-breaking spaces and invisible characters. And
+zsh, the default shell of macOS, passes a comment at the end of a pasted line on as arguments.
 """
 
 import os
@@ -17,9 +18,18 @@ _CLOSING_QUOTE = re.compile("[\u201c\u201d\u2018\u2019\u00bb]$")
 
 def normalize_pasted(arguments: Sequence[str]) -> list[str]:
     """Normalize pasted arguments. Plain ASCII, names of existing files and quoted text with spaces are left alone."""
+    arguments = _without_comment(arguments)
     if all(each.isascii() for each in arguments):
         return list(arguments)
     return [word for argument in _unquoted(arguments) for word in _normalized(argument)]
+
+
+def _without_comment(arguments: Sequence[str]) -> Sequence[str]:
+    """A lone # begins a comment if words follow it. Otherwise it may be a value, as in --reason '#'."""
+    start = next((index for index, each in enumerate(arguments[:-1]) if each == "#"), None)
+    if start is None or arguments[start + 1].startswith("-"):
+        return arguments
+    return arguments[:start]
 
 
 def _unquoted(arguments: Sequence[str]) -> Iterator[str]:

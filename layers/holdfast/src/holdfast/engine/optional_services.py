@@ -39,8 +39,8 @@ def permission_hint(services: Services, error: HoldfastError, on_aws: str) -> st
 def store_secret_command(services: Services, name: str) -> str:
     """Return the command that stores its standard input as a secret. Empty input replaces none."""
     if path_of := getattr(services, "secret_path", None):
-        install = f"install -m 600 /dev/stdin {shlex.quote(str(path_of(name)))}"
-        return rf"""(key=$(cat) && [ "$key" ] && printf '%s\n' "$key" | {install})"""
+        path = shlex.quote(str(path_of(name)))
+        return rf"""(umask 077 && key=$(cat) && [ "$key" ] && printf '%s\n' "$key" >{path})"""
     return f"aws secretsmanager create-secret --name {name} --secret-string file:///dev/stdin"
 
 

@@ -28,7 +28,7 @@ class Rke1RunbookText(RunbookText):
         copy = f"cp {shlex.quote(buckets.secrets)}" if is_local else "aws s3 cp s3://SECRETS"
         fetch = f"{copy}/{key} bundle.tar.packed"
         unpack = "{ zstd -dcq bundle.tar.packed || gzip -dc <bundle.tar.packed; }"
-        yield shell_code_block("\n".join((fetch, f"{unpack} | tar -xO {STATE_FILE} >cluster.rkestate", *rest)))
+        yield shell_code_block("\n".join((fetch, f"{unpack} | tar -xOf - {STATE_FILE} >cluster.rkestate", *rest)))
         yield (
             "Before you run the last line, copy your `cluster.yml` to the current directory and update it with the "
             "new hosts' addresses. If the file is lost, its "

@@ -25,7 +25,7 @@ def objects_runbook(manifest: Manifest, buckets: Buckets | None) -> str:
     download = (
         *buckets.store,
         f"{_read(buckets.snapshots or 'SNAPSHOTS_BUCKET', manifest.snapshot.key)} | zstd -d >snapshot.db",
-        *(f"{_read(buckets.secrets or 'SECRETS_BUCKET', each.key)} | tar -xz" for each in manifest.bundles),
+        *(f"{_read(buckets.secrets or 'SECRETS_BUCKET', each.key)} | tar -xzf -" for each in manifest.bundles),
     )
     read = "holdfast snapshot get snapshot.db KIND/NAME -n NAMESPACE --encryption-config encryption-config.json"
     is_open = is_in_folder(buckets.secrets) or buckets.store

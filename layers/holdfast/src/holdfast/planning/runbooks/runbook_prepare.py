@@ -8,6 +8,13 @@ from holdfast.planning.naming import MANIFEST, RUN_PLAN, SIGNATURE, run_key
 from holdfast.planning.runbooks.runbook_blocks import MANUAL_DIR, command_group, is_in_folder, shell_code_block
 
 _WORK_DIR = "$HOME/holdfast-restore"
+# These commands are pasted on a workstation, which may be a Mac. Its `head` takes no negative count, it may have only
+# `shasum`, and its zsh reads a pasted comment as a command.
+_HASH_OF_DATABASE = "head -c $(($(wc -c <snapshot.db) - 32)) snapshot.db | sha256sum"
+_PORTABLE_SHELL = (
+    'command -v sha256sum >/dev/null || sha256sum() { shasum -a 256 "$@"; }',
+    '[ -z "${ZSH_VERSION:-}" ] || setopt interactive_comments',
+)
 
 
 def prepare(plan: RestorePlan, snapshots: str, secrets: str, store: tuple[str, ...] = ()) -> Iterator[str]:
@@ -17,7 +24,13 @@ def prepare(plan: RestorePlan, snapshots: str, secrets: str, store: tuple[str, .
         f"Save this page as `runbook.md` on the machine with {source}, and use one terminal throughout. The downloads "
         "contain every Secret of the cluster, so keep them private."
     )
-    lines = ["umask 077", f'mkdir -p "{_WORK_DIR}"', f'cp runbook.md "{_WORK_DIR}"', f'cd "{_WORK_DIR}"']
+    lines = [
+        *_PORTABLE_SHELL,
+        "umask 077",
+        f'mkdir -p "{_WORK_DIR}"',
+        f'cp runbook.md "{_WORK_DIR}"',
+        f'cd "{_WORK_DIR}"',
+    ]
     lines += ["sed -n '/^# functions: begin/,/^# functions: end/p' runbook.md >functions.sh", "sh -n functions.sh"]
     yield command_group(lines)
     fetch_commands = _commands(plan, "fetch")
@@ -52,7 +65,7 @@ def prepare_bundles(plan: RestorePlan, secrets: str) -> Iterator[str]:
         compressed = f"bundle-{command.node}.packed"
         lines += [
             f"{_copy_from(secrets, 'SECRETS')}{shlex.quote(plan.bundle_keys[command.node])} {compressed} &&",
-            f"echo '{command.values['bundle_sha256']}  {compressed}' | sha256sum -c &&",
+            f"echo '{command.values['bundle_sha256']}  {compressed}' | sha256sum -c - &&",
             f"{_decompress_command(command)} {compressed} >bundle-{command.node}.tar",
         ]
     yield command_group(lines)
@@ -101,7 +114,7 @@ def _snapshot(plan: RestorePlan, command: NodeCommand, bucket: str) -> Iterator[
             f"{copy}{shlex.quote(plan.snapshot_key)} {compressed} &&",
             f"{_decompress_command(command)} {compressed} >snapshot.db",
             "wc -c <snapshot.db",
-            "head -c -32 snapshot.db | sha256sum",
+            _HASH_OF_DATABASE,
             "tail -c 32 snapshot.db | od -An -v -t x1 | tr -d ' \\n'; echo",
         ]
     )
@@ -126,7 +139,7 @@ def _signature(plan: RestorePlan, copy: str) -> Iterator[str]:
         [
             "if [ -f public-key.pem ]; then",
             *commands,
-            f"""grep -F "$(head -c -32 snapshot.db | sha256sum | cut -d ' ' -f 1)" {signed}""",
+            f"""grep -F "$({_HASH_OF_DATABASE} | cut -d ' ' -f 1)" {signed}""",
             "else echo 'not checked: there is no public-key.pem here'; fi",
         ]
     )
