@@ -42,6 +42,20 @@ jobs:
           key: quick-${{ matrix.python }}-${{ hashFiles('requirements/*.txt') }}
       - run: make check PYTHON=python${{ matrix.python }}
 
+  macos:
+    name: the wheel on macOS, with a local etcd
+    if: github.event_name != 'schedule'
+    runs-on: macos-15
+    timeout-minutes: 20
+    steps:
+      - uses: actions/checkout@v7
+        with:
+          persist-credentials: false
+      - run: brew install etcd uv
+      - run: uv build --wheel --python 3.13
+      - run: uv tool install --python 3.13 --constraints requirements/development.txt --no-build dist/*.whl
+      - run: PATH="$(uv tool dir --bin):$PATH" .ci/own_etcd.sh
+
   full:
     name: make test test-rest
     if: github.event_name != 'schedule'

@@ -126,6 +126,19 @@ def test_an_updated_scheduler_starts_nothing_more(root: Path, clock: Clock, monk
     assert folder_problems(root) == {"scheduler_stopped": "refuse"}
 
 
+def test_a_made_up_backup_that_fails_is_tried_four_times(root: Path, clock: Clock) -> None:
+    clock.advance(366 * 24 * 60)
+    lines: list[str] = []
+    with data_folder(root) as folder:
+        running = Scheduler(folder, lines.append)
+        started = []
+        for minutes in (0, 4, 1, 14, 1, 40, 40):
+            clock.advance(minutes)
+            running.run_once(time.sleep)
+            started.append(sum("started, due since" in each for each in lines))
+    assert started == [1, 1, 2, 2, 3, 4, 4]
+
+
 def test_a_scheduler_makes_way_for_a_new_process_after_its_share_of_runs(root: Path, clock: Clock) -> None:
     lines: list[str] = []
     with data_folder(root) as folder:

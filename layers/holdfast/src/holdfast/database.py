@@ -70,6 +70,7 @@ class Database:
         self._connection.row_factory = sqlite3.Row
         self.rows("PRAGMA journal_mode = PERSIST")
         self.rows("PRAGMA synchronous = FULL")
+        self.rows("PRAGMA fullfsync = ON")  # see `system.sync_file`
         version = self.rows("PRAGMA user_version")[0][0]
         if version > _VERSION:
             raise PermanentError("state_refused", f"a newer release wrote {path}", hint="Upgrade Holdfast.")

@@ -121,6 +121,10 @@ def _stack_missing(name: str, account: str, region: str) -> PermanentError:
 
 def _with_embedded_hint(hint: str) -> str:
     """If an embedded stack is running, append instructions for using it. Commands never select it automatically."""
+    from holdfast.system import is_windows
+
+    if is_windows():
+        return hint
     from holdfast.local import stack
     from holdfast.workstation.home import find
 

@@ -96,6 +96,9 @@ class Session:
     def folder_path(self) -> "Path":
         from pathlib import Path
 
+        from holdfast.cli.usage.windows import require_posix
+
+        require_posix("a data folder")
         if os.environ.get("HOLDFAST_FOUR_EYES", "no") != "no":
             self.require_aws("the four-eyes rule", "Unset HOLDFAST_FOUR_EYES: the folder's owner approves restores.")
         try:

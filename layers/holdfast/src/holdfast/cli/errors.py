@@ -10,8 +10,10 @@ import typer
 from holdfast.cli.output.commands import message_lines
 from holdfast.cli.output.text import json_text
 from holdfast.cli.usage.suggestions import suggest
+from holdfast.cli.usage.windows import windows_refusal
 from holdfast.errors import HoldfastError, InvalidInputError, PermanentError, RefusedError
 from holdfast.planning.text.safe_text import printable
+from holdfast.system import is_missing_on_windows
 
 OK, FAILED, USAGE, REFUSED, INTERRUPTED = 0, 1, 2, 3, 130
 _ABOUT_POINTS = ("point_unrecoverable", "log_unsigned")
@@ -42,6 +44,10 @@ def run_guarded(work: Callable[[], object], *, as_json: bool, debug: bool = Fals
         os.dup2(os.open(os.devnull, os.O_WRONLY), sys.stdout.fileno())
         return FAILED
     except Exception as error:  # noqa: BLE001 - the one place where an exception becomes an exit code
+        if is_missing_on_windows(error):
+            refusal = windows_refusal("this command")
+            show_error(refusal.code, refusal.family, refusal.message, refusal.hint, as_json=as_json)
+            return USAGE
         return _report_unexpected(error, as_json=as_json, debug=debug)
     code = returned if isinstance(returned, int) else OK
     return _report_interrupt() if code == INTERRUPTED else code

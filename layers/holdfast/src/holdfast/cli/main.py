@@ -19,6 +19,7 @@ from holdfast.cli.output.text import escape_unencodable_output
 from holdfast.cli.pasted import normalize_pasted
 from holdfast.cli.repeated_options import handle_repeated_options
 from holdfast.state.failures import NotRegisteredError
+from holdfast.system import allow_open_files, leave_pid_1
 from holdfast.version import release
 
 app = typer.Typer(
@@ -176,6 +177,8 @@ def _leave_folder(session: Session, code: int, guarded: Callable[[Callable[[], o
 
 def run() -> None:
     """The console script's entry point."""
+    leave_pid_1()
+    allow_open_files()
     _skip_unneeded_work()
     if COMPLETION_VARIABLE in os.environ:
         from holdfast.cli.usage.completion import detach_from_terminal

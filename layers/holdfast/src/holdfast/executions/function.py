@@ -11,6 +11,7 @@ from botocore.exceptions import ClientError
 from holdfast.aws import AwsErrors, error_code
 from holdfast.errors import FAMILIES
 from holdfast.planning.text.failure import error_of
+from holdfast.system import tcp_option
 
 _FAMILIES = {each.family: each for each in FAMILIES}
 _KEEP_ALIVE_S = 60
@@ -25,7 +26,7 @@ def keep_alive(client: Any) -> None:
     botocore's `tcp_keepalive` keeps the system's idle time of two hours, and there is no public way to change it.
     If a later botocore drops the private list, only calls that outlast such a gateway fail.
     """
-    idle = getattr(socket, "TCP_KEEPIDLE", None) or vars(socket)["TCP_KEEPALIVE"]  # its name on macOS
+    idle = tcp_option("TCP_KEEPIDLE")
     options = getattr(client._endpoint.http_session, "_socket_options", [])
     options += [(socket.SOL_SOCKET, socket.SO_KEEPALIVE, 1), (socket.IPPROTO_TCP, idle, _KEEP_ALIVE_S)]
 

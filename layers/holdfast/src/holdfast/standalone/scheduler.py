@@ -3,7 +3,7 @@
 The jobs, and when each runs:
 
 - backups, each followed by retention: as the cluster file says, four clusters at a time. However many were missed, one
-  is made up.
+  is made up, and repeated if it fails.
 - continuous capture: as the cluster file says, if the scheduler runs often enough (schedules/attendance.py).
 - drills: every 15 minutes, those that are due, one at a time. One that lacked a tool waits until a tool is added.
 - the freshness check: every 15 minutes.
@@ -11,7 +11,6 @@ The jobs, and when each runs:
 - notifications: at once. A receiver that is unavailable is retried every minute for a day.
 """
 
-import ctypes
 import gc
 import os
 import threading
@@ -19,7 +18,7 @@ from collections.abc import Callable
 from contextlib import suppress
 from datetime import datetime, timedelta
 from functools import partial
-from typing import TYPE_CHECKING, Any
+from typing import TYPE_CHECKING, Any, NamedTuple
 
 from holdfast.errors import HoldfastError, TransientError
 from holdfast.models.schedule import CONTINUOUS_PURPOSES
@@ -31,6 +30,7 @@ from holdfast.schedules.attendance import read_scheduler_record
 from holdfast.standalone.copy.health import has_copy
 from holdfast.standalone.copy.keeping_up import announce, is_requested, update_copy
 from holdfast.standalone.updates import installed_stamp
+from holdfast.system import release_memory
 from holdfast.wiring.folder import SLACK_SECRET, WEBHOOK_SECRET
 
 if TYPE_CHECKING:
@@ -42,6 +42,8 @@ if TYPE_CHECKING:
 _BACKUPS_AT_ONCE = 4
 # A backup that starts later than this is named after its start, not after the time at which it was due.
 _ON_TIME = timedelta(minutes=5)
+# A laptop's network returns later than its programs, so a made-up backup that fails is repeated after these pauses.
+_RETRY_PAUSES = tuple(timedelta(minutes=minutes) for minutes in (5, 15, 40))
 _TIMEOUT_S = 900
 # A longer wait is logged.
 _QUIET_WAIT_S = 5.0
@@ -67,6 +69,13 @@ def is_neglected(folder: "DataFolder") -> bool:
     return record.checked_at is None or services.clock() - record.checked_at > (record.allowed_silence or _SILENCE)
 
 
+class _MadeUpBackup(NamedTuple):
+    run_id: str
+    firing: datetime
+    retry_at: datetime
+    attempts: int
+
+
 class Scheduler:
     """`failures` counts the jobs and runs that have failed."""
 
@@ -76,6 +85,8 @@ class Scheduler:
         self._jobs: dict[threading.Thread, str] = {}
         self._file, self._installed = folder.database.path.stat(), installed_stamp()
         self.failures = 0
+        self._made_up: dict[str, _MadeUpBackup] = {}  # by cluster
+        self._failed_runs: set[str] = set()
         self._has_news = False  # for the copy
         folder.runner.on_end = self._log_end
 
@@ -153,7 +164,7 @@ class Scheduler:
         for schedule in self._services.schedules.enabled():
             if schedule.request.purpose == "capture" and not captures:
                 continue
-            firing = due_firing(*schedule, self._services.clock())
+            firing = due_firing(*schedule, self._services.clock()) or self._firing_to_repeat(schedule, now)
             if firing is None or (schedule.fired_at and now.replace(microsecond=0) <= schedule.fired_at < firing):
                 continue
             backups = sum(each.machine == "backup" for each in self._folder.runner.active)
@@ -162,6 +173,19 @@ class Scheduler:
             elif self._services.schedules.move(schedule.request, schedule.fired_at, firing):
                 self._fire(schedule, firing)
         return is_waiting
+
+    def _firing_to_repeat(self, schedule: "StoredSchedule", now: datetime) -> datetime | None:
+        last = self._made_up.get(schedule.request.cluster_id)
+        if not last or schedule.request.purpose != "backup" or last.firing != schedule.fired_at:
+            return None
+        return last.firing if last.run_id in self._failed_runs and last.retry_at <= now else None
+
+    def _note_made_up(self, cluster_id: str, run_id: str, firing: datetime) -> None:
+        last = self._made_up.pop(cluster_id, None)
+        attempts = last.attempts if last and last.firing == firing else 0
+        if attempts < len(_RETRY_PAUSES):
+            retry_at = self._services.clock() + _RETRY_PAUSES[attempts]
+            self._made_up[cluster_id] = _MadeUpBackup(run_id, firing, retry_at, attempts + 1)
 
     def _fire(self, schedule: "StoredSchedule", firing: datetime) -> None:
         request, now = schedule.request, self._services.clock().replace(microsecond=0)
@@ -182,6 +206,8 @@ class Scheduler:
             with suppress(HoldfastError):  # report the first error
                 self._services.schedules.move(request, firing, schedule.fired_at)
             raise
+        if request.purpose == "backup" and at != firing:
+            self._note_made_up(request.cluster_id, started["run_id"], firing)
         self._log(f"{started['run_id']} started" + ("" if at == firing else f", due since {firing:%Y-%m-%d %H:%M} UTC"))
 
     def _continue_log(self, function: str, event: dict[str, Any]) -> None:
@@ -299,10 +325,8 @@ class Scheduler:
             for spec in self._services.clusters.readable()[0]:
                 if not (spec.storage and spec.storage.bucket):  # a store's keys need not allow it
                     trim_old_runs(self._services.reader, self._services.remover, spec.id, now)
-        # Python rarely collects its oldest objects, and glibc keeps what the runs' threads have freed.
-        gc.collect()
-        if release_memory := getattr(ctypes.CDLL(None), "malloc_trim", None):
-            release_memory(0)
+        gc.collect()  # Python rarely collects its oldest objects
+        release_memory()
 
     def _call(self, function: str, event: dict[str, Any]) -> Any:
         return self._folder.functions.call(function, event, _TIMEOUT_S)
@@ -336,5 +360,6 @@ class Scheduler:
             self._log(f"{execution.name} was skipped: {row['cause']}")
         elif row["status"] != "RUNNING":
             self.failures += 1
+            self._failed_runs.add(execution.name)
             code = AWS_ERRORS[row["error"]][0] if row["error"] in AWS_ERRORS else row["error"]
             self._log(f"{execution.name} failed: error[{code}]: {row['cause']}")

@@ -10,6 +10,8 @@ import os
 from contextlib import suppress
 from pathlib import Path
 
+from holdfast.system import sync_file
+
 CHANGES = "changed-files"
 CREATED, REPLACED, REMOVED = "+", "=", "-"
 _HISTORY, _OLDER_HISTORY = f"{CHANGES}.history", f"{CHANGES}.history.1"
@@ -36,7 +38,7 @@ def _append(path: Path, content: bytes, *, syncs: bool) -> int:
         file.write(content)
         file.flush()
         if syncs:
-            os.fsync(file.fileno())
+            sync_file(file.fileno())
         return file.tell()
 
 

@@ -18,6 +18,7 @@ from typing import IO
 
 from holdfast.errors import HoldfastError, PermanentError
 from holdfast.storage.folder_changes import CREATED, REMOVED, REPLACED, record_change
+from holdfast.system import get_attribute, set_attribute, sync_file
 
 _STAGING = ".holdfast-staging"
 _STAGED_PREFIX = "object-"
@@ -34,10 +35,9 @@ class StagedFile:
     def sync(self, checksum: str = "") -> None:
         """Write the file to disk. The checksum is kept only where the file system has extended attributes."""
         self.file.flush()
-        if checksum and hasattr(os, "setxattr"):
-            with suppress(OSError):
-                os.setxattr(self.file.fileno(), _CHECKSUM_ATTRIBUTE, checksum.encode())
-        os.fsync(self.file.fileno())
+        if checksum:
+            set_attribute(self.file.fileno(), _CHECKSUM_ATTRIBUTE, checksum.encode())
+        sync_file(self.file.fileno())
 
 
 class FolderFiles:
@@ -143,16 +143,13 @@ def is_file_name(name: str) -> bool:
 
 def recorded_checksum(file: IO[bytes]) -> str:
     """Return the checksum that `StagedFile.sync` recorded, or "". Copies of a folder may have lost it."""
-    if hasattr(os, "getxattr"):
-        with suppress(OSError):
-            return os.getxattr(file.fileno(), _CHECKSUM_ATTRIBUTE).decode("ascii", "replace")
-    return ""
+    return get_attribute(file.fileno(), _CHECKSUM_ATTRIBUTE).decode("ascii", "replace")
 
 
 def sync_folder(folder: Path) -> None:
     descriptor = os.open(folder, os.O_RDONLY | os.O_DIRECTORY)
     try:
-        os.fsync(descriptor)
+        sync_file(descriptor)
     finally:
         os.close(descriptor)
 

@@ -33,6 +33,7 @@ from holdfast import node as scripts
 from holdfast.errors import HoldfastError, PermanentError
 from holdfast.models.command import STDERR_LIMIT, THIS_MACHINE, Command, CommandResult
 from holdfast.models.text import sanitize
+from holdfast.system import socket_parent
 from holdfast.transports.base import Capability, Running
 from holdfast.transports.steps import assignments
 
@@ -296,8 +297,7 @@ def own_ssh(targets: Sequence[str], options: Sequence[str] = ()) -> Iterator[Own
         if os.name == "nt":  # its ssh cannot share connections
             yield OwnSsh(options, pool)
             return
-        # A socket's path is limited to about 100 bytes, which macOS's own temporary folder would exceed.
-        with tempfile.TemporaryDirectory(dir="/tmp") as folder:
+        with tempfile.TemporaryDirectory(dir=socket_parent()) as folder:
             try:
                 yield OwnSsh(options, pool, folder)
             finally:

@@ -1,4 +1,4 @@
-"""The files of a data folder. The embedded stack's plugin uses this module too, so it needs only the standard library.
+"""The files of a data folder. The embedded stack's plugin uses this module too, so it imports no other package.
 
     snapshots/KEY, secrets/KEY   the objects of the two buckets; a file's modification time is the object's
     locks/BUCKET/KEY             an object's retention and legal hold
@@ -21,6 +21,8 @@ from contextlib import contextmanager, suppress
 from io import BytesIO
 from pathlib import Path
 from typing import IO
+
+from holdfast.system import sync_file
 
 SNAPSHOTS_BUCKET, SECRETS_BUCKET = "holdfast-data-snapshots", "holdfast-data-secrets"
 BUCKET_FOLDERS = {SNAPSHOTS_BUCKET: "snapshots", SECRETS_BUCKET: "secrets"}
@@ -91,7 +93,7 @@ class DataFiles:
                 file.flush()
                 if modified is not None:
                     os.utime(descriptor, (modified, modified))
-                os.fsync(descriptor)
+                sync_file(descriptor)
             yield Path(name)
         finally:
             Path(name).unlink(missing_ok=True)
@@ -137,6 +139,6 @@ def create_folder(path: Path) -> None:
 def _sync(folder: Path) -> None:
     descriptor = os.open(folder, os.O_RDONLY | os.O_DIRECTORY)
     try:
-        os.fsync(descriptor)
+        sync_file(descriptor)
     finally:
         os.close(descriptor)

@@ -79,7 +79,7 @@ def refuse_other_files(folder: Path) -> None:
 
 def make_private(folder: Path) -> None:
     if folder.stat().st_uid != os.geteuid():  # its owner could read the keys, but not the files that we create
-        hint = "Run this command as the folder's owner, or change the owner with chown -R."
+        hint = f"Run this command as the folder's owner, or use a new subfolder of it, such as {folder}/holdfast."
         raise PermanentError("file_failed", f"{folder} belongs to another user", hint=hint)
     if folder.stat().st_mode & 0o777 != 0o700:
         folder.chmod(0o700)

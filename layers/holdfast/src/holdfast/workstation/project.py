@@ -88,4 +88,12 @@ def state_folder() -> Path:
 def _xdg(variable: str, default: str) -> Path:
     """Resolve an XDG folder, ignoring relative paths as the XDG Base Directory Specification requires."""
     configured = Path(os.environ.get(variable, ""))
-    return (configured if configured.is_absolute() else Path.home() / default) / "holdfast"
+    return (configured if configured.is_absolute() else _home() / default) / "holdfast"
+
+
+def _home() -> Path:
+    """A user without a home, as in a container, has no files there. Debian gives such users this path."""
+    try:
+        return Path.home()
+    except RuntimeError:
+        return Path("/nonexistent")

@@ -7,6 +7,7 @@ import typer
 
 from holdfast.cli.context import Session, session_of
 from holdfast.cli.output.render import console, echo, key_value_table, print_note, print_result, table
+from holdfast.cli.usage.windows import require_posix
 
 if TYPE_CHECKING:
     from rich.console import RenderableType
@@ -42,6 +43,8 @@ def deploy(
     Shows what CloudFormation would change, and asks for confirmation. Omitted parameters and tags keep their values.
     Requires make; Docker and SAM are not needed.
     """
+    require_posix("holdfast deploy")
+
     import boto3
 
     from holdfast.cli.connection import aws_session

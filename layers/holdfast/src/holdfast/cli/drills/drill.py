@@ -18,6 +18,7 @@ from holdfast.cli.ids import resolve_backup, resolve_cluster
 from holdfast.cli.output.render import console, echo, print_result, spinner
 from holdfast.cli.point_backup import target_of
 from holdfast.cli.target_options import AtOption, BeforeDeletionOption, RevisionOption
+from holdfast.cli.usage.windows import require_posix
 
 if TYPE_CHECKING:
     from holdfast.models.drill import DrillRecord, DrillRequest
@@ -67,8 +68,8 @@ def run(
 
     if not here and (work_dir or timeout):
         context.fail("--work-dir and --timeout need --here")
-    if here and platform.system() != "Linux":
-        context.fail("--here needs Linux")
+    if here:
+        require_posix("a drill on this machine")
     target = target_of(context, at, revision, before_deletion)
     if target and backup != "latest":
         context.fail("pass either BACKUP or one of --at, --revision and --before-deletion")

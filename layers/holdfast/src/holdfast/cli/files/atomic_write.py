@@ -4,6 +4,8 @@ import os
 import tempfile
 from pathlib import Path
 
+from holdfast.system import sync_file
+
 
 def write_atomically(path: Path, text: str | bytes) -> None:
     """Replace a file atomically: readers see the old or the new content, even if the disk is full.
@@ -22,7 +24,7 @@ def write_atomically(path: Path, text: str | bytes) -> None:
         with os.fdopen(handle, "wb") as file:
             file.write(content)
             file.flush()
-            os.fsync(file.fileno())
+            sync_file(file.fileno())
         temporary.chmod(mode)
         temporary.replace(path)
     except BaseException:

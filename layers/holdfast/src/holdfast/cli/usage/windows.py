@@ -1,12 +1,15 @@
 """Refuse the commands that cannot work on Windows."""
 
-import platform
-
 from holdfast.errors import InvalidInputError
+from holdfast.system import is_windows
 
 
 def require_posix(subject: str) -> None:
     """Raise InvalidInputError `usage` on Windows, which lacks shared SSH connections and POSIX file locks."""
-    if platform.system() == "Windows":
-        hint = "Install Holdfast in WSL (wsl --install), and run the command there."
-        raise InvalidInputError("usage", f"{subject} does not work on Windows", hint=hint)
+    if is_windows():
+        raise windows_refusal(subject)
+
+
+def windows_refusal(subject: str) -> InvalidInputError:
+    hint = "Run Holdfast in WSL (wsl --install), or in its container image."
+    return InvalidInputError("usage", f"{subject} does not work on Windows", hint=hint)

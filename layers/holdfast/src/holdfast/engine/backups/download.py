@@ -15,6 +15,7 @@ from holdfast.engine.services import Services
 from holdfast.errors import PermanentError, RefusedError
 from holdfast.etcd.format.writer import DatabasePages, write_pages
 from holdfast.planning.naming import MANIFEST, SIGNATURE, backup_key
+from holdfast.system import sync_file
 
 DATABASE = "snapshot.db"
 CONVERTED = "converted.db"
@@ -72,7 +73,7 @@ def _new_file(target: Path) -> Iterator[BinaryIO]:
             with _syncing(file):
                 yield file
             file.flush()
-            os.fsync(file.fileno())
+            sync_file(file.fileno())
         part.rename(target)
     except OSError as error:
         raise PermanentError("file_not_written", f"{target}: {error.strerror}") from error
@@ -87,7 +88,7 @@ def _syncing(file: BinaryIO) -> Iterator[None]:
 
     def sync() -> None:
         while not done.wait(_SYNC_INTERVAL_S):
-            os.fsync(file.fileno())
+            sync_file(file.fileno())
 
     with ThreadPoolExecutor(1, "snapshot-sync") as pool:
         syncing = pool.submit(sync)

@@ -15,6 +15,7 @@ from holdfast.credentials.decoding import decode_text
 from holdfast.errors import InvalidInputError, PermanentError
 from holdfast.standalone.copy.streams import Identity, Recipient
 from holdfast.storage.folder_files import sync_folder
+from holdfast.system import sync_file
 
 _SIGNING_KEY = re.compile(r"^\s*#\s*signing key:\s*([0-9a-f]{64})\s*$", re.MULTILINE | re.IGNORECASE)
 _SSH_KEY = re.compile(r"-----BEGIN [A-Z ]*PRIVATE KEY-----.*?-----END [A-Z ]*PRIVATE KEY-----", re.DOTALL)
@@ -55,7 +56,7 @@ def create_recovery_key(path: Path, location: str, signing_key: str) -> str:
             try:
                 file.write("\n".join(lines))
                 file.flush()
-                os.fsync(file.fileno())
+                sync_file(file.fileno())
             except OSError:
                 path.unlink()
                 raise

@@ -27,6 +27,7 @@ from holdfast.standalone.copy.settings import (
 )
 from holdfast.storage.folder_changes import CHANGES, keep_history, replay_history
 from holdfast.storage.folder_files import FolderFiles
+from holdfast.system import is_inside, is_lost_with_container
 from holdfast.workstation.data_files import SIGNING_KEY, create_folder
 from holdfast.workstation.folder_checks import read_signing_key
 
@@ -98,14 +99,17 @@ def _check_key_file(path: Path, root: Path, address: CopyAddress) -> None:
     hint = "Name a new file in another place with --recovery-key."
     if path.exists():
         raise InvalidInputError("input_invalid", f"{path} already exists, and may be another copy's key", hint=hint)
-    if path.is_relative_to(root) or path.is_relative_to(address.location):
+    if is_inside(path, root) or is_inside(path, Path(address.location)):
         text = f"the recovery key {path} must not be in the data folder or in its copy"
         raise InvalidInputError("input_invalid", text, hint=hint)
+    if is_lost_with_container(path, root):
+        text = f"the recovery key {path} would be lost with this container"
+        raise InvalidInputError("input_invalid", text, hint="Name a new file in a volume with --recovery-key.")
 
 
 def _prepare_directory(path: Path, root: Path) -> None:
     """Create only the last part of the path: a missing parent may be a disk that is not mounted."""
-    if path.is_relative_to(root) or root.is_relative_to(path):
+    if is_inside(path, root) or is_inside(root, path):
         text = f"{path} and the data folder {root} must not contain each other"
         raise InvalidInputError("input_invalid", text, hint="Choose a directory on another disk.")
     if not path.parent.is_dir():

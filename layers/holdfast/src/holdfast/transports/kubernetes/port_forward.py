@@ -13,8 +13,10 @@ from contextlib import contextmanager
 import websocket as websockets
 
 from holdfast.errors import HoldfastError, TransientError
+from holdfast.system import end_connection, set_socket_option
 from holdfast.transports.kubernetes.client import KubernetesApi
 from holdfast.transports.kubernetes.websocket import BINARY, CLOSE, CONNECTION_ERRORS, hang_up
+from holdfast.transports.loopback import accepting
 
 IDLE_S = 10.0
 # Maximum size of a message to the pod. Requests are small, and websocket masking of large messages is slow.
@@ -36,13 +38,8 @@ class _Forwarder:
         self._closed = False
         self.failure: HoldfastError | None = None
 
-    def serve(self, listener: socket.socket) -> None:
-        while True:
-            try:
-                client, _ = listener.accept()
-            except OSError:
-                return
-            self._start(self._handle, client)
+    def serve(self, client: socket.socket) -> None:
+        self._start(self._handle, client)
 
     def close(self) -> None:
         with self._lock:
@@ -60,7 +57,7 @@ class _Forwarder:
 
     def _handle(self, client: socket.socket) -> None:
         with client:
-            client.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
+            set_socket_option(client, socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
             try:
                 upstream = self._api.connect(*self._target, "portforward", [("ports", str(self._port))])
             except HoldfastError as error:
@@ -118,10 +115,7 @@ class _Forwarder:
     def _disconnect(self, client: socket.socket, upstream: websockets.WebSocket | None) -> None:
         if upstream is not None:
             hang_up(upstream)
-        try:
-            client.shutdown(socket.SHUT_RDWR)
-        except OSError:
-            return
+        end_connection(client)
 
     def _record_failure(self, error: HoldfastError) -> None:
         self.failure = self.failure or error
@@ -145,17 +139,12 @@ def port_forward(
     or similar, or TransientError `kubernetes_forward_failed`.
     """
     forwarder = _Forwarder(api, namespace, pod, port, idle_s)
-    with socket.create_server(("127.0.0.1", 0)) as listener:
-        server_thread = threading.Thread(target=forwarder.serve, args=(listener,), daemon=True)
-        server_thread.start()
-        try:
-            yield listener.getsockname()[:2]
-        except (OSError, HoldfastError) as error:
-            if forwarder.failure is not None:
-                raise forwarder.failure from error
-            raise
-        finally:
-            # close() alone would not wake the thread blocked in accept().
-            listener.shutdown(socket.SHUT_RDWR)
-            server_thread.join(IDLE_S)
-            forwarder.close()
+    try:
+        with accepting(forwarder.serve, f"forward {pod}", IDLE_S) as address:
+            yield address
+    except (OSError, HoldfastError) as error:
+        if forwarder.failure is not None:
+            raise forwarder.failure from error
+        raise
+    finally:
+        forwarder.close()

@@ -15,6 +15,7 @@ from urllib.parse import urlsplit
 import websocket as websockets
 
 from holdfast.errors import HoldfastError
+from holdfast.system import end_connection
 from holdfast.transports.kubernetes.failures import connection_error, response_error
 
 CONNECT_S = 10.0
@@ -140,12 +141,8 @@ def hang_up(connection: websockets.WebSocket) -> None:
     if transport is None:
         return
     connection.connected = False
-    try:
-        transport.shutdown(socket.SHUT_RDWR)
-    except OSError:
-        return
-    finally:
-        transport.close()
+    end_connection(transport)
+    transport.close()
 
 
 def _bytes(body: object) -> bytes:

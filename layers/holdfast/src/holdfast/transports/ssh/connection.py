@@ -10,6 +10,7 @@ import paramiko
 
 from holdfast.errors import HoldfastError
 from holdfast.models.cluster import SshHost
+from holdfast.system import set_socket_option, tcp_option
 from holdfast.transports.ssh.failures import host_key_refused, key_rejected, no_common_algorithm
 from holdfast.transports.ssh.negotiation import Connection
 
@@ -44,7 +45,7 @@ def open_socket(host: SshHost, timeout_s: float) -> socket.socket:
     SSH sends bursts of small packets, so Nagle and delayed ACKs would add about 40 ms to every exchange.
     """
     sock = socket.create_connection((host.host, host.port), timeout=timeout_s)
-    sock.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
+    set_socket_option(sock, socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
     _enable_keepalive(sock)
     return sock
 
@@ -54,10 +55,10 @@ def _enable_keepalive(sock: socket.socket) -> None:
 
     Otherwise a poll would wait for the full exchange timeout. macOS lacks some of these options.
     """
-    sock.setsockopt(socket.SOL_SOCKET, socket.SO_KEEPALIVE, 1)
+    set_socket_option(sock, socket.SOL_SOCKET, socket.SO_KEEPALIVE, 1)
     for name, value in _KEEPALIVE_OPTIONS.items():
-        if (option := getattr(socket, name, None)) is not None:
-            sock.setsockopt(socket.IPPROTO_TCP, option, value)
+        if (option := tcp_option(name)) is not None:
+            set_socket_option(sock, socket.IPPROTO_TCP, option, value)
 
 
 def fingerprint(key: paramiko.PKey) -> str:

@@ -9,6 +9,9 @@ from functools import partial
 
 import paramiko
 
+from holdfast.system import end_connection, set_socket_option
+from holdfast.transports.loopback import accepting
+
 _CHUNK = 256 * 1024
 _JOIN_S = 5.0
 _NO_LINGER = struct.pack("ii", 1, 0)
@@ -26,37 +29,28 @@ def forward_port(
         threads.append(threading.Thread(target=target, name=f"forward {where}", daemon=True))
         threads[-1].start()
 
-    def serve(listener: socket.socket) -> None:
-        while True:
-            try:
-                client, origin = listener.accept()
-            except OSError:
-                return
-            try:
-                channel = transport.open_channel("direct-tcpip", (host, port), origin, timeout=connect_s)
-            except (paramiko.SSHException, EOFError, OSError):
-                # Reset the connection, as a closed port would. A clean close would look like a server hanging up.
-                client.setsockopt(socket.SOL_SOCKET, socket.SO_LINGER, _NO_LINGER)
-                client.close()
-                continue
-            pairs.append((client, channel))
-            start(partial(_copy, client.recv, channel.sendall, channel.shutdown_write))
-            start(partial(_copy, channel.recv, client.sendall, partial(client.shutdown, socket.SHUT_WR)))
-
-    with socket.create_server(("127.0.0.1", 0)) as listener:
-        start(lambda: serve(listener))
+    def connect(client: socket.socket) -> None:
         try:
-            yield listener.getsockname()[:2]
-        finally:
-            # close() alone would not wake the thread blocked in accept().
-            listener.shutdown(socket.SHUT_RDWR)
-            for client, channel in pairs:
-                channel.close()
-                with suppress(OSError):
-                    client.shutdown(socket.SHUT_RDWR)
-                client.close()
-            for thread in threads:
-                thread.join(_JOIN_S)
+            channel = transport.open_channel("direct-tcpip", (host, port), client.getpeername(), timeout=connect_s)
+        except (paramiko.SSHException, EOFError, OSError):
+            # Reset the connection, as a closed port would. A clean close would look like a server hanging up.
+            set_socket_option(client, socket.SOL_SOCKET, socket.SO_LINGER, _NO_LINGER)
+            client.close()
+            return
+        pairs.append((client, channel))
+        start(partial(_copy, client.recv, channel.sendall, channel.shutdown_write))
+        start(partial(_copy, channel.recv, client.sendall, partial(client.shutdown, socket.SHUT_WR)))
+
+    try:
+        with accepting(connect, f"forward {where}", _JOIN_S) as address:
+            yield address
+    finally:
+        for client, channel in pairs:
+            channel.close()
+            end_connection(client)
+            client.close()
+        for thread in threads:
+            thread.join(_JOIN_S)
 
 
 def _copy(receive: Callable[[int], bytes], send: Callable[[bytes], None], end: Callable[[], None]) -> None:

@@ -14,6 +14,7 @@ import subprocess
 import tempfile
 import threading
 from collections.abc import Hashable, Sequence
+from contextlib import suppress
 from typing import cast
 
 import paramiko
@@ -22,6 +23,7 @@ from holdfast.errors import HoldfastError, PermanentError
 from holdfast.models.cluster import SshTransport
 from holdfast.models.hosts import url_host
 from holdfast.models.text import sanitize
+from holdfast.system import end_connection, socket_parent
 from holdfast.transports.own_ssh import unset_options
 from holdfast.transports.ssh.connection import SshDeadlines
 from holdfast.transports.ssh.failures import unreachable
@@ -75,7 +77,7 @@ class OpenSshConnection:
         self, node: str, options: Sequence[str], target: str, environment: dict[str, str] | None = None
     ) -> None:
         defaults, has_master = unset_options(options, target)
-        self._folder = tempfile.mkdtemp(dir="/tmp")  # a socket's path is limited to about 100 bytes
+        self._folder = tempfile.mkdtemp(dir=socket_parent())
         sharing = () if has_master else ("-o", f"ControlPath={self._folder}/socket", "-o", "ControlPersist=no")
         self._ssh, self._target = ("ssh", "-o", "BatchMode=yes", *sharing, *options, *defaults, "-T"), target
         self._environment = environment
@@ -192,7 +194,8 @@ class _Channel:
             raise
 
     def shutdown_write(self) -> None:
-        self._socket.shutdown(socket.SHUT_WR)
+        with suppress(OSError):  # on macOS, if the command has ended
+            self._socket.shutdown(socket.SHUT_WR)
 
     def recv_ready(self) -> bool:
         poller = select.poll()
@@ -216,7 +219,7 @@ class _Channel:
         if self._errors.closed:
             return
         self._complaint = self.complaint
-        self._socket.shutdown(socket.SHUT_RDWR)  # which wakes a thread that is reading
+        end_connection(self._socket)
         if self._process:
             self._process.terminate()
         for each in (self._socket, self._theirs, self._errors):
