@@ -24,7 +24,7 @@ export PATH := $(PATH):$(CURDIR)/.tools/bin
 # Programs that the other tests need.
 SYSTEM = $(PLAIN) ssh:openssh-client busybox:busybox sqlite3:sqlite3
 # Without these, the tests that need them are skipped.
-OPTIONAL = sshd:openssh-server sudo:sudo
+OPTIONAL = sshd:openssh-server sudo:sudo zsh:zsh
 # Programs for the test nodes, which run in namespaces. The demo needs them too.
 NODES := nsenter:util-linux curl:curl openssl:openssl zstd:zstd
 # A real S3 server for tests/interop: 67 MB to download, 250 MB on disk, 13 seconds.
@@ -33,6 +33,9 @@ CEPH := ceph-mon:ceph-mon ceph-osd:ceph-osd radosgw:radosgw ceph-authtool:ceph-c
 # Each machine of the test cluster (tests/lab) has its own network namespace. Its pods get a bridge and kube-proxy,
 # and run this machine's Python.
 NETWORK := ip:iproute2 nft:nftables /usr/lib/cni/bridge:containernetworking-plugins /usr/bin/python3:python3
+
+# The Dockerfile's packages, for the base image of its test.
+IMAGE := /usr/lib/x86_64-linux-gnu/libnss_wrapper.so:libnss-wrapper
 
 # A browser for tests/page, and the tool that fetches axe-core for its accessibility checks.
 BROWSER := chromium:chromium npm:npm
@@ -137,7 +140,7 @@ lint-quick: setup tools
 	$(BIN)/ruff format --check --quiet .
 	$(BIN)/ruff check --quiet .
 	$(BIN)/lint-imports --no-logo
-	shellcheck .ci/run .ci/no-services/* $$(find .ci bench docs layers tests -name '*.sh')
+	shellcheck .ci/run .ci/no-services/* $$(find .ci bench docker docs layers tests -name '*.sh')
 
 lint-template: .build/template-linted
 
@@ -170,6 +173,7 @@ test-all: platform ## test and test-rest, with every run on stacks and nodes, ev
 	@.ci/s3_servers.sh .tools seaweedfs rclone || echo "NOT TESTED with SeaweedFS and rclone, for the reason above" >&2
 	@.ci/restic.sh .tools/restic || echo "NOT TESTED with restic, for the reason above" >&2
 	@$(MAKE) $(PARALLEL) before-rest lint-quick
+	@.ci/system.sh '' '$(IMAGE)' && .ci/wheels.sh .tools/wheels || echo "NOT TESTED in an image, for the reason above" >&2
 	@HOLDFAST_TEST_SHELLS=all $(MAKE) --no-print-directory --jobs 2 suite slow-checks SELECTION="-m ''"
 	@$(MAKE) --no-print-directory newest-etcd
 

@@ -7,6 +7,7 @@ mkdir -p "$1"
 folder=$(realpath "$1") version=$2
 cd "$(dirname "$0")/.."
 make setup
+.ci/wheels.sh .tools/wheels
 uv=$PWD/.tools/uv/bin/uv python=$PWD/.venv/bin/python snapshot=$PWD/tests/data/kubeadm-a.db.zst
 "$uv" build --quiet --wheel --python "$python" --no-build-isolation --no-create-gitignore --out-dir "$folder"
 cp requirements/development.txt "$folder/constraints.txt"

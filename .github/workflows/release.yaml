@@ -14,8 +14,17 @@ jobs:
       target: test test-rest
       minutes: 45
 
+  image:
+    runs-on: ubuntu-24.04
+    timeout-minutes: 15
+    steps:
+      - uses: actions/checkout@v7
+        with:
+          persist-credentials: false
+      - run: .ci/image.sh
+
   wheel:
-    needs: tests
+    needs: [tests, image]
     runs-on: ubuntu-24.04
     timeout-minutes: 15
     permissions:
