@@ -9,7 +9,6 @@ import os
 import shlex
 from collections.abc import Iterator, Mapping
 from contextlib import contextmanager
-from dataclasses import dataclass
 from typing import Any
 
 from botocore.credentials import AssumeRoleCredentialFetcher, Credentials, DeferredRefreshableCredentials
@@ -17,7 +16,7 @@ from botocore.exceptions import BotoCoreError, ClientError, HTTPClientError, Par
 from botocore.exceptions import ConnectionError as NoConnectionError
 
 from holdfast.aws import AwsErrors, client_config, is_credentials_error
-from holdfast.cli.options import GlobalOptions
+from holdfast.cli.options import GlobalOptions, Login
 from holdfast.errors import HoldfastError, InvalidInputError, PermanentError
 from holdfast.wiring.session import BotocoreSession
 
@@ -28,14 +27,6 @@ _NO_TERMINAL = "Run the command on a terminal, or export the role's keys first: 
 _ROLE_ARGUMENTS = {"role_session_name": "RoleSessionName", "external_id": "ExternalId"}
 # botocore passes these on unchanged if a `credential_process` is missing, or prints something else than credentials.
 _PROCESS_ERRORS = (OSError, ValueError, KeyError, AttributeError, RuntimeError)
-
-
-@dataclass(frozen=True)
-class Login:
-    """A profile's credentials, and the hint for when they stop working."""
-
-    credentials: Any
-    hint: str
 
 
 def open_session(options: GlobalOptions, default_region: str | None = None) -> BotocoreSession:

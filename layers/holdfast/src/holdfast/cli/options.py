@@ -4,10 +4,7 @@ from collections.abc import Mapping, Sequence
 from contextvars import ContextVar
 from dataclasses import dataclass, field
 from enum import StrEnum
-from typing import TYPE_CHECKING
-
-if TYPE_CHECKING:
-    from holdfast.cli.login import Login
+from typing import Any, NamedTuple
 
 DEFAULT_STACK = "holdfast"
 # Set by the shell completion scripts.
@@ -17,6 +14,13 @@ GLOBAL_OPTIONS_HELP = "Global options: -o, --data, --context, --stack, --profile
 _VALUE_OPTIONS = ("--output", "--endpoint-url", "--profile", "--region", "--stack", "--context", "--data")
 _FLAGS = ("--debug",)
 _NAME_COMMANDS = ("find", "list", "get", "diff")
+
+
+class Login(NamedTuple):
+    """An AWS profile's credentials, and the hint for when they stop working."""
+
+    credentials: Any
+    hint: str
 
 
 class OutputFormat(StrEnum):
@@ -52,7 +56,7 @@ class GlobalOptions:
     explicit: frozenset[str] = frozenset()  # fields set on the command line, not by the environment
     data: str | None = None  # a data folder, which takes the place of a stack
     # The AWS credentials that the command has got, by profile. Copies of the options share them.
-    logins: "dict[str, Login]" = field(default_factory=dict, compare=False, repr=False)
+    logins: dict[str, Login] = field(default_factory=dict, compare=False, repr=False)
 
 
 def move_globals_first(arguments: Sequence[str]) -> list[str]:
