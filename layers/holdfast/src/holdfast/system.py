@@ -96,6 +96,7 @@ def secret_file(text: str) -> Iterator[str]:
 
     with tempfile.TemporaryDirectory() as folder:
         path = Path(folder, "secret")
+        path.touch(mode=0o600)
         path.write_text(text)
         yield str(path)
 
