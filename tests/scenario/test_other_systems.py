@@ -179,7 +179,7 @@ def on_windows(folder: Path, line: str) -> subprocess.CompletedProcess[str]:
 def test_as_pid_1_the_scheduler_ends_on_sigterm(tmp_path: Path) -> None:
     require_nodes()
     CopiedFolder(tmp_path).register()
-    command = ["unshare", "--pid", "--fork", "--kill-child", PROGRAMS / "holdfast", "scheduler", "--data", "data"]
+    command = ["unshare", "--pid", "--fork", "--kill-child", f"{PROGRAMS}/holdfast", "scheduler", "--data", "data"]
     with subprocess.Popen(command, cwd=tmp_path, stdin=subprocess.DEVNULL, stderr=subprocess.PIPE) as container:
         try:
             assert container.stderr

@@ -11,7 +11,7 @@ from builders.embedded import PROJECT
 from holdfast.deployment.decisions import check_combination, read_parameters
 from holdfast.local.plugin.iam_policy import Principal, combine_decisions, decide, statements_for
 from holdfast.workstation import template
-from template.stack import resources, stack
+from template.stack import resources, stack, statements
 
 COPIES = template.read(PROJECT / "docs/examples/copies.yaml")
 FIRST, SECOND = "111122223333", "444455556666"
@@ -108,6 +108,14 @@ def test_only_its_own_role_writes_to_each_bucket_and_the_stack_lists_only_snapsh
     assert not is_allowed(replication_role("Snapshots"), EVERYTHING, "Secrets", "s3:ReplicateObject")
     assert is_allowed("holdfast-CheckFreshnessRole-1", EVERYTHING, "Snapshots", "s3:ListBucket")
     assert not is_allowed("holdfast-CheckFreshnessRole-1", EVERYTHING, "Secrets", "s3:ListBucket")
+
+
+def test_every_role_that_looks_for_copies_may_list_them() -> None:
+    needed = [each for each in statements() if {"Ref": "ReplicaSnapshotsBucketArn"} in each.resources]
+    assert {"CheckFreshnessRole", "EvidenceRole"} <= {each.owner for each in needed}
+    for each in needed:
+        assert each.actions == ("s3:ListBucket",)
+        assert is_allowed(f"holdfast-{each.owner}-1A2B3C", EVERYTHING, "Snapshots", "s3:ListBucket")
 
 
 @pytest.mark.parametrize("side", SIDES)

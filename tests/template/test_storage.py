@@ -1,8 +1,6 @@
 """The buckets, keys, table and topic have the properties that keep backups safe."""
 
-import json
 import re
-from fnmatch import fnmatchcase
 from typing import Any
 
 import pytest
@@ -10,7 +8,7 @@ import pytest
 from holdfast.planning.text.notices import ANNOUNCED_ALARMS
 from holdfast.settings import Settings
 from holdfast.state import items
-from template.stack import ROOT, declared_machines, resources, stack, statements
+from template.stack import ROOT, declared_machines, resources, stack
 
 BUCKETS = {"SnapshotsBucket": "SnapshotsKey", "SecretsBucket": "SecretsKey"}
 
@@ -245,17 +243,6 @@ def test_the_template_has_no_yaml_aliases() -> None:
     """CloudFormation does not support them; only SAM's packaging would resolve them."""
     text = (ROOT / "template.yaml").read_text()
     assert not re.findall(r"^[^#\n]*:\s+[&*][A-Za-z]\w*\s*$", text, re.MULTILINE)
-
-
-def test_the_sample_policy_of_a_destination_admits_every_role_that_lists_it() -> None:
-    (sample,) = re.findall(r"```json\n(.*?)```", (ROOT / "docs/reference/copies.md").read_text(), re.DOTALL)
-    (listing,) = (each for each in json.loads(sample) if each["Action"] == "s3:ListBucket")
-    needed = [each for each in statements() if {"Ref": "ReplicaSnapshotsBucketArn"} in each.resources]
-    assert {"CheckFreshnessRole", "EvidenceRole"} <= {each.owner for each in needed}
-    for each in needed:
-        assert each.actions == ("s3:ListBucket",)
-        role = f"arn:aws:iam::111111111111:role/holdfast-{each.owner}-1A2B3C"
-        assert fnmatchcase(role, listing["Condition"]["ArnLike"]["aws:PrincipalArn"])
 
 
 def test_no_subscription_has_a_filter() -> None:

@@ -11,7 +11,7 @@ import pytest
 import holdfast
 
 PACKAGE = Path(holdfast.__file__).parent
-# Wiring builds each transport's adapter. The others read settings that only SSH has: its hosts, user and jump host.
+# Wiring builds each transport's adapter. The others read settings that only some have: hosts, user and jump host.
 MAY_CHECK_THE_TRANSPORT_TYPE = {
     "wiring/services.py",
     "cli/clusters/cluster_init.py",
@@ -20,6 +20,7 @@ MAY_CHECK_THE_TRANSPORT_TYPE = {
     "distributions/openshift/hosts.py",
     "distributions/rke1/new_hosts.py",
     "planning/installation/shared_nodes.py",
+    "planning/installation/stack_reach.py",
 }
 
 

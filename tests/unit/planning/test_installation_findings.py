@@ -40,7 +40,8 @@ EKS_TRANSPORT = {
 
 
 def prod(**changes: Any) -> ClusterSpec:
-    return cluster_spec("prod-1", schedule=NIGHTLY, **changes)
+    public = {"kind": "etcd", "endpoints": ["https://etcd.example:2379"], "credentials": "holdfast/prod-1/etcd"}
+    return cluster_spec("prod-1", schedule=NIGHTLY, **({"transport": public} | changes))
 
 
 def findings_for(*specs: ClusterSpec, unreadable: tuple[str, ...] = (), **changes: Any) -> list[Finding]:
