@@ -2,11 +2,12 @@
 
 import json
 import subprocess
-from collections.abc import Iterator
+from collections.abc import Callable, Iterator
 from datetime import UTC, datetime, timedelta
 from pathlib import Path
 
 import pytest
+from botocore.auth import AUTH_TYPE_MAPS, SigV4QueryAuth
 
 from builders.command_line import holdfast
 from builders.eks import CA, ROLES, EksApi, TokenWebhook, json_server, presigned_url, signed_at, stack_with_roles
@@ -44,6 +45,12 @@ def eks(monkeypatch: pytest.MonkeyPatch) -> Iterator[EksApi]:
         yield api
 
 
+def sign_at(monkeypatch: pytest.MonkeyPatch, clock: Callable[[], datetime]) -> None:
+    """Use botocore's own signer, as the functions and this AWS CLI do. That of awscrt has its own clock."""
+    monkeypatch.setitem(AUTH_TYPE_MAPS, "v4-query", SigV4QueryAuth)
+    monkeypatch.setattr("botocore.auth.get_current_datetime", clock)
+
+
 @pytest.mark.parametrize(
     "region",
     ["eu-west-1", *(pytest.param(each, marks=pytest.mark.exhaustive) for each in ("cn-north-1", "us-gov-west-1"))],
@@ -55,7 +62,7 @@ def test_the_token_equals_that_of_the_aws_cli(region: str, monkeypatch: pytest.M
     environment = KEYS | {"HOME": str(tmp_path), "AWS_EC2_METADATA_DISABLED": "true"}
     theirs = json.loads(subprocess.run(command, env=environment, capture_output=True, check=True).stdout)
     token = theirs["status"]["token"]
-    monkeypatch.setattr("botocore.auth.get_current_datetime", lambda: signed_at(token))
+    sign_at(monkeypatch, lambda: signed_at(token))
     monkeypatch.setenv("AWS_ENDPOINT_URL", "http://127.0.0.1:4566")
     ours = EksTokens(BotocoreSession(), "Prod_1", region, lambda: signed_at(token)).current().get_secret_value()
     assert ours == token
@@ -64,7 +71,7 @@ def test_the_token_equals_that_of_the_aws_cli(region: str, monkeypatch: pytest.M
 
 def test_a_token_is_renewed_before_it_expires(monkeypatch: pytest.MonkeyPatch) -> None:
     now = datetime.now(UTC) - timedelta(hours=1)
-    monkeypatch.setattr("botocore.auth.get_current_datetime", lambda: now)
+    sign_at(monkeypatch, lambda: now)
     tokens, webhook = (
         EksTokens(BotocoreSession(), "prod", REGION, lambda: now),
         TokenWebhook("prod", {"AKIDEXAMPLE": "secret"}),

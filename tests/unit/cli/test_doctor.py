@@ -37,7 +37,8 @@ def aws(monkeypatch: pytest.MonkeyPatch) -> Iterator[Clients]:
     with moto_aws() as client:
         client("cloudformation").create_stack(StackName=STACK, TemplateBody=json.dumps(template))
         create_table(client("dynamodb"))
-        DynamoClusters(client("dynamodb"), TABLE).put(cluster_spec("prod-1"), replace=False)
+        public = {"kind": "etcd", "endpoints": ["https://etcd.example:2379"], "credentials": "holdfast/prod-1/etcd"}
+        DynamoClusters(client("dynamodb"), TABLE).put(cluster_spec("prod-1", transport=public), replace=False)
         client("scheduler").create_schedule_group(Name=STACK)
         client("scheduler").create_schedule(
             Name="prod-1",

@@ -294,7 +294,7 @@ def test_the_backups_of_a_cluster_that_came_back_without_a_record_are_copied() -
     record_configuration(old, CLUSTER, None)
     old.clock.advance(timedelta(days=1))
     later = with_advancing_clock(BackupMachine(old)).execute(CLUSTER, old.clock()).backup_id
-    assert (run_recovery(new, source_of(old)), backups_of(new)) == (["cluster_unreadable"], [later])
+    assert (run_recovery(new, source_of(old)), backups_of(new)) == (["cluster_unreadable", "access_unknown"], [later])
 
 
 def test_an_unreadable_access_file_does_not_bring_back_an_older_one() -> None:
@@ -441,7 +441,7 @@ def test_the_command_reads_another_s3_store_with_a_profile(
         "valid",
         old.secrets.objects.keys(),
     )
-    assert "store these secrets" in result.stdout
+    assert "holdfast cluster init prod-1 --update" in result.stdout  # which replaces the lost SSH key
 
 
 @pytest.mark.parametrize(
