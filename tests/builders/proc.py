@@ -24,6 +24,19 @@ def scan_processes[T](inspect: Callable[[Path], T | None]) -> list[T]:
     return results
 
 
+def parent_of(process: Path) -> Path:
+    return Path("/proc", (process / "stat").read_text().rpartition(")")[2].split()[1])
+
+
+def is_function(process: Path, name: str, stack_pid: int) -> bool:
+    """Return whether a process is a function's sandbox on this embedded stack.
+
+    Only its parent tells: stacks in different network namespaces all have the same endpoint.
+    """
+    variable = f"AWS_LAMBDA_FUNCTION_NAME={name}".encode()
+    return parent_of(process).name == str(stack_pid) and variable in (process / "environ").read_bytes().split(b"\0")
+
+
 def command_lines() -> set[str]:
     """Return the command lines of all processes. Avoids pathlib, because tests call this ten times a second."""
     lines = set()

@@ -26,7 +26,7 @@ from builders.drill_scene import etcd_release, sha256, tar_gz
 from builders.http_client import HttpClient
 from builders.iam_record import Records
 from builders.nodes_on_stack import RECORD
-from builders.proc import scan_processes
+from builders.proc import is_function, parent_of, scan_processes
 from builders.product import Product
 from builders.runs import run_record
 from builders.stack_roles import make_role, physical_id, services_as, session_as
@@ -189,11 +189,10 @@ def test_operator_drill_passes_after_its_function_is_killed_once(product: Produc
 
     def drill_function_pid(process: Path) -> int | None:
         """Return the pid of this stack's drill function if `process` is a program that it started."""
-        marks = {f"AWS_ENDPOINT_URL={product.info.endpoint}", f"AWS_LAMBDA_FUNCTION_NAME={STACK}-drill"}
         if (process / "cwd").readlink().suffix != ".testbed":
             return None
-        parent = int((process / "stat").read_text().rpartition(")")[2].split()[1])
-        return parent if marks <= set(Path(f"/proc/{parent}/environ").read_text().split("\0")) else None
+        parent = parent_of(process)
+        return int(parent.name) if is_function(parent, f"{STACK}-drill", product.info.pid) else None
 
     # The programs run for about a second in all, so a slower poll could find the last one just before the drill ends.
     pids = wait_for(lambda: scan_processes(drill_function_pid), "the drill's first program", max_poll_s=0.01)

@@ -6,7 +6,6 @@ import os
 import signal
 from concurrent.futures import ThreadPoolExecutor
 from datetime import UTC, timedelta
-from pathlib import Path
 from typing import Any
 
 import pytest
@@ -14,7 +13,7 @@ import pytest
 from builders.history import HISTORY_START, entry
 from builders.holding_proxy import HoldingProxy, holding_proxy
 from builders.iam_record import TRIAL
-from builders.proc import scan_processes
+from builders.proc import is_function, scan_processes
 from builders.product import DEADLINE_S, TEMPLATE, Product, now
 from builders.recorded_usage import assert_backup_matches_demand
 from builders.stored_history import write_backups
@@ -28,6 +27,7 @@ from holdfast.engine.catalogue.signing import load_signed
 from holdfast.engine.evidence.trail import append, entries
 from holdfast.engine.overview.status import fleet_status
 from holdfast.errors import RefusedError
+from holdfast.local.deploy import STACK
 from holdfast.models.audit import Configuration
 from holdfast.planning.naming import SNAPSHOT, backup_key, bundle_key, scheduled_run_id
 from holdfast.storage.base import LockState
@@ -252,16 +252,8 @@ def test_function_killed_during_upload_leaves_no_parts_and_the_next_run_works(pr
 
 def sandbox_of(product: Product, function: str) -> int:
     """Return the pid of the process that runs this function's handler."""
-
-    def matching_pid(process: Path) -> int | None:
-        variables = (process / "environ").read_bytes().split(b"\0")
-        on_this_stack = f"AWS_ENDPOINT_URL={product.info.endpoint}".encode() in variables
-        is_function = any(
-            each.startswith(b"AWS_LAMBDA_FUNCTION_NAME=") and function.encode() in each for each in variables
-        )
-        return int(process.name) if on_this_stack and is_function else None
-
-    found = scan_processes(matching_pid)
+    name = f"{STACK}-{function}"
+    found = scan_processes(lambda each: int(each.name) if is_function(each, name, product.info.pid) else None)
     assert found, f"no sandbox of {function} is running"
     return found[0]
 
