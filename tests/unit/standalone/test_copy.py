@@ -23,7 +23,7 @@ from builders.embedded import PROJECT
 from builders.folder_copies import CopiedFolder, contents, flip_byte
 from builders.shifted_clock import ShiftedClock
 from holdfast.errors import InvalidInputError
-from holdfast.standalone.copy.recovery_key import read_recovery_keys
+from holdfast.standalone.copy.recovery_key import create_recovery_key, read_recovery_keys
 from holdfast.standalone.scheduler import Scheduler
 
 AGE = PROJECT / ".tools" / "age" / "age"
@@ -361,6 +361,17 @@ def test_each_of_the_users_own_recipients_recovers_the_copy(folder: CopiedFolder
     assert "--trust-key" in folder.other("ssh").recover().error["hint"]
     (folder.home / "public.pem").write_text(folder.succeed("backup signing-key").stdout)
     assert folder.other("ssh").recover(f"--trust-key {folder.home}/public.pem").code == 0
+
+
+@pytest.mark.parametrize("line_end", ["\r", "\r\n", " ", ""])
+def test_a_recovery_key_is_read_whatever_became_of_its_line_ends(tmp_path: Path, line_end: str) -> None:
+    path, signing_key = tmp_path / "key", "0a" * 32
+    recipient = create_recovery_key(path, "s3://backups", signing_key)
+    path.write_bytes(path.read_bytes().replace(b"\n", line_end.encode()))
+    key = read_recovery_keys([path])
+    (identity,) = key.identities
+    assert isinstance(identity, pyrage.x25519.Identity)
+    assert (str(identity.to_public()), key.signing_keys) == (recipient, {signing_key})
 
 
 @given(st.binary(max_size=80), st.sampled_from([b"", b"AGE-SECRET-KEY-1", b"-----BEGIN OPENSSH PRIVATE KEY-----\n"]))

@@ -17,7 +17,9 @@ from holdfast.standalone.copy.streams import Identity, Recipient
 from holdfast.storage.folder_files import sync_folder
 from holdfast.system import sync_file
 
-_SIGNING_KEY = re.compile(r"^\s*#\s*signing key:\s*([0-9a-f]{64})\s*$", re.MULTILINE | re.IGNORECASE)
+# A password manager may have joined the lines, so these patterns do not rely on their ends.
+_SIGNING_KEY = re.compile(r"#\s*signing key:\s*([0-9a-f]{64})(?=$|\s|#|AGE-)", re.IGNORECASE)
+_AGE_KEY = re.compile(r"AGE-SECRET-KEY-[0-9A-Z]*", re.IGNORECASE)
 _SSH_KEY = re.compile(r"-----BEGIN [A-Z ]*PRIVATE KEY-----.*?-----END [A-Z ]*PRIVATE KEY-----", re.DOTALL)
 _MAX_BYTES = 64 * 1024
 
@@ -86,10 +88,9 @@ def read_recovery_keys(paths: Iterable[Path]) -> RecoveryKey:
 
 def _identities(text: str) -> list[Identity]:
     lines = [line.strip() for line in text.splitlines()]
-    of_age = [line for line in lines if line.upper().startswith("AGE-SECRET-KEY-")]
     of_ssh = _SSH_KEY.findall("\n".join(lines))
     return [
-        *(pyrage.x25519.Identity.from_str(line) for line in of_age),
+        *(pyrage.x25519.Identity.from_str(key) for key in _AGE_KEY.findall(text)),
         *(pyrage.ssh.Identity.from_buffer(f"{block}\n".encode()) for block in of_ssh),
     ]
 
