@@ -19,7 +19,7 @@ from holdfast.system import sync_file
 
 # A password manager may have joined the lines, so these patterns do not rely on their ends.
 _SIGNING_KEY = re.compile(r"#\s*signing key:\s*([0-9a-f]{64})(?=$|\s|#|AGE-)", re.IGNORECASE)
-_AGE_KEY = re.compile(r"AGE-SECRET-KEY-[0-9A-Z]*", re.IGNORECASE)
+_AGE_KEY = re.compile(r"AGE-SECRET-KEY-[0-9A-Z]+", re.IGNORECASE)
 _SSH_KEY = re.compile(r"-----BEGIN [A-Z ]*PRIVATE KEY-----.*?-----END [A-Z ]*PRIVATE KEY-----", re.DOTALL)
 _MAX_BYTES = 64 * 1024
 
