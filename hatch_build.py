@@ -14,8 +14,8 @@ PROJECT_FILES = (
     "README.md",
     "contributing",  # holdfast explain
     *(f"docs/{each}" for each in ("distributions", "examples", "how-to", "reference", "runbooks")),
-    *(f"docs/{each}.md" for each in ("README", "backups", "distributions", "emergency", "glossary", "guarantees")),
-    *(f"docs/{each}.md" for each in ("install", "operate", "security", "tested", "tutorial", "update")),
+    *(f"docs/{each}.md" for each in ("README", "distributions", "emergency", "glossary", "guarantees")),
+    *(f"docs/{each}.md" for each in ("install", "security", "tested", "tutorial", "update")),
     "functions",
     "hatch_build.py",
     "layers/dependencies",

@@ -77,7 +77,7 @@ def scene(tmp_path: Path) -> Iterator[Scene]:
         cluster.kubectl("create", "deployment", "web", "-n", "shop", f"--image={REGISTRY}/{SHELL}", "--replicas=0")
         user = PageReader(tmp_path / "user", cluster.nodes, tmp_path / "user/holdfast-data")
         user.register()
-        user.follow_page("backups.md")
+        user.shell("holdfast backup run prod-1 --wait")
         yield Scene(cluster, user, *user.verified_backups())
 
 

@@ -14,7 +14,12 @@ from holdfast.errors import InvalidInputError
 _PAGE = re.compile(r"docs/(?:[a-z-]+/)*([a-z0-9-]+)\.md(?:#[a-z0-9-]+)?|docs/examples/([a-z0-9.-]+\.(?:yaml|json))")
 _ROW = re.compile(r"^\| `([a-z0-9_]+)` \| (.+) \| (.+) \| (.+) \|$", re.MULTILINE)
 # Former pages, and the pages that now have their content.
-_MERGED_PAGES = {"file-edits": "move-to-other-machines", "releases": "distributions"}
+_MERGED_PAGES = {
+    "backups": "README",
+    "file-edits": "move-to-other-machines",
+    "operate": "README",
+    "releases": "distributions",
+}
 
 
 def explain(
