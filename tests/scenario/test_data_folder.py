@@ -104,7 +104,7 @@ def test_a_restore_that_is_killed_at_every_step_ends_well(cluster: KubeadmCluste
 
 
 @pytest.mark.exhaustive
-@pytest.mark.parametrize("commit", [LAST_RELEASE, "7ba01c400161"], ids=["last", "0.8"])
+@pytest.mark.parametrize("commit", [LAST_RELEASE, "b65509c1da42", "7ba01c400161"], ids=["last", "0.9", "0.8"])
 def test_a_folder_of_the_last_release_updates_with_a_waiting_restore(
     cluster: KubeadmCluster, tmp_path: Path, commit: str
 ) -> None:

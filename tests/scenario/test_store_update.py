@@ -14,11 +14,7 @@ from builders.s3_server import new_bucket
 from builders.store_users import StoreScene, store_scene
 from builders.waiting import wait_for
 
-pytestmark = [
-    pytest.mark.exhaustive,
-    pytest.mark.timeout(900),
-    pytest.mark.skipif(bool(why_no_minio()), reason=why_no_minio()),
-]
+pytestmark = [pytest.mark.timeout(900), pytest.mark.skipif(bool(why_no_minio()), reason=why_no_minio())]
 
 
 @pytest.fixture
