@@ -69,6 +69,13 @@ def test_members_from_before_an_earlier_restore_name_that_one() -> None:
     assert {(mark.run_id, mark.revision) for mark in found.values()} == {("r-1", 5_000)}
 
 
+def test_members_from_between_two_restores_lose_against_the_second() -> None:
+    later = FinalRestore("r-2", "revision", 2 * RAISED, RAISED + 9, frozenset({"bb"}), frozenset({"n1"}))
+    sides = [side("n2 n3", "bb", RAISED + 50, 3), side("n1", "cc", 2 * RAISED)]
+    found = abandoned_nodes(sides, [RESTORE, later], LISTED, lambda _: None)
+    assert {node: mark.run_id for node, mark in found.items()} == {"n2": "r-2", "n3": "r-2"}
+
+
 def test_the_record_counts_only_with_its_entry_in_the_history() -> None:
     restore = replace(RESTORE, nodes=frozenset({"n1.example", "n4"}), former_ids=frozenset({"aa", "0f"}))
     keys = final_keys("prod-1", restore)

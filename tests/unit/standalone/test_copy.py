@@ -8,6 +8,7 @@ import threading
 from collections.abc import Callable, Iterator
 from datetime import UTC, datetime, timedelta
 from pathlib import Path
+from typing import Any
 
 import pyrage
 import pytest
@@ -23,8 +24,10 @@ from builders.embedded import PROJECT
 from builders.folder_copies import CopiedFolder, contents, flip_byte
 from builders.shifted_clock import ShiftedClock
 from holdfast.errors import InvalidInputError
+from holdfast.standalone.copy import destinations
 from holdfast.standalone.copy.recovery_key import create_recovery_key, read_recovery_keys
 from holdfast.standalone.scheduler import Scheduler
+from holdfast.storage.memory import MemoryBucket
 
 AGE = PROJECT / ".tools" / "age" / "age"
 
@@ -68,6 +71,21 @@ def test_a_recovery_has_every_file_with_its_time_and_the_copy_shows_none(folder:
     identity = folder.key.read_text().splitlines()[-1].encode()
     assert not any(identity in path.read_bytes() for path in folder.root.rglob("*") if path.is_file())
     assert (folder.key.stat().st_mode & 0o777, folder.problems()) == (0o600, {})
+
+
+def test_a_recovered_backup_is_still_held(folder: CopiedFolder) -> None:
+    held, _ = folder.create()
+    folder.succeed(f"backup hold prod-1 {held}")
+    folder.succeed("copy --now")
+    assert any(name.startswith("locks/") for name in contents(folder.root))
+    assert contents(folder.recovered().root).items() >= contents(folder.root).items()
+
+
+def test_a_large_file_arrives_whole_in_a_bucket() -> None:
+    bucket: Any = MemoryBucket()
+    destination, body = destinations._BucketFolder(bucket, lambda: bucket, ""), bytes(range(251)) * 70_000
+    destinations.put(destination, "large", body)
+    assert b"".join(destination.chunks("large", len(body))) == bucket.read("large") == body
 
 
 def test_an_idle_round_changes_nothing(folder: CopiedFolder) -> None:
