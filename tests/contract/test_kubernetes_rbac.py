@@ -1,6 +1,5 @@
-"""The RBAC manifests in docs/reference/transports.md grant exactly the permissions that are needed."""
+"""The RBAC manifests in docs/examples/kubernetes-roles.yaml grant exactly the permissions that are needed."""
 
-import re
 from collections.abc import Iterator
 from pathlib import Path
 
@@ -19,13 +18,12 @@ from holdfast.transports.kubernetes.client import KubernetesApi
 from holdfast.transports.kubernetes.etcd import kubernetes_etcd
 from holdfast.transports.kubernetes.transport import KubernetesNodes
 
-DOCUMENT = Path(__file__).parents[2] / "docs/reference/transports.md"
+DOCUMENT = Path(__file__).parents[2] / "docs/examples/kubernetes-roles.yaml"
 FORWARD_PERMISSIONS = {("list", "pods"), ("get", "pods/portforward")}
 
 
 def documented_permissions() -> dict[str, set[Permission]]:
-    blocks = re.findall(r"```yaml\n(.*?)```", DOCUMENT.read_text(), flags=re.DOTALL)
-    objects = [item for block in blocks for item in yaml.safe_load_all(block) if item and "rules" in item]
+    objects = yaml.safe_load_all(DOCUMENT.read_text())
     return {
         item["metadata"]["name"]: {
             (verb, resource) for rule in item["rules"] for resource in rule["resources"] for verb in rule["verbs"]
