@@ -90,11 +90,12 @@ def _at_store(request: NodeRequest, stack: ExitStack) -> NodeResponse:
     from botocore.httpsession import URLLib3Session
     from botocore.utils import get_environ_proxies
 
+    from holdfast.storage.machine_cas import machine_ca_file
     from holdfast.storage.s3_stores import ca_file
 
     url, settings = request.url, request.settings
     proxies = {"http": settings.proxy, "https": settings.proxy} if settings.proxy else get_environ_proxies(url)
-    verify = ca_file(settings.ca) if settings.ca else os.environ.get("AWS_CA_BUNDLE") or True
+    verify = ca_file(settings.ca) if settings.ca else os.environ.get("AWS_CA_BUNDLE") or machine_ca_file() or True
     session = stack.enter_context(closing(URLLib3Session(verify=verify, proxies=proxies, timeout=_STORE_TIMEOUTS_S)))
     method, headers = ("GET", {}) if request.body is None else ("PUT", _put_headers(request))
     with _store_errors(url):

@@ -32,7 +32,7 @@ class S3Bucket:
     (`EncryptionSpec.headers`).
 
     `plain_policy` is for access keys that may be allowed to list, get, put and delete, and nothing else. Their store
-    may also ignore `If-None-Match`, as Garage and Ceph RADOS Gateway 16 do.
+    may also ignore `If-None-Match`, as Garage and Ceph RADOS Gateway 16 do. `predicts_etag` is that of S3Upload.
     """
 
     def __init__(
@@ -44,6 +44,7 @@ class S3Bucket:
         conditional_puts: bool = True,
         encryption: Mapping[str, str] | None = None,
         plain_policy: bool = False,
+        predicts_etag: bool = True,
     ) -> None:
         self._client = client
         self._bucket = bucket
@@ -52,6 +53,7 @@ class S3Bucket:
         self._conditional_puts = conditional_puts
         self._encryption = encryption_parameters(encryption or {})
         self._plain_policy = plain_policy
+        self._predicts_etag = predicts_etag
         self._remover = S3Remover(client, bucket, plain_policy=plain_policy)
         self.may_abort_uploads = True
 
@@ -259,7 +261,13 @@ class S3Bucket:
             Bucket=self._bucket, Key=key, ContentType="application/zstd", **self._encryption, **options
         )
         upload = S3Upload(
-            self._client, self._bucket, key, response["UploadId"], checksums, plain_policy=self._plain_policy
+            self._client,
+            self._bucket,
+            key,
+            response["UploadId"],
+            checksums,
+            plain_policy=self._plain_policy,
+            predicts_etag=self._predicts_etag,
         )
         try:
             require_encryption(self._encryption, response, self._uri(key))
@@ -285,6 +293,27 @@ class S3Bucket:
     def remove(self, keys: Iterable[str]) -> int:
         """Delete every version of the objects. Raises RefusedError `object_locked` at the first locked version."""
         return sum(self._remover.remove(list(batch)) for _, batch in groupby(keys, key=_folder_of))
+
+    def delete(self, key: str) -> None:
+        """Delete an object if it exists, but none of its versions. No lock prevents that."""
+        with storage_errors(self._uri(key)):
+            try:
+                self._client.delete_object(Bucket=self._bucket, Key=key)
+            except ClientError as error:
+                if error_code(error) != "NoSuchKey":  # the response of Google Cloud Storage
+                    raise
+
+    def is_known_to_expire_versions(self, prefix: str) -> bool:
+        """Return whether the caller can see a lifecycle rule that expires the old versions below a prefix."""
+        try:
+            rules = self._client.get_bucket_lifecycle_configuration(Bucket=self._bucket).get("Rules", ())
+        except (BotoCoreError, ClientError):
+            return False
+        return any(
+            prefix.startswith(rule.get("Filter", rule).get("Prefix", ""))
+            for rule in rules
+            if rule.get("Status") == "Enabled" and "NoncurrentVersionExpiration" in rule
+        )
 
 
 def _folder_of(key: str) -> str:

@@ -11,6 +11,7 @@ from botocore.config import Config
 from holdfast.aws import AwsSession
 from holdfast.errors import PermanentError
 from holdfast.models.storage import Checksums, StorageSpec, StoreAddress
+from holdfast.storage.machine_cas import machine_ca_file
 from holdfast.storage.s3_responses import reject_non_s3_responses
 
 __all__ = [
@@ -73,10 +74,12 @@ def s3_client(
     """Create a thread-safe S3 client with the session's credentials.
 
     `endpoint_url` and `region` apply if the spec sets none. `ca_file` is the path of a file that contains `spec.ca`,
-    since botocore accepts only a path.
+    since botocore accepts only a path. Without it, the machine's CAs may vouch for an endpoint.
     """
     spec = spec or StorageSpec()
     endpoint = spec.endpoint or endpoint_url
+    if ca_file is None and endpoint and endpoint.startswith("https:"):
+        ca_file = machine_ca_file(session)
     client = session.client(
         "s3",
         region_name=spec.region or region,

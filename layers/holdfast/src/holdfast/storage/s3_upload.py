@@ -15,11 +15,20 @@ from holdfast.storage.s3_client import Checksums
 class S3Upload:
     """One upload. `part` is thread-safe; call `complete` or `abort` only after all parts have finished.
 
-    With `plain_policy`, an upload that may not be aborted is left to the store.
+    With `plain_policy`, an upload that may not be aborted is left to the store. Without `predicts_etag`, only the
+    parts are verified: the ETag of the whole object is no MD5 on Google Cloud Storage.
     """
 
     def __init__(
-        self, client: Any, bucket: str, key: str, upload_id: str, checksums: Checksums, *, plain_policy: bool = False
+        self,
+        client: Any,
+        bucket: str,
+        key: str,
+        upload_id: str,
+        checksums: Checksums,
+        *,
+        plain_policy: bool = False,
+        predicts_etag: bool = True,
     ) -> None:
         self._client = client
         self._harmless_abort_errors = ("NoSuchUpload", "AccessDenied") if plain_policy else ("NoSuchUpload",)
@@ -30,7 +39,7 @@ class S3Upload:
         self._digests: dict[int, bytes] = {}
         self._etags: dict[int, str] = {}
         self._sizes: dict[int, int] = {}
-        self._etags_are_md5 = True
+        self._etags_are_md5 = predicts_etag
 
     def part(self, number: int, data: bytes | bytearray) -> None:
         digest = sha256_digest(data) if self._checksums == "sha256" else md5_digest(data)
