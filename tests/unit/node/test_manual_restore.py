@@ -23,7 +23,7 @@ NAMES = sorted(
 # These scripts download files, are not part of a manual restore, or have a separate manual version. They call functions
 # from common.sh.
 NOT_MANUAL = {"fetch", "fetch_bundle", "facts", "openshift/fetch", "openshift/fetch_bundle", "openshift/csr_round"}
-NOT_MANUAL |= {"gke/fetch_archive", "prepare", "serving", "edit_configmaps"}
+NOT_MANUAL |= {"gke/fetch_archive", "prepare", "serving", "edit_configmaps", "worker_api"}
 MANUAL = sorted(set(NAMES) - NOT_MANUAL)
 MAX_LINES = 60
 # These exceed the limit even without their libraries, and must not grow.

@@ -60,6 +60,24 @@ def test_listed_workers_are_reconnected_after_their_nodes_are_written_and_before
     assert (warning_of(plan), "load balancer" in brief["to do"]) == ("", False)
 
 
+@pytest.mark.parametrize(
+    ("server", "allow", "levels"),
+    [
+        ("https://192.0.2.99:6443", (), ["refuse"]),
+        ("https://127.0.0.1:6444", (), ["refuse"]),
+        ("https://192.0.2.99:6443", ("cluster_healthy",), ["warn"]),
+        ("https://192.0.2.4:6443", (), []),
+    ],
+)
+def test_a_move_is_refused_while_the_workers_call_a_ready_server_elsewhere(
+    server: str, allow: tuple[str, ...], levels: list[str]
+) -> None:
+    move = Move.onto(backup_of(SHAPE), blank("m4"))
+    move = replace(move, observed=replace(move.observed, workers=Workers(ready_servers={"w10": server})))
+    plan = move.plan(shapes.request("new-hosts").model_copy(update={"allow": allow}))
+    assert [each.level for each in plan.findings if each.code == "cluster_healthy"] == levels
+
+
 def test_the_plan_names_each_worker_that_it_leaves_behind_with_the_cost_and_the_cure() -> None:
     silent = EndpointFailure(endpoint="w12", code="node_unreachable", message="w12: timed out")
     plan = plan_with(Workers(RECORDED, (worker("w10"), worker("w13", "https://192.0.2.99:6443")), (silent,)))

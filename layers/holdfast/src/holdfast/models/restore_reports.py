@@ -211,6 +211,12 @@ class JoinFilesReport(StoredModel):
     changed: bool
 
 
+class WorkerApiReport(StoredModel):
+    """The URL that a worker's kubelet calls, or "" if no ready API server of its cluster is there."""
+
+    ready_server: str = Field(default="", max_length=300)
+
+
 # The report model of each script in node/restore/. Distributions add their own.
 SHARED_REPORTS: dict[str, type[StoredModel]] = {
     "facts": RestoreFacts,
@@ -249,6 +255,7 @@ SHARED_REPORTS: dict[str, type[StoredModel]] = {
     "start_kubelet": StartedKubelet,
     "node_ready": ReadyReport,
     "serving": ServingFaults,
+    "worker_api": WorkerApiReport,
     "write_watch": WriteWatchReport,
     "remove_member": RemovedMember,
     "add_learner": LearnerReport,

@@ -1,22 +1,29 @@
-"""Survey the machines under `transport.workers`, which Holdfast contacts only if the API's address may change."""
+"""Survey the machines under `transport.workers`, which Holdfast contacts only in a move to other machines."""
 
-from contextlib import closing
+from contextlib import closing, suppress
+from dataclasses import replace
 
+from holdfast import node
 from holdfast.distributions import distribution_of
-from holdfast.engine.nodes.node_steps import new_step, poll_short_steps
+from holdfast.engine.nodes.node_steps import new_step, parse_step_report, poll_short_steps
 from holdfast.engine.restore.inspection.observe import transport_of
 from holdfast.engine.restore.inspection.stored_state import newest_with_files
 from holdfast.engine.services import Services
 from holdfast.errors import HoldfastError, TransientError
 from holdfast.models.cluster import ClusterSpec
+from holdfast.models.command import Command
 from holdfast.models.etcd import EndpointFailure
 from holdfast.models.restore import ChangeRequest
+from holdfast.models.restore_reports import WorkerApiReport
 from holdfast.planning.restores.hosts.workers import have_servers_moved, is_api_on_a_machine, recorded_workers
 from holdfast.planning.restores.inspection.observed_cluster import ChosenBackup, ObservedCluster, Workers
+from holdfast.planning.timeouts import TIMEOUT_MARGIN_S
 from holdfast.transports.base import expedite
 
 # Each waits for up to ten seconds. The cluster is down meanwhile, so a worker that needs longer is left behind.
 _MAX_POLLS = 3
+# A few workers show which API server is in use, and one that is ready responds at once.
+_MAX_ASKED, _READY_S = 5, 3
 
 
 def observe_workers(
@@ -27,14 +34,34 @@ def observe_workers(
     run_id: str,
     observed: ObservedCluster | None = None,
 ) -> Workers:
-    """Return nothing unless the run may give the API another address. A worker's failure is part of the result."""
-    if backup is None or not _may_move_api(spec, request, backup, observed):
+    """Survey them only if the run may give the API another address. A worker's failure is part of the result."""
+    if backup is None:
         return Workers()
-    newest = backup if backup.point else newest_with_files(services, spec) or backup
-    recorded = recorded_workers(newest)
-    if not spec.transport.listed_workers:
-        return Workers(recorded)
-    return _survey(services, spec, run_id, recorded)
+    workers, may_move_api = Workers(), _may_move_api(spec, request, backup, observed)
+    if may_move_api:
+        workers = Workers(recorded_workers(backup if backup.point else newest_with_files(services, spec) or backup))
+        if spec.transport.listed_workers:
+            workers = _survey(services, spec, run_id, dict(workers.recorded))
+    failed = {failure.endpoint for failure in workers.failures}
+    names = [worker.name for worker in spec.transport.listed_workers if worker.name not in failed]
+    if names and request.restores_data and (may_move_api or request.mode == "new-hosts"):
+        return replace(workers, ready_servers=_ready_servers(services, spec, run_id, names[:_MAX_ASKED]))
+    return workers
+
+
+def _ready_servers(services: Services, spec: ClusterSpec, run_id: str, names: list[str]) -> dict[str, str]:
+    script, values = node.restore_script("worker_api"), {"limit_s": str(_READY_S)}
+    command = Command(script, values, timeout_s=_READY_S + TIMEOUT_MARGIN_S, is_query=True)
+    steps = tuple(new_step(name, run_id, "Started", "worker-api", services.clock()) for name in names)
+    servers = {}
+    with closing(expedite(services.nodes(transport_of(spec)))) as transport:
+        for _ in range(_MAX_POLLS):
+            polled = poll_short_steps(transport, steps, lambda _: command, services.clock, wait_for_node=False)
+            steps = tuple(step for step in polled.waiting if step.node not in polled.missed)
+            for name, result in polled.done.items():
+                with suppress(HoldfastError):  # a worker that cannot tell is no evidence
+                    servers[name] = parse_step_report(name, result, WorkerApiReport).ready_server
+    return {name: server for name, server in sorted(servers.items()) if server}
 
 
 def _may_move_api(

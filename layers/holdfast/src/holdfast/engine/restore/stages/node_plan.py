@@ -30,6 +30,7 @@ from holdfast.planning.restores.checks.advised_restore import advised_restore
 from holdfast.planning.restores.checks.backup_doubts import corruption_warnings
 from holdfast.planning.restores.checks.lost_data import with_lost_data
 from holdfast.planning.restores.checks.restore_findings import emergency_findings, override_and_sort
+from holdfast.planning.restores.checks.worker_findings import check_serving_elsewhere
 from holdfast.planning.restores.execution.restore_nodes import FILE_RESTORING_MODES
 from holdfast.planning.restores.execution.restore_quota import check_quota
 from holdfast.planning.restores.hosts.differences import check_comparison
@@ -93,7 +94,9 @@ def findings_of(
     driver_findings = planner_of(spec.driver).findings(spec, observed, backup, request, now)
     driver_findings = with_lost_data(driver_findings, observed, backup, request, now)
     driver_findings = with_outage_cause(driver_findings, observed, request)
-    obstacles = override_and_sort(request.allow, check_repairs(observed, request))
+    obstacles = override_and_sort(
+        request.allow, (*check_repairs(observed, request), *check_serving_elsewhere(observed))
+    )
     data_loss = (
         (*written_since(observed, backup, lost), *observed.candidates)
         if isinstance(request.task, RestoreBackup)

@@ -2,13 +2,14 @@
 
 from collections.abc import Iterator, Mapping
 from dataclasses import dataclass, field
+from ipaddress import ip_address
 
 from holdfast.models.cluster import ClusterSpec
 from holdfast.models.hosts import LOCAL_HOSTS
 from holdfast.models.node import NodeSurvey
-from holdfast.models.plan import Finding, warn
+from holdfast.models.plan import Finding, refuse, warn
 from holdfast.planning.restores.hosts.differences import kubernetes_name
-from holdfast.planning.restores.hosts.host_identity import host_of
+from holdfast.planning.restores.hosts.host_identity import host_of, hosts_of
 from holdfast.planning.restores.hosts.host_moves import Relocation
 from holdfast.planning.restores.hosts.workers import (
     kubelet_server,
@@ -18,7 +19,7 @@ from holdfast.planning.restores.hosts.workers import (
     update_commands,
 )
 from holdfast.planning.restores.inspection.observed_cluster import ObservedCluster
-from holdfast.planning.text.name_lists import join_first
+from holdfast.planning.text.name_lists import join_all, join_first
 
 WORKERS_LEFT_BEHIND = "workers_left_behind"
 _MAX_NAMES = 25
@@ -76,6 +77,33 @@ def check_api_move(spec: ClusterSpec, move: ApiMove, observed: ObservedCluster) 
     yield warn(
         WORKERS_LEFT_BEHIND, f"the API moves to {move.endpoint}, but Holdfast cannot reconnect {names}. {_COST}", hint
     )
+
+
+def check_serving_elsewhere(observed: ObservedCluster) -> Iterator[Finding]:
+    """Refuse a restore beside a control plane that serves the workers, as after a restore by another installation.
+
+    A name or a local proxy may lead to the listed machines, but only if those have a quorum.
+    """
+    listed = {host for survey in observed.surveys for host in (*hosts_of(survey), *survey.addresses)}
+    servers = {name: url for name, url in observed.workers.ready_servers.items() if host_of(url) not in listed}
+    if observed.voters().has_quorum:
+        servers = {name: url for name, url in servers.items() if _is_remote_address(host_of(url))}
+    if servers:
+        urls = join_all(sorted(set(servers.values())))
+        yield refuse(
+            "cluster_healthy",
+            f"the cluster is running on other machines: a ready API server at {urls} "
+            f"serves {join_first(list(servers), _MAX_NAMES)}. This restore would start a second, older cluster",
+            "Someone may have restored it already: use their installation, or list the current machines in the cluster "
+            "file. Only for a planned move: --allow cluster_healthy.",
+        )
+
+
+def _is_remote_address(host: str) -> bool:
+    try:
+        return not ip_address(host).is_loopback
+    except ValueError:
+        return False
 
 
 def _calls_another_address(relocation: Relocation, worker: NodeSurvey, endpoint: str) -> bool:

@@ -102,11 +102,15 @@ class ChosenBackup:
 
 @dataclass(frozen=True)
 class Workers:
-    """The addresses of the workers that a backup has `recorded`, by name, and the state of the listed ones."""
+    """The addresses of the workers that a backup has `recorded`, by name, and the state of the listed ones.
+
+    `ready_servers` has the URL that a worker calls, if an API server is ready there.
+    """
 
     recorded: Mapping[str, str] = field(default_factory=dict)
     surveys: tuple[NodeSurvey, ...] = ()
     failures: tuple[EndpointFailure, ...] = ()
+    ready_servers: Mapping[str, str] = field(default_factory=dict)
 
 
 @dataclass(frozen=True)
