@@ -25,12 +25,15 @@ def outcome_lines(outcome: Outcome) -> list[str]:
 
 
 def assert_readable(plan: RestorePlan, outcome: Outcome) -> None:
-    """The plan says what is restored, lost and stopped in 15 lines. The outcome starts with tasks, or has 6 lines."""
+    """The plan says what is restored, lost and stopped in 15 lines. The outcome ends with tasks, or has 6 lines."""
     shown = _prose(plan_lines(plan))
     assert len(shown) <= 15, "\n".join(shown)
     assert {"restores", "lost", "stops"} <= {line.partition(" ")[0] for line in shown}
     shown = _prose(outcome_lines(outcome))
-    assert shown[0] == "To do:" if outcome.task_machines else len(shown) <= 6, "\n".join(shown)
+    if outcome.task_machines:
+        assert not any(line.startswith(("status", "warning:")) for line in shown[shown.index("To do:") :])
+    else:
+        assert len(shown) <= 6, "\n".join(shown)
 
 
 def _prose(lines: list[str]) -> list[str]:

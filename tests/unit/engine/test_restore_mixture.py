@@ -156,7 +156,9 @@ def test_exact_reaches_the_plan_from_every_interface(scene: UndoScene) -> None:
 
 def test_without_a_newer_state_the_plan_says_that_newer_pods_stop(scene: UndoScene) -> None:
     scene.nodes.etcd_down = ALL_NODES
-    assert line_of(scene.plan()) == "pods that are newer than the backup will stop, because no newer state is known"
+    assert (
+        line_of(scene.plan()) == "pods that are newer than the restored data will stop, because no newer state is known"
+    )
 
 
 def _scene_with_a_lock() -> UndoScene:

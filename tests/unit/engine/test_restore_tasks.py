@@ -41,7 +41,7 @@ def test_after_a_change_of_address_the_workers_command_comes_first_everywhere() 
     first, second = outcome.numbered_tasks
     assert (first.startswith("1. [w10] "), first.endswith(RECONNECT), second) == (True, True, "2. [n1] review a file")
     assert [each.partition(":")[0] for each in outcome.remarks] == ["not confirmed"]
-    assert outcome_lines(outcome)[0] == "To do:"
+    assert outcome_lines(outcome).index("To do:") > 2
     assert body(outcome).splitlines()[2:4] == ["To do:", first]
     assert subject(outcome).endswith("succeeded; 2 tasks left to do")
     chat = json.dumps(run_message(services, "prod-1", RUN)[0].blocks)

@@ -85,7 +85,10 @@ def change_outcome(outcome: "Outcome") -> "Iterator[RenderableType]":
     source = f" from {outcome.backup_id}" if outcome.backup_id else ""
     status = f"{outcome.status} in {_duration(outcome)}, phase {outcome.phase}"
     run = f"{outcome.run_id} ({outcome.job} of {outcome.cluster_id}{source})"
-    yield from _with_warnings(outcome, [("status", status), ("run", run), *_next_lines(outcome)])
+    yield key_value_table([("status", status), ("run", run), *_next_lines(outcome)])
+    yield from (f"warning: {warning}" for warning in outcome.remarks)
+    if outcome.numbered_tasks:  # last, because the terminal has just scrolled through all the steps
+        yield from ("", "To do:", *outcome.numbered_tasks)
 
 
 def task_lines(outcome: "Outcome | None") -> Iterator[str]:

@@ -72,6 +72,7 @@ class LogChecker:
             is_idle=self._capturing == "idle",
             is_local=self._capturing != "remote",
             lacks_scheduler=self._lacks_scheduler,
+            backups=backups,
         )
         return assess_log(facts, self._now)
 

@@ -4,6 +4,7 @@
 # The lists are filtered here, because a large cluster's exceed any transport's output.
 # Variables: api_url, api_ca, api_cert, api_key, limit_s, since. Unless that is 0, it is the revision of a restore: the
 # script then waits for the applications, and accepts no older status or Lease without asking kubelet.
+# Events count only if they are newer than the revision events_since (default: since).
 # Without api_url, the kubeconfig in api_config has the URL.
 [ -n "${api_url:-}" ] || api_url=$(kubeconfig_field "$api_config" server) || give_up api_not_ready "cannot read $api_config"
 last_s=$(($(uptime_s) + limit_s))
@@ -36,13 +37,13 @@ read_rows() { # KIND PATH: print KIND, namespace, UID, revision, time of the las
 }
 
 read_reporters() { # a kubelet without a Node has no Lease, but still posts Events
-	read_list '/api/v1/events?fieldSelector=source%3Dkubelet&' | awk -v since="$since" "$TEXT"'
+	read_list '/api/v1/events?fieldSelector=source%3Dkubelet&' | awk -v since="${events_since:-$since}" "$TEXT"'
 		/^"name":/ { revision = text("resourceVersion") }
 		/^"component":"kubelet"/ && revision + 0 > since + 0 { print "reporter," text("host") }' | sort -u >rows.reporter
 }
 
 read_refusals() { # a rollback that cannot create pods keeps its ready ones, and shows only in its controller's Events
-	read_list '/api/v1/events?fieldSelector=reason%3DFailedCreate&' | awk -v since="$since" "$TEXT"'
+	read_list '/api/v1/events?fieldSelector=reason%3DFailedCreate&' | awk -v since="${events_since:-$since}" "$TEXT"'
 		/^"name":/ { revision = text("resourceVersion") }
 		/^"kind":"(ReplicaSet|StatefulSet|DaemonSet)"/ && revision + 0 > since + 0 {
 			kind = tolower(text("kind")); name = text("name")

@@ -48,6 +48,7 @@ class LogFacts:
     is_idle: bool = False  # nothing is expected to run the captures
     is_local: bool = False  # a data folder's scheduler runs them, not a function
     lacks_scheduler: bool = False
+    backups: Sequence[BackupEntry] = ()  # newest first
 
 
 def extend_survey(survey: LogSurvey | None, capture: CaptureState | None, now: datetime) -> LogSurvey:
@@ -86,7 +87,7 @@ def assess_log(facts: LogFacts, now: datetime) -> tuple[LogStatus, list[Finding]
         return status, [idle_finding()]
     return status, [
         *_capture_findings(facts, status, now),
-        *_gap_findings(facts.cluster_id, status, now, is_resuming=_has_resumed(facts.capture, now - _GRACE)),
+        *_gap_findings(facts, status, now, is_resuming=_has_resumed(facts.capture, now - _GRACE)),
         *_proof_findings(proof),
     ]
 
@@ -178,7 +179,27 @@ def _capture_findings(facts: LogFacts, status: LogStatus, now: datetime) -> Iter
         yield refuse("log_rollup_overdue", text, hint)
 
 
-def _gap_findings(cluster_id: str, status: LogStatus, now: datetime, *, is_resuming: bool) -> Iterator[Finding]:
+def _is_of_own_restore(gap: LogGap, backups: Sequence[BackupEntry]) -> bool:
+    """Return whether Holdfast has restored the cluster during the gap, as far as the backups around it show."""
+    if gap.reason != "restore":
+        return False
+    for newer, backup in zip((None, *backups), backups, strict=False):
+        is_last_before = backup.next_restore and (newer is None or newer.next_restore != backup.next_restore)
+        overlaps = (gap.end is None or backup.taken_at <= gap.end) and (newer is None or newer.taken_at >= gap.start)
+        if is_last_before and overlaps:
+            return True
+    return False
+
+
+def _awaits_backup(gap: LogGap, facts: LogFacts, now: datetime) -> bool:
+    """Return whether the log has only just started again after a restore, so that its backup may still be running."""
+    if facts.capture is None or not _is_of_own_restore(gap, facts.backups):
+        return False
+    return now - max(parse_timeline_id(facts.capture.timeline)[0], facts.backups[0].taken_at) < _GRACE
+
+
+def _gap_findings(facts: LogFacts, status: LogStatus, now: datetime, *, is_resuming: bool) -> Iterator[Finding]:
+    cluster_id = facts.cluster_id
     if gap := _open_gap(status.gaps):
         hint = f"A backup starts the next range: holdfast backup run {cluster_id} --wait"
         if status.recoverable_from is None and not gap.is_loss:
@@ -187,9 +208,10 @@ def _gap_findings(cluster_id: str, status: LogStatus, now: datetime, *, is_resum
             yield level("log_no_range", "no point can be recovered until the log has a backup to start from", hint)
         else:
             text = f"no point after {moment(gap.start)} can be recovered: {gap_text(gap)}"
-            level = warn if is_resuming and gap.reason == "pause" else refuse
+            level = warn if (is_resuming and gap.reason == "pause") or _awaits_backup(gap, facts, now) else refuse
             yield level("log_interrupted" if status.recoverable_from else "log_no_range", text, hint)
-    if recent := [(gap, gap.end) for gap in status.gaps if gap.end and _age(gap, gap.end, now) < _GAP_REPORTED_FOR]:
+    unexpected = [gap for gap in status.gaps if not _is_of_own_restore(gap, facts.backups)]
+    if recent := [(gap, gap.end) for gap in unexpected if gap.end and _age(gap, gap.end, now) < _GAP_REPORTED_FOR]:
         gap, end = min(reversed(recent), key=lambda each: _age(each[0], each[1], now))
         text = f"no point from {moment(gap.start)} to {moment(end)} can be recovered: {gap_text(gap)}"
         yield warn("log_gap", text, f"List all ranges and gaps: holdfast timeline {cluster_id}")

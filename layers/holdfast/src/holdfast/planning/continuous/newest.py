@@ -71,7 +71,7 @@ def newest_good_point(
     notes = (
         *(_undone_notes(point) if source and found == newest else _doubt_notes(point, newest, doubted)),
         *_backup_notes(point, [each for each in backups if each.backup_id not in doubted]),
-        *_history_notes(point, timeline, records),
+        *_history_notes(point, timeline, records, ranked),
     )
     return point._replace(notes=notes)
 
@@ -114,13 +114,17 @@ def _backup_notes(point: NewestPoint, backups: Sequence[LogBase]) -> Iterator[st
         yield f"Backup {backup.backup_id} is newer than the end of the log. To keep its writes, use it instead."
 
 
-def _history_notes(point: NewestPoint, timeline: Timeline, records: Sequence[TimelineRecord]) -> Iterator[str]:
+def _history_notes(
+    point: NewestPoint, timeline: Timeline, records: Sequence[TimelineRecord], ranked: Sequence[Standing]
+) -> Iterator[str]:
     if lost := next((gap for gap in timeline.gaps if gap.is_loss and gap.start >= point.range.end), None):
         override = " To include them, pass --allow log_unsigned." if lost.reason == "unsigned" else ""
         yield f"Later writes were captured, but cannot be recovered: {gap_text(lost)}.{override}"
     # A cluster can start afresh with too little data before it for that to count as a loss.
     changes = [each for each in history_changes(records) if each.timeline <= point.range.timeline]
-    if changes and (earlier := [each for each in timeline.ranges if each.timeline < changes[-1].timeline]):
+    earlier = [each for each in timeline.ranges if changes and each.timeline < changes[-1].timeline]
+    given_up = {each.backup_id for each in ranked if each.entry.next_restore}  # by an approved restore
+    if earlier and earlier[-1].bases[-1].backup_id not in given_up:
         yield (
             f"This point is from after etcd was restored or reset, by {format_time(changes[-1].at, UTC)}. "
             f"For the last point before that: {target_options(RecoveryTarget(at=earlier[-1].end))}"

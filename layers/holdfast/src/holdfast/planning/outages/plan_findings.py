@@ -78,7 +78,7 @@ def check_repairs(observed: ObservedCluster, request: ChangeRequest) -> Iterator
     if diagnosis is None:
         return
     yield from _check_images(observed, request)
-    yield from _check_unexplained_member(diagnosis, request)
+    yield from _check_unexplained_member(observed, diagnosis, request)
     blank = {each.node for each in observed.reported_surveys if is_blank(each)}
     problems: dict[str, list[str]] = {}
     for node in (each for each in diagnosis.nodes if request.replace in (None, each.node)):
@@ -113,10 +113,12 @@ def _check_latent_faults(observed: ObservedCluster, request: ChangeRequest) -> I
         yield (refuse if is_in_the_way else warn)("node_needs_repair", fault.text, fault.hint)
 
 
-def _check_unexplained_member(diagnosis: Diagnosis, request: ChangeRequest) -> Iterator[Finding]:
+def _check_unexplained_member(
+    observed: ObservedCluster, diagnosis: Diagnosis, request: ChangeRequest
+) -> Iterator[Finding]:
     """Once its peers have compacted, a member with another history no longer says so: it just fails to join them."""
     node = next((each for each in diagnosis.nodes if each.node == request.replace), None)
-    if node and node.has("unknown") and node.etcd.state == "failed":
+    if node and node.has("unknown") and node.etcd.state == "failed" and not _was_left_out(observed, node.node):
         yield warn(
             NEWER_ON_NODES,
             f"nothing shows that the data on {node.node} is bad. If the other members went back to older data, it has "
@@ -124,6 +126,13 @@ def _check_unexplained_member(diagnosis: Diagnosis, request: ChangeRequest) -> I
             "To save and compare it first, start this run, read its plan and decline it: "
             f"{advised_restore(request.cluster, allow=['cluster_healthy'])}",
         )
+
+
+def _was_left_out(observed: ObservedCluster, node: str) -> bool:
+    """Return whether a restore has given the node's data up. Alone, an abandoned member may not respond."""
+    survey, members = observed.survey_of(node), {member.name for member in observed.member_list()}
+    is_outside = bool(members and survey and survey.etcd and survey.etcd.name not in members)
+    return observed.is_abandoned(node) or (is_outside and bool(observed.last_restore))
 
 
 def _obstacle(node: NodeHealth, diagnosis: Diagnosis, request: ChangeRequest, *, is_new: bool) -> Fault | None:

@@ -19,7 +19,7 @@ from holdfast.planning.text.name_lists import join_all
 
 _MAX_LISTED = 1000
 NO_NEWER_STATE = "no newer state is known"
-_NEWER_PODS_STOP = "pods that are newer than the backup will stop"
+_NEWER_PODS_STOP = "pods that are newer than the restored data will stop"
 
 
 def why_exact(planner: Planner, plan: RestorePlan) -> str:

@@ -173,10 +173,13 @@ def _fallback(plan: RestorePlan) -> str:
 def _without_emergency_backup(plan: RestorePlan) -> str:
     if any(each.code == "no_emergency_snapshot" and each.level != "info" for each in plan.findings):
         return ""  # that finding says why
-    is_down = plan.assumes is not None and plan.assumes.datastore is None
-    if is_down and any(each.code == NEWER_ON_NODES for each in plan.findings):
+    if _is_down(plan) and any(each.code == NEWER_ON_NODES for each in plan.findings):
         return "the newest readable database file is saved first, as an emergency backup"
     return "no emergency backup is taken: no member responds"
+
+
+def _is_down(plan: RestorePlan) -> bool:
+    return plan.assumes is not None and plan.assumes.datastore is None
 
 
 def _stops(plan: RestorePlan, facts: _Facts, verbose: bool) -> str:
@@ -193,7 +196,7 @@ def _stops(plan: RestorePlan, facts: _Facts, verbose: bool) -> str:
     is_exact = applications is not None and (applications.exact_requested or bool(applications.exact_because))
     if applications and _is_from_nodes(plan) and not (verbose or is_exact or applications.pods):
         pods = "any pod that is newer than the restored data" if plan.lost and plan.lost.copies else ""
-    is_down = plan.assumes is not None and plan.assumes.datastore is None and not plan.rancher
+    is_down = _is_down(plan) and not plan.rancher
     api = "the Kubernetes API, which has no etcd now, stays down" if is_down else "the Kubernetes API"
     return "\n".join(filter(None, (f"{api}: {downtime}", pods)))
 
@@ -228,10 +231,12 @@ def _other_findings(plan: RestorePlan, verbose: bool) -> Iterator[tuple[str, str
         if is_about_standing(each):
             if each.hint and each.level == "warn":
                 yield "note", each.hint
-        elif each.code == "cluster_healthy" and each.level == "warn":
+        elif each.code == "cluster_healthy" and each.level == "warn" and not _is_down(plan):
             yield "warning", f"[{each.code}] etcd is running with a quorum (allowed)"  # `lost` has the consequence
         elif each.level == "warn":
             yield "warning", f"[{each.code}] {_with_hint(each)}"
+        elif each.code == "no_emergency_snapshot" and _is_down(plan) and plan.emergency is None:
+            continue  # `lost` says so
         elif each.hint or plan.objects or plan.point:
             yield "note", f"[{each.code}] {_with_hint(each)}"
 

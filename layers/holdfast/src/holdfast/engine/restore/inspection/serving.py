@@ -14,7 +14,6 @@ from holdfast.distributions import planner_of
 from holdfast.engine.nodes.host_query import query_host
 from holdfast.engine.nodes.node_steps import new_step, parse_step_report, poll_short_steps
 from holdfast.engine.restore.inspection.observe import transport_of
-from holdfast.engine.restore.records.history import read_history
 from holdfast.engine.restore.records.journal import ALL_NODES, Journal
 from holdfast.engine.services import Services
 from holdfast.errors import HoldfastError
@@ -29,8 +28,9 @@ from holdfast.planning.object_restore.workloads import entries
 from holdfast.planning.outages.workloads import cluster_state
 from holdfast.planning.restores.approvals.gate import restored_revision
 from holdfast.planning.restores.execution.member_steps import api_server_variables
+from holdfast.planning.restores.inspection.abandoned import parse_final_restores
 from holdfast.planning.restores.inspection.cluster_keys import silent_workers
-from holdfast.planning.restores.inspection.history import last_serial
+from holdfast.planning.restores.inspection.history import history_prefix
 from holdfast.planning.restores.inspection.observed_cluster import ObservedCluster
 from holdfast.planning.restores.outcomes.tasks import reported_sentences, stored_sentences
 from holdfast.planning.running.advice import serving_advice, with_serving_advice
@@ -104,10 +104,14 @@ def with_applications_checked(
     survey = next((each for each in observed.surveys if each.node in working and each.apiserver), None)
     if not (diagnosis and state and survey and survey.apiserver and survey.apiserver.ca):
         return observed
-    was_restored = _was_just_restored(services, spec.id)
+    keys = [info.key for info in services.reader.list(history_prefix(spec.id))]
+    last = next(reversed(parse_final_restores(spec.id, keys)), None)
+    was_restored = last is not None and services.clock().timestamp() - last.serial < _AFTERMATH_S  # a Unix time
     if not (state.conditions or diagnosis.cause == "webhook_down" or was_restored):
         return observed
     command = _command(api_server_variables(survey.apiserver), 0, _IN_DIAGNOSIS_S)
+    if last:  # restored Events would name the machines that it has replaced
+        command = replace(command, values={**command.values, "events_since": str(last.start)})
     try:
         with closing(expedite(services.nodes(transport_of(spec)))) as transport:
             result = query_host(
@@ -122,11 +126,6 @@ def with_applications_checked(
     except HoldfastError as error:
         diagnosis = diagnosis.model_copy(update={"notes": (*diagnosis.notes, _not_checked(error.message))})
     return replace(observed, diagnosis=diagnosis)
-
-
-def _was_just_restored(services: Services, cluster_id: str) -> bool:
-    """A restore's serial is its Unix time."""
-    return services.clock().timestamp() - last_serial(read_history(services.reader, cluster_id)) < _AFTERMATH_S
 
 
 def _command(access: dict[str, str], since: int, limit_s: int) -> Command:

@@ -120,13 +120,13 @@ def with_scope(
     keys = _compared_keys(services, spec, observed, backup if backup.manifest.emergency else files)
     needs_bundle = distribution_of(spec.driver).snapshot_includes_bundle and bool(source and source.is_own_data)
     if source:
-        source = with_overrides(source, request)
         mode = choose_mode(planner, observed, backup, files, request)
         source = source.model_copy(update={"keeps_files": source.is_own_data and mode != request.mode})
         request = request.model_copy(update={"mode": mode})
     if files.cluster_uid == backup.cluster_uid:
         request = request.model_copy(update={"mode": mode_for_keys(planner, observed, files, keys, request)})
     if source:
+        source = with_overrides(source, request)
         files_from = files.manifest.backup_id if request.mode in FILE_RESTORING_MODES else None
         source = source.model_copy(update={"files_from": files_from, "left_out": nodes_to_leave_out(observed, files)})
         spec = without_nodes(spec, source.left_out)

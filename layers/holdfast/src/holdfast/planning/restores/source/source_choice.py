@@ -8,6 +8,7 @@ the nodes' data. To restore that import, name it. A dry run reads no database an
 predict the source.
 """
 
+import shlex
 from collections.abc import Iterator, Sequence
 from dataclasses import dataclass
 
@@ -50,6 +51,8 @@ from holdfast.planning.text.figures import minute
 from holdfast.planning.text.salvage import salvage_doubts, salvage_source
 
 NEWER_ON_NODES = "newer_on_nodes"
+# The checks whose result does not depend on the data that is restored.
+_OF_THE_MACHINES = ("cluster_healthy", "cluster_mismatch", "hosts_differ", "member_may_return", "node_needs_repair")
 
 
 @dataclass(frozen=True)
@@ -248,10 +251,14 @@ def salvage_of(search: SourceSearch, chosen: NodeCopy) -> SalvageReport | None:
 
 
 def with_overrides(source: RestoreSource, request: ChangeRequest) -> RestoreSource:
-    """Complete the alternatives' commands, which a running cluster refuses just as it refused this request."""
-    if "cluster_healthy" not in request.allow:
+    """Complete the alternatives' commands with the options that the machines need, whatever is restored onto them."""
+    options = {"etcd": [], "new-hosts": ["--new-hosts"]}.get(request.mode, ["--mode", request.mode])
+    if request.api_address:
+        options += ["--api-address", request.api_address]
+    options += [word for code in request.allow if code in _OF_THE_MACHINES for word in ("--allow", code)]
+    if not options:
         return source
-    commands = tuple(f"{each} --allow cluster_healthy" for each in source.alternatives)
+    commands = tuple(f"{each} {shlex.join(options)}" for each in source.alternatives)
     return source.model_copy(update={"alternatives": commands})
 
 
