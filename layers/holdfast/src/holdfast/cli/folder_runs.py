@@ -30,6 +30,8 @@ def finish_runs(folder: "DataFolder", *, is_reported: bool, as_json: bool) -> in
         names = summarize([each.name for each in active])
         typer.echo(f"waiting for {names}; Ctrl-C interrupts {'it' if len(active) == 1 else 'them'}", err=True)
     runner.wait()
+    for execution in runner.started:
+        folder.note_backup(execution)
     # A restore's own outcome covers the merges that it has started.
     changes = [each for each in runner.started if each.machine == "restore"]
     unreported = () if is_reported else changes or runner.started
@@ -136,6 +138,26 @@ def warn_of_newer_copy(session: "Session") -> None:
         return
     if newer:
         print_note(f"warning: {newer.text}. {newer.hint}")
+
+
+def warn_of_successor(session: "Session", cluster: str | None) -> bool:
+    """Before a diagnosis, say if another folder has replaced this one, and return whether it has."""
+    if not session.options.data:
+        return False
+    from holdfast.engine.short_ids import resolve_cluster_id
+    from holdfast.workstation.folder_checks import is_missing
+
+    try:
+        if is_missing(session.folder_path):
+            return False
+        services = session.folder.services
+        ids = [resolve_cluster_id(services, cluster)] if cluster else [spec.id for spec in services.clusters.list()]
+        refusal = next(filter(None, map(services.replacement, ids)), None)
+    except HoldfastError:  # a diagnosis works without a sound folder or store
+        return False
+    if refusal:
+        print_note(f"warning: {refusal.message} ({refusal.code}). Take the cure from that folder, not from this one.")
+    return refusal is not None
 
 
 def remind_of_folder(folder: "DataFolder") -> None:

@@ -1,10 +1,11 @@
 """Access to services that a custom `Services`, written for an earlier release, may lack or know by a former name."""
 
 import shlex
+from contextlib import suppress
 from typing import TYPE_CHECKING, Any, Literal
 
 from holdfast.engine.services import Services
-from holdfast.errors import HoldfastError
+from holdfast.errors import HoldfastError, RefusedError
 from holdfast.executions.base import Executions, Function
 from holdfast.models.access import AccessSpec
 from holdfast.models.cluster import ClusterSpec
@@ -55,7 +56,7 @@ def store_owner(services: Services) -> "StoreOwner | None":
 
 
 def take_over(services: Services, cluster_id: str) -> None:
-    """Make a data folder the owner of a cluster's store and of its copy, for a backup or restore that a user starts.
+    """Make a data folder the owner of a cluster's store and of its copy, for an approved change or an import.
 
     Raises RefusedError `store_owned`.
     """
@@ -63,6 +64,43 @@ def take_over(services: Services, cluster_id: str) -> None:
         owner.take_over(cluster_id)
     if note_user_run := getattr(services, "note_user_run", None):
         note_user_run()
+
+
+def take_over_for_backup(services: Services, cluster_id: str) -> None:
+    """Like `take_over`, but the copy waits for the backup to succeed: a folder of lost machines must not get it."""
+    if owner := store_owner(services):
+        owner.take_over(cluster_id)
+    getattr(services, "requested_backups", set[str]()).add(cluster_id)
+
+
+def take_over_for_schedule(services: Services, cluster_id: str) -> None:
+    """Like `take_over_for_backup`, but only if the user has applied the cluster's file since its recovery."""
+    may_take_over = getattr(services, "may_schedule_take_over", None)
+    if may_take_over and may_take_over(cluster_id):
+        with suppress(HoldfastError):  # the backup or capture reports it
+            take_over_for_backup(services, cluster_id)
+
+
+def note_applied_file(services: Services, cluster_id: str) -> None:
+    if note := getattr(services, "note_applied_file", None):
+        note(cluster_id)
+
+
+def replacement(services: Services, cluster_id: str) -> RefusedError | None:
+    """Return a refusal if this is a data folder that another has replaced. Raises the errors of the cluster's store."""
+    find = getattr(services, "replacement", None)
+    return find(cluster_id) if find else None
+
+
+def allow_planning(services: Services, cluster_id: str) -> None:
+    """Let a data folder plan a change without taking anything over.
+
+    Raises RefusedError `store_owned` or `folder_copy_taken` if it may not change the cluster.
+    """
+    if refusal := replacement(services, cluster_id):
+        raise refusal
+    if owner := store_owner(services):
+        owner.allow_drafts(cluster_id)
 
 
 def schedule_key(services: Services, cluster_id: str) -> str:

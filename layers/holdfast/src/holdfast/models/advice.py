@@ -18,6 +18,7 @@ class Urgency(IntEnum):
     REPAIR = 5
     REPLACE = 6  # lost machines
     CHECK = 7
+    LAST = 8  # a command that does not end
 
 
 class Task(str):

@@ -2,6 +2,8 @@
 
 from typing import NamedTuple
 
+from pydantic import Field
+
 from holdfast.models.base import Sha256Hex, StoredModel, Utc
 
 
@@ -65,6 +67,8 @@ class CopyFault(StoredModel):
     message: str
     hint: str = ""
     is_transient: bool = False
+    # The new files have arrived, but the check or the clean-up has failed.
+    is_of_upkeep: bool = Field(default=False, exclude_if=lambda value: not value)
 
 
 class CopyState(StoredModel):

@@ -23,6 +23,8 @@ _RENEWAL = timedelta(seconds=30)
 # Fewer rounds than this may be manual, and show no pace.
 _KEPT_ROUNDS = 4
 _MISSED_ROUNDS = 3
+# For a scheduler whose pace is not known yet.
+_SILENCE = timedelta(minutes=15)
 
 
 class SchedulerRecord(Model):
@@ -67,6 +69,12 @@ class Attendance:
     @property
     def is_recent(self) -> bool:
         return self._age(self._read().attended_at) <= MAX_LAG
+
+    @property
+    def is_missing(self) -> bool:
+        """Whether no scheduler has run yet, or one has missed three of its rounds."""
+        record = self._read()
+        return record.checked_at is None or self._clock() - record.checked_at > (record.allowed_silence or _SILENCE)
 
     def record_start(self) -> None:
         """Record that a scheduler is running, and means to continue. Its pace is known from the start."""

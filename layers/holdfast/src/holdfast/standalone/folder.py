@@ -20,6 +20,7 @@ What the folder holds:
 
 import errno
 import fcntl
+import json
 import os
 import shlex
 import tempfile
@@ -61,6 +62,7 @@ class DataFolder:
     ) -> None:
         self.root, self.report, self._files = root, report, DataFiles(root)
         self.known_changes = changes_size(root)  # the encrypted copy is updated if this command adds to them
+        self.is_copy_unreachable = False
         with ExitStack() as cleanup:
             with self._opening():
                 is_alone = self._claim(cleanup)
@@ -85,6 +87,7 @@ class DataFolder:
             signing_key=self._read_signing_key,
             function=partial(LocalFunction, self.functions),
             report=self.report,
+            copy_replacement=self._copy_replacement,
         )
         self.services: FolderServices = FolderServices(parts, profile, region)
         for close in (self.services.close, processes.close, self.functions.close, self.runner.closing.set):
@@ -92,6 +95,19 @@ class DataFolder:
 
     def _read_signing_key(self) -> "EllipticCurvePrivateKey":
         return folder_checks.read_signing_key(self.root)
+
+    def _copy_replacement(self) -> RefusedError | None:
+        from holdfast.standalone.copy.successor import find_replacement
+
+        return find_replacement(self)
+
+    def note_backup(self, execution: Execution) -> None:
+        """If this is a successful backup that the user has asked for, let it take the encrypted copy over."""
+        if execution.machine != "backup" or not self.services.requested_backups:
+            return
+        row = self.runner.table.get(execution)
+        if row["status"] == "SUCCEEDED" and json.loads(row["input"]).get("cluster") in self.services.requested_backups:
+            self.services.note_user_run()
 
     def conclude_interrupted(self) -> None:
         """Record the end of the runs whose process has died, and report them."""

@@ -21,6 +21,7 @@ from datetime import datetime, timedelta
 from functools import partial
 from typing import TYPE_CHECKING, Any
 
+from holdfast.engine.optional_services import take_over_for_schedule
 from holdfast.errors import HoldfastError, TransientError
 from holdfast.models.schedule import CONTINUOUS_PURPOSES
 from holdfast.notify.receiver_faults import clear_fault, record_fault
@@ -49,8 +50,6 @@ _DELIVERY_LIMIT_S = 24 * 3600
 # A process grows by about 25 kB with each run (bench.long_life), so it is replaced after so many.
 _RUNS_PER_PROCESS = 1000
 _COPY, _COPY_PAUSE = "encrypted copy", timedelta(seconds=15)
-# For a scheduler whose pace is not known yet.
-_SILENCE = timedelta(minutes=15)
 
 
 def last_heartbeat(folder: "DataFolder") -> datetime | None:
@@ -63,8 +62,7 @@ def is_neglected(folder: "DataFolder") -> bool:
     services = folder.services
     if not services.schedules.enabled() and services.notifier.is_empty():
         return False
-    record = read_scheduler_record(folder.database)
-    return record.checked_at is None or services.clock() - record.checked_at > (record.allowed_silence or _SILENCE)
+    return services.attendance.is_missing
 
 
 class Scheduler:
@@ -186,6 +184,7 @@ class Scheduler:
 
     def _continue_log(self, function: str, event: dict[str, Any]) -> None:
         try:
+            take_over_for_schedule(self._services, event["cluster"])
             self._call(function, event)
         finally:
             self._has_news = True
@@ -210,7 +209,11 @@ class Scheduler:
                 self._spawn(name, work)
 
     def _start_copy(self, *, at_once: bool = False) -> None:
-        if _COPY in self._jobs.copy().values() or not has_copy(self._folder):
+        if not has_copy(self._folder):
+            return
+        if _COPY in self._jobs.copy().values():
+            if self._is_due("copy watch", timedelta(minutes=5)):  # a round can last for hours, or hang
+                announce(self._folder)
             return
         has_news = self._has_news or is_requested(self._folder)
         if at_once or self._is_due(_COPY, _COPY_PAUSE if has_news else timedelta(minutes=5)):
@@ -326,6 +329,7 @@ class Scheduler:
 
     def _log_end(self, execution: "Execution") -> None:
         self._runs_left -= 1
+        self._folder.note_backup(execution)
         self._has_news = True
         row = self._folder.runner.table.get(execution)
         if row["status"] == "SUCCEEDED":

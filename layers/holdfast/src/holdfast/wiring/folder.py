@@ -50,8 +50,12 @@ if TYPE_CHECKING:
 
 # Notifications go to the receivers in these secrets, if they exist.
 WEBHOOK_SECRET, SLACK_SECRET = "holdfast-notify/webhook", "holdfast-notify/slack"
-# Set when a user starts a backup or restore, until the encrypted copy has checked who owns it.
+# Set by an approval or a requested backup, until the encrypted copy has checked who owns it.
 USER_RUN_NOTE = "copy may take over"
+# Set from a recovery until the folder has taken the encrypted copy over.
+RECOVERED_NOTE = "copy recovered"
+# The ids of the clusters whose files the user has applied since their recovery, separated by spaces.
+_APPLIED_NOTE = "applied since recovery"
 # Longer than the minute between two captures.
 _SSH_IDLE_S = 90
 _MACHINES = {
@@ -80,7 +84,7 @@ class FolderParts:
     """What the adapters of a data folder are made from.
 
     `write` replaces a file in the folder atomically. `function` takes the name of a function and its timeout. `report`
-    gets lines for the user.
+    gets lines for the user. `copy_replacement` returns a refusal if another folder has taken the encrypted copy over.
     """
 
     root: Path
@@ -90,6 +94,7 @@ class FolderParts:
     signing_key: Callable[[], EllipticCurvePrivateKey]
     function: Callable[[str, float], Function]
     report: Callable[[str], None] = lambda _: None
+    copy_replacement: Callable[[], RefusedError | None] = lambda: None
 
 
 @dataclass(frozen=True)
@@ -115,6 +120,7 @@ class FolderServices(AwsServices):
         self._parts, self._root, self._database = parts, parts.root, parts.database
         self._profile, self._region = profile, region
         self._creating = threading.Lock()  # runs share the relay and the S3 clients, so each must be created only once
+        self.requested_backups: set[str] = set()  # the clusters whose next backup takes the encrypted copy over
 
     @cached_property
     def _session(self) -> AwsSession:
@@ -237,6 +243,29 @@ class FolderServices(AwsServices):
         if (self._root / SETTINGS).exists():
             self._database.put_note(USER_RUN_NOTE, "yes")
 
+    def replacement(self, cluster_id: str) -> RefusedError | None:
+        """Return a refusal if another folder has taken this one's encrypted copy or the cluster's store over."""
+        return self._parts.copy_replacement() or self.store_owner.replacement(cluster_id)
+
+    def note_applied_file(self, cluster_id: str) -> None:
+        """By applying a recovered cluster's file, the user asks for its scheduled backups."""
+        if self._is_recovered(cluster_id):
+            self._database.put_note(_APPLIED_NOTE, " ".join(sorted({*self._applied_files(), cluster_id})))
+
+    def forget_applied_files(self, cluster_id: str = "") -> None:
+        """Forget that of one cluster, or those of all."""
+        kept = [name for name in self._applied_files() if cluster_id and name != cluster_id]
+        self._database.put_note(_APPLIED_NOTE, " ".join(kept))
+
+    def may_schedule_take_over(self, cluster_id: str) -> bool:
+        return cluster_id in self._applied_files() and self._is_recovered(cluster_id)
+
+    def _applied_files(self) -> list[str]:
+        return (self._database.note(_APPLIED_NOTE) or "").split()
+
+    def _is_recovered(self, cluster_id: str) -> bool:
+        return bool(self._database.note(RECOVERED_NOTE)) or self.store_owner.is_recovered(cluster_id)
+
     @cached_property
     def store_owner(self) -> StoreOwner:
         from holdfast.engine.catalogue.store_owner import StoreOwner
@@ -249,6 +278,8 @@ class FolderServices(AwsServices):
             public_key=lambda: self._signing_key.public_key(),
             clock=lambda: self.clock(),
             report=self._parts.report,
+            secrets=lambda: self._bucket("secrets", is_guarded=False),
+            on_recovered=self.forget_applied_files,
         )
 
     @cached_property

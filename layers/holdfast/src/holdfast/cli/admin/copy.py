@@ -18,6 +18,7 @@ from holdfast.planning.text.name_lists import summarize
 if TYPE_CHECKING:
     from rich.console import RenderableType
 
+    from holdfast.models.folder_copy import CopyAddress
     from holdfast.standalone.copy.health import CopyStatus
     from holdfast.standalone.copy.sending import Result
 
@@ -165,7 +166,8 @@ def _set_up(
     if is_first_key:
         key_file = _KEY_FILE
     key_file = key_file and absolute(key_file)
-    settings = set_up(folder, address, keys, [text.strip() for text in recipients], key_file, is_first_key=is_first_key)
+    stripped = [text.strip() for text in recipients]
+    settings = set_up(folder, address, keys, stripped, key_file, is_first_key=is_first_key, report=print_note)
     if key_file:
         print_note(
             f"The recovery key is in {key_file}. Move it off this machine: without it, nobody can read the copy."
@@ -178,7 +180,11 @@ def _set_up(
     if key_file or recipients:
         command = recover_command(address, key_file.name if key_file else "KEY-FILE")
         print_note(f"To recover into a new data folder: {command}")
-    if not address.is_bucket and Path(address.location).stat().st_dev == folder.root.stat().st_dev:
+    warn_of_same_disk(address, folder.root)
+
+
+def warn_of_same_disk(address: "CopyAddress", root: Path) -> None:
+    if not address.is_bucket and Path(address.location).stat().st_dev == root.stat().st_dev:
         print_note(f"warning: {address.location} is on the same disk as the data folder, and would be lost with it")
 
 

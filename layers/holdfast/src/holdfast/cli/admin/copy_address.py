@@ -52,7 +52,8 @@ def refuse_copy_without_key(location: str, index_keys: Iterable[str] = ()) -> No
 
 def missing_keys(prefix: str) -> PermanentError:
     hint = f"Set AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY, or name an AWS profile with {prefix}-profile."
-    return PermanentError("aws_credentials_missing", "no permanent access keys for the bucket were found", hint=hint)
+    kind = "permanent access keys" if prefix == "--to" else "access keys"
+    return PermanentError("aws_credentials_missing", f"no {kind} for the bucket were found", hint=hint)
 
 
 def _in_bucket(

@@ -7,7 +7,7 @@ from functools import partial
 from pathlib import Path
 from typing import TYPE_CHECKING
 
-from holdfast.cli.admin.copy import progress_bar
+from holdfast.cli.admin.copy import progress_bar, warn_of_same_disk
 from holdfast.cli.admin.copy_address import missing_keys, parse_address
 from holdfast.cli.admin.recover_steps import restore_lines
 from holdfast.cli.context import Session
@@ -15,23 +15,26 @@ from holdfast.cli.output.render import print_note, print_result
 from holdfast.cli.overview.status import folder_lines
 from holdfast.database import Database
 from holdfast.errors import HoldfastError, RefusedError, none_on
-from holdfast.models.folder_copy import CopiedFile, CopyAddress
+from holdfast.models.folder_copy import CopiedFile, CopyAddress, CopySettings
 from holdfast.models.plan import Finding, refuse
+from holdfast.planning.lifecycle.folder_copy import lacked_writes
+from holdfast.planning.lifecycle.ownership import parse_claims
 from holdfast.planning.text.figures import human_bytes, minute, plural
 from holdfast.standalone.copy import fetching, settings
-from holdfast.standalone.copy.destinations import open_destination
+from holdfast.standalone.copy.destinations import OWNERS, open_destination
 from holdfast.standalone.copy.fetching import Fetcher, OpenCopy
 from holdfast.standalone.copy.health import recover_command
-from holdfast.standalone.copy.index import REPAIR_HINT, fingerprint
-from holdfast.standalone.copy.ledger import stored_files
-from holdfast.standalone.copy.local_files import start_recording
+from holdfast.standalone.copy.index import REPAIR_HINT, fingerprint, with_earlier_state
+from holdfast.standalone.copy.ledger import stored_files, stored_state
+from holdfast.standalone.copy.local_files import scan, start_recording
 from holdfast.standalone.copy.newest_state import files_that_can_wait
-from holdfast.standalone.copy.recovered import has_own_history, note_recovered
+from holdfast.standalone.copy.recovered import has_own_history, note_recovered, note_taken_back
 from holdfast.standalone.copy.recovery_key import read_recovery_keys
 from holdfast.workstation.data_files import SIGNING_KEY
 from holdfast.workstation.folder_checks import STATE
 
 if TYPE_CHECKING:
+    from holdfast.aws import AwsSession
     from holdfast.models.storage import StoreKeys
 
 # How often to start again from a newer index, if the copy's writer is still at work.
@@ -56,9 +59,13 @@ def recover_copy(
     key = key._replace(signing_keys=key.signing_keys | set(map(fingerprint, trusted)))
     root = session.folder_path
     address, keys = parse_address(location, *store, prefix="--from")
-    copy = fetching.open_copy(address, open_destination(address, lambda: _access_keys(root, address, keys)), key)
+    destination = open_destination(address, lambda: keys or _identity(root, address, profile=store[2]))
+    copy = fetching.open_copy(address, destination, key)
     fetching.check_key(copy)
     fetching.check_folder(root, copy)
+    if _was_replaced(root, copy):
+        _allow_taking_back(session, copy, dry_run=dry_run)
+        return ()
     _refuse_own_history(root, copy)
     is_unused = fetching.is_unused(root)
     damaged = _damaged_files(root)
@@ -93,7 +100,7 @@ def recover_copy(
 
 def _next_steps(session: Session) -> Iterator[str]:
     services = session.folder.services
-    yield "The first backup or restore that you start in this folder makes it the copy's only writer."
+    yield "Your first backup or approved restore in this folder makes it the copy's only writer."
     specs = services.clusters.readable()[0]
     if not specs:
         yield "No cluster was recovered. To use its backups, register it under its old id: holdfast cluster init -h"
@@ -102,14 +109,57 @@ def _next_steps(session: Session) -> Iterator[str]:
         yield from restore_lines(services, spec)
 
 
-def _access_keys(root: Path, address: CopyAddress, given: "StoreKeys | None") -> "StoreKeys":
-    """A folder that is being repaired has the keys of its own copy."""
-    if given:
-        return given
+def _identity(root: Path, address: CopyAddress, *, profile: str | None) -> "StoreKeys | AwsSession":
+    """A folder that is being repaired has the keys of its own copy. A recovery only reads, so a login will do too."""
+    from botocore.exceptions import BotoCoreError, ClientError
+
+    from holdfast.wiring.session import BotocoreSession
+
     own = none_on("file_failed", lambda: settings.read_settings(root).address)
-    if own and (own.location, own.endpoint) == (address.location, address.endpoint):
+    if own and (own.location, own.endpoint) == (address.location, address.endpoint) and not profile:
         return settings.read_keys(root)
-    raise missing_keys("--from")
+    try:
+        login = BotocoreSession(profile)
+        has_credentials = login.get_credentials() is not None
+    except (BotoCoreError, ClientError) as error:
+        raise missing_keys("--from") from error
+    if not has_credentials:
+        raise missing_keys("--from")
+    return login
+
+
+def _was_replaced(root: Path, copy: OpenCopy) -> bool:
+    """Return whether the folder has written this copy, and another has claimed it since."""
+    state = _read_state(root, stored_state)
+    if not (state and state.claim):
+        return False
+    claims = parse_claims(key.removeprefix(OWNERS) for key in copy.destination.sizes(OWNERS))
+    return (claims.current or "") > state.claim
+
+
+def _allow_taking_back(session: Session, copy: OpenCopy, *, dry_run: bool) -> None:
+    """Fetch nothing of the successor's: its cluster files and backups may be those of other machines."""
+    root = session.folder_path
+    if not dry_run:
+        if fetching.public_key_of(root) is None and SIGNING_KEY in copy.files:  # without it, the folder does not open
+            Fetcher(root, copy).fetch([copy.files[SIGNING_KEY]], lambda _done, _total: None)
+        session.creates_folder = True  # so a round follows, which updates what `status` says
+        note_taken_back(session.folder)
+    backups, _ = lacked_writes(copy.files.keys() - (_read_state(root, stored_files) or {}).keys(), scan(root))
+
+    def view() -> Iterator[str]:
+        yield f"another folder has taken the copy over, so nothing is fetched: {root} keeps its own clusters"
+        if backups:
+            yield (
+                f"warning: taking the copy back removes that folder's {plural(backups, 'backup')} from it. "
+                "To keep them, first recover into a new data folder."
+            )
+        if not dry_run:
+            cluster_id = next((spec.id for spec in session.folder.services.clusters.readable()[0]), "ID")
+            yield f"Your next backup or approved restore takes it back: holdfast backup run {cluster_id} --wait"
+
+    summary = {"location": copy.address.location, "copied_at": copy.head.at, "files": 0, "size": 0}
+    print_result({"copy": summary, "applied": not dry_run, "findings": ()}, view, as_json=session.as_json)
 
 
 def _read_state[T](root: Path, read: Callable[[Database], T]) -> T | None:
@@ -124,7 +174,7 @@ def _read_state[T](root: Path, read: Callable[[Database], T]) -> T | None:
 def _refuse_own_history(root: Path, copy: OpenCopy) -> None:
     if not _read_state(root, lambda database: has_own_history(database, copy.head)):
         return
-    text = f"a scheduler has run in {root} while another folder wrote the copy, so their logs would be mixed"
+    text = f"a scheduler or backup has run in {root} while another folder wrote the copy, so two histories would mix"
     hint = (
         "Choose a new folder with --data or HOLDFAST_DATA. "
         f"To go on with this one instead, give it a copy in another place: {settings.SETUP_COMMAND}"
@@ -167,22 +217,39 @@ def _fetch_with_bar(fetcher: Fetcher, title: str, files: Sequence[CopiedFile]) -
 
 
 def _settle(session: Session, address: CopyAddress, keys: "StoreKeys | None", copy: OpenCopy, *, is_new: bool) -> None:
-    """Open the folder. A new one continues the copy at the address, and with the keys, that have just worked."""
+    """Open the folder. A new one continues the copy."""
     root = session.folder_path
     start_recording(root)
     if is_new and (copied := none_on("file_failed", lambda: settings.read_settings(root))):
-        settings.write_settings(root, copied.model_copy(update={"address": address}), keys)
+        _continue_copy(root, copied, address, keys)
     session.creates_folder = True  # so a round follows, which sees the repair or learns who owns the copy
     note_recovered(session.folder, copy.head)
+
+
+def _continue_copy(root: Path, copied: CopySettings, source: CopyAddress, keys: "StoreKeys | None") -> None:
+    """Use the address and the keys that have just worked, unless the source is a download of a bucket."""
+    former = copied.address
+    if former.is_bucket and not source.is_bucket:
+        print_note(
+            f"note: the encrypted copy stays in {former.location}, and {source.location} is not updated. "
+            f"To give it new keys or another place: {settings.SETUP_COMMAND}"
+        )
+        return
+    settings.write_settings(root, copied.model_copy(update={"address": source}), keys)
+    if source.location != former.location:
+        print_note(f"note: the encrypted copy is now kept in {source.location}, and no longer in {former.location}")
+        warn_of_same_disk(source, root)
 
 
 def _index_findings(copy: OpenCopy) -> Iterator[Finding]:
     if copy.passed_over:
         text = "the copy has a newer index that is damaged, or that this folder has not signed; it was ignored"
-        yield refuse("folder_copy_damaged", text, "Find out who can write to the destination.")
+        yield refuse(
+            "folder_copy_damaged", text, with_earlier_state("Find out who can write to the destination.", copy.address)
+        )
     if copy.lacks_base:
         text = f"the copy's list of files, {copy.head.base}, is missing or damaged, so only newer files are recovered"
-        yield refuse("folder_copy_damaged", text, REPAIR_HINT)
+        yield refuse("folder_copy_damaged", text, with_earlier_state(REPAIR_HINT, copy.address))
 
 
 def _failures(fetcher: Fetcher) -> Iterator[Finding]:
@@ -191,7 +258,9 @@ def _failures(fetcher: Fetcher) -> Iterator[Finding]:
             return refuse(error.code, f"{name} was left out: {error.message}", "Add the earlier --recovery-key.")
         reason = "the copy has lost it" if error.code == "object_not_found" else error.message
         hint = "If the old folder still exists, repair the copy from there: holdfast copy --verify"
-        return refuse("folder_copy_damaged", f"{name} was left out: {reason}", hint)
+        return refuse(
+            "folder_copy_damaged", f"{name} was left out: {reason}", with_earlier_state(hint, fetcher.copy.address)
+        )
 
     failures = sorted(fetcher.failures.items())
     yield from (finding(name, error) for name, error in failures[:_SHOWN_FAILURES])

@@ -51,13 +51,34 @@ def status(
         scheduler = {"last_run_at": last_round, "missing": any(each.code == "scheduler_stopped" for each in findings)}
         of_folder = {"scheduler": scheduler, "findings": findings, "copy": copy} if session.has_open_folder else {}
         value = fleet.model_dump() | of_folder
+        shown, fleet_shown = _for_people(findings, fleet)
         print_result(
             value,
-            lambda: (*folder_lines(findings), *_view(fleet), *_copy_lines(session, copy)),
+            lambda: (*folder_lines(shown), *_view(fleet_shown), *_copy_lines(session, copy)),
             as_json=session.as_json,
         )
     if fleet.needing_attention or any(each.level == "refuse" for each in findings):
         raise typer.Exit(FAILED)
+
+
+def _for_people(findings: "Sequence[Finding]", fleet: "FleetStatus") -> "tuple[Sequence[Finding], FleetStatus]":
+    """Put the ownership first. Advise the scheduler only once, and never in a rehearsal or a replaced folder."""
+    codes = [finding.code for finding in findings]
+    only_reads = "folder_copy_taken" in codes or 0 < len(fleet.clusters) <= codes.count("store_owned")
+    if not (only_reads or "scheduler_stopped" in codes):
+        return findings, fleet
+    shown = [finding for finding in findings if not (only_reads and finding.code == "scheduler_stopped")]
+    shown.sort(key=lambda finding: finding.code not in ("folder_copy_taken", "store_owned"))
+
+    def without_advice(cluster: "ClusterStatus") -> "ClusterStatus":
+        kept = (
+            finding.model_copy(update={"hint": ""}) if finding.code in ("log_not_started", "log_lagging") else finding
+            for finding in cluster.findings
+            if (finding.code, finding.level) != ("log_not_started", "info")
+        )
+        return cluster.model_copy(update={"findings": tuple(kept)})
+
+    return shown, fleet.model_copy(update={"clusters": tuple(map(without_advice, fleet.clusters))})
 
 
 def _folder_health(session: Session) -> "tuple[datetime | None, tuple[Finding, ...]]":

@@ -55,9 +55,10 @@ def status(
     if ssh or local:
         require_posix("a diagnosis without a stack")
     from holdfast.cli.clusters.check_view import wait_indicator
-    from holdfast.cli.folder_runs import warn_of_newer_copy
+    from holdfast.cli.folder_runs import warn_of_newer_copy, warn_of_successor
     from holdfast.cli.restores.member_view import member_view
     from holdfast.engine.nodes.members import inspect_here_or_in_stack
+    from holdfast.errors import HoldfastError
     from holdfast.models.command import THIS_MACHINE
 
     session = session_of(context)
@@ -69,10 +70,26 @@ def status(
     elif cluster is None or more or ssh_config or identity or local:
         context.fail("pass one cluster id, or the control-plane hosts with --ssh [USER@]HOST...")
     else:
+        is_replaced = warn_of_successor(session, cluster)
         warn_of_newer_copy(session)
-        with wait_indicator() as wait:
-            report = inspect_here_or_in_stack(session.services, cluster, wait=wait)
+        try:
+            with wait_indicator() as wait:
+                report = inspect_here_or_in_stack(session.services, cluster, wait=wait)
+        except HoldfastError as error:
+            if is_replaced:
+                error.hint = "To see how to take the cluster back instead: holdfast status"
+            raise
+        if is_replaced:
+            report = _without_cure(report)
     print_result({"members": report}, lambda: member_view(report, verbose=verbose), as_json=session.as_json)
+
+
+def _without_cure(report: "MemberReport") -> "MemberReport":
+    """The cure of a replaced folder would start the old machines, or restore an outdated state."""
+    if report.verdict is None:
+        return report
+    verdict = report.verdict.model_copy(update={"advice": "", "commands": (), "assisted": None})
+    return report.model_copy(update={"verdict": verdict})
 
 
 def _inspect_over_ssh(session: Session, hosts: list[str], options: tuple[str, ...]) -> "MemberReport":
@@ -108,10 +125,13 @@ def _has_unread_folder(session: Session) -> bool:
 
 def _lost_clusters(session: Session, driver: str) -> "list[LostCluster]":
     """A diagnosis creates no data folder, and works without a sound one."""
+    from holdfast.cli.folder_runs import warn_of_successor
     from holdfast.engine.registry.lost_clusters import find_lost_clusters
     from holdfast.errors import HoldfastError
     from holdfast.workstation.folder_checks import is_missing
 
+    if warn_of_successor(session, None):
+        return []
     try:
         return [] if is_missing(session.folder_path) else find_lost_clusters(session.services, driver)
     except HoldfastError as error:

@@ -2,7 +2,7 @@
 
 from holdfast.engine.evidence.recording import record_manual_run
 from holdfast.engine.idempotency import start_once
-from holdfast.engine.optional_services import schedule_key, take_over
+from holdfast.engine.optional_services import schedule_key, take_over_for_backup, take_over_for_schedule
 from holdfast.engine.overview.fleet import start_group
 from holdfast.engine.services import Services
 from holdfast.errors import none_on
@@ -20,6 +20,7 @@ def start_scheduled(services: Services, event: ScheduleEvent) -> StartedRun:
     # Without its leader there is no group. The leader's own run then fails, which notifies and says why it is missing.
     if event.group and (started := none_on("cluster_unknown", lambda: start_group(services, event))):
         return started
+    take_over_for_schedule(services, event.cluster)
     # Evidence recognizes the version watch's runs by their ids.
     name = scheduled_run_id(event.cluster, event.scheduled_time, event.when or schedule_key(services, event.cluster))
     request = BackupRequest(cluster=event.cluster, kind="recurring")
@@ -51,7 +52,7 @@ def start_manual(
         request = request.model_copy(update={"force": True})
     if name is not None:
         request = request.model_copy(update={"name": backup_name(name)})
-    take_over(services, spec.id)
+    take_over_for_backup(services, spec.id)
     started = _start(services, request, seed, key)
     if requester and started.new:
         record_manual_run(services, spec.id, started.run_id, requester)
@@ -74,7 +75,7 @@ def start_adoption(services: Services, cluster_id: str, seed: str, own_snapshot:
     request = BackupRequest(cluster=spec.id, kind="manual", adopt=True)
     if own_snapshot is not None:
         request = request.model_copy(update={"own_snapshot": snapshot_name(own_snapshot)})
-    take_over(services, spec.id)
+    take_over_for_backup(services, spec.id)
     return _start(services, request, seed)
 
 

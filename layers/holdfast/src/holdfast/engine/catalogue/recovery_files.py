@@ -42,6 +42,8 @@ def keep_recovery_files(services: Services, cluster_id: str) -> None:
             record = Configuration(subject=cluster_id, at=services.clock(), settings=settings)
             services.writer.put(_file_key(cluster_id), record.model_dump_json(indent=2).encode())
     except HoldfastError as error:
+        if error.code == "store_owned":  # this is a plan's backup, and its approval stores the files
+            return
         _LOG.warning("warning: the store of %s lacks what `holdfast recover` needs: %s", cluster_id, error.message)
 
 

@@ -1,10 +1,15 @@
 """Keep every data folder but one from changing a cluster's store. planning/lifecycle/ownership.py has the rule.
 
 <cluster>/recovery/owner/<generation>-<folder id>.json
+
+A plan is stored before it is approved, with the backups that it needs. So a folder that may take over can write
+*drafts* while it plans. An approval makes it the owner; if the run ends without one, the drafts are removed.
 """
 
 import hashlib
+import json
 import shlex
+import threading
 import time
 from collections.abc import Callable
 from dataclasses import dataclass, field
@@ -19,6 +24,7 @@ from holdfast.planning.lifecycle.catalog_key import takeover_key
 from holdfast.planning.lifecycle.ownership import (
     Claims,
     describe_owner,
+    is_replaced,
     may_claim_unasked,
     may_take_over,
     parse_claim,
@@ -53,7 +59,7 @@ class _Identity(Protocol):
 class StoreOwner:
     """A data folder's view of who owns its clusters' stores. A cluster without a store needs no owner.
 
-    `bucket` is the routed snapshots bucket, without this guard. `report` gets lines for the user.
+    `bucket` and `secrets` are the routed buckets, without this guard. `report` gets lines for the user.
     """
 
     bucket: Bucket
@@ -63,7 +69,11 @@ class StoreOwner:
     public_key: Callable[[], bytes]
     clock: Callable[[], datetime]
     report: Callable[[str], None]
+    secrets: Callable[[], Bucket] | None = None
+    on_recovered: Callable[[str], None] = lambda _cluster_id: None
     _confirmed_at: dict[tuple[str, StorageSpec], float] = field(default_factory=dict)
+    _drafting: set[str] = field(default_factory=set)  # the clusters for which this process plans
+    _noting: threading.Lock = field(default_factory=threading.Lock)
 
     def before_change(self, key: str, *, is_removal: bool) -> None:
         """Raise RefusedError `store_owned` unless this folder owns the key's cluster, or can claim it unasked."""
@@ -77,11 +87,60 @@ class StoreOwner:
             return
         self._confirmed_at.pop((cluster_id, storage), None)
         claims = self._claims(cluster_id)
-        if may_claim_unasked(claims, is_recovered=self._is_recovered(cluster_id)):
+        if may_claim_unasked(claims, is_recovered=self.is_recovered(cluster_id)):
             claims = self._claim(cluster_id, claims)
-        if not claims.is_owner(self.identity().folder_id):
+        if claims.is_owner(self.identity().folder_id):
+            self._confirmed_at[cluster_id, storage] = time.monotonic()
+        elif not (cluster_id in self._drafting and self._accept_draft(cluster_id, key, is_removal=is_removal)):
             raise self._refusal(cluster_id, claims)
-        self._confirmed_at[cluster_id, storage] = time.monotonic()
+
+    def allow_drafts(self, cluster_id: str) -> None:
+        """Let this process plan a change. Raises RefusedError `store_owned` if its approval could not take over."""
+        claims = self._blocking_claims(cluster_id)
+        if claims is None:
+            return
+        if not self._may_take_over(cluster_id, claims):
+            raise self._refusal(cluster_id, claims)
+        self._drafting.add(cluster_id)
+
+    def discard_drafts(self, cluster_id: str) -> None:
+        """Remove what this folder has added to another's store. Call this when no plan waits for approval any more."""
+        self._drafting.discard(cluster_id)
+        if not (drafts := self._drafts(cluster_id)):
+            return
+        self.bucket.remove(drafts)
+        if self.secrets:
+            self.secrets().remove(drafts)
+        self.notes.put_note(_drafts_note(cluster_id), "")
+
+    def _accept_draft(self, cluster_id: str, key: str, *, is_removal: bool) -> bool:
+        """The owner's cluster file and log stay as they are, and nothing of the owner's is removed."""
+        if key.startswith((f"{cluster_prefix(cluster_id)}recovery/", f"{cluster_prefix(cluster_id)}log/")):
+            return False
+        with self._noting:
+            drafts = self._drafts(cluster_id)
+            if key in drafts:
+                return True
+            stored = {info.key for info in self.bucket.list(key)}
+            if is_removal:
+                return stored.issubset(drafts)
+            if key not in stored:
+                self.notes.put_note(_drafts_note(cluster_id), json.dumps([*drafts, key]))
+        return True
+
+    def _drafts(self, cluster_id: str) -> list[str]:
+        drafts: list[str] = json.loads(self.notes.note(_drafts_note(cluster_id)) or "[]")
+        return drafts
+
+    def replacement(self, cluster_id: str) -> RefusedError | None:
+        """Return the refusal if another folder has taken the store over from this one."""
+        claims = self._blocking_claims(cluster_id)
+        if claims and self._is_replaced(cluster_id, claims):
+            return self._refusal(cluster_id, claims)
+        return None
+
+    def _is_replaced(self, cluster_id: str, claims: Claims) -> bool:
+        return is_replaced(claims, self.identity().folder_id, is_recovered=self.is_recovered(cluster_id))
 
     def refusal(self, cluster_id: str) -> RefusedError | None:
         """Return the error that a write would raise, without writing."""
@@ -89,7 +148,7 @@ class StoreOwner:
         return None if claims is None else self._refusal(cluster_id, claims)
 
     def take_over(self, cluster_id: str) -> None:
-        """Become the owner for a run that a user starts. Raises RefusedError `store_owned` if this folder may not."""
+        """Become the owner. Raises RefusedError `store_owned` if this folder may not."""
         claims = self._blocking_claims(cluster_id)
         if claims is None:
             return
@@ -103,6 +162,8 @@ class StoreOwner:
         if not claims.is_owner(self.identity().folder_id):
             raise self._refusal(cluster_id, claims)
         self.notes.put_note(_note(cluster_id), _TOOK_OVER)
+        self.notes.put_note(_drafts_note(cluster_id), "")
+        self._drafting.discard(cluster_id)
         self.report(f"note: this folder has taken {cluster_id} over from {describe_owner(former)}")
 
     def note_recovered(self, cluster_id: str, source: ObjectReader) -> None:
@@ -111,6 +172,7 @@ class StoreOwner:
         `source` reads the store, because the folder may not have the cluster or its keys yet.
         """
         if not self._claims(cluster_id, source).is_owner(self.identity().folder_id):
+            self.on_recovered(cluster_id)
             self.notes.put_note(_note(cluster_id), _RECOVERED)
 
     def schedule_key(self, cluster_id: str) -> str:
@@ -124,11 +186,11 @@ class StoreOwner:
         claims = self._claims(cluster_id)
         if claims.is_owner(self.identity().folder_id):
             return None
-        if may_claim_unasked(claims, is_recovered=self._is_recovered(cluster_id)):
+        if may_claim_unasked(claims, is_recovered=self.is_recovered(cluster_id)):
             return None
         return claims
 
-    def _is_recovered(self, cluster_id: str) -> bool:
+    def is_recovered(self, cluster_id: str) -> bool:
         return self.notes.note(_note(cluster_id)) == _RECOVERED
 
     def _may_take_over(self, cluster_id: str, claims: Claims) -> bool:
@@ -136,7 +198,7 @@ class StoreOwner:
         return may_take_over(
             claims,
             self.identity().folder_id,
-            is_recovered=self._is_recovered(cluster_id),
+            is_recovered=self.is_recovered(cluster_id),
             has_owners_key=owner is not None and owner.key_sha256 == self._key_sha256(),
         )
 
@@ -169,6 +231,8 @@ class StoreOwner:
         if self._may_take_over(cluster_id, claims):
             hint = f"In a rehearsal, leave it so. To replace that folder, start a restore or a backup here: {backup}"
             return RefusedError("store_owned", text, hint=hint)
+        if self._is_replaced(cluster_id, claims):
+            text = f"this folder was replaced: {cluster_id} belongs to {owner}, so it leaves that cluster alone"
         storage = self.storage_of(cluster_id)
         location = shlex.quote(f"{storage.bucket}/{storage.folder or ''}".removesuffix("/"))
         hint = (
@@ -180,6 +244,10 @@ class StoreOwner:
 
 def _claims_prefix(cluster_id: str) -> str:
     return f"{cluster_prefix(cluster_id)}recovery/owner/"
+
+
+def _drafts_note(cluster_id: str) -> str:
+    return f"drafts of {cluster_id}"
 
 
 def _note(cluster_id: str) -> str:

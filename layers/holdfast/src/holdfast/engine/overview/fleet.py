@@ -6,7 +6,7 @@ from collections.abc import Callable, Iterator, Mapping, Sequence
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import suppress
 
-from holdfast.engine.optional_services import schedule_key, take_over
+from holdfast.engine.optional_services import schedule_key, take_over_for_backup, take_over_for_schedule
 from holdfast.engine.runs import MAX_FAILED_POLLS, none_if_run_unknown
 from holdfast.engine.services import Services
 from holdfast.errors import HoldfastError, InvalidInputError, PermanentError, TransientError
@@ -49,7 +49,7 @@ def start_fleet(services: Services, cluster_ids: Sequence[str], seed: str, *, co
     clusters = _select_clusters(services, cluster_ids)
     for cluster_id in clusters:
         with suppress(HoldfastError):  # that cluster's backup reports it, and the others go ahead
-            take_over(services, cluster_id)
+            take_over_for_backup(services, cluster_id)
     backup = backup_id(services.clock(), "manual", seed)
     request = FleetRequest(
         clusters=clusters, at_once=min(concurrency or DEFAULT_CONCURRENCY, len(clusters)), suffix=backup
@@ -66,6 +66,9 @@ def start_group(services: Services, event: ScheduleEvent) -> StartedGroup:
     leader = services.clusters.get(event.cluster)
     members = group_members(services.clusters.readable()[0], leader.group or "")
     skipped = tuple(each.id for each in members if is_paused(each))
+    for member in members:
+        if member.id not in skipped:
+            take_over_for_schedule(services, member.id)
     backup = backup_id(event.scheduled_time, event.kind, f"group {leader.group}{schedule_key(services, leader.id)}")
     if skipped:
         _LOG.warning("the schedule of group %s skips paused clusters: %s", leader.group, ", ".join(skipped))

@@ -11,7 +11,7 @@ from holdfast.engine.catalogue.catalog import UNUSABLE_MANIFEST, load_manifest, 
 from holdfast.engine.catalogue.last_plan import shared_nodes, with_known_machines
 from holdfast.engine.continuous.pauses import note_resume
 from holdfast.engine.evidence.recording import record_configuration, record_if_unrecorded
-from holdfast.engine.optional_services import has_data_folder, records_machines
+from holdfast.engine.optional_services import has_data_folder, note_applied_file, records_machines
 from holdfast.engine.registry.lookup import look_up_clusters, recorded_spec
 from holdfast.engine.registry.unfinished import refuse_unfinished, registration_lease
 from holdfast.engine.services import Services
@@ -94,6 +94,8 @@ def apply_cluster(
         record_configuration(services, spec.id, spec, created=before is None, recovered=recovering)
     else:
         record_if_unrecorded(services, spec.id, spec)
+    if not recovering:
+        note_applied_file(services, spec.id)
     return result
 
 

@@ -9,7 +9,7 @@ from pydantic import ValidationError
 
 from holdfast.engine.idempotency import start_once
 from holdfast.engine.object_restore.source_access import record_source_access
-from holdfast.engine.optional_services import restore_executions, take_over
+from holdfast.engine.optional_services import allow_planning, restore_executions, take_over
 from holdfast.engine.restore.approvals.approval import approval_hint, decline, recovery_notes
 from holdfast.engine.restore.inspection.acceptance import require_spec_allows
 from holdfast.engine.restore.outcomes.outcome import stop_unreported
@@ -17,6 +17,7 @@ from holdfast.engine.restore.records.journal import Journal
 from holdfast.engine.restore.records.outlived import refuse_outlived
 from holdfast.engine.restore.records.rollback import is_rolled_back, refuse_rolled_back, rolled_back_error
 from holdfast.engine.restore.records.run_state import (
+    APPROVAL,
     ChangeStatus,
     find_plan,
     find_record,
@@ -70,7 +71,7 @@ def start_change(
     """
     spec = services.clusters.get(request.cluster)
     require_spec_allows(spec, request)
-    take_over(services, spec.id)
+    allow_planning(services, spec.id)
     request = request.model_copy(update={"requested_by": sanitize(requested_by or services.identity.caller())})
     name = idempotent_run_id(spec.id, key) if key else run_id(spec.id, backup_id(services.clock(), "manual", seed))
     record_source_access(services, request, name)
@@ -90,7 +91,7 @@ def resume_change(
     If the run's record is lost, the run needs a new approval, and any error of `rebuilt_record` is raised too.
     `unsigned_plan` overrides `plan_unsigned`.
     """
-    take_over(services, cluster_id)
+    allow_planning(services, cluster_id)
     if is_record_lost(services, cluster_id, run):
         _stop_executions(services, cluster_id, run, "its record was lost", sleep)
         return _start_recovery(
@@ -106,6 +107,8 @@ def resume_change(
     plan, journal = plan_to_resume(services, run_of(record), record), Journal(services, run_of(record))
     refuse_rolled_back(plan, journal)
     refuse_outlived(services, plan, journal, record=record)
+    if APPROVAL in record.bound:
+        take_over(services, cluster_id)
     return _start_execution(services, ChangeRequest(cluster=cluster_id, resume=run), run)
 
 
@@ -127,7 +130,7 @@ def abort_change(
     If the run's record is lost, the rollback needs a new approval, as in `resume_change`.
     """
     if is_record_lost(services, cluster_id, run):
-        take_over(services, cluster_id)
+        allow_planning(services, cluster_id)
         _stop_executions(services, cluster_id, run, f"{aborted_by} aborted it", sleep)
         request = ChangeRequest(cluster=cluster_id, abort=run, unsigned_plan=unsigned_plan)
         return _start_recovery(services, request, sleep) if _has_journal(services, cluster_id, run) else None
@@ -140,6 +143,7 @@ def abort_change(
             record = services.runs.get(cluster_id, run)
     elif record.question is not None and _try_decline(services, record, aborted_by):
         return None
+    allow_planning(services, cluster_id)  # a rollback changes the cluster too
     refuse_past_no_return(services, record)
     if record.outcome is not None:
         if (error := record.outcome.error) and error.code == "unfinished_restore":

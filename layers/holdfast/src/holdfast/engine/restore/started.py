@@ -5,6 +5,7 @@ from datetime import datetime
 from typing import Any
 
 from holdfast.engine.catalogue.listed_once import with_catalog_listed_once
+from holdfast.engine.optional_services import replacement
 from holdfast.engine.restore.approvals.console import resolved_request
 from holdfast.engine.restore.inspection.acceptance import require_spec_allows
 from holdfast.engine.restore.records.lost_record import rebuilt_record
@@ -32,8 +33,10 @@ from holdfast.engine.restore.stages import (
 from holdfast.engine.restore.stages.base import DryRun, Job, Stage
 from holdfast.engine.restore.stages.runner import run_stages
 from holdfast.engine.services import Services
+from holdfast.errors import HoldfastError
 from holdfast.models.change_tasks import AbortRun, ResumeRun
 from holdfast.models.cluster import ClusterSpec
+from holdfast.models.plan import refuse
 from holdfast.models.restore import ChangeRequest, ChangeState, RestorePlan, StartedPoll
 
 # Each stage says when it applies. A dry run leaves out those that write.
@@ -105,5 +108,14 @@ def preview(
         services = with_catalog_listed_once(services, spec.id)
     now, dry_run = services.clock(), DryRun(wait, allow_parts, reads_snapshots)
     job = Job(services, request, run_id, now, dry_run, known_spec=spec, planned_at=now)
-    run_stages(STAGES, job)
-    return job.plan
+    replaced = replacement(services, spec.id)
+    try:
+        run_stages(STAGES, job)
+    except HoldfastError as error:
+        if replaced:  # the error's own hint would lead to a restore
+            raise replaced from error
+        raise
+    if replaced is None:
+        return job.plan
+    first = refuse(replaced.code, replaced.message, replaced.hint)
+    return job.plan.model_copy(update={"findings": (first, *job.plan.findings)})

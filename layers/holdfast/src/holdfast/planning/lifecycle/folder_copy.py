@@ -2,13 +2,15 @@
 
 import hashlib
 import re
-from collections.abc import Collection, Iterable, Mapping, Sequence
+from collections.abc import Callable, Collection, Iterable, Mapping, Sequence
 from datetime import datetime, timedelta
+from functools import partial
 from typing import NamedTuple
 
+from holdfast.models.base import is_merged
 from holdfast.models.folder_copy import CopiedFile, CopySettings
 from holdfast.planning.continuous.keys import is_upload_key, parse_log_key
-from holdfast.planning.naming import MANIFEST, split_backup_key
+from holdfast.planning.naming import MANIFEST, parse_backup_id, split_backup_key
 
 SETTINGS = "copy.json"
 # In this order: a file may depend on those of later folders, which were written before it.
@@ -58,6 +60,11 @@ def recipients_hash(settings: CopySettings) -> str:
     return hashlib.sha256("\n".join(sorted(settings.recipients)).encode()).hexdigest()[:8]
 
 
+def name_of(key: str) -> str:
+    """Return the name of the file that an object holds."""
+    return key.removeprefix("files/").rsplit(".", 2)[0]
+
+
 def was_sent_by(key: str, writer: str) -> bool:
     return key.endswith(f"-{writer}.age")
 
@@ -75,6 +82,24 @@ def differing(found: Mapping[str, LocalFile], known: Mapping[str, KnownFile], re
         return record.is_gone or file.recipients != recipients or not is_same
 
     return [name for name, local in found.items() if differs(local, known.get(name))]
+
+
+def lacked_writes(names: Collection[str], own: Collection[str]) -> tuple[int, bool]:
+    """Return how many backups among `names` a folder with the files `own` lacks, and whether it lacks a capture."""
+    manifests = {backup_of(name) for name in names if name.endswith(f"/{MANIFEST}") and name not in own}
+    backups = sum(not is_merged(backup) for _, backup in filter(None, manifests))
+    own_ends = _log_ends(own)
+    return backups, any(log not in own_ends or end > own_ends[log] for log, end in _log_ends(names).items())
+
+
+def _log_ends(names: Iterable[str]) -> dict[str, datetime]:
+    """Return how far each timeline reaches. A roll-up is a new file, but reaches no further."""
+    ends: dict[str, datetime] = {}
+    for name in names:
+        if file := parse_log_key(name.removeprefix("snapshots/"), 0):
+            folder = name.rpartition("/")[0]
+            ends[folder] = max(file.until, ends.get(folder, file.until))
+    return ends
 
 
 def holds_removals(lost: Iterable[str]) -> bool:
@@ -129,6 +154,22 @@ def can_wait(name: str, *, older: Mapping[str, Collection[str]], since: Mapping[
         return start is not None and log.until < start - _LOG_MARGIN
     cluster_id, backup = backup_of(name) or ("", "")
     return backup in older.get(cluster_id, ())
+
+
+def precedes_newest(names: Collection[str], incomplete: Iterable[str] = ()) -> Callable[[str], bool]:
+    """Return a test for the files that are older than their cluster's newest backup among `names`.
+
+    A backup does not count if one of its files is `incomplete`, or if it is a merged point, which has no keys.
+    """
+    unfit = set(map(backup_of, incomplete))
+    sealed = {backup_of(name) for name in names if name.endswith(f"/{MANIFEST}")}
+    newest = dict(sorted(backup for backup in sealed - unfit if backup and not is_merged(backup[1])))
+    older: dict[str, set[str]] = {}
+    for cluster_id, backup in filter(None, map(backup_of, names)):
+        if backup < newest.get(cluster_id, ""):
+            older.setdefault(cluster_id, set()).add(backup)
+    since = {cluster_id: parse_backup_id(backup)[0] for cluster_id, backup in newest.items()}
+    return partial(can_wait, older=older, since=since)
 
 
 def newest_first(files: Iterable[CopiedFile], batch_size: int) -> Iterable[Sequence[CopiedFile]]:

@@ -4,9 +4,10 @@ A folder claims the store by adding an object named `<generation>-<folder id>.js
 removed, and the highest name wins. If two folders claim the same generation at once, both see the same winner when they
 list the claims again.
 
-A scheduler claims only a store that has no owner. Taking over needs a backup or restore that a user starts, in a folder
-that was recovered from the store or is a copy of its owner. A folder that has been replaced must be recovered again, so
-that the cron jobs of a machine that returns take nothing back.
+A scheduler claims only a store that has no owner. Taking over needs an approved change, or a backup that a user has
+asked for, in a folder that was recovered from the store or is a copy of its owner. Applying a recovered cluster's file
+asks for its scheduled backups. A folder that has been replaced must be recovered again, so that the cron jobs of a
+machine that returns take nothing back. Until then it changes no cluster either, because its backups are outdated.
 """
 
 import re
@@ -65,13 +66,18 @@ def may_claim_unasked(claims: Claims, *, is_recovered: bool) -> bool:
 
 
 def may_take_over(claims: Claims, folder_id: str, *, is_recovered: bool, has_owners_key: bool) -> bool:
-    """Return whether a backup or restore that a user starts makes a folder the owner.
+    """Return whether an approved change, or a backup that a user has asked for, makes a folder the owner.
 
     `is_recovered` says that `holdfast recover` has run since the folder was last the owner.
     """
     if is_recovered or claims.current is None:
         return True
     return has_owners_key and not claims.was_owner(folder_id)
+
+
+def is_replaced(claims: Claims, folder_id: str, *, is_recovered: bool) -> bool:
+    """Return whether another folder has taken over from this one, and the user has not asked to take it back."""
+    return claims.was_owner(folder_id) and not claims.is_owner(folder_id) and not is_recovered
 
 
 def describe_owner(claim: OwnerClaim | None, *, host: str = "", path: str = "") -> str:

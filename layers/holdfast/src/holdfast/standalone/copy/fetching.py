@@ -17,7 +17,7 @@ from holdfast.signing.file import FileSigningKey
 from holdfast.signing.public_keys import read_trusted
 from holdfast.signing.trusted_file import TrustedKeysFile
 from holdfast.standalone.copy import index
-from holdfast.standalone.copy.destinations import Destination
+from holdfast.standalone.copy.destinations import OF_ONE_OBJECT, Destination
 from holdfast.standalone.copy.health import recover_command
 from holdfast.standalone.copy.local_files import scan
 from holdfast.standalone.copy.recovery_key import RecoveryKey, signing_key_line
@@ -31,7 +31,7 @@ _THREADS = 4
 _BATCH_FILES = 200
 # The copy's writer may replace the index while it is being read.
 _INDEX_ATTEMPTS = 3
-_OF_ONE_FILE = ("folder_copy_damaged", "object_not_found", "recovery_key_invalid")
+_OF_ONE_FILE = (*OF_ONE_OBJECT, "recovery_key_invalid")
 
 
 @dataclass
@@ -76,7 +76,14 @@ def open_copy(address: CopyAddress, destination: Destination, key: RecoveryKey) 
         earlier, sizes = sizes, destination.sizes(index.INDEX)
         if sizes == earlier:
             break
-    return _open(address, destination, key, sizes)
+    try:
+        return _open(address, destination, key, sizes)
+    except HoldfastError as error:
+        if error.code in ("bucket_not_found", "folder_copy_damaged") or (
+            key.signing_keys and error.code in _OF_ONE_FILE
+        ):
+            error.hint = index.with_earlier_state(error.hint, address)
+        raise
 
 
 def _open(address: CopyAddress, destination: Destination, key: RecoveryKey, sizes: Mapping[str, int]) -> OpenCopy:

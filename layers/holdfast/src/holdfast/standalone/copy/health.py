@@ -6,15 +6,16 @@ from dataclasses import dataclass
 from datetime import UTC, datetime, timedelta
 from typing import TYPE_CHECKING
 
-from holdfast.errors import HoldfastError
+from holdfast.errors import HoldfastError, RefusedError
 from holdfast.models.folder_copy import CopyAddress, CopySettings, CopyState
 from holdfast.models.plan import Finding, refuse, warn
 from holdfast.planning.lifecycle import folder_copy as rules
 from holdfast.planning.text.figures import age, minute, plural
 from holdfast.schedules.attendance import read_scheduler_record
-from holdfast.standalone.copy.ledger import stored_files, stored_state
+from holdfast.standalone.copy.ledger import REPLACED_NOTE, stored_files, stored_state
 from holdfast.standalone.copy.local_files import Changes, scan
 from holdfast.standalone.copy.settings import SETUP_COMMAND, UNFINISHED, has_settings, read_settings
+from holdfast.wiring.folder import RECOVERED_NOTE
 
 if TYPE_CHECKING:
     from holdfast.standalone.folder import DataFolder
@@ -84,6 +85,24 @@ def recover_command(address: CopyAddress, key_file: str = "KEY-FILE") -> str:
     return shlex.join(("holdfast", "recover", *words, "--recovery-key", key_file))
 
 
+def replaced_error(folder: "DataFolder", address: CopyAddress, successor: str) -> RefusedError:
+    cluster_id = next((spec.id for spec in folder.services.clusters.readable()[0]), "ID")
+    text = f"this folder was replaced: its encrypted copy belongs to {successor}, so it changes no cluster and no copy"
+    hint = (
+        "Use that folder, and stop this machine's scheduler. If that was only a rehearsal, take the copy back: "
+        f"{recover_command(address)}. Then: holdfast backup run {cluster_id} --wait"
+    )
+    return RefusedError("folder_copy_taken", text, hint=hint)
+
+
+def known_replacement(folder: "DataFolder", address: CopyAddress) -> RefusedError | None:
+    """Return the refusal of a folder that has learned of its successor, unless the user is taking the copy back."""
+    successor = folder.database.note(REPLACED_NOTE)
+    if not successor or folder.database.note(RECOVERED_NOTE):
+        return None
+    return replaced_error(folder, address, successor)
+
+
 def backups_only_in_copy(folder: "DataFolder") -> list[str]:
     """Return the ids of the backups that lack a file in the folder which Holdfast has not removed."""
     removed = Changes(folder.root).removed
@@ -107,9 +126,12 @@ def _judge(folder: "DataFolder", settings: CopySettings) -> CopyStatus:
     waiting_since = min(filter(None, (unsent_since, state.unlisted_since)), default=None)
     patience = max(_PATIENCE, read_scheduler_record(folder.database).allowed_silence or _PATIENCE)
     unfinished = _unfinished_recovery(folder)
+    stale = tuple(_stale_findings(state, waiting_since, folder.services.clock(), patience))
+    if replaced := known_replacement(folder, settings.address):
+        stale = (refuse(replaced.code, replaced.message, replaced.hint),)
     findings = (
         *unfinished,
-        *_stale_findings(state, waiting_since, folder.services.clock(), patience),
+        *stale,
         *_damage_findings(settings.address, () if unfinished else lost, sorted(damaged)),
     )
     return CopyStatus(
@@ -149,6 +171,8 @@ def _stale_findings(
     is_behind = waiting_since is not None and now - max(waiting_since, copied_at) > patience
     is_failing = fault is not None and (not fault.is_transient or now - fault.since > patience)
     text = f"the encrypted copy has not been updated since {minute(copied_at)}{cause}"
+    if fault and fault.is_of_upkeep and not is_behind:
+        text = f"the encrypted copy gets the new files, but cannot be checked, repaired or cleaned up{cause}"
     if is_behind or is_failing or abs(now - copied_at) > max(_MAX_SILENCE, patience):
         yield refuse("folder_copy_stale", text, hint)
     elif fault:

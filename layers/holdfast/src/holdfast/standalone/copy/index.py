@@ -17,10 +17,10 @@ import zstandard
 from pydantic import TypeAdapter
 
 from holdfast.errors import DamagedError, PermanentError
-from holdfast.models.folder_copy import CopiedFile, IndexHead
+from holdfast.models.folder_copy import CopiedFile, CopyAddress, IndexHead
 from holdfast.signing.base import SigningKey
 from holdfast.signing.public_keys import is_valid_signature
-from holdfast.standalone.copy.destinations import Destination, put
+from holdfast.standalone.copy.destinations import OF_ONE_OBJECT, Destination, put
 
 INDEX = "index/"
 REPAIR_HINT = (
@@ -31,6 +31,15 @@ _HEAD = re.compile(r"index/([0-9]{1,12})-([0-9]{1,12})\.head\.[12]")
 _FILES = TypeAdapter(list[CopiedFile])
 # Enough for two million files.
 _MAX_BYTES = 256 << 20
+
+
+def with_earlier_state(hint: str, address: CopyAddress) -> str:
+    """Add the way back to the hint for an empty or damaged copy, if it is in a bucket."""
+    if not address.is_bucket:
+        return hint
+    return (
+        f"If the bucket has versioning, recover an earlier state: docs/how-to/without-aws.md#survive-ransomware\n{hint}"
+    )
 
 
 def fingerprint(public_key: bytes) -> str:
@@ -130,7 +139,7 @@ def _read(destination: Destination, key: str, sizes: Mapping[str, int]) -> bytes
     try:
         return b"".join(destination.chunks(key, sizes[key]))
     except PermanentError as error:
-        if error.code not in ("object_not_found", "folder_copy_damaged"):
+        if error.code not in OF_ONE_OBJECT:
             raise
         return b""
 

@@ -9,6 +9,8 @@ from holdfast.models.folder_copy import CopiedFile, CopyState, IndexHead
 from holdfast.planning.lifecycle.folder_copy import KnownFile
 
 _STATE = "copy"
+# Names the folder that has taken the copy over from this one.
+REPLACED_NOTE = "copy taken by"
 # Not among the tables of database.py, so that a folder without a copy is the same as in earlier releases.
 _TABLES = (
     (
@@ -35,6 +37,7 @@ def forget(database: Database) -> None:
         database.change("DROP TABLE IF EXISTS copied_files")
         database.change("DROP TABLE IF EXISTS unused_objects")
         database.put_note(_STATE, "")
+        database.put_note(REPLACED_NOTE, "")
 
 
 class Ledger:
@@ -90,5 +93,7 @@ class Ledger:
     def unused(self) -> list[str]:
         return [row[0] for row in self._database.rows("SELECT key FROM unused_objects ORDER BY key")]
 
-    def forget_unused(self) -> None:
-        self._database.change("DELETE FROM unused_objects")
+    def forget_unused(self, keys: Iterable[str] | None = None) -> None:
+        with self._database.transaction():
+            for key in self.unused() if keys is None else keys:
+                self._database.change("DELETE FROM unused_objects WHERE key = ?", key)

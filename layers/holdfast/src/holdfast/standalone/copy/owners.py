@@ -1,23 +1,25 @@
 """The copy has one writer, by the rule of a store: planning/lifecycle/ownership.py."""
 
+from contextlib import suppress
 from typing import TYPE_CHECKING
 
-from holdfast.errors import RefusedError, none_on
+from holdfast.errors import HoldfastError, RefusedError
 from holdfast.models.folder_copy import CopySettings
 from holdfast.models.ownership import OwnerClaim
 from holdfast.planning.lifecycle.ownership import (
     Claims,
     describe_owner,
+    is_replaced,
     may_claim_unasked,
     may_take_over,
     parse_claim,
     parse_claims,
 )
 from holdfast.standalone.copy.destinations import OWNERS, Destination, put
-from holdfast.standalone.copy.health import recover_command
-from holdfast.standalone.copy.ledger import Ledger
-from holdfast.standalone.copy.recovered import RECOVERED_NOTE, is_recovered, newer_state
-from holdfast.wiring.folder import USER_RUN_NOTE
+from holdfast.standalone.copy.health import recover_command, replaced_error
+from holdfast.standalone.copy.ledger import REPLACED_NOTE, Ledger
+from holdfast.standalone.copy.recovered import is_recovered, newer_state
+from holdfast.wiring.folder import RECOVERED_NOTE, USER_RUN_NOTE
 
 if TYPE_CHECKING:
     from holdfast.standalone.folder import DataFolder
@@ -26,7 +28,7 @@ _MAX_CLAIM_BYTES = 64 * 1024
 
 
 class Ownership:
-    """`is_asked` if a user has started a backup or restore since the last round, or is setting the copy up."""
+    """`is_asked` after an approval or a requested backup since the last round, or during the copy's set-up."""
 
     def __init__(
         self, folder: "DataFolder", settings: CopySettings, destination: Destination, ledger: Ledger, *, is_setup: bool
@@ -46,11 +48,21 @@ class Ownership:
             claims = self._take_over(claims, sizes)
         self._clear(USER_RUN_NOTE)
         if not (claims.current and claims.is_owner(folder_id)):
-            raise self.refusal(claims)
+            raise self.replacement(sizes) or self.refusal(claims)
         self._clear(RECOVERED_NOTE)
+        self._clear(REPLACED_NOTE)
         if own != claims.current:
             self._ledger.save(claim=claims.current)
         return int(claims.current.partition("-")[0])
+
+    def replacement(self, sizes: dict[str, int]) -> RefusedError | None:
+        """Return the refusal if these claims show that this folder was replaced, and remember that."""
+        claims = _claims(sizes | {OWNERS + self._ledger.state.claim: 0})
+        if not is_replaced(claims, self._identity.folder_id, is_recovered=is_recovered(self._folder)):
+            return None
+        successor = describe_owner(self._read(claims, sizes), host=self._identity.host, path=self._identity.path)
+        self._folder.database.put_note(REPLACED_NOTE, successor)
+        return replaced_error(self._folder, self._settings.address, successor)
 
     def refusal(self, claims: Claims | None = None) -> RefusedError:
         """Without `claims`, the owner is unknown."""
@@ -99,8 +111,9 @@ class Ownership:
     def _read(self, claims: Claims, sizes: dict[str, int]) -> OwnerClaim | None:
         key = f"{OWNERS}{claims.current}"
         size = min(sizes.get(key, 0), _MAX_CLAIM_BYTES)
-        body = none_on("object_not_found", lambda: b"".join(self._destination.chunks(key, size))) if size else None
-        return parse_claim(body)
+        with suppress(HoldfastError):  # the claim's name decides, and its content is only for people
+            return parse_claim(b"".join(self._destination.chunks(key, size)))
+        return None
 
     def _clear(self, name: str) -> None:
         if self._folder.database.note(name):

@@ -1,29 +1,36 @@
-"""A folder that was recovered from its copy must not overwrite what another folder has written there since."""
+"""Keep the histories of two folders that have written one copy apart.
 
+A recovered folder must not overwrite the backups and captures that the other has added since. Whatever else the other
+has added leaves the copy with the takeover. If a folder takes its copy back, so does all that its successor has added.
+"""
+
+from collections.abc import Mapping
 from dataclasses import dataclass
 from datetime import datetime
 from functools import partial
 from typing import TYPE_CHECKING
 
 from holdfast.database import Database
-from holdfast.models.folder_copy import CopySettings, IndexHead
-from holdfast.planning.naming import MANIFEST
+from holdfast.models.folder_copy import CopiedFile, CopySettings, IndexHead
+from holdfast.planning.lifecycle import folder_copy as rules
 from holdfast.planning.text.figures import minute, plural
+from holdfast.planning.text.name_lists import join_all
 from holdfast.schedules.attendance import read_scheduler_record
 from holdfast.standalone.copy import index
 from holdfast.standalone.copy.destinations import Destination, open_destination, require_response
 from holdfast.standalone.copy.health import recover_command
 from holdfast.standalone.copy.ledger import stored_state
+from holdfast.standalone.copy.local_files import scan
 from holdfast.standalone.copy.settings import read_keys, read_settings
-from holdfast.wiring.folder import USER_RUN_NOTE
+from holdfast.wiring.folder import RECOVERED_NOTE, USER_RUN_NOTE
 
 if TYPE_CHECKING:
     from holdfast.standalone.folder import DataFolder
 
-# Set until the folder has taken the copy over.
-RECOVERED_NOTE = "copy recovered"
 # The time of the state that was recovered. It stays, because another disk may have a newer state.
 _STATE_NOTE = "copy recovered as of"
+# Set until a folder that takes its copy back has dropped its successor's files.
+_TAKEN_BACK_NOTE = "copy taken back"
 
 
 @dataclass(frozen=True)
@@ -36,9 +43,46 @@ class NewerState:
 
 def note_recovered(folder: "DataFolder", head: IndexHead) -> None:
     """Let the user's next backup or restore take over, and nothing else."""
-    folder.database.put_note(USER_RUN_NOTE, "")
+    _allow_takeover(folder)
     folder.database.put_note(_STATE_NOTE, head.at.isoformat())
+
+
+def note_taken_back(folder: "DataFolder") -> None:
+    """Like `note_recovered`, for a replaced folder that keeps its own history, whatever the copy has."""
+    folder.database.put_note(_TAKEN_BACK_NOTE, "yes")
+    folder.database.put_note(_STATE_NOTE, "")
+    _allow_takeover(folder)
+
+
+def _allow_takeover(folder: "DataFolder") -> None:
+    folder.database.put_note(USER_RUN_NOTE, "")
+    folder.services.forget_applied_files()
     folder.database.put_note(RECOVERED_NOTE, "yes")
+
+
+def note_adopted(folder: "DataFolder") -> None:
+    if folder.database.note(_TAKEN_BACK_NOTE):
+        folder.database.put_note(_TAKEN_BACK_NOTE, "")
+
+
+def foreign_files(
+    folder: "DataFolder", files: Mapping[str, CopiedFile], known: Mapping[str, rules.KnownFile]
+) -> list[str]:
+    """Return the names in an earlier writer's index that belong to its history, and not to this folder's."""
+    recovered_ns = _recovered_ns(folder.database)
+    if folder.database.note(_TAKEN_BACK_NOTE):
+        added = [file for name, file in files.items() if name not in known or known[name].file.digest != file.digest]
+    elif recovered_ns:
+        added = [file for file in files.values() if file.modified_ns > recovered_ns]
+    else:
+        return []
+    own = {(name, local.size, local.modified_ns) for name, local in scan(folder.root).items()}
+    return [file.name for file in added if (file.name, file.size, file.modified_ns) not in own]
+
+
+def _recovered_ns(database: Database) -> float:
+    note = database.note(_STATE_NOTE)
+    return datetime.fromisoformat(note).timestamp() * 1e9 if note else 0
 
 
 def is_recovered(folder: "DataFolder") -> bool:
@@ -46,10 +90,15 @@ def is_recovered(folder: "DataFolder") -> bool:
 
 
 def has_own_history(database: Database, head: IndexHead) -> bool:
-    """Return whether a recovered folder's scheduler has run beside the copy's writer. Their logs cannot be merged."""
-    if not (database.note(RECOVERED_NOTE) and read_scheduler_record(database).rounds):
+    """Return whether a recovered folder has run something beside the copy's writer. The two cannot be merged."""
+    if not (database.note(RECOVERED_NOTE) and _has_written(database)):
         return False
     return head.at > datetime.fromisoformat(database.note(_STATE_NOTE) or head.at.isoformat())
+
+
+def _has_written(database: Database) -> bool:
+    backups = database.rows("SELECT 1 FROM executions WHERE machine = 'backup' AND status = 'SUCCEEDED' LIMIT 1")
+    return bool(backups or read_scheduler_record(database).rounds)
 
 
 def find_newer_state(folder: "DataFolder") -> NewerState | None:
@@ -72,12 +121,22 @@ def newer_state(folder: "DataFolder", settings: CopySettings, destination: Desti
     if state and head.generation == state.generation and head.serial <= state.serial:  # this folder wrote it
         return None
     files = index.read_files(destination, head, sizes)
-    manifests = (file for file in files.values() if file.name.endswith(f"/{MANIFEST}"))
-    newer = [file for file in manifests if file.modified_ns > recovered_at.timestamp() * 1e9]
-    backups = sum(not (folder.root / file.name).exists() for file in newer)
-    text = f"the encrypted copy has changed since this folder was recovered, last at {minute(head.at)}"
-    if backups:
-        text += f", and has {plural(backups, 'newer backup')}"
+    added = [name for name, file in files.items() if file.modified_ns > _recovered_ns(folder.database)]
+    backups, lacks_capture = rules.lacked_writes(added, scan(folder.root))
+    news = [plural(backups, "newer backup")] if backups else []
+    if lacks_capture:
+        news.append("a newer continuous log")
+    if rules.SETTINGS in added and files[rules.SETTINGS].recipients != rules.recipients_hash(settings):
+        news.append("other recovery keys")
+    if not news:
+        return None
+    text = (
+        f"the encrypted copy has changed since this folder was recovered, last at {minute(head.at)}, "
+        f"and has {join_all(news)}"
+    )
     place = "into a new data folder" if has_own_history(folder.database, head) else "first"
-    hint = f"Stop the other folder's scheduler, and fetch that {place}: {recover_command(settings.address)}"
+    hint = (
+        f"In a rehearsal, leave it so. To replace the other folder once it has stopped, fetch that {place}: "
+        f"{recover_command(settings.address)}"
+    )
     return NewerState(text, hint)

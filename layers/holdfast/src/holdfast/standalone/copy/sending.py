@@ -1,12 +1,15 @@
 """One round of the copy: bring it up to date with the folder.
 
 1. Check that this folder is the copy's writer, and take over the copy's index if it is newer than the ledger.
-2. Once a day, list the objects, and read a sample back. What has vanished or changed is sent again.
-3. Send the new files, the seals last. Scan again for the files that those seals may depend on.
-4. Store the index. Only now does a recovery see the new files, and no longer those that Holdfast has removed.
-5. Delete the objects that the index no longer names.
+2. Send the new files, each cluster's newest backup before older ones, and the seals last. Scan again for the files that
+   those seals may depend on.
+3. Store the index. Only now does a recovery see the new files, and no longer those that Holdfast has removed.
+4. Delete the objects that the index no longer names.
+5. Once a day, list the objects, and read a sample back. What has vanished, changed or cannot be read is sent again.
 
-So a round can be killed at any moment. If nothing has changed, it makes two requests.
+So a round can be killed at any moment, and no trouble in the last two steps keeps a new file out. If the destination is
+full, what Holdfast has removed goes first, except each cluster's newest complete backup and the log that follows it. If
+nothing has changed, a round makes two requests.
 """
 
 import fcntl
@@ -19,7 +22,7 @@ from contextlib import contextmanager
 from dataclasses import dataclass
 from datetime import timedelta
 from functools import partial
-from itertools import batched
+from itertools import compress
 from typing import TYPE_CHECKING
 
 from holdfast.errors import DamagedError, HoldfastError, PermanentError, TransientError
@@ -30,11 +33,12 @@ from holdfast.planning.naming import MANIFEST
 from holdfast.signing.file import FileSigningKey
 from holdfast.signing.public_keys import pem
 from holdfast.standalone.copy import index
-from holdfast.standalone.copy.destinations import OWNERS, Destination, open_destination
+from holdfast.standalone.copy.destinations import OF_ONE_OBJECT, OWNERS, Destination, open_destination
 from holdfast.standalone.copy.file_sender import FileSender, UnreadableError
 from holdfast.standalone.copy.ledger import Ledger
 from holdfast.standalone.copy.local_files import Changes, scan, start_recording
 from holdfast.standalone.copy.owners import Ownership
+from holdfast.standalone.copy.recovered import foreign_files, note_adopted
 from holdfast.standalone.copy.settings import UNFINISHED, has_settings, read_keys, read_settings
 from holdfast.standalone.copy.streams import hash_of
 from holdfast.storage.folder_changes import changes_size
@@ -51,6 +55,8 @@ _CHECK_INTERVAL = timedelta(days=1)
 _MAX_CHANGES = 500
 # The ledger is saved this often, so a kill loses little.
 _SAVE_INTERVAL_S = 2
+# After so many failed deletions, the fault is hardly that of the objects.
+_MAX_UNDELETED = 8
 
 
 @dataclass(frozen=True)
@@ -97,6 +103,7 @@ def run_round(folder: "DataFolder", request: Request | None = None) -> Result:
     if not has_settings(folder.root):  # it was turned off while this process waited for the lock
         return Result()
     ledger = Ledger(folder.database, folder.services.clock())
+    copied_before = ledger.state.copied_at
     try:
         return _Round(folder, read_settings(folder.root), ledger, request or Request()).run()
     except HoldfastError as error:
@@ -107,6 +114,7 @@ def run_round(folder: "DataFolder", request: Request | None = None) -> Result:
             message=error.message,
             hint=error.hint,
             is_transient=isinstance(error, TransientError),
+            is_of_upkeep=ledger.state.copied_at != copied_before,
         )
         ledger.save(fault=fault)
         raise
@@ -136,24 +144,25 @@ class _Round:
         self._done_bytes = self._total_bytes = 0
         self._unreadable: dict[str, UnreadableError] = {}
         self._needs_base = False
+        self._stored_index: dict[str, int] = {}
+        self._upkeep_errors: list[HoldfastError] = []
 
     def run(self) -> Result:
         self._require_signing_key()
         start_recording(self._root)
         generation = self._require_ownership()
-        stored_index = self._destination.sizes(index.INDEX)
-        self._adopt_newer_index(stored_index, generation)
-        sample = self._check(stored_index)
-
-        changes = Changes(self._root)
-        found = self._send_changes({*sample, *changes.touched})
-        dropped, held = self._removals(found, changes)
-        if dropped:
-            self._ledger.save(dropped=dropped)
-        if self._ledger.state.unlisted_since or self._needs_base:
-            self._store_index(self._require_ownership())
-        changes.forget(kept_removals=held)
-        self._delete_unused(stored_index)
+        self._stored_index = self._destination.sizes(index.INDEX)
+        self._adopt_newer_index(self._stored_index, generation)
+        note_adopted(self._folder)
+        head = self._ledger.state.head
+        if head is None or not index.keys_of(head) <= self._stored_index.keys():
+            self._needs_base = True
+            with self._upkeep():
+                self._check_listing()
+        # A new index should name nothing that is gone.
+        self._catch_up(repairs=self._needs_base)
+        with self._upkeep():
+            self._check_and_repair()
         if self._request.trusts_folder:
             (self._root / UNFINISHED).unlink(missing_ok=True)
 
@@ -161,8 +170,40 @@ class _Round:
             raise PermanentError(
                 "file_failed", f"cannot read {error}", hint="Check the file's permissions and its disk."
             )
+        if self._upkeep_errors:
+            self._ledger.save(copied_at=self._now)
+            raise self._upkeep_errors[0]
         self._ledger.save(copied_at=self._now, fault=None)
         return self._result
+
+    @contextmanager
+    def _upkeep(self) -> Iterator[None]:
+        """Put an error off until the end of the round."""
+        try:
+            yield
+        except HoldfastError as error:
+            if error.code == "folder_copy_taken":
+                raise
+            self._upkeep_errors.append(error)
+
+    def _catch_up(self, doubted: Collection[str] = (), *, repairs: bool) -> None:
+        changes = Changes(self._root)
+        found = self._send_changes({*doubted, *changes.touched}, changes, repairs=repairs)
+        dropped, held = self._removals(found, changes)
+        if dropped:
+            self._ledger.save(dropped=dropped)
+        self._publish()
+        changes.forget(kept_removals=held)
+
+    def _check_and_repair(self) -> None:
+        state = self._ledger.state
+        is_due = state.checked_at is not None and abs(self._now - state.checked_at) >= _CHECK_INTERVAL
+        sample = self._check() if is_due or self._request.verifies_all else []
+        if state.checked_at is None:
+            self._ledger.save(checked_at=self._now)
+        gone = (name for name, record in self._ledger.files.items() if record.is_gone and not record.damaged_ns)
+        if sample or self._needs_base or any((self._root / name).exists() for name in gone):
+            self._catch_up(sample, repairs=True)
 
     def _require_signing_key(self) -> None:
         if index.fingerprint(self._key.public_key()) != self._settings.signing_key:
@@ -194,6 +235,7 @@ class _Round:
             files = index.read_files(self._destination, head, sizes)
         except DamagedError:
             files = {}  # everything is sent again
+        foreign = foreign_files(self._folder, files, self._ledger.files) if head.generation < generation else ()
         self._ledger.save(
             (KnownFile(file) for file in files.values()),
             dropped=self._ledger.files.keys() - files.keys(),
@@ -201,21 +243,15 @@ class _Round:
             serial=max(head.serial, state.serial),
             head=None,
         )
+        self._ledger.save(dropped=foreign)
 
-    def _check(self, stored_index: Mapping[str, int]) -> list[str]:
+    def _check(self) -> list[str]:
         """Mark the objects that have vanished or changed. Return the names of those that were read back."""
-        state, verifies_all = self._ledger.state, self._request.verifies_all
-        is_due = verifies_all or (state.checked_at and abs(self._now - state.checked_at) >= _CHECK_INTERVAL)
-        if state.head is None or not index.keys_of(state.head) <= stored_index.keys():
-            self._needs_base = True
-        elif is_due:
-            signer = self._settings.signing_key
-            self._needs_base = not index.is_intact(self._destination, state.head, stored_index, signer)
-        if self._needs_base or is_due:
-            self._check_listing()
-        sample = self._read_back() if is_due else []
-        if is_due or state.checked_at is None:
-            self._ledger.save(checked_at=self._now)
+        head, stored = self._ledger.state.head, self._destination.sizes(index.INDEX)
+        self._needs_base = not (head and index.is_intact(self._destination, head, stored, self._settings.signing_key))
+        self._check_listing()
+        sample = self._read_back()
+        self._ledger.save(checked_at=self._now)
         return sample
 
     def _check_listing(self) -> None:
@@ -224,7 +260,8 @@ class _Round:
         # An object that this ledger does not know may be the only one of its file, unless a killed round has left it.
         unknown = sizes.keys() - {record.file.key for record in known} - set(self._ledger.unused())
         self._remove([key for key in unknown if rules.was_sent_by(key, self._ledger.state.writer)])
-        self._destination.remove_unfinished()
+        with self._upkeep():
+            self._destination.remove_unfinished()
 
     def _read_back(self) -> list[str]:
         known = [record for record in self._ledger.files.values() if not record.is_gone]
@@ -238,23 +275,65 @@ class _Round:
 
     def _mark_gone(self, records: Collection[KnownFile]) -> None:
         if news := [record._replace(is_gone=True) for record in records if not record.is_gone]:
+            self._require_ownership()  # a disk that was unmounted meanwhile has lost nothing
             self._ledger.save(news)
 
-    def _send_changes(self, doubted: Collection[str]) -> dict[str, LocalFile]:
+    def _send_changes(self, doubted: Collection[str], changes: Changes, *, repairs: bool) -> dict[str, LocalFile]:
         """Return the files that the folder had. Those in `doubted` are compared even if they look unchanged."""
-        known, recipients = self._ledger.files, rules.recipients_hash(self._settings)
-        found = scan(self._root)
-        names = {*rules.differing(found, known, recipients), *(name for name in doubted if name in found)}
+        known, found = self._ledger.files, scan(self._root)
+        names = {*self._differing(found, repairs=repairs), *(name for name in doubted if name in found)}
         if self._request.trusts_folder:
             names |= {name for name in found if name in known and known[name].damaged_ns}
-        self._total_bytes = sum(found[name].size for name in names if name not in known or name not in doubted)
+        self._total_bytes += sum(found[name].size for name in names if name not in known or name not in doubted)
+        unsent = names - known.keys()
+        older = set(filter(rules.precedes_newest(found), unsent)) if unsent else set()
+        self._send_with_room(names - older, found, changes)
+        if older:
+            if any(name.endswith(f"/{MANIFEST}") for name in unsent - older):
+                is_first = self._needs_base
+                self._publish()  # the older backups may take hours, or not fit
+                self._needs_base = is_first
+            self._send_with_room(older, found, changes)
+        return found
+
+    def _differing(self, found: Mapping[str, LocalFile], *, repairs: bool) -> list[str]:
+        known = self._ledger.files
+        names = rules.differing(found, known, rules.recipients_hash(self._settings))
+        return [name for name in names if repairs or not (name in known and known[name].is_gone)]
+
+    def _send_with_room(self, names: Collection[str], found: Mapping[str, LocalFile], changes: Changes) -> None:
+        while True:
+            try:
+                return self._send_in_order(names, found)
+            except PermanentError as error:
+                if error.code != "storage_full" or not self._make_room(found, changes):
+                    raise
+
+    def _send_in_order(self, names: Collection[str], found: Mapping[str, LocalFile]) -> None:
+        sent_before = self._result.sent
         self._send([name for name in names if not rules.is_seal(name)], found)
         incomplete = set(filter(None, map(rules.backup_of, self._unreadable)))
         self._send([name for name in names if rules.is_seal(name) and rules.backup_of(name) not in incomplete], found)
-        if self._result.sent:
-            later = {name: local for name, local in scan(self._root).items() if not rules.is_seal(name)}
-            self._send(rules.differing(later, known, recipients), later)
-        return found
+        if self._result.sent > sent_before:
+            scanned = scan(self._root).items()
+            later = {name: local for name, local in scanned if local != found.get(name) and not rules.is_seal(name)}
+            self._send(self._differing(later, repairs=False), later)
+
+    def _make_room(self, found: Mapping[str, LocalFile], changes: Changes) -> bool:
+        """Drop what Holdfast has removed, except the newest complete backups. Return whether that freed anything."""
+        known, deleted_before = self._ledger.files, self._result.deleted
+        removed, _ = self._removals(found, changes)
+        leaving = set(map(rules.backup_of, removed))  # the record of a removal is no part of that backup
+        incomplete = [name for name in found.keys() - known.keys() if rules.backup_of(name) not in leaving]
+        incomplete += [name for name, record in known.items() if record.is_gone]
+        if dropped := set(filter(rules.precedes_newest(known, incomplete), removed)):
+            self._ledger.save(dropped=dropped)
+        unfinished = 0
+        with self._upkeep():
+            unfinished = self._destination.remove_unfinished()
+        if self._ledger.unused():
+            self._publish()
+        return bool(unfinished) or self._result.deleted > deleted_before
 
     def _send(self, names: Collection[str], found: Mapping[str, LocalFile]) -> None:
         state, known = self._ledger.state, self._ledger.files
@@ -302,6 +381,19 @@ class _Round:
             return removed | lost, set()
         return (set(), removed) if rules.holds_removals(lost) else (removed, set())
 
+    def _publish(self) -> None:
+        """Store the index if it has changed, and delete what it no longer names."""
+        if self._ledger.state.unlisted_since or self._needs_base:
+            generation = self._require_ownership()
+            try:
+                self._store_index(generation)
+            except PermanentError as error:
+                if error.code != "storage_full" or not self._delete_dropped():
+                    raise
+                self._store_index(generation)
+            self._needs_base = False
+        self._delete_unused()
+
     def _store_index(self, generation: int) -> None:
         ledger, serial = self._ledger, self._ledger.state.serial + 1
         # First, so that no later upload reuses the versions that this head names.
@@ -326,24 +418,44 @@ class _Round:
         index.write_head(self._destination, head, self._key)
         ledger.save_base(head)
 
-    def _delete_unused(self, stored_index: Collection[str]) -> None:
+    def _delete_unused(self) -> None:
         """Delete the old index first, so that no head names an object that is gone."""
-        head, unused = self._ledger.state.head, self._ledger.unused()
-        self._remove(sorted(set(stored_index) - index.keys_of(head), reverse=True) if head else ())
-        if unused:
-            manifests = {key for key in unused if f"/{MANIFEST}." in key}
-            self._remove(manifests)
-            self._remove([key for key in unused if key not in manifests])
-            self._ledger.forget_unused()
-            self._result.deleted = len(unused)
+        if head := self._ledger.state.head:
+            current = index.keys_of(head)
+            self._remove(sorted(self._stored_index.keys() - current, reverse=True))
+            self._stored_index = dict.fromkeys(current, 0)
+        self._delete_objects(self._ledger.unused())
 
-    def _remove(self, keys: Collection[str]) -> None:
+    def _delete_dropped(self) -> bool:
+        """Make room for the index itself. The stored one then names removed files that are gone, but lacks no other."""
+        dropped = set(self._ledger.state.dropped) - self._ledger.files.keys()
+        return self._delete_objects([key for key in self._ledger.unused() if rules.name_of(key) in dropped])
+
+    def _delete_objects(self, unused: Collection[str]) -> bool:
+        manifests = {key for key in unused if f"/{MANIFEST}." in key}
+        deleted = (*self._remove(manifests), *self._remove([key for key in unused if key not in manifests]))
+        if deleted:
+            self._ledger.forget_unused(deleted)
+        self._result.deleted += len(deleted)
+        return bool(deleted)
+
+    def _remove(self, keys: Collection[str]) -> list[str]:
+        """Return the keys that are gone. One that cannot be deleted is an error of the upkeep, and stops no other."""
+
+        def remove(key: str) -> bool:
+            if len(self._upkeep_errors) < _MAX_UNDELETED:
+                with self._upkeep():
+                    self._destination.remove([key])
+                    return True
+            return False
+
         with self._threads() as pool:
-            list(pool.map(self._destination.remove, batched(keys, 8, strict=False)))
+            return list(compress(keys, pool.map(remove, keys)))
 
     @contextmanager
     def _threads(self) -> Iterator[ThreadPoolExecutor]:
         """After an error or Ctrl-C, stop the other threads within their files."""
+        self._sender.stopping.clear()
         with ThreadPoolExecutor(THREADS) as pool:
             try:
                 yield pool
@@ -362,6 +474,6 @@ def _is_sound(destination: Destination, file: CopiedFile) -> bool:
     try:
         return hash_of(destination.chunks(file.key, file.stored_size)).sha256.hexdigest() == file.stored_sha256
     except PermanentError as error:
-        if error.code not in ("object_not_found", "folder_copy_damaged"):
+        if error.code not in OF_ONE_OBJECT:
             raise
         return False

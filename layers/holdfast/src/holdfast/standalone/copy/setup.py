@@ -2,7 +2,7 @@
 
 import secrets
 import shlex
-from collections.abc import Sequence
+from collections.abc import Callable, Sequence
 from contextlib import suppress
 from pathlib import Path
 from typing import TYPE_CHECKING
@@ -47,11 +47,12 @@ def set_up(
     key_file: Path | None,
     *,
     is_first_key: bool = False,
+    report: Callable[[str], None] = lambda _: None,
 ) -> CopySettings:
     """Test the destination, create a recovery key in `key_file`, and store the settings. Nothing is copied yet.
 
     Without `keys`, the stored ones stay. So do the earlier recipients, unless there is a new key file.
-    With `is_first_key`, the user has not asked for that file, so it must replace no key.
+    With `is_first_key`, the user has not asked for that file, so it must replace no key. `report` gets notes.
     """
     root, earlier = folder.root, current_settings(folder)
     for text in recipients:
@@ -80,6 +81,11 @@ def set_up(
                 keep_history(root)
             replay_history(root)
         ledger.forget(folder.database)
+        if destination.piles_up_versions():
+            report(
+                f"note: {address.location} keeps old versions, and Holdfast sees no rule that expires them. "
+                "Without one, they pile up: docs/how-to/without-aws.md#survive-ransomware"
+            )
     write_settings(root, settings, keys)
     return settings
 

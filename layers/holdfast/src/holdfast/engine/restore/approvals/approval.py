@@ -4,7 +4,8 @@ import json
 from collections.abc import Callable
 from datetime import timedelta
 
-from holdfast.engine.optional_services import restore_executions
+from holdfast.engine.catalogue.recovery_files import keep_recovery_files
+from holdfast.engine.optional_services import allow_planning, restore_executions, take_over
 from holdfast.engine.restore.approvals.break_glass import break_glass_reason, needs_second_person
 from holdfast.engine.restore.approvals.console import proven_approval
 from holdfast.engine.restore.records.run_state import (
@@ -135,6 +136,7 @@ def approve(
             hint="Type the id of the cluster to change.",
         )
     pin_run_storage(services, record)
+    allow_planning(services, cluster_id)
     plan = load_plan(services, run_of(record), record)
     if {digest, plan.digest} != {question.digest}:
         raise RefusedError(
@@ -157,6 +159,8 @@ def approve(
     )
     if not dry_run:
         on_checks_passed()
+        take_over(services, cluster_id)
+        keep_recovery_files(services, cluster_id)  # the key that has signed the plan
         restore_executions(services).answer(question.token, approval.model_dump_json())
     return approval
 

@@ -4,6 +4,8 @@ An old execution may be redriven after a new one has resumed its run. The old ex
 failure, and must not touch the run's record, the lease or the nodes.
 """
 
+from contextlib import suppress
+
 from pydantic import ValidationError
 
 from holdfast import distributions
@@ -11,10 +13,12 @@ from holdfast.distributions import distribution_of
 from holdfast.engine.catalogue.suspicion import mark_restored
 from holdfast.engine.nodes.stop_node_steps import stop_node_steps
 from holdfast.engine.object_restore.results import result_warnings
+from holdfast.engine.optional_services import store_owner
 from holdfast.engine.restore.execution.final_check import final_check_warnings
 from holdfast.engine.restore.execution.guards import switch_guards_on
 from holdfast.engine.restore.execution.steps import SKIPPED
 from holdfast.engine.restore.inspection.serving import have_all_nodes_reported, serving_warnings
+from holdfast.engine.restore.outcomes.folder_tasks import folder_tasks
 from holdfast.engine.restore.outcomes.follow_up_backup import start_backup_after
 from holdfast.engine.restore.present.emergency import clear_urls, forward_command, later_backup_notes
 from holdfast.engine.restore.present.later_mixture import later_mixture_notes
@@ -88,6 +92,9 @@ from holdfast.planning.restores.outcomes.tasks import (
     rank_sentences,
     reported_sentences,
 )
+
+# A plan waits for at most a day.
+_RECENT_RUNS = 50
 
 
 def decide(services: Services, event: ChangeFailedEvent) -> Failure:
@@ -189,6 +196,7 @@ def finish(services: Services, run: ChangeRun) -> Outcome:
             *_step_warnings(services, run, plan),
             *final_check_warnings(plan, records),
             *manual_tasks,
+            *folder_tasks(services, plan),
             *_undo_warnings(plan, forward),
         ),
         have_all_nodes_reported=have_all_nodes_reported(records),
@@ -422,10 +430,22 @@ def _close(services: Services, run: ChangeRun | None, outcome: Outcome) -> Outco
     """Store the report, release the lease, and only then notify, so that recipients find the lease free."""
     if run is not None:
         outcome = _store_report(services, run, outcome)
+    _discard_drafts(services, outcome)
     services.runs.close(outcome)
     services.leases.release(outcome.cluster_id, outcome.run_id)
     services.notifier.publish(outcome)
     return outcome
+
+
+def _discard_drafts(services: Services, outcome: Outcome) -> None:
+    """A data folder's plan that was never approved leaves nothing in a store that another folder owns."""
+    owner = store_owner(services)
+    if owner is None:
+        return
+    others = (each for each in services.runs.list(outcome.cluster_id, _RECENT_RUNS) if each.run_id != outcome.run_id)
+    if not any(each.question for each in others):
+        with suppress(HoldfastError):  # the end of the next plan tries again
+            owner.discard_drafts(outcome.cluster_id)
 
 
 def _store_report(services: Services, run: ChangeRun, outcome: Outcome) -> Outcome:
@@ -437,6 +457,8 @@ def _store_report(services: Services, run: ChangeRun, outcome: Outcome) -> Outco
         report = ChangeReport(outcome=outcome, approval=approval, steps=steps, point=plan.point if plan else None)
         services.writer.put(key, report.model_dump_json(indent=2).encode())
     except HoldfastError as error:
+        if error.code == "store_owned" and outcome.status == "refused":  # it would only be a draft
+            return outcome
         return outcome.model_copy(update={"warnings": (*outcome.warnings, f"{key} was not stored: {error}")})
     return outcome
 
