@@ -166,7 +166,7 @@ test-rest: platform ## run what test leaves out: the slow tests, the stack, real
 test-all: platform ## test and test-rest, with every run on stacks and nodes, every shell and the benchmarks (tests/README.md)
 	@.ci/oc.sh .tools/oc || echo "NOT TESTED with a real oc, for the reason above" >&2
 	@.ci/patroni.sh .tools/patroni || echo "NOT TESTED with a real Patroni, for the reason above" >&2
-	@.ci/s3_servers.sh .tools seaweedfs rclone || echo "NOT TESTED with SeaweedFS and rclone, for the reason above" >&2
+	@.ci/s3_servers.sh .tools seaweedfs rclone minio-client || echo "NOT TESTED with SeaweedFS, rclone and MinIO users, for the reason above" >&2
 	@.ci/restic.sh .tools/restic || echo "NOT TESTED with restic, for the reason above" >&2
 	@$(MAKE) $(PARALLEL) before-rest lint-quick
 	@HOLDFAST_TEST_SHELLS=all $(MAKE) --no-print-directory --jobs 2 suite slow-checks SELECTION="-m ''"

@@ -1,11 +1,14 @@
 """A data folder with backups and an encrypted copy, and ways to look at both from outside."""
 
+import errno
 import os
-from collections.abc import Iterator
-from contextlib import contextmanager
+from collections.abc import Container, Iterator
+from contextlib import contextmanager, suppress
 from datetime import UTC, datetime, timedelta
 from itertools import count
 from pathlib import Path
+from typing import Any
+from unittest.mock import patch
 
 from builders.command_line import CliResult, holdfast
 from builders.data_folders import data_folder
@@ -43,6 +46,32 @@ def flip_byte(path: Path, *, keeps_time: bool = True) -> None:
     path.write_bytes(content)
     if keeps_time:
         os.utime(path, ns=(before.st_atime_ns, before.st_mtime_ns))
+
+
+@contextmanager
+def bad_sectors(paths: Container[Path]) -> Iterator[None]:
+    """Make these files unreadable, also those that are added meanwhile. They keep their sizes."""
+    real = Path.open
+
+    def failing(path: Path, *arguments: Any, **options: Any) -> Any:
+        if path in paths:
+            raise OSError(errno.EIO, os.strerror(errno.EIO))
+        return real(path, *arguments, **options)
+
+    with patch.object(Path, "open", failing):
+        yield
+
+
+@contextmanager
+def filled(disk: Path) -> Iterator[None]:
+    """Take up all the free space of a small disk."""
+    with (disk / "filler").open("wb", buffering=0) as filler, suppress(OSError):
+        while filler.write(bytes(4096)):
+            continue
+    try:
+        yield
+    finally:
+        (disk / "filler").unlink()
 
 
 class CopiedFolder:

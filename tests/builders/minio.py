@@ -5,6 +5,7 @@ disabled.
 """
 
 import contextlib
+import json
 import os
 import ssl
 import subprocess
@@ -12,6 +13,7 @@ import time
 import urllib.request
 import uuid
 from collections.abc import Iterator
+from dataclasses import replace
 from pathlib import Path
 
 import boto3
@@ -23,6 +25,7 @@ from holdfast.local.pki import issue_ca
 from holdfast.testbed.child import kill_with_parent_argv
 
 PROGRAM = PROJECT / ".tools" / "minio" / "bin" / "minio"
+CLIENT = PROJECT / ".tools" / "minio-client" / "bin" / "mc"
 START_TIMEOUT_S = 60.0
 
 
@@ -68,6 +71,23 @@ def minio_site(folder: Path) -> Iterator[Site]:
     finally:
         server.kill()
         server.wait()
+
+
+def minio_user(site: Site, folder: Path, actions: list[str]) -> Site:
+    """Return the site of a new user, who may do nothing but these actions. Needs CLIENT."""
+    root, name, password = json.loads(site.keys), f"user-{uuid.uuid4().hex[:8]}", uuid.uuid4().hex
+    statement = {"Effect": "Allow", "Action": actions, "Resource": ["arn:aws:s3:::*"]}
+    (folder / "policy.json").write_text(json.dumps({"Version": "2012-10-17", "Statement": [statement]}))
+    alias = site.url.replace("//", f"//{root['access_key']}:{root['secret_key']}@")
+    variables = {"HOME": str(folder), "PATH": os.defpath, "MC_HOST_site": alias, "SSL_CERT_FILE": str(site.ca_file)}
+    for line in (
+        f"user add site {name} {password}",
+        f"policy create site {name} policy.json",
+        f"policy attach site {name} --user {name}",
+    ):
+        subprocess.run([CLIENT, "admin", *line.split()], cwd=folder, env=variables, check=True, capture_output=True)
+    session = boto3.Session(aws_access_key_id=name, aws_secret_access_key=password, region_name=REGION)
+    return replace(site, session=session)
 
 
 def _wait_until_ready(server: "subprocess.Popen[bytes]", url: str, ca: str, output: Path) -> None:

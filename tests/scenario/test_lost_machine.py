@@ -23,6 +23,7 @@ from builders.patroni import PatroniCluster, why_no_patroni
 from builders.s3_server import new_bucket
 from builders.s3_servers import garage_site, why_no_server
 from builders.serving_cluster import ServingCluster
+from builders.tcp_proxy import tcp_proxy
 from builders.terminal_user import TerminalUser, commands_in
 from builders.undoes import Object, obj
 from builders.waiting import wait_for
@@ -60,12 +61,14 @@ class Scene:
         environment: Mapping[str, str],
         *,
         has_failsafe_mode: bool = True,
+        spares: tuple[str, ...] = (),
     ) -> None:
         self.database = database = PatroniCluster(
             site, folder, has_failsafe_mode=has_failsafe_mode, controlPlaneEndpoint=""
         )
         (self.old,), self.new = database.lab.nodes, database.network.machine("m2")
-        machines = (self.old, self.new, database.client, *database.workers)
+        self.spares = [database.network.machine(name) for name in spares]
+        machines = (self.old, self.new, *self.spares, database.client, *database.workers)
         self.user = TerminalUser(folder / "user", machines, programs, environment)
         (self.user.folder / "bin/kubectl").symlink_to(KUBERNETES / "bin/kubectl")
         (self.user.folder / ".kube").mkdir()
@@ -164,8 +167,9 @@ class Scene:
         return len(commands), screen
 
     def finish(self, outcome: str) -> None:
-        """The outcome leaves only the operator's own kubeconfig to update."""
-        (command,) = commands_in(outcome.rpartition("To do:")[2].partition("\n\n")[0])
+        """The outcome leaves only the operator's own kubeconfig to update, and perhaps the scheduler to start."""
+        command, *others = commands_in(outcome.rpartition("To do:")[2].partition("\n\n")[0])
+        assert others in ([], ["holdfast scheduler"])
         self.user.type(command)
         assert self.new.ip in self.user.type("kubectl config view --minify")
 
@@ -256,6 +260,73 @@ def test_an_encrypted_copy_is_enough_if_the_backup_machine_is_lost_too(
 
     assert first + second <= 4
     assert call(scene.database.client, scene.addresses["ledger"]) == "ledger first-disk"
+
+
+def _paste_everything(user: TerminalUser, home: Path, first: list[str]) -> dict[str, str]:
+    """On the machine in `home`, run these commands and each one that is printed, and approve every plan."""
+    placeholders = {
+        "NEW": "m3",
+        "KEY-FILE": f"{user.folder}/holdfast-recovery-key.txt",
+        "scheduler": "scheduler --once",
+    }
+    screens, waiting = dict[str, str](), list(first)
+    while waiting:
+        if (line := waiting.pop(0)) not in screens:
+            typed = " ".join(placeholders.get(word, word) for word in line.split(" "))
+            screens[line] = user.type(f"cd {home}; export HOLDFAST_DATA={home}/data; {typed}; true", approves="prod-1")
+            waiting += commands_in(screens[line])
+    return screens
+
+
+@pytest.mark.skipif(bool(why_no_server("garage")), reason=why_no_server("garage"))
+def test_nothing_that_the_old_backup_machine_prints_changes_production(
+    site: Site, tmp_path: Path, programs: Path
+) -> None:
+    with garage_site(tmp_path / "garage") as garage, tcp_proxy(int(garage.url.rpartition(":")[2])) as old_route:
+        client, keys = garage.client(), json.loads(garage.keys)
+        bucket = new_bucket(client)
+        store = {"AWS_ACCESS_KEY_ID": keys["access_key"], "AWS_SECRET_ACCESS_KEY": keys["secret_key"]}
+        scene = Scene(site, tmp_path, programs, _data_folder(tmp_path) | store, spares=("m3",))
+        user, database, old_home = scene.user, scene.database, tmp_path / "old"
+        scene.register_and_back_up()
+        user.type(f"holdfast copy s3://{bucket} --to-endpoint http://127.0.0.1:{old_route.port}")
+        old_home.mkdir()
+        for path in (tmp_path / "data", user.folder / "prod-1.yaml"):
+            path.rename(old_home / path.name)
+        database.site.lose(scene.old)
+        database.lab = KubernetesCluster((scene.new,), database.site.api_port, database.site)
+        source = f"--from s3://{bucket} --from-endpoint {garage.url} --recovery-key holdfast-recovery-key.txt"
+        _, outcome = scene.paste(user.type(f"holdfast recover {source}"), {"NEW": "m2"})
+        scene.finish(outcome)
+        assert commands_in(outcome.rpartition("To do:")[2])[-1] == "holdfast scheduler"
+        assert "without a Node" not in user.type("holdfast member status prod-1")
+        database.wait_for_primary()
+
+        def production() -> object:
+            kubelets = [
+                worker.run("sh", "-c", "pgrep -x kubelet; cat /etc/kubernetes/kubelet.conf")
+                for worker in database.workers
+            ]
+            objects = database.kubectl("get nodes,deployments -o jsonpath={..metadata.uid}")
+            has_control_plane = scene.spares[0].path("/etc/kubernetes/manifests/etcd.yaml").exists()
+            return kubelets, objects, has_control_plane, client.list_objects_v2(Bucket=bucket)["Contents"]
+
+        before, restore = production(), "holdfast restore run prod-1 --new-hosts --wait"
+        first = ["holdfast member status prod-1", "holdfast status"]
+        with database.writing(), failed_seconds(database.client, scene.addresses) as failed:
+            old_route.is_down = True
+            unaware = _paste_everything(user, old_home, first)
+            assert "running on other machines" in " ".join(unaware[restore].split())
+            assert production() == before
+
+            old_route.is_down = False
+            aware = _paste_everything(user, old_home, [first[0], restore, first[1]])
+            assert aware[first[0]].startswith("warning: this folder was replaced")
+            assert "folder_copy_taken" in aware[restore]
+            assert any(line.startswith("holdfast recover") for line in aware)
+            _paste_everything(user, old_home, first)  # it has now been told to take the copy back
+        assert production() == before
+        assert (set(failed.values()), database.lost_commits()) == ({0}, 0)
 
 
 @pytest.mark.parametrize("has_failsafe_mode", [True, False])

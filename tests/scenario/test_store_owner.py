@@ -4,6 +4,7 @@ import re
 import shutil
 from collections.abc import Iterator
 from dataclasses import replace
+from datetime import timedelta
 from pathlib import Path
 
 import pytest
@@ -11,6 +12,7 @@ import pytest
 from builders.release import last_release
 from builders.s3_server import new_bucket
 from builders.s3_servers import garage_site, why_no_server
+from builders.shifted_clock import ShiftedClock
 from builders.sites import Site
 from builders.store_users import StoreScene, store_scene
 from builders.terminal_user import commands_in
@@ -50,8 +52,8 @@ def test_a_rehearsal_only_reads(scene: StoreScene) -> None:
     for line in ("backup list prod-1", "backup verify prod-1 latest", "backup download prod-1 latest files"):
         scene.must("new", line)
     plan = scene.must("new", "restore plan prod-1 --at latest --allow cluster_healthy -o json").stdout
-    scene.must("new", "cluster apply -f prod-1.yaml")
     scene.run("new", "scheduler --once")
+    scene.must("new", "cluster apply -f prod-1.yaml")
 
     assert scene.objects() == before
     assert f'"revision": {revision}' in plan
@@ -63,6 +65,47 @@ def test_a_rehearsal_only_reads(scene: StoreScene) -> None:
     assert str(Path("old").absolute()) in scene.findings("new")["store_owned"]
     assert "store_owned" not in scene.findings("old")
     scene.back_up("old")
+
+
+def test_the_takeover_of_0_9_gets_a_scheduled_backup(scene: StoreScene, tmp_path: Path) -> None:
+    clock = ShiftedClock(tmp_path / "clock")
+    scene.register("old")
+    first = scene.back_up("old")
+    scene.recover("unasked")
+    scene.replace_folder("new")  # recover, cluster init --update, cluster apply
+
+    clock.move(timedelta(hours=7))  # which Garage tolerates
+    with clock.in_this_process():
+        scene.run("unasked", "scheduler --once")
+        assert "store_owned" not in scene.findings("old")
+        scene.must("new", "scheduler --once")
+        newest, older = scene.must("new", "backup list prod-1 -o json").value["backups"]
+
+    assert (newest["kind"], newest["state"], older["backup_id"]) == ("recurring", "verified", first)
+    assert "this folder was replaced" in scene.findings("old")["store_owned"]
+
+
+@pytest.mark.parametrize("source", ["latest", "--at latest"])
+def test_only_an_approved_plan_takes_the_store_over(scene: StoreScene, source: str) -> None:
+    _with_a_log(scene)
+    first = scene.must("old", "backup list prod-1 -o json").value["backups"][0]["backup_id"]
+    scene.replace_folder("new")
+    before, restore = scene.objects(), f"restore run prod-1 {source} --allow cluster_healthy --exact --wait"
+
+    assert scene.run("new", f"restore run prod-1 {source} --wait").code == 3
+    declined = scene.run("new", restore, "no")
+    assert (declined.code, "nothing was changed" in declined.stderr) == (3, True), declined.stderr
+    assert scene.objects() == before
+    assert "store_owned" not in scene.findings("old")
+
+    scene.must("new", restore, "prod-1")
+    assert "store_owned" not in scene.findings("new")
+    assert scene.run("old", f"{restore} -o json").error["code"] == "store_owned"
+    assert scene.run("old", "restore plan prod-1 latest").stderr.startswith("error[store_owned]")
+    assert scene.run("old", f"restore plan prod-1 {first}").stdout.startswith("refused: store_owned")
+    assert scene.run("old", "member status prod-1").stderr.startswith("warning: this folder was replaced")
+    scene.recover("third")
+    scene.must("third", "backup verify prod-1 latest")
 
 
 def test_status_fails_if_the_store_has_gone_back_to_an_older_state(scene: StoreScene) -> None:

@@ -8,6 +8,7 @@ copy:
 3. It has no sealed backup without its files, unless it reports that.
 4. After a round that leaves `status` content, it is the same as the folder, unless the copy has unnoticed damage.
 5. A folder that has been replaced changes nothing in the copy.
+6. The newest backup arrives, whatever is wrong with old objects, and also if only retention has made room for it.
 
 At the end, the faults stop, and the commands that `status` prints must make everything well.
 """
@@ -23,7 +24,8 @@ from unittest.mock import patch
 
 import pytest
 
-from builders.folder_copies import CLUSTER, CopiedFolder, contents, flip_byte
+from builders.capabilities import small_disk
+from builders.folder_copies import CLUSTER, CopiedFolder, bad_sectors, contents, filled, flip_byte
 from builders.stored_history import Killed
 
 _STEPS = 30
@@ -66,6 +68,7 @@ class Life:
         self.copied: set[str] = set()
         self.harmed_in_folder: set[str] = set()
         self.harmed_in_copy: set[str] = set()
+        self.unreadable: set[Path] = set()
 
     def _choose(self, backups: set[str]) -> str | None:
         return self.random.choice(sorted(backups)) if backups else None
@@ -88,13 +91,16 @@ class Life:
 
     def apply_retention(self) -> None:
         if backup := self._choose(self.backups.keys() - self.harmed_in_folder - self.harmed_in_copy):
-            self.folder.remove_backup(backup)
-            del self.backups[backup]
-            self.copied.discard(backup)
+            self._remove(backup)
+
+    def _remove(self, backup: str) -> None:
+        self.folder.remove_backup(backup)
+        del self.backups[backup]
+        self.copied.discard(backup)
 
     def update(self, option: str = "--now") -> None:
         result = self.folder.run(f"copy {option} -o json")
-        assert result.stdout, result.stderr
+        assert result.stdout, f"rule 6: {result.stderr}"
         self.copied = set(self.backups)
         if option == "--verify":
             self.harmed_in_copy.clear()
@@ -113,6 +119,43 @@ class Life:
         if backup := self._choose(self._sound):
             self.random.choice((flip_byte, Path.unlink))(self.folder.stored(backup))
             self.harmed_in_copy.add(backup)
+
+    def spoil_sector(self) -> None:
+        """The next backup comes with a check of the whole copy."""
+        if backup := self._choose(self._sound):
+            self.unreadable.add(self.folder.stored(backup))
+            self.harmed_in_copy.add(backup)
+            self.check()
+            self.back_up()
+            self.verify()
+
+    def fill_destination(self) -> None:
+        """The user then keeps only the next backup of these four."""
+        self.repair()
+        for _ in range(3):
+            self.back_up()
+        self.update()
+        with filled(self.folder.disk):
+            for backup in sorted(self.backups)[-3:]:
+                self._remove(backup)
+            self.back_up()
+            self.update()
+
+    def rehearse_and_take_back(self) -> None:
+        """The rehearsal's backup is not among those that the user wants."""
+        self.repair()
+        self.verify()
+        rehearsal = self.folder.recovered(f"rehearsal-{self.random.random()}")
+        rehearsal.add_backup()
+        rehearsal.start_user_run()
+        rehearsal.succeed("copy --now")
+        self.back_up()
+        assert self.folder.run("copy --now -o json").error["code"] == "folder_copy_taken"
+        before = contents(self.folder.root)
+        assert (self.folder.recover().code, contents(self.folder.root)) == (0, before)
+        self.folder.start_user_run()
+        self.update()
+        assert self.folder.problems() == {}
 
     def flip_in_folder(self) -> None:
         if backup := self._choose(self._sound):
@@ -183,6 +226,9 @@ _EVENTS = {
     Life.verify: 1,
     Life.kill_round: 4,
     Life.harm_copy: 1,
+    Life.spoil_sector: 1,
+    Life.fill_destination: 1,
+    Life.rehearse_and_take_back: 1,
     Life.flip_in_folder: 1,
     Life.lose_from_folder: 1,
     Life.repair: 1,
@@ -192,14 +238,24 @@ _EVENTS = {
 }
 
 
+def _play(home: Path, seed: int, events: list[Callable[[Life], None]]) -> None:
+    with small_disk(home / "disk", "8m"):
+        life = Life(home, seed)
+        with bad_sectors(life.unreadable):
+            for event in events:
+                print(event.__name__)  # noqa: T201 - the story of a failure
+                event(life)
+                life.check()
+            life.repair()
+            life.verify()
+            assert life.folder.problems() == {}
+            assert life.check() == _objects(life.folder.root)
+
+
+def test_a_life_with_every_event_breaks_no_rule(tmp_path: Path) -> None:
+    _play(tmp_path, 0, [Life.back_up, Life.back_up, Life.back_up, *_EVENTS])
+
+
 @pytest.mark.parametrize("seed", [1, *(pytest.param(seed, marks=pytest.mark.exhaustive) for seed in range(2, 21))])
 def test_the_copy_keeps_what_the_user_wants(tmp_path: Path, seed: int) -> None:
-    life = Life(tmp_path, seed)
-    for event in life.random.choices(list(_EVENTS), list(_EVENTS.values()), k=_STEPS):
-        print(event.__name__)  # noqa: T201 - the story of a failure
-        event(life)
-        life.check()
-    life.repair()
-    life.verify()
-    assert life.folder.problems() == {}
-    assert life.check() == _objects(life.folder.root)
+    _play(tmp_path, seed, random.Random(seed).choices(list(_EVENTS), list(_EVENTS.values()), k=_STEPS))

@@ -28,7 +28,8 @@ _STEPS = 30
 # What chance rarely reaches: an edit after the first backup, two recoveries in a row, and every folder returning.
 _TOUR = (
     "edit:0 back_up:0 capture:0 recover:1 fire:1 back_up:1 capture:1 edit:1 back_up:1 recover:2 back_up:2 "
-    "back_up:0 fire:1 capture:1 roll_up:0 prune:0 recover:0 back_up:0 back_up:2 capture:0 recover:3"
+    "back_up:0 fire:1 capture:1 roll_up:0 prune:0 recover:0 back_up:0 back_up:2 capture:0 recover:3 "
+    "edit:3 fire:3 fire:0"
 )
 
 
@@ -43,6 +44,7 @@ class Life:
     scene: StoreScene
     owner: str = "0"
     recovered: set[str] = field(default_factory=set)
+    applied: set[str] = field(default_factory=set)  # since the recovery
     kept: dict[str, int] = field(default_factory=lambda: {"0": 100})
     stored_kept: int = 100
     captured: int = 0
@@ -50,6 +52,9 @@ class Life:
 
     def play(self, event: str, folder: str) -> None:
         self.story.append(f"{event}:{folder}")
+        if event == "fire" and folder in self.recovered & self.applied:
+            self.recovered.remove(folder)
+            self.owner = folder
         may_write = folder == self.owner or (event == "back_up" and folder in self.recovered)
         before = self.scene.objects()
         events: dict[str, Callable[[str], object]] = {
@@ -93,6 +98,7 @@ class Life:
     def _edit(self, folder: str) -> None:
         self.kept[folder] = 100 + len(self.story)
         self._apply(folder)
+        self.applied.add(folder)
 
     def _apply(self, folder: str) -> None:
         self.scene.edit(folder, retention={"keep_last": self.kept[folder]})
@@ -101,6 +107,7 @@ class Life:
         scene, is_new = self.scene, folder not in self.kept
         scene.recover(folder)
         self.recovered |= {folder} - {self.owner}
+        self.applied.discard(folder)
         if not is_new:
             return
         self.kept[folder] = self.stored_kept
@@ -133,7 +140,7 @@ def life(garage: Site, tmp_path: Path) -> Iterator[Life]:
 def test_the_tour_breaks_no_rule(life: Life) -> None:
     for step in _TOUR.split():
         life.play(*step.split(":"))
-    assert (life.owner, life.recovered) == ("0", {"3"})
+    assert (life.owner, life.recovered) == ("3", set())
 
 
 @pytest.mark.exhaustive

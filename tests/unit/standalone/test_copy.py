@@ -1,6 +1,9 @@
 """The encrypted copy of a data folder, in a directory. A recovery into a new folder judges it."""
 
+import errno
+import fcntl
 import json
+import os
 import re
 import shutil
 import subprocess
@@ -20,9 +23,10 @@ from builders.alert_rules import firing, needs_promtool
 from builders.capabilities import small_disk
 from builders.command_line import holdfast
 from builders.embedded import PROJECT
-from builders.folder_copies import CopiedFolder, contents, flip_byte
+from builders.folder_copies import CopiedFolder, bad_sectors, contents, filled, flip_byte
 from builders.shifted_clock import ShiftedClock
-from holdfast.errors import InvalidInputError
+from holdfast.engine.optional_services import allow_planning
+from holdfast.errors import InvalidInputError, RefusedError
 from holdfast.standalone.copy.recovery_key import read_recovery_keys
 from holdfast.standalone.scheduler import Scheduler
 
@@ -247,6 +251,107 @@ def test_a_full_disk_leaves_no_sealed_backup_without_its_files(folder: CopiedFol
         assert not folder.recovered().snapshot(large).parent.exists()
 
 
+def test_a_full_disk_drops_removed_backups_but_keeps_the_newest_until_a_newer_one_has_arrived(
+    folder: CopiedFolder,
+) -> None:
+    with small_disk(folder.disk, "2m"):
+        folder.create(0)
+        first, second = (folder.add_backup(size=300_000) for _ in range(2))
+        folder.succeed("copy --now")
+        with filled(folder.disk):
+            too_large = folder.add_backup(size=450_000)
+            for backup in (first, second):
+                folder.remove_backup(backup)
+            assert folder.run("copy --now -o json").error["code"] == "storage_full"
+            kept = folder.recovered()
+            assert [kept.snapshot(backup).exists() for backup in (first, second, too_large)] == [False, True, False]
+
+            folder.remove_backup(too_large)
+            for _ in range(2):  # the older one fits only once the newer has replaced the one that was kept
+                folder.add_backup(size=230_000)
+            folder.succeed("copy --now")
+            assert contents(folder.recovered("later").root).items() >= contents(folder.root).items()
+
+
+@pytest.mark.parametrize("pattern", ["files/**/snapshot.*", "index/*.head.1", "index/*.base.2", "owners/*"])
+def test_an_unreadable_object_stops_neither_a_recovery_nor_new_backups(
+    folder: CopiedFolder, clock: ShiftedClock, pattern: str
+) -> None:
+    _, second = folder.create()
+    with bad_sectors({min(folder.disk.glob(pattern))}):
+        assert folder.other("new").recover().code == pattern.startswith("files")
+        assert folder.other("new").snapshot(second).exists()
+        clock.move(timedelta(days=1))
+        folder.add_backup()
+        folder.succeed("copy --now")
+        assert contents(folder.recovered("later").root).items() >= contents(folder.root).items()
+
+
+def test_a_destination_that_serves_nothing_is_not_damaged_and_still_gets_new_backups(
+    folder: CopiedFolder, clock: ShiftedClock
+) -> None:
+    folder.create()
+    stored = set(folder.disk.glob("files/**/*.age"))
+    clock.move(timedelta(days=1))
+    newest = folder.add_backup()
+    with bad_sectors(_Below(folder.disk)):
+        assert folder.run("copy --now -o json").error["code"] == "storage_failed"
+        assert folder.other("new").recover().error["code"] == "storage_failed"
+    assert all(newest in str(path) for path in stored ^ set(folder.disk.glob("files/**/*.age")))
+    assert "gets the new files, but cannot be checked" in folder.run("status").stdout
+    assert folder.recovered().snapshot(newest).exists()
+    assert folder.succeed("copy --now -o json").value["round"]["sent"] == 0
+
+
+class _Below:
+    def __init__(self, folder: Path) -> None:
+        self._folder = folder
+
+    def __contains__(self, path: object) -> bool:
+        return isinstance(path, Path) and path.is_relative_to(self._folder)
+
+
+def test_a_share_needs_neither_locks_nor_syncs_of_folders(
+    folder: CopiedFolder, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    def lacking(call: Callable[..., None], number: int, *, only_for_folders: bool) -> Callable[..., None]:
+        def checked(file: object, *arguments: int) -> None:
+            path = Path(f"/proc/self/fd/{file if isinstance(file, int) else file.fileno()}").resolve()  # type: ignore[attr-defined]
+            if path.is_relative_to(folder.disk) and (path.is_dir() or not only_for_folders):
+                raise OSError(number, os.strerror(number))
+            call(file, *arguments)
+
+        return checked
+
+    monkeypatch.setattr(fcntl, "flock", lacking(fcntl.flock, errno.ENOLCK, only_for_folders=False))
+    monkeypatch.setattr(os, "fsync", lacking(os.fsync, errno.EINVAL, only_for_folders=True))
+    folder.remove_backup(folder.create()[0])
+    folder.succeed("copy --verify")
+    assert contents(folder.recovered().root).items() >= contents(folder.root).items()
+
+
+@pytest.mark.parametrize("responds", [True, False])
+def test_a_round_waits_for_a_slow_mount_but_not_for_a_silent_one(
+    folder: CopiedFolder, monkeypatch: pytest.MonkeyPatch, responds: bool
+) -> None:
+    folder.create(0)
+    folder.add_backup()
+    released, replace = threading.Event(), os.replace
+
+    def slow(source: Path, target: Path) -> None:
+        if "snapshot.db" in str(target):
+            released.wait(1 if responds else 30)
+        replace(source, target)
+
+    monkeypatch.setattr("holdfast.standalone.copy.mounts._CALL_S", 0.05)
+    monkeypatch.setattr("holdfast.standalone.copy.mounts._SILENCE_S", 0.5)
+    monkeypatch.setattr(os, "replace", slow)
+    monkeypatch.setattr(os, "statvfs", lambda _: responds or released.wait(30))
+    result = folder.run("copy --now")
+    released.set()
+    assert (result.code, "does not respond" in result.stderr) == ((0, False) if responds else (1, True))
+
+
 @pytest.mark.parametrize("name", ["snapshot", "signing key", "head", "base"])
 def test_a_damaged_object_costs_only_itself(folder: CopiedFolder, name: str) -> None:
     first, second = folder.create()
@@ -401,10 +506,52 @@ def test_a_rehearsal_only_reads_and_a_replaced_folder_writes_nothing(folder: Cop
     assert (contents(folder.disk), folder.problems()) == (before, {"folder_copy_taken": "refuse"})
     assert str(new.root) in folder.run("status").stdout
 
-    assert folder.recover().code == 0
+    taken_back = folder.succeed(f"recover --from {folder.disk} --recovery-key {folder.key}")
+    assert "removes that folder's 1 backup" in taken_back.stdout
     folder.start_user_run()
     folder.succeed("copy --now")
-    assert (folder.snapshot(newest).exists(), new.run("copy --now").code) == (True, 3)
+    assert (folder.snapshot(newest).exists(), new.run("copy --now").code) == (False, 3)
+    assert folder.problems() == {}
+    assert contents(folder.recovered("later").root).items() >= contents(folder.root).items()
+    assert not folder.other("later").snapshot(newest).exists()
+
+
+def test_a_replaced_folder_says_so_first_also_once_its_copy_is_out_of_reach(folder: CopiedFolder) -> None:
+    folder.create()
+    new = folder.recovered()
+    assert "holdfast scheduler" not in new.run("status").stdout
+    new.start_user_run()
+    new.succeed("copy --now")
+
+    assert folder.run("member status prod-1").stderr.startswith("warning: this folder was replaced")
+    shutil.rmtree(folder.disk)
+    folder.run("copy --now")
+    assert folder.run("status").stdout.startswith("this folder was replaced")
+    with folder.opened() as opened, pytest.raises(RefusedError, match=str(new.root)):
+        allow_planning(opened.services, "prod-1")
+
+
+def test_a_backup_that_fails_takes_nothing_over(folder: CopiedFolder) -> None:
+    folder.create()
+    assert folder.recovered().run("backup run prod-1 --wait").code == 1
+    folder.succeed("copy --now")
+
+
+def test_the_failed_runs_of_a_returning_folder_do_not_keep_its_successor_out(folder: CopiedFolder) -> None:
+    folder.create()
+    new = folder.recovered()
+    assert folder.run("backup run prod-1 --wait").code == 1
+    assert not contents(folder.root).keys() <= contents(new.root).keys()
+    new.start_user_run()
+    new.succeed("copy --now")
+    assert new.problems() == {}
+    assert contents(new.recovered("later").root).keys() >= contents(new.root).keys()
+
+
+def test_a_recovery_from_another_directory_says_that_the_copy_has_moved(folder: CopiedFolder) -> None:
+    folder.create(0)
+    folder.place = str(shutil.copytree(folder.disk, folder.home / "download"))
+    assert f"is now kept in {folder.place}" in folder.other("new").recover().stderr
 
 
 def test_a_kept_rehearsal_hears_of_a_newer_state_and_takes_over_only_once_it_has_that(folder: CopiedFolder) -> None:

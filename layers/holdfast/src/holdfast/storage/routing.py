@@ -91,6 +91,9 @@ class ChangeGuard(Protocol):
     def before_change(self, key: str, *, is_removal: bool) -> None:
         """Raise an error if the object with this key, or those with this prefix, must not be changed."""
 
+    def removable(self, keys: Sequence[str]) -> Sequence[str]:
+        """Return those of a cluster's keys or prefixes that a removal may touch. It skips the others."""
+
 
 class _Routed[Adapter]:
     def __init__(
@@ -141,13 +144,17 @@ class RoutedBucket(_Routed[Bucket]):
         return location.adapter.start_upload(location.key(key))
 
     def abort_uploads(self, prefix: str) -> int:
+        if self._guard and not self._guard.removable([prefix]):
+            return 0
         location = self._route_change(prefix, is_removal=True)
         return location.adapter.abort_uploads(location.key(prefix))
 
     def remove(self, keys: Iterable[str]) -> int:
         removed = 0
         for _, group in groupby(keys, key=cluster_of):
-            batch = list(group)
+            batch = self._guard.removable(list(group)) if self._guard else list(group)
+            if not batch:
+                continue
             location = self._route_change(batch[0], is_removal=True)
             removed += location.adapter.remove([location.key(key) for key in batch])
         return removed

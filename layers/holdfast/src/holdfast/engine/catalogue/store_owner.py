@@ -11,7 +11,7 @@ import json
 import shlex
 import threading
 import time
-from collections.abc import Callable
+from collections.abc import Callable, Sequence
 from dataclasses import dataclass, field
 from datetime import datetime
 from typing import Protocol
@@ -91,7 +91,7 @@ class StoreOwner:
             claims = self._claim(cluster_id, claims)
         if claims.is_owner(self.identity().folder_id):
             self._confirmed_at[cluster_id, storage] = time.monotonic()
-        elif not (cluster_id in self._drafting and self._accept_draft(cluster_id, key, is_removal=is_removal)):
+        elif not (cluster_id in self._drafting and (is_removal or self._accept_draft(cluster_id, key))):
             raise self._refusal(cluster_id, claims)
 
     def allow_drafts(self, cluster_id: str) -> None:
@@ -113,18 +113,27 @@ class StoreOwner:
             self.secrets().remove(drafts)
         self.notes.put_note(_drafts_note(cluster_id), "")
 
-    def _accept_draft(self, cluster_id: str, key: str, *, is_removal: bool) -> bool:
-        """The owner's cluster file and log stay as they are, and nothing of the owner's is removed."""
+    def removable(self, keys: Sequence[str]) -> Sequence[str]:
+        """A plan's backups clean up as all do, but must leave the owner's objects and uploads alone."""
+        cluster_id = keys[0].partition("/")[0]
+        if cluster_id not in self._drafting:
+            return keys
+        drafts = set(self._drafts(cluster_id))
+
+        def is_own(key: str) -> bool:
+            if not key.endswith("/"):
+                return key in drafts
+            return key != cluster_prefix(cluster_id) and all(info.key in drafts for info in self.bucket.list(key))
+
+        return list(filter(is_own, keys))
+
+    def _accept_draft(self, cluster_id: str, key: str) -> bool:
+        """The owner's cluster file and log stay as they are. An object that exists is never removed as a draft."""
         if key.startswith((f"{cluster_prefix(cluster_id)}recovery/", f"{cluster_prefix(cluster_id)}log/")):
             return False
         with self._noting:
             drafts = self._drafts(cluster_id)
-            if key in drafts:
-                return True
-            stored = {info.key for info in self.bucket.list(key)}
-            if is_removal:
-                return stored.issubset(drafts)
-            if key not in stored:
+            if key not in drafts and all(info.key != key for info in self.bucket.list(key)):
                 self.notes.put_note(_drafts_note(cluster_id), json.dumps([*drafts, key]))
         return True
 

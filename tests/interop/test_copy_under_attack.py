@@ -1,0 +1,134 @@
+"""The encrypted copy in a real MinIO with Object Lock. The manual's recipe sets the bucket up, and is the way back."""
+
+import json
+import os
+import re
+import shutil
+import subprocess
+import sys
+import time
+from datetime import UTC, datetime, timedelta
+from pathlib import Path
+
+import pytest
+from botocore.exceptions import ClientError
+
+from builders import shifted_clock
+from builders.embedded import PROJECT
+from builders.folder_copies import CopiedFolder, contents
+from builders.minio import CLIENT, minio_site, minio_user, why_no_minio
+from builders.s3_server import new_bucket
+from builders.s3_servers import why_no_server
+from builders.sites import REGION, Site
+from builders.store_users import store_scene
+
+pytestmark = pytest.mark.skipif(bool(why_no_minio()), reason=why_no_minio())
+_AWS = PROJECT / ".tools/awscli/bin/aws"
+_WHY_NO_RECIPE = why_no_server("rclone") or ("" if CLIENT.exists() and _AWS.exists() else "run `make test-all` once")
+_PERMISSIONS = ["s3:ListBucket", "s3:GetObject", "s3:PutObject", "s3:DeleteObject"]
+
+
+def _follow_recipe(first_word: str, site: Site, home: Path, moment: str = "") -> str:
+    """Run the block of the manual that starts with this word, as the administrator."""
+    section = (PROJECT / "docs/how-to/without-aws.md").read_text().partition("### Survive ransomware")[2]
+    script = re.findall(rf"\n\n(    {first_word} .*?)\n\n", section, re.DOTALL)[0]
+    script = script.replace("https://s3.example", site.url).replace("2027-01-31T12:00:00Z", moment)
+    keys, tools = json.loads(site.keys), (_AWS.parent, PROJECT / ".tools/rclone/bin", Path(sys.executable).parent)
+    variables = {
+        "PATH": ":".join((*map(str, tools), os.defpath)),
+        "HOME": str(home),
+        "HOLDFAST_DATA": str(home / "new"),
+        "AWS_ACCESS_KEY_ID": keys["access_key"],
+        "AWS_SECRET_ACCESS_KEY": keys["secret_key"],
+        "AWS_DEFAULT_REGION": REGION,
+        "AWS_EC2_METADATA_DISABLED": "true",
+    }
+    variables |= {"AWS_CA_BUNDLE" if first_word == "export" else "SSL_CERT_FILE": str(site.ca_file)}
+    result = subprocess.run(
+        ["/bin/sh", "-ec", script], cwd=home, env=variables, capture_output=True, text=True, check=False
+    )
+    assert result.returncode == 0, result.stdout + result.stderr
+    return result.stdout + result.stderr
+
+
+@pytest.mark.exhaustive
+@pytest.mark.timeout(900)
+@pytest.mark.skipif(bool(_WHY_NO_RECIPE), reason=_WHY_NO_RECIPE)
+def test_after_a_month_the_folders_keys_wreck_the_bucket_and_the_recipe_ends_in_a_restore(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setattr(shifted_clock, "_ON_REAL_TIME", (*shifted_clock._ON_REAL_TIME, "botocore"))
+    clock = shifted_clock.ShiftedClock(tmp_path / "clock")
+    clock.move(-timedelta(days=30))
+    with minio_site(tmp_path / "minio") as admin, store_scene(admin, tmp_path) as scene:
+        _follow_recipe("export", admin, tmp_path)
+        user = minio_user(admin, tmp_path, _PERMISSIONS)
+        keys = json.loads(user.keys)
+        monkeypatch.setenv("AWS_ACCESS_KEY_ID", keys["access_key"])
+        monkeypatch.setenv("AWS_SECRET_ACCESS_KEY", keys["secret_key"])
+        scene.must("old", "cluster init prod-1 -F config --ssh n1")
+        with clock.in_this_process():
+            scene.edit("old", continuous=False, drill=False, retention={"keep_last": 5})
+            scene.back_up("old")
+            scene.must("old", f"copy s3://backups --to-endpoint {admin.url} --recovery-key holdfast-recovery-key.txt")
+            for number in range(60):
+                clock.move(timedelta(hours=12))
+                revision = scene.write(f"round-{number}")
+                scene.must("old", "scheduler --once")
+                assert scene.must("old", "status -o json").value["copy"]["findings"] == []
+        client = user.client()
+        pages = client.get_paginator("list_objects_v2").paginate(Bucket="backups")
+        stored = [item["Key"] for page in pages for item in page["Contents"]]
+        assert sum("/snapshot.db" in key for key in stored) == len(list(Path("old").rglob("snapshot.db*"))) < 10
+
+        time.sleep(1.1)
+        before_attack = f"{datetime.now(UTC):%Y-%m-%dT%H:%M:%SZ}"
+        time.sleep(1.1)
+        version = client.head_object(Bucket="backups", Key=stored[0])["VersionId"]
+        with pytest.raises(ClientError):
+            client.delete_object(Bucket="backups", Key=stored[0], VersionId=version)
+        for key in stored[::2]:
+            client.delete_object(Bucket="backups", Key=key)
+        for key in stored[1::2]:
+            client.put_object(Bucket="backups", Key=key, Body=b"pay up", ContentMD5="Dvy1NJSocUHKUV0B1xqclA==")
+        shutil.rmtree("old")
+        source = f"--from s3://backups --from-endpoint {admin.url} --recovery-key holdfast-recovery-key.txt"
+        assert "#survive-ransomware" in scene.run("new", f"recover {source} -o json").error["hint"]
+
+        assert "the encrypted copy stays in s3://backups" in _follow_recipe("rclone", admin, tmp_path, before_attack)
+        download = contents(tmp_path / "download")
+        plan = scene.must("new", "restore plan prod-1 latest --allow cluster_healthy -o json").value["plan"]
+        assert plan["revision"] >= revision
+        scene.must("new", "restore run prod-1 latest --allow cluster_healthy --exact --wait", "prod-1")
+
+        assert contents(tmp_path / "download") == download
+        assert scene.must("new", "copy -o json").value["copy"]["findings"] == []
+        scene.must("third", f"recover {source}")
+        scene.must("third", "backup verify prod-1 latest")
+
+
+def test_the_machines_ca_and_a_login_are_enough_and_old_versions_are_mentioned_once(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    with minio_site(tmp_path / "minio") as site:
+        keys, client = json.loads(site.keys), site.client()
+        for name in ("AWS_CA_BUNDLE", "REQUESTS_CA_BUNDLE", "AWS_PROFILE", "AWS_SESSION_TOKEN"):
+            monkeypatch.delenv(name, raising=False)
+        monkeypatch.setenv("SSL_CERT_FILE", str(site.ca_file))
+        monkeypatch.setenv("AWS_ACCESS_KEY_ID", keys["access_key"])
+        monkeypatch.setenv("AWS_SECRET_ACCESS_KEY", keys["secret_key"])
+        bucket, expiring = (new_bucket(client, versioned=True) for _ in range(2))
+        rule = {"Status": "Enabled", "Filter": {"Prefix": ""}, "NoncurrentVersionExpiration": {"NoncurrentDays": 30}}
+        client.put_bucket_lifecycle_configuration(Bucket=expiring, LifecycleConfiguration={"Rules": [rule]})
+        folder = CopiedFolder(tmp_path, place=f"s3://{expiring} --to-endpoint {site.url}")
+        folder.create(1)
+        places = (bucket, bucket, expiring)
+        set_ups = [folder.succeed(f"copy s3://{name} --to-endpoint {site.url}") for name in places]
+        assert ["old versions" in result.stderr for result in set_ups] == [True, False, False]
+
+        sts = site.session.client("sts", endpoint_url=site.url, verify=str(site.ca_file))
+        login = sts.assume_role(RoleArn="arn:aws:iam::123456789012:role/any", RoleSessionName="test")["Credentials"]
+        monkeypatch.setenv("AWS_ACCESS_KEY_ID", login["AccessKeyId"])
+        monkeypatch.setenv("AWS_SECRET_ACCESS_KEY", login["SecretAccessKey"])
+        monkeypatch.setenv("AWS_SESSION_TOKEN", login["SessionToken"])
+        assert contents(folder.recovered().root).items() >= contents(folder.root).items()
