@@ -32,14 +32,14 @@ class Restored:
     plane: ControlPlane
     since: str
 
-    def check(self, folder: Path, shell: Shell = "dash", limit_s: int = 12) -> ServingFaults:
+    def check(self, folder: Path, shell: Shell = "dash", limit_s: int = 12, **more: str) -> ServingFaults:
         self.plane.kubectl("annotate", "-n=kube-node-lease", "lease/heard", "--overwrite", f"renewed={folder}")
         files = {"api_ca": "apiserver.crt", "api_cert": "admin.crt", "api_key": "admin.key"}
         values = {name: str(self.plane.folder / file) for name, file in files.items()}
         kubeconfig = self.plane.folder / "admin.kubeconfig"  # as on K3s
         kubeconfig.write_text(f"clusters:\n- cluster:\n    server: {self.plane.server}\n")
         values |= {"api_url": "", "api_config": str(kubeconfig), "since": self.since, "limit_s": str(limit_s)}
-        return ServingFaults.model_validate(RestoreNode(folder, shell).run_ok("serving", **values))
+        return ServingFaults.model_validate(RestoreNode(folder, shell).run_ok("serving", **values | more))
 
 
 def deploy(plane: ControlPlane, name: str, on: str, *, is_ready: bool = True, replicas: int = 1) -> None:
@@ -119,6 +119,25 @@ def test_a_status_from_the_backup_is_no_evidence(restored: Restored, tmp_path: P
     assert faults.services.first == ("default/down", "default/empty")
     assert (faults.silent.first, faults.unregistered.first) == (("gone",), ("later",))
     assert faults.requests.first == ("heard/csr-heard",)
+
+
+def test_a_diagnosis_ignores_the_events_that_were_restored(restored: Restored, tmp_path: Path) -> None:
+    assert restored.check(tmp_path, since="0", events_since=restored.since).unregistered.first == ("later",)
+
+
+@pytest.mark.parametrize("shell", ["dash", "busybox"])
+def test_an_agent_reports_its_server_only_if_that_is_its_clusters(
+    restored: Restored, tmp_path: Path, shell: Shell
+) -> None:
+    plane, config = restored.plane, tmp_path / "root/var/lib/rancher/k3s/agent/kubelet.kubeconfig"
+    config.parent.mkdir(parents=True)
+    user = f"client-certificate: {plane.folder}/admin.crt\n    client-key: {plane.folder}/admin.key"
+    for authority, expected in (("apiserver.crt", plane.server), ("ca.crt", "")):
+        cluster = f"server: {plane.server}\n    certificate-authority: {plane.folder / authority}"
+        config.write_text(f"clusters:\n- cluster:\n    {cluster}\nusers:\n- user:\n    {user}\n")
+        (tmp_path / authority).mkdir()
+        report = RestoreNode(tmp_path / authority, shell).run_ok("worker_api", root=f"{tmp_path}/root", limit_s="10")
+        assert report == {"ready_server": expected}
 
 
 def test_one_whole_error_is_reported_when_several_lists_are_refused(restored: Restored, tmp_path: Path) -> None:

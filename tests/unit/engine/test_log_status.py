@@ -12,8 +12,10 @@ from builders.log_proofs import lose_last_write, proved_backup
 from builders.messages import mentions
 from builders.single_backup import one_backup
 from builders.specs import cluster_spec
+from holdfast.engine.catalogue.suspicion import mark_restored
 from holdfast.engine.continuous.capture import capture_once
 from holdfast.engine.continuous.log import list_log, store_segment
+from holdfast.engine.continuous.points import resolve_point
 from holdfast.engine.continuous.rollup import roll_up
 from holdfast.engine.continuous.status import MAX_LISTED_LOGS
 from holdfast.engine.continuous.timeline import report_timeline
@@ -23,6 +25,7 @@ from holdfast.engine.overview.freshness import check_freshness, cluster_freshnes
 from holdfast.engine.overview.report import fleet_report
 from holdfast.engine.services import Services
 from holdfast.errors import TransientError
+from holdfast.models.continuous import RecoveryTarget
 from holdfast.models.evidence import EvidenceReport, LogEvidence, Period
 from holdfast.models.freshness import Freshness, FreshnessReport
 from holdfast.pages.evidence import evidence_page
@@ -135,6 +138,21 @@ def test_a_gap_raises_the_alarm_even_if_it_closes_between_two_checks(in_any_flee
     cluster.capture(HOUR)
     values = metrics(cluster.services)
     assert (values["ClustersStale"], values["LogGaps"]) == (0, 1)
+
+
+@pytest.mark.parametrize("is_own", [True, False])
+def test_only_the_gap_of_holdfasts_own_restore_is_expected(cluster: LoggedCluster, is_own: bool) -> None:
+    restored = proved_backup(cluster).backup_id
+    cluster.capture()
+    if is_own:
+        mark_restored(cluster.services, CLUSTER, restored)
+    cluster.services.clock.advance(MINUTE)
+    cluster.start_timeline("restore")
+    assert findings(cluster) == {"log_interrupted": "warn" if is_own else "refuse"}
+    proved_backup(cluster)
+    assert findings(cluster) == ({} if is_own else {"log_gap": "warn"})
+    point = resolve_point(cluster.services, CLUSTER, RecoveryTarget(newest=True))
+    assert any("For the last point before that" in note for note in point.notes) != is_own
 
 
 def test_a_mismatch_raises_the_alarm_until_the_log_is_proved_again(in_any_fleet: LoggedCluster) -> None:

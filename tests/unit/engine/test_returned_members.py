@@ -86,6 +86,16 @@ def test_the_cure_joins_the_majority_to_the_restored_member(site: tuple[MemorySe
         assert planned.code == 0, planned.stdout + planned.stderr
 
 
+def test_the_plan_does_not_doubt_that_a_member_which_was_left_out_is_outdated(
+    site: tuple[MemoryServices, RestoredNodes],
+) -> None:
+    services, nodes = site
+    nodes.etcd_down = frozenset({"n2", "n3"})
+    words = ("member", "replace", CLUSTER, "n3", "--dry-run", "-o", "json")
+    plan = holdfast(*words, services=services, while_waiting=[lambda: None] * 50).value["plan"]
+    assert "newer_on_nodes" not in [finding["code"] for finding in plan["findings"]]
+
+
 def test_a_backup_reads_the_restored_member(site: tuple[MemoryServices, RestoredNodes]) -> None:
     outcome = back_up(site[0])
     assert outcome.backup_id, outcome.error

@@ -624,6 +624,30 @@ def test_a_command_does_not_wait_for_a_destination_that_hangs(
     released.set()
 
 
+def test_a_copy_is_announced_while_its_round_hangs(
+    folder: CopiedFolder, clock: ShiftedClock, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    folder.create()
+    folder.add_backup()
+    released, messages = threading.Event(), list[object]()
+    monkeypatch.setattr(Path, "walk", lambda *_, **__: iter([] * released.wait(30)))
+
+    def sleep(_seconds: float) -> None:
+        messages.extend(opened.database.rows("SELECT 1 FROM outbox WHERE message LIKE '%copy needs attention%'"))
+        if messages or clock.now() > datetime.fromtimestamp(folder.key.stat().st_mtime, UTC) + timedelta(hours=1):
+            raise KeyboardInterrupt
+        clock.move(timedelta(minutes=10))
+
+    with folder.opened() as opened:
+        opened.services.notifier._receivers = lambda: ["test"]
+        scheduler = Scheduler(opened, lambda _: None)
+        with pytest.raises(KeyboardInterrupt):
+            scheduler.run_forever(sleep)
+        released.set()
+        scheduler._wait()
+    assert messages
+
+
 def test_a_relative_path_is_a_directory_and_no_bucket(folder: CopiedFolder, monkeypatch: pytest.MonkeyPatch) -> None:
     folder.create(0)
     monkeypatch.chdir(folder.home)

@@ -106,8 +106,11 @@ def update_copy_after_command(folder: "DataFolder", *, has_stored: bool) -> None
     from holdfast.standalone.copy.destinations import open_destination, require_response
     from holdfast.standalone.copy.keeping_up import request_round, update_copy
     from holdfast.standalone.copy.recovered import is_recovered
+    from holdfast.wiring.folder import USER_RUN_NOTE
 
+    is_expected = False
     try:
+        is_expected = bool(folder.services.requested_backups or folder.database.note(USER_RUN_NOTE))
         if folder.services.attendance.is_recent and not is_recovered(folder):  # the user must see a takeover
             request_round(folder)
             return
@@ -116,8 +119,8 @@ def update_copy_after_command(folder: "DataFolder", *, has_stored: bool) -> None
             require_response(open_destination(address, lambda: read_keys(folder.root)), address)
             update_copy(folder, print_note)
     except HoldfastError as error:
-        if error.code == "folder_copy_taken" and not folder.runner.started:
-            return  # as after a recovery; `status` reports it
+        if error.code == "folder_copy_taken" and not is_expected:
+            return  # as after a recovery or a declined plan; `status` reports it
         print_note(f"warning: the encrypted copy was not updated: {error.message}. {error.hint}".rstrip())
 
 
@@ -145,11 +148,8 @@ def warn_of_successor(session: "Session", cluster: str | None) -> bool:
     if not session.options.data:
         return False
     from holdfast.engine.short_ids import resolve_cluster_id
-    from holdfast.workstation.folder_checks import is_missing
 
     try:
-        if is_missing(session.folder_path):
-            return False
         services = session.folder.services
         ids = [resolve_cluster_id(services, cluster)] if cluster else [spec.id for spec in services.clusters.list()]
         refusal = next(filter(None, map(services.replacement, ids)), None)

@@ -26,7 +26,7 @@ import shlex
 import tempfile
 from collections.abc import Callable, Iterator
 from contextlib import ExitStack, contextmanager
-from functools import partial
+from functools import cached_property, partial
 from pathlib import Path
 from typing import TYPE_CHECKING, NoReturn
 
@@ -49,6 +49,8 @@ from holdfast.workstation.folder_checks import STATE
 if TYPE_CHECKING:
     from cryptography.hazmat.primitives.asymmetric.ec import EllipticCurvePrivateKey
 
+    from holdfast.standalone.copy.successor import SuccessorCheck
+
 
 class DataFolder:
     """Creates the folder if it is new.
@@ -62,7 +64,6 @@ class DataFolder:
     ) -> None:
         self.root, self.report, self._files = root, report, DataFiles(root)
         self.known_changes = changes_size(root)  # the encrypted copy is updated if this command adds to them
-        self.is_copy_unreachable = False
         with ExitStack() as cleanup:
             with self._opening():
                 is_alone = self._claim(cleanup)
@@ -87,7 +88,7 @@ class DataFolder:
             signing_key=self._read_signing_key,
             function=partial(LocalFunction, self.functions),
             report=self.report,
-            copy_replacement=self._copy_replacement,
+            copy_replacement=lambda: self._successor_check.refusal(),
         )
         self.services: FolderServices = FolderServices(parts, profile, region)
         for close in (self.services.close, processes.close, self.functions.close, self.runner.closing.set):
@@ -96,10 +97,11 @@ class DataFolder:
     def _read_signing_key(self) -> "EllipticCurvePrivateKey":
         return folder_checks.read_signing_key(self.root)
 
-    def _copy_replacement(self) -> RefusedError | None:
-        from holdfast.standalone.copy.successor import find_replacement
+    @cached_property
+    def _successor_check(self) -> "SuccessorCheck":
+        from holdfast.standalone.copy.successor import SuccessorCheck
 
-        return find_replacement(self)
+        return SuccessorCheck(self.root, self.database, lambda: self.services.folder_identity, self.report)
 
     def note_backup(self, execution: Execution) -> None:
         """If this is a successful backup that the user has asked for, let it take the encrypted copy over."""

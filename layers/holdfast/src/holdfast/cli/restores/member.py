@@ -67,6 +67,8 @@ def status(
         if not 0 < len(hosts) <= _MAX_HOSTS:
             context.fail(f"--ssh takes 1 to {_MAX_HOSTS} hosts")
         report = _inspect_over_ssh(session, hosts, config_options(ssh_config, identity))
+        if session.has_open_folder and warn_of_successor(session, None):  # then the cure is one of this folder's
+            report = _without_cure(report)
     elif cluster is None or more or ssh_config or identity or local:
         context.fail("pass one cluster id, or the control-plane hosts with --ssh [USER@]HOST...")
     else:
@@ -125,13 +127,10 @@ def _has_unread_folder(session: Session) -> bool:
 
 def _lost_clusters(session: Session, driver: str) -> "list[LostCluster]":
     """A diagnosis creates no data folder, and works without a sound one."""
-    from holdfast.cli.folder_runs import warn_of_successor
     from holdfast.engine.registry.lost_clusters import find_lost_clusters
     from holdfast.errors import HoldfastError
     from holdfast.workstation.folder_checks import is_missing
 
-    if warn_of_successor(session, None):
-        return []
     try:
         return [] if is_missing(session.folder_path) else find_lost_clusters(session.services, driver)
     except HoldfastError as error:

@@ -181,7 +181,7 @@ def _capture_findings(facts: LogFacts, status: LogStatus, now: datetime) -> Iter
 
 def _is_of_own_restore(gap: LogGap, backups: Sequence[BackupEntry]) -> bool:
     """Return whether Holdfast has restored the cluster during the gap, as far as the backups around it show."""
-    if gap.reason != "restore":
+    if gap.reason not in ("restore", "pause"):  # the latter if no scheduler has captured since
         return False
     for newer, backup in zip((None, *backups), backups, strict=False):
         is_last_before = backup.next_restore and (newer is None or newer.next_restore != backup.next_restore)

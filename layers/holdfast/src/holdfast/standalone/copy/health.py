@@ -12,10 +12,10 @@ from holdfast.models.plan import Finding, refuse, warn
 from holdfast.planning.lifecycle import folder_copy as rules
 from holdfast.planning.text.figures import age, minute, plural
 from holdfast.schedules.attendance import read_scheduler_record
-from holdfast.standalone.copy.ledger import REPLACED_NOTE, stored_files, stored_state
+from holdfast.standalone.copy.ledger import stored_files, stored_state
 from holdfast.standalone.copy.local_files import Changes, scan
 from holdfast.standalone.copy.settings import SETUP_COMMAND, UNFINISHED, has_settings, read_settings
-from holdfast.wiring.folder import RECOVERED_NOTE
+from holdfast.standalone.copy.successor import known_successor, replaced_error
 
 if TYPE_CHECKING:
     from holdfast.standalone.folder import DataFolder
@@ -85,22 +85,13 @@ def recover_command(address: CopyAddress, key_file: str = "KEY-FILE") -> str:
     return shlex.join(("holdfast", "recover", *words, "--recovery-key", key_file))
 
 
-def replaced_error(folder: "DataFolder", address: CopyAddress, successor: str) -> RefusedError:
-    cluster_id = next((spec.id for spec in folder.services.clusters.readable()[0]), "ID")
-    text = f"this folder was replaced: its encrypted copy belongs to {successor}, so it changes no cluster and no copy"
-    hint = (
-        "Use that folder, and stop this machine's scheduler. If that was only a rehearsal, take the copy back: "
-        f"{recover_command(address)}. Then: holdfast backup run {cluster_id} --wait"
-    )
-    return RefusedError("folder_copy_taken", text, hint=hint)
-
-
 def known_replacement(folder: "DataFolder", address: CopyAddress) -> RefusedError | None:
-    """Return the refusal of a folder that has learned of its successor, unless the user is taking the copy back."""
-    successor = folder.database.note(REPLACED_NOTE)
-    if not successor or folder.database.note(RECOVERED_NOTE):
+    """Return the refusal of a folder that has learned of its successor, with the commands that take the copy back."""
+    if not (successor := known_successor(folder.database)):
         return None
-    return replaced_error(folder, address, successor)
+    cluster_id = next((spec.id for spec in folder.services.clusters.readable()[0]), "ID")
+    backup = f"holdfast backup run {cluster_id} --wait"
+    return replaced_error(successor, f"take the copy back: {recover_command(address)}. Then: {backup}")
 
 
 def backups_only_in_copy(folder: "DataFolder") -> list[str]:

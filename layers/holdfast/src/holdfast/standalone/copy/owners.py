@@ -1,30 +1,26 @@
 """The copy has one writer, by the rule of a store: planning/lifecycle/ownership.py."""
 
-from contextlib import suppress
 from typing import TYPE_CHECKING
 
-from holdfast.errors import HoldfastError, RefusedError
+from holdfast.errors import RefusedError
 from holdfast.models.folder_copy import CopySettings
 from holdfast.models.ownership import OwnerClaim
 from holdfast.planning.lifecycle.ownership import (
     Claims,
     describe_owner,
-    is_replaced,
     may_claim_unasked,
     may_take_over,
-    parse_claim,
     parse_claims,
 )
 from holdfast.standalone.copy.destinations import OWNERS, Destination, put
-from holdfast.standalone.copy.health import recover_command, replaced_error
+from holdfast.standalone.copy.health import known_replacement, recover_command
 from holdfast.standalone.copy.ledger import REPLACED_NOTE, Ledger
 from holdfast.standalone.copy.recovered import is_recovered, newer_state
+from holdfast.standalone.copy.successor import note_successor, read_claim
 from holdfast.wiring.folder import RECOVERED_NOTE, USER_RUN_NOTE
 
 if TYPE_CHECKING:
     from holdfast.standalone.folder import DataFolder
-
-_MAX_CLAIM_BYTES = 64 * 1024
 
 
 class Ownership:
@@ -48,21 +44,13 @@ class Ownership:
             claims = self._take_over(claims, sizes)
         self._clear(USER_RUN_NOTE)
         if not (claims.current and claims.is_owner(folder_id)):
-            raise self.replacement(sizes) or self.refusal(claims)
+            note_successor(self._folder.database, self._identity, self._destination, sizes)
+            raise known_replacement(self._folder, self._settings.address) or self.refusal(claims)
         self._clear(RECOVERED_NOTE)
         self._clear(REPLACED_NOTE)
         if own != claims.current:
             self._ledger.save(claim=claims.current)
         return int(claims.current.partition("-")[0])
-
-    def replacement(self, sizes: dict[str, int]) -> RefusedError | None:
-        """Return the refusal if these claims show that this folder was replaced, and remember that."""
-        claims = _claims(sizes | {OWNERS + self._ledger.state.claim: 0})
-        if not is_replaced(claims, self._identity.folder_id, is_recovered=is_recovered(self._folder)):
-            return None
-        successor = describe_owner(self._read(claims, sizes), host=self._identity.host, path=self._identity.path)
-        self._folder.database.put_note(REPLACED_NOTE, successor)
-        return replaced_error(self._folder, self._settings.address, successor)
 
     def refusal(self, claims: Claims | None = None) -> RefusedError:
         """Without `claims`, the owner is unknown."""
@@ -109,11 +97,7 @@ class Ownership:
         return _claims({OWNERS + name: 0} | self._destination.sizes(OWNERS))
 
     def _read(self, claims: Claims, sizes: dict[str, int]) -> OwnerClaim | None:
-        key = f"{OWNERS}{claims.current}"
-        size = min(sizes.get(key, 0), _MAX_CLAIM_BYTES)
-        with suppress(HoldfastError):  # the claim's name decides, and its content is only for people
-            return parse_claim(b"".join(self._destination.chunks(key, size)))
-        return None
+        return read_claim(self._destination, claims, sizes)
 
     def _clear(self, name: str) -> None:
         if self._folder.database.note(name):
