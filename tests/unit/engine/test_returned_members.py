@@ -30,6 +30,8 @@ FORMAT = "holdfast-etcd-1"
 class RestoredNodes(RestorableNodes):
     """n1 runs the restored etcd alone, and the others still run the former one."""
 
+    leaderless = ""
+
     def program(self, node: str, command: Command) -> CommandResult:
         if "requests" in command.values:
             write = '{"key": "L3JlZ2lzdHJ5L3NlY3JldHMvc2hvcC9sYXRl", "mod_revision": "10979"}'
@@ -44,6 +46,8 @@ class RestoredNodes(RestorableNodes):
             if node == "n1"
             else {f'"leader": {FIRST_MEMBER + 1}': f'"leader": {FIRST_MEMBER + 2}'}
         )
+        if node == self.leaderless:
+            swaps = {f'"leader": {FIRST_MEMBER + 1}': '"leader": 0'}
         for old, new in swaps.items():
             output = {name: text.replace(old, new) for name, text in output.items()}
         return framed_output(FORMAT, output)
@@ -86,11 +90,11 @@ def test_the_cure_joins_the_majority_to_the_restored_member(site: tuple[MemorySe
         assert planned.code == 0, planned.stdout + planned.stderr
 
 
-def test_the_plan_does_not_doubt_that_a_member_which_was_left_out_is_outdated(
+def test_the_plan_does_not_doubt_that_the_last_abandoned_member_is_outdated(
     site: tuple[MemoryServices, RestoredNodes],
 ) -> None:
     services, nodes = site
-    nodes.etcd_down = frozenset({"n2", "n3"})
+    nodes.etcd_down, nodes.leaderless = frozenset({"n2"}), "n3"
     words = ("member", "replace", CLUSTER, "n3", "--dry-run", "-o", "json")
     plan = holdfast(*words, services=services, while_waiting=[lambda: None] * 50).value["plan"]
     assert "newer_on_nodes" not in [finding["code"] for finding in plan["findings"]]

@@ -50,6 +50,7 @@ _DELIVERY_LIMIT_S = 24 * 3600
 # A process grows by about 25 kB with each run (bench.long_life), so it is replaced after so many.
 _RUNS_PER_PROCESS = 1000
 _COPY, _COPY_PAUSE = "encrypted copy", timedelta(seconds=15)
+_COPY_WATCH = timedelta(minutes=5)
 
 
 def last_heartbeat(folder: "DataFolder") -> datetime | None:
@@ -75,6 +76,7 @@ class Scheduler:
         self._file, self._installed = folder.database.path.stat(), installed_stamp()
         self.failures = 0
         self._has_news = False  # for the copy
+        self._copy_seen_at = self._services.clock()
         folder.runner.on_end = self._log_end
 
     def run_forever(self, sleep: Callable[[float], None]) -> None:
@@ -212,12 +214,14 @@ class Scheduler:
         if not has_copy(self._folder):
             return
         if _COPY in self._jobs.copy().values():
-            if self._is_due("copy watch", timedelta(minutes=5)):  # a round can last for hours, or hang
+            if self._services.clock() - self._copy_seen_at > _COPY_WATCH:  # a round can last for hours, or hang
+                self._copy_seen_at = self._services.clock()
                 announce(self._folder)
             return
         has_news = self._has_news or is_requested(self._folder)
         if at_once or self._is_due(_COPY, _COPY_PAUSE if has_news else timedelta(minutes=5)):
             self._has_news = False
+            self._copy_seen_at = self._services.clock()
             self._spawn(_COPY, self._copy)
 
     def _copy(self) -> None:

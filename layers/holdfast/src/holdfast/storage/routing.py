@@ -152,7 +152,9 @@ class RoutedBucket(_Routed[Bucket]):
     def remove(self, keys: Iterable[str]) -> int:
         removed = 0
         for _, group in groupby(keys, key=cluster_of):
-            batch = self._guard.removable(list(group)) if self._guard else list(group)
+            batch: Sequence[str] = list(group)
+            if self._guard:
+                batch = self._guard.removable(batch)
             if not batch:
                 continue
             location = self._route_change(batch[0], is_removal=True)

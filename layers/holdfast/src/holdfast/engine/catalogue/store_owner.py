@@ -69,9 +69,9 @@ class StoreOwner:
     public_key: Callable[[], bytes]
     clock: Callable[[], datetime]
     report: Callable[[str], None]
+    _confirmed_at: dict[tuple[str, StorageSpec], float] = field(default_factory=dict)
     secrets: Callable[[], Bucket] | None = None
     on_recovered: Callable[[str], None] = lambda _cluster_id: None
-    _confirmed_at: dict[tuple[str, StorageSpec], float] = field(default_factory=dict)
     _drafting: set[str] = field(default_factory=set)  # the clusters for which this process plans
     _noting: threading.Lock = field(default_factory=threading.Lock)
 

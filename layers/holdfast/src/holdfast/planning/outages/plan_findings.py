@@ -118,7 +118,7 @@ def _check_unexplained_member(
 ) -> Iterator[Finding]:
     """Once its peers have compacted, a member with another history no longer says so: it just fails to join them."""
     node = next((each for each in diagnosis.nodes if each.node == request.replace), None)
-    if node and node.has("unknown") and node.etcd.state == "failed" and not _was_left_out(observed, node.node):
+    if node and node.has("unknown") and node.etcd.state == "failed" and not observed.is_abandoned(node.node):
         yield warn(
             NEWER_ON_NODES,
             f"nothing shows that the data on {node.node} is bad. If the other members went back to older data, it has "
@@ -126,13 +126,6 @@ def _check_unexplained_member(
             "To save and compare it first, start this run, read its plan and decline it: "
             f"{advised_restore(request.cluster, allow=['cluster_healthy'])}",
         )
-
-
-def _was_left_out(observed: ObservedCluster, node: str) -> bool:
-    """Return whether a restore has given the node's data up. Alone, an abandoned member may not respond."""
-    survey, members = observed.survey_of(node), {member.name for member in observed.member_list()}
-    is_outside = bool(members and survey and survey.etcd and survey.etcd.name not in members)
-    return observed.is_abandoned(node) or (is_outside and bool(observed.last_restore))
 
 
 def _obstacle(node: NodeHealth, diagnosis: Diagnosis, request: ChangeRequest, *, is_new: bool) -> Fault | None:

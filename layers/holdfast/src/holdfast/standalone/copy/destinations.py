@@ -230,7 +230,7 @@ class _Directory:
         return self._call(prefix, partial(self._walk, self._root / prefix))
 
     def _walk(self, top: Path) -> dict[str, int]:
-        """What cannot be inspected below `top` is left out, like an object that has vanished."""
+        """Below `top`, a folder or file that cannot be inspected counts as empty, so that it is sent again."""
 
         def fail(error: OSError) -> None:
             if error.filename == str(top) and not isinstance(error, FileNotFoundError):
@@ -239,8 +239,13 @@ class _Directory:
         sizes = {}
         for folder, _, names in top.walk(on_error=fail):
             for name in names:
-                with suppress(OSError):
-                    sizes[str((folder / name).relative_to(self._root))] = (folder / name).stat().st_size
+                key = str((folder / name).relative_to(self._root))
+                try:
+                    sizes[key] = (folder / name).stat().st_size
+                except FileNotFoundError:  # the copy's writer has just removed it
+                    continue
+                except OSError:
+                    sizes[key] = 0
         return sizes
 
     def chunks(self, key: str, size: int) -> Iterator[bytes]:
