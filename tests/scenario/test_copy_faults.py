@@ -200,7 +200,7 @@ def test_a_destination_that_fails_makes_status_fail_until_it_works(
     site.recover(backup)
 
 
-def test_a_kill_in_mid_copy_leaves_the_earlier_state_and_no_waste(site: Site) -> None:
+def test_a_kill_in_mid_copy_leaves_a_sound_state_and_no_waste(site: Site) -> None:
     def unfinished() -> list[object]:
         return list(site.client.list_multipart_uploads(Bucket=site.bucket).get("Uploads", ()))
 
@@ -214,8 +214,9 @@ def test_a_kill_in_mid_copy_leaves_the_earlier_state_and_no_waste(site: Site) ->
     wait_for(unfinished, "an upload", 120, max_poll_s=0.02)
     site.stop_scheduler()
 
-    assert not any(f"{backup}/manifest.json" in key for key in site.objects())
-    assert backup not in site.recover(earlier).verified_backups()
+    recovered = site.recover(backup)  # which went first, because a restore needs no tool
+    assert earlier in recovered.verified_backups()
+    assert not (recovered.data / "snapshots/_tools/large").exists()
     site.make_daily_check_due()
     site.wait_until_copied(backup)
     assert (site.recover(backup).data / "snapshots/_tools/large").read_bytes() == large.read_bytes()

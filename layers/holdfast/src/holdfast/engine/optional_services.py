@@ -2,7 +2,7 @@
 
 import shlex
 from contextlib import suppress
-from typing import TYPE_CHECKING, Any, Literal
+from typing import TYPE_CHECKING, Any, Literal, Protocol, cast
 
 from holdfast.engine.services import Services
 from holdfast.errors import HoldfastError, RefusedError
@@ -17,6 +17,16 @@ if TYPE_CHECKING:
 
 # Who captures a continuous log: schedules elsewhere, this machine, or at present nobody.
 type Capturing = Literal["remote", "local", "idle"]
+
+
+class _FolderOwnership(Protocol):
+    requested_backups: set[str]
+
+    def replacement(self, cluster_id: str) -> RefusedError | None: ...
+
+    def note_applied_file(self, cluster_id: str) -> None: ...
+
+    def may_schedule_take_over(self, cluster_id: str) -> bool: ...
 
 
 def capturing(services: Services) -> Capturing:
@@ -66,30 +76,37 @@ def take_over(services: Services, cluster_id: str) -> None:
         note_user_run()
 
 
+def _data_folder(services: Services) -> _FolderOwnership | None:
+    """A custom `Services` may call itself a data folder, and lack these members."""
+    is_folder = has_data_folder(services) and hasattr(services, "requested_backups")
+    return cast("_FolderOwnership", services) if is_folder else None
+
+
 def take_over_for_backup(services: Services, cluster_id: str) -> None:
     """Like `take_over`, but the copy waits for the backup to succeed: a folder of lost machines must not get it."""
     if owner := store_owner(services):
         owner.take_over(cluster_id)
-    getattr(services, "requested_backups", set[str]()).add(cluster_id)
+    if folder := _data_folder(services):
+        folder.requested_backups.add(cluster_id)
 
 
 def take_over_for_schedule(services: Services, cluster_id: str) -> None:
     """Like `take_over_for_backup`, but only if the user has applied the cluster's file since its recovery."""
-    may_take_over = getattr(services, "may_schedule_take_over", None)
-    if may_take_over and may_take_over(cluster_id):
+    folder = _data_folder(services)
+    if folder and folder.may_schedule_take_over(cluster_id):
         with suppress(HoldfastError):  # the backup or capture reports it
             take_over_for_backup(services, cluster_id)
 
 
 def note_applied_file(services: Services, cluster_id: str) -> None:
-    if note := getattr(services, "note_applied_file", None):
-        note(cluster_id)
+    if folder := _data_folder(services):
+        folder.note_applied_file(cluster_id)
 
 
 def replacement(services: Services, cluster_id: str) -> RefusedError | None:
     """Return a refusal if this is a data folder that another has replaced. Raises the errors of the cluster's store."""
-    find = getattr(services, "replacement", None)
-    return find(cluster_id) if find else None
+    folder = _data_folder(services)
+    return folder.replacement(cluster_id) if folder else None
 
 
 def allow_planning(services: Services, cluster_id: str) -> None:
