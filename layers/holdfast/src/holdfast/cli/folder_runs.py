@@ -30,6 +30,8 @@ def finish_runs(folder: "DataFolder", *, is_reported: bool, as_json: bool) -> in
         names = summarize([each.name for each in active])
         typer.echo(f"waiting for {names}; Ctrl-C interrupts {'it' if len(active) == 1 else 'them'}", err=True)
     runner.wait()
+    for execution in runner.started:
+        folder.note_backup(execution)
     # A restore's own outcome covers the merges that it has started.
     changes = [each for each in runner.started if each.machine == "restore"]
     unreported = () if is_reported else changes or runner.started
@@ -104,8 +106,11 @@ def update_copy_after_command(folder: "DataFolder", *, has_stored: bool) -> None
     from holdfast.standalone.copy.destinations import open_destination, require_response
     from holdfast.standalone.copy.keeping_up import request_round, update_copy
     from holdfast.standalone.copy.recovered import is_recovered
+    from holdfast.wiring.folder import USER_RUN_NOTE
 
+    is_expected = False
     try:
+        is_expected = bool(folder.services.requested_backups or folder.database.note(USER_RUN_NOTE))
         if folder.services.attendance.is_recent and not is_recovered(folder):  # the user must see a takeover
             request_round(folder)
             return
@@ -114,8 +119,8 @@ def update_copy_after_command(folder: "DataFolder", *, has_stored: bool) -> None
             require_response(open_destination(address, lambda: read_keys(folder.root)), address)
             update_copy(folder, print_note)
     except HoldfastError as error:
-        if error.code == "folder_copy_taken" and not folder.runner.started:
-            return  # as after a recovery; `status` reports it
+        if error.code == "folder_copy_taken" and not is_expected:
+            return  # as after a recovery or a declined plan; `status` reports it
         print_note(f"warning: the encrypted copy was not updated: {error.message}. {error.hint}".rstrip())
 
 
@@ -136,6 +141,23 @@ def warn_of_newer_copy(session: "Session") -> None:
         return
     if newer:
         print_note(f"warning: {newer.text}. {newer.hint}")
+
+
+def warn_of_successor(session: "Session", cluster: str | None) -> bool:
+    """Before a diagnosis, say if another folder has replaced this one, and return whether it has."""
+    if not session.options.data:
+        return False
+    from holdfast.engine.short_ids import resolve_cluster_id
+
+    try:
+        services = session.folder.services
+        ids = [resolve_cluster_id(services, cluster)] if cluster else [spec.id for spec in services.clusters.list()]
+        refusal = next(filter(None, map(services.replacement, ids)), None)
+    except HoldfastError:  # a diagnosis works without a sound folder or store
+        return False
+    if refusal:
+        print_note(f"warning: {refusal.message} ({refusal.code}). Take the cure from that folder, not from this one.")
+    return refusal is not None
 
 
 def remind_of_folder(folder: "DataFolder") -> None:

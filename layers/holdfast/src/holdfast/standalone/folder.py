@@ -20,12 +20,13 @@ What the folder holds:
 
 import errno
 import fcntl
+import json
 import os
 import shlex
 import tempfile
 from collections.abc import Callable, Iterator
 from contextlib import ExitStack, contextmanager
-from functools import partial
+from functools import cached_property, partial
 from pathlib import Path
 from typing import TYPE_CHECKING, NoReturn
 
@@ -47,6 +48,8 @@ from holdfast.workstation.folder_checks import STATE
 
 if TYPE_CHECKING:
     from cryptography.hazmat.primitives.asymmetric.ec import EllipticCurvePrivateKey
+
+    from holdfast.standalone.copy.successor import SuccessorCheck
 
 
 class DataFolder:
@@ -85,6 +88,7 @@ class DataFolder:
             signing_key=self._read_signing_key,
             function=partial(LocalFunction, self.functions),
             report=self.report,
+            copy_replacement=lambda: self._successor_check.refusal(),
         )
         self.services: FolderServices = FolderServices(parts, profile, region)
         for close in (self.services.close, processes.close, self.functions.close, self.runner.closing.set):
@@ -92,6 +96,20 @@ class DataFolder:
 
     def _read_signing_key(self) -> "EllipticCurvePrivateKey":
         return folder_checks.read_signing_key(self.root)
+
+    @cached_property
+    def _successor_check(self) -> "SuccessorCheck":
+        from holdfast.standalone.copy.successor import SuccessorCheck
+
+        return SuccessorCheck(self.root, self.database, lambda: self.services.folder_identity, self.report)
+
+    def note_backup(self, execution: Execution) -> None:
+        """If this is a successful backup that the user has asked for, let it take the encrypted copy over."""
+        if execution.machine != "backup" or not self.services.requested_backups:
+            return
+        row = self.runner.table.get(execution)
+        if row["status"] == "SUCCEEDED" and json.loads(row["input"]).get("cluster") in self.services.requested_backups:
+            self.services.note_user_run()
 
     def conclude_interrupted(self) -> None:
         """Record the end of the runs whose process has died, and report them."""

@@ -2,7 +2,7 @@
 
 from typing import TYPE_CHECKING
 
-from holdfast.errors import RefusedError, none_on
+from holdfast.errors import RefusedError
 from holdfast.models.folder_copy import CopySettings
 from holdfast.models.ownership import OwnerClaim
 from holdfast.planning.lifecycle.ownership import (
@@ -10,23 +10,21 @@ from holdfast.planning.lifecycle.ownership import (
     describe_owner,
     may_claim_unasked,
     may_take_over,
-    parse_claim,
     parse_claims,
 )
 from holdfast.standalone.copy.destinations import OWNERS, Destination, put
-from holdfast.standalone.copy.health import recover_command
-from holdfast.standalone.copy.ledger import Ledger
-from holdfast.standalone.copy.recovered import RECOVERED_NOTE, is_recovered, newer_state
-from holdfast.wiring.folder import USER_RUN_NOTE
+from holdfast.standalone.copy.health import known_replacement, recover_command
+from holdfast.standalone.copy.ledger import REPLACED_NOTE, Ledger
+from holdfast.standalone.copy.recovered import is_recovered, newer_state
+from holdfast.standalone.copy.successor import note_successor, read_claim
+from holdfast.wiring.folder import RECOVERED_NOTE, USER_RUN_NOTE
 
 if TYPE_CHECKING:
     from holdfast.standalone.folder import DataFolder
 
-_MAX_CLAIM_BYTES = 64 * 1024
-
 
 class Ownership:
-    """`is_asked` if a user has started a backup or restore since the last round, or is setting the copy up."""
+    """`is_asked` after an approval or a requested backup since the last round, or during the copy's set-up."""
 
     def __init__(
         self, folder: "DataFolder", settings: CopySettings, destination: Destination, ledger: Ledger, *, is_setup: bool
@@ -46,8 +44,10 @@ class Ownership:
             claims = self._take_over(claims, sizes)
         self._clear(USER_RUN_NOTE)
         if not (claims.current and claims.is_owner(folder_id)):
-            raise self.refusal(claims)
+            note_successor(self._folder.database, self._identity, self._destination, sizes)
+            raise known_replacement(self._folder, self._settings.address) or self.refusal(claims)
         self._clear(RECOVERED_NOTE)
+        self._clear(REPLACED_NOTE)
         if own != claims.current:
             self._ledger.save(claim=claims.current)
         return int(claims.current.partition("-")[0])
@@ -97,10 +97,7 @@ class Ownership:
         return _claims({OWNERS + name: 0} | self._destination.sizes(OWNERS))
 
     def _read(self, claims: Claims, sizes: dict[str, int]) -> OwnerClaim | None:
-        key = f"{OWNERS}{claims.current}"
-        size = min(sizes.get(key, 0), _MAX_CLAIM_BYTES)
-        body = none_on("object_not_found", lambda: b"".join(self._destination.chunks(key, size))) if size else None
-        return parse_claim(body)
+        return read_claim(self._destination, claims, sizes)
 
     def _clear(self, name: str) -> None:
         if self._folder.database.note(name):
