@@ -92,7 +92,13 @@ class EtcdCluster(Protocol):
         """
 
     def hash_kv(self, endpoint: str, revision: int) -> HashKV:
-        """Hash the member's key space up to `revision` (0: latest). Expensive, since it reads all keys."""
+        """Hash the member's key space up to `revision` (0: latest).
+
+        This reads all keys and delays the member's writes, unless it has stored the hash of a compaction at `revision`.
+        """
+
+    def metrics_twice(self, endpoint: str) -> str:
+        """Return the text of two readings of the member's Prometheus metrics, a second apart."""
 
     def key_count(self, endpoint: str, prefix: str, *, revision: int = 0) -> int:
         """Count the keys with `prefix` ("": all) in the member's local copy, at `revision` (0: latest)."""

@@ -1,9 +1,11 @@
 """`EtcdCluster` over gRPC with mutual TLS. Each operation opens and closes its own channel."""
 
+import time
 from collections.abc import Callable, Iterator, Sequence
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import contextmanager
 from datetime import UTC, datetime
+from functools import partial
 
 import grpc
 from google.protobuf.message import Message
@@ -16,6 +18,7 @@ from holdfast.etcd.connection import Dial, open_channel
 from holdfast.etcd.failures import failure_of
 from holdfast.etcd.handshake import connection_failure
 from holdfast.etcd.messages import alarms_from, alarms_in_statuses, members_from, status_from
+from holdfast.etcd.metrics import fetch_metrics
 from holdfast.etcd.stream import snapshot_stream
 from holdfast.etcd.watch import GrpcWatch
 from holdfast.models.credentials import EtcdTls
@@ -103,6 +106,13 @@ class GrpcEtcdCluster:
             revision=revision or response.header.revision,
             compact_revision=response.compact_revision,
         )
+
+    def metrics_twice(self, endpoint: str) -> str:
+        self._require_endpoint(endpoint)
+        fetch = partial(fetch_metrics, endpoint, self._tls, self._server_name, self._deadlines.call_s, self._dial)
+        first = fetch()
+        time.sleep(1)
+        return f"{first}\n{fetch()}"
 
     def key_count(self, endpoint: str, prefix: str, *, revision: int = 0) -> int:
         key, range_end = methods.key_range(prefix.encode())

@@ -28,7 +28,7 @@ def connection_failure(
     name = expected_server_name(endpoint, server_name)
     try:
         with resolve_address(endpoint, dial) as address, socket.create_connection(address, timeout=timeout_s) as plain:
-            context = _context(tls)
+            context = tls_context(tls, "h2")
             with context.wrap_socket(plain, server_hostname=name) as secure:
                 return _rejection_after_handshake(endpoint, secure)
     except HoldfastError as error:  # from `dial`, which has the most specific cause
@@ -95,11 +95,11 @@ def _untrusted(endpoint: str, error: ssl.SSLCertVerificationError) -> HoldfastEr
     )
 
 
-def _context(tls: EtcdTls) -> ssl.SSLContext:
+def tls_context(tls: EtcdTls, protocol: str) -> ssl.SSLContext:
     context = ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT)
     # Like gRPC, trust every certificate in `ca`, including intermediates.
     context.verify_flags |= ssl.VERIFY_X509_PARTIAL_CHAIN
     context.load_verify_locations(cadata=tls.ca.get_secret_value())
-    context.set_alpn_protocols(["h2"])
+    context.set_alpn_protocols([protocol])
     load_key_pair(context, tls.cert.get_secret_value(), tls.key.get_secret_value())
     return context

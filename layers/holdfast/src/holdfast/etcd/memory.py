@@ -101,6 +101,10 @@ class FakeEtcdCluster:
         self._record_call("hash_kv", endpoint)
         return self.hash.model_copy(update={"revision": revision or self.hash.revision})
 
+    def metrics_twice(self, endpoint: str) -> str:
+        self._record_call("metrics_twice", endpoint)
+        return ""  # it has no metrics
+
     def key_count(self, endpoint: str, prefix: str, *, revision: int = 0) -> int:
         del revision  # there is only one revision
         self._record_call("key_count", endpoint)

@@ -35,6 +35,7 @@ from holdfast.models.change_tasks import (
     ResumeRun,
 )
 from holdfast.models.cluster import NodeName
+from holdfast.models.comparison import HashProgress
 from holdfast.models.continuous import MergedPoint, RecoveryPoint, RecoveryTarget
 from holdfast.models.data_copy import Remainder
 from holdfast.models.differences import ClusterComparison
@@ -395,6 +396,8 @@ class StartedPoll(Model):
     steps: tuple[NodeStep, ...] = ()
     facts: dict[str, RestoreFacts] = Field(default_factory=dict)
     failures: tuple[EndpointFailure, ...] = ()
+    # Set once all nodes have reported their facts. `steps` are then those that compare the members.
+    hashing: HashProgress | None = Field(default=None, exclude_if=lambda value: value is None)
     emergency: BackupState | None = None
     # For a large object restore: the number of stored files with the parts that are planned so far.
     planned: int = Field(default=0, exclude_if=lambda value: not value)

@@ -3,9 +3,9 @@
 #
 # Variables: peers (lines of "PEER_URL [CLIENT_URL]"), seen_peers (peer URLs that need no query), etcd_ca, etcd_cert and
 # etcd_key. With finds_peers, the member list is unknown or in doubt, so the node's own files name further members.
-# With only_peers, restore/facts.sh runs no other probe. With digest_at, the node's own member is hashed, which
-# needs hash_s, etcd_url, own_peer_url, peer_ca, peer_cert and peer_key. http_port is set if etcd serves HTTP on a port
-# of its own, as the node's member does at etcd_url.
+# With only_peers, restore/facts.sh runs no other probe. With digest_at, the node's own member is read, and
+# hashed unless that is 0. This needs hash_s, etcd_url, own_peer_url, peer_ca, peer_cert and peer_key. http_port is set
+# if etcd serves HTTP on a port of its own, as the node's member does at etcd_url.
 PEER_S=2
 MAX_PEERS=12
 
@@ -19,9 +19,9 @@ probe_digest() { # the read makes the member catch up, so it has to come first
 	url=${etcd_url%/}
 	reached=$(post_etcd "$url" kv/range '{"key":"AA=="}' | number revision)
 	PEER_S=$hash_s request="{\"revision\":$digest_at}" last_s=$(($(uptime_s) + hash_s))
-	response=$(post_etcd "$url" maintenance/hashkv "$request")
+	response=$([ "$digest_at" = 0 ] || post_etcd "$url" maintenance/hashkv "$request")
 	# The HTTP API of 3.4 and early 3.5 lacks this call, but their peer port has it.
-	[ -n "$response" ] || [ "$(uptime_s)" -ge $last_s ] ||
+	[ -n "$response" ] || [ "$digest_at" = 0 ] || [ "$(uptime_s)" -ge $last_s ] ||
 		response=$(curl -q -sf -g -m "$hash_s" --noproxy '*' --cacert "$peer_ca" --cert "$peer_cert" --key "$peer_key" \
 			--http1.1 -X GET -d "$request" --url "${own_peer_url%/}/members/hashkv" 2>/dev/null </dev/null)
 	case $response in *'"hash":'*) ;; *) digest_at=0 ;; esac

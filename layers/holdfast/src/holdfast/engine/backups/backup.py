@@ -156,7 +156,9 @@ def plan_and_save(
     )
     reports = observed.reports.etcds if observed.reports else ()
     abandoned = tuple(report.node for report in reports if report.abandoned)
-    return save_plan(services, spec, run, plan).model_copy(update={"abandoned": abandoned})
+    leaders = (report.node for report in reports if report.status.is_leader and not report.abandoned)
+    leader = next(leaders, "") if len(reports) > 1 else ""
+    return save_plan(services, spec, run, plan).model_copy(update={"abandoned": abandoned, "leader": leader})
 
 
 def save_plan(services: Services, spec: ClusterSpec, run: BackupRun, plan: BackupPlan) -> BackupState:

@@ -3,24 +3,27 @@
 HashKV covers the history since the last compaction, so hashes are comparable only at the same compact revision. If etcd
 has compacted since the snapshot, the members can still be compared with each other.
 
+A snapshot cannot reproduce the hash that a member stored during a compaction (hash_queries.py). But its trailer proves
+that it is a copy of one member's database, so it is enough that all members agree.
+
 The result is stored as `<cluster>/runs/<run>/comparison.json`:
 
-- `equal`: Every member has the snapshot's hash.
+- `equal`: Every member has the snapshot's hash, or the same stored hash at `compared_revision`.
 - `different`: Two hashes with the same compact revision differ. The run ends with a warning, and `MembersDifferAlarm`
   fires.
-- `incomplete`: No difference was found, but a member was unreachable, lagged behind, or had compacted since the
-  snapshot.
+- `incomplete`: No difference was found, but a member was unreachable, lagged behind, had compacted since the
+  snapshot, or had no stored hash.
 """
 
-from collections import defaultdict
 from collections.abc import Iterable
 from dataclasses import replace
 
 from holdfast.facts.etcdctl import last_error_line, read_hash_kv
 from holdfast.facts.sections import sections
 from holdfast.models.command import Command, CommandResult
-from holdfast.models.comparison import Comparison, MemberHash
+from holdfast.models.comparison import Comparison, HashProgress, MemberHash
 from holdfast.models.etcd import HashKV
+from holdfast.planning.backups.hash_queries import conflicting_hashes, deciding_hashes, why_not_asked
 from holdfast.planning.etcdctl import FORMAT
 
 HASH_TIMEOUT_S = 120
@@ -34,26 +37,44 @@ def compare_hashes(snapshot: HashKV, members: Iterable[MemberHash]) -> Compariso
     return Comparison(result="equal" if equal else "incomplete", snapshot=snapshot, members=members)
 
 
+def conclude_comparison(
+    snapshot: HashKV, asked: Iterable[str], progress: HashProgress, absent: Iterable[MemberHash]
+) -> Comparison:
+    """Judge the answers of the `asked` members. The `absent` ones could not be asked."""
+    hashes, are_stored = deciding_hashes(progress)
+    if not are_stored:
+        return compare_hashes(snapshot, (*hashes.values(), *absent))
+    unasked = (name for name in asked if name not in hashes)
+    skipped = (MemberHash(member=name, error=why_not_asked(progress.compactions.get(name))) for name in unasked)
+    members = tuple(sorted((*hashes.values(), *skipped, *absent), key=lambda each: each.member))
+    stored = [each.hash_kv for each in members if each.hash_kv]
+    comparison = Comparison(result="incomplete", snapshot=snapshot, members=members)
+    if len(stored) < 2:
+        return comparison
+    changes: dict[str, object] = {"compared_revision": stored[0].revision}
+    if conflicting_hashes(members):
+        changes["result"] = "different"
+    elif all(each.hash_kv == stored[0] for each in members):
+        changes["result"] = "equal"
+    return comparison.model_copy(update=changes)
+
+
 def difference_warnings(cluster_id: str, comparison: Comparison) -> tuple[str, ...]:
     """Return a warning that lists each member's hash, or an empty tuple if no difference was found."""
     conflict = _conflict(comparison.snapshot, comparison.members)
     if not conflict:
         return ()
     hashes = "; ".join(f"{', '.join(names)}: {value}" for value, names in conflict.items())
+    revision = comparison.compared_revision or comparison.snapshot.revision
     warning = (
-        f"etcd members of {cluster_id} hold different data at revision {comparison.snapshot.revision}, so at least one"
+        f"etcd members of {cluster_id} hold different data at revision {revision}, so at least one"
         f" is corrupt. HashKV values: {hashes}. For next steps: holdfast explain member-comparison"
     )
     return (warning,)
 
 
 def _conflict(snapshot: HashKV, members: Iterable[MemberHash]) -> dict[int, list[str]]:
-    """Group member names by hash. Returns {} unless the hashes differ at the same compact revision."""
-    groups: dict[int, dict[int, list[str]]] = defaultdict(lambda: defaultdict(list))
-    for member in (MemberHash(member="this backup", hash_kv=snapshot), *members):
-        if member.hash_kv:
-            groups[member.hash_kv.compact_revision][member.hash_kv.hash].append(member.member)
-    return next((names for names in groups.values() if len(names) > 1), {})
+    return conflicting_hashes((MemberHash(member="this backup", hash_kv=snapshot), *members))
 
 
 def hash_command(etcd_facts: Command, revision: int) -> Command:

@@ -63,6 +63,12 @@ def has_uncompared_members(facts: EtcdFacts | None, *, without: str = "") -> boo
     return not all(_cover_same_revisions(*pair) for pair in combinations(digests, 2))
 
 
+def compared_revision(facts: EtcdFacts | None) -> int:
+    """Return the revision at which the hashes of at least two members were compared, or 0."""
+    pairs = combinations(facts.digests.values(), 2) if facts else ()
+    return next((one.revision for one, other in pairs if _cover_same_revisions(one, other)), 0)
+
+
 def revision_to_compare(statuses: Iterable[MemberStatus]) -> int:
     """Return the revision at which to hash, or 0 if there are no two members to compare.
 

@@ -10,13 +10,11 @@ from urllib.parse import urlsplit
 from holdfast.facts.program_logs import LOG_MARKS
 from holdfast.models.node import HTTP_URL, EtcdLayout, NodeSurvey
 from holdfast.models.run import Pending
-from holdfast.planning.backups.corruption import corrupt_members, revision_to_compare
-from holdfast.planning.node_facts import main_etcd, merge_etcd_reports
+from holdfast.planning.node_facts import main_etcd
+from holdfast.planning.outages.member_hashes import digest_variables
 
 # etcd's images have their own etcdctl. This path reaches it whatever the container runtime and its client.
 ETCDCTL_OF_CONTAINER = "/proc/$(pgrep -xo etcd)/root/usr/local/bin/etcdctl"
-# A hash reads the whole database. The wait is longer if a member may have to be replaced.
-_HASH_S, _THOROUGH_HASH_S = 3, 8
 _URL = re.compile(r"https?://([\w.:\[\]-]+:[0-9]+)/?", re.ASCII)
 PEER_CERTIFICATE = "peer.crt"
 _ADDRESS = re.compile(r"[0-9.]+|[0-9a-f]*:[0-9a-f:.]+")
@@ -159,24 +157,7 @@ def peer_variables(
         "seen_peers": " ".join(url for each in seen for url in each.peer_urls),
         "finds_peers": "1" if len(members) < 2 else "",
         "http_port": survey.own.get(HTTP_URL, "").rpartition(":")[2],
-        **_digest_variables(controls, survey, surveyed),
-    }
-
-
-def _digest_variables(controls: NodeControls, survey: NodeSurvey, surveyed: Pending) -> dict[str, str]:
-    statuses = {each.node: each.status for each in main_etcd(surveyed.etcds)}
-    revision = revision_to_compare(statuses.values())
-    if not (revision and survey.etcd and survey.node in statuses):
-        return {}
-    etcd = merge_etcd_reports((), main_etcd(surveyed.etcds), ())
-    may_replace = len(statuses) < max(len(etcd.members), len(surveyed.etcds)) or corrupt_members(etcd)
-    own = (url for each in etcd.members if each.member_id == statuses[survey.node].member_id for url in each.peer_urls)
-    peer = controls.etcd_peer or (survey.etcd.ca, survey.etcd.cert, survey.etcd.key)
-    return dict(zip(("peer_ca", "peer_cert", "peer_key"), peer, strict=True)) | {
-        "own_peer_url": next(own, ""),
-        "digest_at": str(revision),
-        "hash_s": str(_THOROUGH_HASH_S if may_replace else _HASH_S),
-        "etcd_url": survey.etcd_http_url,
+        **digest_variables(controls.etcd_peer, survey, surveyed),
     }
 
 

@@ -96,7 +96,7 @@ from collections.abc import Callable, Iterator
 from dataclasses import replace
 
 from holdfast.models.health import AdvisedRestore, Cause, CureCommand, Diagnosis
-from holdfast.planning.backups.corruption import alarmed_members, has_uncompared_members
+from holdfast.planning.backups.corruption import alarmed_members
 from holdfast.planning.naming import parse_manual_run_id
 from holdfast.planning.outages import data_verdicts, kubernetes_verdicts, member_verdicts, other_cluster
 from holdfast.planning.outages.data_age import age_notes, replaced_data, young_data
@@ -110,6 +110,7 @@ from holdfast.planning.outages.evidence import (
     related_changes,
 )
 from holdfast.planning.outages.latent_faults import latent_faults
+from holdfast.planning.outages.member_hashes import comparison_notes
 from holdfast.planning.outages.outage_facts import OutageFacts, judge_data, judge_reachable_data
 from holdfast.planning.outages.program_evidence import oddities, restart_notes, with_digest
 from holdfast.planning.outages.proof import combined_proof, unproved
@@ -155,8 +156,8 @@ def diagnose_outage(facts: OutageFacts) -> Diagnosis:
     evidence = _evidence(facts, verdict)
     remarks = [*notes(facts.nodes, is_healthy=verdict.cause == "healthy")]
     remarks += (f"{each.text}. {each.hint}" for each in latent_faults(facts.observed) if each.text not in summary)
-    if data == "intact" and has_uncompared_members(facts.observed.etcd):
-        remarks.append("the members' hashes could not be compared, only their revisions")
+    if data == "intact":
+        remarks += comparison_notes(facts.observed.etcd)
     ages = [each for each in age_notes(facts) if each not in summary]
     restarts = list(restart_notes(facts.nodes))
     remarks += (*ages, *restarts)

@@ -1,6 +1,6 @@
 """The first half of the Started state: collect facts about the nodes, their etcd members and the backup."""
 
-from collections.abc import Callable, Iterable, Sequence
+from collections.abc import Callable, Iterable, Mapping, Sequence
 from contextlib import closing
 from dataclasses import replace
 from datetime import datetime
@@ -15,8 +15,9 @@ from holdfast.engine.drills.history import failed_drill_of
 from holdfast.engine.nodes.abandoned import with_abandoned
 from holdfast.engine.nodes.machines import untrusted_failures
 from holdfast.engine.nodes.node_facts import NodeReports, begin_survey, inspect_nodes
-from holdfast.engine.nodes.node_steps import MAX_ATTEMPTS, new_step, parse_step_report, poll_short_steps
+from holdfast.engine.nodes.node_steps import MAX_ATTEMPTS, PollResult, new_step, parse_step_report, poll_short_steps
 from holdfast.engine.restore.inspection.diagnosis import diagnose_cluster, log_end
+from holdfast.engine.restore.inspection.hashes import poll_hashes
 from holdfast.engine.restore.inspection.silence import silence_error
 from holdfast.engine.services import Services
 from holdfast.errors import HoldfastError, PermanentError, TransientError
@@ -73,6 +74,7 @@ def observe_for_restore(
     unreachable: tuple[EndpointFailure, ...] = (),
     lists_landmarks: bool = False,
     found: Pending | None = None,
+    replaces_member: bool = False,
 ) -> StartedPoll | ObservedCluster:
     """Poll the nodes once. Unreachable nodes are listed in `failures`; this raises only if all are unreachable.
 
@@ -83,7 +85,8 @@ def observe_for_restore(
     If the caller `only_diagnoses`, neither several etcd clusters nor nodes that respond without a survey are an error.
     `skips_tool` saves opening etcd's image where etcd responds, and leaves `etcd_tool` and `tool_bumps` unset there.
     `unreachable` has the failures of the nodes that the same command has already given up on. `found` is the
-    result of a `MachineSurvey`. If it has reports, they take the place of the survey.
+    result of a `MachineSurvey`. If it has reports, they take the place of the survey. If the caller `replaces_member`,
+    the members are compared even if that needs a scan.
     """
     driver = distribution_of(spec.driver).for_cluster(spec)
     transport_spec = transport_of(spec)
@@ -126,7 +129,28 @@ def observe_for_restore(
                 return query
             return replace(query, values={**query.values, **_new_machine_values(driver, node_name, surveyed, backup)})
 
-        polled = poll_short_steps(transport, poll.steps, command, services.clock, wait_for_node=False)
+        if poll.hashing is None:
+            polled = poll_short_steps(transport, poll.steps, command, services.clock, wait_for_node=False)
+            poll = _with_facts(poll, polled, driver, surveys, surveyed, run_id, now)
+            if poll.steps:
+                return poll
+        poll = poll_hashes(transport, driver, run_id, poll, surveyed, services.clock, is_routine=not replaces_member)
+    if poll.steps:
+        return poll
+    answers = NodeAnswers(at=services.clock(), surveyed=surveyed, facts=poll.facts, failures=poll.failures)
+    return observed_in(answers, None if omit_backup_layout else backup, tolerates_split=only_diagnoses)
+
+
+def _with_facts(
+    poll: StartedPoll,
+    polled: PollResult,
+    driver: Distribution,
+    surveys: Mapping[str, NodeSurvey],
+    surveyed: Pending,
+    run_id: str,
+    now: datetime,
+) -> StartedPoll:
+    """Add the facts that have arrived. The result's `steps` are those of the nodes that have yet to report."""
     facts, failures = dict(poll.facts), list(poll.failures)
     attempts = {step.node: step.attempt for step in poll.steps}
     for node_name, result in polled.done.items():
@@ -142,13 +166,9 @@ def observe_for_restore(
         except HoldfastError as error:
             failures.append(EndpointFailure.of(node_name, error))
     failures += [EndpointFailure.of(node_name, error) for node_name, error in sorted(polled.failed.items())]
-    if polled.waiting:
-        wait = next_wait((now - poll.since).total_seconds())
-        steps = tuple(polled.waiting)
-        changes = {"wait_s": wait, "steps": steps, "facts": facts, "failures": tuple(failures)}
-        return poll.model_copy(update=changes)
-    answers = NodeAnswers(at=services.clock(), surveyed=surveyed, facts=facts, failures=tuple(failures))
-    return observed_in(answers, None if omit_backup_layout else backup, tolerates_split=only_diagnoses)
+    wait_s = next_wait((now - poll.since).total_seconds())
+    changes = {"wait_s": wait_s, "steps": tuple(polled.waiting), "facts": facts, "failures": tuple(failures)}
+    return poll.model_copy(update=changes)
 
 
 def _with_logs_read(facts: RestoreFacts, driver: Distribution, survey: NodeSurvey, surveyed: Pending) -> RestoreFacts:

@@ -78,6 +78,7 @@ def observe_for_plan(
         omit_backup_layout=not restores_backup,
         unreachable=unreachable,
         found=found,
+        replaces_member=bool(request.replace),
     )
     if isinstance(observed, StartedPoll) or not changes_etcd(request):
         return observed

@@ -7,6 +7,7 @@ from holdfast.engine.restore.inspection.observe import observed_in
 from holdfast.engine.restore.plan.plan_inputs import observe_for_plan, with_stored_facts
 from holdfast.engine.restore.records.history import with_history
 from holdfast.engine.restore.stages.base import Job, Stage, Waiting, stored
+from holdfast.models.comparison import HashProgress
 from holdfast.models.etcd import EndpointFailure
 from holdfast.models.node import NodeStep
 from holdfast.models.restore import RestoreFacts, StartedPoll
@@ -25,6 +26,7 @@ class Inspecting(Waiting):
     steps: tuple[NodeStep, ...] = ()
     facts: dict[str, RestoreFacts] = field(default_factory=dict)
     failures: tuple[EndpointFailure, ...] = ()
+    hashing: HashProgress | None = None
 
 
 def _inspect(job: Job, state: Inspecting | None) -> Inspecting | None:

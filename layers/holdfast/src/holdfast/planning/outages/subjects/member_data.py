@@ -14,7 +14,12 @@ from holdfast.facts.etcd_log import (
 )
 from holdfast.models.health import CureCommand, Effects, Fault
 from holdfast.models.node import NodeSurvey
-from holdfast.planning.backups.corruption import diverged_members, has_unattributed_corruption, has_unequal_members
+from holdfast.planning.backups.corruption import (
+    compared_revision,
+    diverged_members,
+    has_unattributed_corruption,
+    has_unequal_members,
+)
 from holdfast.planning.outages.restarts import stop_containers
 from holdfast.planning.outages.subjects.files import FileFacts
 from holdfast.planning.outages.subjects.log_quotes import quote_etcd, quote_program
@@ -152,10 +157,13 @@ class DataFacts(FileFacts):
 
 
 def describe_revisions(observed: ObservedCluster) -> str:
-    return "; ".join(
+    parts = [
         f"{each.node} has revision {each.status.revision} at Raft entry {each.status.raft_applied_index}"
         for each in observed.etcds
-    )
+    ]
+    if revision := compared_revision(observed.etcd):
+        parts.append(f"their hashes were compared at revision {revision}")
+    return "; ".join(parts)
 
 
 def data_faults(node: DataFacts) -> Iterator[Fault]:
