@@ -7,7 +7,7 @@ match the commands.
 import os
 import re
 import shutil
-from collections.abc import Iterator
+from collections.abc import Iterator, Sequence
 from functools import cache, partial
 from importlib import import_module
 from typing import Any, NamedTuple
@@ -16,7 +16,13 @@ import typer
 from typer.core import TyperCommand, TyperGroup
 
 from holdfast.cli.options import COMPLETION_VARIABLE as COMPLETION_VARIABLE
-from holdfast.cli.options import GLOBAL_OPTIONS_HELP, misuses_name_output, misuses_prometheus_output, move_globals_first
+from holdfast.cli.options import (
+    GLOBAL_OPTIONS_HELP,
+    misuses_name_output,
+    misuses_prometheus_output,
+    move_globals_first,
+    without_globals,
+)
 from holdfast.cli.repeated_options import handle_repeated_options
 
 # On a terminal narrower than this, the tables in Typer's rich help cut off option names.
@@ -73,6 +79,14 @@ GROUPS: dict[str, tuple[Entry, ...]] = {
     ),
 }
 _ENTRIES = {entry.name: entry for entries in GROUPS.values() for entry in entries}
+
+
+def subcommand_in(arguments: Sequence[str]) -> str:
+    """Return the command's name, such as "backup run", without any other argument."""
+    first, second, *_ = (*without_globals(arguments), "", "")
+    if first not in _ENTRIES:
+        return ""
+    return f"{first} {second}" if second in getattr(load(first), "commands", ()) else first
 
 
 class Root(TyperGroup):

@@ -63,6 +63,7 @@ class Session:
     parsed_options: GlobalOptions = field(default_factory=GlobalOptions)
     has_followed_run: bool = False
     creates_folder: bool = False
+    subcommand: Callable[[], str] = str  # for the debug log
 
     @cached_property
     def options(self) -> GlobalOptions:
@@ -80,6 +81,7 @@ class Session:
         """The data folder that the options select. `main` closes it."""
         from holdfast.cli.output.render import print_note
         from holdfast.standalone.folder import DataFolder, MissingFolder
+        from holdfast.workstation.debug_log import log_command
         from holdfast.workstation.folder_checks import is_missing
 
         root, is_seen = self.folder_path, COMPLETION_VARIABLE not in os.environ
@@ -89,6 +91,7 @@ class Session:
             return MissingFolder(root)
         folder = DataFolder(root, print_note, profile=self.options.profile, region=self.options.region)
         if is_seen:  # otherwise nobody would learn what was interrupted
+            log_command(self.subcommand())
             folder.conclude_interrupted()
         return folder
 

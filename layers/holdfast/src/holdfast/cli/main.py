@@ -11,13 +11,14 @@ from typing import Annotated, Any
 
 import typer
 
-from holdfast.cli.commands import COMPLETION_VARIABLE, Root
+from holdfast.cli.commands import COMPLETION_VARIABLE, Root, subcommand_in
 from holdfast.cli.context import Session, session_of
 from holdfast.cli.errors import INTERRUPTED, OK, run_guarded
 from holdfast.cli.options import DEFAULT_STACK, OUTPUT, GlobalOptions, OutputFormat, wants_debug, wants_json
 from holdfast.cli.output.text import escape_unencodable_output
 from holdfast.cli.pasted import normalize_pasted
 from holdfast.cli.repeated_options import handle_repeated_options
+from holdfast.errors import HoldfastError
 from holdfast.state.failures import NotRegisteredError
 from holdfast.version import release
 
@@ -131,6 +132,7 @@ def main(arguments: Sequence[str], session: Session | None = None) -> int:
         complete_ids(command)
     arguments = normalize_pasted(arguments)
     session = session or Session()
+    session.subcommand = partial(subcommand_in, arguments)
 
     def run_command() -> object:
         try:
@@ -139,13 +141,20 @@ def main(arguments: Sequence[str], session: Session | None = None) -> int:
             from holdfast.engine.registry.lookup import explain_error
 
             raise explain_error(session.services, error) from error.__cause__
+        except HoldfastError as error:
+            if session.has_open_folder:
+                from holdfast.workstation.debug_log import log_error
+
+                log_error(error.code, error.message)
+            raise
 
     guarded = partial(run_guarded, as_json=wants_json(arguments, os.environ), debug=wants_debug(arguments))
     with ExitStack() as cleanup:
         if wants_debug(arguments):
-            from holdfast.workstation.debug_log import logging_to_terminal
+            from holdfast.workstation.debug_log import log_command, logging_to_terminal
 
             cleanup.enter_context(logging_to_terminal())
+            log_command(session.subcommand())
         code = guarded(run_command)
         return _leave_folder(session, code, guarded) if session.has_open_folder else code
 

@@ -55,6 +55,10 @@ def move_globals_first(arguments: Sequence[str]) -> list[str]:
     return [*moved, *rest]
 
 
+def without_globals(arguments: Sequence[str]) -> list[str]:
+    return _split(arguments)[1]
+
+
 def wants_json(arguments: Sequence[str], environment: Mapping[str, str]) -> bool:
     """Return whether to print errors as JSON. This includes `-o yaml`, because JSON is valid YAML.
 

@@ -218,9 +218,8 @@ class BackupState(Model):
     standbys: tuple[MemberChoice, ...] = Field(default=(), exclude_if=lambda value: not value)
     # The nodes whose etcd a restore has abandoned. Their data is not compared with the backup.
     abandoned: tuple[str, ...] = Field(default=(), exclude_if=lambda value: not value)
-    leader: str = Field(
-        default="", exclude_if=lambda value: not value
-    )  # the node of etcd's leader, which is hashed last
+    # The node of etcd's leader when the run started. Its member is hashed last.
+    leader: str = Field(default="", exclude_if=lambda value: not value)
     member: MemberChoice | None = Field(default=None, exclude_if=lambda value: value is None)
     not_streamed: str = Field(default="", exclude_if=lambda value: not value)  # as in Manifest
 

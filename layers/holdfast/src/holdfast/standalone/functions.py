@@ -155,7 +155,10 @@ def _log_call(name: str, result: Future[Any], seconds: float) -> None:
     if not result.done():
         _LOG.debug("function %s: timed out after %.2f s", name, seconds)
     elif isinstance(error := result.exception(), StatesError):
-        _LOG.debug("function %s: failed after %.2f s: %s", name, seconds, error.name)
+        from holdfast.planning.text.failure import error_of
+
+        failure = error_of(error.name, error.cause)
+        _LOG.debug("function %s: failed after %.2f s: error[%s]: %s", name, seconds, failure.code, failure.message)
     elif name.startswith(("backup_", "restore_", "drill_")):  # the others run every minute
         _LOG.debug("function %s: returned after %.2f s", name, seconds)
 

@@ -10,6 +10,7 @@ from functools import partial
 from pathlib import Path
 
 from holdfast.models.text import sanitize
+from holdfast.version import release
 
 # Libraries may log what they send, so only these loggers count.
 _LOGGERS = tuple(map(logging.getLogger, ("holdfast.engine", "holdfast.standalone")))
@@ -23,6 +24,7 @@ class _Lines(logging.Handler):
     def __init__(self, write: Callable[[str], object]) -> None:
         super().__init__()
         self._write = write
+        self.has_heading = False
 
     def emit(self, record: logging.LogRecord) -> None:
         extras = (f"{name}={value}" for name, value in vars(record).items() if name not in _STANDARD_FIELDS)
@@ -64,6 +66,19 @@ def logging_to_file(path: Path) -> Iterator[None]:
     """Append to a file that several processes may share."""
     with _logging_to(partial(_append, path)):
         yield
+
+
+def log_command(subcommand: str) -> None:
+    """Name the release and the subcommand, once in each open log. The arguments are left out: they may be secret."""
+    heading = logging.makeLogRecord({"msg": f"holdfast {release()}: {subcommand}", "levelno": logging.DEBUG})
+    for handler in _LOGGERS[0].handlers:
+        if isinstance(handler, _Lines) and not handler.has_heading:
+            handler.has_heading = True
+            handler.handle(heading)
+
+
+def log_error(code: str, message: str) -> None:
+    _LOGGERS[0].debug("the command failed: error[%s]: %s", code, message)
 
 
 def _append(path: Path, line: str) -> None:

@@ -76,8 +76,8 @@ The causes in the order of their precedence, each with its meaning and its cure:
   manual restore, take a backup.
 - `objects_deleted`: Most objects are gone, and a backup of the last 24 hours was the first to show it. Cure: Restore
   the objects.
-- `workload_down`: A workload in `kube-system` has no ready pod, a static pod keeps failing kubelet's probe, or an
-  aggregated API is unavailable. Cure: Fix what its log or its events show.
+- `workload_down`: A workload in `kube-system` has no ready pod, a static pod keeps failing a liveness or startup
+  probe, or an aggregated API is unavailable. Cure: Fix what its log or its events show.
 - `unchecked`: No fault was found, but health could not be proved. Cure: Commands are printed for a rejected
   `admin.conf` and a missing Node, either of which may be intended.
 
@@ -112,7 +112,7 @@ from holdfast.planning.outages.evidence import (
 from holdfast.planning.outages.latent_faults import latent_faults
 from holdfast.planning.outages.member_hashes import comparison_notes
 from holdfast.planning.outages.outage_facts import OutageFacts, judge_data, judge_reachable_data
-from holdfast.planning.outages.program_evidence import oddities, restart_notes, with_digest
+from holdfast.planning.outages.program_evidence import lines_below, oddities, restart_notes, with_digest
 from holdfast.planning.outages.proof import combined_proof, unproved
 from holdfast.planning.outages.repairs import Nodes, needs_repair, repair_of
 from holdfast.planning.outages.safety import safe_cure
@@ -200,7 +200,7 @@ def explain_diagnosis(diagnosis: Diagnosis) -> Iterator[str]:
 
 
 def _evidence(facts: OutageFacts, verdict: Verdict) -> tuple[str, ...]:
-    """Return the verdict's own evidence, and that of the lowest program which fails."""
+    """Return the verdict's own evidence, that of the lowest program which fails, and the complaints below it."""
     quoted = (*verdict.evidence, *details(verdict.nodes), *related_changes(verdict.nodes))[:_MAX_EVIDENCE]
     suspects = [(node, node.fault.component) for node in verdict.nodes if node.faults and node.fault.component]
     if verdict.cause == "unknown":
@@ -209,7 +209,8 @@ def _evidence(facts: OutageFacts, verdict: Verdict) -> tuple[str, ...]:
         return quoted
     node, component = suspects[0]
     differences = oddities(facts.nodes, component) if isinstance(verdict, Symptom) else ()
-    return *with_digest(quoted, node, component), *differences
+    below = next(filter(None, (tuple(lines_below(*suspect)) for suspect in suspects)), ())
+    return *with_digest(quoted, node, component), *below, *differences
 
 
 def _unfinished(facts: OutageFacts) -> Verdict | None:

@@ -68,8 +68,8 @@ def failing_probes(facts: OutageFacts) -> Verdict | None:
 
 
 def _keeps_failing_probe(pod: TroubledPod, program: Program) -> bool:
-    """Every program fails its probes for a moment when it starts."""
-    if pod.is_ready or "probe failed" not in pod.warning:
+    """Every program fails its probes for a moment when it starts. A readiness probe ends no program."""
+    if pod.is_ready or not pod.warning.startswith(("Liveness probe failed", "Startup probe failed")):
         return False
     was_ended_for_it = program.restarts > 0 and pod.warning.startswith("Liveness")
     return program.age_s >= _READY_WITHIN_S or program.restarts > 1 or was_ended_for_it

@@ -11,6 +11,7 @@ from holdfast.planning.text.figures import age, human_bytes, plural
 # A node's offset is accurate only to a few seconds.
 _MAX_CLOCK_OFFSET_S = 30
 _RECENT_S = 600
+_LINES_BELOW = 2
 
 
 def with_digest(details: Sequence[str], node: InspectedNode, component: str) -> Iterator[str]:
@@ -28,6 +29,12 @@ def with_digest(details: Sequence[str], node: InspectedNode, component: str) -> 
         yield f"{detail}{_frequency(quoted)}" if quoted else detail
         messages = [message for message in messages if message.text not in detail]
     yield from (f"{node.name}: {_name(node, component)}: {message.text}{_frequency(message)}" for message in messages)
+
+
+def lines_below(node: InspectedNode, component: str) -> Iterator[str]:
+    """Yield the first complaints of each program that the component depends on."""
+    for name, messages in node.complaints_below(component).items():
+        yield from (f"{node.name}: {name}: {message.text}{_frequency(message)}" for message in messages[:_LINES_BELOW])
 
 
 def _name(node: InspectedNode, component: str) -> str:

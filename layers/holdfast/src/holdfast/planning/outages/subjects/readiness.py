@@ -75,14 +75,16 @@ def api_faults(node: DataFacts) -> Iterator[Fault]:
 def _shows_cause(node: DataFacts, component: str) -> bool:
     """Return whether the program has said why it cannot work, or a file that it reads at its start has changed.
 
-    A changed manifest proves nothing: kubelet has already restarted the program with it.
+    A changed manifest proves nothing: kubelet has already restarted the program with it. Nor does its log while
+    a program below it complains.
     """
     program = node.probe.program(component)
     has_wrong_keys = _WRONG_KEYS.search(program.log + (node.probe.api_log if component == API else "")) is not None
     has_failed_to_start = program.is_fatal and not program.looping_s
     has_other_files = any(change.component != component for change in node.changes_of(component))
     is_kept_down = bool(program.kubelet_log) or node.was_stopped(component)
-    return has_failed_to_start or has_wrong_keys or has_other_files or is_kept_down
+    has_said_why = (has_failed_to_start or has_wrong_keys) and not node.complaints_below(component)
+    return has_said_why or has_other_files or is_kept_down
 
 
 def _waits_for_etcd(node: DataFacts) -> bool:
@@ -91,7 +93,7 @@ def _waits_for_etcd(node: DataFacts) -> bool:
     is_reconfigured = any(change.flag.startswith("etcd") or change.component != API for change in node.changes_of(API))
     if node.api != "unready" or node.status is None or is_reconfigured:
         return False
-    if _TLS_ERROR.search(quote_program(node, API) + probe.api_log):
+    if _TLS_ERROR.search(quote_program(node, API) + probe.api_log) and not node.complaints_below(API):
         return False
     detail = probe.proof("readiness").detail
     if detail.startswith("/readyz fails:"):
@@ -183,6 +185,10 @@ def look_into(nodes: Sequence[DataFacts]) -> Inquiry:
         )
         return Inquiry(advice, reading_on(waiting, lambda node: (show_log(node, ETCD), show_log(node, API))))
     inquiry = investigate(nodes)
+    if troubled := [node for node in nodes if node.complaints_below(node.fault.component)]:
+        lowest = next(iter(troubled[0].complaints_below(troubled[0].fault.component)))
+        advice = f"Restart nothing yet: it depends on {lowest}, which reports problems too. Read that log first."
+        return Inquiry(advice, (*reading_on(troubled, lambda node: [show_log(node, lowest)]), *inquiry.commands))
     if nodes[0].fault.cause == "node_not_ready" and nodes[0].probe.proof("node").state == "failed":
         return replace(inquiry, advice=" ".join((inquiry.advice, *_kubelet_hints(nodes[0]))))
     return inquiry
@@ -243,11 +249,13 @@ def _fix_writes(nodes: Sequence[DataFacts]) -> Repair:
 
 def bypass_webhook(node: DataFacts) -> Repair:
     probe = node.probe
-    patch = json.dumps({"webhooks": [{"name": probe.webhook, "failurePolicy": "Ignore"}]}, separators=(",", ":"))
+    # Each write still waits for a silent webhook, and a controller gives up on its Lease after five seconds.
+    bypassed = {"name": probe.webhook, "failurePolicy": "Ignore", "timeoutSeconds": 1}
+    patch = json.dumps({"webhooks": [bypassed]}, separators=(",", ":"))
     owner = shlex.quote(probe.webhook_configuration or "KIND/NAME")
     advice = (
         "As a cluster administrator, let requests bypass the webhook until its service runs again. Afterwards, set "
-        "failurePolicy back to Fail."
+        "failurePolicy back to Fail, and timeoutSeconds to its former value (default: 10)."
     )
     return Repair(advice, (kubectl_command(node, f"patch {owner} -p {shlex.quote(patch)}"),))
 

@@ -1,9 +1,11 @@
 """Which of a node's programs run. The other subjects build on this, and processes.py has its faults and repairs."""
 
+import re
 from dataclasses import dataclass
 from typing import Literal
 
 from holdfast.facts.program_logs import SETTLED_S
+from holdfast.models.health import LogMessage
 from holdfast.planning.outages.controls import has_api_server
 from holdfast.planning.outages.subjects.reported_node import API, CONTROLLERS, ETCD, ReportedNode
 
@@ -11,6 +13,10 @@ from holdfast.planning.outages.subjects.reported_node import API, CONTROLLERS, E
 _BELOW = {ETCD: ("service",), API: ("service", ETCD)} | dict.fromkeys(CONTROLLERS, ("service", ETCD, API))
 # A controller that came up this soon after the API server was not restarting then, and every outage ends it once.
 _ELECTION_S = 90
+# A program still complains if its last warning or error is at most this old.
+_COMPLAINS_S = 60
+# These are about a client, and so say nothing against the program that logs them.
+_ABOUT_CLIENT = re.compile(r"rejected connection|Unable to authenticate the request|TLS handshake error")
 
 
 @dataclass(frozen=True, eq=False)
@@ -43,6 +49,15 @@ class ProcessFacts(ReportedNode):
         explained_s = looping_s + (_ELECTION_S if component in CONTROLLERS else 0)
         return looping_s > 0 and not any(program.pid and program.age_s < explained_s for program in below)
 
+    def complaints_below(self, component: str) -> dict[str, list[LogMessage]]:
+        """Return the current complaints of the programs that serve the component's requests, the lowest first.
+
+        The service only starts it, and complains whenever the API is down.
+        """
+        servers = (name for name in _BELOW.get(component, ()) if name != "service")
+        complaints = {name: list(filter(_is_complaint, self.probe.program(name).messages)) for name in servers}
+        return {name: messages for name, messages in complaints.items() if messages}
+
     @property
     def is_runtime_down(self) -> bool:
         return self.probe.runtime == "down" and self.status is None
@@ -65,3 +80,7 @@ class ProcessFacts(ReportedNode):
 
     def has_program(self, name: str) -> bool:
         return name not in self.probe.missing_programs
+
+
+def _is_complaint(message: LogMessage) -> bool:
+    return message.age_s is not None and message.age_s <= _COMPLAINS_S and not _ABOUT_CLIENT.search(message.text)
