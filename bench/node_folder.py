@@ -101,7 +101,7 @@ def measure_folder(cluster: KubeadmCluster, folder: Path, repeat: int, console: 
     user = FolderUser(folder / "user", cluster.nodes)
     user.register()
     for node in cluster.nodes:
-        _time_manual_backup(user, node)  # warms the page cache
+        time_manual_backup(user, node)  # warms the page cache
     backups, manual = [], []
     impact, manual_impact = _Impact(), _Impact()
     for number in range(repeat):
@@ -109,7 +109,7 @@ def measure_folder(cluster: KubeadmCluster, folder: Path, repeat: int, console: 
         with impact.measure(cluster):
             backups.append(_back_up(user))
         with manual_impact.measure(cluster):
-            manual.append(_time_manual_backup(user, cluster.node(backups[-1].manifest.source.node)))
+            manual.append(time_manual_backup(user, cluster.node(backups[-1].manifest.source.node)))
     snapshot, rounds = backups[-1].manifest.snapshot, list(zip(backups, manual, strict=True))
     return {
         "db_mb": round(snapshot.raw_size / MB, 1),
@@ -150,7 +150,7 @@ def _back_up(user: FolderUser) -> _Backup:
     return _Backup(manifest, snapshot_s, sealed_at - started_at, sealed_at - typed_at, end_s, peak_bytes, sealed_at)
 
 
-def _time_manual_backup(user: FolderUser, node: KubeadmNode) -> float:
+def time_manual_backup(user: FolderUser, node: KubeadmNode) -> float:
     """Return the seconds that it takes to save a snapshot, and to bring it to this machine's disk compressed."""
     file = f"{DATA}/bench.db"
     script = f"{shlex.join(save_argv(node, file))} >&2 && zstd -q -c {file} && rm {file}"

@@ -141,7 +141,7 @@ def _time_save(node: KubeadmNode) -> float:
     return seconds
 
 
-def _raise_quota(cluster: KubeadmCluster, quota_bytes: int) -> None:
+def raise_quota(cluster: KubeadmCluster, quota_bytes: int) -> None:
     for node in cluster.nodes:
         file = node.path("/etc/kubernetes/manifests/etcd.yaml")
         manifest = yaml.safe_load(file.read_text())
@@ -160,7 +160,7 @@ def run(megabytes: int, store_name: str, repeat: int, console: Console) -> dict[
         console.print(f"starting the nodes and {store_name}")
         with kubeadm_cluster(folder, members, encryption=True) as cluster:
             if megabytes > _LARGE_MB:
-                _raise_quota(cluster, 2 * megabytes * MB)
+                raise_quota(cluster, 2 * megabytes * MB)
             console.print(f"filling etcd with {megabytes} MB")
             keys = fill(cluster, megabytes)
             if store_name == "folder":

@@ -99,3 +99,10 @@ def written_bytes(node: Machine) -> int:
 def _processes(node: Machine) -> Path:
     """Return the node's /proc, which uses the node's process ids."""
     return Path(f"/proc/{(node.folder / 'pid').read_text()}/root/proc")
+
+
+def etcd_memory(node: Machine) -> int:
+    """Return etcd's anonymous memory in bytes. The pages of its database are cache, which the kernel can drop."""
+    pid = node.path("/run/containers/etcd").read_text().split()[0]
+    fields = dict(line.split(":", 1) for line in (_processes(node) / pid / "status").read_text().splitlines())
+    return int(fields["RssAnon"].split()[0]) * 1024

@@ -13,7 +13,6 @@ _REVISION = "etcd_debugging_mvcc_compact_revision"
 _BEGUN = "etcd_debugging_mvcc_index_compaction_pause_duration_milliseconds_count"
 _FINISHED = "etcd_debugging_mvcc_db_compaction_total_duration_milliseconds_count"
 _FINISHED_AT = "etcd_debugging_mvcc_db_compaction_last"
-_STARTED_AT = "process_start_time_seconds"
 
 
 def read_compactions(text: str, now: float) -> Compactions | None:
@@ -30,13 +29,12 @@ def read_compactions(text: str, now: float) -> Compactions | None:
         return None
     last = {name: values[-1] for name, values in samples.items()}
     before, revision = map(int, samples[_REVISION])
-    active_at = max(last.get(_FINISHED_AT, 0), last.get(_STARTED_AT, 0))
     return Compactions(
         revision=revision,
         earlier=before if before != revision else _earlier_by_kubernetes(text),
         has_finished_one=last[_FINISHED] > 0,
         is_running=before != revision or last[_BEGUN] != last[_FINISHED],
-        idle_s=max(0, int(last.get("node_time", now) - active_at)),
+        idle_s=max(0, int(last.get("node_time", now) - last.get(_FINISHED_AT, 0))),
     )
 
 

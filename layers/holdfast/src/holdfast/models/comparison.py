@@ -24,7 +24,7 @@ class Compactions(Model):
     earlier: int = 0  # of the one before, if it is known
     has_finished_one: bool  # since the member started
     is_running: bool = False
-    idle_s: int = 0  # since it finished one, or else since it started
+    idle_s: int = 0  # since it last finished one
 
 
 class HashProgress(Model):

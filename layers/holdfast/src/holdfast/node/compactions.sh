@@ -10,7 +10,7 @@ request() { # PATH [OPTION...]
 }
 
 read_metrics() {
-	request metrics | grep -E '^(etcd_debugging_mvcc_[a-z_]*compact[a-z_]*|process_start_time_seconds) '
+	request metrics | grep -E '^etcd_debugging_mvcc_[a-z_]*compact[a-z_]* '
 }
 
 first=$(read_metrics) || exit 0

@@ -58,12 +58,10 @@ def next_query(cluster: ComparedCluster, progress: HashProgress) -> HashQuery | 
     """Return the next query, or None if the comparison is finished."""
     if cluster.size < LARGE_BYTES or not cluster.accepts_writes or cluster.is_suspected:
         return _scan(cluster, progress)
-    if len(cluster.members) < 2:
-        return None
     stores_hashes = tuple(map(int, re.findall(r"\d+", cluster.version)[:3])) >= _STORES_HASHES_SINCE
     if stores_hashes and (unasked := _without(cluster.members, progress.compactions)):
         return HashQuery("compactions", unasked)
-    if not (stores_hashes and _is_compacted_regularly(cluster, progress)):
+    if not (stores_hashes and _has_compacted_lately(cluster, progress)):
         return None if cluster.is_routine else _scan(cluster, progress)
     revision, holders = _best_compaction(cluster, progress)
     if len(holders) > 1 and (unasked := _without(holders, progress.stored)):
@@ -122,14 +120,11 @@ def _without(members: Iterable[str], answers: Mapping[str, object]) -> tuple[str
     return tuple(member for member in members if member not in answers)
 
 
-def _is_compacted_regularly(cluster: ComparedCluster, progress: HashProgress) -> bool:
+def _has_compacted_lately(cluster: ComparedCluster, progress: HashProgress) -> bool:
     reports = [report for report in progress.compactions.values() if report]
     if not reports:
         return cluster.compacted > 0
-    # One member that has been cut off says nothing about the cluster, and neither does one that has just restarted.
-    if any(report.has_finished_one and report.idle_s <= _MAX_IDLE_S for report in reports):
-        return True
-    return any(report.revision > 0 for report in reports) and all(report.idle_s <= _MAX_IDLE_S for report in reports)
+    return any(report.is_running or (report.has_finished_one and report.idle_s <= _MAX_IDLE_S) for report in reports)
 
 
 def _best_compaction(cluster: ComparedCluster, progress: HashProgress) -> tuple[int, tuple[str, ...]]:
