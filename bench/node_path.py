@@ -12,7 +12,7 @@ This runs `holdfast backup run` on a data folder. `manual_s` is `etcdctl snapsho
 compares `start_to_sealed_s` with it, and `typed_ratio` adds the command line's startup. `snapshot_s` is the part in
 which the snapshot is taken and stored, and `peak_mb` is the command's resident memory, verification included.
 `node_written_mb` is what all nodes write to disk besides etcd. `slowest_write_ms` is the slowest of a client's ten
-writes a second until the backup is sealed; `slowest_write_to_end_ms` includes verification and the members' HashKV.
+writes a second until the backup is sealed; `slowest_write_to_end_ms` includes verification and the members' comparison.
 """
 
 import os

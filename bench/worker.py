@@ -6,7 +6,6 @@ lease and run record in memory. etcd and the object store are real.
 
 import base64
 import json
-import resource
 import sys
 import tempfile
 import time
@@ -245,7 +244,8 @@ def verify(services: BenchServices, backup_name: str) -> Result:
 
 
 def _result(backup_name: str, watch: Stopwatch, raw_size: int, size: int) -> Result:
-    peak = resource.getrusage(resource.RUSAGE_SELF).ru_maxrss // 1024
+    # Not ru_maxrss, which a child inherits from its parent.
+    peak = int(Path("/proc/self/status").read_text().partition("VmHWM:")[2].split()[0]) // 1024
     return Result(backup_name, sum(watch.phases.values()), watch.phases, peak, raw_size, size)
 
 

@@ -14,6 +14,7 @@ from bench import (
     api,
     api_backup,
     backup,
+    busy_cluster,
     catalogue,
     chat,
     continuous,
@@ -47,6 +48,14 @@ def test_a_backup_is_measured_against_etcdctl_and_a_script(s3_url: str) -> None:
     figures = backup.run(MB, s3_url, 1, QUIET)
     assert is_plausible(figures)
     assert {"ratio", "peer_ratio"} <= set(figures)
+
+
+@pytest.mark.skipif(why_no_nodes() != "", reason=why_no_nodes())
+def test_every_routine_command_is_measured_on_a_busy_cluster() -> None:
+    figures = busy_cluster.run(MB, "folder", 1, QUIET)
+    impacts = {name: each for name, each in figures.items() if isinstance(each, dict)}
+    assert {"quiet: member status", "compacting: backup, streamed"} <= set(impacts)
+    assert all(each["seconds"] > 0 and each["slowest_write_ms"] > 0 for each in impacts.values())
 
 
 @pytest.mark.skipif(why_no_nodes() != "", reason=why_no_nodes())

@@ -1,5 +1,6 @@
 """The diagnosis on a data folder, with a real etcd: a restart loop, a full disk, and the log of its own steps."""
 
+import re
 from collections.abc import Iterator
 from pathlib import Path
 
@@ -11,6 +12,7 @@ from builders.nodes_on_stack import SECRET_MARKERS
 from builders.waiting import wait_for
 from holdfast.local.machines.kubeadm import KubeadmCluster
 from holdfast.models.health import Diagnosis
+from holdfast.version import release
 
 # The stand-in for kubelet keeps one log for all runs, so this gives each run its own file, as kubelet does.
 NEXT_RUN = """
@@ -65,6 +67,21 @@ def test_a_full_disk_does_not_hide_a_working_etcd(cluster: KubeadmCluster, user:
     verdict = diagnose(user)
     assert (verdict.nodes[0].etcd.state, verdict.data) == ("ok", "intact")
     assert any("/var/lib/holdfast is full" in note for note in verdict.notes)
+
+
+def test_the_log_names_the_release_the_command_and_each_error(cluster: KubeadmCluster, user: FolderUser) -> None:
+    user.shell("holdfast backup run prod-1")
+    user.shell("! holdfast restore run prod-1 latest")
+    cluster.nodes[0].stop_etcd()
+    user.shell("! holdfast backup run prod-1")
+    user.shell("! holdfast -o json backup show prod-1 unknown")
+
+    log = (user.data / "state/debug.log").read_text()
+
+    headings = re.findall(rf"\] holdfast {re.escape(release())}: (.*)", log)
+    assert headings[-4:] == ["backup run", "restore run", "backup run", "backup show"]
+    for words in ("error[cluster_healthy]: ", "error[no_etcd_here]: none of the nodes runs", "error[backup_unknown]: "):
+        assert words in log
 
 
 def test_a_run_explains_its_steps_and_choices_without_a_secret(cluster: KubeadmCluster, user: FolderUser) -> None:

@@ -51,8 +51,8 @@ class Site:
         file = max(self.user.data.glob(f"snapshots/{cluster_id}/runs/*/comparison.json"))
         return Comparison.model_validate_json(file.read_bytes())
 
-    def diagnose(self) -> Diagnosis:
-        return Diagnosis.model_validate(self.user.json("member status prod-1")["members"]["verdict"])
+    def diagnose(self, cluster_id: str = "prod-1") -> Diagnosis:
+        return Diagnosis.model_validate(self.user.json(f"member status {cluster_id}")["members"]["verdict"])
 
     def plan(self, backup: str = "") -> Any:
         """The plan may be refused, because the nodes restore with the default release's etcdutl."""
@@ -102,7 +102,8 @@ def test_only_a_difference_makes_the_members_scan(site: Site) -> None:
     with site.scanning(0):
         for comparison in (site.back_up(), site.back_up("direct")):
             assert (comparison.result, comparison.compared_revision) == ("equal", revision)
-        assert f"were compared at revision {revision}" in hash_note(site.diagnose())
+        for verdict in (site.diagnose(), site.diagnose("direct")):
+            assert f"were compared at revision {revision}" in hash_note(verdict)
         assert site.plan("latest")["steps"]
 
     # A member that has restarted has no stored hash, so it is neither equal nor different.
@@ -119,6 +120,7 @@ def test_only_a_difference_makes_the_members_scan(site: Site) -> None:
         verdict = site.diagnose()
     assert (verdict.cure, "etcd's data on n1 differs" in verdict.summary) == ("replace_member", True)
     assert site.scanned_nodes()[-1] == site.leader().name
+    assert site.diagnose("direct").cause == "data_damaged"
     for cluster_id in ("prod-1", "direct"):
         with site.scanning(1):
             assert site.back_up(cluster_id).result == "different"
@@ -128,7 +130,7 @@ def test_only_a_difference_makes_the_members_scan(site: Site) -> None:
 @pytest.mark.exhaustive
 @pytest.mark.parametrize("site", WITH_STORED_HASHES, indirect=True)
 def test_a_running_compaction_is_neither_a_difference_nor_a_reason_to_scan(site: Site) -> None:
-    """One member pauses for 100 ms after every ten records, and so is still compacting when the others have finished."""
+    """One member compacts slowly, and so is still at it when the others have finished."""
     slow = site.cluster.nodes[2]
     manifest = slow.path("/etc/kubernetes/manifests/etcd.yaml")
     flags = "- --experimental-compaction-batch-limit=10\n    - --experimental-compaction-sleep-interval=100ms"

@@ -185,6 +185,41 @@ def test_a_program_that_keeps_failing_kubelets_probe_is_not_healthy(age_s: int, 
     assert "statuscode: 401" in " ".join((*verdict.evidence, *verdict.notes))
 
 
+def test_a_readiness_probe_ends_no_program() -> None:
+    pod = TroubledPod(name="kube-scheduler-n1", status="Running", warning="Readiness probe failed: statuscode: 500")
+    programs = {"kube-scheduler": Program(state="running", pid=9, age_s=600)}
+    verdict = changed_everywhere(programs=programs, cluster=ClusterState(nodes=3, pods=(pod,))).diagnose()
+    assert (verdict.cause, "kube-scheduler-n1" in " ".join(verdict.notes)) == ("healthy", True)
+
+
+@pytest.mark.parametrize(
+    ("below", "text", "age_s", "is_proved"),
+    [
+        ("etcd", "slow fdatasync: took 3.0s", 20, False),
+        ("etcd", "slow fdatasync: took 3.0s", 300, True),
+        ("etcd", "rejected connection on client endpoint", 2, True),
+        ("service", "Failed to ensure lease exists, will retry", 2, True),
+    ],
+)
+def test_a_log_proves_nothing_while_a_program_below_complains(
+    below: str, text: str, age_s: int, is_proved: bool
+) -> None:
+    fatal = LogMessage(text="PostStartHook failed", age_s=5)
+    programs = {
+        below: Program(state="running", pid=8, age_s=9000, messages=(LogMessage(text=text, age_s=age_s),)),
+        "kube-apiserver": Program(state="stopped", log=fatal.text, is_fatal=True, messages=(fatal,)),
+    }
+    verdict = changed_everywhere(programs=programs, api="down").diagnose()
+    assert (verdict.cause, bool(changing(verdict))) == ("api_down", is_proved)
+    assert any(text in line for line in verdict.evidence) != is_proved
+
+
+def test_the_cure_for_a_webhook_also_ends_the_wait_for_it() -> None:
+    verdict = recordings()["dead webhook for pods"].diagnose()
+    assert '"failurePolicy":"Ignore","timeoutSeconds":1}' in verdict.commands[0].line
+    assert "timeoutSeconds" in verdict.advice
+
+
 def test_an_edited_manifest_is_no_reason_to_kill_its_program() -> None:
     recording = next(case for title, case in recordings().items() if title.startswith("22: "))
     running = {"kube-apiserver": Program(state="running", pid=9, age_s=600)}

@@ -5,15 +5,19 @@ from collections.abc import Callable
 from contextlib import suppress
 
 from holdfast.distributions import planner_of
-from holdfast.engine.nodes.observe import observe_cluster
+from holdfast.engine.nodes.member_hashes import query_endpoints
+from holdfast.engine.nodes.observe import etcd_of, observe_cluster
 from holdfast.engine.remote_diagnosis import diagnose_in_stack
 from holdfast.engine.restore.accepted_advice import diagnose_hosts, with_outage
 from holdfast.engine.services import Services
 from holdfast.engine.short_ids import resolve_cluster_id
 from holdfast.errors import HoldfastError
 from holdfast.models.cluster import ClusterSpec
+from holdfast.models.etcd import EtcdFacts, MemberDigest
 from holdfast.models.members import MemberReport
 from holdfast.models.run import Pending
+from holdfast.planning.backups.hash_queries import deciding_hashes
+from holdfast.planning.outages.member_hashes import compared_cluster, with_hash
 from holdfast.planning.restores.inspection.observed_cluster import ObservedCluster
 from holdfast.planning.restores.plan.members import member_report
 from holdfast.planning.text.listing import objects_only_error
@@ -70,5 +74,15 @@ def _observe_directly(
     while isinstance(observed, Pending):
         wait(observed)
         observed = observe_cluster(services, spec, look_id, observed, is_urgent=True)
-    etcd = observed.etcd
+    etcd = observed.etcd if spec.transport.runs_commands else _with_hashes(services, spec, observed.etcd)
     return ObservedCluster(observed.surveys, {}, etcd, etcd.members, etcd.failures, observed.nodes)
+
+
+def _with_hashes(services: Services, spec: ClusterSpec, etcd: EtcdFacts) -> EtcdFacts:
+    statuses = {status.endpoint: status for status in etcd.statuses}
+    cluster = compared_cluster(etcd, statuses)
+    if cluster is None:
+        return etcd
+    hashes, _ = deciding_hashes(query_endpoints(cluster, etcd_of(services, spec), services.clock))
+    digests = {statuses[each].member_id: with_hash(MemberDigest(), hashes.get(each)) for each in cluster.members}
+    return etcd.model_copy(update={"digests": digests})

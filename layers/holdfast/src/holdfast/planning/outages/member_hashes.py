@@ -4,7 +4,7 @@ from collections.abc import Iterator, Mapping
 from dataclasses import replace
 
 from holdfast.models.comparison import HashProgress, MemberHash
-from holdfast.models.etcd import EtcdFacts, HashKV, MemberDigest
+from holdfast.models.etcd import EtcdFacts, HashKV, MemberDigest, MemberStatus
 from holdfast.models.node import NodeSurvey
 from holdfast.models.run import Pending
 from holdfast.planning.backups.corruption import (
@@ -27,7 +27,7 @@ _HASH_S, _THOROUGH_HASH_S = 3, 8
 
 def digest_variables(peer: _PeerFiles, survey: NodeSurvey, surveyed: Pending) -> dict[str, str]:
     """Return the variables with which the query for a node's facts makes the first scan, if that is this node's."""
-    reports, cluster = main_etcd(surveyed.etcds), _compared_cluster(surveyed)
+    reports, cluster = main_etcd(surveyed.etcds), _compared_nodes(surveyed)
     if cluster is None or survey.node not in cluster.members:
         return {}
     etcd = merge_etcd_reports((), reports, ())
@@ -61,7 +61,7 @@ def after_facts(
     surveyed: Pending, digests: Mapping[str, MemberDigest], *, is_routine: bool
 ) -> tuple[ComparedCluster | None, HashProgress]:
     """Return what is left to compare once the nodes have reported `digests` with their facts, and the scans in them."""
-    cluster = _compared_cluster(surveyed)
+    cluster = _compared_nodes(surveyed)
     if cluster is None:
         return None, HashProgress()
     members, asked = tuple(node for node in cluster.members if node in digests), _scanned_with_facts(cluster)
@@ -99,19 +99,16 @@ def comparison_notes(etcd: EtcdFacts | None) -> Iterator[str]:
         yield f"the members' hashes were compared at revision {revision}, so later writes are not covered"
 
 
-def _compared_cluster(surveyed: Pending) -> ComparedCluster | None:
-    reports = main_etcd(surveyed.etcds)
-    statuses = {
-        each.node: each.status for each in reports if each.status.leader_id != "0" and not each.status.is_learner
-    }
-    revision = revision_to_compare(statuses.values())
+def compared_cluster(etcd: EtcdFacts, statuses: Mapping[str, MemberStatus]) -> ComparedCluster | None:
+    """Return what a diagnosis compares, or None if fewer than two voters serve. `statuses` are by node or endpoint."""
+    serving = {name: status for name, status in statuses.items() if status.leader_id != "0" and not status.is_learner}
+    revision = revision_to_compare(serving.values())
     if not revision:
         return None
-    etcd = merge_etcd_reports((), reports, ())
-    largest = max(statuses.values(), key=lambda status: status.db_size)
+    largest = max(serving.values(), key=lambda status: status.db_size)
     return ComparedCluster(
-        members=tuple(statuses),
-        leader=next((node for node, status in statuses.items() if status.is_leader), ""),
+        members=tuple(serving),
+        leader=next((name for name, status in serving.items() if status.is_leader), ""),
         size=largest.db_size,
         version=largest.version,
         revision=revision,
@@ -119,6 +116,13 @@ def _compared_cluster(surveyed: Pending) -> ComparedCluster | None:
         is_suspected=bool(corrupt_members(etcd)) or has_unattributed_corruption(etcd),
         is_routine=True,
     )
+
+
+def _compared_nodes(surveyed: Pending) -> ComparedCluster | None:
+    reports = main_etcd(surveyed.etcds)
+    if not reports:
+        return None
+    return compared_cluster(merge_etcd_reports((), reports, ()), {report.node: report.status for report in reports})
 
 
 def _scanned_with_facts(cluster: ComparedCluster) -> tuple[str, ...]:
