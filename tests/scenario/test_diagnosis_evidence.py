@@ -12,7 +12,7 @@ from builders.nodes_on_stack import SECRET_MARKERS
 from builders.waiting import wait_for
 from holdfast.local.machines.kubeadm import KubeadmCluster
 from holdfast.models.health import Diagnosis
-from holdfast.version import release
+from holdfast.version import __version__
 
 # The stand-in for kubelet keeps one log for all runs, so this gives each run its own file, as kubelet does.
 NEXT_RUN = """
@@ -69,7 +69,7 @@ def test_a_full_disk_does_not_hide_a_working_etcd(cluster: KubeadmCluster, user:
     assert any("/var/lib/holdfast is full" in note for note in verdict.notes)
 
 
-def test_the_log_names_the_release_the_command_and_each_error(cluster: KubeadmCluster, user: FolderUser) -> None:
+def test_the_log_names_the_version_the_command_and_each_error(cluster: KubeadmCluster, user: FolderUser) -> None:
     user.shell("holdfast backup run prod-1")
     user.shell("! holdfast restore run prod-1 latest")
     cluster.nodes[0].stop_etcd()
@@ -78,7 +78,7 @@ def test_the_log_names_the_release_the_command_and_each_error(cluster: KubeadmCl
 
     log = (user.data / "state/debug.log").read_text()
 
-    headings = re.findall(rf"\] holdfast {re.escape(release())}: (.*)", log)
+    headings = re.findall(rf"\] holdfast {re.escape(__version__)}: (.*)", log)
     assert headings[-4:] == ["backup run", "restore run", "backup run", "backup show"]
     for words in ("error[cluster_healthy]: ", "error[no_etcd_here]: none of the nodes runs", "error[backup_unknown]: "):
         assert words in log

@@ -17,7 +17,7 @@ from collections.abc import Callable, Iterable, Mapping
 from dataclasses import dataclass, field
 from datetime import datetime
 from functools import partial
-from typing import Literal, Protocol
+from typing import TYPE_CHECKING, Literal, Protocol
 
 from pydantic import BaseModel
 
@@ -38,11 +38,13 @@ from holdfast.planning.backups.version_watch import Release
 from holdfast.planning.edits.splices import FileEdit, edits_variable
 from holdfast.planning.node_failures import FailureInfo
 from holdfast.planning.outages.controls import NodeControls, etcdctl_line
-from holdfast.planning.outages.manual_steps import ManualSteps
 from holdfast.planning.restores.execution.rounds import Round
 from holdfast.planning.restores.plan.planner import BackupOnlyPlanner, Planner
 from holdfast.planning.runbooks.runbook import RunbookText
 from holdfast.planning.timeouts import BUNDLE_S, RESTORE_FACTS_S, snapshot_timeout_s
+
+if TYPE_CHECKING:
+    from holdfast.planning.outages.manual_steps import ManualSteps
 
 
 class StepJournal(Protocol):
@@ -156,8 +158,10 @@ class Distribution(ABC):
         return etcdctl.read_query_results(node, results, layout)
 
     @property
-    def manual_steps(self) -> ManualSteps:
-        """The cures for someone who has no stack."""
+    def manual_steps(self) -> "ManualSteps":
+        """The cures for someone who has no stack. They load the whole diagnosis, which a backup does not need."""
+        from holdfast.planning.outages.manual_steps import ManualSteps
+
         return ManualSteps()
 
     def controls(self, survey: NodeSurvey) -> NodeControls:

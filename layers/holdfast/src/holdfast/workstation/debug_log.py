@@ -10,7 +10,7 @@ from functools import partial
 from pathlib import Path
 
 from holdfast.models.text import sanitize
-from holdfast.version import release
+from holdfast.version import __version__
 
 # Libraries may log what they send, so only these loggers count.
 _LOGGERS = tuple(map(logging.getLogger, ("holdfast.engine", "holdfast.standalone")))
@@ -69,8 +69,8 @@ def logging_to_file(path: Path) -> Iterator[None]:
 
 
 def log_command(subcommand: str) -> None:
-    """Name the release and the subcommand, once in each open log. The arguments are left out: they may be secret."""
-    heading = logging.makeLogRecord({"msg": f"holdfast {release()}: {subcommand}", "levelno": logging.DEBUG})
+    """Name the version and the subcommand, once in each open log. The arguments are left out: they may be secret."""
+    heading = logging.makeLogRecord({"msg": f"holdfast {__version__}: {subcommand}", "levelno": logging.DEBUG})
     for handler in _LOGGERS[0].handlers:
         if isinstance(handler, _Lines) and not handler.has_heading:
             handler.has_heading = True

@@ -18,6 +18,7 @@ such as `/etc/hosts`. A restore creates the folders for logs and sockets.
 from collections.abc import Mapping
 from dataclasses import replace
 from datetime import datetime
+from typing import TYPE_CHECKING
 
 from pydantic import BaseModel
 
@@ -26,7 +27,6 @@ from holdfast.distributions.base import Distribution, layout_of, new_kubeconfig_
 from holdfast.distributions.imports import ImportedFiles, MachineBundles
 from holdfast.distributions.kubeadm import configmaps
 from holdfast.distributions.kubeadm.controls import node_controls
-from holdfast.distributions.kubeadm.manual_steps import MANUAL_STEPS
 from holdfast.distributions.kubeadm.rejoin import rejoin_actions
 from holdfast.distributions.kubeadm.restore import replace_steps, restore_steps
 from holdfast.distributions.kubeadm.survey import node_findings, read_survey
@@ -38,13 +38,15 @@ from holdfast.models.plan import Finding
 from holdfast.models.restore import RestoreFacts, RestorePlan, RestoreStep
 from holdfast.models.restore_reports import ConfigMapsReport
 from holdfast.planning.outages.controls import NodeControls
-from holdfast.planning.outages.manual_steps import ManualSteps
 from holdfast.planning.restores.checks.host_plan import keep_off_warning
 from holdfast.planning.restores.execution.restore_nodes import FILE_RESTORING_MODES
 from holdfast.planning.restores.execution.restore_task import ReplaceTask, RestoreTask
 from holdfast.planning.restores.execution.rounds import Round
 from holdfast.planning.restores.plan.member_planner import MemberPlanner
 from holdfast.planning.timeouts import SURVEY_S
+
+if TYPE_CHECKING:
+    from holdfast.planning.outages.manual_steps import ManualSteps
 
 
 class Kubeadm(Distribution):
@@ -101,7 +103,9 @@ class Kubeadm(Distribution):
         return node_findings(surveys, facts)
 
     @property
-    def manual_steps(self) -> ManualSteps:
+    def manual_steps(self) -> "ManualSteps":
+        from holdfast.distributions.kubeadm.manual_steps import MANUAL_STEPS
+
         return MANUAL_STEPS
 
     def controls(self, survey: NodeSurvey) -> NodeControls:
