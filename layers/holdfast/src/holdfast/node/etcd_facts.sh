@@ -6,6 +6,7 @@
 # With contents, also count the keys and Secrets, and read the namespace kube-system. This needs no quorum.
 # With landmarks too, the leader lists the folders of objects/landmarks.py.
 # With hash_revision and query_timeout_s, report only the HashKV at that revision.
+true # library: key_count
 
 ask() { # NAME ARGUMENTS
 	question=$1
@@ -55,6 +56,15 @@ list_landmarks() { # list each folder that can be read. A complete line ends wit
 	text_section landmarks "$(cat listed.* | head -c 20000)" # Systems Manager limits the output
 }
 
+count_keys() {
+	if counted=$(metered_key_count "$answer" "${http_url:-$endpoint}" "$ca" "$cert" "$key_file"); then
+		text_section "keys code" 0
+		text_section "keys out" "$counted"
+	else
+		ask keys get "" --prefix --limit 1 --keys-only --consistency s -w json
+	fi
+}
+
 ask_the_rest() { # the queries run at once, so that their timeouts do not add up
 	# Without a leader, these two can only time out, unless an old release answers from its own state.
 	case $answer in *'etcdserver: no leader'*) query_timeout_s=2 ;; esac
@@ -63,7 +73,7 @@ ask_the_rest() { # the queries run at once, so that their timeouts do not add up
 	if [ -n "${contents:-}" ]; then
 		prefix=/registry query_timeout_s=5
 		[ "$how" != openshift ] || prefix=/kubernetes.io
-		ask keys get "" --prefix --limit 1 --keys-only --consistency s -w json >asked.keys &
+		count_keys >asked.keys &
 		ask secrets get $prefix/secrets/ --prefix --limit 1 --keys-only --consistency s -w json >asked.secrets &
 		ask namespace get $prefix/namespaces/kube-system --consistency s -w json >asked.namespace &
 		[ -z "${landmarks:-}" ] || list_landmarks >asked.landmarks &

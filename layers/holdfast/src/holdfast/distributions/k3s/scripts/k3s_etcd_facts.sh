@@ -1,6 +1,7 @@
 # shellcheck shell=sh disable=SC2034,SC2154 # variables are shared with the caller
 # Report this server's etcd member and cluster in the format of node/etcd_facts.sh. Needs frames.sh and
 # functions/k3s.sh. Variables: data, http_url, wal_folder.
+true # library: key_count
 
 ask() { # NAME PATH [BODY]
 	answer=$(shift && etcd_http "$@" 2>said </dev/null)
@@ -12,6 +13,16 @@ ask() { # NAME PATH [BODY]
 	printf '%s\n' "$answer" | head -c 65536 | section "$1 out"
 	tail -c 3000 said | section "$1 err"
 	rm -f said
+}
+
+count_keys() {
+	tls=$data/server/tls/etcd
+	if counted=$(metered_key_count "$status" "$(etcd_url)" "$tls/server-ca.crt" "$tls/client.crt" "$tls/client.key"); then
+		echo 0 | section "keys code"
+		printf '%s\n' "$counted" | section "keys out"
+	else
+		ask keys kv/range '{"key":"AA==","range_end":"AA==","count_only":true,"serializable":true}'
+	fi
 }
 
 list_landmarks() {
@@ -42,13 +53,14 @@ list_landmarks() {
 		exit 0
 	fi
 	ask status maintenance/status
+	status=$answer
 	if [ $code -eq 0 ]; then
 		ask members cluster/member/list
 		ask alarms maintenance/alarm
 		(cd "${wal_folder:-/nonexistent}" && stat -c '%Y %n' -- *.wal) 2>/dev/null | tail -n 12 | section wal
 		if [ -n "${contents:-}" ]; then # in base64: all keys, /registry/secrets/, /registry/namespaces/kube-system
 			query_timeout_s=5
-			ask keys kv/range '{"key":"AA==","range_end":"AA==","count_only":true,"serializable":true}'
+			count_keys
 			ask secrets kv/range \
 				'{"key":"L3JlZ2lzdHJ5L3NlY3JldHMv","range_end":"L3JlZ2lzdHJ5L3NlY3JldHMw","count_only":true,"serializable":true}'
 			ask namespace kv/range '{"key":"L3JlZ2lzdHJ5L25hbWVzcGFjZXMva3ViZS1zeXN0ZW0=","serializable":true}'
