@@ -5,6 +5,7 @@ import sys
 import uuid
 from collections.abc import Iterator
 from dataclasses import dataclass, replace
+from functools import cache
 from pathlib import Path
 from typing import Any
 
@@ -23,6 +24,12 @@ from builders.embedded import bare_localstack
 REGION = "eu-central-1"
 
 
+@cache
+def _session(access_key: str, secret_key: str) -> boto3.Session:
+    """Share one session, as a function does. Each loads its own copy of botocore's service models."""
+    return boto3.Session(aws_access_key_id=access_key, aws_secret_access_key=secret_key, region_name=REGION)
+
+
 @dataclass(frozen=True)
 class Target:
     """A bucket and its store, in a form that can be passed to a child process."""
@@ -35,9 +42,7 @@ class Target:
     bucket: str = ""
 
     def client(self) -> Any:
-        session = boto3.Session(
-            aws_access_key_id=self.access_key, aws_secret_access_key=self.secret_key, region_name=REGION
-        )
+        session = _session(self.access_key, self.secret_key)
         return s3_client(session, StorageSpec(checksums=self.checksums), endpoint_url=self.url)
 
     @property

@@ -80,7 +80,11 @@ def test_the_log_names_the_version_the_command_and_each_error(cluster: KubeadmCl
 
     headings = re.findall(rf"\] holdfast {re.escape(__version__)}: (.*)", log)
     assert headings[-4:] == ["backup run", "restore run", "backup run", "backup show"]
-    for words in ("error[cluster_healthy]: ", "error[no_etcd_here]: none of the nodes runs", "error[backup_unknown]: "):
+    for words in (
+        "error[cluster_healthy]: ",
+        "error[no_etcd_here]: none of the nodes runs",
+        "error[backup_id_invalid]: ",
+    ):
         assert words in log
 
 
