@@ -25,7 +25,12 @@ from collections.abc import Iterator
 from dataclasses import replace
 
 from holdfast.models.health import CureCommand, Effects
-from holdfast.planning.backups.corruption import alarmed_members, has_unattributed_corruption, has_unequal_members
+from holdfast.planning.backups.corruption import (
+    alarmed_members,
+    diverged_members,
+    has_unattributed_corruption,
+    has_unequal_members,
+)
 from holdfast.planning.lifecycle.data_loss import describe_loss
 from holdfast.planning.lifecycle.standing import is_bumped
 from holdfast.planning.node_facts import claim_to_cluster, etcd_sides
@@ -269,11 +274,16 @@ def disagreeing_member(facts: OutageFacts) -> Verdict | None:
 
 
 def unattributed_corruption(facts: OutageFacts) -> Verdict | None:
+    """Cover a difference that no node is blamed for, also because the transport reaches none."""
     etcd = facts.observed.etcd
-    if not has_unattributed_corruption(etcd):
+    diverged = () if facts.nodes else diverged_members(etcd)
+    if not (diverged or has_unattributed_corruption(etcd)):
         return None
     problem = "etcd's members have different data, and no majority shows which is right"
-    if alarmed_members(etcd):
+    if diverged:
+        endpoints = [each.endpoint for each in etcd.statuses if each.member_id in diverged] if etcd else []
+        problem = f"etcd's data at {join_all(endpoints)} differs from the other members'"
+    elif alarmed_members(etcd):
         problem = "etcd rejects writes because of a CORRUPT alarm, which names none of its members"
     repair = compare_members(facts.nodes, facts.spec.id, common_revision(facts))
     verdict = repair_verdict(facts, "data_damaged", problem, repair, ())

@@ -58,8 +58,8 @@ The causes in the order of their precedence, each with its meaning and its cure:
   alarm.
 - `data_damaged`: A member runs on a copy of another member's data directory. Cure: Replace it, or restore if etcd has
   no quorum.
-- `data_damaged`: A CORRUPT alarm names no member, or the revisions differ without a majority and the transport reaches
-  no hosts. Cure: Compare the members' hashes, and replace the one that differs.
+- `data_damaged`: A CORRUPT alarm names no member, or the members differ and the transport reaches no hosts. Cure:
+  Compare the members' hashes, and replace the one that differs.
 - `unknown`: etcd is down, keeps restarting or has no leader, and nothing shows that its data is bad. Cure: Read its
   log. A restore is possible, but not advised.
 - `api_down`: An API server is down or not ready, although its etcd is healthy. Cure: Fix what its log shows. If it
