@@ -12,7 +12,7 @@ This runs `holdfast backup run` on a data folder. `manual_s` is `etcdctl snapsho
 compares `start_to_sealed_s` with it, and `typed_ratio` adds the command line's startup. `snapshot_s` is the part in
 which the snapshot is taken and stored, and `peak_mb` is the command's resident memory, verification included.
 `node_written_mb` is what all nodes write to disk besides etcd. `slowest_write_ms` is the slowest of a client's ten
-writes a second until the backup is sealed; `slowest_write_to_end_ms` includes verification and the members' HashKV.
+writes a second until the backup is sealed; `slowest_write_to_end_ms` includes verification and the members' comparison.
 """
 
 import os
@@ -141,7 +141,7 @@ def _time_save(node: KubeadmNode) -> float:
     return seconds
 
 
-def _raise_quota(cluster: KubeadmCluster, quota_bytes: int) -> None:
+def raise_quota(cluster: KubeadmCluster, quota_bytes: int) -> None:
     for node in cluster.nodes:
         file = node.path("/etc/kubernetes/manifests/etcd.yaml")
         manifest = yaml.safe_load(file.read_text())
@@ -160,7 +160,7 @@ def run(megabytes: int, store_name: str, repeat: int, console: Console) -> dict[
         console.print(f"starting the nodes and {store_name}")
         with kubeadm_cluster(folder, members, encryption=True) as cluster:
             if megabytes > _LARGE_MB:
-                _raise_quota(cluster, 2 * megabytes * MB)
+                raise_quota(cluster, 2 * megabytes * MB)
             console.print(f"filling etcd with {megabytes} MB")
             keys = fill(cluster, megabytes)
             if store_name == "folder":

@@ -58,8 +58,8 @@ The causes in the order of their precedence, each with its meaning and its cure:
   alarm.
 - `data_damaged`: A member runs on a copy of another member's data directory. Cure: Replace it, or restore if etcd has
   no quorum.
-- `data_damaged`: A CORRUPT alarm names no member, or the revisions differ without a majority and the transport reaches
-  no hosts. Cure: Compare the members' hashes, and replace the one that differs.
+- `data_damaged`: A CORRUPT alarm names no member, or the members differ and the transport reaches no hosts. Cure:
+  Compare the members' hashes, and replace the one that differs.
 - `unknown`: etcd is down, keeps restarting or has no leader, and nothing shows that its data is bad. Cure: Read its
   log. A restore is possible, but not advised.
 - `api_down`: An API server is down or not ready, although its etcd is healthy. Cure: Fix what its log shows. If it
@@ -76,8 +76,8 @@ The causes in the order of their precedence, each with its meaning and its cure:
   manual restore, take a backup.
 - `objects_deleted`: Most objects are gone, and a backup of the last 24 hours was the first to show it. Cure: Restore
   the objects.
-- `workload_down`: A workload in `kube-system` has no ready pod, a static pod keeps failing kubelet's probe, or an
-  aggregated API is unavailable. Cure: Fix what its log or its events show.
+- `workload_down`: A workload in `kube-system` has no ready pod, a static pod keeps failing a liveness or startup
+  probe, or an aggregated API is unavailable. Cure: Fix what its log or its events show.
 - `unchecked`: No fault was found, but health could not be proved. Cure: Commands are printed for a rejected
   `admin.conf` and a missing Node, either of which may be intended.
 
@@ -96,7 +96,7 @@ from collections.abc import Callable, Iterator
 from dataclasses import replace
 
 from holdfast.models.health import AdvisedRestore, Cause, CureCommand, Diagnosis
-from holdfast.planning.backups.corruption import alarmed_members, has_uncompared_members
+from holdfast.planning.backups.corruption import alarmed_members
 from holdfast.planning.naming import parse_manual_run_id
 from holdfast.planning.outages import data_verdicts, kubernetes_verdicts, member_verdicts, other_cluster
 from holdfast.planning.outages.data_age import age_notes, replaced_data, young_data
@@ -110,8 +110,9 @@ from holdfast.planning.outages.evidence import (
     related_changes,
 )
 from holdfast.planning.outages.latent_faults import latent_faults
+from holdfast.planning.outages.member_hashes import comparison_notes
 from holdfast.planning.outages.outage_facts import OutageFacts, judge_data, judge_reachable_data
-from holdfast.planning.outages.program_evidence import oddities, restart_notes, with_digest
+from holdfast.planning.outages.program_evidence import lines_below, oddities, restart_notes, with_digest
 from holdfast.planning.outages.proof import combined_proof, unproved
 from holdfast.planning.outages.repairs import Nodes, needs_repair, repair_of
 from holdfast.planning.outages.safety import safe_cure
@@ -155,8 +156,8 @@ def diagnose_outage(facts: OutageFacts) -> Diagnosis:
     evidence = _evidence(facts, verdict)
     remarks = [*notes(facts.nodes, is_healthy=verdict.cause == "healthy")]
     remarks += (f"{each.text}. {each.hint}" for each in latent_faults(facts.observed) if each.text not in summary)
-    if data == "intact" and has_uncompared_members(facts.observed.etcd):
-        remarks.append("the members' hashes could not be compared, only their revisions")
+    if data == "intact":
+        remarks += comparison_notes(facts.observed.etcd)
     ages = [each for each in age_notes(facts) if each not in summary]
     restarts = list(restart_notes(facts.nodes))
     remarks += (*ages, *restarts)
@@ -199,7 +200,7 @@ def explain_diagnosis(diagnosis: Diagnosis) -> Iterator[str]:
 
 
 def _evidence(facts: OutageFacts, verdict: Verdict) -> tuple[str, ...]:
-    """Return the verdict's own evidence, and that of the lowest program which fails."""
+    """Return the verdict's own evidence, that of the lowest program which fails, and the complaints below it."""
     quoted = (*verdict.evidence, *details(verdict.nodes), *related_changes(verdict.nodes))[:_MAX_EVIDENCE]
     suspects = [(node, node.fault.component) for node in verdict.nodes if node.faults and node.fault.component]
     if verdict.cause == "unknown":
@@ -208,7 +209,8 @@ def _evidence(facts: OutageFacts, verdict: Verdict) -> tuple[str, ...]:
         return quoted
     node, component = suspects[0]
     differences = oddities(facts.nodes, component) if isinstance(verdict, Symptom) else ()
-    return *with_digest(quoted, node, component), *differences
+    below = next(filter(None, (tuple(lines_below(*suspect)) for suspect in suspects)), ())
+    return *with_digest(quoted, node, component), *below, *differences
 
 
 def _unfinished(facts: OutageFacts) -> Verdict | None:

@@ -10,6 +10,7 @@ from pathlib import Path
 from typing import Any
 
 from holdfast.errors import TransientError
+from holdfast.system import sync_file
 
 _CALL_S, _SILENCE_S = 30, 90
 _UNSUPPORTED = (errno.EINVAL, errno.ENOTSUP, errno.ENOSYS)
@@ -32,7 +33,7 @@ def call_on_mount[T](root: Path, action: Callable[[], T]) -> T:
 
 def sync_if_supported(descriptor: int) -> None:
     try:
-        os.fsync(descriptor)
+        sync_file(descriptor)
     except OSError as error:
         if error.errno not in _UNSUPPORTED:
             raise
