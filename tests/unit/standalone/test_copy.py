@@ -85,6 +85,21 @@ def test_a_recovered_backup_is_still_held(folder: CopiedFolder) -> None:
     assert contents(folder.recovered().root).items() >= contents(folder.root).items()
 
 
+@pytest.mark.parametrize("has_round", [False, True])
+def test_a_folder_from_a_disk_image_hears_of_its_copys_newer_backup(folder: CopiedFolder, has_round: bool) -> None:
+    folder.create()
+    image = shutil.copytree(folder.root, folder.home / "image")
+    folder.add_backup()
+    folder.succeed("copy --now")
+    assert "newer backup" not in folder.run("restore plan prod-1").stderr
+    for path in folder.root.iterdir():
+        shutil.rmtree(path) if path.is_dir() else path.unlink()
+    shutil.copytree(image, folder.root, dirs_exist_ok=True)
+    if has_round:
+        folder.run("copy --now")
+    assert "1 newer backup than this folder" in folder.run("restore plan prod-1").stderr
+
+
 def test_a_large_file_arrives_whole_in_a_bucket() -> None:
     bucket: Any = MemoryBucket()
     destination, body = destinations._BucketFolder(bucket, lambda: bucket, ""), bytes(range(251)) * 70_000
@@ -494,7 +509,7 @@ def test_a_recovery_key_is_read_whatever_became_of_its_line_ends(tmp_path: Path,
     key = read_recovery_keys([path])
     (identity,) = key.identities
     assert isinstance(identity, pyrage.x25519.Identity)
-    assert (str(identity.to_public()), key.signing_keys) == (recipient, {signing_key})
+    assert (str(identity.to_public()), key.signing_keys) == (recipient, frozenset({signing_key}))
 
 
 @given(st.binary(max_size=80), st.sampled_from([b"", b"AGE-SECRET-KEY-1", b"-----BEGIN OPENSSH PRIVATE KEY-----\n"]))

@@ -125,7 +125,7 @@ def update_copy_after_command(folder: "DataFolder", *, has_stored: bool) -> None
 
 
 def warn_of_newer_copy(session: "Session") -> None:
-    """Before a restore is advised or planned in a recovered folder, say if its copy has a newer state."""
+    """Before a restore is advised or planned in a data folder, say if its copy has a newer state."""
     if not session.options.data:
         return
     from holdfast.standalone.copy.settings import has_settings
@@ -135,9 +135,10 @@ def warn_of_newer_copy(session: "Session") -> None:
     from holdfast.standalone.copy.recovered import find_newer_state, is_recovered
 
     try:
-        newer = find_newer_state(session.folder) if is_recovered(session.folder) else None
+        newer = find_newer_state(session.folder)
     except HoldfastError as error:
-        print_note(f"warning: the encrypted copy may have a newer state, but cannot be read: {error.message}")
+        if is_recovered(session.folder):  # otherwise the check for a successor reports it
+            print_note(f"warning: the encrypted copy may have a newer state, but cannot be read: {error.message}")
         return
     if newer:
         print_note(f"warning: {newer.text}. {newer.hint}")

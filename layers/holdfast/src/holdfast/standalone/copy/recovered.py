@@ -13,13 +13,14 @@ from typing import TYPE_CHECKING
 from holdfast.database import Database
 from holdfast.models.folder_copy import CopiedFile, CopySettings, IndexHead
 from holdfast.planning.lifecycle import folder_copy as rules
+from holdfast.planning.naming import MANIFEST
 from holdfast.planning.text.figures import minute, plural
 from holdfast.planning.text.name_lists import join_all
 from holdfast.schedules.attendance import read_scheduler_record
 from holdfast.standalone.copy import index
 from holdfast.standalone.copy.destinations import Destination, open_destination, require_response
 from holdfast.standalone.copy.health import recover_command
-from holdfast.standalone.copy.ledger import stored_state
+from holdfast.standalone.copy.ledger import stored_files, stored_state
 from holdfast.standalone.copy.local_files import scan
 from holdfast.standalone.copy.settings import read_keys, read_settings
 from holdfast.wiring.folder import RECOVERED_NOTE, USER_RUN_NOTE
@@ -106,7 +107,27 @@ def find_newer_state(folder: "DataFolder") -> NewerState | None:
     settings = read_settings(folder.root)
     destination = open_destination(settings.address, partial(read_keys, folder.root))
     require_response(destination, settings.address)
-    return newer_state(folder, settings, destination)
+    return (newer_state if is_recovered(folder) else _state_before_rollback)(folder, settings, destination)
+
+
+def _state_before_rollback(folder: "DataFolder", settings: CopySettings, destination: Destination) -> NewerState | None:
+    """A folder that was put back from a disk image lacks what it has itself sent to the copy since."""
+    state, sizes = stored_state(folder.database), destination.sizes(index.INDEX)
+    head = index.newest_head(destination, sizes, settings.signing_key.__eq__)
+    if not (state and head) or head.generation != state.generation:
+        return None
+    files = {name: record.file for name, record in stored_files(folder.database).items()}
+    if head.serial > state.serial:
+        files = dict(index.read_files(destination, head, sizes))
+    own = scan(folder.root)
+    backups = [rules.backup_of(name) for name in own if name.endswith(f"/{MANIFEST}")]
+    newest = dict(sorted(filter(None, backups)))
+    later = [name for name in files if (found := rules.backup_of(name)) and found[1] > newest.get(found[0], "")]
+    count, _ = rules.lacked_writes(later, own)
+    if not count:
+        return None
+    text = f"the encrypted copy has {plural(count, 'newer backup')} than this folder"
+    return NewerState(text, f"To fetch what is missing first: {recover_command(settings.address)}")
 
 
 def newer_state(folder: "DataFolder", settings: CopySettings, destination: Destination) -> NewerState | None:
