@@ -79,8 +79,11 @@ def refuse_other_files(folder: Path) -> None:
 
 def make_private(folder: Path) -> None:
     if folder.stat().st_uid != os.geteuid():  # its owner could read the keys, but not the files that we create
-        hint = f"Run this command as the folder's owner, or use a new subfolder of it, such as {folder}/holdfast."
-        raise PermanentError("file_failed", f"{folder} belongs to another user", hint=hint)
+        owner = folder.stat().st_uid
+        hint = f"Run this command as its owner, with sudo -u '#{owner}', or change the owner with chown -R."
+        if not os.path.exists(folder / SIGNING_KEY) and os.access(folder, os.W_OK):  # noqa: PTH110 - it may be closed
+            hint = f"Use a new subfolder of it, such as {folder}/holdfast, or change the owner with chown -R."
+        raise PermanentError("file_failed", f"{folder} belongs to another user, with the id {owner}", hint=hint)
     if folder.stat().st_mode & 0o777 != 0o700:
         folder.chmod(0o700)
     if folder.stat().st_mode & 0o077:

@@ -72,6 +72,7 @@ def recover_copy(
     if is_unused or fetching.public_key_of(root) is None:
         damaged.add(SIGNING_KEY)
     is_new = is_unused or not (root / STATE).exists()
+    was_interrupted = (root / settings.UNFINISHED).exists()
     if dry_run:
         files, findings, left_out = fetching.needed(root, copy, damaged), tuple(_index_findings(copy)), 0
     else:
@@ -90,7 +91,7 @@ def recover_copy(
         yield f"recovered {amount}" + (f"; {left_out} could not be recovered" if left_out else "")
         if newest and fetching.needed(root, copy, ()):
             yield f"To fetch the older backups later: {recover_command(address, str(key_files[0]))}"
-        if is_new:
+        if is_new or was_interrupted:
             yield from _next_steps(session)
 
     summary = {"location": address.location, "copied_at": copy.head.at, "files": len(files), "size": size}

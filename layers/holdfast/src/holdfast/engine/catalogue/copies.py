@@ -19,7 +19,7 @@ def copy_state(services: Services, cluster_id: str, backup: str) -> CopyState:
     """
     replica_reader = services.copies(cluster_id)
     if replica_reader is None:
-        return CopyState(kind="none", reason="no copies are configured, or the cluster has a store of its own")
+        return CopyState(kind="none", reason="S3 replication is not configured, or the cluster has a store of its own")
     manifest, body = load_manifest(services.reader, cluster_id, backup)
     snapshot, manifest_key = manifest.snapshot, backup_key(cluster_id, backup, MANIFEST)
     expected_snapshot = ExpectedObject(

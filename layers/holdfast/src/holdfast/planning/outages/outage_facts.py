@@ -8,7 +8,7 @@ from holdfast.models.backup import BackupEntry
 from holdfast.models.cluster import ClusterSpec
 from holdfast.models.health import Cause, DataState
 from holdfast.models.restore_source import RestoreSource
-from holdfast.planning.backups.corruption import has_unattributed_corruption, has_unequal_members
+from holdfast.planning.backups.corruption import diverged_members, has_unattributed_corruption, has_unequal_members
 from holdfast.planning.outages.evidence import names
 from holdfast.planning.outages.newest_writes import NewestWrites
 from holdfast.planning.outages.node_health import InspectedNode
@@ -95,7 +95,8 @@ def judge_reachable_data(facts: OutageFacts) -> tuple[DataState, str]:
     if has_unattributed_corruption(facts.observed.etcd) or has_unequal_members(facts.observed.etcd):
         return "unknown", "it is unknown which members have sound data"
     if facts.voters.has_quorum and not facts.observed.lost_data:
-        return "intact", "the data is intact"
+        has_diverged = bool(diverged_members(facts.observed.etcd))
+        return "intact", "the others' data is intact" if has_diverged else "the data is intact"
     if intact := [node for node in facts.nodes if node.data == "intact"]:
         return "intact", f"the data is intact on {names(intact)}"
     if facts.restores_own_data and (folders := chosen_folders(facts.observed)):
