@@ -55,7 +55,7 @@ def _hide(names_by_module: dict[str, str]) -> None:
     for name in ("asyncio", "ctypes", "getpass", "multiprocessing", "shutil", "urllib.request", "uuid", "zoneinfo"):
         __import__(name)
     __import__("sysconfig").get_config_vars()
-    __import__("tempfile")._O_TMPFILE_WORKS = False
+    vars(__import__("tempfile"))["_O_TMPFILE_WORKS"] = False
     for module, names in names_by_module.items():
         for name in names.split():
             vars(__import__(module)).pop(name, None)
@@ -63,14 +63,14 @@ def _hide(names_by_module: dict[str, str]) -> None:
 
 def _imitate_windows() -> None:
     _hide(_NOT_ON_WINDOWS)
-    __import__("platform").system = lambda: "Windows"
+    vars(__import__("platform"))["system"] = lambda: "Windows"
     sys.modules.update(dict.fromkeys(("fcntl", "grp", "pty", "pwd", "resource", "termios", "tty")))  # type: ignore[arg-type]
 
 
 def _imitate_macos() -> None:
     vars(socket)["TCP_KEEPALIVE"] = socket.TCP_KEEPIDLE
     _hide(_ONLY_ON_LINUX)
-    __import__("platform").system = lambda: "Darwin"
+    vars(__import__("platform"))["system"] = lambda: "Darwin"
     vars(sys)["platform"] = "darwin"
     for name, method in (("shutdown", _shutdown), ("setsockopt", _setsockopt)):
         setattr(socket.socket, name, method)
