@@ -2282,7 +2282,9 @@ Resources:
                   - !Sub ${SnapshotsBucket.Arn}/*/verified.json
               - Effect: Allow
                 Action: s3:PutObject
-                Resource: !Sub ${SnapshotsBucket.Arn}/*/runs/*/comparison.json
+                Resource:
+                  - !Sub ${SnapshotsBucket.Arn}/*/runs/*/comparison.json
+                  - !Sub ${SnapshotsBucket.Arn}/*/catalog/*.v.outvoted-*
               # To compare the previous backup plus the continuous log with the new backup.
               - Effect: Allow
                 Action: s3:ListBucket

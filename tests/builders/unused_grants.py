@@ -268,6 +268,7 @@ UNUSED: tuple[UnusedGrant, ...] = (
         "when a backup is due for removal",
         timing_dependent=True,
     ),
+    UnusedGrant("BackupCompareRole", "s3:PutObject", r".*\.outvoted-\*", "for a backup of a corrupt member"),
     UnusedGrant("BackupCompareRole", "s3:PutObject", r".*\.mismatch", "for a log that contradicts a snapshot"),
     UnusedGrant("BackupRetainRole", "s3:DeleteObjectVersion", ".*/log/.*", "when a log is older than an hour"),
     UnusedGrant(

@@ -32,6 +32,7 @@ DoubtCode = Literal[
     "uncommitted",
     "no_cluster",
     "foreign",
+    "outvoted",
 ]
 DamageFinder = Literal["verification", "drill", "download", "restore", "check"]
 # The start of a manifest's warning about a node whose upload failed. Older manifests have no other record of it.
@@ -266,6 +267,7 @@ class BackupEntry(Model):
     without_quorum: bool = Field(default=False, exclude=True)  # the members had no leader then, or disagreed
     has_new_keys: bool = Field(default=False, exclude=True)  # an import whose bundles lack the cluster's own keys
     is_foreign: bool = Field(default=False, exclude=True)  # a replaced data folder of an earlier release took it
+    outvoted_member: str = Field(default="", exclude=True)  # the id of its member, if a majority had other data
 
     @property
     def may_lag(self) -> bool:

@@ -28,6 +28,7 @@ _DOUBTS_WITHOUT_ROW = (
     "stale",
     "inexact",
     "uncommitted",
+    "outvoted",
     "no_cluster",
     "future_dated",
     "unknown",

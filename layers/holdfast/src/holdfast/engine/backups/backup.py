@@ -18,7 +18,7 @@ from holdfast.engine.backups.server_token import bundle_token
 from holdfast.engine.backups.stored_head import read_stored_head
 from holdfast.engine.backups.streamed_snapshot import try_streaming
 from holdfast.engine.backups.transfer import transfer_snapshot
-from holdfast.engine.catalogue.catalog import find_backup, read_or_none
+from holdfast.engine.catalogue.catalog import find_backup, list_backups, read_or_none
 from holdfast.engine.catalogue.catalog_index import mark_sealed
 from holdfast.engine.catalogue.last_plan import last_plan, with_known_machines
 from holdfast.engine.catalogue.recovery_files import keep_recovery_files, mark_own
@@ -138,6 +138,10 @@ def plan_and_save(
     services: Services, spec: ClusterSpec, run: BackupRun, observed: ClusterObservation, *, force: bool = False
 ) -> BackupState:
     """Plan the backup, store the plan, and return the state for the next phases."""
+    if len(observed.etcd.statuses) > 1:
+        with suppress(HoldfastError):  # the comparison finds a corrupt member again
+            entries = list_backups(services.reader, spec.id)
+            observed = replace(observed, outvoted=frozenset(filter(None, (each.outvoted_member for each in entries))))
     member = observed.choose()
     log_choice(f"{spec.id}: member for the snapshot", [member.reason])
     plan = plan_backup(

@@ -15,6 +15,7 @@ from dataclasses import replace
 from holdfast.distributions import distribution_of
 from holdfast.engine.backups.backup import load_plan
 from holdfast.engine.backups.verification import load_report
+from holdfast.engine.catalogue.catalog import load_manifest
 from holdfast.engine.choices import log_choice
 from holdfast.engine.nodes.member_hashes import NodeQueries, query_endpoints, query_members
 from holdfast.engine.nodes.observe import etcd_of, node_transport
@@ -27,17 +28,19 @@ from holdfast.models.command import Command
 from holdfast.models.comparison import CompareState, Comparison, HashProgress, MemberHash
 from holdfast.models.etcd import HashKV
 from holdfast.models.node import NodeStep
-from holdfast.models.run import Pending
+from holdfast.models.run import BackupRun, Pending
 from holdfast.planning.backups.comparison import (
     HASH_TIMEOUT_S,
     conclude_comparison,
     difference_warnings,
     hash_arguments,
     hash_command,
+    is_outvoted,
     read_etcdctl_hash,
     read_script_hash,
 )
 from holdfast.planning.backups.hash_queries import ComparedCluster
+from holdfast.planning.lifecycle.catalog_key import outvoted_key
 from holdfast.planning.naming import run_key
 from holdfast.planning.waiting import next_wait
 
@@ -122,7 +125,15 @@ def _record(services: Services, state: CompareState, comparison: Comparison) -> 
     warnings = (*difference_warnings(run.cluster_id, comparison), *state.warnings)
     key = run_key(run.cluster_id, run.run_id, "comparison.json")
     try:
+        if comparison.result == "different":
+            _mark_if_outvoted(services, run, comparison)
         services.writer.put(key, comparison.model_dump_json(indent=2).encode())
     except HoldfastError as error:  # a difference must still be reported
         warnings = (*warnings, f"{key} was not stored: {error}")
     return state.model_copy(update={"comparison": comparison, "warnings": warnings, "hashing": None, "pending": None})
+
+
+def _mark_if_outvoted(services: Services, run: BackupRun, comparison: Comparison) -> None:
+    source = load_manifest(services.reader, run.cluster_id, run.backup_id)[0].source
+    if is_outvoted(comparison, source.node or source.endpoint):
+        services.writer.put(outvoted_key(run.cluster_id, run.backup_id, source.member_id), b"")

@@ -26,6 +26,7 @@ from holdfast.planning.lifecycle.catalog_key import (
     gaps_digest,
     hold_key,
     identity_digest,
+    outvoted_key,
     own_key,
     parse_catalog_keys,
 )
@@ -142,7 +143,8 @@ def _stale_keys(keys: Iterable[str], actual: BackupEntry) -> Iterator[str]:
         own_key(cluster_id, backup),
         *entry_keys(actual),
     }
-    return (key for key in keys if key.startswith(backup_keys_prefix(cluster_id, backup)) and key not in kept)
+    own = (key for key in keys if key.startswith(backup_keys_prefix(cluster_id, backup)))
+    return (key for key in own if key not in kept and not key.startswith(outvoted_key(cluster_id, backup, "")))
 
 
 def described_entry(reader: ObjectReader, entry: BackupEntry) -> BackupEntry | None:
@@ -155,7 +157,7 @@ def described_entry(reader: ObjectReader, entry: BackupEntry) -> BackupEntry | N
         return None
     if actual.state == "sealed":
         return None
-    markers = ("held", "accepted", "fell_from", "undone", "next_restore", "restored", "failed_drill")
+    markers = ("held", "accepted", "fell_from", "undone", "next_restore", "restored", "failed_drill", "outvoted_member")
     return actual.model_copy(update={name: getattr(entry, name) for name in markers})
 
 

@@ -21,7 +21,7 @@ from holdfast.models.etcd import EtcdFacts
 from holdfast.models.node import NodeSurvey
 from holdfast.models.plan import Finding, MemberChoice, info
 from holdfast.models.run import Pending
-from holdfast.planning.backups.member_choice import choose_member, standby_members
+from holdfast.planning.backups.member_choice import choose_member, standby_members, with_outvoted
 from holdfast.planning.backups.preflight import backup_findings, check_certificate_expiry
 from holdfast.planning.backups.stale_file import with_update_advice
 from holdfast.planning.backups.streaming import without_disk_need
@@ -48,6 +48,7 @@ class ClusterObservation:
     tool_host: str = ""
     api_server: MemberChoice | None = None
     reports: NodeReports | None = None  # of the nodes, if commands ran on them
+    outvoted: frozenset[str] = frozenset()  # the ids of members whose data differed in an earlier backup
 
     def choose(self) -> MemberChoice:
         """Choose the member to take the snapshot from. Raises the same errors as `choose_member`."""
@@ -64,7 +65,8 @@ class ClusterObservation:
         return standby_members(self.etcd, self.choose(), self._unusable_members(), self.nodes) if self.nodes else ()
 
     def _unusable_members(self) -> dict[str, str]:
-        return {member: self.unusable[node] for member, node in self.nodes.items() if node in self.unusable}
+        unusable = {member: self.unusable[node] for member, node in self.nodes.items() if node in self.unusable}
+        return with_outvoted(self.etcd, unusable, self.outvoted)
 
 
 def observe_cluster(

@@ -1,6 +1,6 @@
 """Choose the member to take a snapshot from, and explain the choice."""
 
-from collections.abc import Mapping
+from collections.abc import Collection, Mapping
 
 from holdfast.errors import RefusedError
 from holdfast.models.etcd import EtcdFacts, MemberStatus
@@ -73,6 +73,13 @@ def standby_members(
         else:
             passed_over[choice.member_id] = "may lack recent writes"
     return tuple(standbys)
+
+
+def with_outvoted(facts: EtcdFacts, unusable: Mapping[str, str], outvoted: Collection[str]) -> dict[str, str]:
+    """Add the members that were outvoted in an earlier backup, unless they are all that is left."""
+    avoided = dict.fromkeys(outvoted, "its data differed in an earlier backup") | dict(unusable)
+    others = (each for each in facts.statuses if each.member_id not in {*avoided, *corrupt_members(facts)})
+    return avoided if any(each.leader_id != "0" and not each.is_learner for each in others) else dict(unusable)
 
 
 def _is_as_recent(facts: EtcdFacts, status: MemberStatus, chosen: MemberStatus) -> bool:

@@ -10,6 +10,7 @@
     <cluster>/catalog/<backup>.v.new-keys                                          imported with newly created keys
     <cluster>/catalog/<backup>.v.<inexact|uncommitted>                             the cluster may never have had it
     <cluster>/catalog/<backup>.v.diverged-<backup>                                 it lacks writes of that backup
+    <cluster>/catalog/<backup>.v.outvoted-<member id>                              its member differed from the rest
     <cluster>/catalog/<backup>.<s|v>.name-<name>                                   its name, if it has one
     <cluster>/catalog/<backup>.<s|v>.imported-<time>                               when it was imported from a file
     <cluster>/catalog/<backup>.hold                                                exempt from retention
@@ -66,6 +67,7 @@ _GIVEN_NAME = re.compile(r"[svd]\.name-([a-z0-9._-]{1,63})")
 _IMPORT = re.compile(r"[svd]\.imported-([0-9]{10})")
 _LASTING = re.compile(rf"v\.lasting-{_NUMBER}\.([0-9]{{1,19}})")
 _DIVERGED = re.compile(r"v\.diverged-([0-9A-Za-z-]+)")
+_OUTVOTED = re.compile(r"v\.outvoted-([0-9a-f]{1,16})")
 _EMERGENCY = re.compile(r"[svd]\.emergency")
 _WARNED = "v.warned"
 _LEADERLESS = "v.leaderless"
@@ -141,6 +143,11 @@ def own_key(cluster_id: str, backup: str) -> str:
     return f"{backup_keys_prefix(cluster_id, backup)}{_OWN}"
 
 
+def outvoted_key(cluster_id: str, backup: str, member_id: str) -> str:
+    """Return the marker of a backup whose data contradicts that of a majority of the members."""
+    return f"{backup_keys_prefix(cluster_id, backup)}v.outvoted-{member_id}"
+
+
 def is_restore_key(key: str) -> bool:
     return _RESTORE.fullmatch(key.rpartition("/")[2]) is not None
 
@@ -188,6 +195,7 @@ def entry_keys(entry: BackupEntry) -> tuple[str, ...]:
         entry.has_new_keys and _NEW_KEYS,
         entry.provisional and f"v.{entry.provisional}",
         entry.diverged_from and f"v.diverged-{entry.diverged_from}",
+        entry.outvoted_member and f"v.outvoted-{entry.outvoted_member}",
         entry.name and f"{_letter(entry)}.name-{entry.name}",
         entry.imported_at and f"{_letter(entry)}.imported-{entry.imported_at.timestamp():010.0f}",
     )
@@ -273,6 +281,8 @@ def _parse_marker(marker: str) -> dict[str, object]:
         return {"provisional": provisional[1]}
     if diverged := _DIVERGED.fullmatch(marker):
         return {"diverged_from": diverged[1]}
+    if outvoted := _OUTVOTED.fullmatch(marker):
+        return {"outvoted_member": outvoted[1]}
     if marker in _FLAGS:
         return {_FLAGS[marker]: True}
     return {"emergency": True} if _EMERGENCY.fullmatch(marker) else {}

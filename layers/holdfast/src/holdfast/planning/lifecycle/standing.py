@@ -54,6 +54,7 @@ _MISLEADING: tuple[DoubtCode, ...] = (
     "inexact",
     "uncommitted",
     "foreign",
+    "outvoted",
 )
 _PROVISIONAL: dict[DoubtCode, str] = {
     "inexact": "was rescued with --best-effort, so objects may be missing, outdated or revived",
@@ -68,6 +69,7 @@ _LABELS: dict[DoubtCode, str] = {
     "undone": "undone",
     "stale": "stale",
     "foreign": "foreign",
+    "outvoted": "outvoted",
     "inexact": "inexact",
     "uncommitted": "uncommitted",
     "no_cluster": "no cluster",
@@ -250,6 +252,8 @@ def _doubts(
         yield Doubt(code="future_dated", text="is dated in the future by a wrong clock")
     if entry.is_foreign:
         yield Doubt(code="foreign", text="was taken by a data folder that has been replaced")
+    if entry.outvoted_member and not (entry.accepted or entry.next_restore == entry.backup_id):
+        yield Doubt(code="outvoted", text="is of a member whose data differed from the majority's")
     if entry.undone:
         yield Doubt(code="undone", text="holds changes that a later restore undid")
     if entry.provisional and not entry.restored:

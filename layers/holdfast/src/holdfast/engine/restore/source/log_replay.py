@@ -143,7 +143,7 @@ def stored_bases(services: Services, run: ChangeRun, search: SourceSearch) -> tu
     usable = [
         each
         for each in ranked
-        if each.is_usable and not (each.has("undone", "inexact") or (each.loss and each.loss.is_wipe))
+        if each.is_usable and not (each.has("undone", "inexact", "outvoted") or (each.loss and each.loss.is_wipe))
     ]
     backups = (
         ReplayBase(

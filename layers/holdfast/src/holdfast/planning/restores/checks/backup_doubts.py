@@ -25,6 +25,7 @@ _WARNINGS: dict[DoubtCode, tuple[str, str]] = {
     ),
     "inexact": (_PROVISIONAL, "Review the salvage's report, or choose another: holdfast backup list {}"),
     "uncommitted": (_PROVISIONAL, "If the other members ran on without it, choose another: holdfast backup list {}"),
+    "outvoted": (_PROVISIONAL, "It is probably corrupt. Choose another: holdfast backup list {}"),
     "future_dated": ("backup_future_dated", "Check whether a more recent backup exists: holdfast backup list {}"),
     "missing_bundle": ("backup_lacks_bundle", "If the nodes lost their files, choose another: holdfast backup list {}"),
     "unknown": (STANDING_UNKNOWN, "Rebuild the catalogue: holdfast backup index {}"),

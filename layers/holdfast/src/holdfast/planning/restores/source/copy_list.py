@@ -21,7 +21,7 @@ from holdfast.planning.restores.source.other_folders import chosen_folders, fold
 def is_own_history(standing: Standing) -> bool:
     """Return whether the cluster's data descends from a backup. Unlike `latest`, it may follow a recent fall."""
     is_wiped = standing.loss is not None and not standing.loss.is_fall
-    is_aside = is_wiped or standing.has("undone", "future_dated", "stale")
+    is_aside = is_wiped or standing.has("undone", "future_dated", "stale", "outvoted")
     return standing.is_usable and standing.entry.is_witness and not is_aside
 
 
