@@ -10,10 +10,12 @@ import pytest
 from holdfast import tls
 from holdfast.local.pki import issue_ca
 
-# CI's Python has no memfd_create, but Lambda's has. So does Debian's, which can run this standalone module.
+# CI's Python has no memfd_create, but Lambda's has. So does Debian's, which can run this module and `system`.
 PYTHONS = (sys.executable, "/usr/bin/python3")
 LOAD = """
-import json, os, runpy, ssl, sys
+import json, os, runpy, ssl, sys, types
+sys.modules["holdfast"] = package = types.ModuleType("holdfast")
+package.__path__ = [os.path.dirname(sys.argv[1])]
 certificate, key, memfd = json.load(sys.stdin)
 if not memfd:
     vars(os).pop("memfd_create", None)
