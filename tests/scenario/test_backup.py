@@ -81,7 +81,8 @@ def test_permanent_store_error_fails_the_run_and_leaves_nothing_unsealed(
     operation: Operation, error: Callable[[], HoldfastError]
 ) -> None:
     services = services_with()
-    services.store = FaultyBucket(services.bucket, [Fault(operation, error)])
+    times = 2 if operation == "list" else 1  # the first listing only helps to choose a member
+    services.store = FaultyBucket(services.bucket, [Fault(operation, error, times=times)])
     outcome = BackupMachine(services).execute(CLUSTER, START)
     assert outcome.status == "failed"
     assert outcome.error
