@@ -223,7 +223,11 @@ def test_continuous_backup_is_on_but_costs_nothing_until_a_scheduler_keeps_runni
     assert "not proved" not in user.shell("holdfast backup run prod-1 --wait 2>&1")
     clock.move(timedelta(hours=2))
     status = user.shell("! holdfast status")
-    assert ("scheduler has stopped" in status, "not proved" in status) == (True, False)
+    assert ("scheduler_stopped" in status, "holdfast scheduler" in status, "not proved" in status) == (
+        True,
+        True,
+        False,
+    )
 
 
 @pytest.mark.exhaustive
