@@ -38,7 +38,8 @@ def test_a_folder_with_a_store_updates_with_its_log_and_a_waiting_restore(scene:
     backups = old.verified_backups()
     run = old.json(f"restore run prod-1 --revision {point} --allow cluster_healthy --exact")["started"]["run_id"]
     (log_before,) = old.json("timeline prod-1 --limit 0")["ranges"]
-    objects = {key for key in scene.objects() if "/catalog/" not in key}  # an entry's name changes with its state
+    # An entry's name changes with its state, and each capture replaces the log's head.
+    objects = {key for key in scene.objects() if "/catalog/" not in key and "/recovery/heads/" not in key}
 
     new = FolderUser(old.folder, scene.cluster.nodes, old.data)
     assert new.json("status")["scheduler"]["last_run_at"] == old.json("status")["scheduler"]["last_run_at"]
