@@ -4,7 +4,6 @@ import json
 from collections.abc import Callable
 from datetime import timedelta
 
-from holdfast.engine.catalogue.recovery_files import keep_recovery_files
 from holdfast.engine.optional_services import allow_planning, restore_executions, take_over
 from holdfast.engine.restore.approvals.break_glass import break_glass_reason, needs_second_person
 from holdfast.engine.restore.approvals.console import proven_approval
@@ -158,6 +157,8 @@ def approve(
         alone=self_approval_reason,
     )
     if not dry_run:
+        from holdfast.engine.catalogue.recovery_files import keep_recovery_files  # the state Approval starts without it
+
         on_checks_passed()
         take_over(services, cluster_id)
         keep_recovery_files(services, cluster_id)  # the key that has signed the plan
