@@ -2,6 +2,7 @@
 
 import gc
 import os
+import signal
 from collections.abc import Iterator
 from pathlib import Path
 from tempfile import TemporaryDirectory
@@ -27,6 +28,9 @@ _CONFIG_HOME = TemporaryDirectory(prefix="holdfast-tests-", ignore_cleanup_error
 os.environ["XDG_CONFIG_HOME"] = _CONFIG_HOME.name
 # The test processes already use every core. With one thread, Go programs such as etcdctl start in half the CPU time.
 os.environ["GOMAXPROCS"] = "1"
+# A shell's background job ignores Ctrl-C, and so would the programs that the tests interrupt.
+if signal.getsignal(signal.SIGINT) == signal.SIG_IGN:
+    signal.signal(signal.SIGINT, signal.default_int_handler)
 # No test downloads etcd. The default, 3.5.1, is the harder case: it cannot bump revisions, and backups warn about it.
 os.environ[ENV_VAR] = str(etcd_binary("etcd").parent)
 # Disable Hypothesis deadlines, which fail on a busy machine. Each test already has a timeout.
