@@ -25,7 +25,7 @@ _VARIABLES = ""
 _NEW_CODE = "Run the command again, and enter a code that you have not used yet."
 _NO_TERMINAL = "Run the command on a terminal, or export the role's keys first: aws configure export-credentials"
 _ROLE_ARGUMENTS = {"role_session_name": "RoleSessionName", "external_id": "ExternalId"}
-# botocore passes these on unchanged if a `credential_process` is missing, or prints something else than credentials.
+# botocore does not wrap these errors when a `credential_process` is missing or prints invalid output.
 _PROCESS_ERRORS = (OSError, ValueError, KeyError, AttributeError, RuntimeError)
 
 
