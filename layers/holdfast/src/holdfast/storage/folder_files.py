@@ -10,7 +10,7 @@ import errno
 import fcntl
 import os
 import tempfile
-from collections.abc import Iterator
+from collections.abc import Callable, Iterator
 from contextlib import contextmanager, suppress
 from dataclasses import dataclass
 from pathlib import Path
@@ -146,10 +146,10 @@ def recorded_checksum(file: IO[bytes]) -> str:
     return get_attribute(file.fileno(), _CHECKSUM_ATTRIBUTE).decode("ascii", "replace")
 
 
-def sync_folder(folder: Path) -> None:
+def sync_folder(folder: Path, sync: Callable[[int], None] = sync_file) -> None:
     descriptor = os.open(folder, os.O_RDONLY | os.O_DIRECTORY)
     try:
-        sync_file(descriptor)
+        sync(descriptor)
     finally:
         os.close(descriptor)
 

@@ -16,7 +16,7 @@ from holdfast.models.folder_copy import CopyAddress
 from holdfast.models.storage import StoreAddress, StoreKeys
 from holdfast.standalone.copy.mounts import call_on_mount, sync_if_supported
 from holdfast.storage.base import Upload
-from holdfast.storage.folder_files import FolderFiles
+from holdfast.storage.folder_files import FolderFiles, sync_folder
 
 if TYPE_CHECKING:
     from holdfast.aws import AwsSession
@@ -298,7 +298,7 @@ class _Directory:
                 folder.mkdir(mode=0o700, exist_ok=True)
             staged.replace(path)
             for changed in (path, *missing):
-                _sync_folder(changed.parent)
+                sync_folder(changed.parent, sync_if_supported)
 
     def remove(self, keys: Iterable[str]) -> None:
         for key in keys:
@@ -335,11 +335,3 @@ class _Directory:
                 return action()
 
         return call_on_mount(self._root, translated)
-
-
-def _sync_folder(folder: Path) -> None:
-    descriptor = os.open(folder, os.O_RDONLY | os.O_DIRECTORY)
-    try:
-        sync_if_supported(descriptor)
-    finally:
-        os.close(descriptor)
