@@ -7,8 +7,10 @@ from contextlib import suppress
 from holdfast.distributions import planner_of
 from holdfast.engine.nodes.member_hashes import query_endpoints
 from holdfast.engine.nodes.observe import etcd_of, observe_cluster
+from holdfast.engine.nodes.without_store import is_store_error, with_empty_store, with_store_error
 from holdfast.engine.remote_diagnosis import diagnose_in_stack
 from holdfast.engine.restore.accepted_advice import diagnose_hosts, with_outage
+from holdfast.engine.restore.inspection.outage import inspect_hosts
 from holdfast.engine.services import Services
 from holdfast.engine.short_ids import resolve_cluster_id
 from holdfast.errors import HoldfastError
@@ -26,9 +28,9 @@ _SAME_IN_STACK = ("cluster_unknown", "id_ambiguous", "objects_only")
 
 
 def inspect_here_or_in_stack(services: Services, cluster: str, *, wait: Callable[[Pending], None]) -> MemberReport:
-    """Inspect with the caller's own access. If that reaches no node, have the stack do it."""
+    """Inspect with the caller's own access. If that reaches no node or no store, have the stack do it."""
     try:
-        report = inspect_registered(services, cluster, wait=wait)
+        report = _inspect(services, _spec_of(services, cluster), _new_look_id(), wait)
     except HoldfastError as error:
         if error.code in _SAME_IN_STACK:
             raise
@@ -37,6 +39,8 @@ def inspect_here_or_in_stack(services: Services, cluster: str, *, wait: Callable
         except HoldfastError as in_stack:
             if not in_stack.code.startswith("functions_"):
                 raise
+            if is_store_error(error):
+                return _inspect_without_store(services, _spec_of(services, cluster), _new_look_id(), wait, error)
             advice = f"With OperatorPolicy, the stack checks the cluster instead, but: {in_stack.message}"
             error.hint = f"{error.hint}\n{advice}".strip()
             raise error from in_stack
@@ -49,18 +53,46 @@ def inspect_here_or_in_stack(services: Services, cluster: str, *, wait: Callable
 
 def inspect_registered(services: Services, cluster: str, *, wait: Callable[[Pending], None]) -> MemberReport:
     """Like `inspect_members`, for a cluster's id or its beginning."""
-    spec = services.clusters.get(resolve_cluster_id(services, cluster))
-    return inspect_members(services, spec, f"members-{secrets.token_hex(6)}", wait=wait)
+    return inspect_members(services, _spec_of(services, cluster), _new_look_id(), wait=wait)
+
+
+def _spec_of(services: Services, cluster: str) -> ClusterSpec:
+    return services.clusters.get(resolve_cluster_id(services, cluster))
+
+
+def _new_look_id() -> str:
+    return f"members-{secrets.token_hex(6)}"
 
 
 def inspect_members(
     services: Services, spec: ClusterSpec, look_id: str, *, wait: Callable[[Pending], None]
 ) -> MemberReport:
     """Query the members without a lease, calling `wait` between polls. Raises an error if none is reachable."""
+    try:
+        return _inspect(services, spec, look_id, wait)
+    except HoldfastError as error:
+        if not is_store_error(error):
+            raise
+        return _inspect_without_store(services, spec, look_id, wait, error)
+
+
+def _inspect_without_store(
+    services: Services, spec: ClusterSpec, look_id: str, wait: Callable[[Pending], None], error: HoldfastError
+) -> MemberReport:
+    report = _inspect(with_empty_store(services), spec, look_id, wait, has_store=False)
+    return with_store_error(report, error)
+
+
+def _inspect(
+    services: Services, spec: ClusterSpec, look_id: str, wait: Callable[[Pending], None], *, has_store: bool = True
+) -> MemberReport:
     if spec.objects_only:
         raise objects_only_error(f"Holdfast knows no members of {spec.id}, because it reaches only", spec.id)
     if spec.transport.can_restore:
-        observed, files = diagnose_hosts(services, spec, look_id, wait)
+        if has_store:
+            observed, files = diagnose_hosts(services, spec, look_id, wait)
+        else:
+            observed, files = inspect_hosts(services, spec, look_id, wait, skips_tool=True, is_registered=False)
         spec = spec.with_instances(observed.answers.surveyed.machines if observed.answers else {})
         return member_report(planner_of(spec.driver), spec, observed, services.clock(), files)
     observed = with_outage(services, spec, _observe_directly(services, spec, look_id, wait))

@@ -184,7 +184,7 @@ def fetch_files(nodes: Sequence[FileFacts], spec: ClusterSpec, buckets: Buckets)
         return Repair(advice, on_nodes(nodes, _copy_manifests))
     files = nodes[0].files
     if files is None or not all(files.bundle_of(node.name) for node in nodes):
-        return Repair("No backup has these files. Copy them from another node, or create them again.")
+        return Repair("Found no backup with these files. Copy them from another node, or create them again.")
     if not any(map(_recoverable_files, nodes)):
         return Repair("The backup did not need these files. Correct the setting that names them, or create them.")
     first = first_in_turn(nodes) if any(map(_release_deleted_mounts, nodes)) else None
