@@ -2,6 +2,7 @@
 
 import shlex
 import shutil
+import subprocess
 from collections.abc import Iterator
 from contextlib import closing
 from pathlib import Path
@@ -131,6 +132,8 @@ def test_jump_host_from_the_ssh_config_is_written_to_the_file_and_accepts_the_ne
     assert transport.jump is not None
     assert (transport.jump.user, transport.jump.host_keys) == ("core", jump.fingerprints)
     assert remote_user_ids(secrets, transport) == ["0", "0"]
+    printed = (*transport.login_command("n2"), "hostname")
+    assert subprocess.run(printed, capture_output=True, text=True, check=True).stdout == "n2\n"
 
 
 def test_etcd_transport_stores_a_certificate_and_lists_every_member(

@@ -280,7 +280,7 @@ class SshJump(SshHost):
 
 class SshNode(SshHost):
     name: NodeName
-    # With `own_ssh`: the destination as the user's SSH configuration knows it.
+    # The destination as the user's SSH configuration knows it.
     alias: SshAlias = Field(default="", exclude_if=lambda value: not value)
 
 
@@ -309,7 +309,8 @@ class SshTransport(_Transport):
 
     `nodes` are all hosts that run etcd or a control plane; the driver finds out what runs on each. `credentials` is a
     secret with {"private_key": PEM, "passphrase": optional}. `workers` are contacted only to give them a new address of
-    the API. With `own_ssh`, a data folder runs the user's `ssh` instead, and needs no credentials or host keys.
+    the API. With `own_ssh`, a data folder runs the user's `ssh` instead, and needs no credentials or host keys. Without
+    it, `ssh_config`, `identity` and a node's `alias` are used only in the commands that Holdfast prints.
     """
 
     kind: Literal["ssh"]
@@ -331,9 +332,6 @@ class SshTransport(_Transport):
 
     @model_validator(mode="after")
     def _check_own_ssh(self) -> Self:
-        has_settings = self.ssh_config or self.identity or any(each.alias for each in (*self.nodes, *self.workers))
-        if has_settings and not self.own_ssh:
-            raise ValueError("ssh_config, identity and a node's alias need `own_ssh: true`")
         if self.own_ssh and self.jump:
             raise ValueError("with own_ssh, the jump host belongs in your SSH configuration, as ProxyJump")
         return self
@@ -390,14 +388,12 @@ class SshTransport(_Transport):
 
     def login_command(self, node: str) -> tuple[str, ...]:
         sudo = () if self.user == "root" else ("sudo",)
-        if self.own_ssh:
-            return ("ssh", *self.own_ssh_arguments(node), *sudo)
         host, jump = next(each for each in (*self.nodes, *self.workers) if each.name == node), self.jump
-        words = ["ssh", *(("-p", str(host.port)) if host.port != _SSH_PORT else ())]
-        if jump:
+        words = ["ssh"]
+        if jump and not host.alias:
             address = f"[{jump.host}]" if ":" in jump.host else jump.host
             words += ("-J", f"{jump.user or self.user}@{address}:{jump.port}")
-        return (*words, f"{self.user}@{host.host}", *sudo)
+        return (*words, *self.own_ssh_arguments(node), *sudo)
 
     @property
     def ssh_secrets(self) -> tuple[str, ...]:

@@ -343,7 +343,7 @@ class _SshSetup:
         runs_here = bool(session_of(self.context).options.data)
         try:
             jump = _jump_host(self.context, self.surveyed, self.ssh_config)
-            spec = self.spec_with(_ssh_transport(self.surveyed, jump, secret))
+            spec = self.spec_with(_ssh_transport(self.surveyed, jump, secret, self._paths()))
             hosts = ", ".join([each.name for each in self.surveyed] + ([jump.name] if jump else []))
             if self.is_dry_run:
                 return spec, f"would authorize a new SSH key on {hosts}, and store it as the secret {secret}"
@@ -362,16 +362,18 @@ class _SshSetup:
         from holdfast.wiring.ssh_access import try_own_ssh
 
         user = _common_value("user", {each.name: each.address.user for each in self.surveyed})
-        files = {"ssh_config": self.ssh_config, "identity": self.identity}
-        paths = {name: str(path.expanduser().absolute()) for name, path in files.items() if path}
         nodes = [_own_ssh_node(each, self.surveyed) for each in self.surveyed]
-        spec = self.spec_with({"kind": "ssh", "user": user, "own_ssh": True, **paths, "nodes": nodes})
+        spec = self.spec_with({"kind": "ssh", "user": user, "own_ssh": True, **self._paths(), "nodes": nodes})
         with spinner("trying your ssh without prompts"):
             warning = try_own_ssh(cast("SshTransport", spec.transport))
         if warning:
             print_note(warning)
         because = f", because {reason}" if reason else ""
         return spec, f"Holdfast will log in with your own ssh{because}; it installs nothing on the nodes"
+
+    def _paths(self) -> dict[str, str]:
+        files = {"ssh_config": self.ssh_config, "identity": self.identity}
+        return {name: str(path.expanduser().absolute()) for name, path in files.items() if path}
 
 
 def _own_ssh_node(surveyed: _SurveyedHost, all_hosts: Sequence[_SurveyedHost]) -> dict[str, object]:
@@ -409,6 +411,8 @@ def _update_nodes(
     def entry(each: _SurveyedHost) -> dict[str, object]:
         address = each.address.host, each.address.port
         fields = ssh_node(each.host, each.survey, *address) if key else _own_ssh_node(each, surveyed)
+        if transport.ssh_config and "-F" in options:
+            fields["alias"] = each.name
         return {**fields, **kept_names.get(address, {})}
 
     def authorize(each: _SurveyedHost) -> None:
@@ -632,12 +636,16 @@ def _common_value(setting: str, by_host: dict[str, str]) -> str:
     return next(iter(by_host.values()))
 
 
-def _ssh_transport(surveyed: Sequence[_SurveyedHost], jump: _JumpHost | None, secret: str) -> dict[str, object]:
+def _ssh_transport(
+    surveyed: Sequence[_SurveyedHost], jump: _JumpHost | None, secret: str, paths: dict[str, str]
+) -> dict[str, object]:
     from holdfast.engine.registry.new_cluster import ssh_node
 
     user = _common_value("user", {each.name: each.address.user for each in surveyed})
     nodes = [ssh_node(each.host, each.survey, each.address.host, each.address.port) for each in surveyed]
-    fields: dict[str, object] = {"kind": "ssh", "user": user, "credentials": secret, "nodes": nodes}
+    if "ssh_config" in paths:  # its settings apply to the name that the user typed, not to the address
+        nodes = [{**node, "alias": each.name} for node, each in zip(nodes, surveyed, strict=True)]
+    fields: dict[str, object] = {"kind": "ssh", "user": user, **paths, "credentials": secret, "nodes": nodes}
     if jump:
         address, keys = jump.address, list(jump.host.host_keys)
         fields["jump"] = {"host": address.host, "port": address.port, "user": address.user, "host_keys": keys}

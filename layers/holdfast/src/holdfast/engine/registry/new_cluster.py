@@ -229,5 +229,5 @@ def _unreadable(ssh_target: str) -> HoldfastError:
     return PermanentError(
         "node_output_unreadable",
         f"{ssh_target}: the host did not run the script",
-        hint=f"Check that the login shell is a POSIX shell, and that this works: ssh {ssh_target} true",
+        hint="Give the user a POSIX login shell, and remove any forced command from its key and from sshd_config.",
     )
