@@ -9,6 +9,7 @@ from tempfile import TemporaryDirectory
 from typing import Any
 
 import pytest
+from botocore.auth import AUTH_TYPE_MAPS, S3SigV4QueryAuth
 from hypothesis import settings
 from xdist.scheduler import LoadScopeScheduling
 
@@ -215,3 +216,9 @@ def direct(s3_url: str) -> Any:
 @pytest.fixture
 def bucket(direct: Any) -> str:
     return new_bucket(direct)
+
+
+@pytest.fixture
+def lenient_signer(monkeypatch: pytest.MonkeyPatch) -> None:
+    """Presign with botocore's own signer, as the functions do. That of awscrt refuses a URL that has expired."""
+    monkeypatch.setitem(AUTH_TYPE_MAPS, "s3v4-query", S3SigV4QueryAuth)

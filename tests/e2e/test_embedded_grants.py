@@ -104,6 +104,7 @@ def test_part_corrupted_in_transit_is_refused(store: PresignedStore, tmp_path: P
     assert store.grants.sent_parts(KEY, upload_id) == ()
 
 
+@pytest.mark.usefixtures("lenient_signer")
 def test_expired_and_altered_urls_are_refused(store: PresignedStore, tmp_path: Path) -> None:
     assert curl(store.grants.put_url(KEY, expires_s=-1), b"late", tmp_path) == "403"
     altered_url = SecretStr(

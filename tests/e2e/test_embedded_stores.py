@@ -42,6 +42,7 @@ def test_versioning_and_object_lock_come_from_the_template(probe: Probe) -> None
     assert lock["ObjectLockEnabled"] == "Enabled"
 
 
+@pytest.mark.usefixtures("lenient_signer")
 def test_an_expired_presigned_url_is_refused(probe: Probe) -> None:
     s3, location = probe.client("s3"), {"Bucket": probe.info.outputs["Bucket"], "Key": "presigned"}
     s3.put_object(**location, Body=b"1")

@@ -69,6 +69,7 @@ def test_aborted_upload_is_reported_as_gone(tmp_path: Path, etcd: RealEtcd, clie
     assert program.run().code == "upload_gone"
 
 
+@pytest.mark.usefixtures("lenient_signer")
 def test_expired_url_is_reported(node: SnapshotNode, client: Any) -> None:
     upload = PendingUpload(client, new_bucket(client))
     upload.lines = expired_urls(client, upload)
@@ -81,6 +82,7 @@ def expired_urls(client: Any, upload: PendingUpload) -> list[str]:
     return [client.generate_presigned_url("upload_part", Params=parameters, ExpiresIn=-60)]
 
 
+@pytest.mark.usefixtures("lenient_signer")
 def test_urls_that_expire_during_the_snapshot_are_replaced_from_the_current_list(
     node: SnapshotNode, client: Any, s3_url: str, tmp_path: Path
 ) -> None:
