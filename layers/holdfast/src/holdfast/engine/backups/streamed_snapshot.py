@@ -33,7 +33,7 @@ def try_streaming(
     shortages = {member: driver.why_unusable(survey_of(plan, member.node), plan.expected_bytes) for member in members}
     with_room = [member for member in members if not shortages[member]]
     failures: list[StreamError] = []
-    unreachable: list[MemberChoice] = []
+    unreachable: dict[MemberChoice, TransientError] = {}
     for member in members:
         _LOG.debug("streaming the snapshot from %s: a data folder is connected to it over SSH", member.node)
         try:
@@ -45,7 +45,7 @@ def try_streaming(
             _LOG.debug("the snapshot was not streamed: %s", error)
             failures.append(error)
             if isinstance(error.__cause__, TransientError):
-                unreachable.append(member)
+                unreachable[member] = error.__cause__
         else:
             return _on_member(state, plan, member).model_copy(update={"snapshot": snapshot})
     reason = str(failures[0])
@@ -53,9 +53,8 @@ def try_streaming(
         member, *standbys = sorted(with_room, key=unreachable.__contains__)
         _LOG.debug("saving the snapshot on the disk of %s instead, which has room for it", member.node)
         return _on_member(state, plan, member).model_copy(update={"standbys": tuple(standbys), "not_streamed": reason})
-    for failure in failures:
-        if isinstance(failure.__cause__, TransientError):
-            raise failure.__cause__
+    if unreachable:
+        raise next(iter(unreachable.values()))
     refusal = no_way_left(reason, shortages[plan.member])
     raise RefusedError(refusal.code, refusal.text, hint=refusal.hint)
 

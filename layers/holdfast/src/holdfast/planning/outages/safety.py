@@ -5,11 +5,12 @@ A cure is withheld if it would
 - change anything although its cause is not proved,
 - delete a Node whose machine is running,
 - assign an address that another node has,
-- end every instance of a program that works on several nodes,
 - stop or remove a member of the majority that works or may work,
 - replace a member while those that stay have different data,
 - restore beside a sound quorum, or beside members that may have one, or
 - discard a member's data without saving it.
+
+A cure that would end every instance of a program that works on several nodes is narrowed to one node.
 
 A repair of a node rules out a restore only if etcd has a quorum, or a database was read and found sound.
 """
