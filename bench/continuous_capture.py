@@ -67,13 +67,16 @@ def _services_on(etcd: LocalEtcd, every: str) -> MemoryServices:
 
 
 def measure_poll(etcd: LocalEtcd, revisions: int) -> Figures:
-    """Write a minute's revisions, then capture them as the scheduled function does."""
+    """Write a minute's revisions, then capture them as the scheduled function does in a warm environment."""
     services, counts = _services_on(etcd, "1m"), Counter[str]()
+    captures, counted = ScheduledCaptures(), cast("Any", _Counting(services, counts))
+    captures.run(counted, CaptureEvent(cluster=CLUSTER, scheduled_time=datetime.now(UTC)))
+    counts.clear()
     last = replay(etcd, list(islice(busy_events(1), revisions)))
     time.sleep(2)  # until etcd has committed the writes
     event = CaptureEvent(cluster=CLUSTER, scheduled_time=datetime.now(UTC))
     etcd_before, own_before = etcd_cpu_seconds(etcd), time.process_time()
-    state = ScheduledCaptures().run(cast("Any", _Counting(services, counts)), event)
+    state = captures.run(counted, event)
     etcd_s, own_s = etcd_cpu_seconds(etcd) - etcd_before, time.process_time() - own_before
     if state is None or state.revision != last:
         raise BenchError(f"the capture did not reach revision {last}")

@@ -58,7 +58,9 @@ BACKUP = "20261120T120000Z-r-1a2b3c"
 @pytest.fixture(scope="module")
 def chat(product: Product) -> Iterator[RequestBuilder]:
     # The cluster's credentials do not exist, so its backups fail in the first state.
-    product.services.clusters.put(nodes_spec(CLUSTER, schedule=None), replace=False)
+    nodes = [{"name": "n1", "host": "n1.example"}]  # `doctor`, in a later test, refuses a private address
+    transport = {"kind": "ssh", "user": "core", "credentials": f"holdfast/{CLUSTER}/ssh", "nodes": nodes}
+    product.services.clusters.put(nodes_spec(CLUSTER, schedule=None, transport=transport), replace=False)
     text = json.dumps({"signing_secret": SIGNING_SECRET})
     product.client("secretsmanager").create_secret(
         Name="holdfast-chat/slack", SecretString=text, KmsKeyId=product.info.outputs["SecretsKeyArn"]

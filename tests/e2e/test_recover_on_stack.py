@@ -239,8 +239,10 @@ def test_the_region_is_lost(restores: Restores, operator: Operator) -> None:
     elsewhere = session_of(site.info).client("s3", endpoint_url=site.info.endpoint, region_name="eu-north-1")
     source = lose_stack(restores, operator, elsewhere)
     site.client("secretsmanager").delete_secret(SecretId=SECRET, ForceDeleteWithoutRecovery=True)
-    assert f"store these secrets: {SECRET}" in operator.follow("The region or the account is lost")
-    store_secret(site.info)
+    shown = operator.follow("The region or the account is lost")
+    store_secret(site.info)  # before any assertion, because the later tests need it
+    assert SECRET in shown
+    assert re.search(rf"holdfast cluster init {CLUSTER} .*--update", shown), "no command replaces the lost key"
     assert_recovered(restores, operator)
     restore_afterwards(restores, operator)
     assert {bucket: contents(s3, bucket) for bucket in source} == source

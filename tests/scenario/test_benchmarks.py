@@ -92,7 +92,8 @@ def test_listing_and_freshness_are_measured_and_counted(s3_url: str, tmp_path: P
         many = catalogue.measure_many_clusters(target, 3, 2, QUIET)
     assert one["list_calls"] == {"ListObjectsV2": 3}  # the catalogue, the drills and the newest backup's objects
     assert one["retention_sees"] == 120
-    assert 4 <= float(str(many["freshness_calls_per_cluster"])) <= 5
+    # The catalogue, the backups' folders, the newest backup, all drills, and one or two prefixes of recent drills.
+    assert many["freshness_calls_per_cluster"] in (5, 6)
 
 
 def test_a_salvage_is_measured_with_ten_times_the_keys() -> None:
