@@ -37,6 +37,8 @@ class Release:
     def _python(self, code: str, *arguments: str, stdin: str | None = None) -> Any:
         paths = (self.folder / "layers/holdfast/src", PROJECT / "tests")
         environment = os.environ | {"PYTHONPATH": os.pathsep.join(map(str, paths))}
+        # Releases up to 0.10.0 build their layers with the first Python on PATH.
+        environment["PATH"] = os.pathsep.join((str(Path(sys.executable).parent), *os.get_exec_path()))
         command = [sys.executable, "-c", code, *arguments]
         result = subprocess.run(
             command, input=stdin, capture_output=True, text=True, cwd=self.folder, env=environment, check=False

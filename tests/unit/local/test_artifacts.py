@@ -1,6 +1,7 @@
 """Archives and built layers: the same sources give the same bytes, and a failed build leaves nothing."""
 
 import os
+import sys
 import zipfile
 from pathlib import Path
 
@@ -68,6 +69,22 @@ def test_a_layer_is_built_by_its_makefile_once(tmp_path: Path) -> None:
 
     assert first == second
     assert lines == ["building Layer"]
+
+
+def test_a_layer_is_built_although_pyenv_has_a_dead_shim_on_the_path(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    version = "{}.{}".format(*sys.version_info)
+    shim = tmp_path / f"python{version}"
+    shim.write_text("#!/bin/sh\necho 'pyenv: command not found' >&2\nexit 127\n")
+    shim.chmod(0o755)
+    monkeypatch.setenv("PATH", f"{tmp_path}:/usr/bin:/bin")
+    monkeypatch.delenv("VIRTUAL_ENV", raising=False)
+    source = layer(tmp_path / "layer", f'$(UV) run --no-project --python {version} python -V >"$(ARTIFACTS_DIR)/used"')
+
+    packed = archive(source, tmp_path / "builds", ignore)
+
+    assert version in zipfile.ZipFile(packed.path).read("used").decode()
 
 
 def test_symlinks_are_followed(tmp_path: Path) -> None:

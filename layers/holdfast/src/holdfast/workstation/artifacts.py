@@ -7,6 +7,7 @@ sources keep their SHA-256 and hit the LocalStack plugin's code cache.
 import hashlib
 import os
 import shutil
+import sys
 import tempfile
 import time
 import zipfile
@@ -98,7 +99,9 @@ def _build(source: Source, output: Path, progress: Callable[[str], None]) -> Pat
     command = ["make", "--silent", "-C", str(source.folder), source.target, f"ARTIFACTS_DIR={output}", f"UV={uv()}"]
     if shutil.which("make") is None:
         raise PermanentError("make_missing", "layers are built with make, which is not on PATH", hint="install make")
-    run(command, code="build_failed", action=f"building {source.logical_id}", hint=MIRROR_HINT)
+    # uv gives up at the first Python on PATH that fails, such as pyenv's shim for a version that is not selected.
+    path = os.pathsep.join((str(Path(sys.executable).parent), *os.get_exec_path()))
+    run(command, code="build_failed", action=f"building {source.logical_id}", hint=MIRROR_HINT, env={"PATH": path})
     return output
 
 
