@@ -115,6 +115,7 @@ def advice_for(scene: Any) -> Diagnosis:
         if verdict.cure not in ("none", "repair"):
             return verdict
         assert time.monotonic() < end, "\n".join((verdict.summary, *verdict.evidence, verdict.advice))
+        time.sleep(2)  # a diagnosis keeps the cores busy
 
 
 def follow(scene: Any, verdict: Diagnosis) -> Outcome:

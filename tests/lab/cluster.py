@@ -17,6 +17,7 @@ from typing import Any
 from builders.node import why_no_nodes
 from holdfast.errors import HoldfastError
 from holdfast.local.machines.waiting import wait_for
+from lab.image_store import install_store, save_store
 from lab.images import write_image
 from lab.network import Namespace, Relay, Switch
 from lab.node import HOST_CGROUPS, PAUSE, REGISTRY, SOCKET, KubernetesNode
@@ -84,16 +85,19 @@ class Site:
     @HOST_CGROUPS.skip_unless_it_starts()
     def machines(self, *names: str) -> tuple[KubernetesNode, ...]:
         """Boot blank machines. The number at the end of a name decides the address, and w1, w2, ... are workers."""
-        nodes = tuple(map(self._launch, names))
+        saved = _saved_store() if _saved_store().exists() else None
+        nodes = tuple(self._launch(name, None if _WORKER.fullmatch(name) else saved) for name in names)
         for node in nodes:
             node.wait_until_up()
             wait_for(partial(_containerd_is_up, node), f"containerd on {node.name}", _TIMEOUT_S)
-            for archive in _images():
-                if not _WORKER.fullmatch(node.name) or archive.name.startswith(("pause", "shell")):
-                    node.load(archive)
+            if _WORKER.fullmatch(node.name):
+                _load(node, [each for each in _images() if each.name.startswith(("pause", "shell"))])
+            elif saved is None:
+                _load(node, _images())
+                save_store(node, _saved_store())
         return nodes
 
-    def _launch(self, name: str) -> KubernetesNode:
+    def _launch(self, name: str, store: Path | None = None) -> KubernetesNode:
         number = int(re.findall(r"\d+", name)[-1])
         if number not in self._networks:
             network = self._networks[number] = self._switch.add_port(number)
@@ -104,6 +108,8 @@ class Site:
         node = KubernetesNode(self._folder, name, self._networks[number], programs)
         self._stack.callback(node.stop)
         self._set_link(node, "up")
+        if store:
+            install_store(store, node)
         self.before_boot(node)
         node.launch()
         self._servers.append((node.ip, API_PORT))
@@ -215,6 +221,17 @@ def _narrow_kubelet_client(cluster: KubernetesCluster) -> None:
         -CA ca.crt -CAkey ca.key -days 365 -addext extendedKeyUsage=clientAuth -out new.crt && mv new.crt {name}.crt"""
     for node in cluster.nodes:
         node.run("sh", "-c", script)
+
+
+def _load(node: KubernetesNode, archives: Sequence[Path]) -> None:
+    for archive in archives:
+        node.load(archive)
+
+
+def _saved_store() -> Path:
+    """The name changes with the images and with containerd."""
+    newest = max(each.stat().st_mtime_ns for each in (*_images(), RUNTIME / "containerd"))
+    return KUBERNETES / f"images/store-{newest}"
 
 
 def _containerd_is_up(node: KubernetesNode) -> bool:

@@ -12,6 +12,8 @@ from pathlib import Path
 
 _ARCHITECTURES = {"x86_64": "amd64", "aarch64": "arm64"}
 _FOLDERS = ("etc", "tmp", "var")
+# Go programs that collect garbage less often start in less CPU time.
+_ENVIRONMENT = ("PATH=/usr/local/bin:/usr/bin:/bin:/usr/sbin", "GOGC=300")
 _USERS = "root:x:0:0:root:/root:/sbin/nologin\n"
 
 
@@ -32,7 +34,7 @@ def write_image(archive: Path, name: str, programs: Mapping[str, Path], command:
     config = {
         "architecture": _ARCHITECTURES[platform.machine()],
         "os": "linux",
-        "config": {"Env": ["PATH=/usr/local/bin:/usr/bin:/bin:/usr/sbin"], "Cmd": command or None},
+        "config": {"Env": _ENVIRONMENT, "Cmd": command or None},
         "rootfs": {"type": "layers", "diff_ids": [f"sha256:{digest}"]},
     }
     text = json.dumps(config).encode()

@@ -37,6 +37,7 @@ for each in vm/overcommit_memory=1 vm/panic_on_oom=0 kernel/panic=10 kernel/pani
 		{{ echo "${{each#*=}}" >"$sysctl_file" && mount --bind "$sysctl_file" "/proc/sys/${{each%=*}}"; }}
 done
 [ ! -f /var/lib/kubelet/kubeadm-flags.env ] || . /var/lib/kubelet/kubeadm-flags.env
+export GOGC=300
 # shellcheck disable=SC2086 # flags
 exec kubelet --kubeconfig=/etc/kubernetes/kubelet.conf --bootstrap-kubeconfig=/etc/kubernetes/bootstrap-kubelet.conf \\
 	--config=/var/lib/kubelet/config.yaml --cgroup-root=/{group} $KUBELET_KUBEADM_ARGS

@@ -67,6 +67,7 @@ class Outage:
             if words in verdict.summary:
                 return verdict
             assert time.monotonic() < end, verdict
+            time.sleep(3)  # a diagnosis keeps the cores busy
 
     def follow(self, verdict: Diagnosis) -> str:
         """Run the printed commands, which must be few. Return what they print."""

@@ -37,6 +37,7 @@ def verdict(scene: Any, cause: str) -> Diagnosis:
         if found.cause == cause:
             return found
         assert time.monotonic() < end, "\n".join((found.summary, *found.evidence))
+        time.sleep(2)  # a diagnosis keeps the cores busy
 
 
 def assert_cured(scene: Any, cause: str) -> None:

@@ -43,6 +43,7 @@ class Operator:
             if re.search(pattern, verdict.summary):
                 return verdict
             assert time.monotonic() < end, verdict
+            time.sleep(3)  # a diagnosis keeps the cores busy
 
     def follow(self, verdict: Diagnosis, has_stack: bool) -> None:
         if has_stack:
