@@ -1,11 +1,12 @@
 """Diagnose a registered cluster from its nodes alone, because its store cannot be read."""
 
+from collections.abc import Iterator
 from typing import Any, cast
 
 from holdfast.engine.services import Services
-from holdfast.errors import HoldfastError
+from holdfast.errors import HoldfastError, PermanentError
 from holdfast.models.members import MemberReport
-from holdfast.storage.memory import MemoryBucket
+from holdfast.storage.base import ObjectInfo
 
 
 def is_store_error(error: HoldfastError) -> bool:
@@ -32,10 +33,25 @@ def with_store_error(report: MemberReport, error: HoldfastError) -> MemberReport
     return report.model_copy(update={"verdict": verdict})
 
 
+class _EmptyReader:
+    """An `ObjectReader`. The in-memory bucket is not part of the functions' layer."""
+
+    def list(self, _prefix: str) -> Iterator[ObjectInfo]:
+        return iter(())
+
+    def folders(self, _prefix: str) -> Iterator[str]:
+        return iter(())
+
+    def read(self, key: str, **_range: int | None) -> bytes:
+        raise PermanentError("object_not_found", f"{key} does not exist")
+
+    head = read
+
+
 class _Services:
     def __init__(self, services: Services) -> None:
         self._services = services
-        self.reader = MemoryBucket()
+        self.reader = _EmptyReader()
 
     def __getattr__(self, name: str) -> Any:
         return getattr(self._services, name)
