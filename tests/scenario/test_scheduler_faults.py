@@ -19,7 +19,7 @@ import pytest
 from builders.alert_rules import firing, needs_promtool
 from builders.capabilities import small_disk
 from builders.folder_user import FolderUser
-from builders.kubeadm_node import kubeadm_cluster
+from builders.kubeadm_node import KubeadmCluster, kubeadm_cluster
 from builders.minio import minio_site, why_no_minio
 from builders.s3_server import new_bucket
 from builders.shifted_clock import ShiftedClock
@@ -130,10 +130,16 @@ def programs(tmp_path_factory: pytest.TempPathFactory) -> Path:
 
 
 @pytest.fixture(scope="module")
-def site(tmp_path_factory: pytest.TempPathFactory, programs: Path) -> Iterator[Site]:
+def cluster(tmp_path_factory: pytest.TempPathFactory) -> Iterator[KubeadmCluster]:
+    with kubeadm_cluster(tmp_path_factory.mktemp("nodes"), members=1, api=True) as started:
+        yield started
+
+
+@pytest.fixture(scope="module")
+def site(tmp_path_factory: pytest.TempPathFactory, programs: Path, cluster: KubeadmCluster) -> Iterator[Site]:
     """One folder lives through all the faults."""
     folder = tmp_path_factory.mktemp("site")
-    with kubeadm_cluster(folder / "nodes", members=1, api=True) as cluster, ExitStack() as cleanup:
+    with ExitStack() as cleanup:
         site = Site(folder, cluster.nodes[0], programs, cleanup)
         site.clock.move(-timedelta(hours=6))  # a backup that is dated long after its files is not fresh
         site.start()
@@ -243,14 +249,18 @@ def test_an_updated_scheduler_finishes_its_backup_and_restarts_itself(site: Site
 
 
 @pytest.mark.parametrize(("days", "alert"), [(200, "HoldfastClockWrong"), (-200, "HoldfastMetricsStopped")])
-def test_a_wrong_clock_fires_a_rule_and_backups_continue_once_it_is_right(site: Site, days: int, alert: str) -> None:
+def test_a_wrong_clock_fires_a_rule_and_backups_continue_once_it_is_right(
+    site: Site, cluster: KubeadmCluster, days: int, alert: str
+) -> None:
     with wrong_clock(site, timedelta(days=days)):
         if days > 0:
             site.wait_for_backup()
         assert alert in site.status()[1]
+        # Only a higher revision shows that the next backup is the later one. A real cluster writes every second.
+        cluster.writer().put(b"/later", b"")
     site.wait_until_healthy()
-    (cluster,) = site.user.json("status")["clusters"]
-    assert abs(parse_backup_id(cluster["backup_id"])[0] - site.clock.now()) < 2 * ROUND
+    (status,) = site.user.json("status")["clusters"]
+    assert abs(parse_backup_id(status["backup_id"])[0] - site.clock.now()) < 2 * ROUND
 
 
 def test_a_broken_webhook_fails_status_and_fires_a_rule_until_it_works(new_site: Site) -> None:
