@@ -36,6 +36,14 @@ for each in vm/overcommit_memory=1 vm/panic_on_oom=0 kernel/panic=10 kernel/pani
 	[ -e "$sysctl_file" ] ||
 		{{ echo "${{each#*=}}" >"$sysctl_file" && mount --bind "$sysctl_file" "/proc/sys/${{each%=*}}"; }}
 done
+# Nothing here restarts a kubelet that exits because the runtime is not ready yet, so after a reboot it waits.
+if mkdir /run/kubelet-has-run 2>/dev/null && [ -f /var/lib/kubelet/config.yaml ]; then
+	for _ in $(seq 100); do
+		ctr version >/dev/null 2>&1 &&
+			tac /var/log/containerd.log | sed '/starting containerd/q' | grep -q 'Start streaming server' && break
+		sleep 0.2
+	done
+fi
 [ ! -f /var/lib/kubelet/kubeadm-flags.env ] || . /var/lib/kubelet/kubeadm-flags.env
 export GOGC=300
 # shellcheck disable=SC2086 # flags
