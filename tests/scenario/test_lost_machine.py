@@ -169,6 +169,8 @@ class Scene:
     def finish(self, outcome: str) -> None:
         """The outcome leaves only the operator's own kubeconfig to update, and perhaps the scheduler to start."""
         command, *others = commands_in(outcome.rpartition("To do:")[2].partition("\n\n")[0])
+        if "Services without a ready endpoint: default/pg. " in outcome:  # Patroni has not taken its lock again yet
+            others.remove("kubectl get endpointslices -n default")
         assert others in ([], ["holdfast scheduler"])
         self.user.type(command)
         assert self.new.ip in self.user.type("kubectl config view --minify")

@@ -18,6 +18,7 @@ from builders.restore_node import RestoreNode
 from builders.surveyed_files import survey_of
 from holdfast.distributions.kubeadm.values import facts_command
 from holdfast.local.machines import kubeadm_files
+from holdfast.local.machines.machine import namespace_error
 from holdfast.models.restore import PodFile, RestoreFacts
 from holdfast.workstation.etcd_binaries import etcd_version
 
@@ -252,7 +253,9 @@ def test_custom_wal_directory_in_a_systemd_unit_is_reported(node: RestoreNode, u
     (node.folder / "config").write_text("name: a\nwal-dir: '/fast/wal'\n")
     text = unit.replace("{folder}", str(node.folder))
     node.stubs = {"systemctl": f'[ "$1 $2" = "cat etcd.service" ] && echo "# /etc/etcd.service" && echo "{text}"'}
-    assert facts(node, how="host").wal_dir == "/fast/wal"
+    # The script also reads the command line of any etcd that runs, so hide those of other tests.
+    alone = () if namespace_error() else (str(shutil.which("unshare")), "--pid", "--fork", "--mount-proc")
+    assert node.program("facts", how="host").run(*alone).report["wal_dir"] == "/fast/wal"
 
 
 def test_unit_of_a_stopped_etcd_is_found_by_name(node: RestoreNode) -> None:
