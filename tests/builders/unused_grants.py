@@ -124,7 +124,7 @@ UNUSED: tuple[UnusedGrant, ...] = (
         ".*", "s3:.*", r".*/snapshot\.db\.gz", "for nodes without zstd (tests/unit/node); the test nodes have it"
     ),
     UnusedGrant(
-        "(BackupSeal|RestoreApproval)Role",
+        "RestoreApprovalRole",
         "s3:ListBucket",
         "SnapshotsBucket.Arn",
         "without it GetObject returns 403 for a missing object; none is missing here",
