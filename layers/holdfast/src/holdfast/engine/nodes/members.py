@@ -10,7 +10,6 @@ from holdfast.engine.nodes.observe import etcd_of, observe_cluster
 from holdfast.engine.nodes.without_store import is_store_error, with_empty_store, with_store_error
 from holdfast.engine.remote_diagnosis import diagnose_in_stack
 from holdfast.engine.restore.accepted_advice import diagnose_hosts, with_outage
-from holdfast.engine.restore.inspection.outage import inspect_hosts
 from holdfast.engine.services import Services
 from holdfast.engine.short_ids import resolve_cluster_id
 from holdfast.errors import HoldfastError
@@ -89,10 +88,7 @@ def _inspect(
     if spec.objects_only:
         raise objects_only_error(f"Holdfast knows no members of {spec.id}, because it reaches only", spec.id)
     if spec.transport.can_restore:
-        if has_store:
-            observed, files = diagnose_hosts(services, spec, look_id, wait)
-        else:
-            observed, files = inspect_hosts(services, spec, look_id, wait, skips_tool=True, is_registered=False)
+        observed, files = diagnose_hosts(services, spec, look_id, wait, has_store=has_store)
         spec = spec.with_instances(observed.answers.surveyed.machines if observed.answers else {})
         return member_report(planner_of(spec.driver), spec, observed, services.clock(), files)
     observed = with_outage(services, spec, _observe_directly(services, spec, look_id, wait))

@@ -42,10 +42,12 @@ from holdfast.planning.restores.inspection.observed_cluster import ChosenBackup,
 
 
 def diagnose_hosts(
-    services: Services, spec: ClusterSpec, query_id: str, wait: Callable[[Pending], None]
+    services: Services, spec: ClusterSpec, query_id: str, wait: Callable[[Pending], None], *, has_store: bool = True
 ) -> tuple[ObservedCluster, dict[str, ChosenBackup]]:
-    """Like `inspect_hosts`, for a registered cluster."""
-    observed, files = inspect_hosts(services, spec, query_id, wait, skips_tool=True)
+    """Like `inspect_hosts`, for a registered cluster. Without its store, no restore can be planned."""
+    observed, files = inspect_hosts(services, spec, query_id, wait, skips_tool=True, is_registered=has_store)
+    if not has_store:
+        return observed, files
     return _with_accepted_advice(services, spec, observed), files
 
 
