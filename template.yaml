@@ -5622,7 +5622,7 @@ Resources:
 Outputs:
   Release:
     Description: Version of the package that this template belongs to
-    Value: "0.10.0"
+    Value: "0.11.0"
   SnapshotsBucket:
     Value: !Ref SnapshotsBucket
   SecretsBucket:
