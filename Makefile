@@ -51,13 +51,15 @@ PARALLEL := --no-print-directory --jobs 3 --output-sync
 # With "auto", tests/conftest.py chooses the number of test processes from the cores and memory.
 PROCESSES ?= auto
 TESTS = $(BIN)/pytest --quiet --numprocesses $(PROCESSES) --no-loadscope-reorder
-# The two parts of the tests. tests/slow.txt sets the marker.
+# `test` and `test-rest`. tests/slow.txt sets the marker.
 FIRST := -m 'not slow and not exhaustive'
 REST := -m 'slow and not exhaustive'
+# What is not shared out between the parts of `test-all` runs in the first.
+once = $(if $(filter-out 1,$(PART)),,$1)
 # The unit tests, except those that run shells, nodes and stacks.
 QUICK = $(filter-out tests/unit/node tests/unit/transports tests/unit/local %__pycache__,$(wildcard tests/unit/*))
 
-.PHONY: help setup system tools platform requirements proto iam-page openapi cluster-schema commands-page released golden lint lint-quick lint-types lint-template check format test test-rest test-all suite slow-checks before-tests before-rest compile-tests programs packages optional-axe page-test newest-etcd simulate e2e demo demo-aws recording samples picture local bench build clean
+.PHONY: help setup system tools platform requirements proto iam-page openapi cluster-schema commands-page released parts golden lint lint-quick lint-types lint-template check format test test-rest test-all suite slow-checks before-tests before-rest compile-tests programs packages optional-axe page-test newest-etcd simulate e2e demo demo-aws recording samples picture local bench build clean
 
 help: ## list the targets
 	@awk -F ':.*## ' '/^[a-z0-9-]+:.*## / {printf "  make %-14s %s\n", $$1, $$2}' Makefile
@@ -127,6 +129,9 @@ commands-page: setup ## regenerate docs/reference/commands.md from the help (a t
 released: setup ## record the last release's names and schemas in tests/data (a test compares them)
 	PYTHONPATH=tests $(BIN)/python -m builders.released
 
+parts: setup ## share the test files between the parts of test-all again, by their recorded durations
+	PYTHONPATH=tests $(BIN)/python -m builders.parts
+
 golden: setup ## regenerate the printed plans in tests/data/golden (tests compare them)
 	HOLDFAST_UPDATE_GOLDEN=1 $(BIN)/pytest --quiet -n0 tests/unit/distributions -k matches_golden_file
 
@@ -167,15 +172,15 @@ test-rest: platform ## run what test leaves out: the slow tests, the stack, real
 	@$(MAKE) $(PARALLEL) before-rest
 	@$(MAKE) --no-print-directory suite SELECTION="$(REST)"
 
-test-all: platform ## test and test-rest, with every run on stacks and nodes, every shell and the benchmarks (tests/README.md)
+test-all: platform ## test and test-rest, with every run on stacks and nodes, every shell and the benchmarks; PART=N runs one part
 	@.ci/oc.sh .tools/oc || echo "NOT TESTED with a real oc, for the reason above" >&2
 	@.ci/patroni.sh .tools/patroni || echo "NOT TESTED with a real Patroni, for the reason above" >&2
 	@.ci/s3_servers.sh .tools seaweedfs rclone minio-client || echo "NOT TESTED with SeaweedFS, rclone and MinIO users, for the reason above" >&2
 	@.ci/restic.sh .tools/restic || echo "NOT TESTED with restic, for the reason above" >&2
 	@$(MAKE) $(PARALLEL) before-rest lint-quick
 	@.ci/system.sh '' '$(IMAGE)' && .ci/wheels.sh .tools/wheels || echo "NOT TESTED in an image, for the reason above" >&2
-	@HOLDFAST_TEST_SHELLS=all $(MAKE) --no-print-directory --jobs 2 suite slow-checks SELECTION="-m ''"
-	@$(MAKE) --no-print-directory newest-etcd
+	@HOLDFAST_TEST_SHELLS=all $(MAKE) --no-print-directory --jobs 2 suite $(call once,slow-checks) SELECTION="-m '' $(PART:%=--part %)"
+	$(call once,@$(MAKE) --no-print-directory newest-etcd)
 
 suite:
 	$(TESTS) $(SELECTION)

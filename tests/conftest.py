@@ -13,6 +13,7 @@ from botocore.auth import AUTH_TYPE_MAPS, S3SigV4QueryAuth
 from hypothesis import settings
 from xdist.scheduler import LoadScopeScheduling
 
+from builders import parts
 from builders.disk_space import FixtureCleanup, StopWhenFull
 from builders.own_network import leave_the_network
 from builders.progress import Progress
@@ -133,6 +134,7 @@ def pytest_xdist_auto_num_workers(config: pytest.Config) -> int:
 
 def pytest_addoption(parser: pytest.Parser) -> None:
     parser.addoption("--quick", action="store_true", help="skip the tests that start a program or a server")
+    parser.addoption("--part", type=int, choices=range(1, parts.COUNT + 1), help="run one part of `make test-all`")
 
 
 def pytest_configure(config: pytest.Config) -> None:
@@ -147,9 +149,13 @@ def pytest_sessionstart(session: pytest.Session) -> None:
     plugins.register(FixtureCleanup())
     if session.config.getoption("quick", default=False):
         plugins.register(QuickRun())
+    if part := session.config.getoption("part", default=None):
+        plugins.register(parts.OnePart(part))
     if not hasattr(session.config, "workerinput"):
         plugins.register(StopWhenFull())
         plugins.register(Skips())
+        if os.environ.get(parts.UPDATE_VARIABLE):
+            plugins.register(parts.DurationRecorder())
     if plugins.has_plugin("dsession") and (terminal := plugins.get_plugin("terminalreporter")):
         plugins.register(Progress(terminal))
 
@@ -161,13 +167,15 @@ def pytest_collection_finish() -> None:
 
 @pytest.hookimpl(tryfirst=True)
 def pytest_collection_modifyitems(config: pytest.Config, items: list[pytest.Item]) -> None:
-    """Runs before `-m` selects, so that both parts of the tests see the same markers and shells."""
+    """Runs before `-m` selects, so that `make test` and `make test-rest` see the same markers and shells."""
     for item in items:
         if is_slow(item.nodeid.removeprefix("tests/")):
             item.add_marker(pytest.mark.slow)
     order = [*_GROUP_OF, ""]
     items.sort(key=lambda item: (order.index(_prefix_of(item.nodeid)), not item.nodeid.startswith(_MOSTLY_IDLE)))
-    if not IS_EXHAUSTIVE:
+    if IS_EXHAUSTIVE:
+        items.sort(key=lambda item: -parts.head_start_of(item.nodeid))
+    else:
         _keep_one_shell_per_test(config, items)
 
 

@@ -67,7 +67,4 @@ jobs:
   nightly:
     name: make test-all
     if: github.event_name == 'schedule' || github.event_name == 'workflow_dispatch'
-    uses: ./.github/workflows/suite.yaml
-    with:
-      target: test-all
-      minutes: 180
+    uses: ./.github/workflows/all-tests.yaml

@@ -9,10 +9,7 @@ permissions:
 
 jobs:
   tests:
-    uses: ./.github/workflows/suite.yaml
-    with:
-      target: test test-rest
-      minutes: 45
+    uses: ./.github/workflows/all-tests.yaml
 
   image:
     runs-on: ubuntu-24.04
