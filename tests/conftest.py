@@ -62,15 +62,7 @@ GROUPS = (
     ("scenario/test_openshift_restore_faults",),
     ("interop/",),
     ("e2e/test_node_uploads", "e2e/test_embedded_"),
-    (
-        "scenario/test_real_kubernetes",
-        "scenario/test_other_machines",
-        "scenario/test_returning_members",
-        "scenario/test_serving.",
-        "scenario/test_leaders",
-        "scenario/test_production",
-        "scenario/test_reliance",
-    ),
+    ("scenario/test_real_kubernetes",),
     ("scenario/test_object_",),
     ("simulation/test_simulation",),
     ("scenario/test_without_aws", "scenario/test_folder_on_kubeadm", "scenario/test_shared_pages"),
@@ -125,7 +117,7 @@ def pytest_xdist_auto_num_workers(config: pytest.Config) -> int:
 
     The longest tests of `make test-all` each run a stack and a whole cluster. They time out if too many share a core.
     """
-    extra = 1 if IS_EXHAUSTIVE else 3
+    extra = 2 if IS_EXHAUSTIVE else 3
     if config.getoption("quick", default=False) or "not slow" in config.option.markexpr:
         extra = 0  # these tests hardly wait
     memory = os.sysconf("SC_PHYS_PAGES") * os.sysconf("SC_PAGE_SIZE")
