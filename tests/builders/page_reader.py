@@ -28,7 +28,9 @@ def commands_in(text: str) -> list[str]:
 
 
 def holdfast_commands(page: str) -> list[str]:
-    return [each for each in commands_in((DOCS / page).read_text()) if each.startswith("holdfast ")]
+    """Leave out those for Systems Manager, which needs AWS."""
+    commands = commands_in((DOCS / page).read_text())
+    return [each for each in commands if each.startswith("holdfast ") and " --ssm " not in each]
 
 
 def filled_in(line: str, words: Mapping[str, str]) -> str:
