@@ -146,7 +146,7 @@ def pytest_sessionstart(session: pytest.Session) -> None:
     if not hasattr(session.config, "workerinput"):
         plugins.register(StopWhenFull())
         plugins.register(Skips())
-        if os.environ.get(parts.UPDATE_VARIABLE):
+        if part and os.environ.get(parts.UPDATE_VARIABLE):  # other runs may have only some of a line's tests
             plugins.register(parts.DurationRecorder())
     if plugins.has_plugin("dsession") and (terminal := plugins.get_plugin("terminalreporter")):
         plugins.register(Progress(terminal))

@@ -11,6 +11,8 @@ _IS_HIDDEN = "TESTS_HIDE_OWN_INSTALLATION"
 # Prefixes of variables. With ETCD_WAL_DIR, a test's etcd would write to the log of a real one. Git's hooks set GIT_DIR.
 _INSTALLATION = ("HOLDFAST_DATA", "HOLDFAST_CONTEXT", "HOLDFAST_STACK", "HOLDFAST_OUTPUT", "HOLDFAST_RANCHER_TOKEN")
 _PROGRAMS = ("ETCD", "GIT_DIR", "GIT_INDEX_FILE", "GIT_WORK_TREE", "AWS_ENDPOINT_URL")
+# This pytest has read them already. Some tests run another, and parse its output.
+_PYTEST = ("PYTEST_ADDOPTS",)
 _ACCOUNT = ("AWS_PROFILE", "AWS_DEFAULT_PROFILE", "AWS_ACCESS_KEY_ID", "AWS_SECRET_ACCESS_KEY", "AWS_SESSION_TOKEN")
 
 
@@ -21,7 +23,7 @@ def _hide(*prefixes: str) -> None:
 
 # A process that a test starts keeps what that test has set.
 if _IS_HIDDEN not in os.environ:
-    _hide(*_INSTALLATION, *_PROGRAMS)
+    _hide(*_INSTALLATION, *_PROGRAMS, *_PYTEST)
     if "HOLDFAST_E2E_KUBECONFIG" not in os.environ:  # the connection to a real cluster may need AWS
         _hide(*_ACCOUNT)
         os.environ |= {"AWS_CONFIG_FILE": os.devnull, "AWS_SHARED_CREDENTIALS_FILE": os.devnull}
