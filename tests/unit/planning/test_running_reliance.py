@@ -36,6 +36,17 @@ def test_a_recreated_service_keeps_its_address_and_port() -> None:
     assert result.selection.effects == ()
 
 
+@pytest.mark.parametrize(("port_name", "staying"), [("http", "web-new"), ("renamed", "web-x")])
+def test_a_recreated_service_keeps_its_slice_unless_that_names_other_ports(port_name: str, staying: str) -> None:
+    unchanged = release(1)[:3] + BASE
+    old = service(unchanged[0])
+    old[1] |= {"ports": [{"name": "http", "port": 80}]}
+    new = [changed(each, "metadata uid", "recreated") for each in old]
+    new[1] = changed(new[1], "metadata name", "web-new") | {"ports": [{"name": port_name, "port": 80}]}
+    result = Mixed([*unchanged, *old], [*unchanged, *new])
+    assert [key.name for key in result.objects if key.resource == "endpointslices"] == [staying]
+
+
 def test_an_address_or_port_that_the_manifest_set_goes_back_and_is_named() -> None:
     fields: Object = {"f:spec": {"f:clusterIP": {}, "f:ports": {'k:{"port":80,"protocol":"TCP"}': {"f:nodePort": {}}}}}
     old = changed(exposed(1)[0], "metadata managedFields", [{"manager": "helm", "fieldsV1": fields}])

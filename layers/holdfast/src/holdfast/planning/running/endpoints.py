@@ -23,6 +23,7 @@ class _Targets:
 
     edits: dict[ParsedKey, Edits] = field(default_factory=dict)
     count: int = 0
+    ports: set[tuple[object, ...]] = field(default_factory=set)
 
 
 class ChangedSelectors:
@@ -63,7 +64,7 @@ def select_endpoints(mix: Mix, running: Pods, operated: Collection[ParsedKey] = 
                 _select_written(mix, key, old, new, running)
                 continue
             restored, kept = _targets(mix.backup, old, selector, running), _targets(mix.newest, new, selector, running)
-            if kept.count > restored.count:
+            if _is_better(kept, restored):
                 for each in restored.edits.keys() - kept.edits.keys():
                     mix.drop(each)
                 for each, edits in kept.edits.items():
@@ -71,6 +72,14 @@ def select_endpoints(mix: Mix, running: Pods, operated: Collection[ParsedKey] = 
             else:
                 for each, edits in restored.edits.items():
                     mix.restore(each, edits)
+
+
+def _is_better(kept: _Targets, restored: _Targets) -> bool:
+    """If one slice replaces another, kube-proxy sees the deletion first, and rejects requests for a second."""
+    if kept.count != restored.count:
+        return kept.count > restored.count
+    would_be_replaced = bool(kept.edits.keys() - restored.edits.keys())
+    return would_be_replaced and kept.count > 0 and kept.ports == restored.ports
 
 
 def _select_written(mix: Mix, service: ParsedKey, old: list[ParsedKey], new: list[ParsedKey], running: Pods) -> None:
@@ -131,6 +140,7 @@ def _targets(records: Records, keys: list[ParsedKey], selector: dict[str, str], 
 
     for key in keys:
         obj = records.read(key)
+        targets.ports |= {(port.get("name"), port.get("port"), port.get("protocol")) for port in entries(obj, "ports")}
         subsets = []
         for subset in entries(obj, "subsets"):
             addresses = {name: valid(subset, name) for name in ("addresses", "notReadyAddresses") if name in subset}
