@@ -74,6 +74,12 @@ GROUPS = (
     ("e2e/test_upgrade",),
     ("scenario/test_restore_faults",),
     ("scenario/test_openshift_member_faults",),
+    # In one process, this file alone would take more than half an hour.
+    (
+        "scenario/test_lost_machine.py::test_an_encrypted_copy",
+        "scenario/test_lost_machine.py::test_nothing_that_the_old_backup_machine",
+        "scenario/test_lost_machine.py::test_a_bucket",
+    ),
     # This group's last test waits for the first group.
     (
         "e2e/test_chat_on_stack",
