@@ -209,7 +209,9 @@ def test_a_store_that_has_moved_is_used_where_it_was_read(scene: StoreScene) -> 
 def test_the_backups_of_a_replaced_folder_that_knows_no_owners_do_not_count(scene: StoreScene, tmp_path: Path) -> None:
     release = last_release(tmp_path / "release", _WITHOUT_OWNERS)
     scene.site.client().create_bucket(Bucket=f"{scene.bucket}-secrets")
-    scene.must("old", "cluster init prod-1 -F config --ssh n1")
+    old_folder = ("--data", str(tmp_path / "old"))
+    release.holdfast("cluster", "init", "prod-1", "-F", str(tmp_path / "config"), "--ssh", "n1", *old_folder)
+    shutil.move(release.folder / "prod-1.yaml", tmp_path)
     storage = scene.site.storage(
         bucket=scene.bucket,
         secrets_bucket=f"{scene.bucket}-secrets",
@@ -222,7 +224,7 @@ def test_the_backups_of_a_replaced_folder_that_knows_no_owners_do_not_count(scen
     ours = scene.back_up("new")
 
     with pytest.raises(AssertionError, match="NotImplemented"):  # it is verified, but that release cannot delete here
-        release.holdfast("backup", "run", "prod-1", "--wait", "--data", str(tmp_path / "old"))
+        release.holdfast("backup", "run", "prod-1", "--wait", *old_folder)
 
     foreign, own, _ = scene.must("new", "backup list prod-1 -o json").value["backups"]
     assert ([doubt["code"] for doubt in foreign["doubts"]], own["backup_id"]) == (["foreign"], ours)
