@@ -241,7 +241,8 @@ def test_an_updated_scheduler_finishes_its_backup_and_restarts_itself(site: Site
 
     (wheel,) = site.programs.parents[1].glob("*.whl")
     install = ("pip", "install", "--reinstall", "--no-deps", "--python", site.programs / "python", wheel)
-    subprocess.run([uv(), "--quiet", "--offline", *install], check=True)
+    # An update brings new files. For the same wheel, uv would link the old ones from its cache again.
+    subprocess.run([uv(), "--quiet", "--offline", *install, "--link-mode", "copy"], check=True)
 
     site.wait_until(lambda: site.log.count("running the schedules") == 2, "the restart")
     site.wait_until_healthy()
