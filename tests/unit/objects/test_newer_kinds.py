@@ -65,7 +65,7 @@ spec:
   binaryVersion: 1.34.0
   emulationVersion: 1.34.0
   strategy: OldestEmulationVersion
-  renewTime: "2026-05-04T09:30:00.123456Z"
+  renewTime: "2126-05-04T09:30:00.123456Z"  # the API server deletes an expired candidate
 ---
 apiVersion: storagemigration.k8s.io/v1alpha1
 kind: StorageVersionMigration
