@@ -71,6 +71,15 @@ def test_lost_data_gets_no_restore_that_ignores_the_backups(life: ClusterLife) -
     assert "holdfast restore" not in shown
 
 
+def test_a_working_cluster_gets_no_command_that_needs_the_store(life: ClusterLife) -> None:
+    let_the_stack_diagnose(life, CutOff(life.world.services))
+
+    shown = status_without_store(life)
+
+    assert "Only the store can show which files or data are missing" in shown
+    assert "holdfast timeline" not in shown
+
+
 def test_a_stack_that_reaches_the_store_gives_the_whole_diagnosis(life: ClusterLife) -> None:
     let_the_stack_diagnose(life, life.world.services)
     life.wipe()

@@ -57,7 +57,7 @@ def status(
     from holdfast.cli.clusters.check_view import wait_indicator
     from holdfast.cli.folder_runs import warn_of_newer_copy, warn_of_successor
     from holdfast.cli.restores.member_view import member_view
-    from holdfast.engine.nodes.members import inspect_here_or_in_stack
+    from holdfast.engine.nodes.members import inspect_here_or_in_stack, limit_store_waits
     from holdfast.errors import HoldfastError
     from holdfast.models.command import THIS_MACHINE
 
@@ -72,6 +72,7 @@ def status(
     elif cluster is None or more or ssh_config or identity or local:
         context.fail("pass one cluster id, or the control-plane hosts with --ssh [USER@]HOST...")
     else:
+        limit_store_waits(session.services, cluster)
         is_replaced = warn_of_successor(session, cluster)
         warn_of_newer_copy(session)
         try:

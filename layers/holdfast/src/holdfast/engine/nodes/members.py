@@ -7,7 +7,7 @@ from contextlib import suppress
 from holdfast.distributions import planner_of
 from holdfast.engine.nodes.member_hashes import query_endpoints
 from holdfast.engine.nodes.observe import etcd_of, observe_cluster
-from holdfast.engine.nodes.without_store import is_store_error, with_empty_store, with_store_error
+from holdfast.engine.nodes.without_store import is_store_error, pin_short_timeouts, with_empty_store, with_store_error
 from holdfast.engine.remote_diagnosis import diagnose_in_stack
 from holdfast.engine.restore.accepted_advice import diagnose_hosts, with_outage
 from holdfast.engine.services import Services
@@ -53,6 +53,12 @@ def inspect_here_or_in_stack(services: Services, cluster: str, *, wait: Callable
 def inspect_registered(services: Services, cluster: str, *, wait: Callable[[Pending], None]) -> MemberReport:
     """Like `inspect_members`, for a cluster's id or its beginning."""
     return inspect_members(services, _spec_of(services, cluster), _new_look_id(), wait=wait)
+
+
+def limit_store_waits(services: Services, cluster: str) -> None:
+    """Like `pin_short_timeouts`, for a cluster's id or its beginning."""
+    with suppress(HoldfastError):  # the diagnosis reports a cluster that cannot be read, or leaves it to the stack
+        pin_short_timeouts(services, _spec_of(services, cluster))
 
 
 def _spec_of(services: Services, cluster: str) -> ClusterSpec:
