@@ -199,6 +199,23 @@ def test_update_admits_the_same_key_on_a_new_node_and_keeps_the_other_settings(s
     assert file.read_text().endswith(settings)
 
 
+def test_update_uses_the_files_ssh_config_and_keeps_a_new_one(secrets: Any, tmp_path: Path) -> None:
+    name, services, file = "holdfast/moved/ssh", MemoryServices(), tmp_path / "moved.yaml"
+    old, new = tmp_path / "old config", tmp_path / "new config"
+    old.write_text((tmp_path / "config").read_text().replace("Host n2 ", "Host spare "))
+    assert init("moved", "-F", str(old), "--ssh", "core@n1", folder=tmp_path).code == 0
+    services.credentials.put(name, secrets.get_secret_value(SecretId=name)["SecretString"])
+    update = ("cluster", "init", "moved", "--update", "--write", str(tmp_path), "--ssh", "core@spare")
+
+    without_option = holdfast(*update, services=services)
+    old.rename(new)
+    with_option = holdfast(*update, "-F", str(new), services=services)
+
+    assert (without_option.code, with_option.code) == (0, 0), without_option.stderr + with_option.stderr
+    printed = (*load_cluster_spec(file).transport.login_command("n2"), "hostname")
+    assert subprocess.run(printed, capture_output=True, text=True, check=True).stdout == "n2\n"
+
+
 def test_update_lists_workers_apart_from_the_nodes_and_a_silent_one_blocks_nothing(
     secrets: Any, cluster: KubeadmCluster, tmp_path: Path
 ) -> None:

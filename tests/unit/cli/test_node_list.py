@@ -8,7 +8,7 @@ from typing import Any
 import pytest
 import yaml
 
-from holdfast.cli.files.node_list import with_node_list, with_worker_list
+from holdfast.cli.files.node_list import with_node_list, with_ssh_paths, with_worker_list
 from holdfast.errors import InvalidInputError
 
 NODES = [{"name": "n2", "host": "2001:db8::2"}, {"name": "n3", "host": "192.0.2.3"}]
@@ -90,3 +90,15 @@ def test_a_node_that_stays_keeps_its_comments_and_gets_its_new_values(is_shown: 
     value = yaml.safe_load(text)
     assert value.get("cluster", value)["transport"]["nodes"] == [kept, *NODES]
     assert re.findall(r"# (\w+)", text.partition("nodes:")[2]) == ["one", "two", "three", "four", "five"]
+
+
+@pytest.mark.parametrize("newline", ["\n", "\r\n"])
+@pytest.mark.parametrize("paths", [{}, {"ssh_config": "/new config"}, {"ssh_config": "/old", "identity": "/key"}])
+@pytest.mark.parametrize("old", ["", "\n  ssh_config: /old  # mine\n  identity: /old-key"])
+def test_ssh_paths_are_replaced_and_the_rest_stays(old: str, paths: dict[str, str], newline: str) -> None:
+    without_paths = f"{HEAD}\n  - name: n1  # rack 1\n    host: a.example"
+    text = with_ssh_paths((without_paths + old + TAIL).replace("\n", newline), "file", paths)
+
+    assert yaml.safe_load(text)["transport"] == yaml.safe_load(without_paths)["transport"] | paths
+    assert text.startswith(without_paths.replace("\n", newline))
+    assert text.endswith(TAIL.replace("\n", newline))

@@ -6,6 +6,7 @@ are added to `transport.workers`; if there are only workers, the nodes stay. Ove
 among the nodes, and `--update` also switches a cluster from another transport.
 """
 
+import os
 import re
 import shlex
 from collections.abc import Callable, Iterator, Mapping, Sequence
@@ -179,7 +180,7 @@ def init(
         if selection:
             _update_over_ssm(context, path, selection, dry_run=dry_run)
         else:
-            _update_nodes(context, path, names, config_options(ssh_config, identity), dry_run=dry_run)
+            _update_nodes(context, path, names, _ssh_paths(ssh_config, identity), dry_run=dry_run)
         return
     if path.exists() and not replace:
         raise PermanentError(
@@ -372,8 +373,26 @@ class _SshSetup:
         return spec, f"Holdfast will log in with your own ssh{because}; it installs nothing on the nodes"
 
     def _paths(self) -> dict[str, str]:
-        files = {"ssh_config": self.ssh_config, "identity": self.identity}
-        return {name: str(path.expanduser().absolute()) for name, path in files.items() if path}
+        return _ssh_paths(self.ssh_config, self.identity)
+
+
+def _ssh_paths(ssh_config: Path | None, identity: Path | None) -> dict[str, str]:
+    files = {"ssh_config": ssh_config, "identity": identity}
+    return {name: str(path.expanduser().absolute()) for name, path in files.items() if path}
+
+
+def _paths_for_update(transport: "SshTransport", given: Mapping[str, str], file: Path) -> dict[str, str]:
+    """The file's paths are the defaults, but may be those of another machine."""
+    stored = transport.model_dump(include={"ssh_config", "identity"})
+    readable = {name: path for name, path in stored.items() if os.access(path, os.R_OK)}
+    if not transport.own_ssh:
+        return {**readable, **given}
+    # The hosts must work with the settings that later runs use.
+    for name, path in stored.items():
+        if path and name not in readable:
+            hint = f"Correct transport.{name} in {file}, or put the file back."
+            raise InvalidInputError("file_unreadable", f"{path}: cannot read the cluster's {name}", hint=hint)
+    return readable
 
 
 def _own_ssh_node(surveyed: _SurveyedHost, all_hosts: Sequence[_SurveyedHost]) -> dict[str, object]:
@@ -388,9 +407,9 @@ def _own_ssh_node(surveyed: _SurveyedHost, all_hosts: Sequence[_SurveyedHost]) -
 
 
 def _update_nodes(
-    context: typer.Context, path: Path, names: Sequence[str], options: Sequence[str], *, dry_run: bool
+    context: typer.Context, path: Path, names: Sequence[str], given_paths: Mapping[str, str], *, dry_run: bool
 ) -> None:
-    from holdfast.cli.files.node_list import with_node_list, with_worker_list
+    from holdfast.cli.files.node_list import with_node_list, with_ssh_paths, with_worker_list
     from holdfast.engine.registry.listed_workers import is_worker, merged_workers
     from holdfast.engine.registry.new_cluster import authorize_key, existing_key, new_key, ssh_node
     from holdfast.models.cluster import SshTransport
@@ -404,14 +423,14 @@ def _update_nodes(
     if not transport.own_ssh:
         stored = none_on("secret_not_found", lambda: session.services.credentials.ssh_key(transport.credentials))
         key, is_new_key = existing_key(cluster, stored) if stored else new_key(cluster), stored is None
-    if transport.own_ssh:  # the hosts must work with the settings that later runs use
-        options = config_options(*(Path(each) if each else None for each in (transport.ssh_config, transport.identity)))
+    paths = _paths_for_update(transport, given_paths, path)
+    options = config_options(*(Path(paths[name]) if name in paths else None for name in ("ssh_config", "identity")))
     kept_names = {(each.host, each.port): {"name": each.name} for each in transport.nodes}
 
     def entry(each: _SurveyedHost) -> dict[str, object]:
         address = each.address.host, each.address.port
         fields = ssh_node(each.host, each.survey, *address) if key else _own_ssh_node(each, surveyed)
-        if transport.ssh_config and "-F" in options:
+        if "ssh_config" in paths:
             fields["alias"] = each.name
         return {**fields, **kept_names.get(address, {})}
 
@@ -427,6 +446,7 @@ def _update_nodes(
     nodes = list(map(entry, servers)) or [each.model_dump(mode="json") for each in transport.nodes]
     text = with_worker_list(text, str(path), merged_workers(transport, nodes, ()))
     text = with_node_list(text, str(path), nodes) if servers else text
+    text = with_ssh_paths(text, str(path), paths)
     for each in servers:
         authorize(each)
     added = []

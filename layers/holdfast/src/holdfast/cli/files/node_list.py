@@ -46,6 +46,20 @@ def with_worker_list(text: str, name: str, workers: Sequence[Mapping[str, object
     return updated
 
 
+def with_ssh_paths(text: str, name: str, paths: Mapping[str, str]) -> str:
+    """Return the text with only these of `ssh_config` and `identity`. Raises the same errors as `with_node_list`."""
+    transport, _ = _transport_and_nodes(text, name)
+    before = yaml.safe_load(yaml.serialize(transport))
+    fields = {key: value for key, value in before.items() if key not in ("ssh_config", "identity")} | dict(paths)
+    if fields == before:
+        return text
+    begin, end = transport.start_mark.index, _line_end(text, _end(transport))
+    newline = "\r\n" if "\r\n" in text else "\n"
+    updated = text[:begin] + _updated_node(text, transport, begin, end, fields, newline) + text[end:]
+    parse_cluster_spec(updated, name)
+    return updated
+
+
 def with_transport(text: str, name: str, fields: Mapping[str, object]) -> str:
     """Return the text with another `transport`. Raises the same errors as `with_node_list`."""
     old = _transport(text)
