@@ -202,7 +202,7 @@ def fetch_files(nodes: Sequence[FileFacts], spec: ClusterSpec, buckets: Buckets)
 
 
 def who_may_read(buckets: Buckets) -> str:
-    return "" if is_in_folder(buckets.secrets) else " Only the stack's BreakGlassRole may read the backup's files."
+    return "" if is_in_folder(buckets.secrets) else " On a stack, only BreakGlassRole may read the backup's files."
 
 
 def _start_with_files(node: FileFacts) -> Iterator[str]:
