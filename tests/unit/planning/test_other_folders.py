@@ -56,6 +56,16 @@ def emptied(*folders: DataFolder, days_later: int = 0, raft_index: int = 10**6) 
     return replace(recording, observed=observed, now=now)
 
 
+def running_beside(former: DataFolder, raft_index: int) -> Recording:
+    recording = emptied(former)
+    etcds = tuple(
+        each.model_copy(update={"status": each.status.model_copy(update={"raft_index": raft_index})})
+        for each in recording.observed.etcds
+    )
+    observed = replace(recording.observed, etcds=etcds, contents=working().observed.contents)
+    return replace(recording, observed=observed)
+
+
 def with_loss(recording: Recording, **fields: Any) -> ObservedCluster:
     observed = replace(recording.observed, **fields)
     loss = loss_on_nodes(emptied(folder()).observed, "prod", recording.now)
@@ -155,11 +165,12 @@ def test_the_emptied_clusters_revision_does_not_outdate_a_plan_for_another_folde
 def test_a_manual_restore_is_not_called_healthy_beside_its_former_data(
     raft_index: int, days_ago: int, is_named: bool, has_backup: bool
 ) -> None:
-    recording = emptied(folder(minutes_ago=days_ago * 24 * 60))
-    etcds = tuple(
-        each.model_copy(update={"status": each.status.model_copy(update={"raft_index": raft_index})})
-        for each in recording.observed.etcds
-    )
-    observed = replace(recording.observed, etcds=etcds, contents=working().observed.contents)
-    verdict = replace(recording, observed=observed).diagnose(has_backup=has_backup)
+    verdict = running_beside(folder(minutes_ago=days_ago * 24 * 60), raft_index).diagnose(has_backup=has_backup)
     assert ("later writes may be only in /var/lib/etcd.bak" in verdict.summary) == is_named
+
+
+@pytest.mark.parametrize(("minutes_ago", "cause"), [(1, "healthy"), (5, "unchecked")])
+def test_data_from_before_holdfasts_own_restore_raises_no_doubt(minutes_ago: int, cause: str) -> None:
+    restored_at = working().now - timedelta(minutes=minutes_ago)
+    recording = running_beside(folder(minutes_ago=3), raft_index=5)
+    assert recording.diagnose(last_restore=int(restored_at.timestamp())).cause == cause

@@ -50,7 +50,9 @@ def replaced_data(facts: OutageFacts, health: Verdict) -> Verdict | None:
     if health.cause != "healthy" or not facts.nodes or not is_restored_manually(facts.observed.etcds):
         return None
     now, own = facts.nodes[0].now, (each for each in folder_copies(facts.observed) if not each.objection)
-    places = {folder_name(each.folder) for each in own if each.stored_at and now - each.stored_at < YOUNG}
+    # With an older etcd, Holdfast's own restore looks like a manual one. Its plan has weighed the data from before it.
+    since = max((now - YOUNG).timestamp(), facts.last_restore)
+    places = {folder_name(each.folder) for each in own if each.stored_at and each.stored_at.timestamp() > since}
     if not places:
         return None
     problem = f"the control plane works, but on restored data; later writes may be only in {join_all(sorted(places))}"

@@ -17,6 +17,7 @@ from holdfast.engine.restore.inspection.observe import (
 from holdfast.engine.restore.inspection.serving import with_applications_checked
 from holdfast.engine.restore.inspection.silence import diagnosing_silence
 from holdfast.engine.restore.inspection.stored_state import best_stored, newest_with_files, own_history
+from holdfast.engine.restore.records.history import read_history
 from holdfast.engine.services import Services
 from holdfast.errors import HoldfastError
 from holdfast.models.cluster import ClusterSpec
@@ -29,11 +30,13 @@ from holdfast.planning.outages.changes import was_healthy
 from holdfast.planning.outages.controls import NodeControls
 from holdfast.planning.outages.deleted_objects import landmark_notes
 from holdfast.planning.outages.diagnosis import OutageFacts, diagnose_outage, explain_diagnosis
+from holdfast.planning.outages.emptied_data import is_restored_manually
 from holdfast.planning.outages.newest_writes import NewestWrites
 from holdfast.planning.outages.node_health import InspectedNode
 from holdfast.planning.outages.other_cluster import import_of_predecessor
 from holdfast.planning.restores.checks.lost_data import live_sample
 from holdfast.planning.restores.hosts.differences import kubernetes_name
+from holdfast.planning.restores.inspection.history import last_serial
 from holdfast.planning.restores.inspection.observed_cluster import ChosenBackup, ObservedCluster, node_names
 from holdfast.planning.restores.plan.members import nodes_without_files
 from holdfast.planning.restores.source.other_folders import explain_folders
@@ -167,8 +170,10 @@ def _with_hosts(
 
     nodes = tuple(InspectedNode(name, observed, files, controls(name), history, now) for name in names)
     newest = newest_of_own_history(ranked)
+    restores = read_history(services.reader, spec.id) if is_restored_manually(observed.etcds) else ()
     return replace(
         facts,
+        last_restore=last_serial(restores),
         nodes=nodes,
         predecessor=import_of_predecessor(observed, ranked),
         restores_new_hosts="new-hosts" in driver.planner.modes,
