@@ -120,7 +120,8 @@ def test_a_node_with_less_free_space_than_its_database_is_backed_up(tmp_path: Pa
     [
         ("", """echo "curl: option --http2: is unknown" >&2; exit 2""", "--http2"),
         ("", 'exec /usr/bin/curl "$@" --key /etc/kubernetes/pki/sa.key', "curl: (58)"),
-        ("Snapshot", """exec /usr/bin/curl $(echo "$*" | sed 's/Snapshot$/Unknown/')""", "grpc-status: 12"),
+        # etcd reads an empty Range before it refuses it. For an unknown method, it may reset the stream instead.
+        ("Snapshot", """exec /usr/bin/curl $(echo "$*" | sed 's,Maintenance/Snapshot$,KV/Range,')""", "grpc-status: 3"),
         ("Snapshot", '/usr/bin/curl "$@" | head -c 5000000', "ended within a message"),
         pytest.param("Snapshot", 'exec /usr/bin/curl "$@" --limit-rate 100k', "too slow", marks=pytest.mark.exhaustive),
     ],
