@@ -430,9 +430,8 @@ def _update_nodes(
     def entry(each: _SurveyedHost) -> dict[str, object]:
         address = each.address.host, each.address.port
         fields = ssh_node(each.host, each.survey, *address) if key else _own_ssh_node(each, surveyed)
-        if "ssh_config" in paths:
-            fields["alias"] = each.name
-        return {**fields, **kept_names.get(address, {})}
+        alias = {"alias": each.name} if "ssh_config" in paths else {}
+        return {**fields, **alias, **kept_names.get(address, {})}
 
     def authorize(each: _SurveyedHost) -> None:
         if key and not dry_run:
