@@ -40,3 +40,21 @@ def test_expired_member_certificate_gets_a_hint_to_renew_it(days: int, hint: str
         failure = connection_failure(endpoint, tls_of(AUTHORITY, AUTHORITY.issue_client()), None, 5.0)
 
     assert (failure.hint if failure else "")[: len("Renew")] == hint
+
+
+def test_a_tunnel_that_hangs_up_means_an_unreachable_member() -> None:
+    def hang_up() -> None:
+        with listener.accept()[0] as plain:
+            plain.shutdown(socket.SHUT_WR)
+            while plain.recv(4096):  # unread data would turn the close into a reset
+                continue
+
+    with socket.create_server(("127.0.0.1", 0)) as listener:
+        thread = Thread(target=hang_up)
+        thread.start()
+        endpoint = f"https://127.0.0.1:{listener.getsockname()[1]}"
+        failure = connection_failure(endpoint, tls_of(AUTHORITY, AUTHORITY.issue_client()), None, 5.0)
+        thread.join()
+
+    assert failure
+    assert (failure.code, failure.family) == ("etcd_unreachable", "transient")

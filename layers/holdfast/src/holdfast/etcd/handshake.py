@@ -35,6 +35,8 @@ def connection_failure(
         return error
     except ssl.SSLCertVerificationError as error:
         return _untrusted(endpoint, error)
+    except (ssl.SSLEOFError, ssl.SSLZeroReturnError):  # this is how a tunnel or a proxy shows a closed port
+        return _unreachable(endpoint, "the connection was closed during the TLS handshake")
     except ssl.SSLError as error:
         return _handshake_failure(endpoint, error)
     except TimeoutError:
@@ -44,11 +46,15 @@ def connection_failure(
             hint="Check whether a security group or firewall drops packets to the port, or the member is hanging.",
         )
     except OSError as error:
-        return TransientError(
-            "etcd_unreachable",
-            f"{endpoint}: {error.strerror or error}",
-            hint="Check that etcd is running, and check the endpoint, routes and security groups.",
-        )
+        return _unreachable(endpoint, error.strerror or str(error))
+
+
+def _unreachable(endpoint: str, reason: str) -> HoldfastError:
+    return TransientError(
+        "etcd_unreachable",
+        f"{endpoint}: {reason}",
+        hint="Check that etcd is running, and check the endpoint, routes and security groups.",
+    )
 
 
 def _rejection_after_handshake(endpoint: str, secure: ssl.SSLSocket) -> HoldfastError | None:
