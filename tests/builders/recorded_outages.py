@@ -29,7 +29,7 @@ class Recording:
     observed: ObservedCluster
     backup: ChosenBackup
 
-    def diagnose(self, *, has_backup: bool = True, last_restore: int = 0) -> Diagnosis:
+    def diagnose(self, *, has_backup: bool = True) -> Diagnosis:
         driver, backup = distribution_of(self.spec.driver), self.backup if has_backup else None
         observed = self.observed
         if not has_backup:
@@ -40,8 +40,9 @@ class Recording:
             for each in sorted(self.backup.surveys, key=lambda each: each.node)
         )
         has_own_data = predict_source(driver.planner, observed, history).source is not None
-        facts = OutageFacts(self.spec, observed, nodes, stored_revision=history.revision, last_restore=last_restore)
-        return diagnose_outage(replace(facts, restores_own_data=has_own_data))
+        return diagnose_outage(
+            OutageFacts(self.spec, observed, nodes, restores_own_data=has_own_data, stored_revision=history.revision)
+        )
 
 
 def append_recording(path: Path, recording: Recording) -> None:

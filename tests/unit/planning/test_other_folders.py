@@ -173,4 +173,5 @@ def test_a_manual_restore_is_not_called_healthy_beside_its_former_data(
 def test_data_from_before_holdfasts_own_restore_raises_no_doubt(minutes_ago: int, cause: str) -> None:
     restored_at = working().now - timedelta(minutes=minutes_ago)
     recording = running_beside(folder(minutes_ago=3), raft_index=5)
-    assert recording.diagnose(last_restore=int(restored_at.timestamp())).cause == cause
+    observed = replace(recording.observed, last_restore=int(restored_at.timestamp()))
+    assert replace(recording, observed=observed).diagnose().cause == cause

@@ -51,7 +51,7 @@ def replaced_data(facts: OutageFacts, health: Verdict) -> Verdict | None:
         return None
     now, own = facts.nodes[0].now, (each for each in folder_copies(facts.observed) if not each.objection)
     # With an older etcd, Holdfast's own restore looks like a manual one. Its plan has weighed the data from before it.
-    since = max((now - YOUNG).timestamp(), facts.last_restore)
+    since = max((now - YOUNG).timestamp(), facts.observed.last_restore)
     places = {folder_name(each.folder) for each in own if each.stored_at and each.stored_at.timestamp() > since}
     if not places:
         return None

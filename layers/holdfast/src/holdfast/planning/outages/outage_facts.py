@@ -46,7 +46,6 @@ class OutageFacts:
     copies_files: bool = False  # a replacement can give a blank machine the files of another node
     is_registered: bool = True  # otherwise Holdfast cannot know of any backups
     newest_writes: Mapping[str, NewestWrites] = field(default_factory=dict)  # by node, if etcd is split
-    last_restore: int = 0  # when Holdfast last restored it, in Unix time; read only if the data seems manually restored
 
     @cached_property
     def voters(self) -> Tally:

@@ -170,10 +170,11 @@ def _with_hosts(
 
     nodes = tuple(InspectedNode(name, observed, files, controls(name), history, now) for name in names)
     newest = newest_of_own_history(ranked)
-    restores = read_history(services.reader, spec.id) if is_restored_manually(observed.etcds) else ()
+    if is_restored_manually(observed.etcds):
+        observed = replace(observed, last_restore=last_serial(read_history(services.reader, spec.id)))
     return replace(
         facts,
-        last_restore=last_serial(restores),
+        observed=observed,
         nodes=nodes,
         predecessor=import_of_predecessor(observed, ranked),
         restores_new_hosts="new-hosts" in driver.planner.modes,
