@@ -33,7 +33,7 @@ def with_worker_list(text: str, name: str, workers: Sequence[Mapping[str, object
     if old is None and transport.flow_style:
         updated = f'{text[: _end(nodes)]}, "workers": {json.dumps(workers)}{text[_end(nodes) :]}'
     elif old is None:
-        indent = ("\r\n" if "\r\n" in text else "\n") + " " * transport.start_mark.column
+        indent = _next_line(text, transport)
         lines = yaml.safe_dump({"workers": workers}, sort_keys=False).splitlines()
         end = _line_end(text, _end(nodes))
         updated = text[:end] + "".join(indent + line for line in lines) + text[end:]
@@ -54,8 +54,7 @@ def with_ssh_paths(text: str, name: str, paths: Mapping[str, str]) -> str:
     if fields == before:
         return text
     begin, end = transport.start_mark.index, _line_end(text, _end(transport))
-    newline = "\r\n" if "\r\n" in text else "\n"
-    updated = text[:begin] + _updated_node(text, transport, begin, end, fields, newline) + text[end:]
+    updated = text[:begin] + _updated_node(text, transport, begin, end, fields) + text[end:]
     parse_cluster_spec(updated, name)
     return updated
 
@@ -67,7 +66,7 @@ def with_transport(text: str, name: str, fields: Mapping[str, object]) -> str:
         raise _not_updatable(name, "transport is not a plain mapping")
     new = json.dumps(fields)
     if not old.flow_style:
-        indent = ("\r\n" if "\r\n" in text else "\n") + " " * old.start_mark.column
+        indent = _next_line(text, old)
         new = indent.join(yaml.safe_dump(dict(fields), sort_keys=False).splitlines())
     updated = text[: old.start_mark.index] + new + text[len(text[: _end(old)].rstrip()) :]
     parse_cluster_spec(updated, name)
@@ -100,8 +99,7 @@ def _transport_and_nodes(text: str, name: str) -> tuple[yaml.MappingNode, yaml.S
 
 def _with_block_list(text: str, old: yaml.SequenceNode, nodes: Sequence[Mapping[str, object]]) -> str:
     """A node's text begins with the line break after its predecessor, so it has the comments above it."""
-    newline = "\r\n" if "\r\n" in text else "\n"
-    indent = newline + " " * old.start_mark.column
+    indent = _next_line(text, old)
     start = len(text[: text.rfind("\n", 0, old.start_mark.index)].removesuffix("\r"))
     bounds = [start, *(_line_end(text, _end(each)) for each in old.value)]
     former = {
@@ -112,19 +110,17 @@ def _with_block_list(text: str, old: yaml.SequenceNode, nodes: Sequence[Mapping[
     parts = []
     for node in nodes:
         if node["name"] in former:
-            parts.append(_updated_node(text, *former[node["name"]], node, newline))
+            parts.append(_updated_node(text, *former[node["name"]], node))
         else:
             parts += [indent + line for line in yaml.safe_dump([node], sort_keys=False).splitlines()]
     return text[:start] + "".join(parts) + text[bounds[-1] :]
 
 
-def _updated_node(
-    text: str, old: yaml.MappingNode, begin: int, end: int, node: Mapping[str, object], newline: str
-) -> str:
+def _updated_node(text: str, old: yaml.MappingNode, begin: int, end: int, node: Mapping[str, object]) -> str:
     """Return a node's text with the new values. A field that is rewritten keeps its comments, above it."""
     if old.flow_style:
         return text[begin : old.start_mark.index] + json.dumps(node) + text[old.end_mark.index : end]
-    indent, result, done = newline + " " * old.start_mark.column, "", begin
+    indent, result, done = _next_line(text, old), "", begin
     for key, value in old.value:
         if yaml.safe_load(yaml.serialize(value)) == node.get(key.value):
             continue
@@ -134,6 +130,12 @@ def _updated_node(
         result, done = result + text[done : key.start_mark.index] + indent.join(lines), stop
     added = (f"{indent}{name}: {json.dumps(value)}" for name, value in node.items() if not _value(old, name))
     return result + text[done:end] + "".join(added)
+
+
+def _next_line(text: str, node: yaml.Node) -> str:
+    """Return the file's kind of line break, followed by the node's indentation."""
+    newline = "\r\n" if "\r\n" in text else "\n"
+    return newline + " " * int(node.start_mark.column)
 
 
 def _line_end(text: str, index: int) -> int:
