@@ -210,8 +210,10 @@ def test_update_uses_the_files_ssh_config_and_keeps_a_new_one(secrets: Any, tmp_
     without_option = holdfast(*update, services=services)
     old.rename(new)
     with_option = holdfast(*update, "-F", str(new), services=services)
+    missing = holdfast(*update, "-F", str(old), "-o", "json", services=services)
 
     assert (without_option.code, with_option.code) == (0, 0), without_option.stderr + with_option.stderr
+    assert missing.error["code"] == "file_unreadable"
     printed = (*load_cluster_spec(file).transport.login_command("n2"), "hostname")
     assert subprocess.run(printed, capture_output=True, text=True, check=True).stdout == "n2\n"
 
@@ -220,7 +222,7 @@ def test_update_lists_workers_apart_from_the_nodes_and_a_silent_one_blocks_nothi
     secrets: Any, cluster: KubeadmCluster, tmp_path: Path
 ) -> None:
     name, services, file = "holdfast/busy/ssh", MemoryServices(), tmp_path / "busy.yaml"
-    assert init("busy", "--ssh", "core@n1", "core@n2", folder=tmp_path).code == 0
+    assert init("busy", "-F", str(tmp_path / "config"), "--ssh", "core@n1", "core@n2", folder=tmp_path).code == 0
     services.credentials.put(name, secrets.get_secret_value(SecretId=name)["SecretString"])
     with Node(tmp_path, "w8") as first, Node(tmp_path, "w9") as second:
         kubeconfig = cluster.nodes[0].path("/etc/kubernetes/kubelet.conf").read_text()
@@ -241,6 +243,8 @@ def test_update_lists_workers_apart_from_the_nodes_and_a_silent_one_blocks_nothi
         with closing(SshNodes(transport, key, key)) as nodes:
             assert (nodes.nodes, output_on(nodes, "w8", "id", "-u")) == (("n1", "n2"), "0")
         assert load_cluster_spec(file) == listed
+        assert transport.ssh_config == str(tmp_path / "config"), "the nodes' aliases need their own configuration"
+        assert [each.alias for each in transport.workers] == ["", ""]
 
 
 @pytest.mark.exhaustive

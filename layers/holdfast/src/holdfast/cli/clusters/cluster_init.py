@@ -180,6 +180,7 @@ def init(
         if selection:
             _update_over_ssm(context, path, selection, dry_run=dry_run)
         else:
+            config_options(ssh_config, identity)  # refuses an unreadable file
             _update_nodes(context, path, names, _ssh_paths(ssh_config, identity), dry_run=dry_run)
         return
     if path.exists() and not replace:
@@ -344,7 +345,8 @@ class _SshSetup:
         runs_here = bool(session_of(self.context).options.data)
         try:
             jump = _jump_host(self.context, self.surveyed, self.ssh_config)
-            spec = self.spec_with(_ssh_transport(self.surveyed, jump, secret, self._paths()))
+            paths = _ssh_paths(self.ssh_config, self.identity)
+            spec = self.spec_with(_ssh_transport(self.surveyed, jump, secret, paths))
             hosts = ", ".join([each.name for each in self.surveyed] + ([jump.name] if jump else []))
             if self.is_dry_run:
                 return spec, f"would authorize a new SSH key on {hosts}, and store it as the secret {secret}"
@@ -364,16 +366,14 @@ class _SshSetup:
 
         user = _common_value("user", {each.name: each.address.user for each in self.surveyed})
         nodes = [_own_ssh_node(each, self.surveyed) for each in self.surveyed]
-        spec = self.spec_with({"kind": "ssh", "user": user, "own_ssh": True, **self._paths(), "nodes": nodes})
+        paths = _ssh_paths(self.ssh_config, self.identity)
+        spec = self.spec_with({"kind": "ssh", "user": user, "own_ssh": True, **paths, "nodes": nodes})
         with spinner("trying your ssh without prompts"):
             warning = try_own_ssh(cast("SshTransport", spec.transport))
         if warning:
             print_note(warning)
         because = f", because {reason}" if reason else ""
         return spec, f"Holdfast will log in with your own ssh{because}; it installs nothing on the nodes"
-
-    def _paths(self) -> dict[str, str]:
-        return _ssh_paths(self.ssh_config, self.identity)
 
 
 def _ssh_paths(ssh_config: Path | None, identity: Path | None) -> dict[str, str]:
@@ -427,10 +427,11 @@ def _update_nodes(
     options = config_options(*(Path(paths[name]) if name in paths else None for name in ("ssh_config", "identity")))
     kept_names = {(each.host, each.port): {"name": each.name} for each in transport.nodes}
 
-    def entry(each: _SurveyedHost) -> dict[str, object]:
+    def entry(each: _SurveyedHost, config: str = "") -> dict[str, object]:
+        """The typed name is an alias only if `config`, which the file will name, has resolved it."""
         address = each.address.host, each.address.port
         fields = ssh_node(each.host, each.survey, *address) if key else _own_ssh_node(each, surveyed)
-        alias = {"alias": each.name} if "ssh_config" in paths else {}
+        alias = {"alias": each.name} if config and config == paths.get("ssh_config") else {}
         return {**fields, **alias, **kept_names.get(address, {})}
 
     def authorize(each: _SurveyedHost) -> None:
@@ -440,19 +441,20 @@ def _update_nodes(
     surveyed = _survey_for_update(context, before, names, options)
     workers = [each for each in surveyed if is_worker(before, entry(each), each.survey)]
     servers = [each for each in surveyed if each not in workers]
+    config = transport.ssh_config  # the nodes' aliases need it, so it changes only with them
     if servers:
         _check_control_plane(before.driver, servers, may_be_blank=True, is_update=True)
-    nodes = list(map(entry, servers)) or [each.model_dump(mode="json") for each in transport.nodes]
+        text, config = with_ssh_paths(text, str(path), paths), paths.get("ssh_config", "")
+    nodes = [entry(each, config) for each in servers] or [each.model_dump(mode="json") for each in transport.nodes]
     text = with_worker_list(text, str(path), merged_workers(transport, nodes, ()))
     text = with_node_list(text, str(path), nodes) if servers else text
-    text = with_ssh_paths(text, str(path), paths)
     for each in servers:
         authorize(each)
     added = []
     for each in workers:
         try:
             authorize(each)
-            added.append(entry(each))
+            added.append(entry(each, config))
         except HoldfastError as error:
             _warn_of_worker(before, each.name, each.address.host, error)
     text = with_worker_list(text, str(path), merged_workers(transport, nodes, added))
