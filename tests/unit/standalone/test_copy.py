@@ -183,6 +183,7 @@ def test_vanished_settings_do_not_pass_for_a_copy_that_is_off(folder: CopiedFold
     folder.create()
     (folder.root / "copy.json").unlink()
     assert folder.problems() == {"folder_copy_stale": "refuse"}
+    assert "not made yet" not in folder.run("status").stdout
 
     assert "--recipient KEY" in folder.run(f"copy {folder.disk} -o json").error["hint"]
     (recipient,) = re.findall(r"public key: (\S+)", folder.key.read_text())

@@ -25,6 +25,7 @@ _PATIENCE = timedelta(minutes=15)
 # Even if nothing changes, the copy must have been seen this recently.
 _MAX_SILENCE = timedelta(days=2)
 _UPDATE_HINT = "Update it: holdfast copy --now"
+_UNKNOWN_PLACE = "an unknown place"
 
 
 @dataclass(frozen=True)
@@ -47,6 +48,9 @@ class CopyStatus:
         return any(finding.code == "folder_copy_taken" for finding in self.findings)
 
     def summary(self, now: datetime) -> str:
+        """Return one line, or "" if only the findings are known."""
+        if self.location == _UNKNOWN_PLACE:
+            return ""
         if self.is_taken:
             return f"encrypted copy in {self.location}: not updated by this folder"
         when = (
@@ -63,12 +67,12 @@ def has_copy(folder: "DataFolder") -> bool:
 def copy_status(folder: "DataFolder") -> CopyStatus | None:
     if not has_copy(folder):
         unfinished = _unfinished_recovery(folder)
-        return CopyStatus("an unknown place", findings=unfinished) if unfinished else None
+        return CopyStatus(_UNKNOWN_PLACE, findings=unfinished) if unfinished else None
     try:
         return _judge(folder, read_settings(folder.root))
     except HoldfastError as error:
         text = f"the encrypted copy is not updated: {error.message} [{error.code}]"
-        return CopyStatus("an unknown place", findings=(refuse("folder_copy_stale", text, error.hint),))
+        return CopyStatus(_UNKNOWN_PLACE, findings=(refuse("folder_copy_stale", text, error.hint),))
 
 
 def only_copy_note(folder: "DataFolder") -> str:
