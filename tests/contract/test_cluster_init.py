@@ -218,6 +218,18 @@ def test_update_uses_the_files_ssh_config_and_keeps_a_new_one(secrets: Any, tmp_
     assert subprocess.run(printed, capture_output=True, text=True, check=True).stdout == "n2\n"
 
 
+def test_update_with_own_ssh_refuses_an_unreadable_ssh_config(tmp_path: Path) -> None:
+    file, missing = tmp_path / "own.yaml", str(tmp_path / "nowhere")
+    transport = "{kind: ssh, user: root, own_ssh: true, nodes: [{name: n1, host: n1}]}"
+    text = f"id: own\ndriver: kubeadm\ntransport: {transport}\n"
+    file.write_text(text)
+
+    result = init("own", "--update", "--ssh", "root@n2", "-F", missing, folder=tmp_path)
+
+    assert (result.error["code"], missing in result.error["message"]) == ("file_unreadable", True)
+    assert file.read_text() == text
+
+
 def test_update_lists_workers_apart_from_the_nodes_and_a_silent_one_blocks_nothing(
     secrets: Any, cluster: KubeadmCluster, tmp_path: Path
 ) -> None:
