@@ -2,6 +2,7 @@
 
 import signal
 from collections.abc import Iterator
+from datetime import UTC, datetime, timedelta
 from pathlib import Path
 from urllib.parse import quote
 
@@ -29,7 +30,8 @@ def test_a_folder_with_a_store_updates_with_its_log_and_a_waiting_restore(scene:
     _register_with_two_buckets(scene, old)
     with old.start("scheduler") as scheduler:
         try:
-            wait_for(lambda: _log_end(old), "the start of the log", 120)
+            # The log starts before its first backup has finished. Stopping the scheduler would abort that run.
+            wait_for(lambda: _run_statuses(old) == ["succeeded"], "the log's first backup", 120)
             point = scene.write("kept")
             last = scene.write("undone")
             wait_for(lambda: _log_end(old) >= last, "the capture", 120)
@@ -45,9 +47,10 @@ def test_a_folder_with_a_store_updates_with_its_log_and_a_waiting_restore(scene:
     assert new.json("status")["scheduler"]["last_run_at"] == old.json("status")["scheduler"]["last_run_at"]
     assert new.json("timeline prod-1 --limit 0")["ranges"] == [log_before]
     made_since = scene.write("made-since")
-    assert scene.capture("data") == made_since
+    captured = scene.capture("data")
+    assert captured >= made_since  # the kubelet writes too, when it renews its lease
     (log,) = new.json("timeline prod-1 --limit 0")["ranges"]
-    assert (log["first_revision"], log["last_revision"]) == (log_before["first_revision"], made_since)
+    assert (log["first_revision"], log["last_revision"]) == (log_before["first_revision"], captured)
     new.shell(f"holdfast restore approve {run} --confirm prod-1")
 
     assert new.json(f"restore status {run}")["status"]["record"]["status"] == "succeeded"
@@ -73,7 +76,13 @@ def _register_with_two_buckets(scene: StoreScene, user: FolderUser) -> None:
         file.touch(mode=0o600)
         file.write_text(scene.site.keys)
     storage = scene.site.storage(bucket=scene.bucket, secrets_bucket=secrets_bucket, **secrets)
-    user.edit_cluster(storage=storage, continuous={"every": "10s"}, drill=False)
+    later = datetime.now(UTC) + timedelta(hours=12)  # no scheduled backup may start during the test
+    schedule = {"cron": f"0 {later.hour} * * *"}
+    user.edit_cluster(storage=storage, schedule=schedule, continuous={"every": "10s"}, drill=False)
+
+
+def _run_statuses(user: FolderUser) -> list[str]:
+    return [run["status"] for run in user.json("run list prod-1")["runs"]]
 
 
 def _log_end(user: FolderUser) -> int:
