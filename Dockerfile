@@ -1,5 +1,5 @@
 # Holdfast's command line, with its data folder in the volume /data. See docs/how-to/container.md.
-ARG BASE=python:3.13-slim-bookworm
+ARG BASE=python:3.14-slim-bookworm
 
 FROM $BASE AS build
 COPY . /source

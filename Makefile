@@ -5,16 +5,19 @@ SHELL := /bin/sh
 ifeq ($(wildcard layers/holdfast),)
 $(error run make in Holdfast's clone, or use: make -C CLONE $(MAKECMDGOALS))
 endif
-PYTHON ?= python3.13
+# The SAM CLI and LocalStack do not run on Python 3.15 yet.
+PYTHON ?= python3.14
 UV := .tools/uv/bin/uv
 SAM := .tools/sam/bin/sam
 AWS_CLI := .tools/awscli/bin/aws
 BIN := .venv/bin
-# Use $(PYTHON) if it runs, otherwise any Python 3.13. uv downloads one if needed.
-WANTED = $(shell $(PYTHON) -c '' 2>/dev/null && echo $(PYTHON) || echo 3.13)
-NO_PYTHON = { echo "error: no Python 3.13, for the reason above; install one and pass PYTHON=/path/to/python3.13" >&2; exit 1; }
+# Use $(PYTHON) if it runs, otherwise any Python 3.14. uv downloads one if needed.
+WANTED = $(shell $(PYTHON) -c '' 2>/dev/null && echo $(PYTHON) || echo 3.14)
+NO_PYTHON = { echo "error: no Python 3.14, for the reason above; install one and pass PYTHON=/path/to/python3.14" >&2; exit 1; }
 PIP_INSTALL = $(UV) pip install --quiet --require-hashes
-COMPILE = ../$(UV) pip compile --quiet --upgrade --python-version 3.13 --generate-hashes --no-emit-index-url --no-emit-find-links --custom-compile-command 'make requirements'
+COMPILE = ../$(UV) pip compile --quiet --upgrade --python-version 3.14 --generate-hashes --no-emit-index-url --no-emit-find-links --custom-compile-command 'make requirements'
+# The embedded stack's other packages stay at LocalStack's date. These need later releases on Python 3.14.
+NEWER_FOR_EMBEDDED := aws-sam-translator jpype1 pydantic pydantic-core typing-extensions typing-inspection
 
 # All that `make test` installs on the machine, as program:Debian package. The test nodes see only the machine's /usr.
 PLAIN = $(NODES) pgrep:procps dash:dash
@@ -109,7 +112,8 @@ platform:
 requirements: $(UV) ## pin the newest versions that requirements/*.in allow (needs the registry)
 	cd requirements && for set in development lambda sam awscli uv etcd; do $(COMPILE) $$set.in -o $$set.txt || exit 1; done
 	cd requirements && $(COMPILE) --constraints development.txt runtime.in -o runtime.txt
-	cd requirements && $(COMPILE) --exclude-newer 2026-03-05 embedded.in -o embedded.txt
+	cd requirements && $(COMPILE) --exclude-newer 2026-03-05 $(NEWER_FOR_EMBEDDED:%=--exclude-newer-package %=false) \
+		--overrides embedded-overrides.in embedded.in -o embedded.txt
 
 proto: setup ## regenerate the etcd messages (a test compares them with rpc.proto)
 	$(BIN)/python -m grpc_tools.protoc -I layers/holdfast/src --python_out=layers/holdfast/src --pyi_out=layers/holdfast/src holdfast/etcd/rpc.proto

@@ -420,7 +420,7 @@ Conditions:
 
 Globals:
   Function:
-    Runtime: python3.13
+    Runtime: python3.14
     Architectures: [x86_64]
     Handler: app.handler
     Timeout: 120
@@ -451,7 +451,7 @@ Resources:
     Properties:
       Description: Third-party packages, pinned with hashes
       ContentUri: layers/dependencies
-      CompatibleRuntimes: [python3.13]
+      CompatibleRuntimes: [python3.14]
       CompatibleArchitectures: [x86_64]
       RetentionPolicy: Delete
 
@@ -463,7 +463,7 @@ Resources:
     Properties:
       Description: The holdfast package
       ContentUri: layers/holdfast
-      CompatibleRuntimes: [python3.13]
+      CompatibleRuntimes: [python3.14]
       CompatibleArchitectures: [x86_64]
       RetentionPolicy: Delete
 

@@ -8,6 +8,6 @@ system=$(uname -sm)
 inside="git config --global safe.directory \"*\" && git clone /src /holdfast && cd /holdfast && make $1"
 cat >&2 <<EOF
 error: make $1 needs Linux on x86-64, but this is $system. To run it in a container:
-  docker run --rm -it --init --platform linux/amd64 -v "\$PWD:/src:ro" python:3.13-bookworm sh -c '$inside'
+  docker run --rm -it --init --platform linux/amd64 -v "\$PWD:/src:ro" python:3.14-bookworm sh -c '$inside'
 EOF
 exit 1

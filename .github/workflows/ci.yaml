@@ -17,14 +17,10 @@ concurrency:
 
 jobs:
   quick:
-    name: make check on Python ${{ matrix.python }}
+    name: make check
     if: github.event_name != 'schedule'
     runs-on: ubuntu-24.04
     timeout-minutes: 15
-    strategy:
-      fail-fast: false
-      matrix:
-        python: ["3.13", "3.14"]
     env:
       HOLDFAST_EXPECTED_SKIPS: starts a program or a server
     steps:
@@ -33,14 +29,14 @@ jobs:
           persist-credentials: false
       - uses: actions/setup-python@v7
         with:
-          python-version: ${{ matrix.python }}
+          python-version-file: .python-version
       - uses: actions/cache@v6
         with:
           path: |
             ~/.cache/uv
             .mypy_cache
-          key: quick-${{ matrix.python }}-${{ hashFiles('requirements/*.txt') }}
-      - run: make check PYTHON=python${{ matrix.python }}
+          key: quick-${{ hashFiles('requirements/*.txt') }}
+      - run: make check
 
   macos:
     name: the wheel on macOS, with a local etcd
@@ -52,8 +48,8 @@ jobs:
         with:
           persist-credentials: false
       - run: brew install etcd uv
-      - run: uv build --wheel --python 3.13
-      - run: uv tool install --python 3.13 --constraints requirements/development.txt --no-build dist/*.whl
+      - run: uv build --wheel --python 3.14
+      - run: uv tool install --python 3.14 --constraints requirements/development.txt --no-build dist/*.whl
       - run: PATH="$(uv tool dir --bin):$PATH" .ci/own_etcd.sh
 
   full:

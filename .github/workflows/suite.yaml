@@ -15,7 +15,7 @@ jobs:
     timeout-minutes: ${{ inputs.minutes }}
     # The tests install Debian's packages, and need root to create namespaces, mounts and cgroups.
     container:
-      image: python:3.13-bookworm
+      image: python:3.14-bookworm
       options: --privileged --init --cgroupns=host
       # The test cluster's container runtime cannot keep its overlays on the container's own overlay.
       volumes: [/tmp]

@@ -1,7 +1,7 @@
 # Build the package as a layer, omitting code that never runs in AWS: the CLI, the embedded stack, deployment and the
 # test doubles.
 UV ?= uv
-RUN_PYTHON = $(UV) run --quiet --no-project --python 3.13 python
+RUN_PYTHON = $(UV) run --quiet --no-project --python 3.14 python
 DOUBLES = doubles.py */memory.py storage/memory_grants.py storage/faulty.py
 
 # With bytecode, for the reasons that layers/dependencies/Makefile gives.

@@ -13,6 +13,7 @@ from typing import Any
 import pytest
 
 from builders.embedded import PROJECT
+from holdfast.workstation.commands import FUNCTIONS_PYTHON
 
 # After changing the first, run `make released`.
 LAST_RELEASE, EARLIER_RELEASE = "5d5404d3a588", "0b74cdb6eb1a"
@@ -57,7 +58,14 @@ def last_release(folder: Path, commit: str = LAST_RELEASE) -> Release:
         )
     with tarfile.open(fileobj=BytesIO(packed.stdout)) as archive:
         archive.extractall(folder, filter="data")
+    _use_todays_python(folder)
     # Share the build cache, so that the dependency layer is rebuilt only if the dependencies changed.
     (PROJECT / ".build").mkdir(exist_ok=True)
     (folder / ".build").symlink_to(PROJECT / ".build")
     return Release(folder)
+
+
+def _use_todays_python(folder: Path) -> None:
+    """Build and deploy the release's functions for the only Python that the embedded stack runs."""
+    for file in (folder / "template.yaml", *folder.glob("layers/*/Makefile")):
+        file.write_text(file.read_text().replace("3.13", FUNCTIONS_PYTHON))

@@ -31,7 +31,7 @@ def test_function_gets_the_lambda_environment_and_not_the_host_environment(
 
     assert response["python"] == [3, 13]
     assert environment["AWS_REGION"] == environment["AWS_DEFAULT_REGION"] == "eu-west-1"
-    assert environment["AWS_EXECUTION_ENV"] == "AWS_Lambda_python3.13"
+    assert environment["AWS_EXECUTION_ENV"] == "AWS_Lambda_python3.14"
     assert environment["AWS_ENDPOINT_URL"] == probe.info.endpoint
     assert environment["BUCKET"] == probe.info.outputs["Bucket"]
     assert environment["HOME"].startswith(str(probe.home.scratch))
@@ -104,7 +104,7 @@ def test_import_error_in_a_function_is_reported(probe: Probe) -> None:
         archive.writestr("app.py", "import a_package_that_no_layer_has\n")
     functions.create_function(
         FunctionName="broken",
-        Runtime="python3.13",
+        Runtime="python3.14",
         Handler="app.handler",
         Role=existing["Role"],
         Code={"ZipFile": code.getvalue()},

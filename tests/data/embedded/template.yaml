@@ -9,7 +9,7 @@ Parameters:
 
 Globals:
   Function:
-    Runtime: python3.13
+    Runtime: python3.14
     Architectures: [x86_64]
     Handler: app.handler
     Timeout: 20
@@ -21,14 +21,14 @@ Resources:
     Metadata: {BuildMethod: makefile}
     Properties:
       ContentUri: ../../../layers/dependencies
-      CompatibleRuntimes: [python3.13]
+      CompatibleRuntimes: [python3.14]
 
   GreetingLayer:
     Type: AWS::Serverless::LayerVersion
     Metadata: {BuildMethod: makefile}
     Properties:
       ContentUri: layers/greeting
-      CompatibleRuntimes: [python3.13]
+      CompatibleRuntimes: [python3.14]
 
   Key:
     Type: AWS::KMS::Key

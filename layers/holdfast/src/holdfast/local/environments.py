@@ -8,7 +8,7 @@ from dataclasses import dataclass
 from pathlib import Path
 
 from holdfast.workstation import etcd_binaries, locks
-from holdfast.workstation.commands import MIRROR_HINT, python_3_13, run, uv
+from holdfast.workstation.commands import FUNCTIONS_PYTHON, MIRROR_HINT, find_python, run, uv
 from holdfast.workstation.home import Home
 
 REQUIREMENTS_STAMP = "requirements.sha256"
@@ -66,7 +66,7 @@ def locate_etcd(home: Home, progress: Callable[[str], None]) -> Path:
 
 def _ensure_installed(home: Home, name: str, requirements: str, progress: Callable[[str], None]) -> Path:
     environment, file = home.environments / name, home.root / "requirements" / requirements
-    digest = hashlib.sha256(file.read_bytes()).hexdigest()
+    digest = hashlib.sha256(file.read_bytes() + FUNCTIONS_PYTHON.encode()).hexdigest()
     if _read_stamp(environment / REQUIREMENTS_STAMP) != digest:
         progress(f"installing the {name} environment (first run only)")
         _create(environment, file)
@@ -114,7 +114,7 @@ def _create(environment: Path, requirements: Path) -> None:
     shutil.rmtree(environment, ignore_errors=True)
     action = f"creating the environment for {requirements.name}"
     run(
-        [uv(), "venv", "--quiet", "--python", python_3_13(), str(environment)], code="environment_failed", action=action
+        [uv(), "venv", "--quiet", "--python", find_python(), str(environment)], code="environment_failed", action=action
     )
     options = ["--quiet", "--require-hashes", "--python", str(_python(environment))]
     install = [uv(), "pip", "install", *options, "-r", str(requirements)]

@@ -4,11 +4,13 @@ import os
 import shutil
 import subprocess
 import sys
+import sysconfig
 from collections.abc import Mapping, Sequence
 from pathlib import Path
 
 from holdfast.errors import PermanentError
 
+FUNCTIONS_PYTHON = "3.14"
 SHOWN_LINES = 12
 # The hint for a failed package installation.
 MIRROR_HINT = "uv uses pypi.org, or the mirror in UV_DEFAULT_INDEX; it ignores pip's configuration"
@@ -41,16 +43,21 @@ def uv() -> str:
     return path
 
 
-def python_3_13() -> str:
-    """Return the value of uv's --python option that selects Python 3.13 for the functions.
+def find_python(version: str = FUNCTIONS_PYTHON) -> str:
+    """Return the value of uv's --python option that selects a version of Python, by default that of the functions.
 
     Tries this interpreter, then PATH, then a download. Raises `python_missing`.
     """
-    if sys.version_info[:2] == (3, 13):
+    if version == sysconfig.get_python_version():
         return sys.executable
-    if path := shutil.which("python3.13"):
+    if path := shutil.which(f"python{version}"):
         return path
-    hint = "install it so that python3.13 is on PATH"
-    install = [uv(), "python", "install", "--no-bin", "3.13"]
-    run(install, code="python_missing", action="downloading Python 3.13 for the functions", hint=hint)
-    return "3.13"
+    hint = f"install it so that python{version} is on PATH"
+    install = [uv(), "python", "install", "--no-bin", version]
+    run(install, code="python_missing", action=f"downloading Python {version} for the functions", hint=hint)
+    return version
+
+
+def python_3_13() -> str:
+    """Select the Python of the functions of releases up to 0.10.0. Raises the same errors as `find_python`."""
+    return find_python("3.13")

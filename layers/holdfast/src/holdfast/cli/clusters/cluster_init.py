@@ -586,7 +586,7 @@ def _inspect(
         servers = [host for host in hosts if host.drivers or not may_have_workers]
         driver = driver or driver_for(servers or hosts)
         surveys = [survey_host(name, driver, run, check=False) for name, run in shells.items()]
-    return driver, list(map(_InspectedHost, shells, hosts, surveys, shells.values()))
+    return driver, list(map(_InspectedHost, shells, hosts, surveys, shells.values(), strict=True))
 
 
 def _check_control_plane(

@@ -18,7 +18,7 @@ from holdfast.local.etcd_cluster import LocalEtcd
 from holdfast.local.machines.kubeadm_files import PKI
 from holdfast.local.stack import StackInfo
 from holdfast.workstation import locks, project
-from holdfast.workstation.commands import python_3_13
+from holdfast.workstation.commands import find_python
 from holdfast.workstation.etcd_binaries import etcd_binary
 from holdfast.workstation.home import Home, find
 
@@ -73,7 +73,7 @@ def prepare(progress: Callable[[str], None]) -> Folder:
     """
     default_home = find()
     project.ensure_copied(default_home.root)
-    python_3_13()
+    find_python()
     environments.ensure_etcd(default_home, progress)
     etcd_binary("etcdutl")
     data = default_home.root / SNAPSHOT

@@ -11,7 +11,7 @@ from localstack.services.lambda_.invocation.plugins import RuntimeExecutorPlugin
 from holdfast.local.plugin import code_cache, metrics, settings
 from holdfast.local.plugin.sandbox import FunctionCode, InvocationReport, Sandbox
 
-RUNTIME = "python3.13"
+RUNTIME = "python3.14"
 # LocalStack sets these for its own container image. The sandbox sets its own values for some, and omits the rest.
 EXCLUDED_VARIABLES = ("LAMBDA_TASK_ROOT", "LAMBDA_RUNTIME_DIR", "EDGE_PORT", "AWS_LAMBDA_FUNCTION_TIMEOUT", "_HANDLER")
 

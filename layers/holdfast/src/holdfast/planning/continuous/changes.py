@@ -139,7 +139,7 @@ def _has_lost(old: Any, new: Any) -> bool:
     if isinstance(old, dict) and isinstance(new, dict):
         return any(_has_lost(value, new.get(name)) for name, value in old.items())
     if isinstance(old, list) and isinstance(new, list):
-        return len(new) < len(old) or (len(new) == len(old) and any(map(_has_lost, old, new)))
+        return len(new) < len(old) or (len(new) == len(old) and any(map(_has_lost, old, new, strict=True)))
     return bool(old) and old is not True and new in (None, "")
 
 
