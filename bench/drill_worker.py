@@ -155,7 +155,7 @@ def _peak_memory(done: threading.Event) -> tuple[float, float]:
 def _status(pid: str) -> str:
     try:
         return Path(f"/proc/{pid}/status").read_text()
-    except (FileNotFoundError, ProcessLookupError):
+    except FileNotFoundError, ProcessLookupError:
         return ""  # it has just exited
 
 

@@ -59,7 +59,7 @@ class Api:
         try:
             with self._opener.open(request, timeout=8) as response:
                 return json.load(response)
-        except (OSError, HTTPException):
+        except OSError, HTTPException:
             return None
 
 

@@ -21,7 +21,7 @@ def for_each[T](cases: Mapping[str, T] | Sequence[T]) -> Callable[[Callable[[T],
             for name, case in named:
                 try:
                     check(case)
-                except (Exception, pytest.fail.Exception):  # noqa: BLE001 - reported below
+                except Exception, pytest.fail.Exception:  # noqa: BLE001 - reported below
                     failures.append(f"[{name}]\n{traceback.format_exc(limit=-1)}")
             if failures:
                 pytest.fail("\n".join([f"{len(failures)} of {len(named)} cases failed", *failures]), pytrace=False)

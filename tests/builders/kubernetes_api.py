@@ -99,7 +99,7 @@ class _Handler(BaseHTTPRequestHandler):
                 streams.forward(stream, port, ("127.0.0.1", port))
             else:
                 streams.run(stream, argv, path, stdin="stdin" in query)
-        except (OSError, ssl.SSLError):
+        except OSError, ssl.SSLError:
             return  # the client disconnected
 
     def _send(self, code: int, value: Object, text: bytes = b"") -> None:

@@ -194,7 +194,7 @@ class KubernetesApiServer:
             try:
                 if mark in (each / "environ").read_bytes():
                     os.kill(int(each.name), signal.SIGKILL)
-            except (FileNotFoundError, ProcessLookupError, PermissionError):
+            except FileNotFoundError, ProcessLookupError, PermissionError:
                 continue
 
 

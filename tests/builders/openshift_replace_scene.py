@@ -195,7 +195,7 @@ class ReplaceScene(RestoreScene):
         """Return the result of `check`, or False if its target is currently unreachable."""
         try:
             return check()
-        except (HoldfastError, OcError):
+        except HoldfastError, OcError:
             return False
 
     def guard_is_on(self) -> bool:

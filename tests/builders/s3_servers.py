@@ -64,7 +64,7 @@ def _ready_site(server: str, port: int, keys: tuple[str, str], region: str = REG
             if not client.list_buckets()["Buckets"]:
                 client.create_bucket(Bucket="ready")
             client.put_object(Bucket="ready", Key="ready", Body=b"ready")
-        except (BotoCoreError, ClientError):
+        except BotoCoreError, ClientError:
             return False
         return True
 

@@ -191,7 +191,7 @@ def _parse_error(status: int, body: bytes) -> ApiStatusError:
     try:
         fields = dict(json.loads(body))
         return ApiStatusError(status, fields.get("reason", ""), str(fields["message"]))
-    except (ValueError, KeyError, TypeError):
+    except ValueError, KeyError, TypeError:
         if status == http.HTTPStatus.NOT_FOUND:
             return ApiStatusError(status, "NotFound", "the server could not find the requested resource")
         text = body.decode(errors="replace").strip()

@@ -33,7 +33,7 @@ class Api:
                 connection.request(method, path, text, {"Content-Type": "application/json"})
                 response = connection.getresponse()
                 content = response.read()
-            except (OSError, http.client.HTTPException):
+            except OSError, http.client.HTTPException:
                 connection.close()
                 continue
             if response.status >= http.HTTPStatus.INTERNAL_SERVER_ERROR:

@@ -8,6 +8,6 @@ def is_alive(pid: int) -> bool:
     try:
         with open(f"/proc/{pid}/stat") as file:  # noqa: PTH123 - pathlib takes longer to import than all the rest
             status = file.read()
-    except (FileNotFoundError, ProcessLookupError):
+    except FileNotFoundError, ProcessLookupError:
         return False
     return status.rpartition(")")[2].split()[0] != "Z"

@@ -41,7 +41,7 @@ class Reporter(threading.Thread):
                 else:
                     obtain_certificate(Api(self._servers, BOOTSTRAP), self.node, self.address, CLIENT)
                     self.changed.set()
-            except (UnreachableError, OSError, ValueError):
+            except UnreachableError, OSError, ValueError:
                 self._resync_at = 0.0
                 time.sleep(RETRY_S)
                 self.changed.set()

@@ -110,7 +110,7 @@ def processes_of(session: int) -> list[str]:
 def _session(stat: Path) -> int:
     try:
         state, *rest = stat.read_text().rpartition(") ")[2].split()
-    except (FileNotFoundError, ProcessLookupError):
+    except FileNotFoundError, ProcessLookupError:
         return 0
     return 0 if state == "Z" else int(rest[2])
 

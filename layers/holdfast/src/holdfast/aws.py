@@ -142,7 +142,7 @@ def clock_skew_s(response: Mapping[str, Any]) -> float | None:
     stamp = response.get("ResponseMetadata", {}).get("HTTPHeaders", {}).get("date", "")
     try:
         return (datetime.now(UTC) - parsedate_to_datetime(stamp)).total_seconds()
-    except (TypeError, ValueError):
+    except TypeError, ValueError:
         return None
 
 

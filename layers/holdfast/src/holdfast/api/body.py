@@ -49,7 +49,7 @@ def _decode_text(body: str, *, encoded: bool) -> str:
 def _decode_base64(body: str) -> bytes:
     try:
         return base64.b64decode(body, validate=True)
-    except (binascii.Error, ValueError):
+    except binascii.Error, ValueError:
         raise _unreadable("the body is not valid base64") from None
 
 

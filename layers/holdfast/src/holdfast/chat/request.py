@@ -58,7 +58,7 @@ def _interaction(text: str) -> dict[str, str] | None:
             return shared | _button_click(payload)
         if payload["type"] == "view_submission":
             return shared | _dialog_submission(payload["view"])
-    except (ValueError, KeyError, TypeError, IndexError, AttributeError):
+    except ValueError, KeyError, TypeError, IndexError, AttributeError:
         return None
     return None
 

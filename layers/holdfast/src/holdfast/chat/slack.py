@@ -66,7 +66,7 @@ class SlackApi:
         try:
             reply = json.loads(response.body)
             succeeded, error_name = reply["ok"], str(reply.get("error", ""))
-        except (ValueError, KeyError, TypeError, AttributeError):
+        except ValueError, KeyError, TypeError, AttributeError:
             raise TransientError("slack_unavailable", f"Slack returned HTTP {response.status} without JSON") from None
         if succeeded is not True:
             raise _api_error(error_name)

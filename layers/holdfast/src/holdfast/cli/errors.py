@@ -37,7 +37,7 @@ def run_guarded(work: Callable[[], object], *, as_json: bool, debug: bool = Fals
         return exit_code(error)
     except typer.TyperException as error:
         return _report_usage_error(error, as_json=as_json)
-    except (KeyboardInterrupt, typer.Abort):
+    except KeyboardInterrupt, typer.Abort:
         return _report_interrupt()
     except BrokenPipeError:
         # The reader has closed the pipe. Redirect stdout, or Python reports another error when it flushes at exit.

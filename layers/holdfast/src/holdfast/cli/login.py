@@ -150,7 +150,7 @@ def _login_errors(hint: str) -> Iterator[None]:
     except ProfileNotFound as error:
         hint = "list the profiles: aws configure list-profiles"
         raise InvalidInputError("aws_profile_unknown", str(error), hint=hint) from None
-    except (ClientError, HTTPClientError, NoConnectionError):
+    except ClientError, HTTPClientError, NoConnectionError:
         with errors.translate("get AWS credentials"):
             raise
     except EOFError:

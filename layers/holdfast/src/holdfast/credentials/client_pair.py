@@ -41,7 +41,7 @@ def leaf_first(name: str, fields: Mapping[str, object], secret_format: SecretFor
     try:
         public_key = serialization.load_pem_private_key(key.encode(), password=None).public_key()
         certificates = _load_certificates(cert)
-    except (TypeError, ValueError, UnsupportedAlgorithm):
+    except TypeError, ValueError, UnsupportedAlgorithm:
         return dict(fields)
     leaf = next((each for each in certificates if each.public_key() == public_key), None)
     if leaf is None:

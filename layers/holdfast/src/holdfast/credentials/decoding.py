@@ -73,7 +73,7 @@ def _parse(text: str) -> dict[str, object] | str | None:
     for load in (_json, _yaml):
         try:
             value = load(text)
-        except (ValueError, RecursionError, yaml.YAMLError):
+        except ValueError, RecursionError, yaml.YAMLError:
             continue
         if isinstance(value, dict | str):
             return value
@@ -93,7 +93,7 @@ def _yaml(text: str) -> object:
 def _from_base64(text: str) -> str | None:
     try:
         return decode_text(b64decode("".join(text.split()), validate=True))
-    except (binascii.Error, ValueError):
+    except binascii.Error, ValueError:
         return None
 
 
@@ -134,7 +134,7 @@ def _json_error_position(text: str) -> tuple[int, int]:
         _json(text)
     except json.JSONDecodeError as error:
         return error.lineno, error.colno
-    except (ValueError, RecursionError):
+    except ValueError, RecursionError:
         return 0, 0
     return 0, 0
 
@@ -145,6 +145,6 @@ def _yaml_error_position(text: str) -> tuple[int, int]:
     except yaml.MarkedYAMLError as error:
         if error.problem_mark is not None:
             return error.problem_mark.line + 1, error.problem_mark.column + 1
-    except (ValueError, RecursionError, yaml.YAMLError):
+    except ValueError, RecursionError, yaml.YAMLError:
         return 0, 0
     return 0, 0

@@ -95,6 +95,6 @@ class DerivedDataKeys:
 
         try:
             return self._cipher.decrypt(wrapped[:_NONCE_BYTES], wrapped[_NONCE_BYTES:], owner.encode())
-        except (InvalidTag, ValueError):
+        except InvalidTag, ValueError:
             text = f"the key was not generated for {owner} in this folder"
             raise PermanentError("secrets_refused", text, hint="Run the backup again.") from None

@@ -35,7 +35,7 @@ def connection_failure(
         return error
     except ssl.SSLCertVerificationError as error:
         return _untrusted(endpoint, error)
-    except (ssl.SSLEOFError, ssl.SSLZeroReturnError):  # this is how a tunnel or a proxy shows a closed port
+    except ssl.SSLEOFError, ssl.SSLZeroReturnError:  # this is how a tunnel or a proxy shows a closed port
         return _unreachable(endpoint, "the connection was closed during the TLS handshake")
     except ssl.SSLError as error:
         return _handshake_failure(endpoint, error)

@@ -88,7 +88,7 @@ class StepFunctionsExecutions:
         with _ERRORS.translate(action):
             try:
                 yield
-            except (exceptions.TaskDoesNotExist, exceptions.TaskTimedOut, exceptions.InvalidToken):
+            except exceptions.TaskDoesNotExist, exceptions.TaskTimedOut, exceptions.InvalidToken:
                 raise question_closed() from None
 
     def _exists(self, name: str) -> bool:

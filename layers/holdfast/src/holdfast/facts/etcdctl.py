@@ -157,7 +157,7 @@ def _json(source: str, text: str) -> Any:
         raise unreadable(source, f"it has more than {MAX_JSON_CHARS} characters")
     try:
         return json.loads(text)
-    except (ValueError, RecursionError):
+    except ValueError, RecursionError:
         raise unreadable(source, "invalid JSON") from None
 
 

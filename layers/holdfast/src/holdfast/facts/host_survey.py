@@ -70,7 +70,7 @@ def _expiries(text: str) -> tuple[tuple[str, int], ...]:
         path, _, date = line.partition(" notAfter=")
         try:
             found.append((path, int(parsedate_to_datetime(date).replace(tzinfo=UTC).timestamp())))
-        except (ValueError, OverflowError):
+        except ValueError, OverflowError:
             continue
     return tuple(sorted(found, key=lambda each: each[1]))
 

@@ -43,7 +43,7 @@ def _decompress(source: str, payload: str, truncated: bool) -> str:
         decompressor = zlib.decompressobj(_GZIP)
         body = decompressor.decompress(base64.b64decode(line, validate=True), MAX_DECOMPRESSED_BYTES + 1)
         text = body.decode("ascii")
-    except (binascii.Error, ValueError, zlib.error):
+    except binascii.Error, ValueError, zlib.error:
         raise unreadable(source, "the second line is not base64-encoded, gzipped ASCII") from None
     if len(body) > MAX_DECOMPRESSED_BYTES or not decompressor.eof:
         raise unreadable(source, "the compressed output is too large or truncated")

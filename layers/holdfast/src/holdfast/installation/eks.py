@@ -40,7 +40,7 @@ class AwsEks:
         self._require_usable(name, found)
         try:
             cluster = EksCluster(arn=found["arn"], endpoint=found["endpoint"], ca=found["certificateAuthority"]["data"])
-        except (KeyError, ValidationError):
+        except KeyError, ValidationError:
             text = f"{name} has no endpoint under a domain of Amazon EKS, as on Outposts or with the EKS Connector"
             raise RefusedError("eks_cluster_unusable", text, hint=f"Use a token instead: {_USE_KUBECONFIG}") from None
         return DescribedCluster(cluster, tuple(_network_warnings(name, found.get("resourcesVpcConfig", {}))))

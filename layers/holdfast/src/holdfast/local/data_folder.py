@@ -123,7 +123,7 @@ def _load_captures(files: DataFiles, services: Services, progress: Callable[[str
         path = files.path(f"{CAPTURES}/{name}")
         try:
             state = CaptureState.model_validate_json(path.read_bytes())
-        except (OSError, ValidationError):
+        except OSError, ValidationError:
             progress(f"warning: could not load {path}, so that log's newest points need --allow log_unsigned")
             continue
         services.captures.advance(state.model_copy(update={"serial": 1}))

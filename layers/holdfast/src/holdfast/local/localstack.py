@@ -174,7 +174,7 @@ def is_responding(port: int, stack_id: str) -> bool:
     try:
         connection.request("GET", "/_holdfast/stack")
         return connection.getresponse().read() == stack_id.encode()
-    except (OSError, http.client.HTTPException):
+    except OSError, http.client.HTTPException:
         return False
     finally:
         connection.close()

@@ -202,7 +202,7 @@ def _stop(home: Home) -> int:
 def _read(path: Path) -> dict[str, object]:
     try:
         content = json.loads(path.read_text())
-    except (FileNotFoundError, json.JSONDecodeError):
+    except FileNotFoundError, json.JSONDecodeError:
         return {}
     return content if isinstance(content, dict) else {}
 

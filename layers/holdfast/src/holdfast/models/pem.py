@@ -108,7 +108,7 @@ def _format_block(label: str, body: str) -> str:
 def _base64(line: str) -> bytes | None:
     try:
         return b64decode(line, validate=True)
-    except (binascii.Error, ValueError):
+    except binascii.Error, ValueError:
         return None
 
 

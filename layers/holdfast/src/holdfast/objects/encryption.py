@@ -70,7 +70,7 @@ class EncryptionKey:
         """Return the plaintext, or None if the key is wrong or the value is damaged."""
         try:
             plaintext = _PROVIDERS[self.provider](self.secret, value.removeprefix(self.prefix), etcd_key)
-        except (ValueError, InvalidTag, CryptoError):
+        except ValueError, InvalidTag, CryptoError:
             return None
         # With aescbc, one wrong key in 256 yields valid padding.
         return plaintext if plaintext.startswith(PLAINTEXT_PREFIXES) else None
@@ -126,7 +126,7 @@ def parse_encryption_config(data: bytes, origin: str) -> Keyring:
         raise _invalid(origin, f"it is larger than {MAX_CONFIG_BYTES // 1024} KiB")
     try:
         documents = _load(data)
-    except (yaml.YAMLError, ValueError, OverflowError, RecursionError):
+    except yaml.YAMLError, ValueError, OverflowError, RecursionError:
         raise _invalid(origin, "it is not valid YAML or JSON") from None  # the parser's message may quote a key
     configs = [each for each in documents if isinstance(each, dict) and each.get("kind") in _KINDS]
     if not configs:

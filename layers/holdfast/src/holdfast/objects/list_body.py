@@ -64,7 +64,7 @@ class ListBody:
         while True:
             try:
                 value, end = self._decode(self._text, self._position)
-            except (ValueError, RecursionError):
+            except ValueError, RecursionError:
                 end = 0
             # Without the next character, a number could be incomplete.
             if 0 < end < len(self._text) and self._text[end] not in ".eE":

@@ -165,7 +165,7 @@ def _reject_constant(name: str) -> NoReturn:
 def _read_json(data: bytes) -> Any:
     try:
         return _JSON.decode(data.decode("latin-1"))  # Go accepts any bytes in a string
-    except (ValueError, RecursionError):
+    except ValueError, RecursionError:
         raise damaged("it is not valid protobuf, JSON or CBOR") from None
 
 

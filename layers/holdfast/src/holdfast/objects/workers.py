@@ -18,7 +18,7 @@ def worker_addresses(nodes: Mapping[str, bytes]) -> dict[str, str] | None:
     try:
         decoded = {name: StoredObject(b"", 0, value).decoded(_WANTED)[0] for name, value in sorted(nodes.items())}
         return {name: _address(node) or name for name, node in decoded.items() if _is_worker(node)}
-    except (PermanentError, AttributeError, TypeError):  # encrypted, damaged, or JSON of another shape
+    except PermanentError, AttributeError, TypeError:  # encrypted, damaged, or JSON of another shape
         return None
 
 

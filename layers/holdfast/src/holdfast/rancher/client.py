@@ -82,7 +82,7 @@ class RancherClient:
         try:
             expiry = self._request("read the token", "GET", f"/v3/tokens/{self._token_name}").get("expiresAt")
             return datetime.fromisoformat(expiry) if isinstance(expiry, str) and expiry else None
-        except (HoldfastError, ValueError):  # informational only: a bad token fails every other request too
+        except HoldfastError, ValueError:  # informational only: a bad token fails every other request too
             return None
 
     def access(self, cluster: str) -> KubernetesAccess:

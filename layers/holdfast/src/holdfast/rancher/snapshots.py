@@ -80,5 +80,5 @@ def _configuration(encoded: str) -> object:
             b64decode(text_at(outer, "provisioning-cluster-spec"), validate=True), _MAX_CONFIG_BYTES
         )
         return json.loads(inner)
-    except (ValueError, RecursionError, zlib.error):
+    except ValueError, RecursionError, zlib.error:
         return None

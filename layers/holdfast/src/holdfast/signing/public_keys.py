@@ -54,7 +54,7 @@ def is_p256(der: bytes) -> bool:
 def _p256(der: bytes) -> EllipticCurvePublicKey | None:
     try:
         key = load_der_public_key(der)
-    except (ValueError, UnsupportedAlgorithm):
+    except ValueError, UnsupportedAlgorithm:
         return None
     return key if isinstance(key, EllipticCurvePublicKey) and isinstance(key.curve, SECP256R1) else None
 

@@ -206,7 +206,7 @@ def readable_run(item: Item) -> RunRecord | None:
     """Parse a run for a listing. Returns None for an invalid item, so that one bad item does not fail the listing."""
     try:
         return run_from(item)
-    except (KeyError, ValueError):
+    except KeyError, ValueError:
         return None
 
 

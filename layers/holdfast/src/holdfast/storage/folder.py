@@ -36,7 +36,7 @@ class FolderBucket:
         with self._files.errors(self._name(key)):
             try:
                 return self._files.path(self._name(key)).open("rb")
-            except (FileNotFoundError, IsADirectoryError, NotADirectoryError):
+            except FileNotFoundError, IsADirectoryError, NotADirectoryError:
                 self._files.require_root()
                 raise PermanentError("object_not_found", f"{self._where(key)} does not exist") from None
 
@@ -175,7 +175,7 @@ class FolderBucket:
         try:
             with os.scandir(self._files.root / self._side / folder) as entries:
                 found = [each for each in entries if each.name.startswith(start)]
-        except (FileNotFoundError, NotADirectoryError):
+        except FileNotFoundError, NotADirectoryError:
             self._files.require_root()
             return []
         keyed = ((f"{folder}{slash}{each.name}{'/' if each.is_dir() else ''}", each) for each in found)
@@ -237,7 +237,7 @@ def _parse_lock(text: bytes) -> LockState:
         saved = json.loads(text)
         until = datetime.fromisoformat(saved["until"]).astimezone(UTC) if saved["until"] else None
         return LockState(_MODES[saved["mode"]], until, held=saved["hold"] == "ON")
-    except (ValueError, KeyError, TypeError):  # a damaged lock must neither block a restore nor end early
+    except ValueError, KeyError, TypeError:  # a damaged lock must neither block a restore nor end early
         return LockState(held=True)
 
 

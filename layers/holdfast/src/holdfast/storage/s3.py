@@ -307,7 +307,7 @@ class S3Bucket:
         """Return whether the caller can see a lifecycle rule that expires the old versions below a prefix."""
         try:
             rules = self._client.get_bucket_lifecycle_configuration(Bucket=self._bucket).get("Rules", ())
-        except (BotoCoreError, ClientError):
+        except BotoCoreError, ClientError:
             return False
         return any(
             prefix.startswith(rule.get("Filter", rule).get("Prefix", ""))

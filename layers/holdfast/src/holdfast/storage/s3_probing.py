@@ -63,7 +63,7 @@ class S3Probe:
             if error_code(error) == "NotFoundException":
                 return {"key": key, "key_state": "missing"}
             return {"key": key, "denied": (*facts.denied, "kms:DescribeKey")}
-        except (BotoCoreError, HoldfastError):
+        except BotoCoreError, HoldfastError:
             return {"key": key, "denied": (*facts.denied, "kms:DescribeKey")}
         return {"key": key, "key_state": state}
 

@@ -28,7 +28,7 @@ class ApiResponse:
         """Parse a response. Raises PermanentError `kubernetes_refused` if a 2xx body is not a JSON object."""
         try:
             body = json.loads(data)
-        except (ValueError, RecursionError):
+        except ValueError, RecursionError:
             body = None
         response = cls(status, body if isinstance(body, dict) else {})
         if response.ok and not isinstance(body, dict):

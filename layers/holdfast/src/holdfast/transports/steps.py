@@ -134,7 +134,7 @@ def _parse_response(where: str, output: str) -> tuple[_Response, str]:
     line, _, rest = output.partition("\n")
     try:
         response = _Response.model_validate_json(line)
-    except (ValueError, ValidationError):
+    except ValueError, ValidationError:
         raise _unreadable(where, output) from None
     if response.state == "failed":
         raise PermanentError(

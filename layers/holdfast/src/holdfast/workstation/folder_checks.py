@@ -101,7 +101,7 @@ def read_signing_key(folder: Path) -> "EllipticCurvePrivateKey":
     unusable = PermanentError("signing_key_unusable", f"{path} is not an unencrypted P-256 private key", hint=hint)
     try:
         key = load_pem_private_key(path.read_bytes(), None)
-    except (ValueError, TypeError, UnsupportedAlgorithm):
+    except ValueError, TypeError, UnsupportedAlgorithm:
         raise unusable from None
     if not (isinstance(key, EllipticCurvePrivateKey) and isinstance(key.curve, SECP256R1)):
         raise unusable

@@ -71,7 +71,7 @@ def _forwarding_host(command: str) -> tuple[str, tuple[str, ...]] | None:
     try:
         program, *words = shlex.split(command.removeprefix("exec "))
         options, hosts = getopt.gnu_getopt(words, "46AaCqTxW:F:i:l:o:p:")
-    except (ValueError, getopt.GetoptError):
+    except ValueError, getopt.GetoptError:
         return None
     if Path(program).name != "ssh" or len(hosts) != 1 or dict(options).get("-W") not in ("%h:%p", "[%h]:%p"):
         return None

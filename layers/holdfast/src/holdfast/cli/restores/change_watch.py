@@ -91,7 +91,7 @@ def follow_to_end(
         if on_question and not observation.ended:
             on_question()
             observation = show(_without_question(observations, observation.question))
-    except (KeyboardInterrupt, typer.Abort):
+    except KeyboardInterrupt, typer.Abort:
         session.note_detached(f"the run continues; to follow it again: holdfast run watch {run}")
         raise
     record = observation.record

@@ -34,7 +34,7 @@ def cached_ids(
             time.sleep(_POLL_S)
     try:
         return [str(each) for each in json.loads(file.read_text("utf-8"))]
-    except (OSError, ValueError):
+    except OSError, ValueError:
         return []
 
 

@@ -241,5 +241,5 @@ def _json(context: str, values: Mapping[str, str], name: str) -> Any:
     text = values.get(name, "").strip()
     try:
         return json.loads(text) if text else None
-    except (ValueError, RecursionError):
+    except ValueError, RecursionError:
         raise unreadable(context, f"{name} of {ETCD} is not valid JSON") from None

@@ -257,7 +257,7 @@ def read_certificates_dir(source: str, text: str) -> str:
         raise unreadable(source, f"it has more than {MAX_YAML_CHARS} characters")
     try:
         config_map = json.loads(text)
-    except (ValueError, RecursionError):
+    except ValueError, RecursionError:
         raise unreadable(source, "it is not valid JSON") from None
     configuration = text_of(mapping(mapping(config_map).get("data")).get("ClusterConfiguration"))
     if not configuration:

@@ -127,7 +127,7 @@ def read_contents(text: str) -> RequestContents:
     """Parse `spec.request`, which is base64-encoded PEM. Invalid input sets `flaw` instead of raising."""
     try:
         pem = base64.b64decode(text, validate=True)
-    except (binascii.Error, ValueError):
+    except binascii.Error, ValueError:
         return RequestContents(flaw="it is not base64")
     if len(pem) > _MAX_REQUEST_BYTES:
         return RequestContents(flaw=f"it is too large ({len(pem)} bytes)")

@@ -87,7 +87,7 @@ def raft_index(text: str) -> int:
     """Return maxRaftIndex from revision.json, or 0. From 4.18 on, the file is written every ten seconds."""
     try:
         parsed = json.loads(text)
-    except (ValueError, RecursionError):
+    except ValueError, RecursionError:
         return 0
     index = parsed.get("maxRaftIndex") if isinstance(parsed, dict) else None
     return index if isinstance(index, int) and not isinstance(index, bool) and 0 < index <= _MAX_RAFT_INDEX else 0

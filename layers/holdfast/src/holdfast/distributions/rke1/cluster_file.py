@@ -57,7 +57,7 @@ def cluster_file(state: bytes) -> bytes:
     try:
         parsed = json.loads(state)
         config = next((parsed[each]["rkeConfig"] for each in ("desiredState", "currentState") if parsed[each]), None)
-    except (ValueError, KeyError, TypeError, RecursionError):
+    except ValueError, KeyError, TypeError, RecursionError:
         config = None
     if not isinstance(config, dict):
         text = "cluster.rkestate has no cluster configuration"

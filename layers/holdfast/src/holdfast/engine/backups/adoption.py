@@ -108,7 +108,7 @@ def _with_machines(
     """The snapshots in a bucket can be adopted even if no machine is left."""
     try:
         return machines_of_poll(services, spec, pending, run_id)
-    except (PermanentError, TransientError):
+    except PermanentError, TransientError:
         if spec.own_snapshots is None:
             raise
         return with_known_machines(services, spec), Pending(stage="etcd", wait_s=1, since=services.clock())

@@ -143,7 +143,7 @@ def _pack_state(driver: Distribution, name: str, body: bytes, source: PageSource
         raise _invalid(f"{name} is not a state file of rke", hint)
     try:
         json.loads(state)
-    except (ValueError, RecursionError):
+    except ValueError, RecursionError:
         raise _invalid(f"{name} is cut off or damaged: it is not valid JSON", hint) from None
     if (authorities := _certificates(state)) and not _has_ca_of(source, authorities):
         raise _invalid(f"{name} does not have the CA of the cluster in the snapshot", hint)

@@ -43,7 +43,7 @@ class _Authority:
             names = (
                 own.certificate.extensions.get_extension_for_class(x509.SubjectAlternativeName) if leaf.hosts else None
             )
-        except (ValueError, TypeError, InvalidSignature, x509.ExtensionNotFound):
+        except ValueError, TypeError, InvalidSignature, x509.ExtensionNotFound:
             return False
         return names is None or _name_of(leaf.hosts[0]) in list(names.value)
 
@@ -88,7 +88,7 @@ class NewKeys:
 def _read_key(pem: bytes) -> _Key | None:
     try:
         key = serialization.load_pem_private_key(pem, None, unsafe_skip_rsa_key_validation=True)
-    except (ValueError, TypeError, UnsupportedAlgorithm):
+    except ValueError, TypeError, UnsupportedAlgorithm:
         return None
     return key if isinstance(key, rsa.RSAPrivateKey | ec.EllipticCurvePrivateKey) else None
 

@@ -89,5 +89,5 @@ def _holds_database(file: "io.BufferedReader[Any]") -> bool:
     """An archive that cannot be read is just another file."""
     try:
         return next(DatabaseScanner().databases(file), None) is not None
-    except (DamagedError, InvalidInputError):
+    except DamagedError, InvalidInputError:
         return False

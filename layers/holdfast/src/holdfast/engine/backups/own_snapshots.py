@@ -140,7 +140,7 @@ def date_own_snapshot(services: Services, spec: ClusterSpec, snapshot: OwnSnapsh
             chunks = (chunk for database in islice(databases, 1) for chunk in chunks_of(database))
             in_time = takewhile(lambda _: services.clock() < until, chunks)
             renewed_at = newest_renewal(in_time, not_after=snapshot.taken_at + TOLERANCE)
-        except (DamagedError, InvalidInputError):  # the Snapshot state reports what is wrong with the file
+        except DamagedError, InvalidInputError:  # the Snapshot state reports what is wrong with the file
             renewed_at = None
     return time_of_adoption(snapshot, renewed_at if services.clock() < until else None)
 

@@ -136,7 +136,7 @@ def _renewals(events: Iterable[Event]) -> Iterator[Renewal]:
             at = datetime.fromisoformat(
                 StoredObject(event.key, event.revision, event.value).decoded()[0]["spec"]["renewTime"]
             )
-        except (DamagedError, KeyError, TypeError, ValueError):
+        except DamagedError, KeyError, TypeError, ValueError:
             continue
         if at.tzinfo:
             yield Renewal(event.revision, event.key, at)

@@ -59,7 +59,7 @@ class StoredVersions:
             is_established = any((each["type"], each["status"]) == ("Established", "True") for each in conditions)
             is_in_effect = is_established and any(each["served"] for each in versions)
             return frozenset(each["name"] for each in versions if is_in_effect)
-        except (PermanentError, KeyError, TypeError):  # the scan reports a definition that is damaged or encrypted
+        except PermanentError, KeyError, TypeError:  # the scan reports a definition that is damaged or encrypted
             return frozenset()
 
 

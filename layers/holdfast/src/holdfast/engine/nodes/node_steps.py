@@ -226,7 +226,7 @@ def parse_step_report[R: BaseModel](node: str, result: CommandResult, kind: type
     failed = result.exit_code != 0
     try:
         output: R | StepFailure = (StepFailure if failed else kind).model_validate_json(result.stdout)
-    except (ValueError, ValidationError):
+    except ValueError, ValidationError:
         if failed:
             raise PermanentError(
                 "node_script_failed", f"{node}: {_describe_exit(result)}", hint=_last_output(result)

@@ -39,7 +39,7 @@ def past_schedules(
             specs = services.clusters.readable()[0] if spec.group else ()
         subjects = {spec.id, *(each.id for each in specs if each.group == spec.group and is_group_leader(each))}
         history = History(record for subject in subjects for record in _records(services, subject, start))
-    except (HoldfastError, ValueError):
+    except HoldfastError, ValueError:
         return ()
     own = history.records(spec.id)
     if not own or (own[0].at.replace(microsecond=0) > start and (was_registered or not own[0].created)):

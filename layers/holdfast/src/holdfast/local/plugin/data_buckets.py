@@ -86,7 +86,7 @@ class _FolderIndex(VersionedKeyStore):  # type: ignore[misc] # untyped base clas
                 lock = json.loads(text)
                 loaded.lock_mode, loaded.lock_legal_status = lock["mode"], lock["hold"]
                 loaded.lock_until = datetime.fromisoformat(lock["until"]) if lock["until"] else None
-            except (ValueError, KeyError, TypeError):  # a damaged lock must neither block a restore nor end early
+            except ValueError, KeyError, TypeError:  # a damaged lock must neither block a restore nor end early
                 loaded.lock_legal_status = "ON"
         return loaded
 

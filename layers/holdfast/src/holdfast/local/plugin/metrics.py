@@ -20,7 +20,7 @@ def metrics_in(log: str) -> Iterator[tuple[str, list[dict[str, Any]]]]:
             timestamp = datetime.fromtimestamp(values["_aws"]["Timestamp"] / 1000, UTC)
             for directive in directives:
                 yield directive["Namespace"], list(_data(directive, values, timestamp))
-        except (ValueError, KeyError, TypeError):  # CloudWatch also ignores malformed lines
+        except ValueError, KeyError, TypeError:  # CloudWatch also ignores malformed lines
             continue
 
 

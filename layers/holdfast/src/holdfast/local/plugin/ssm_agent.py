@@ -41,7 +41,7 @@ def _write_script(node: ManagedNode, path: str, text: str) -> bool:
         result = subprocess.run(  # noqa: S603 - on a registered node only
             command, input=text.encode(), capture_output=True, timeout=WRITE_TIMEOUT_S, env=_environment(), check=False
         )
-    except (OSError, subprocess.TimeoutExpired):
+    except OSError, subprocess.TimeoutExpired:
         return False
     return result.returncode == 0
 

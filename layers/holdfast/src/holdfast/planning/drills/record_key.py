@@ -96,7 +96,7 @@ def parse_record_key(cluster_id: str, key: str) -> DrillEntry | None:
             }
         )
         return entry if record_key(entry) == key else None
-    except (ValueError, OverflowError, InvalidInputError):
+    except ValueError, OverflowError, InvalidInputError:
         return None
 
 

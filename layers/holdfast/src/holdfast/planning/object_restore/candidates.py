@@ -89,7 +89,7 @@ def candidate_of(value: StoredObject, key: ParsedKey, *, allow_unknown_fields: b
         return replace(undecoded, encryption=value.encryption)
     try:
         return _decode(value, key, allow_unknown_fields)
-    except (DamagedError, AttributeError, LookupError, TypeError, RecursionError):
+    except DamagedError, AttributeError, LookupError, TypeError, RecursionError:
         # The built-in exceptions occur when a value decodes, but lacks the structure that its kind requires.
         return replace(undecoded, obstacle=DAMAGED)
 

@@ -116,7 +116,7 @@ class _Copier:
             obstacle = obstacle or _shared_disk(stored)
             if is_release(stored) and (old := candidate.key.namespace) in self._namespaces:
                 move_release(stored, old, self._namespaces[old], self._namespaced_kinds if self._same_cluster else None)
-        except (AttributeError, LookupError, TypeError, ValueError):
+        except AttributeError, LookupError, TypeError, ValueError:
             return replace(candidate, is_copy=True, obstacle=DAMAGED)
         manifest = manifest_of(stored)
         notes = (

@@ -236,7 +236,7 @@ def _clean_definition(spec: Object) -> None:
 def json_object(text: str) -> Object:
     try:
         value = json.loads(text)
-    except (ValueError, RecursionError):
+    except ValueError, RecursionError:
         return {}
     return value if isinstance(value, dict) else {}
 

@@ -139,7 +139,7 @@ def _alarm(text: str) -> Alarm | None:
             reason=fields.get("NewStateReason") or "",
             since=fields.get("StateChangeTime") or "",
         )
-    except (ValueError, KeyError, TypeError, AttributeError):
+    except ValueError, KeyError, TypeError, AttributeError:
         return None
 
 

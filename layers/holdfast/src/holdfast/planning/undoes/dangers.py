@@ -107,7 +107,7 @@ def next_run(cron_job: Object, after: datetime) -> datetime | None:
         expression = to_eventbridge_cron(expand_macro(cron_job["spec"]["schedule"].replace("?", "*")))
         schedule = parse_expression(expression, cron_job["spec"].get("timeZone") or "UTC")
         return schedule.next_firing(after) if isinstance(schedule, Cron) else None
-    except (InvalidInputError, ValueError, KeyError):
+    except InvalidInputError, ValueError, KeyError:
         return None
 
 

@@ -117,6 +117,6 @@ def _is_plausible(name: str, content: bytes) -> bool:
             CaptureState.model_validate_json(content)
         if name == TRUSTED_KEYS:
             read_trusted(content.decode("utf-8-sig", "replace"))
-    except (ValidationError, InvalidInputError):
+    except ValidationError, InvalidInputError:
         return False
     return bool(content.strip(b"\0 \r\n"))

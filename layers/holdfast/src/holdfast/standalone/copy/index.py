@@ -153,6 +153,6 @@ def _signer(line: bytes, body: bytes) -> str:
     try:
         proof = json.loads(line)
         public_key, signature = (base64.b64decode(proof[name], validate=True) for name in ("public_key", "signature"))
-    except (ValueError, KeyError, TypeError, RecursionError):
+    except ValueError, KeyError, TypeError, RecursionError:
         return ""
     return fingerprint(public_key) if is_valid_signature(public_key, _digest(body), signature) else ""

@@ -84,7 +84,7 @@ class Execution:
         try:
             self._connection.settimeout(self._remaining_s())
             opcode, data = self._connection.recv_data()
-        except (TimeoutError, websockets.WebSocketTimeoutException):
+        except TimeoutError, websockets.WebSocketTimeoutException:
             raise self._timeout_error() from None
         except CONNECTION_ERRORS as error:
             raise stream_broken(str(self._container), error) from None
@@ -152,7 +152,7 @@ def _exit_code(container: Container, text: bytes) -> int:
         causes = (status.get("details") or {}).get("causes") or []
         codes = [int(cause["message"]) for cause in causes if cause.get("reason") == "ExitCode"]
         message = str(status.get("message", ""))[:500]
-    except (ValueError, AttributeError, KeyError, TypeError):
+    except ValueError, AttributeError, KeyError, TypeError:
         codes, message = [], text[:500].decode(errors="replace")
     if codes:
         return codes[0]

@@ -32,7 +32,7 @@ def forward_port(
     def connect(client: socket.socket) -> None:
         try:
             channel = transport.open_channel("direct-tcpip", (host, port), client.getpeername(), timeout=connect_s)
-        except (paramiko.SSHException, EOFError, OSError):
+        except paramiko.SSHException, EOFError, OSError:
             # Reset the connection, as a closed port would. A clean close would look like a server hanging up.
             set_socket_option(client, socket.SOL_SOCKET, socket.SO_LINGER, _NO_LINGER)
             client.close()

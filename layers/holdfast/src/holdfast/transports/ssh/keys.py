@@ -35,7 +35,7 @@ def private_key(secret: SshKey) -> paramiko.PKey:
             if passphrase
             else "it is encrypted, and the secret has no passphrase"
         )
-    except (ValueError, UnsupportedAlgorithm):
+    except ValueError, UnsupportedAlgorithm:
         reason = "it cannot be read" + (", or the passphrase is wrong" if passphrase else "")
     else:
         key_class = _paramiko_key_class(loaded)

@@ -109,6 +109,6 @@ def _responds(shared: SharedConnection) -> bool:
         shared.transport.open_session(timeout=_PROBE_S).close()
     except paramiko.ChannelException:
         return True
-    except (paramiko.SSHException, EOFError, OSError):
+    except paramiko.SSHException, EOFError, OSError:
         return False
     return True

@@ -45,7 +45,7 @@ def seal(where: str, values: Mapping[str, SecretStr], public_key: str) -> Sealed
 def _load_public_key(where: str, public_key: str) -> rsa.RSAPublicKey:
     try:
         key = serialization.load_der_public_key(base64.b64decode(public_key, validate=True))
-    except (ValueError, binascii.Error, UnsupportedAlgorithm):
+    except ValueError, binascii.Error, UnsupportedAlgorithm:
         raise _refused(where, "the node sent an invalid public key") from None
     if not isinstance(key, rsa.RSAPublicKey) or key.key_size < MIN_KEY_BITS:
         raise _refused(where, f"the node's key is not an RSA key of at least {MIN_KEY_BITS} bits")

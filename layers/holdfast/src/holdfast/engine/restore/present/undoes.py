@@ -318,7 +318,7 @@ def tasks_after_failure(services: Services, run: ChangeRun, plan: RestorePlan, j
     is_serving = any(journal.was_started(step, each.node) for step in starts for each in step.commands)
     try:
         return follow_up_tasks(services, run, plan) if is_serving else ()
-    except (HoldfastError, ValidationError):  # the failure itself must still be reported
+    except HoldfastError, ValidationError:  # the failure itself must still be reported
         return ("the journal could not be read, so check the plan's dangers: they may be in effect",)
 
 
@@ -424,7 +424,7 @@ class Comparison:
         """Read the plan without the run's record, which the history outlives."""
         try:
             return RestorePlan.model_validate_json(self._services.reader.read(run_key(self._spec.id, run_id, PLAN)))
-        except (HoldfastError, ValidationError):
+        except HoldfastError, ValidationError:
             return None
 
     def _judge(
