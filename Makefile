@@ -99,8 +99,9 @@ $(AWS_CLI): $(UV) requirements/awscli.txt
 	$(PIP_INSTALL) -p .tools/awscli/bin/python -r requirements/awscli.txt
 	@touch $@
 
+# A program that was unpacked into the clone does not count as installed, because the test nodes cannot see it.
 system:
-	@.ci/system.sh '$(SYSTEM)' '$(OPTIONAL)'
+	@PATH=$${PATH%%:"$(CURDIR)"/.tools/bin*} .ci/system.sh '$(SYSTEM)' '$(OPTIONAL)'
 
 tools:
 	@.ci/tools.sh .tools/bin $(UNPACKED)

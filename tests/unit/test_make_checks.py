@@ -74,9 +74,9 @@ def test_a_package_that_is_installed_enables_and_starts_no_service(tmp_path: Pat
 def test_the_first_part_of_the_tests_installs_only_plain_tools_and_fetches_no_server(tmp_path: Path) -> None:
     commands = make(tmp_path, "--dry-run", "--always-make", "test").stdout
 
-    (installed,) = re.findall(r"^\.ci/system\.sh (.*)", commands, re.MULTILINE)
+    (installed,) = re.findall(r"\.ci/system\.sh (.*)", commands)
     assert set(re.findall(r":([\w-]+)", installed)) == {"util-linux", "curl", "openssl", "zstd", "procps", "dash"}
-    assert set(re.findall(r"^\.ci/(\w+)\.sh", commands, re.MULTILINE)) == {"platform", "system", "tools", "uv"}
+    assert set(re.findall(r"\.ci/(\w+)\.sh", commands)) == {"platform", "system", "tools", "uv"}
 
 
 def test_a_copied_clone_is_set_up_again(tmp_path: Path) -> None:
@@ -103,6 +103,14 @@ def make_among(folder: Path, files: list[str], *arguments: str, **programs: str)
     (folder / ".ci").symlink_to(PROJECT / ".ci")
     result = make(folder, f"--directory={folder}", f"--file={PROJECT}/Makefile", *arguments, **programs)
     return result.stderr, [name for name in files if not (folder / name).exists()]
+
+
+def test_a_program_that_was_unpacked_into_the_clone_does_not_count_as_installed(tmp_path: Path) -> None:
+    (tmp_path / ".tools/bin").mkdir(parents=True)
+    (tmp_path / ".tools/bin/unpacked").symlink_to("/bin/sh")
+    errors, _ = make_among(tmp_path, [SOURCE], "system", "SYSTEM=unpacked:unpacked", "OPTIONAL=")
+
+    assert "missing programs: unpacked" in errors
 
 
 @pytest.mark.parametrize("markers", [[], [".tools/place-1"]])
