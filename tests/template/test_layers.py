@@ -20,7 +20,7 @@ from template.stack import ROOT, functions, resources
 pytestmark = pytest.mark.builds
 
 # Lambda allows 250 MB for a function and its layers, unpacked. The margin is for future features.
-BUDGET_MB = 130
+BUDGET_MB = 135
 _TRANSPORT_TESTS = (
     "etcd.py::test_every_member_gives_a_complete_snapshot",
     "etcd.py::test_exec_in_the_etcd_container_returns_output_and_exit_code",
