@@ -136,6 +136,8 @@ def test_a_running_compaction_is_neither_a_difference_nor_a_reason_to_scan(site:
     flags = "- --experimental-compaction-batch-limit=10\n    - --experimental-compaction-sleep-interval=100ms"
     manifest.write_text(manifest.read_text().replace("- --name=", f"{flags}\n    - --name=", 1))
     site.restart(slow)
+    # Only the second compaction reaches these keys. They keep the slow member at it for five more minutes.
+    site.cluster.writer().put_many((b"/small/%d" % number, b"x") for number in range(30_000))
     finished = site.compactor.compact()
 
     site.compactor.begin()
