@@ -4,6 +4,7 @@ All methods may raise `state_unavailable` (transient), or `state_access_denied`,
 `state_refused` (permanent).
 """
 
+import builtins
 from collections.abc import Mapping
 from datetime import datetime
 from typing import Protocol
@@ -34,7 +35,7 @@ class ClusterRegistry(Protocol):
     def get(self, cluster_id: str) -> ClusterSpec:
         """Return the spec. Raises PermanentError `cluster_unknown`."""
 
-    def list(self) -> list[ClusterSpec]:
+    def list(self) -> builtins.list[ClusterSpec]:
         """List all specs by id. Raises PermanentError `cluster_unreadable` if any is invalid."""
 
     def readable(self) -> tuple[tuple[ClusterSpec, ...], dict[str, PermanentError]]:
@@ -156,5 +157,7 @@ class Runs(Protocol):
     def get(self, cluster_id: str, run_id: str) -> RunRecord:
         """Return the record. Raises PermanentError `run_unknown`."""
 
-    def list(self, cluster_id: str, limit: int, *, after: tuple[datetime, str] | None = None) -> list[RunRecord]:
+    def list(
+        self, cluster_id: str, limit: int, *, after: tuple[datetime, str] | None = None
+    ) -> builtins.list[RunRecord]:
         """List runs, newest first. `after` is the (start time, id) of the previous page's last run."""

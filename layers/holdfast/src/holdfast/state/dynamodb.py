@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import builtins
 import json
 from collections.abc import Iterator, Mapping
 from contextlib import AbstractContextManager, contextmanager, suppress
@@ -121,7 +122,7 @@ class DynamoClusters(_Table):
             )
         return bool(response.get("Attributes"))
 
-    def list(self) -> list[ClusterSpec]:
+    def list(self) -> builtins.list[ClusterSpec]:
         return [items.spec_from(item) for item in self._items()]
 
     def readable(self) -> tuple[tuple[ClusterSpec, ...], dict[str, PermanentError]]:
@@ -418,7 +419,9 @@ class DynamoRuns(_Table):
             raise failures.run_unknown(cluster_id, run_id)
         return items.run_from(response["Item"])
 
-    def list(self, cluster_id: str, limit: int, *, after: tuple[datetime, str] | None = None) -> list[RunRecord]:
+    def list(
+        self, cluster_id: str, limit: int, *, after: tuple[datetime, str] | None = None
+    ) -> builtins.list[RunRecord]:
         start: dict[str, Any] = {}
         if after:
             start = {

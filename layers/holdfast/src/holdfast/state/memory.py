@@ -1,5 +1,6 @@
 """In-memory state, for tests and for use without AWS. Each class supports fault injection."""
 
+import builtins
 from collections.abc import Mapping
 from datetime import datetime
 from threading import Lock
@@ -53,7 +54,7 @@ class MemoryClusters(FaultInjector):
         self._raise_injected("remove")
         return self._specs.pop(cluster_id, None) is not None
 
-    def list(self) -> list[ClusterSpec]:
+    def list(self) -> builtins.list[ClusterSpec]:
         self._raise_injected("list")
         return [spec for _, spec in sorted(self._specs.items())]
 
@@ -277,7 +278,9 @@ class MemoryRuns(FaultInjector):
             raise failures.run_unknown(cluster_id, run_id)
         return record
 
-    def list(self, cluster_id: str, limit: int, *, after: tuple[datetime, str] | None = None) -> list[RunRecord]:
+    def list(
+        self, cluster_id: str, limit: int, *, after: tuple[datetime, str] | None = None
+    ) -> builtins.list[RunRecord]:
         self._raise_injected("list")
         records = [record for (cluster, _), record in self._records.items() if cluster == cluster_id]
         ordered = sorted(records, key=lambda record: (record.started_at, record.run_id), reverse=True)

@@ -1,5 +1,6 @@
 """The state contracts in a data folder's SQLite file. database.py has the tables."""
 
+import builtins
 import json
 from collections.abc import Callable, Mapping
 from datetime import UTC, datetime
@@ -65,7 +66,7 @@ class SqliteClusters:
     def remove(self, cluster_id: str) -> bool:
         return self._database.change("DELETE FROM clusters WHERE id = ?", cluster_id)
 
-    def list(self) -> list[ClusterSpec]:
+    def list(self) -> builtins.list[ClusterSpec]:
         return [_spec(row) for row in self._database.rows("SELECT id, spec FROM clusters ORDER BY id")]
 
 
@@ -210,7 +211,9 @@ class SqliteRuns:
         self._database.change("DELETE FROM runs WHERE started_at < ?", oldest)
         self._database.change("DELETE FROM decisions WHERE at < ?", oldest)
 
-    def list(self, cluster_id: str, limit: int, *, after: tuple[datetime, str] | None = None) -> list[RunRecord]:
+    def list(
+        self, cluster_id: str, limit: int, *, after: tuple[datetime, str] | None = None
+    ) -> builtins.list[RunRecord]:
         before = (_sortable(after[0]), after[1]) if after else ("~", "")
         query = (
             "SELECT record, spec FROM runs WHERE cluster = ? AND (started_at, id) < (?, ?)"

@@ -4,6 +4,7 @@ Only an object's current version is kept. Unlike in S3, a key cannot also be the
 Holdfast from removing an object, but not the folder's owner.
 """
 
+import builtins
 import json
 import os
 from collections.abc import Callable, Iterable, Iterator, Sequence
@@ -167,7 +168,7 @@ class FolderBucket:
             self._files.remove(self._name(key))
             return True
 
-    def _entries(self, prefix: str) -> list[tuple[str, os.DirEntry[str]]]:
+    def _entries(self, prefix: str) -> builtins.list[tuple[str, os.DirEntry[str]]]:
         """Return the matching entries of the prefix's own folder, in key order. A folder's key ends with a slash."""
         folder, slash, start = prefix.rpartition("/")
         if slash and not is_file_name(folder):
@@ -201,7 +202,7 @@ class FolderBucket:
     def _where(self, key: str) -> str:
         return str(self._files.root / self._name(key))
 
-    def list(self, prefix: str) -> Iterator[ObjectInfo]:  # last, because it hides the built-in from annotations
+    def list(self, prefix: str) -> Iterator[ObjectInfo]:
         with self._files.errors(self._name(prefix)):
             yield from self._walk(prefix)
 

@@ -126,7 +126,7 @@ class Message:
 
     __slots__ = ("_fields", "values")
 
-    def __init__(self, data: bytes, known: Set[int] | None = None) -> None:
+    def __init__(self, data: builtins.bytes, known: Set[int] | None = None) -> None:
         try:
             self._fields = list(fields(data))
         except DamagedError as error:
@@ -140,7 +140,7 @@ class Message:
             raise UnknownRequestError(f"a message whose field {field} is not a number")
         return value
 
-    def bytes(self, field: int) -> bytes:
+    def bytes(self, field: int) -> builtins.bytes:
         if not isinstance(value := self.values.get(field, b""), builtins.bytes):
             raise UnknownRequestError(f"a message whose field {field} is a number")
         return value

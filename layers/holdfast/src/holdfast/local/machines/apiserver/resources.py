@@ -1,5 +1,6 @@
 """The API's verbs on top of the store, independent of HTTP and authorization."""
 
+import builtins
 from collections.abc import Callable, Iterator
 from typing import Any
 
@@ -48,7 +49,7 @@ class Resources:
             return _leader_lease(namespace, name)
         return self._read(kind, self._stored(kind, namespace, name))
 
-    def list(self, kind: Kind, namespace: str, selection: Selection) -> tuple[list[Object], int]:
+    def list(self, kind: Kind, namespace: str, selection: Selection) -> tuple[builtins.list[Object], int]:
         name = self._single_name(kind, namespace, selection)
         items, revision = self._store.range(self._key(kind, namespace, name), prefix=not name)
         return [value for each in items if selection.matches(value := self._read(kind, each))], revision
