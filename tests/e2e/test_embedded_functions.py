@@ -29,7 +29,7 @@ def test_function_gets_the_lambda_environment_and_not_the_host_environment(
     _, response = probe.invoke(do="environment")
     environment = response["environment"]
 
-    assert response["python"] == [3, 13]
+    assert response["python"] == [3, 14]
     assert environment["AWS_REGION"] == environment["AWS_DEFAULT_REGION"] == "eu-west-1"
     assert environment["AWS_EXECUTION_ENV"] == "AWS_Lambda_python3.14"
     assert environment["AWS_ENDPOINT_URL"] == probe.info.endpoint
