@@ -1,6 +1,7 @@
 """The wheel of this checkout, installed as a user has it."""
 
 import os
+import stat
 import subprocess
 import sys
 import sysconfig
@@ -8,6 +9,15 @@ from pathlib import Path
 
 from builders.embedded import PROJECT
 from holdfast.workstation.commands import uv
+
+
+def why_no_other_users() -> str:
+    """Return why other users cannot run the installed wheel, or "" if they can."""
+    for path in (sys.executable, sysconfig.get_path("purelib")):
+        for folder in Path(path).resolve().parents:
+            if not folder.stat().st_mode & stat.S_IXOTH:
+                return f"other users cannot enter {folder}, which contains Python or the clone"
+    return ""
 
 
 def install_wheel(folder: Path) -> Path:
@@ -20,7 +30,8 @@ def install_wheel(folder: Path) -> Path:
         )
 
     run("build", "--wheel", "--no-build-isolation", "--out-dir", folder, PROJECT)
-    run("venv", "--python", sys.executable, environment)
+    # A link to Python may lead through root's home folder, which other users cannot enter.
+    run("venv", "--python", Path(sys.executable).resolve(), environment)
     run(
         "pip",
         "install",

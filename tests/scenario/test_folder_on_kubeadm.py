@@ -14,12 +14,12 @@ from builders.minio import minio_site, why_no_minio
 from builders.moving_cluster import MovingCluster
 from builders.s3_server import new_bucket
 from builders.stranger import POWER_CUT, Stranger
-from builders.wheel import install_wheel
+from builders.wheel import install_wheel, why_no_other_users
 from holdfast.local.machines.machine import Machine
 from lab.cluster import Site, why_no_kubernetes
 
 NOBODY = 65534
-_WHY_NOT = why_no_kubernetes() or why_no_minio()
+_WHY_NOT = why_no_kubernetes() or why_no_minio() or why_no_other_users()
 
 pytestmark = [
     pytest.mark.exhaustive,
