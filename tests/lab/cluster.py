@@ -3,6 +3,7 @@
 `make test-rest` fetches the programs (.ci/kubernetes.sh, .ci/docker.sh, .ci/newest_etcd.sh). No image registry is used.
 """
 
+import fcntl
 import json
 import re
 import shutil
@@ -253,6 +254,13 @@ def _images() -> tuple[Path, ...]:
     """Return the archives of the images that a node needs, building them on first use."""
     folder = KUBERNETES / "images"
     folder.mkdir(exist_ok=True)
+    # In a new checkout, several test processes get here at once.
+    with (folder / "lock").open("w") as lock:
+        fcntl.flock(lock, fcntl.LOCK_EX)
+        return _build_missing_images(folder)
+
+
+def _build_missing_images(folder: Path) -> tuple[Path, ...]:
     release, etcd = _version(KUBERNETES / "bin/kubelet"), _version(ETCD / "etcd")
     components = {f"{name}:v{release}": {name: KUBERNETES / "bin" / name} for name in _COMPONENTS}
     members = {f"etcd:{etcd}-0": {name: ETCD / name for name in ("etcd", "etcdctl", "etcdutl")}}
