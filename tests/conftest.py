@@ -74,7 +74,8 @@ GROUPS = (
     ("e2e/test_upgrade",),
     ("scenario/test_restore_faults",),
     ("scenario/test_openshift_member_faults",),
-    # In one process, each of these two files would take more than half an hour.
+    # In one process, each of these three files would take more than half an hour.
+    ("scenario/test_disasters.py::test_the_advice_alone_cures_it[OpenShift",),
     ("scenario/test_returning_members.py::test_real_kubeadm",),
     (
         "scenario/test_lost_machine.py::test_an_encrypted_copy",

@@ -9,7 +9,7 @@ from typing import NamedTuple
 
 import pytest
 
-COUNT = 12
+COUNT = 13
 DURATIONS = Path(__file__).parents[1] / "durations.txt"
 UPDATE_VARIABLE = "HOLDFAST_UPDATE_DURATIONS"
 _HEADER = "# Each slow file's part of `make test-all`, and its seconds on two cores. See README.md.\n"
