@@ -62,7 +62,7 @@ once = $(if $(filter-out 1,$(PART)),,$1)
 # The unit tests, except those that run shells, nodes and stacks.
 QUICK = $(filter-out tests/unit/node tests/unit/transports tests/unit/local %__pycache__,$(wildcard tests/unit/*))
 
-.PHONY: help setup system tools platform requirements proto iam-page openapi cluster-schema commands-page released parts golden lint lint-quick lint-types lint-template check format test test-rest test-all suite slow-checks before-tests before-rest compile-tests programs packages optional-axe page-test newest-etcd simulate e2e demo demo-aws recording samples picture local bench build clean
+.PHONY: help setup system tools platform requirements proto iam-page openapi cluster-schema commands-page parts golden lint lint-quick lint-types lint-template check format test test-rest test-all suite slow-checks before-tests before-rest compile-tests programs packages optional-axe page-test newest-etcd simulate e2e demo demo-aws recording samples picture local bench build clean
 
 help: ## list the targets
 	@awk -F ':.*## ' '/^[a-z0-9-]+:.*## / {printf "  make %-14s %s\n", $$1, $$2}' Makefile
@@ -130,9 +130,6 @@ cluster-schema: setup ## regenerate docs/reference/cluster.schema.json from the 
 
 commands-page: setup ## regenerate docs/reference/commands.md from the help (a test compares them)
 	$(BIN)/python -m holdfast.cli.usage.reference > docs/reference/commands.md
-
-released: setup ## record the last release's names and schemas in tests/data (a test compares them)
-	PYTHONPATH=tests $(BIN)/python -m builders.released
 
 parts: setup ## share the test files between the parts of test-all again, by their recorded durations
 	PYTHONPATH=tests $(BIN)/python -m builders.parts

@@ -23,6 +23,7 @@ from holdfast.api.app import respond
 from holdfast.engine.services import Services
 from holdfast.models.cluster import ClusterSpec
 from holdfast.state.memory import MemoryAccess, MemoryClusters
+from holdfast.storage.memory import MemoryBucket
 
 CLUSTERS = 50
 EVENT: dict[str, Any] = {
@@ -48,6 +49,8 @@ class ApiServices:
 
     clusters: MemoryClusters = field(default_factory=MemoryClusters)
     access: MemoryAccess = field(default_factory=MemoryAccess)
+    audit_trail: MemoryBucket = field(default_factory=MemoryBucket)
+    folder: None = None
 
 
 def services_with_clusters() -> ApiServices:

@@ -18,7 +18,7 @@ import time
 from collections import Counter
 from collections.abc import Callable, Iterable, Iterator
 from concurrent.futures import ThreadPoolExecutor
-from dataclasses import dataclass
+from dataclasses import dataclass, field
 from datetime import UTC, datetime, timedelta
 from pathlib import Path
 from typing import Any, cast
@@ -44,6 +44,7 @@ from holdfast.planning.lifecycle.catalog_key import catalog_key
 from holdfast.planning.lifecycle.retention import decide
 from holdfast.planning.naming import MANIFEST, SNAPSHOT, VERIFIED, backup_id, backup_key
 from holdfast.state.memory import MemoryClusters
+from holdfast.storage.memory import MemoryBucket
 from holdfast.storage.s3 import S3Bucket
 
 LARGE_CLUSTER = "bench-many"
@@ -82,6 +83,8 @@ class FreshnessServices:
 
     clusters: MemoryClusters
     reader: S3Bucket
+    audit_trail: MemoryBucket = field(default_factory=MemoryBucket)
+    folder: None = None
 
     @staticmethod
     def clock() -> datetime:

@@ -103,7 +103,8 @@ class Result:
 class BenchServices:
     """Services for a backup directly from etcd. Such a backup has no secrets bundles, so one bucket is enough."""
 
-    four_eyes = False
+    four_eyes = streams_snapshots = False
+    folder = copy_log_function = None
 
     def __init__(self, job: Job) -> None:
         target = Target(**job.target)  # type: ignore[arg-type]

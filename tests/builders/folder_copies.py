@@ -16,7 +16,7 @@ from builders.history import entry
 from builders.specs import cluster_spec
 from builders.stored_history import write_backups
 from holdfast.engine.catalogue.removal import remove_backup
-from holdfast.engine.optional_services import take_over
+from holdfast.engine.data_folder import take_over
 from holdfast.engine.registry.clusters import apply_cluster
 from holdfast.planning.naming import SNAPSHOT, backup_key
 from holdfast.standalone.folder import DataFolder

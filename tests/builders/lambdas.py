@@ -11,7 +11,6 @@ from typing import Any, cast
 
 from builders.asl import DefinitionError, Json, StatesError
 from builders.role_checks import RoleServices
-from holdfast.engine.optional_services import has_data_folder
 from holdfast.engine.services import Services
 from holdfast.handler import in_process
 from holdfast.models.run import Outcome
@@ -39,7 +38,7 @@ def invoke(services: Services, function: str, event: Json) -> Any:
     except Exception as error:
         raise function_error(error) from error
     finally:
-        if checked.denied and not has_data_folder(services):
+        if checked.denied and not services.streams_snapshots:
             raise DefinitionError(f"template.yaml does not allow {checked.role}: {sorted(checked.denied)}")
 
 

@@ -15,7 +15,6 @@ import pytest
 from builders.embedded import PROJECT
 from holdfast.workstation.commands import FUNCTIONS_PYTHON
 
-# After changing the first, run `make released`.
 LAST_RELEASE, EARLIER_RELEASE = "5d5404d3a588", "0b74cdb6eb1a"
 _RUN = "from holdfast.cli.main import run; run()"
 _CALL = "import json, pkgutil, sys; print(json.dumps(pkgutil.resolve_name(sys.argv[1])(*json.load(sys.stdin))))"

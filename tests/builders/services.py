@@ -17,6 +17,7 @@ from holdfast.chat.base import Chat
 from holdfast.credentials.memory import MemoryCredentials, MemoryDataKeys
 from holdfast.engine.backups.inspect import inspect_stream
 from holdfast.engine.catalogue.retention import apply_on_request
+from holdfast.engine.data_folder import DataFolder
 from holdfast.engine.evidence.issue import handle_event
 from holdfast.errors import PermanentError
 from holdfast.etcd.base import EtcdCluster
@@ -124,6 +125,9 @@ class MemoryServices:
     webhook_sender: MemoryWebhookSender = field(default_factory=MemoryWebhookSender)
     identity: MemoryIdentity = field(default_factory=MemoryIdentity)
     four_eyes: bool = False
+    folder: DataFolder | None = None
+    streams_snapshots: bool = False
+    copy_log_function: MemoryFunction | None = None
     chat_notes: MemoryChatNotes = field(default_factory=MemoryChatNotes)
     chat_channel: str = ""
     captures: MemoryCaptures = field(default_factory=MemoryCaptures)

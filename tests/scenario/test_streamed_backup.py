@@ -199,7 +199,7 @@ def test_a_stream_goes_on_to_the_clusters_store(cluster: KubeadmCluster, tmp_pat
 
 
 def streamed_backup(scene: Scene, services: NodeServices) -> Manifest:
-    vars(services)["has_data_folder"] = True
+    vars(services)["streams_snapshots"] = True
     outcome = scene.backup(services)
     assert outcome.status == "succeeded", outcome
     manifest, _ = load_manifest(services.reader, CLUSTER, outcome.backup_id or "")

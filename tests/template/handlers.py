@@ -163,8 +163,7 @@ class Watched:
         self.used: set[str] = set()
 
     def __getattr__(self, name: str) -> Any:
-        of_folders = {"trusted_keys_file", "capturing", "has_data_folder", "store_owner", "note_user_run"}
-        self.used |= {name} - of_folders - {"pin_storage"}
+        self.used |= {name} - {"folder", "streams_snapshots", "pin_storage"}
         return getattr(self._services, name)
 
 

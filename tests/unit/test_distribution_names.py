@@ -15,7 +15,6 @@ import pytest
 from holdfast.distributions import ALL
 from holdfast.distributions.base import Distribution
 from holdfast.models.cluster import Driver
-from holdfast.moved import RENAMED
 
 PROJECT = Path(__file__).parents[2]
 SOURCE = PROJECT / "layers/holdfast/src/holdfast"
@@ -27,7 +26,6 @@ NAMED = re.compile(rf"(?<![a-z])(?:{'|'.join(NAMES)})", re.IGNORECASE)
 EXCEPTIONS = {
     "distributions/__init__.py": "the registry of distributions",
     "models": "cluster files and stored formats, which must stay readable",
-    "moved": "redirects the imports and calls of earlier releases",
     "local": "each demo or test node imitates one distribution",
     "rancher": "parses Rancher's names for distributions",
     "cli/clusters/discover.py": "the option that names an admin cluster",
@@ -98,5 +96,4 @@ def test_each_distribution_has_a_folder_of_the_same_name() -> None:
 def test_the_page_on_new_distributions_names_every_part_of_the_contract() -> None:
     page = (PROJECT / "contributing/add-a-distribution.md").read_text()
     parts = {each for each in (*vars(Distribution), *Distribution.__annotations__) if not each.startswith("_")}
-    former = {each.removeprefix("Distribution.") for each in RENAMED["holdfast.distributions.base"]}
-    assert sorted(each for each in parts - former - {"name"} if f"`{each}`" not in page) == []
+    assert sorted(each for each in parts - {"name"} if f"`{each}`" not in page) == []

@@ -1,10 +1,11 @@
 """Annotations are evaluated on demand, so a wrong one fails only in a program that inspects it."""
 
+import importlib
 import inspect
 import pkgutil
 from collections.abc import Callable
 
-from builders.public_names import public_names
+import holdfast
 
 
 def can_be_inspected(function: Callable[..., object]) -> bool:
@@ -17,7 +18,14 @@ def can_be_inspected(function: Callable[..., object]) -> bool:
 
 def test_every_public_function_and_method_has_a_signature() -> None:
     """In a class with a method `list`, for example, the annotation `list[str]` refers to that method."""
-    values = [pkgutil.resolve_name(name) for name in public_names() if "[" not in name]
+    found = (module.name for module in pkgutil.walk_packages(holdfast.__path__, "holdfast."))
+    names = [name for name in found if not name.startswith(("holdfast.cli", "holdfast.local")) and "._" not in name]
+    values = [
+        value
+        for name in names
+        for attribute, value in vars(importlib.import_module(name)).items()
+        if not attribute.startswith("_") and getattr(value, "__module__", None) == name
+    ]
     members = [member for value in values if inspect.isclass(value) for member in vars(value).values()]
     functions = [value for value in (*values, *members) if inspect.isfunction(value)]
 

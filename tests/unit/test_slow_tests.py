@@ -58,7 +58,7 @@ def test_a_report_of_durations_yields_the_slow_functions_that_no_line_decides() 
         "0.75s call     tests/unit/test_new.py::test_cases[a b]\n",
         "0.50s setup    tests/unit/test_new.py::test_cases[c]\n",
         "0.75s call     tests/unit/test_new.py::test_quick\n",
-        "9.00s call     tests/unit/test_last_release.py::test_kept\n",
+        "9.00s call     tests/unit/test_distribution_names.py::test_kept\n",
         "9.00s call     tests/e2e/test_new.py::test_listed\n",
     ]
     assert slower_than(1, report) == {"unit/test_new.py::test_cases": 1.25}

@@ -70,7 +70,7 @@ class Installation(MemoryServices):
     def __init__(self, world: "World") -> None:
         super().__init__(clock=world.clock)
         self._world, guard = world, world.faults.guard
-        self.has_data_folder = world.setup.streams
+        self.streams_snapshots = world.setup.streams
         self.snapshots, self.bundles = Store("snapshots", world), Store("secrets", world)
         self.bucket = self.audit_trail = guard("store", self.snapshots)
         self.secrets = guard("store", self.bundles)

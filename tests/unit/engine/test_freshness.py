@@ -400,6 +400,7 @@ class RoutedServices:
 
     def __init__(self, site: BackupStore, reader: RoutedBucket) -> None:
         self.clusters, self.clock, self.reader = site.services.clusters, site.services.clock, reader
+        self.audit_trail, self.folder = site.services.audit_trail, None
 
 
 def test_a_backup_dated_next_year_does_not_hide_an_emptied_cluster(site: BackupStore) -> None:

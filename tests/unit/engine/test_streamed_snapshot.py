@@ -41,7 +41,7 @@ class Site(MemoryTransport):
         self.free_kib = 1  # on the nodes that are full
         super().__init__(node_names(count), self.fake.program)
         self.fake.on_command = lambda node, _: self._prepare_survey(node)
-        vars(self.services).update(has_data_folder=True, transport=self)
+        vars(self.services).update(streams_snapshots=True, transport=self)
         self.services.clusters.put(nodes_spec(count=count), replace=True)
 
     def _prepare_survey(self, node: str) -> None:
@@ -94,7 +94,7 @@ def test_the_snapshot_is_stored_in_a_format_that_its_node_can_restore(compressio
 
 def test_a_stack_does_not_stream() -> None:
     site = Site()
-    vars(site.services)["has_data_folder"] = False
+    vars(site.services)["streams_snapshots"] = False
     assert "streamed" not in site.back_up().model_dump_json()
     assert (site.streamed, site.saved) == ([], ["n1"])
 

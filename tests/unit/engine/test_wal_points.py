@@ -80,7 +80,7 @@ def test_commands_that_only_read_use_the_log_and_leave_nothing_behind(life: Clus
     services = life.world.services
     role: Any = RoleServices(services, "CopyLogFunction")
     function = MemoryFunction(lambda _: copy_log(role, CLUSTER, life.world.sleep).model_dump_json())
-    vars(services)["copy_log_function"] = function
+    services.copy_log_function = function
     life.delete(life.create("configmaps/orders", 3))
     life.back_up()
     backups, life.world.nodes.full_disks = life.backups(), {"n1"}

@@ -26,7 +26,7 @@ from builders.command_line import holdfast
 from builders.embedded import PROJECT
 from builders.folder_copies import CopiedFolder, bad_sectors, contents, filled, flip_byte
 from builders.shifted_clock import ShiftedClock
-from holdfast.engine.optional_services import allow_planning
+from holdfast.engine.data_folder import allow_planning
 from holdfast.errors import InvalidInputError, RefusedError
 from holdfast.standalone.copy import destinations
 from holdfast.standalone.copy.recovery_key import create_recovery_key, read_recovery_keys

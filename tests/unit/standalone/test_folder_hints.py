@@ -8,7 +8,7 @@ import pytest
 from builders.data_folders import data_folder
 from builders.services import services_with
 from builders.specs import cluster_spec
-from holdfast.engine.optional_services import permission_hint, store_secret_command
+from holdfast.engine.data_folder import permission_hint, store_secret_command
 from holdfast.engine.registry.clusters import apply_cluster
 from holdfast.errors import PermanentError
 

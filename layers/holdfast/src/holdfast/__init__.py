@@ -7,7 +7,6 @@ import importlib
 import os
 from typing import TYPE_CHECKING
 
-from holdfast.moved import install
 from holdfast.version import __version__
 
 if TYPE_CHECKING:
@@ -90,7 +89,3 @@ if not TYPE_CHECKING:  # otherwise type checkers would accept any name
 
 def __dir__() -> list[str]:
     return sorted({*globals(), *__all__})
-
-
-install()
-del install

@@ -19,7 +19,6 @@ from holdfast.api.fields import (
 )
 from holdfast.api.pages import Cursor, Limit, Page, paginate
 from holdfast.api.request_context import current_request
-from holdfast.engine.optional_services import retention_function
 from holdfast.models.backup import BackupEntry
 from holdfast.models.base import Sha256Hex
 from holdfast.models.retain import Applied, RetainEvent, RetentionRequest
@@ -101,5 +100,5 @@ def remove_backups(cluster: Cluster, body: Annotated[RemovalWish, JsonBody]) -> 
     by = format_caller(current_request().caller)
     request = RetentionRequest(cluster=cluster, digest=body.digest, seed=secrets.token_hex(8), by=by)
     return Applied.model_validate_json(
-        retention_function(current_request().services).call(RetainEvent(request=request).model_dump_json())
+        current_request().services.retention_function.call(RetainEvent(request=request).model_dump_json())
     )

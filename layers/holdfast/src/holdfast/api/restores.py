@@ -10,7 +10,6 @@ from holdfast.api.fields import Cluster, IdempotencyKey, JsonBody, Node, Request
 from holdfast.api.points import PointFields, repeated_target
 from holdfast.api.request_context import current_request
 from holdfast.api.runs import PublicRun, public_run
-from holdfast.engine.optional_services import restore_executions
 from holdfast.engine.permission import authorize
 from holdfast.errors import InvalidInputError
 from holdfast.models.approval import Approval, RunDecision
@@ -117,7 +116,7 @@ def request_for(cluster: str, body: RestoreWish, key: str = "") -> ChangeRequest
             raise InvalidInputError("input_invalid", text, hint="Omit `before_deletion`.")
         body = body.model_copy(update={"before_deletion": body.objects.deleted_with})
     if target := body.target(body.objects.namespace if body.objects else ""):
-        earlier = earlier_input(restore_executions(current_request().services), cluster, key) if key else {}
+        earlier = earlier_input(current_request().services.restore_executions, cluster, key) if key else {}
         if backup:
             raise InvalidInputError("input_invalid", "`backup` cannot be combined with a point", hint="Omit one.")
         return change_request(**arguments, target=repeated_target(target, body, earlier), mode=body.mode)
@@ -125,7 +124,7 @@ def request_for(cluster: str, body: RestoreWish, key: str = "") -> ChangeRequest
         return change_request(**arguments, mode=body.mode)
     if not id_or_none(backup):
         # A repeated request must select the same backup, even if a newer one exists by then.
-        earlier = earlier_input(restore_executions(current_request().services), cluster, key) if key else {}
+        earlier = earlier_input(current_request().services.restore_executions, cluster, key) if key else {}
         source = (body.objects and body.objects.from_cluster) or cluster
         backup = earlier.get("backup") or resolve_backup_id(current_request().services, source, backup)
     return change_request(**arguments, backup=backup, mode=body.mode)

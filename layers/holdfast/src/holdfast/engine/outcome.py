@@ -15,7 +15,6 @@ from holdfast.engine.catalogue.catalog import find_backup, list_backups, load_ma
 from holdfast.engine.catalogue.standing import standings_of
 from holdfast.engine.catalogue.uploads import remove_uploads
 from holdfast.engine.nodes.stop_node_steps import stop_node_steps
-from holdfast.engine.optional_services import has_data_folder
 from holdfast.engine.remote_diagnosis import with_verdict
 from holdfast.engine.restore.inspection.diagnosis import diagnose_cluster
 from holdfast.engine.run_spec import pin_run_storage, spec_of_run
@@ -161,7 +160,7 @@ def fail(services: Services, event: FailedEvent) -> Outcome:
 
 def _with_ways_out(services: Services, run: BackupRun, error: ErrorInfo) -> ErrorInfo:
     """On a stack, a cluster that does not respond may only be out of the functions' reach."""
-    if has_data_folder(services):
+    if services.folder:
         return error
     try:
         spec = spec_of_run(services, run)

@@ -22,8 +22,6 @@ _CLUSTER_PHASES = ("Started", "Snapshot", "Secrets")
 
 def diagnose_in_stack(services: Services, cluster: str, timeout_s: int = _TIMEOUT_S) -> MemberReport:
     """Raises the same errors as `inspect_members`, and `functions_refused` or `functions_unavailable`."""
-    if not hasattr(services, "diagnosis_function"):  # see optional_services.py
-        raise PermanentError("functions_refused", "these services have no function that diagnoses")
     response = services.diagnosis_function(timeout_s).call(DiagnoseEvent(cluster=cluster[:100]).model_dump_json())
     try:
         return MemberReport.model_validate_json(response)

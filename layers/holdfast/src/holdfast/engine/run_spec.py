@@ -6,7 +6,6 @@ and its manifest must end up in the same bucket.
 
 from pydantic import ValidationError
 
-from holdfast.engine.optional_services import pin_storage
 from holdfast.engine.runs import none_if_run_unknown
 from holdfast.engine.services import Services
 from holdfast.errors import PermanentError
@@ -35,7 +34,7 @@ def spec_of_run(
             raise
         registered = saved
     spec = registered if saved is None or same_target(registered, saved) else saved
-    pin_storage(services, spec)
+    services.pin_storage(spec)
     return spec
 
 

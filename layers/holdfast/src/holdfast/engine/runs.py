@@ -6,7 +6,6 @@ from datetime import datetime
 from functools import partial
 from typing import Any, Protocol, get_args
 
-from holdfast.engine.optional_services import restore_executions
 from holdfast.engine.services import Services
 from holdfast.errors import PermanentError, TransientError, none_on
 from holdfast.executions.base import Executions, ExecutionView
@@ -110,7 +109,7 @@ def starting_record(services: Services, cluster_id: str, run_id: str) -> RunReco
     stored = none_if_run_unknown(lambda: services.runs.get(cluster_id, run_id))
     if stored is not None or not is_named_after(run_id, cluster_id):
         return None
-    machines: dict[Job, Executions] = {"backup": services.executions, "restore": restore_executions(services)}
+    machines: dict[Job, Executions] = {"backup": services.executions, "restore": services.restore_executions}
     for job, executions in machines.items():
         view = none_if_run_unknown(partial(executions.view, run_id))
         if view is not None and view.status == "RUNNING" and set(view.phases) <= {"Started"}:
@@ -127,7 +126,7 @@ def is_change(services: Services, cluster_id: str, run_id: str) -> bool:
     record = none_if_run_unknown(lambda: services.runs.get(cluster_id, run_id))
     if record is not None:
         return record.job != "backup"
-    return none_if_run_unknown(lambda: restore_executions(services).view(run_id)) is not None
+    return none_if_run_unknown(lambda: services.restore_executions.view(run_id)) is not None
 
 
 def public_record(record: RunRecord) -> dict[str, Any]:

@@ -11,6 +11,7 @@ if TYPE_CHECKING:
 
     from holdfast.chat.base import Chat
     from holdfast.credentials.base import CredentialStore, DataKeys
+    from holdfast.engine.data_folder import DataFolder
     from holdfast.etcd.base import EtcdCluster
     from holdfast.executions.base import Executions, Function
     from holdfast.identity.base import Identity
@@ -43,6 +44,14 @@ class Services(Protocol):
     @property
     def clock(self) -> Callable[[], datetime]:
         """The current time in UTC."""
+
+    @property
+    def folder(self) -> DataFolder | None:
+        """The data folder, or None on a stack."""
+
+    @property
+    def streams_snapshots(self) -> bool:
+        """Whether a function may take a snapshot from a node as a stream."""
 
     @property
     def clusters(self) -> ClusterRegistry: ...
@@ -111,6 +120,10 @@ class Services(Protocol):
     @property
     def retention_function(self) -> Function:
         """The function that removes backups."""
+
+    @property
+    def copy_log_function(self) -> Function | None:
+        """The function that copies etcd's log from a node. Without it, the caller makes the copy."""
 
     @property
     def audit_trail(self) -> Bucket:

@@ -20,7 +20,7 @@ from datetime import datetime, timedelta
 from functools import partial
 from typing import TYPE_CHECKING, Any, NamedTuple
 
-from holdfast.engine.optional_services import take_over_for_schedule
+from holdfast.engine.data_folder import take_over_for_schedule
 from holdfast.errors import HoldfastError, TransientError
 from holdfast.models.schedule import CONTINUOUS_PURPOSES
 from holdfast.notify.receiver_faults import clear_fault, record_fault

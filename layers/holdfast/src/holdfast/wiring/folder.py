@@ -23,7 +23,6 @@ if TYPE_CHECKING:
     from holdfast.credentials.writer import SecretWriter
     from holdfast.database import Database
     from holdfast.engine.catalogue.store_owner import StoreOwner
-    from holdfast.engine.optional_services import Capturing
     from holdfast.executions.base import Executions, Function
     from holdfast.executions.runner import Runner
     from holdfast.identity.base import Identity
@@ -113,10 +112,11 @@ class _S3Probe:
 class FolderServices(AwsServices):
     """`Services` on a data folder. AWS's settings are read only for an S3 store or an EKS cluster."""
 
-    has_data_folder = True
+    streams_snapshots = True
 
     def __init__(self, parts: FolderParts, profile: str | None = None, region: str | None = None) -> None:
         super().__init__(Settings.from_outputs({}))
+        self.folder = self
         self._parts, self._root, self._database = parts, parts.root, parts.database
         self._profile, self._region = profile, region
         self._creating = threading.Lock()  # runs share the relay and the S3 clients, so each must be created only once
@@ -293,10 +293,6 @@ class FolderServices(AwsServices):
         from holdfast.schedules.attendance import Attendance
 
         return Attendance(self._database, self.clock)
-
-    @property
-    def capturing(self) -> Capturing:
-        return "local" if self.attendance.is_expected else "idle"
 
     @cached_property
     def credentials(self) -> FolderCredentials:

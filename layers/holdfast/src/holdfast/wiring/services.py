@@ -16,6 +16,7 @@ if TYPE_CHECKING:
     from holdfast.aws import AwsSession
     from holdfast.chat.base import Chat
     from holdfast.credentials.base import CredentialStore, DataKeys
+    from holdfast.engine.data_folder import DataFolder
     from holdfast.etcd.base import EtcdCluster
     from holdfast.executions.base import Executions, Function
     from holdfast.identity.base import Identity
@@ -50,6 +51,9 @@ def _utc_now() -> datetime:
 
 class AwsServices:
     """`Services` on AWS. Uses the session's configuration: profile, region and AWS_ENDPOINT_URL."""
+
+    folder: DataFolder | None = None
+    streams_snapshots = False
 
     def __init__(self, settings: Settings, session: AwsSession | None = None, endpoint_url: str | None = None) -> None:
         self._settings = settings

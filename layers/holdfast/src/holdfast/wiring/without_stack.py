@@ -16,6 +16,7 @@ class StacklessServices:
 
     ssh: OwnSsh
     reader: MemoryBucket = field(default_factory=MemoryBucket)
+    folder: None = None
 
     def clock(self) -> datetime:
         return datetime.now(UTC)

@@ -172,13 +172,12 @@ def _own_file(folder: Path, cluster_id: str) -> "Configuration | None":
 
 def _note_recovered(session: Session, plan: "RecoveryPlan", source: "Source") -> None:
     """Keep a data folder from writing to the stores that it has only read, until the user starts a run."""
-    from holdfast.engine.optional_services import store_owner
     from holdfast.engine.recovery.source import Folder
 
-    owner = store_owner(session.services)
+    folder = session.services.folder
     for cluster in plan.clusters:
-        if owner and cluster.folder is None:
-            owner.note_recovered(cluster.cluster_id, Folder(source.snapshots, source.folder))
+        if folder and cluster.folder is None:
+            folder.store_owner.note_recovered(cluster.cluster_id, Folder(source.snapshots, source.folder))
 
 
 def _next_steps(session: Session, plan: "RecoveryPlan", folder: Path | None) -> Iterator[str]:

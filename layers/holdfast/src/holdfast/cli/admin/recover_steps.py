@@ -4,7 +4,6 @@ from collections.abc import Iterable, Iterator
 from dataclasses import replace
 
 from holdfast.cli.output.commands import INDENT
-from holdfast.engine.optional_services import has_data_folder, store_owner
 from holdfast.engine.restore.inspection.silence import lost_cluster
 from holdfast.engine.restore.inspection.stored_state import newest_with_files
 from holdfast.engine.services import Services
@@ -16,7 +15,7 @@ from holdfast.planning.restores.hosts.workers import apply_command, update_comma
 
 def ownership_lines(services: Services, spec: ClusterSpec) -> Iterator[str]:
     """Say so if this folder does not write to the cluster's store yet."""
-    owner = store_owner(services)
+    owner = services.folder.store_owner if services.folder else None
     try:
         is_owned_elsewhere = owner is not None and owner.refusal(spec.id) is not None
     except HoldfastError:  # the plan has reported that the store cannot be read
@@ -39,9 +38,9 @@ def restore_lines(services: Services, spec: ClusterSpec, folder: str = "") -> It
         hosts = [*_destinations(spec, transport.addresses), *workers]
         new_key = update_commands(spec, hosts, {}, folder=folder)[0]
         yield f"If the machines of {spec.id} are intact, give them a new SSH key: {new_key}"
-    elif not has_data_folder(services):
+    elif services.folder is None:
         yield f"If the machines of {spec.id} are intact, check the route to them: holdfast cluster check {spec.id}"
-    if transport.instances and not has_data_folder(services):
+    if transport.instances and services.folder is None:
         new_ids = update_commands(spec, ["NEW"], {}, folder=folder)
         yield "In another account or region, register them there, and put their new instance ids in place of NEW:"
         yield from (INDENT + command for command in new_ids)
@@ -56,7 +55,7 @@ def restore_lines(services: Services, spec: ClusterSpec, folder: str = "") -> It
             yield INDENT + line if line.startswith("holdfast ") else line
     elif lost.unsigned:
         yield lost.unsigned.advice()
-    if not has_data_folder(services):
+    if services.folder is None:
         yield f"Once {spec.id} is healthy, make sure that its schedules run: {resume}"
 
 

@@ -189,11 +189,10 @@ def verify(
     from holdfast.engine.catalogue.catalog import load_manifest
     from holdfast.engine.catalogue.damage import reporting_damage
     from holdfast.engine.catalogue.details import unchecked_parts
-    from holdfast.engine.optional_services import store_owner
 
     session = session_of(context)
     cluster = cluster if record else resolve_cluster(session, cluster)
-    owner = store_owner(session.services)
+    owner = session.services.folder.store_owner if session.services.folder else None
     if record and owner and owner.refusal(cluster):
         print_note(f"note: the result is not stored, because {cluster} belongs to another data folder")
         record = False

@@ -27,7 +27,6 @@ from holdfast.engine.api_backup.spool import Spool
 from holdfast.engine.backups.transfer import transfer_snapshot
 from holdfast.engine.catalogue.bundles import store_one_file_bundle
 from holdfast.engine.live.backup_access import open_backup_api
-from holdfast.engine.optional_services import has_data_folder
 from holdfast.engine.progress import ProgressReporter
 from holdfast.engine.services import Services
 from holdfast.errors import RefusedError
@@ -72,7 +71,7 @@ def snapshot_objects(services: Services, spec: ClusterSpec, state: BackupState) 
             raise
         text = f"the objects of {spec.id} need twice their size on disk, but the limit is {human_bytes(free)}"
         hint = "Delete objects that nothing uses. The function already has the largest disk that Lambda offers."
-        if has_data_folder(services):
+        if services.folder:
             hint = "Free some disk space, or delete objects that nothing uses."
         raise RefusedError("disk_short", text, hint=hint) from error
     return state.model_copy(

@@ -27,7 +27,6 @@ from holdfast.engine.catalogue.catalog import find_backup, list_backups, stored_
 from holdfast.engine.catalogue.last_plan import with_known_machines
 from holdfast.engine.leases import lease_cluster
 from holdfast.engine.nodes.machines import machines_of_poll
-from holdfast.engine.optional_services import pin_storage
 from holdfast.engine.runs import none_if_run_unknown
 from holdfast.engine.services import Services
 from holdfast.errors import PermanentError, RefusedError, TransientError
@@ -61,7 +60,7 @@ def start_adoption(
     if request.upload:
         return _start_import(services, spec, run, request.upload)
     require_known_location(spec)
-    pin_storage(services, spec)
+    services.pin_storage(spec)
     spec, pending = _with_machines(services, spec, pending, run_id)
     if pending and pending.tagged:
         return BackupState(run=run, pending=pending)
@@ -117,7 +116,7 @@ def _with_machines(
 def _start_import(services: Services, spec: ClusterSpec, run: BackupRun, upload: Upload) -> BackupState:
     """Plan the adoption of an uploaded file. The cluster is not contacted: its nodes say nothing about the file."""
     require_etcd(spec)
-    pin_storage(services, spec)
+    services.pin_storage(spec)
     run = run.model_copy(update={"backup_id": imported_backup_id(spec.id, upload, run.name)})
     refuse_imported(services, spec.id, upload, run.backup_id)
     spec = lease_cluster(services, spec.id, run.run_id, LEASE_DURATION)

@@ -29,7 +29,6 @@ from holdfast.engine.nodes.machines import FOR_BACKUP
 from holdfast.engine.nodes.observe import ClusterObservation, etcd_of, node_transport
 from holdfast.engine.nodes.rehearsal import observe_and_rehearse
 from holdfast.engine.nodes.snapshot_stream import can_stream
-from holdfast.engine.optional_services import pin_storage, records_machines
 from holdfast.engine.progress import ProgressReporter, enter_phase
 from holdfast.engine.run_spec import keep_spec, spec_of_run
 from holdfast.engine.services import Services
@@ -130,7 +129,7 @@ def open_run(services: Services, run: BackupRun, spec: ClusterSpec, *, read_agai
     The caller holds the lease, so any unfinished upload must be from a run that died.
     """
     services.runs.open(_new_record(run, with_known_machines(services, spec), read_again=read_again))
-    pin_storage(services, spec)
+    services.pin_storage(spec)
     services.writer.abort_uploads(cluster_prefix(run.cluster_id))
 
 
@@ -168,7 +167,7 @@ def plan_and_save(
 def save_plan(services: Services, spec: ClusterSpec, run: BackupRun, plan: BackupPlan) -> BackupState:
     body = plan.without_standbys().model_dump_json(indent=2).encode()
     services.writer.put(run_key(spec.id, run.run_id, PLAN), body)
-    if spec.transport.machine_tags and spec.transport.instances and records_machines(services):
+    if spec.transport.machine_tags and spec.transport.instances:
         services.clusters.put_instances(spec.id, spec.transport.instances)
     return BackupState(
         run=run,

@@ -37,7 +37,7 @@ from holdfast.engine.backups.transfer import transfer_snapshot
 from holdfast.engine.backups.unpacking import READ_BYTES
 from holdfast.engine.catalogue.names import backups_named
 from holdfast.engine.catalogue.standing import read_standings
-from holdfast.engine.optional_services import permission_hint, pin_storage, take_over
+from holdfast.engine.data_folder import permission_hint, take_over
 from holdfast.engine.services import Services
 from holdfast.errors import DamagedError, InvalidInputError, PermanentError, RefusedError
 from holdfast.etcd.format.inventory import read_summary
@@ -104,7 +104,7 @@ def check_file(
     name = None if name is None else backup_name(name)
     spec, now = services.clusters.get(cluster_id), services.clock()
     require_etcd(spec)
-    pin_storage(services, spec)
+    services.pin_storage(spec)
     driver = distribution_of(spec.driver)
     with ExitStack() as stack:
         with _about(path):

@@ -5,7 +5,6 @@ from datetime import datetime
 from holdfast.engine.backups.backup import open_run, run_of_request
 from holdfast.engine.catalogue.catalog import find_backup
 from holdfast.engine.leases import lease_cluster
-from holdfast.engine.optional_services import pin_storage
 from holdfast.engine.services import Services
 from holdfast.engine.short_ids import resolve_backup_id
 from holdfast.errors import PermanentError
@@ -20,7 +19,7 @@ def start_verification(
     del pending  # no node is queried
     run = run_of_request(request, run_id, started_at)
     spec = services.clusters.get(request.cluster)
-    pin_storage(services, spec)
+    services.pin_storage(spec)
     backup = resolve_backup_id(services, spec.id, request.verify or run.backup_id, newest=True)
     stored = find_backup(services.reader, spec.id, backup)
     if stored is None or stored.state == "unsealed":

@@ -1,8 +1,8 @@
 """Starting scheduled and manual backups. Execution names are unique, which prevents duplicate backups."""
 
+from holdfast.engine.data_folder import schedule_key, take_over_for_backup, take_over_for_schedule
 from holdfast.engine.evidence.recording import record_manual_run
 from holdfast.engine.idempotency import start_once
-from holdfast.engine.optional_services import schedule_key, take_over_for_backup, take_over_for_schedule
 from holdfast.engine.overview.fleet import start_group
 from holdfast.engine.services import Services
 from holdfast.errors import none_on

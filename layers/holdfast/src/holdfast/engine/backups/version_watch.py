@@ -15,7 +15,6 @@ from holdfast.engine.catalogue.catalog import UNUSABLE_MANIFEST, list_backups, l
 from holdfast.engine.leases import expire_lease, lease_cluster
 from holdfast.engine.nodes.machines import machines_of_poll
 from holdfast.engine.nodes.rehearsal import observe_and_rehearse
-from holdfast.engine.optional_services import pin_storage
 from holdfast.engine.services import Services
 from holdfast.errors import HoldfastError, RefusedError
 from holdfast.models.plan import info
@@ -42,7 +41,7 @@ def start_if_changed(
         if holds_lease:
             return start(services, request, run_id, started_at, pending)
         registered = services.clusters.get(request.cluster)
-        pin_storage(services, registered)
+        services.pin_storage(registered)
         spec, pending = machines_of_poll(services, registered, pending, run_id)
         if pending and pending.tagged:
             return BackupState(run=run, pending=pending)

@@ -7,7 +7,6 @@ from itertools import islice
 from holdfast.engine.catalogue.catalog import UNUSABLE_MANIFEST, list_backups, load_manifest
 from holdfast.engine.catalogue.plans import read_backup_plan
 from holdfast.engine.catalogue.standing import standings_of
-from holdfast.engine.optional_services import records_machines
 from holdfast.engine.services import Services
 from holdfast.errors import HoldfastError
 from holdfast.models.backup import BackupEntry
@@ -48,8 +47,6 @@ def shared_nodes(services: Services, fleet: Iterable[ClusterSpec]) -> SharedNode
 def with_recorded_machines(services: Services, fleet: Iterable[ClusterSpec]) -> list[ClusterSpec]:
     """Like `with_known_machines`, but from the table, because another cluster's store may be unreachable."""
     specs = list(fleet)
-    if not records_machines(services):
-        return [with_known_machines(services, each) for each in specs]
     recorded = services.clusters.instances() if any(each.transport.open_tags for each in specs) else {}
     return [each.with_instances(recorded.get(each.id, {})) for each in specs]
 

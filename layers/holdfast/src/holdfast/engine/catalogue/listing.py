@@ -11,7 +11,6 @@ from holdfast.engine.catalogue.catalog import list_backups, read_catalog, scan_o
 from holdfast.engine.catalogue.presence import all_defects, held_defects
 from holdfast.engine.catalogue.standing_facts import checked_standings, describe_omitted, find_future_dated
 from holdfast.engine.drills.records import confirmed, list_drills
-from holdfast.engine.optional_services import has_data_folder
 from holdfast.engine.services import Services
 from holdfast.errors import HoldfastError
 from holdfast.models.backup import BackupEntry
@@ -53,10 +52,7 @@ def backups_of(services: Services, cluster: str, *, scan_bucket: bool = False) -
         unindexed = [] if catalog.entries else _unindexed_notes(cluster, len(stored_backup_ids(reader, cluster)))
         empty = f"the catalogue has no backups of {cluster}" if unindexed else f"cluster {cluster} has no backups yet"
         notes += unindexed
-        if has_data_folder(services):
-            defects = all_defects(reader, entries)
-        else:
-            defects = held_defects(reader, entries, services.clock())
+        defects = all_defects(reader, entries) if services.folder else held_defects(reader, entries, services.clock())
         entries = [
             each.model_copy(update={"state": "damaged"}) if each.backup_id in defects else each for each in entries
         ]

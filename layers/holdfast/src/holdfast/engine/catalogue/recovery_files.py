@@ -13,7 +13,6 @@ import logging
 from pydantic import ValidationError
 
 from holdfast.engine.catalogue.catalog import read_or_none
-from holdfast.engine.optional_services import trusted_keys_file
 from holdfast.engine.services import Services
 from holdfast.errors import HoldfastError, none_on
 from holdfast.models.audit import Configuration
@@ -28,7 +27,7 @@ _MAX_KEY_BYTES = 1024
 
 def keep_recovery_files(services: Services, cluster_id: str) -> None:
     """Bring the files up to date, if this is a data folder and the cluster has a store. A failure fails no backup."""
-    if trusted_keys_file(services) is None:
+    if services.folder is None:
         return
     try:
         spec, key = services.clusters.get(cluster_id), services.signing.key

@@ -26,7 +26,6 @@ from holdfast.engine.continuous.merged import (
 from holdfast.engine.continuous.points import SAME_COMMAND, resolve_point
 from holdfast.engine.leases import lease_cluster
 from holdfast.engine.objects.stored_backup import download_snapshot
-from holdfast.engine.optional_services import pin_storage
 from holdfast.engine.progress import ProgressReporter, enter_phase
 from holdfast.engine.services import Services
 from holdfast.errors import InvalidInputError, PermanentError, RefusedError
@@ -53,7 +52,7 @@ def start_merge(
     if target is None:
         raise InvalidInputError("input_invalid", "a merge needs a target")
     spec = services.clusters.get(request.cluster)
-    pin_storage(services, spec)
+    services.pin_storage(spec)
     if is_capture_due(services, spec.id, target, started_at):
         return BackupState(run=run, pending=Pending(stage="capture", wait_s=CAPTURE_POLL_S, since=started_at))
     try:

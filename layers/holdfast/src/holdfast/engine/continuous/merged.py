@@ -20,9 +20,9 @@ from holdfast.engine.continuous.log import open_log, read_state
 from holdfast.engine.continuous.merging import has_key_change, pages_at
 from holdfast.engine.continuous.points import resolve_point
 from holdfast.engine.continuous.timeline import Trust, read_timeline
+from holdfast.engine.data_folder import capturing
 from holdfast.engine.objects.snapshot import Snapshot
 from holdfast.engine.objects.stored_backup import download_snapshot
-from holdfast.engine.optional_services import capturing
 from holdfast.engine.services import Services
 from holdfast.errors import DamagedError, RefusedError, none_on
 from holdfast.etcd.format.writer import DatabasePages, write_pages

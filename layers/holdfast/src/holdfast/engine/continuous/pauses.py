@@ -20,5 +20,4 @@ def _captures(spec: ClusterSpec | None) -> bool:
 
 def lacks_scheduler(services: Services) -> bool:
     """Return whether this is a data folder on which no scheduler has been capturing, even if one should be."""
-    attendance = getattr(services, "attendance", None)
-    return attendance is not None and not attendance.is_recent
+    return services.folder is not None and not services.folder.attendance.is_recent

@@ -22,9 +22,9 @@ from holdfast.engine.continuous.log import open_log, read_listing
 from holdfast.engine.continuous.merging import has_key_change, read_after
 from holdfast.engine.continuous.pauses import lacks_scheduler
 from holdfast.engine.continuous.timeline import read_stored_log, trust_in
+from holdfast.engine.data_folder import capturing
 from holdfast.engine.leases import expire_lease
 from holdfast.engine.objects.stored_backup import download_snapshot
-from holdfast.engine.optional_services import capturing, has_data_folder
 from holdfast.engine.run_spec import spec_of_run
 from holdfast.engine.services import Services
 from holdfast.errors import HoldfastError, PermanentError, RefusedError, none_on
@@ -87,7 +87,7 @@ def _poll(services: Services, state: CompareState, interval: timedelta, work_dir
             taken_at=manifest.snapshot.started_at,
             revision=manifest.database.revision,
             result="unproved",
-            reason=_UNFINISHED if has_data_folder(services) else f"{_UNFINISHED}; {_SEE_THE_LOG}",
+            reason=_UNFINISHED if services.folder else f"{_UNFINISHED}; {_SEE_THE_LOG}",
             lag_s=max(0, int((now - capture.until).total_seconds())) if capture else None,
         )
         return _record(services, state, proof, pending)

@@ -20,7 +20,6 @@ from holdfast.engine.continuous.history_points import HistoryPoint, describe_mis
 from holdfast.engine.continuous.log import open_log
 from holdfast.engine.continuous.merged import merged_file
 from holdfast.engine.continuous.stored_wal import read_stored_wal
-from holdfast.engine.optional_services import pin_storage
 from holdfast.engine.services import Services
 from holdfast.errors import PermanentError, RefusedError
 from holdfast.etcd.format.source import PageSource
@@ -42,7 +41,7 @@ from holdfast.planning.restores.source.source_rank import Position
 
 def replay_snapshot(services: Services, state: BackupState, request: ReplayRequest, work_dir: Path) -> BackupState:
     """Replay and upload. That nothing can be built is a result for the restore, and not a failed backup."""
-    pin_storage(services, services.clusters.get(state.run.cluster_id))
+    services.pin_storage(services.clusters.get(state.run.cluster_id))
     refuse_sealed(services, state.run)
     services.writer.abort_uploads(backup_prefix(state.run.cluster_id, state.run.backup_id))
     state = state.model_copy(update={"skipped": "the run only replayed write-ahead logs for a restore"})

@@ -10,7 +10,7 @@ from datetime import datetime
 
 from holdfast.engine.continuous.pauses import lacks_scheduler
 from holdfast.engine.continuous.timeline import UNCHECKED, Trust, load_proof, read_stored_log
-from holdfast.engine.optional_services import capturing
+from holdfast.engine.data_folder import capturing
 from holdfast.engine.services import Services
 from holdfast.errors import HoldfastError
 from holdfast.models.backup import BackupEntry

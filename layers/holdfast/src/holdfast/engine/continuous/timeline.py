@@ -21,7 +21,7 @@ from holdfast.engine.catalogue.data_loss import find_data_loss
 from holdfast.engine.catalogue.standing_facts import describe_omitted
 from holdfast.engine.continuous.log import read_listing, read_state
 from holdfast.engine.continuous.records import load_records, load_trim
-from holdfast.engine.optional_services import capturing
+from holdfast.engine.data_folder import capturing
 from holdfast.engine.services import Services
 from holdfast.errors import DamagedError, PermanentError, none_on
 from holdfast.models.backup import BackupEntry

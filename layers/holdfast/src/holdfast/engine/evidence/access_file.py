@@ -1,7 +1,6 @@
 """Reading the access file. Only the audit trail shows whether a missing one was lost."""
 
 from holdfast.engine.evidence.recording import expected_subjects
-from holdfast.engine.optional_services import access_of
 from holdfast.engine.services import Services
 from holdfast.errors import RefusedError
 from holdfast.models.access import AccessSpec
@@ -13,7 +12,7 @@ def checked_access(services: Services) -> AccessSpec | None:
 
     Fails closed: raises RefusedError `access_denied` if the file is lost, and a storage error if that is unknown.
     """
-    access = access_of(services)
+    access = services.access.get()
     if access is None and expected_subjects(services, ACCESS):
         raise RefusedError(
             "access_denied",

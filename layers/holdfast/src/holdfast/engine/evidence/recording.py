@@ -33,8 +33,6 @@ _THREADS = 8
 
 
 def record(services: Services, entry: AuditRecord, label: str = "record") -> None:
-    if not hasattr(services, "audit_trail"):  # a custom Services may lack it; see optional_services.py
-        return
     try:
         append(services.audit_trail, entry, label)
     except HoldfastError as error:
@@ -44,7 +42,7 @@ def record(services: Services, entry: AuditRecord, label: str = "record") -> Non
 def caller(services: Services) -> str:
     """Return the caller's ARN, or "" if STS is unreachable."""
     try:
-        return services.identity.caller() if hasattr(services, "audit_trail") else ""
+        return services.identity.caller()
     except HoldfastError:
         return ""
 
@@ -69,7 +67,7 @@ def _time_after_last_record(services: Services, subject: str) -> datetime:
     """The last record is what a recovery brings back, so one that a wrong clock has dated must not stay the last."""
     now = services.clock()
     try:
-        recorded = entries(services.audit_trail, Configuration, subject) if hasattr(services, "audit_trail") else ()
+        recorded = entries(services.audit_trail, Configuration, subject)
         last = max((entry.at for entry in recorded), default=now)
     except HoldfastError:  # the caller may be allowed only to write records
         return now
@@ -78,8 +76,6 @@ def _time_after_last_record(services: Services, subject: str) -> datetime:
 
 def record_if_unrecorded(services: Services, subject: str, spec: BaseModel) -> None:
     """Record a stored spec unless the newest record has it. The command that stored it may have been interrupted."""
-    if not hasattr(services, "audit_trail"):
-        return
     settings = _settings(spec)
     try:
         labels = [entry.label for entry in entries(services.audit_trail, Configuration, subject)]
@@ -141,16 +137,12 @@ def expected_subjects(services: Services, subject: str = "") -> set[str]:
 
     No command removes the access file, so it is expected once it has any record.
     """
-    if not hasattr(services, "audit_trail"):
-        return set()
     newest = {entry.subject: entry for entry in entries(services.audit_trail, Configuration, subject)}
     return {name for name, entry in newest.items() if name == ACCESS or not is_removal(entry)}
 
 
 def recorded_labels(services: Services, kind: type[AuditRecord], subject: str) -> set[str]:
     """Return the labels that were passed to `record` for a subject, using only LIST calls."""
-    if not hasattr(services, "audit_trail"):
-        return set()
     return {entry.label for entry in entries(services.audit_trail, kind, subject)}
 
 

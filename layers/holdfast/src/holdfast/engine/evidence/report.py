@@ -25,7 +25,6 @@ from pydantic import ValidationError
 
 from holdfast.engine.evidence.cluster_records import read_store, read_trail
 from holdfast.engine.evidence.trail import Loader, entries
-from holdfast.engine.optional_services import pin_storage
 from holdfast.engine.services import Services
 from holdfast.errors import HoldfastError, InvalidInputError, PermanentError
 from holdfast.models.audit import ACCESS, INSTALLATION, Configuration
@@ -123,7 +122,7 @@ def _collect_evidence(services: Services, loader: Loader, audit: AuditContext, c
     try:
         if settings := audit.history.last_settings(cluster_id, audit.now):
             # This locates the cluster's store without the registry, so it also works after the cluster was removed.
-            pin_storage(services, ClusterSpec.model_validate(settings))
+            services.pin_storage(ClusterSpec.model_validate(settings))
         store = read_store(services, loader, audit, cluster_id)
     except ValidationError:
         loader.unreadable.append(f"store of {cluster_id}: this version cannot read the cluster's settings")

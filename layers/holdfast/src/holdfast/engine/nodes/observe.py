@@ -8,11 +8,11 @@ from typing import cast
 
 from holdfast.distributions import distribution_of
 from holdfast.distributions.base import Distribution
+from holdfast.engine.data_folder import capturing
 from holdfast.engine.nodes.abandoned import with_abandoned
 from holdfast.engine.nodes.etcd_access import check_server_token, etcd_secret_name
 from holdfast.engine.nodes.node_facts import NodeReports, inspect_nodes, query_nodes
 from holdfast.engine.nodes.snapshot_stream import can_stream
-from holdfast.engine.optional_services import capturing
 from holdfast.engine.services import Services
 from holdfast.etcd.base import EtcdCluster
 from holdfast.models.cluster import ClusterSpec, EtcdTransport, KubernetesTransport, NodeTransport, Transport

@@ -14,7 +14,6 @@ from datetime import datetime
 import zstandard
 
 from holdfast.distributions.base import Distribution
-from holdfast.engine.optional_services import has_data_folder
 from holdfast.engine.services import Services
 from holdfast.errors import HoldfastError
 from holdfast.etcd.format.chunk_reader import ChunkReader
@@ -42,7 +41,7 @@ class StreamError(Exception):
 
 def can_stream(services: Services, spec: ClusterSpec, driver: Distribution, surveys: Iterable[NodeSurvey]) -> bool:
     """Return whether the cluster's backups try to stream their snapshot."""
-    if not has_data_folder(services):
+    if not services.streams_snapshots:
         return False
     if spec.transport.kind != "ssh":
         _LOG.debug("not streaming the snapshots of %s: its transport is %s", spec.id, spec.transport.kind)

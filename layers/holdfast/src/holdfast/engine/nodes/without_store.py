@@ -3,7 +3,6 @@
 from collections.abc import Iterator
 from typing import Any, cast
 
-from holdfast.engine.optional_services import pin_storage
 from holdfast.engine.services import Services
 from holdfast.errors import HoldfastError, PermanentError
 from holdfast.models.cluster import ClusterSpec
@@ -28,7 +27,7 @@ def pin_short_timeouts(services: Services, spec: ClusterSpec) -> None:
         "read_timeout_s": min(storage.read_timeout_s, _TIMEOUT_S),
         "attempts": min(storage.attempts, _ATTEMPTS),
     }
-    pin_storage(services, spec.model_copy(update={"storage": storage.model_copy(update=limits)}))
+    services.pin_storage(spec.model_copy(update={"storage": storage.model_copy(update=limits)}))
 
 
 def is_store_error(error: HoldfastError) -> bool:

@@ -4,7 +4,7 @@ import hashlib
 import json
 from typing import Literal
 
-from holdfast.engine.optional_services import permission_hint
+from holdfast.engine.data_folder import permission_hint
 from holdfast.engine.permission import authorize
 from holdfast.engine.services import Services
 from holdfast.errors import PermanentError, RefusedError

@@ -6,7 +6,7 @@ from collections.abc import Callable, Iterator, Mapping, Sequence
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import suppress
 
-from holdfast.engine.optional_services import schedule_key, take_over_for_backup, take_over_for_schedule
+from holdfast.engine.data_folder import schedule_key, take_over_for_backup, take_over_for_schedule
 from holdfast.engine.runs import MAX_FAILED_POLLS, none_if_run_unknown
 from holdfast.engine.services import Services
 from holdfast.errors import HoldfastError, InvalidInputError, PermanentError, TransientError

@@ -20,7 +20,6 @@ from holdfast.engine.catalogue.standing import omitted_entries, standings_of
 from holdfast.engine.catalogue.standing_facts import describe_omitted, find_future_dated
 from holdfast.engine.catalogue.suspicion import find_suspicions
 from holdfast.engine.drills.history import drill_results, with_causes
-from holdfast.engine.optional_services import has_data_folder, trusted_keys_file
 from holdfast.engine.overview.bundles import with_lost_bundles
 from holdfast.engine.recovery.losses import lost_clusters
 from holdfast.engine.services import Services
@@ -177,7 +176,9 @@ def _check_cluster(
     log, log_findings = check_log(spec, present)
     findings += log_findings
     drills = drill_results(reader, spec.id, now, with_points=spec.continuous is not None, backups=entries)
-    findings += drill_findings(spec, with_causes(reader, spec, drills, now), now, on_aws=not has_data_folder(services))
+    findings += drill_findings(
+        spec, with_causes(reader, spec, drills, now), now, on_aws=not (services and services.folder)
+    )
     # A backup that has lost objects still shows what the cluster held, so it takes part in the comparisons.
     judged = [each.model_copy(update={"state": "damaged"}) if each.backup_id in defects else each for each in entries]
     findings += rewind_findings(find_rewinds(judged, find_future_dated(reader, judged, now)))
@@ -195,7 +196,7 @@ def _check_cluster(
         past = past_schedules(services, spec, result.at, was_registered=was_registered, specs=others)
         place = place_in_queue(others, spec) if spec.schedule and spec.schedule.group else 0
         result = freshness(spec, complete, findings, suspicions, now, past, queued_behind=place)
-    if services and trusted_keys_file(services):
+    if services and services.folder:
         from holdfast.engine.overview.signatures import with_refused_signature  # it loads cryptography
 
         result = with_refused_signature(services, spec, result)

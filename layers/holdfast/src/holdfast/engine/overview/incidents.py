@@ -7,7 +7,7 @@ from functools import partial
 from holdfast.engine.continuous.cluster_log import ClusterLog
 from holdfast.engine.continuous.incidents import history_incidents, range_incidents
 from holdfast.engine.continuous.past_objects import PastObjects
-from holdfast.engine.optional_services import permission_hint
+from holdfast.engine.data_folder import permission_hint
 from holdfast.engine.restore.inspection.observe import load_chosen_backup
 from holdfast.engine.restore.source.wal_point import reads_wal
 from holdfast.engine.restore.source.wal_reading import open_member_history

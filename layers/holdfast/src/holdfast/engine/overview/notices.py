@@ -5,7 +5,6 @@ Lambda retries a failed delivery twice. Receivers can recognize duplicates by th
 
 from collections.abc import Callable
 
-from holdfast.engine.optional_services import webhook_sender
 from holdfast.engine.services import Services
 from holdfast.models.notice import Notice, SnsEvent
 from holdfast.planning.text.notices import (
@@ -42,7 +41,7 @@ def _relay(services: Services, notices: list[Notice], secret: str, render: Calla
     for notice in notices:
         body = render(notice)
         signature_header = {SIGNATURE_HEADER: signature(webhook.key.get_secret_value(), body)} if webhook.key else {}
-        webhook_sender(services).post(webhook, body, _HEADERS | signature_header)
+        services.webhook_sender.post(webhook, body, _HEADERS | signature_header)
 
 
 def _notices(event: SnsEvent, *, routine: bool) -> list[Notice]:

@@ -31,8 +31,6 @@ def past_schedules(
     has never changed, which can raise a false alarm but hides no missed backup. If the cluster `was_registered` at
     `since`, a trail that begins later is that of a new stack. `specs` are the registered clusters.
     """
-    if not hasattr(services, "audit_trail"):  # see optional_services.py
-        return ()
     start = since or _BEGINNING
     try:
         if specs is None:

@@ -17,7 +17,6 @@ from typing import Literal
 
 from holdfast.engine.catalogue.catalog import list_backups
 from holdfast.engine.objects.find import recent_deletions
-from holdfast.engine.optional_services import restore_executions
 from holdfast.engine.overview.freshness import THREADS, LogCheck, log_check, registered_specs
 from holdfast.engine.overview.status import CHANGE_UNFINISHED, cluster_status, severity_key, unreadable_status
 from holdfast.engine.restore.inspection.acceptance import restore_refusal
@@ -168,7 +167,7 @@ def _figures_from_run(backup_id: str, figures: Figures) -> BackupFigures:
 def _run_report(services: Services, record: RunRecord) -> RunReport:
     outcome = record.outcome
     is_backup = record.job == "backup"
-    executions = services.executions if is_backup else restore_executions(services)
+    executions = services.executions if is_backup else services.restore_executions
     execution = None if outcome else none_if_run_unknown(lambda: executions.view(owning_execution(record)))
     observed = Observation(record, execution)
     steps = () if is_backup else _result_or_error(lambda: _step_reports(services, record))

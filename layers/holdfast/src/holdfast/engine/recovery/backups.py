@@ -10,7 +10,6 @@ from holdfast.engine.catalogue.catalog import list_backups, load_manifest, read_
 from holdfast.engine.catalogue.merged_retention import bundles_used_by
 from holdfast.engine.catalogue.signing import load_signed, signature_state
 from holdfast.engine.catalogue.standing import read_standings
-from holdfast.engine.optional_services import has_data_folder, trusted_keys_file
 from holdfast.engine.recovery.source import Folder, Source
 from holdfast.engine.restore.records.run_state import EMERGENCY, PLAN
 from holdfast.engine.services import Services
@@ -171,7 +170,7 @@ def in_place_findings(services: Services, cluster_id: str, backup: str | None) -
     except HoldfastError as error:
         if error.code == _UNTRUSTED:
             hint = "If it names your old key, add that key to TrustedKeys: --trust-key covers only copied backups."
-            if trusted_keys_file(services):
+            if services.folder:
                 hint = "If an earlier data folder signed it, pass that folder's public key: --trust-key FILE"
             yield refuse(_UNTRUSTED, f"{cluster_id}: a restore would refuse {backup}: {error.message}", hint)
         else:
@@ -229,6 +228,6 @@ def _state_findings(
         yield refuse("backup_damaged", text, "Keep the source bucket for as long as the hold applies.")
     if not any(is_verified(entry.state) for entry in stored):
         hint = "If the old stack had the parameter Storage, deploy with the same value, or pass that store as --from."
-        if has_data_folder(services):
+        if services.folder:
             hint = "If its backups are in another store, pass that as --from."
         yield warn("no_verified_backup", f"{source.name} has no verified backup of {cluster_id}", hint)

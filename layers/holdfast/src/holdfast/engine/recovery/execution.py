@@ -5,7 +5,6 @@ from concurrent.futures import ThreadPoolExecutor
 from itertools import chain
 
 from holdfast.engine.evidence.recording import record_configuration, record_missing
-from holdfast.engine.optional_services import trusted_keys_file
 from holdfast.engine.recovery.copying import ClusterCopier
 from holdfast.engine.recovery.interrupted import record_interrupted, record_success
 from holdfast.engine.recovery.source import Source
@@ -42,8 +41,8 @@ def recover(
         on_progress("stored the access file")
     if plan.deny_access:
         record_missing(services, ACCESS)
-    if plan.keys and (trusted := trusted_keys_file(services)):
-        trusted.add(key for each in plan.keys for key in read_trusted(each.public_key))
+    if plan.keys and services.folder:
+        services.folder.trusted_keys_file.add(key for each in plan.keys for key in read_trusted(each.public_key))
         on_progress(f"trusted {plural(len(plan.keys), 'signing key')}")
     findings: list[Finding] = []
     clusters: list[ClusterRecovery] = []

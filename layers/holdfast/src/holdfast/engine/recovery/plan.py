@@ -10,7 +10,6 @@ from holdfast.engine.catalogue.catalog import read_catalog, stored_backup_ids
 from holdfast.engine.catalogue.recovery_files import stored_configuration, stored_keys
 from holdfast.engine.catalogue.standing import find_latest
 from holdfast.engine.evidence.recording import NO_ACCESS_FILE, expected_subjects
-from holdfast.engine.optional_services import pin_storage, trusted_keys_file
 from holdfast.engine.recovery.backups import in_place_findings, plan_backups
 from holdfast.engine.recovery.interrupted import find_interrupted, is_behind
 from holdfast.engine.recovery.log import missing_log, with_log
@@ -116,7 +115,7 @@ class _Planner:
         if self._services.access.get() is not None:
             return None, None
         hint = "Store one: holdfast access apply -f FILE"
-        if self._source and (doubt := self._access_doubt()) and trusted_keys_file(self._services) is None:
+        if self._source and (doubt := self._access_doubt()) and self._services.folder is None:
             text = f"{doubt}, so it is unknown whether there was one. Without one, IAM alone limits the API"
             self._findings.append(warn("access_unknown", text, hint))
         try:
@@ -173,7 +172,7 @@ class _Planner:
                 hint = f"Put your {cluster_id}.yaml into this folder, and repeat the command with --save-files ."
             self._findings.append(refuse("cluster_unreadable", problem, hint))
         else:
-            pin_storage(self._services, spec)
+            self._services.pin_storage(spec)
             self._secrets += _needed_secrets(self._services, spec)
         cluster = ClusterRecovery(
             cluster_id=cluster_id,
@@ -206,7 +205,7 @@ class _Planner:
     def _plan_unlocking(self, spec: ClusterSpec, *, is_in_place: bool) -> bool:
         """Note the keys and secrets that a data folder lacks. Returns whether the backups can only then be checked."""
         services, source = self._services, self._source
-        if source is None or trusted_keys_file(services) is None:
+        if source is None or services.folder is None:
             return False
         signing = services.signing
         known = {*signing.trusted, signing.key.public_key() if signing.key else b""}
@@ -261,7 +260,7 @@ class _Planner:
         if self._source is None or folder is None or cluster_id not in self._registered:
             return ""
         if spec is not None:
-            pin_storage(self._services, spec)
+            self._services.pin_storage(spec)
         ours = stored_backup_ids(self._services.reader, cluster_id)
         theirs = stored_backup_ids(Folder(self._source.snapshots, folder), cluster_id)
         if ours and theirs and ours.isdisjoint(theirs) and max(theirs) > min(ours):

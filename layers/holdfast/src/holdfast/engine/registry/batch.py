@@ -58,8 +58,6 @@ def _paused_by_recovery(services: Services, specs: Sequence[ClusterSpec]) -> dic
 
     A nightly pipeline cannot know whether such a cluster has been restored yet.
     """
-    if not hasattr(services, "audit_trail"):  # see optional_services.py
-        return {}
     running = {spec.id for spec in specs if not _has_pause(spec)}
     held = {}
     for stored in services.clusters.readable()[0]:

@@ -11,7 +11,6 @@ from holdfast.engine.catalogue.catalog import UNUSABLE_MANIFEST, load_manifest, 
 from holdfast.engine.catalogue.last_plan import shared_nodes, with_known_machines
 from holdfast.engine.continuous.pauses import note_resume
 from holdfast.engine.evidence.recording import record_configuration, record_if_unrecorded
-from holdfast.engine.optional_services import has_data_folder, note_applied_file, records_machines
 from holdfast.engine.registry.lookup import look_up_clusters, recorded_spec
 from holdfast.engine.registry.unfinished import refuse_unfinished, registration_lease
 from holdfast.engine.services import Services
@@ -79,9 +78,8 @@ def apply_cluster(
         if recovering:  # pause first: after an interruption, the next recovery skips a cluster that is registered
             _apply_schedules(services, before, spec, result)
         instances = with_known_machines(services, spec).transport.instances if spec.transport.open_tags else {}
-        machines = {"instances": instances} if instances and records_machines(services) else {}
         # If the same id is registered concurrently, the first spec wins.
-        services.clusters.put(spec, replace=replace or before is not None, **machines)
+        services.clusters.put(spec, replace=replace or before is not None, instances=instances or None)
         try:
             if not recovering:
                 _apply_schedules(services, before, spec, result)
@@ -94,8 +92,8 @@ def apply_cluster(
         record_configuration(services, spec.id, spec, created=before is None, recovered=recovering)
     else:
         record_if_unrecorded(services, spec.id, spec)
-    if not recovering:
-        note_applied_file(services, spec.id)
+    if services.folder and not recovering:
+        services.folder.note_applied_file(spec.id)
     return result
 
 
@@ -129,9 +127,9 @@ def _check_spec(
     together: Sequence[ClusterSpec] = (),
 ) -> tuple[ClusterSpec | None, ClusterSpec, ApplyResult]:
     """Return the stored spec, if any, the spec to store in its place, and the result of doing so."""
-    if spec.transport.uses_own_ssh and not has_data_folder(services):
+    if spec.transport.uses_own_ssh and services.folder is None:
         raise own_ssh_refusal()
-    if not has_data_folder(services):
+    if services.folder is None:
         check_storage_for_aws(spec)
     before = _stored_spec(services, spec.id, replace=replace)
     spec = _keep_window(before, spec)
@@ -202,7 +200,7 @@ def _check_secrets(services: Services, spec: ClusterSpec) -> tuple[str, ...]:
         try:
             read(name)
         except PermanentError as error:
-            if error.code != "secret_access_denied" or has_data_folder(services):
+            if error.code != "secret_access_denied" or services.folder is not None:
                 raise
             return (
                 "the secrets were not checked, because you may not read them. To see if they exist: holdfast doctor",

@@ -38,8 +38,7 @@ def look_up_clusters(services: Services, registered: set[str], only: str = "") -
     if only in registered:
         return {only: Registration("registered")}
     found = {only: Registration("unknown")} if only else {}
-    # A custom Services may have no trail; see optional_services.py.
-    for entry in entries(services.audit_trail, Configuration, only) if hasattr(services, "audit_trail") else ():
+    for entry in entries(services.audit_trail, Configuration, only):
         if not entry.subject.startswith("_"):
             earlier = found.get(entry.subject, Registration("unknown"))
             file_key = entry.key if has_settings(entry) else earlier.file_key

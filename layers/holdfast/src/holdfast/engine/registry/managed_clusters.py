@@ -9,10 +9,10 @@ from typing import Literal
 
 from holdfast.distributions import base, distribution_of
 from holdfast.distributions.base import DiscoveredCluster, Distribution
+from holdfast.engine.data_folder import store_secret_command
 from holdfast.engine.nodes.host_query import query_host
 from holdfast.engine.nodes.machines import find_machines
 from holdfast.engine.nodes.observe import node_transport
-from holdfast.engine.optional_services import store_secret_command
 from holdfast.engine.registry.clusters import apply_cluster
 from holdfast.engine.registry.discover import slug
 from holdfast.engine.services import Services

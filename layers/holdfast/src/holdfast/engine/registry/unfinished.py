@@ -13,7 +13,6 @@ from datetime import timedelta
 from pydantic import ValidationError
 
 from holdfast.engine.leases import REGISTRATION_OWNER_PREFIX, take_lease
-from holdfast.engine.optional_services import has_data_folder, restore_executions
 from holdfast.engine.runs import none_if_run_unknown
 from holdfast.engine.services import Services
 from holdfast.errors import HoldfastError, RefusedError
@@ -53,7 +52,7 @@ def _lease_held_error(services: Services, cluster_id: str, error: LeaseHeldError
     if record is None or record.outcome is not None:
         return error
     expiry_note = f" If the run has died, its lease expires at {moment(error.expires_at)}." if error.expires_at else ""
-    stop = "the command that runs it" if has_data_folder(services) else "its execution in Step Functions"
+    stop = "the command that runs it" if services.folder else "its execution in Step Functions"
     hint = f"To follow it: holdfast run watch {error.owner}. To end it now, stop {stop}.{expiry_note}"
     return RefusedError("cluster_at_work", error.message, hint=hint)
 
@@ -103,7 +102,7 @@ def _running_status(services: Services, record: RunRecord, *, is_superseded: boo
 
     if record.outcome is not None:
         return None
-    view = none_if_run_unknown(lambda: restore_executions(services).view(owning_execution(record)))
+    view = none_if_run_unknown(lambda: services.restore_executions.view(owning_execution(record)))
     if view is None or view.status != "RUNNING":
         return None
     run = record.run_id

@@ -7,9 +7,9 @@ from typing import Any
 
 from pydantic import ValidationError
 
+from holdfast.engine.data_folder import allow_planning, take_over
 from holdfast.engine.idempotency import start_once
 from holdfast.engine.object_restore.source_access import record_source_access
-from holdfast.engine.optional_services import allow_planning, restore_executions, take_over
 from holdfast.engine.restore.approvals.approval import approval_hint, decline, recovery_notes
 from holdfast.engine.restore.inspection.acceptance import require_spec_allows
 from holdfast.engine.restore.outcomes.outcome import stop_unreported
@@ -76,8 +76,8 @@ def start_change(
     name = idempotent_run_id(spec.id, key) if key else run_id(spec.id, backup_id(services.clock(), "manual", seed))
     record_source_access(services, request, name)
     if key:
-        return start_once(restore_executions(services), name, _input(request))
-    return StartedRun(run_id=name, new=restore_executions(services).start(name, _input(request)))
+        return start_once(services.restore_executions, name, _input(request))
+    return StartedRun(run_id=name, new=services.restore_executions.start(name, _input(request)))
 
 
 def resume_change(
@@ -155,7 +155,7 @@ def abort_change(
     _mark_aborted(services, record)
     if record.outcome is None:
         if _is_running(_execution(services, record)):
-            restore_executions(services).stop(owning_execution(record), f"{aborted_by} aborted it")
+            services.restore_executions.stop(owning_execution(record), f"{aborted_by} aborted it")
         _wait_for_outcome(services, record, sleep)
         plan = find_plan(services, run_of(record))
         if plan is None:
@@ -194,7 +194,7 @@ def _has_journal(services: Services, cluster_id: str, run: str) -> bool:
 
 def _stop_executions(services: Services, cluster_id: str, run: str, cause: str, sleep: Callable[[float], None]) -> None:
     """Stop the executions of a run whose record is lost. One that awaits approval would otherwise wait for a day."""
-    executions = restore_executions(services)
+    executions = services.restore_executions
     for name in (run, *_execution_names(run)):
         view = none_if_run_unknown(partial(executions.view, name))
         if view is None and name != run:
@@ -269,7 +269,7 @@ def _execution_names(run: str) -> Iterator[str]:
 
 def _start_execution(services: Services, request: ChangeRequest, run: str) -> StartedRun:
     for name in _execution_names(run):
-        if restore_executions(services).start(name, _input(request)):
+        if services.restore_executions.start(name, _input(request)):
             return StartedRun(run_id=run, new=True, execution=name)
     raise PermanentError(
         "executions_refused", f"{run} has reached the limit of 999 executions", hint="Start a new run."
@@ -281,7 +281,7 @@ def _input(request: ChangeRequest) -> str:
 
 
 def _execution(services: Services, record: RunRecord) -> ExecutionView | None:
-    return none_if_run_unknown(lambda: restore_executions(services).view(owning_execution(record)))
+    return none_if_run_unknown(lambda: services.restore_executions.view(owning_execution(record)))
 
 
 def _is_running(view: ExecutionView | None) -> bool:

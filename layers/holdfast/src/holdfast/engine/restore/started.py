@@ -5,7 +5,6 @@ from datetime import datetime
 from typing import Any
 
 from holdfast.engine.catalogue.listed_once import with_catalog_listed_once
-from holdfast.engine.optional_services import replacement
 from holdfast.engine.restore.approvals.console import resolved_request
 from holdfast.engine.restore.inspection.acceptance import require_spec_allows
 from holdfast.engine.restore.records.lost_record import rebuilt_record
@@ -108,7 +107,7 @@ def preview(
         services = with_catalog_listed_once(services, spec.id)
     now, dry_run = services.clock(), DryRun(wait, allow_parts, reads_snapshots)
     job = Job(services, request, run_id, now, dry_run, known_spec=spec, planned_at=now)
-    replaced = replacement(services, spec.id)
+    replaced = services.folder and services.folder.replacement(spec.id)
     try:
         run_stages(STAGES, job)
     except HoldfastError as error:

@@ -4,7 +4,7 @@ import json
 from collections.abc import Callable
 from datetime import timedelta
 
-from holdfast.engine.optional_services import allow_planning, restore_executions, take_over
+from holdfast.engine.data_folder import allow_planning, take_over
 from holdfast.engine.restore.approvals.break_glass import break_glass_reason, needs_second_person
 from holdfast.engine.restore.approvals.console import proven_approval
 from holdfast.engine.restore.records.run_state import (
@@ -162,14 +162,14 @@ def approve(
         on_checks_passed()
         take_over(services, cluster_id)
         keep_recovery_files(services, cluster_id)  # the key that has signed the plan
-        restore_executions(services).answer(question.token, approval.model_dump_json())
+        services.restore_executions.answer(question.token, approval.model_dump_json())
     return approval
 
 
 def decline(services: Services, cluster_id: str, run_id: str, *, declined_by: str) -> None:
     """End a run that awaits approval. Raises PermanentError `nothing_to_approve` or `question_closed`."""
     question = _pending_request(services.runs.get(cluster_id, run_id))
-    restore_executions(services).decline(question.token, "Holdfast.Declined", f"{declined_by} aborted it")
+    services.restore_executions.decline(question.token, "Holdfast.Declined", f"{declined_by} aborted it")
 
 
 def accept_approval(

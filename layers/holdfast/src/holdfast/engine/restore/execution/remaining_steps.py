@@ -1,6 +1,5 @@
 """Dry runs of `restore resume` and `restore abort`: the same refusals, and the steps that would run."""
 
-from holdfast.engine.optional_services import restore_executions
 from holdfast.engine.restore.records.journal import Journal
 from holdfast.engine.restore.records.outlived import refuse_outlived
 from holdfast.engine.restore.records.rollback import (
@@ -37,7 +36,7 @@ def steps_if_resumed(services: Services, cluster_id: str, run: str) -> tuple[Res
     refuse_succeeded(record)
     pin_run_storage(services, record)
     if record.outcome is None:
-        view = none_if_run_unknown(lambda: restore_executions(services).view(owning_execution(record)))
+        view = none_if_run_unknown(lambda: services.restore_executions.view(owning_execution(record)))
         if view is not None and view.status == "RUNNING":
             raise run_in_progress_error(record)
     plan, journal = plan_to_resume(services, run_of(record), record), Journal(services, run_of(record))

@@ -3,7 +3,6 @@
 from collections.abc import Iterator
 
 from holdfast.distributions import distribution_of
-from holdfast.engine.optional_services import has_data_folder
 from holdfast.engine.services import Services
 from holdfast.models.advice import Task, Urgency
 from holdfast.models.restore import RestorePlan
@@ -11,8 +10,7 @@ from holdfast.planning.restores.approvals.gate import rewinds_data
 
 
 def folder_tasks(services: Services, plan: RestorePlan | None) -> Iterator[Task]:
-    attendance = getattr(services, "attendance", None) if has_data_folder(services) else None
-    if not (attendance and plan and rewinds_data(plan) and attendance.is_missing):
+    if not (services.folder and plan and rewinds_data(plan) and services.folder.attendance.is_missing):
         return
     kubeconfig = distribution_of(plan.driver).admin_kubeconfig
     servers = [machine.node for machine in plan.hosts.moved if machine.has_api_server] if plan.hosts else []

@@ -4,7 +4,6 @@ from collections.abc import Callable, Iterator
 from dataclasses import dataclass
 from datetime import timedelta
 
-from holdfast.engine.optional_services import restore_executions
 from holdfast.engine.restore.records.journal import Journal, Mark
 from holdfast.engine.restore.records.run_state import (
     BEFORE_APPROVAL,
@@ -103,7 +102,7 @@ def _observe(
 ) -> ObservedChange:
     record = none_if_run_unknown(lambda: services.runs.get(cluster_id, run_id))
     name = execution or (record.execution if record else "") or run_id
-    view = none_if_run_unknown(lambda: restore_executions(services).view(name))
+    view = none_if_run_unknown(lambda: services.restore_executions.view(name))
     if record is None or record.job == "backup":
         return ObservedChange(record, view)
     run = run_of(record)
@@ -170,5 +169,5 @@ def _is_planning(services: Services, status: ChangeStatus) -> bool:
     record = status.record
     if record.outcome or record.question or status.approval or record.progress.phase not in BEFORE_APPROVAL:
         return False
-    execution = none_if_run_unknown(lambda: restore_executions(services).view(owning_execution(record)))
+    execution = none_if_run_unknown(lambda: services.restore_executions.view(owning_execution(record)))
     return execution is not None and execution.status == "RUNNING"

@@ -13,7 +13,6 @@ from holdfast.distributions import distribution_of
 from holdfast.engine.catalogue.suspicion import mark_restored
 from holdfast.engine.nodes.stop_node_steps import stop_node_steps
 from holdfast.engine.object_restore.results import result_warnings
-from holdfast.engine.optional_services import store_owner
 from holdfast.engine.restore.execution.final_check import final_check_warnings
 from holdfast.engine.restore.execution.guards import switch_guards_on
 from holdfast.engine.restore.execution.steps import SKIPPED
@@ -439,7 +438,7 @@ def _close(services: Services, run: ChangeRun | None, outcome: Outcome) -> Outco
 
 def _discard_drafts(services: Services, outcome: Outcome) -> None:
     """A data folder's plan that was never approved leaves nothing in a store that another folder owns."""
-    owner = store_owner(services)
+    owner = services.folder.store_owner if services.folder else None
     if owner is None:
         return
     others = (each for each in services.runs.list(outcome.cluster_id, _RECENT_RUNS) if each.run_id != outcome.run_id)

@@ -8,8 +8,8 @@ from holdfast.engine.continuous.merge_runs import merge_result, merge_run_id, re
 from holdfast.engine.continuous.merged import await_point, backup_of_point
 from holdfast.engine.continuous.points import SAME_COMMAND, timeline_to_latest
 from holdfast.engine.continuous.timeline import unsigned_end
+from holdfast.engine.data_folder import permission_hint
 from holdfast.engine.drills.history import failed_drill_of
-from holdfast.engine.optional_services import permission_hint
 from holdfast.engine.restore.inspection.observe import load_chosen_backup
 from holdfast.engine.restore.records.run_state import record_of, require_ownership
 from holdfast.engine.runs import none_if_run_unknown

@@ -65,7 +65,7 @@ def find_wal_point(
 
 def _request_copy(services: Services, cluster_id: str, sleep: _Sleep) -> CopiedLog:
     """The stack's function makes the copy, so that the caller needs no access to the nodes."""
-    function = getattr(services, "copy_log_function", None)  # see optional_services.py
+    function = services.copy_log_function
     if function is None:
         return copy_log(services, cluster_id, sleep)
     try:

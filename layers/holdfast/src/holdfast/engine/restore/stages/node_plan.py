@@ -5,7 +5,6 @@ from datetime import datetime
 
 from holdfast.distributions import planner_of
 from holdfast.engine.nodes.machines import left_out_machines
-from holdfast.engine.optional_services import has_data_folder
 from holdfast.engine.restore.inspection.workers import observe_workers
 from holdfast.engine.restore.plan.plan_inputs import (
     changes_etcd,
@@ -69,7 +68,7 @@ def _plan(job: Job, _: Waiting | None) -> None:
     findings += tuple(left_out_machines(job.machines))
     restores_files = isinstance(request.task, RestoreBackup) and request.mode in FILE_RESTORING_MODES
     # On AWS, the functions' roles may not.
-    may_list = not job.dry_run.is_diagnosis if job.dry_run else has_data_folder(services)
+    may_list = not job.dry_run.is_diagnosis if job.dry_run else services.folder is not None
     if backup and restores_files and may_list:
         stored = check_stored_bundles(services, backup.manifest, node_names(scope, observed))
         findings = override_and_sort((), (*findings, *stored))
