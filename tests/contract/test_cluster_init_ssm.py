@@ -103,9 +103,11 @@ def test_every_unusable_machine_is_named_with_its_fix(account: Account) -> None:
     assert not account.file.exists()
 
 
-def test_the_fix_for_another_stacks_tag_keeps_that_stack_working(account: Account) -> None:
+def test_the_fix_for_another_stacks_tag_admits_only_this_stack(account: Account) -> None:
     account.register(EC2, {"holdfast": "other"})
-    assert "Key=holdfast,Value=node" in account.init("--ssm", EC2, HYBRID).error["hint"]
+    hint = account.init("--ssm", EC2, HYBRID).error["hint"]
+    assert commands_of(hint) == [f"aws ec2 create-tags --resources {EC2} --tags Key=holdfast,Value=holdfast"]
+    assert "should no longer back them up" in hint
 
 
 @pytest.mark.parametrize("words", [["cp-1"], [EC2, "a=b"], ["Key=a,Value=b"], ["a=b", "a=c"], [","], [EC2, "-F", "x"]])

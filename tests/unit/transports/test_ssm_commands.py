@@ -140,7 +140,7 @@ def test_a_denied_instance_is_gone_only_if_the_service_confirms_it(
 
 def test_access_denied_hint_names_the_required_permissions_and_tag(client: Any) -> None:
     hint = send_error(client, "AccessDeniedException").hint
-    assert all(word in hint for word in ("ssm:SendCommand", "ssm:GetCommandInvocation", "holdfast=node"))
+    assert all(word in hint for word in ("ssm:SendCommand", "ssm:GetCommandInvocation", "holdfast=STACK"))
 
 
 def test_command_is_sent_to_one_node_with_its_timeouts(client: Any) -> None:

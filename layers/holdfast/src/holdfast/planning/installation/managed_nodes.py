@@ -64,7 +64,8 @@ class ManagedNodes:
             yield PermanentError("node_access_denied", text, hint=hint)
         if foreign := [machine for machine in barred if machine.instance in self.claimed]:
             text = f"the tag {ACCESS_TAG} on {_names(foreign)} names another stack than {self.stack}"
-            hint = f"To admit every stack in the account: {self._tagging(foreign, ANY_STACK)}."
+            command = self._tagging(foreign, self.stack)
+            hint = f"If that stack should no longer back them up, give them to this one: {command}."
             yield PermanentError("node_access_denied", text, hint=hint)
 
     def _tagging(self, machines: Sequence[TaggedInstance], value: str) -> str:

@@ -49,7 +49,7 @@ _STATES: dict[str, State] = {
 }
 _DENIED_HINT = (
     "Grant the role ssm:SendCommand (on the document and the node), ssm:GetCommandInvocation and "
-    "ssm:CancelCommand. Holdfast's own roles can reach only nodes tagged holdfast=node or holdfast=STACK."
+    "ssm:CancelCommand. Holdfast's own roles can reach only nodes tagged holdfast=STACK, with the stack's name."
 )
 
 
