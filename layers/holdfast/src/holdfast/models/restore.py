@@ -5,6 +5,9 @@ displayed, approved by digest, executed and rendered as a runbook.
 """
 
 import hashlib
+import re
+from collections.abc import Mapping
+from functools import cached_property
 from typing import Annotated, Any, Literal, Self
 
 from pydantic import Field, StringConstraints, model_validator
@@ -62,6 +65,8 @@ CHANGE_PHASES: tuple[ChangePhase, ...] = ("Shutdown", "Restore", "RestartCluster
 CONTROL_PLANE_PHASES: tuple[ChangePhase, ...] = ("Shutdown", "RestartCluster")
 # Each request sets at most one of these fields.
 _PURPOSES = ("backup", "target", "rancher", "replace", "quorum", "csrs", "resume", "abort")
+# A JSON string, or the whitespace between two tokens.
+_STRING_OR_SPACE = re.compile(rb'("[^"\\]*(?:\\.[^"\\]*)*")|\s+')
 StepName = Annotated[str, StringConstraints(pattern=r"^[a-z][a-z0-9-]{1,40}$")]
 
 
@@ -294,8 +299,7 @@ class RestorePlan(Model):
     requested_by: SafeText = ""  # "" if the input named no requester
     # Start a backup once the run succeeds, because the newest backup predates the change.
     backup_after: bool = False
-    # The HashKV to expect instead of `hash_kv` if the restore bumps the revision. Omitted when None, so that older
-    # plans keep their approved digest.
+    # The HashKV to expect instead of `hash_kv` if the restore bumps the revision.
     raised: HashKV | None = Field(default=None, exclude_if=lambda value: value is None)
     objects: ObjectPlan | None = Field(default=None, exclude_if=lambda value: value is None)  # of an object restore
     point: RecoveryPoint | None = Field(default=None, exclude_if=lambda value: value is None)  # of a merged backup
@@ -342,10 +346,24 @@ class RestorePlan(Model):
             return None
         return HashKV(hash=self.hash_kv, revision=self.revision, compact_revision=self.compact_revision or 0)
 
-    @property
+    @cached_property
     def digest(self) -> str:
-        """The SHA-256 of the plan's JSON, to which an approval is bound."""
+        """The SHA-256 of the plan's compact JSON, to which an approval is bound."""
         return hashlib.sha256(self.model_dump_json().encode()).hexdigest()
+
+    @classmethod
+    def from_stored(cls, body: bytes) -> Self:
+        """Parse a stored plan. Its digest is that of `body`, whichever fields the model has gained or lost since."""
+        plan = cls.model_validate_json(body, extra="ignore")
+        vars(plan)["digest"] = hashlib.sha256(_STRING_OR_SPACE.sub(rb"\1", body)).hexdigest()
+        return plan
+
+    def model_copy(self, *, update: Mapping[str, Any] | None = None, deep: bool = False) -> Self:
+        """Return a copy. One with changes gets its own digest."""
+        plan = super().model_copy(update=update, deep=deep)
+        if update:
+            vars(plan).pop("digest", None)
+        return plan
 
     def steps_of(self, phase: ChangePhase) -> tuple[RestoreStep, ...]:
         return tuple(step for step in self.steps if step.phase == phase)

@@ -2,6 +2,7 @@
 
 import base64
 import hashlib
+import json
 from collections.abc import Sequence
 
 from pydantic import ValidationError
@@ -34,9 +35,7 @@ def load_records(reader: ObjectReader, signing: Signing, cluster_id: str) -> Tim
         raise DamagedError("log_damaged", f"{key} is invalid, or was written by a newer Holdfast", hint=hint) from error
     if signing.is_required and not signature:
         return None
-    if records.cluster_id != cluster_id or (
-        signing.is_required and not is_trusted(signing, _digest(records), signature)
-    ):
+    if records.cluster_id != cluster_id or (signing.is_required and not is_trusted(signing, _digest(body), signature)):
         raise DamagedError("log_damaged", f"{key} was modified, or was not signed with a trusted key", hint=hint)
     return records
 
@@ -44,13 +43,15 @@ def load_records(reader: ObjectReader, signing: Signing, cluster_id: str) -> Tim
 def store_records(writer: ObjectWriter, signing: Signing, cluster_id: str, timelines: Sequence[TimelineRecord]) -> None:
     records = TimelineRecords(cluster_id=cluster_id, timelines=tuple(timelines))
     if signing.key is not None:
-        signature = base64.b64encode(signing.key.sign(_digest(records))).decode()
+        signature = base64.b64encode(signing.key.sign(_digest(records.model_dump_json().encode()))).decode()
         records = records.model_copy(update={"signature": signature})
     writer.put(records_key(cluster_id), records.model_dump_json(indent=2).encode())
 
 
-def _digest(records: TimelineRecords) -> bytes:
-    return hashlib.sha256(records.model_dump_json(exclude={"signature"}).encode()).digest()
+def _digest(body: bytes) -> bytes:
+    """Hash the stored JSON, compacted and without its signature, so that a change of the models affects nothing."""
+    signed = {name: value for name, value in json.loads(body).items() if name != "signature"}
+    return hashlib.sha256(json.dumps(signed, ensure_ascii=False, separators=(",", ":")).encode()).digest()
 
 
 def load_trim(reader: ObjectReader, cluster_id: str) -> LogTrim | None:

@@ -5,8 +5,10 @@ run again. Nodes load it only if its hash is in the run's record.
 """
 
 import hashlib
+import json
 from collections.abc import Sequence
 from datetime import datetime
+from typing import Any
 
 from holdfast.engine.restore.present.mixture import mix
 from holdfast.engine.restore.present.undoes import Moment
@@ -32,16 +34,17 @@ class _Attempt(StoredModel):
     applications: Applications
     tasks: tuple[str, ...] = ()  # for the outcome, besides the plan's
 
-    @property
-    def binding(self) -> tuple[str, str]:
-        """Its name and hash in `RunRecord.bound`."""
-        return f"{self.backup}/mixture", hashlib.sha256(self.applications.model_dump_json().encode()).hexdigest()
+
+def _binding(report: dict[str, Any]) -> tuple[str, str]:
+    """Return the name and hash that `RunRecord.bound` has for an attempt, as the journal stores it."""
+    applications = json.dumps(report["applications"], ensure_ascii=False, separators=(",", ":"))
+    return f"{report['backup']}/mixture", hashlib.sha256(applications.encode()).hexdigest()
 
 
 def plan_in_effect(plan: RestorePlan, journal: Journal) -> RestorePlan:
     """Return the plan with the newest mixture. Its digest is not the approved one."""
-    attempt = _in_effect(journal)
-    return with_applications(plan, attempt.applications) if attempt else plan
+    report = _in_effect(journal)
+    return with_applications(plan, _Attempt.model_validate(report).applications) if report else plan
 
 
 def is_loadable(plan: RestorePlan, journal: Journal, record: RunRecord) -> bool:
@@ -52,8 +55,8 @@ def is_loadable(plan: RestorePlan, journal: Journal, record: RunRecord) -> bool:
 
 def is_vouched_for(journal: Journal, record: RunRecord) -> bool:
     """Return whether the result of `plan_in_effect` is as trustworthy as the plan."""
-    attempt = _in_effect(journal)
-    return attempt is None or attempt.binding in record.bound.items()
+    report = _in_effect(journal)
+    return report is None or _binding(report) in record.bound.items()
 
 
 def mixed_backup(run: ChangeRun, journal: Journal) -> str | None:
@@ -77,13 +80,14 @@ def mix_again(
     applications, planned = result.applications, set(to_do_list(plan.undoes, {}) if plan.undoes else ())
     tasks = tuple(each for each in tasks_of(result.effects) if each not in planned)
     attempt = _Attempt(execution=run.execution, backup=backup, applications=applications, tasks=tasks)
+    report = attempt.model_dump(mode="json")
     require_ownership(services, run)
     now = services.clock()
     if applications.mixture:
         # In this order, a crash at most has the nodes load the earlier mixture again.
         for step in reversed(loading_steps(plan)):
             journal.repeat(step, now)
-        services.runs.bind(run.cluster_id, run.run_id, *attempt.binding)
+        services.runs.bind(run.cluster_id, run.run_id, *_binding(report))
     record = StepRecord(
         step=LATER_MIXTURE,
         node=ALL_NODES,
@@ -91,7 +95,7 @@ def mix_again(
         status="done",
         at=now,
         started_at=started_at,
-        report=attempt.model_dump(mode="json"),
+        report=report,
     )
     journal.append(record)
     return applications.mixture is not None
@@ -113,6 +117,7 @@ def _attempts(records: Sequence[StepRecord]) -> list[_Attempt]:
     return [_Attempt.model_validate(each.report) for each in records if each.step == LATER_MIXTURE]
 
 
-def _in_effect(journal: Journal) -> _Attempt | None:
-    attempts = _attempts(journal.run_records(LATER_MIXTURE))
-    return next((each for each in reversed(attempts) if each.applications.mixture), None)
+def _in_effect(journal: Journal) -> dict[str, Any] | None:
+    """Return the stored report of the newest attempt that has a mixture."""
+    reports = (record.report for record in reversed(journal.run_records(LATER_MIXTURE)))
+    return next((report for report in reports if _Attempt.model_validate(report).applications.mixture), None)

@@ -423,7 +423,7 @@ class Comparison:
     def _plan_of(self, run_id: str) -> RestorePlan | None:
         """Read the plan without the run's record, which the history outlives."""
         try:
-            return RestorePlan.model_validate_json(self._services.reader.read(run_key(self._spec.id, run_id, PLAN)))
+            return RestorePlan.from_stored(self._services.reader.read(run_key(self._spec.id, run_id, PLAN)))
         except HoldfastError, ValidationError:
             return None
 

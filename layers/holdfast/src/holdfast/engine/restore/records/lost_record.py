@@ -103,7 +103,7 @@ def explained_status(services: Services, cluster_id: str, run_id: str) -> Change
 def _parse_plan(body: bytes, cluster_id: str, run_id: str) -> RestorePlan:
     key = run_key(cluster_id, run_id, PLAN)
     try:
-        plan = RestorePlan.model_validate_json(body)
+        plan = RestorePlan.from_stored(body)
     except ValidationError:
         text = f"{key} is not a restore plan that this version can read"
         raise PermanentError("not_a_change", text, hint="Check the run's id and Holdfast's version.") from None

@@ -72,7 +72,7 @@ def _by_rancher(services: Services, outcome: Outcome) -> tuple[str | None, datet
 def _stored_plan(services: Services, outcome: Outcome) -> RestorePlan | None:
     body = read_or_none(services.reader, run_key(outcome.cluster_id, outcome.run_id, PLAN))
     try:
-        return RestorePlan.model_validate_json(body or b"")
+        return RestorePlan.from_stored(body or b"")
     except ValidationError:
         return None
 

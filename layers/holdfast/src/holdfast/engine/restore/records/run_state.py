@@ -112,7 +112,7 @@ def _is_bound(services: Services, run: ChangeRun, name: str, body: bytes, record
 
 def load_plan(services: Services, run: ChangeRun, record: RunRecord | None = None) -> RestorePlan:
     """Load the plan. Raises the same errors as `load_and_check_hash`."""
-    return RestorePlan.model_validate_json(load_and_check_hash(services, run, PLAN, record))
+    return RestorePlan.from_stored(load_and_check_hash(services, run, PLAN, record))
 
 
 def find_plan(services: Services, run: ChangeRun, record: RunRecord | None = None) -> RestorePlan | None:
