@@ -1,6 +1,5 @@
 """Contract for storing the access file and run decisions: in memory, and in DynamoDB (on moto)."""
 
-import json
 from datetime import timedelta
 
 import pytest
@@ -40,14 +39,6 @@ def test_decisions_are_returned_in_time_order_and_survive_reopening_the_run(stat
     assert [item.what for item in state.runs.decisions("prod-1", "run-a")] == ["start", "approve"]
     assert state.runs.decisions("prod-1", "run-b") == ()
     assert [item.run_id for item in state.runs.list("prod-1", 9)] == ["run-a"]
-
-
-def test_unused_newer_fields_are_not_stored_so_older_releases_can_read_the_file() -> None:
-    with moto_aws() as client:
-        create_table(client("dynamodb"))
-        DynamoAccess(client("dynamodb"), TABLE).put(SPEC)
-        item = client("dynamodb").get_item(TableName=TABLE, Key={"pk": {"S": "ACCESS"}, "sk": {"S": "FILE"}})["Item"]
-    assert set(json.loads(item["spec"]["S"])) == {"people", "groups"}
 
 
 def test_access_file_with_unknown_fields_fails_closed() -> None:

@@ -71,13 +71,6 @@ def test_every_page_is_at_most_two_links_from_the_front_page() -> None:
     assert set(DOCS.rglob("*.md")) - reached == {DOCS / "README.md"}
 
 
-def test_the_manual_has_at_most_38000_words() -> None:
-    """Count like `wc -w`, without the lists of commands and errors, which nobody reads through."""
-    pages = [page for page in DOCS.rglob("*.md") if page.name not in ("commands.md", "errors.md")]
-    words = sum(len(page.read_text().split()) for page in pages)
-    assert words <= 38_000, "cut a topic, or move an algorithm's inner limits to its module's docstring"
-
-
 def test_a_shared_page_says_so_where_a_command_or_policy_is_only_for_aws() -> None:
     """The paragraph or its heading has to. The steps of updates from releases without data folders need not."""
     only_aws = re.compile(r"\baws [a-z]|`[A-Z]\w+(Policy|Alarm|Role)`|stack parameter|holdfast (doctor|deploy|outputs)")

@@ -7,15 +7,6 @@ from builders.command_line import holdfast
 from holdfast.cli.learn.explain import replace_doc_paths
 
 DOCS = Path(__file__).resolve().parents[3] / "docs"
-# The pages of release 0.7. Hints in stored plans and in older releases name them.
-RELEASED_PAGES = """
-README access add-a-distribution add-a-kubernetes-release amazon-q api applications architecture cli cluster commands
-console continuous copies decisions diagnose-without-a-stack diagnosis doctor drills embedded-stack emergency errors
-evidence file-edits git gke-kubeception gke-onprem glossary guarantees iam import install k3s kubeadm managed
-member-comparison metrics move-to-other-machines notifications objects openshift openshift-internals preflight python
-rancher recover releases restore restore-by-hand restore-objects retention rke1 salvage-a-damaged-database security
-signing slack snapshot-format storage tested transports tutorial undo-a-deletion undo-an-upgrade without-aws
-"""
 
 
 def test_every_error_code_is_explained_with_what_to_do() -> None:
@@ -30,15 +21,10 @@ def test_every_error_code_is_explained_with_what_to_do() -> None:
 
 def test_pages_and_example_files_are_shown_as_they_are() -> None:
     assert holdfast("explain", "cluster").stdout == (DOCS / "reference" / "cluster.md").read_text()
-    assert "## Oldest supported releases" in holdfast("explain", "releases").stdout
+    assert "## Oldest supported releases" in holdfast("explain", "distributions").stdout
     assert holdfast("explain", "cluster.yaml").stdout == (DOCS / "examples" / "cluster.yaml").read_text()
     pages = holdfast("explain", "-o", "json").value["explained"]["pages"]
     assert {"cluster", "restore", "install", "cluster.yaml"} <= set(pages)
-
-
-def test_every_released_page_name_still_shows_a_page() -> None:
-    assert [name for name in RELEASED_PAGES.split() if not holdfast("explain", name).stdout.startswith("# ")] == []
-    assert "## How files are edited" in holdfast("explain", "file-edits").stdout
 
 
 def test_every_topic_that_the_source_names_exists() -> None:

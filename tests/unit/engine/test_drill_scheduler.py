@@ -17,11 +17,9 @@ from holdfast.engine.catalogue.catalog import list_backups, load_manifest
 from holdfast.engine.drills.records import write_record
 from holdfast.engine.drills.scheduler import schedule_drills
 from holdfast.errors import TransientError
-from holdfast.models.cluster import ClusterSpec
 from holdfast.models.drill import DrillRecord
 from holdfast.planning.drills.schedule import TICK_MINUTES, slot_minute
 from holdfast.planning.lifecycle.catalog_key import catalog_key
-from holdfast.state.stored_spec import stored_text
 from holdfast.version import __version__, release
 
 CLUSTER = "prod-1"
@@ -59,12 +57,6 @@ def fleet_of(count: int) -> MemoryServices:
         services.clusters.put(cluster_spec(name), replace=True)
         services.bucket.put(catalog_key(entry(NOON - HOUR, cluster=name)), b"")
     return services
-
-
-def test_the_default_drill_setting_is_not_stored_so_specs_work_across_releases() -> None:
-    stored = stored_text(cluster_spec(drill=True))
-    assert "drill" not in json.loads(stored)
-    assert not ClusterSpec.model_validate_json(stored).drill.paused
 
 
 def test_the_first_drill_starts_at_once_and_later_ones_at_night() -> None:

@@ -4,7 +4,6 @@ import pytest
 
 from holdfast.distributions.openshift.api import (
     Release,
-    cluster_restore_kind,
     generation_of,
     read_release,
     restore_kind,
@@ -70,7 +69,8 @@ def test_release_determines_the_script_generation(version: str, generation: str 
 
 
 def test_from_4_18_on_only_etcd_is_stopped() -> None:
-    kinds = {version: cluster_restore_kind(version) for version in ("4.4.33", "4.17.30", "4.18.0", "5.0.0", "")}
+    generations = {version: generation_of(version) for version in ("4.4.33", "4.17.30", "4.18.0", "5.0.0", "")}
+    kinds = {version: generation and restore_kind(generation) for version, generation in generations.items()}
     assert kinds == {
         "4.4.33": "four-pods",
         "4.17.30": "four-pods",

@@ -19,7 +19,6 @@ from holdfast.deployment.decisions import (
     read_tags,
     require_holdfast_stack,
 )
-from holdfast.deployment.legacy_log_groups import log_groups_to_retain
 from holdfast.deployment.target import Target
 from holdfast.deployment.uploads import Uploads
 from holdfast.workstation import project, stack_build, template
@@ -72,8 +71,6 @@ def plan_deployment(
     if kind == "UPDATE" and moves_storage(overrides, previous):
         progress("warning: Storage names another location; Holdfast loses access to the backups you do not copy there")
     content, files = stack_build.build(home.template, home.builds, progress)
-    if kind == "UPDATE":
-        content["Resources"] |= log_groups_to_retain(target, content["Resources"])
     uploads = Uploads(target, request.bucket)
     uploads.prepare(tags)
     locations = uploads.urls(files) if request.dry_run else uploads.send(files, progress)

@@ -12,15 +12,6 @@ class Model(BaseModel):
 
     model_config = ConfigDict(frozen=True, extra="forbid", hide_input_in_errors=True, defer_build=True)
 
-    @classmethod
-    def model_rebuild(cls, **options: Any) -> bool | None:
-        """Build the validator without the caller's locals.
-
-        pydantic copies them by default, which can crash Python 3.13.0 if the caller is in a comprehension.
-        """
-        options["_parent_namespace_depth"] = 0
-        return super().model_rebuild(**options)
-
 
 class StoredModel(Model):
     """A model that a newer Holdfast may have written. Unknown fields are ignored rather than rejected."""

@@ -19,7 +19,6 @@ from holdfast.models.cluster import ClusterSpec
 from holdfast.models.freshness import Announcements
 from holdfast.models.run import Direction, Outcome, Progress, RunRecord
 from holdfast.state import failures, items
-from holdfast.state.stored_spec import stored_text
 
 if TYPE_CHECKING:  # most commands need none of these models, so they are imported on first use
     from holdfast.models.access import AccessSpec
@@ -77,7 +76,7 @@ class DynamoClusters(_Table):
     def put(self, spec: ClusterSpec, *, replace: bool, instances: Mapping[str, str] | None = None) -> bool:
         request: dict[str, Any] = {
             "TableName": self._table,
-            "Item": items.key(items.SPECS, spec.id) | {"spec": {"S": stored_text(spec)}},
+            "Item": items.key(items.SPECS, spec.id) | {"spec": {"S": spec.model_dump_json()}},
             "ReturnValues": "ALL_OLD",
         }
         if instances:
@@ -154,7 +153,6 @@ class DynamoAccess(_Table):
 
     def put(self, spec: AccessSpec) -> None:
         with self._call("store the access file"):
-            # Omit unset fields, so that older releases can still read the file.
             item = items.access_key() | {"spec": {"S": spec.model_dump_json(exclude_none=True)}}
             self._client.put_item(TableName=self._table, Item=item)
 

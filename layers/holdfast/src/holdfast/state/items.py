@@ -33,7 +33,6 @@ from pydantic import ValidationError
 
 from holdfast.errors import PermanentError
 from holdfast.models.approval import ApprovalRequest, RunDecision
-from holdfast.models.base import StoredModel
 from holdfast.models.cluster import ClusterSpec
 from holdfast.models.freshness import Announcements
 from holdfast.models.run import Direction, Outcome, Progress, RunRecord
@@ -210,25 +209,12 @@ def readable_run(item: Item) -> RunRecord | None:
         return None
 
 
-def _parse_leniently[M: StoredModel](model: type[M], text: str) -> M:
-    """Parse a stored model, even if a newer release wrote it.
-
-    A field whose value this release does not know, such as a new job type, gets its default.
-    """
-    try:
-        return model.model_validate_json(text)
-    except ValidationError as error:
-        unknown = {each["loc"][0] for each in error.errors(include_url=False, include_input=False) if each["loc"]}
-    known = {name: value for name, value in json.loads(text).items() if name not in unknown}
-    return model.model_validate_json(json.dumps(known))
-
-
 def direction_from(item: Item) -> Direction:
     return "abort" if item[DIRECTION].get("S") == "abort" else "finish"
 
 
 def run_from(item: Item) -> RunRecord:
-    record = _parse_leniently(RunRecord, item["record"]["S"])
+    record = RunRecord.model_validate_json(item["record"]["S"])
     if "progress" in item:
         record = record.model_copy(update={"progress": Progress.model_validate_json(item["progress"]["S"])})
     if "spec" in item:
@@ -241,7 +227,7 @@ def run_from(item: Item) -> RunRecord:
     if bound:
         record = record.model_copy(update={"bound": record.bound | bound})
     if "outcome" in item:
-        record = with_outcome(record, _parse_leniently(Outcome, item["outcome"]["S"]))
+        record = with_outcome(record, Outcome.model_validate_json(item["outcome"]["S"]))
     return record
 
 

@@ -14,7 +14,6 @@ from holdfast.models.cluster import ClusterSpec
 from holdfast.models.freshness import Announcements
 from holdfast.models.run import Direction, Outcome, Progress, RunRecord
 from holdfast.state import failures, items
-from holdfast.state.stored_spec import stored_text
 
 if TYPE_CHECKING:
     from holdfast.models.access import AccessSpec
@@ -37,7 +36,7 @@ class SqliteClusters:
             new = self._database.row("SELECT 1 FROM clusters WHERE id = ?", spec.id) is None
             if not new and not replace:
                 raise failures.cluster_exists(spec.id)
-            values = spec.id, stored_text(spec), json.dumps(dict(instances or {}))
+            values = spec.id, spec.model_dump_json(), json.dumps(dict(instances or {}))
             self._database.change("INSERT OR REPLACE INTO clusters VALUES (?, ?, ?)", *values)
         return new
 

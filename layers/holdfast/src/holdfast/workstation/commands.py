@@ -56,8 +56,3 @@ def find_python(version: str = FUNCTIONS_PYTHON) -> str:
     install = [uv(), "python", "install", "--no-bin", version]
     run(install, code="python_missing", action=f"downloading Python {version} for the functions", hint=hint)
     return version
-
-
-def python_3_13() -> str:
-    """Select the Python of the functions of releases up to 0.10.0. Raises the same errors as `find_python`."""
-    return find_python("3.13")

@@ -13,13 +13,6 @@ from holdfast.errors import InvalidInputError
 
 _PAGE = re.compile(r"docs/(?:[a-z-]+/)*([a-z0-9-]+)\.md(?:#[a-z0-9-]+)?|docs/examples/([a-z0-9.-]+\.(?:yaml|json))")
 _ROW = re.compile(r"^\| `([a-z0-9_]+)` \| (.+) \| (.+) \| (.+) \|$", re.MULTILINE)
-# Former pages, and the pages that now have their content.
-_MERGED_PAGES = {
-    "backups": "README",
-    "file-edits": "move-to-other-machines",
-    "operate": "README",
-    "releases": "distributions",
-}
 
 
 def explain(
@@ -30,7 +23,6 @@ def explain(
 ) -> None:
     """Explain an error code, or show a page of the manual."""
     pages = _pages()
-    topic = _MERGED_PAGES.get(topic, topic)
     codes = {row[0]: row[1:] for row in _ROW.findall(pages["errors"].read_text("utf-8"))}
     as_json = session_of(context).as_json
     if topic in codes:

@@ -92,12 +92,6 @@ def restore_kind(generation: Generation) -> RestoreKind:
     return "etcd-alone" if stream_of(generation) >= (4, 18) else "four-pods"
 
 
-def cluster_restore_kind(version: str) -> RestoreKind | None:
-    """Choose the procedure by version, or return None if the version has no known generation."""
-    generation = generation_of(version)
-    return restore_kind(generation) if generation else None
-
-
 _SECTION_PREFIX, _FAILED_SUFFIX = "api ", " failed"
 # kubectl's errors for a missing object or kind. They are not failures, because some releases lack the object.
 _NOT_FOUND = ("(NotFound)", "doesn't have a resource type")
