@@ -12,13 +12,13 @@ from holdfast.models.base import BackupId, ClusterId, Model, Sha256Hex, StoredMo
 from holdfast.models.deletions import DeletionTally
 from holdfast.models.node import EtcdLayout
 
-TimelineReason = Literal["start", "gap", "backlog", "restore", "upgrade", "pause"]
+TimelineReason = Literal["start", "gap", "backlog", "restore", "upgrade", "pause", "clock"]
 # Why a timeline ended. Only the next backup shows whether a change of history was a restore or a loss of data.
 EndReason = Literal[TimelineReason, "data_loss"]
 GapReason = Literal[EndReason, "missing", "mismatch", "damaged", "unsigned", "no_base"]
 LogFileKind = Literal["segment", "rollup", "mismatch"]
 TimelineId = Annotated[
-    str, StringConstraints(pattern=r"^\d{8}T\d{6}Z-(?:start|gap|backlog|restore|upgrade|pause)-[0-9a-f]{6}$")
+    str, StringConstraints(pattern=r"^\d{8}T\d{6}Z-(?:start|gap|backlog|restore|upgrade|pause|clock)-[0-9a-f]{6}$")
 ]
 _MAX_RAW_BYTES = 1 << 29
 
@@ -96,6 +96,7 @@ class TimelineHead(StoredModel):
     until: Utc
     ended_at: Utc | None = None
     after: int | None = None  # as in CaptureState
+    corrected_at: Utc | None = Field(default=None, exclude_if=lambda value: value is None)  # as in CaptureState
 
 
 class Overlap(StoredModel):
@@ -161,6 +162,8 @@ class CaptureState(StoredModel):
     overlap: Overlap | None = None
     raft_offset: int | None = None  # etcd's Raft index exceeds its revision by at least this, until it is restored
     resumed_at: Utc | None = None  # set when captures resume after a pause; the next one starts a timeline
+    # When a capture found `until` in the future. The timeline ends no later than that, whatever its files say.
+    corrected_at: Utc | None = Field(default=None, exclude_if=lambda value: value is None)
     # As reported when the timeline started.
     etcd_cluster_id: str = ""
     etcd_member_id: str = ""

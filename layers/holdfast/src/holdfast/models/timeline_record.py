@@ -25,6 +25,7 @@ class TimelineRecord(StoredModel):
     since: Utc | None = None  # when its first backup made it recoverable
     trimmed_until: Utc | None = None  # retention has given up the points before this time
     end: TimelineEnd | None = None
+    corrected_at: Utc | None = Field(default=None, exclude_if=lambda value: value is None)  # as in CaptureState
 
 
 class TimelineRecords(StoredModel):

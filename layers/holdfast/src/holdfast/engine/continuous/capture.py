@@ -21,7 +21,7 @@ from holdfast.etcd.format.events import Event
 from holdfast.etcd.format.log_file import first_link
 from holdfast.models.continuous import CaptureState, DueBackup, LogHeader, Overlap, Poll, TimelineReason
 from holdfast.objects.key_names import ENCRYPTED
-from holdfast.planning.continuous.capturing import break_reason, is_upgraded, raft_offset
+from holdfast.planning.continuous.capturing import break_reason, is_upgraded, note_clock_correction, raft_offset
 from holdfast.planning.continuous.encryption import follow_keys
 from holdfast.planning.continuous.heads import next_state, old_heads
 from holdfast.planning.continuous.keys import timeline_id
@@ -47,11 +47,15 @@ def capture(services: Services, source: Source, scheduled_at: datetime | None = 
     cluster_id, began = source.spec.id, services.clock()
     try:
         for _ in range(_MAX_POLLS):
-            stored = services.captures.get(cluster_id)
-            if stored and stored.until >= began:
+            stored, now = services.captures.get(cluster_id), services.clock()
+            began = min(began, now)
+            if stored and (corrected := note_clock_correction(stored, now)):
+                services.captures.advance(corrected)  # before the poll, which may fail until that time has come
+                continue
+            if stored and not stored.corrected_at and began <= stored.until <= now:
                 return stored  # another capture was faster
             state = _store_and_advance(services, source, stored, scheduled_at)
-            if state and state.until >= began:
+            if state and not state.corrected_at and state.until >= began:
                 return state
         raise TransientError(
             "capture_behind",
@@ -91,9 +95,10 @@ def _store(services: Services, source: Source, stored: CaptureState | None) -> C
     reason = break_reason(state, changes.head, overlap, compacted=compacted, complete=complete)
     if reason is None:
         state = _extend(services, source, state, changes, state)
-        if changes.last < changes.head.revision or not is_upgraded(state, changes.head):
+        if changes.last < changes.head.revision or not (state.corrected_at or is_upgraded(state, changes.head)):
             return state
-    return _start_timeline(services, source, state, reason or "upgrade")
+        reason = "clock" if state.corrected_at else "upgrade"
+    return _start_timeline(services, source, state, reason)
 
 
 def _start_timeline(
@@ -128,7 +133,8 @@ def _extend(
     """
     head = changes.head
     events = [event for event in changes.events if event.revision > state.revision]
-    caught_up = max(changes.last, state.revision) == head.revision
+    # A poll must not be dated before the timeline's earlier ones.
+    is_dated = max(changes.last, state.revision) == head.revision and not state.corrected_at
     poll = Poll(revision=head.revision, started_at=head.started_at, finished_at=head.finished_at)
     # A restore needs every key that its data is encrypted with, and only a backup saves the keys.
     keys = follow_keys(state, _secret_writes(events))
@@ -139,8 +145,8 @@ def _extend(
         etcd_version=state.etcd_version or head.version,
         after=state.revision,
         chain_before=state.chain,
-        until=max(state.until, head.started_at) if caught_up else state.until,
-        polls=(poll,) if caught_up else (),
+        until=max(state.until, head.started_at) if is_dated else state.until,
+        polls=(poll,) if is_dated else (),
         leases=dict(changes.lease_ttls),
         key_changes=keys.changes,
         raft_offset=raft_offset(state.raft_offset, head),

@@ -68,6 +68,12 @@ def find_point(objects: PastObjects, target: RecoveryTarget, command: str) -> Re
             raise _without_state(log.state_error, error) if log.state_error else unsigned_point(error) from error
         raise
     notes = [*choice.notes, *_restore_notes(log, choice.range)]
+    if any(each.timeline == choice.range.timeline and each.corrected_at for each in log.recoverable.records):
+        choice = choice._replace(at=min(choice.at, choice.range.end))
+        notes.append(
+            f"The clock was ahead for some time before {format_time(choice.range.end, UTC)}, so writes may be dated "
+            "too late. Check the next changes; for an exact point, use --revision."
+        )
     base, newest = log.base(choice.range, choice.revision), choice.range.base_for(choice.revision)
     if base != newest:
         notes.append(f"The newer backup {newest.backup_id} is not the base, because it has no valid signature.")

@@ -56,12 +56,14 @@ class ScheduledCaptures:
                 if due - began > _LONGEST_STAY:
                     return state
                 while (now := services.clock()) < due:
+                    if now < began:  # the clock was set back
+                        return state
                     self._sleep_until(services, min(due, max(now, began + _MINUTE) + _HANDOVER_CHECK))
                     newest = services.captures.get(state.cluster_id)
                     if newest and newest.scheduled_at and newest.scheduled_at > scheduled_at:
                         return state
             except HoldfastError:
-                if due - began >= _MINUTE:
+                if due - began >= _MINUTE or services.clock() < began:
                     raise
                 self._sleep_until(services, due)
 

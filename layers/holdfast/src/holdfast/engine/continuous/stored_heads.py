@@ -79,7 +79,8 @@ class StoredHeads:
         newer = [info.key for info in heads if own is None or info.key > _key(own)]
         for key in reversed(newer[-_MAX_HEADS_READ:]):
             state = self._verified(read_or_none(self.bucket, key) or b"")
-            if state and _key(state) == key:
+            # The key of an ended timeline's head is the greater one if the clock was ahead.
+            if state and _key(state) == key and not (own and _has_ended(own, state.timeline)):
                 return state
         return None
 
@@ -105,7 +106,11 @@ class StoredHeads:
 
 def _is_later(state: CaptureState, previous: CaptureState | None) -> bool:
     """Return whether a capture has moved the log on. Other updates, such as a failure, need no new head."""
-    return previous is None or _key(state) > _key(previous)
+    return previous is None or _key(state) > _key(previous) or _has_ended(state, previous.timeline)
+
+
+def _has_ended(state: CaptureState, timeline: str) -> bool:
+    return any(head.timeline == timeline for head in state.ended)
 
 
 def _digest(text: str) -> bytes:

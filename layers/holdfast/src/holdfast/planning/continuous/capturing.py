@@ -2,7 +2,8 @@
 
 The log breaks at the first capture, a pause, a restore, a loss of data and an upgrade of etcd, or if Kubernetes has
 compacted the events; it keeps at least five minutes' worth. It also breaks if 50,000 revisions or 128 MiB are waiting
-(`backlog`), because reading them would stall etcd: lower `every`.
+(`backlog`), because reading them would stall etcd: lower `every`. A log that ends in the future breaks too (`clock`),
+because its times can only grow.
 
 A new encryption key also starts a backup, which saves that key. So do about five million events since the last backup.
 These backups count as scheduled ones. After three in a day, the next waits for up to four hours, so that they do not
@@ -25,6 +26,19 @@ _FIRST_RETRY, _MAX_DOUBLINGS = timedelta(minutes=2), 7
 _PROMPT_BACKUPS = 3
 # The record of a run that died may say "running" for good.
 _RUNS_LAST_AT_MOST = timedelta(hours=2)
+# A clock may be stepped back by this much without breaking the log.
+_MAX_CLOCK_STEP = timedelta(seconds=30)
+
+
+def note_clock_correction(state: CaptureState, now: datetime) -> CaptureState | None:
+    """Return the state with `corrected_at` on each timeline that ends in the future, or None if that is no news."""
+    if (state.corrected_at or state.until) <= now + _MAX_CLOCK_STEP:
+        return None
+    corrected = {"corrected_at": now.replace(microsecond=0)}  # like the id of the timeline that follows
+    ended = tuple(
+        head.model_copy(update=corrected) if (head.corrected_at or head.until) > now else head for head in state.ended
+    )
+    return state.model_copy(update={"serial": state.serial + 1, "ended": ended, "scheduled_at": None, **corrected})
 
 
 def break_reason(

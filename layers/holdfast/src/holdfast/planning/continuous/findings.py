@@ -22,7 +22,7 @@ from holdfast.models.text import sanitize
 from holdfast.planning.continuous.heads import head_of
 from holdfast.planning.continuous.keys import parse_timeline_id
 from holdfast.planning.continuous.proof import MAX_LAG, describe_proof
-from holdfast.planning.continuous.timeline_text import gap_text, gaps_to_report, idle_finding
+from holdfast.planning.continuous.timeline_text import future_findings, gap_text, gaps_to_report, idle_finding
 from holdfast.planning.text.figures import age, minute, moment
 from holdfast.planning.text.log_query import log_query
 
@@ -62,7 +62,7 @@ def extend_survey(survey: LogSurvey | None, capture: CaptureState | None, now: d
         return survey
     *earlier, last = survey.ranges
     head = head_of(capture, last.timeline)
-    until = head.until if head else last.end
+    until = (head.corrected_at or head.until) if head else last.end
     return survey.model_copy(update={"ranges": (*earlier, last.model_copy(update={"end": max(last.end, until)}))})
 
 
@@ -70,7 +70,7 @@ def assess_log(facts: LogFacts, now: datetime) -> tuple[LogStatus, list[Finding]
     ranges, gaps, proof = facts.survey.ranges, _gaps(facts), _current_proof(facts, now)
     if facts.lacks_scheduler and proof and proof.result == "unproved":  # no backup is compared until it runs again
         proof = None
-    until = facts.capture.until if facts.capture else None
+    until = _captured_until(facts.capture)
     if until and ranges and not _open_gap(gaps):
         until = min(until, ranges[-1].end)  # the bucket has the last word
     status = LogStatus(
@@ -86,19 +86,25 @@ def assess_log(facts: LogFacts, now: datetime) -> tuple[LogStatus, list[Finding]
     if facts.is_idle:
         return status, [idle_finding()]
     return status, [
+        *future_findings(_captured_until(facts.capture), now),
         *_capture_findings(facts, status, now),
         *_gap_findings(facts, status, now, is_resuming=_has_resumed(facts.capture, now - _GRACE)),
         *_proof_findings(proof),
     ]
 
 
+def _captured_until(capture: CaptureState | None) -> datetime | None:
+    return (capture.corrected_at or capture.until) if capture else None
+
+
 def is_log_stale(cluster: Freshness, now: datetime) -> bool:
     """Return whether the log fails to protect writes now, or has just had a gap that the operator did not cause."""
-    if any(finding.code in _UNPROTECTED and finding.level == "refuse" for finding in cluster.findings):
-        return True
     log = cluster.log
+    codes = (*_UNPROTECTED, "clock_suspect") if log else _UNPROTECTED
+    if any(finding.code in codes and finding.level == "refuse" for finding in cluster.findings):
+        return True
     gaps = log.gaps if log and not log.paused else ()
-    unplanned = (gap for gap in gaps if gap.is_loss or gap.reason in ("gap", "backlog"))
+    unplanned = (gap for gap in gaps if gap.is_loss or gap.reason in ("gap", "backlog", "clock"))
     return any(gap.end and _age(gap, gap.end, now) <= _GAP_ALARMS_FOR for gap in unplanned)
 
 

@@ -36,7 +36,11 @@ def heads_of(state: CaptureState | None) -> dict[str, TimelineHead]:
 
 def old_heads(state: CaptureState | None, now: datetime) -> list[TimelineHead]:
     """Return the heads of the timelines that ended so long ago that they should have been rolled up."""
-    return [head for head in (state.ended if state else ()) if now - (head.ended_at or head.until) >= _KEEP_ENDED]
+    return [head for head in (state.ended if state else ()) if now - _last_date(head) >= _KEEP_ENDED]
+
+
+def _last_date(head: TimelineHead) -> datetime:
+    return max(head.ended_at or head.until, head.until)
 
 
 def _ended(previous: CaptureState, header: LogHeader, unsigned: Collection[str]) -> tuple[TimelineHead, ...]:
@@ -49,5 +53,10 @@ def _ended(previous: CaptureState, header: LogHeader, unsigned: Collection[str])
 
 def _current(state: CaptureState) -> TimelineHead:
     return TimelineHead(
-        timeline=state.timeline, revision=state.revision, chain=state.chain, until=state.until, after=state.after
+        timeline=state.timeline,
+        revision=state.revision,
+        chain=state.chain,
+        until=state.until,
+        after=state.after,
+        corrected_at=state.corrected_at,
     )

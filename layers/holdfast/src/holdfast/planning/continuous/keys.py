@@ -16,7 +16,7 @@ _SIGNATURE, _UPLOAD = ".sig", ".upload"
 DAMAGE_SUFFIX = ".damaged"
 UPLOAD_SLOTS = 16
 _KEY = re.compile(
-    r"[^/]+/log/([0-9]{8}T[0-9]{6}Z-(?:start|gap|backlog|restore|upgrade|pause)-[0-9a-f]{6})/"
+    r"[^/]+/log/([0-9]{8}T[0-9]{6}Z-(?:start|gap|backlog|restore|upgrade|pause|clock)-[0-9a-f]{6})/"
     r"([0-9]{19})-([0-9]{19})-([0-9]{8}T[0-9]{6}\.[0-9]{3}Z)\.(segment|rollup|mismatch)"
 )
 

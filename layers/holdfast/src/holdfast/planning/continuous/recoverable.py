@@ -135,12 +135,21 @@ def _histories(log: StoredLog) -> list[_History]:
     files: dict[str, list[LogFile]] = {name: [] for name in known}
     for file in readable:
         files.setdefault(file.timeline, []).append(file)
-    return [_history(log, name, files[name], heads.get(name), recorded.get(name)) for name in sorted(files)]
+    return sorted((_history(log, name, files[name], heads.get(name), recorded.get(name)) for name in files), key=_order)
+
+
+def _order(history: _History) -> tuple[datetime, bool, str]:
+    """A timeline that began while the clock was ahead precedes the one that began with the correction."""
+    name, corrected_at = history.record.timeline, history.record.corrected_at
+    return min(_start(name), corrected_at or _start(name)), corrected_at is None, name
 
 
 def _history(
     log: StoredLog, name: str, files: list[LogFile], head: TimelineHead | None, record: TimelineRecord | None
 ) -> _History:
+    corrected_at = (head and head.corrected_at) or (record.corrected_at if record else None)
+    if corrected_at:  # a backup with a later date may be of a later timeline
+        log = replace(log, bases=[base for base in log.bases if base.taken_at <= corrected_at])
     authentic = files
     if log.needs_signature:
         files = [file for file in files if not _is_uncommitted(file, head, record)]
@@ -165,8 +174,16 @@ def _history(
         is_confirmed = head is not None or after < last
     else:
         is_confirmed = True
+    if corrected_at:
+        until, ranges = min(until, corrected_at), tuple(_ending_by(each, corrected_at) for each in ranges)
+        since = record.since if record.since and record.since <= corrected_at else None
+        record = record.model_copy(update={"corrected_at": corrected_at, "since": since})
     record = _brought_up_to_date(record, log, data, last, until)
     return _History(record, last, until, files, authentic, ranges, is_confirmed)
+
+
+def _ending_by(found: LogRange, moment: datetime) -> LogRange:
+    return found.model_copy(update={"start": min(found.start, moment), "end": min(found.end, moment)})
 
 
 def _is_uncommitted(file: LogFile, head: TimelineHead | None, record: TimelineRecord | None) -> bool:

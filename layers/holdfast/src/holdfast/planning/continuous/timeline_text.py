@@ -7,7 +7,7 @@ from holdfast.errors import HoldfastError, RefusedError
 from holdfast.models.continuous import GapReason, LogFile, LogGap, LogRange, Timeline
 from holdfast.models.continuous_spec import ContinuousSpec
 from holdfast.models.log_status import LogProof
-from holdfast.models.plan import Finding, info, warn
+from holdfast.models.plan import Finding, info, refuse, warn
 from holdfast.models.timeline import TimelineReport
 from holdfast.planning.continuous.proof import MAX_LAG
 from holdfast.planning.continuous.times import format_time
@@ -21,6 +21,7 @@ GAP_REASONS: dict[GapReason, str] = {
     "restore": "etcd was restored or reset",  # without an earlier backup, a loss of data looks the same
     "upgrade": "etcd's version changed",
     "pause": "capture was paused",
+    "clock": "the clock had been ahead, and was set back",
     "data_loss": "the cluster lost its data",
     "unsigned": "the log has no signature",
     "no_base": "the backup that the log continues is gone, damaged or unsigned",
@@ -55,8 +56,11 @@ def timeline_report(
 ) -> TimelineReport:
     """Add the lag and the problems to a timeline. `unknown` has the keys in the log's folder that are not its files."""
     until = max((file.until for file in files if file.kind != "mismatch"), default=None)
+    if until and until > now + MAX_LAG:  # the ranges leave out what a corrected clock had dated ahead
+        until = max((each.end for each in timeline.ranges), default=now)
     lag = None if until is None else max(now - until, timedelta())
     findings = [
+        *future_findings(until, now),
         *_capture_findings(timeline, lag, spec, is_idle=is_idle),
         *_file_findings(timeline.cluster_id, files, unknown),
         *_loss_findings(gaps_to_report(timeline.gaps, spec or ContinuousSpec(), now)),
@@ -68,6 +72,13 @@ def timeline_report(
         lag_s=None if lag is None else round(lag.total_seconds()),
         findings=tuple(findings),
     )
+
+
+def future_findings(until: datetime | None, now: datetime) -> Iterator[Finding]:
+    if until and until > now + MAX_LAG:
+        text = f"the log ends in the future, at {format_time(until, UTC)}, so its age is unknown"
+        hint = "Check this machine's clock. If that is right, the next capture starts a new log."
+        yield refuse("clock_suspect", text, hint)
 
 
 def idle_finding() -> Finding:
