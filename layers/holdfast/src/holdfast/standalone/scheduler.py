@@ -261,15 +261,13 @@ class Scheduler:
 
     def _drill(self) -> None:
         """Run the drills that are due, one at a time, also across processes: they share this machine."""
-        from holdfast.engine.drills.scheduler import waits_for_tool
-
         runner = self._folder.runner
         for spec in self._services.clusters.readable()[0]:
             if self._is_outdated() or any(row["machine"] == "drill" for row in runner.table.unsettled()):
                 return
             now = self._services.clock()
             try:
-                if not (spec.drill.paused or waits_for_tool(self._services, spec.id, now)):
+                if not spec.drill.paused:
                     self._call("schedule_drills", {"time": now.isoformat(), "cluster": spec.id})
             except HoldfastError as error:
                 self._fail(f"drill of {spec.id}", error)
