@@ -170,7 +170,7 @@ def test_access_that_was_revoked_since_the_backup_stays_revoked(restoring: Resto
     restoring.kubectl(f"delete clusterrolebinding {name}")
     backed_up(restoring)
     destroy(restoring)
-    execution = restoring.start(backup=backup, mode="etcd", prevent_dangers=True)
+    execution = restoring.start(backup=backup, mode="etcd", exact=True, prevent_dangers=True)
     restoring.approve(execution.name)
     result = restoring.wait(execution)
     assert result["status"] == "SUCCEEDED", result.get("cause")

@@ -135,7 +135,7 @@ def test_emptied_cluster_is_compared_by_its_last_good_backup(scene: UndoScene) -
     for revision in (emptied.nodes.revision, 10_000):  # the second is refilled beyond the backup's revision
         scene.hold(emptied.nodes.snapshot_file, revision)
         plan = scene.plan(prevent_dangers=True)
-        assert codes(plan) == ["access_regained", "secret_reverts"]
+        assert codes(plan) == ["access_stays_revoked", "secret_reverts"]
         assert good in undoes_of(plan).list_command
 
 
@@ -157,7 +157,7 @@ def test_cluster_that_is_down_is_compared_by_an_earlier_runs_emergency_backup(sc
     scene.plan()  # its emergency backup is of the emptied cluster
     scene.nodes.etcd_down = ALL_NODES
     plan = scene.plan()
-    assert codes(plan) == ["access_regained", "secret_reverts"]
+    assert codes(plan) == ["access_stays_revoked", "secret_reverts"]
     assert str(declined.emergency) in undoes_of(plan).list_command
     assert undoes_of(plan).basis.endswith("are unknown.")
 
@@ -177,7 +177,8 @@ def test_a_repeated_deletion_spares_what_the_object_owns(kind: str) -> None:
     scene.back_up()
     scene.delete(owner)
     scene.put(obj(kind, "shop/ledger"), value=value and value + b"x")
-    plan = scene.plan(prevent_dangers=True, allow=["cluster_healthy", "encryption_key_missing"])
+    options = {"exact": kind == "Secret", "allow": ["cluster_healthy", "encryption_key_missing"]}
+    plan = scene.plan(prevent_dangers=True, **options)
     assert '"propagationPolicy":"Orphan"' in _writes(plan)
     assert undoes_of(plan).dangers[0].to_do.endswith("--cascade=orphan")
 
@@ -206,7 +207,7 @@ def test_a_repeated_deletion_spares_an_object_that_cannot_be_decoded() -> None:
     scene.back_up()
     scene.delete(ADMIN)
     scene.put(widget)
-    assert '"propagationPolicy":"Orphan"' in _writes(scene.plan(prevent_dangers=True))
+    assert '"propagationPolicy":"Orphan"' in _writes(scene.plan(prevent_dangers=True, exact=True))
 
 
 def test_restore_by_rancher_says_that_it_cannot_compare_or_prevent(tmp_path: Path) -> None:
@@ -367,14 +368,14 @@ def test_undoing_a_restore_does_not_revoke_what_that_restore_removed(scene: Undo
     assert not any(step.script == "api_writes" for step in undoing.steps)
     scene.restore(undoing)
     scene.delete(binding("new-team", "admin", "bob"))
-    assert codes(scene.plan(**options)) == ["access_regained"], "the cluster descends from that backup again"
+    assert codes(scene.plan(**options)) == ["access_stays_revoked"], "the cluster descends from that backup again"
 
 
 def test_second_restore_does_not_call_the_dangers_of_the_first_harmless(scene: UndoScene) -> None:
     scene.restore(scene.plan())
     scene.delete(binding("staff", "view", "anna"))
     plan = scene.plan(prevent_dangers=True)
-    assert (codes(plan), undoes_of(plan).complete) == (["access_regained"], False)
+    assert (codes(plan), undoes_of(plan).complete) == (["access_stays_revoked"], False)
     *_, task = to_do_list(undoes_of(plan), {})
     assert REGAINS in run(scene, *task.partition("To list it: holdfast ")[2].split())
 

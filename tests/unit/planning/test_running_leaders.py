@@ -22,7 +22,7 @@ from builders.running import (
     workload,
 )
 from builders.undoes import Object
-from holdfast.planning.running.selection import effects_of_exact, select_locks
+from holdfast.planning.running.selection import effects_of_exact, select_without_pods
 
 BASE = [named("Namespace", "shop"), node("w1")]
 SCOPE = {"application": "patroni", "cluster-name": "pg"}
@@ -240,7 +240,7 @@ def test_a_lock_that_may_be_stale_is_one_danger(backup: list[Object], later: lis
 def test_a_record_that_cannot_be_emptied_stays_a_danger(backup: list[Object], later: list[Object], leader: str) -> None:
     result = Mixed(later, backup, is_current=False)
     assert (result.named("leader_stale"), result.named("leader_released")) == ([leader], [])
-    assert not select_locks(records(backup), None, is_current=False).changes
+    assert not select_without_pods(records(backup), None, is_current=False).changes
 
 
 @pytest.mark.parametrize("kind", ["Endpoints", "ConfigMap"])

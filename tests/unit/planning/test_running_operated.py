@@ -4,11 +4,8 @@ from typing import Any
 
 import pytest
 
-from builders.running import Mixed, changed, disk, named, node, owned_by, pod, records, revision, using, workload
+from builders.running import Mixed, changed, disk, named, node, owned_by, pod, revision, using, workload
 from builders.undoes import Object, binding
-from holdfast.planning.running.pod_facts import owner_of
-from holdfast.planning.running.records import Mix
-from holdfast.planning.running.workloads import Workloads
 
 SHOP = named("Namespace", "shop")
 BASE = [SHOP, node("w1")]
@@ -198,13 +195,6 @@ def test_an_operators_permission_is_named_if_it_stays() -> None:
     later = binding("shop/members", "view", "shop/member", meta={"uid": "later"} | owned_by(ROOT))
     result = mixed([], [later])
     assert (result[later], result.named("permission_kept")) == (later, ["RoleBinding shop/members (its operator's)"])
-
-
-def test_the_released_test_for_a_later_member_still_works() -> None:
-    later = below(ROOT, workload("StatefulSet"))
-    workloads: Any = Workloads(Mix(records([ROOT]), records([ROOT, later])))
-    with pytest.warns(DeprecationWarning, match="is_later_member"):
-        assert workloads.is_later_member(owner_of(owned_by(later)["ownerReferences"][0], "shop"))
 
 
 def test_owners_that_form_a_circle_keep_nothing() -> None:

@@ -2,6 +2,7 @@
 
 It has only what no owner reference can tell: operated.py keeps what an operator made. All else goes back, apart from an
 autoscaler's replica count and what running pods rely on: addresses.py, permissions.py and trust.py.
+settled.py keeps finished Jobs and revocations.
 """
 
 from enum import Enum, auto

@@ -43,7 +43,9 @@ class Records:
         digests: Mapping[ParsedKey, object],
         read_value: Callable[[ParsedKey], bytes],
         encryption_keys: Collection[str] = (),
+        revisions: Mapping[ParsedKey, int] | None = None,
     ) -> None:
+        self._revisions = revisions or {}
         self._digests, self.value, self.encryption_keys = digests, read_value, frozenset(encryption_keys)
         self._keys = defaultdict[str, list[ParsedKey]](list)
         for key in sorted(digests):
@@ -70,6 +72,10 @@ class Records:
     def digest(self, key: ParsedKey) -> object:
         """Return None if there is no such object."""
         return self._digests.get(key)
+
+    def revision(self, key: ParsedKey) -> int:
+        """Return the revision at which a binding was last written, or 0 if that is unknown."""
+        return self._revisions.get(key, 0)
 
     def is_readable(self, key: ParsedKey) -> bool:
         """Return whether the object exists, and is not encrypted."""
@@ -99,7 +105,7 @@ class Overlay(Records):
     """The backup, with the records of `keys` as they are in the newest state, present or absent."""
 
     def __init__(self, backup: Records, newest: Records, keys: Collection[ParsedKey]) -> None:
-        super().__init__({}, lambda key: self._source(key).value(key), backup.encryption_keys)
+        super().__init__({}, lambda key: self._source(key).value(key), backup.encryption_keys, backup._revisions)
         self._backup, self._newest, self._overlaid = backup, newest, keys
         self._added = defaultdict[str, list[ParsedKey]](list)
         for key in keys:
@@ -118,6 +124,11 @@ class Overlay(Records):
     def keys_of(self, resource: str) -> list[ParsedKey]:
         keys = self._backup.keys_of(resource)
         return sorted(filter(self.__contains__, (*keys, *self._added[resource]))) if resource in self._added else keys
+
+    def changed_keys(self, other: Records, resource: str, limit: int) -> list[ParsedKey] | None:
+        """`other` must be the newest state."""
+        keys = self._backup.changed_keys(other, resource, limit)
+        return keys and [key for key in keys if key not in self._overlaid]
 
     def digest(self, key: ParsedKey) -> object:
         return self._source(key).digest(key)

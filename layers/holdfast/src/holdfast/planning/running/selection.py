@@ -28,6 +28,7 @@ from holdfast.planning.running.permissions import select_permissions
 from holdfast.planning.running.pod_facts import Pod, Pods, read_pods
 from holdfast.planning.running.pods import DataPlaces, OperatedPods, PodSelection
 from holdfast.planning.running.records import DoubtError, Mix, Overlay, Records, UnusableStateError, Version
+from holdfast.planning.running.settled import Rewind, select_settled
 from holdfast.planning.running.shrinking import leaving_claims
 from holdfast.planning.running.trust import select_trust
 from holdfast.planning.undoes.changes import Effect
@@ -55,6 +56,7 @@ def select_running(
     is_lost: Callable[[str, Object], bool] = lambda *_: False,
     *,
     is_current: bool = True,
+    rewind: Rewind | None = None,
 ) -> Selection:
     """Return how the restored data differs from the backup. Raises DoubtError if it must not differ.
 
@@ -100,6 +102,7 @@ def select_running(
         *vanishing_services(mix),
         *pods.effects,
         *operated.effects(),
+        *select_settled(mix, rewind or Rewind()),
     )
     for key in operated.staying:
         states.keep(key)
@@ -117,12 +120,14 @@ def effects_of_exact(backup: Records, newest: Records | None, *, is_current: boo
     return [*stale_locks(mix, is_current=is_current), *interrupted_services(mix, now, staying)]
 
 
-def select_locks(backup: Records, newest: Records | None, *, is_current: bool) -> Selection:
-    """Return the only changes to a restore that cannot keep the facts: the locks that may be stale are released."""
+def select_without_pods(
+    backup: Records, newest: Records | None, *, is_current: bool, rewind: Rewind | None = None
+) -> Selection:
+    """Return the changes to a restore that cannot keep the pods: stale locks are released, and settled.py applies."""
     if newest is None or is_other_cluster(Mix(backup, newest)):
         newest, is_current = backup, False
     mix = Mix(backup, newest)
-    effects = release_stale_locks(mix, is_current=is_current)
+    effects = [*release_stale_locks(mix, is_current=is_current), *select_settled(mix, rewind or Rewind())]
     return Selection(mix.changes, PodCounts(), {}, effects)
 
 

@@ -27,7 +27,9 @@ from holdfast.planning.undoes.changes import (
 )
 
 BINDINGS, ROLES = ("clusterrolebindings", "rolebindings"), ("clusterroles", "roles")
-REVOKED, RETURNS = "access_regained", "access_returns"
+REVOKED, RETURNS, STAYS_REVOKED = "access_regained", "access_returns", "access_stays_revoked"
+# If this many people and groups have lost a binding, that was a mass deletion.
+_MASS_DELETION = 10
 _SYSTEM_PREFIXES = ("system:", "kubeadm:")
 _ACCOUNT_TOKEN, _BOOTSTRAP_TOKEN = "kubernetes.io/service-account-token", "bootstrap.kubernetes.io/token"
 _ADMIN = "cluster-admin"
@@ -48,6 +50,10 @@ class _Grant(NamedTuple):
     @property
     def subject(self) -> str:
         return f"{self.kind} {self.namespace}/{self.name}" if self.namespace else f"{self.kind} {self.name}"
+
+    @property
+    def is_personal(self) -> bool:
+        return self.kind in ("User", "Group") and not self.name.startswith(_SYSTEM_PREFIXES)
 
     @property
     def covering(self) -> tuple["_Grant", ...]:
@@ -96,6 +102,21 @@ class Revocations:
             yield Effect(REVOKED, f"{text}, with its application", f"If that is not wanted: {command}")
         else:
             yield Effect(RETURNS, change.label, f"If that is not wanted: {command}")
+
+    def of_people(self) -> list[ObjectChange]:
+        """Return the bindings whose deletion took access from people or groups alone, and looks intended."""
+        revoked = [change for change in self._changes.of(*BINDINGS) if self._is_revocation_of_people(change)]
+        subjects = {grant.subject for change in revoked for grant in self._lost_grants(change)}
+        return revoked if len(subjects) < _MASS_DELETION else []
+
+    def _is_revocation_of_people(self, change: ObjectChange) -> bool:
+        if change.after or not change.is_deleted or change.key.namespace in self._changes.deleted_namespaces:
+            return False
+        if _is_system(change) or _is_owned(change) or self._is_in_doubt(change):
+            return False
+        grants = list(_grants(change, change.before))
+        are_people = all(grant.is_personal for grant in grants)
+        return bool(grants) and are_people and self._lost_grants(change) == grants
 
     def role(self, change: ObjectChange) -> Iterator[Effect]:
         # Upgrades change the system's roles, and a controller fills in the aggregated ones.
@@ -183,7 +204,9 @@ class Revocations:
         return frozenset(name for each in changed for name in (*_applications(each), account_of(each.before)))
 
     def _has_deleted_system_bindings(self) -> bool:
-        return any(each.is_deleted and each.key.name.startswith("system:") for each in self._changes.of(BINDINGS[0]))
+        """An API server creates them again when it starts."""
+        gone = (each for each in self._changes.of(BINDINGS[0]) if each.is_deleted or each.is_recreated)
+        return any(each.key.name.startswith("system:") for each in gone)
 
     def _may_own_others(self, change: ObjectChange) -> bool:
         """What an object owned has changed with its deletion, so it is among the changes or was not read."""

@@ -60,7 +60,7 @@ def job_repeats(change: ObjectChange, _: Changes) -> Iterator[Effect]:
     # If kubelet still knows the Job's pod, it only reports that pod's result again.
     text = f"{change.label} may run again, although it {since}"
     if "suspend" not in change.before["spec"]:  # before Kubernetes 1.22
-        yield Effect("job_repeats", text, f"Stop it: {change.kubectl('delete')}")
+        yield Effect("job_repeats", text, f"Stop it: {change.kubectl('delete')}", missing=change.key)
     else:
         yield _suspension("job_repeats", change, text)
 
@@ -93,12 +93,15 @@ def deletion_resumes(change: ObjectChange, changes: Changes) -> Iterator[Effect]
         )
 
 
-def is_unfinished(job: Object) -> bool:
-    """Return whether the Job's controller would start pods."""
+def has_ended(job: Object) -> bool:
     ends = ("Complete", "Failed", "FailureTarget", "SuccessCriteriaMet")
     conditions = entries(job, "status", "conditions")
-    has_ended = any(each.get("type") in ends and each.get("status") == "True" for each in conditions)
-    return bool(job) and not (has_ended or dig(job, "spec", "suspend") or is_terminating(job))
+    return any(each.get("type") in ends and each.get("status") == "True" for each in conditions)
+
+
+def is_unfinished(job: Object) -> bool:
+    """Return whether the Job's controller would start pods."""
+    return bool(job) and not (has_ended(job) or dig(job, "spec", "suspend") or is_terminating(job))
 
 
 def next_run(cron_job: Object, after: datetime) -> datetime | None:
@@ -137,6 +140,5 @@ def _is_repeated(cron_job: Object, ran: datetime, changes: Changes) -> bool:
 
 def _suspension(code: str, change: ObjectChange, text: str, *more: ApiWrite) -> Effect:
     to_do = f"Check whether it did anything twice. To suspend it: {change.patch_command(_SUSPEND)}"
-    return Effect(
-        code, text, to_do, (ApiWrite.of("PATCH", change.path, _SUSPEND), *more), change.patch_command(_RESUME)
-    )
+    writes = (ApiWrite.of("PATCH", change.path, _SUSPEND), *more)
+    return Effect(code, text, to_do, writes, change.patch_command(_RESUME), missing=change.key)

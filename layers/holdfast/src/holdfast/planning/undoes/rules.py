@@ -5,8 +5,8 @@ The dangers, by what happened since the backup, with their effect and whether `-
 - an application's leader may have changed, and that is not kept: a former leader takes over. Preventable: manually.
 - a claim was recreated, and its former volume retained: it gets that volume back. Preventable: no.
 - a volume became `Retain`, and the restore is exact: it is `Delete` again. Preventable: yes.
-- an account, binding, permission or token was removed: it works again. Preventable: yes.
-- a Job finished, or a CronJob ran: it may run again. Preventable: yes.
+- an account, binding, permission or token was removed, and that is not kept: it works again. Preventable: yes.
+- a Job's end is not kept, or a CronJob ran: it may run again. Preventable: yes.
 - a claim's `Delete` volume was deleted: the claim has no disk. Preventable: no.
 - Karpenter or Cluster API added a machine, whose record is not kept: the machine may be terminated or abandoned.
   Preventable: no.
@@ -26,7 +26,7 @@ from holdfast.models.undoes import Level
 from holdfast.objects.etcd_key import SYSTEM_NAMESPACE, ParsedKey
 from holdfast.planning.object_restore.outside import MACHINE_RECORDS
 from holdfast.planning.undoes import dangers, disruptions
-from holdfast.planning.undoes.access import BINDINGS, RETURNS, REVOKED, ROLES, Revocations
+from holdfast.planning.undoes.access import BINDINGS, RETURNS, REVOKED, ROLES, STAYS_REVOKED, Revocations
 from holdfast.planning.undoes.changes import DEFINITIONS, WORKLOADS, Changes, Effect, ObjectChange, Prevention
 
 
@@ -84,6 +84,7 @@ RULES = {
         shown=_UNLISTED,
         task=True,
     ),
+    STAYS_REVOKED: Rule("warning", shown=_UNLISTED, one_by_one=True, task=True),
     "pods_outdated": Rule("warning", shown=_UNLISTED, one_by_one=True, task=True),
     "volume_retained": Rule("warning", shown=_UNLISTED, one_by_one=True, task=True),
     "volume_forgotten": Rule("warning", "new volumes are forgotten, and their disks orphaned: {}", task=True),
@@ -104,6 +105,7 @@ RULES = {
     "job_unfinished": Rule("warning", "unfinished Jobs will run, perhaps again: {}"),
     "cronjob_due": Rule("warning", "CronJobs are due, and may repeat a run: {}"),
     "certificate_expired": Rule("warning", "Secrets hold expired certificates: {}"),
+    "job_stays_finished": Rule("note", "Jobs that have finished since the backup stay finished: {}"),
     "image_reverts": Rule("note", "images go back: {}"),
     "namespace_vanishes": Rule("note", "new namespaces disappear: {}"),
     "service_vanishes": Rule("note", "new Services disappear: {}", shown=_UNLISTED),

@@ -25,6 +25,7 @@ from holdfast.engine.continuous.log import open_log
 from holdfast.engine.continuous.merging import read_after
 from holdfast.engine.restore.present.stored_records import StoredRecords, timed
 from holdfast.engine.restore.records.history import read_history
+from holdfast.engine.restore.records.run_state import unchecked_plan
 from holdfast.engine.services import Services
 from holdfast.errors import HoldfastError, TransientError
 from holdfast.etcd.format.events import put_event, record_key
@@ -45,16 +46,19 @@ from holdfast.planning.restores.hosts.node_objects import is_lost_machine
 from holdfast.planning.running.kinds import Role, kinds_with
 from holdfast.planning.running.plans import mixture_revision, name_operated, with_applications
 from holdfast.planning.running.records import DoubtError, UnusableStateError
-from holdfast.planning.running.selection import Selection, effects_of_exact, select_locks, select_running
+from holdfast.planning.running.selection import Selection, effects_of_exact, select_running, select_without_pods
+from holdfast.planning.running.settled import Rewind
 from holdfast.planning.text.figures import human_bytes
+from holdfast.planning.undoes.access import BINDINGS
 from holdfast.planning.undoes.changes import Effect, StoredState
+from holdfast.planning.undoes.earlier_restores import restores_between, with_unrecorded_restores
 
 # Counted from the start of a function's call, which times out after five minutes.
 TIME_LIMIT = timedelta(seconds=255)
 _BLOCK_BYTES = 4 << 20
 _ATTEMPTS = 3
 # What the comparison says about such a record no longer holds if the selection has changed it.
-_DECIDED = ("secrets", *kinds_with(Role.IDENTITY, Role.VOLUME, Role.CLAIM))
+_DECIDED = ("secrets", "jobs", *BINDINGS, *kinds_with(Role.IDENTITY, Role.VOLUME, Role.CLAIM))
 _LOG = logging.getLogger(__name__)
 
 
@@ -127,7 +131,7 @@ def inspect_exact(
     return effects, []
 
 
-def release_locks(
+def mix_without_pods(
     services: Services,
     plan: RestorePlan,
     restored: StoredState,
@@ -136,16 +140,16 @@ def release_locks(
     *,
     stores: bool,
     is_current: bool,
-) -> tuple[Mixture | None, Sequence[Effect]] | None:
-    """Return the backup without the holders of its stale locks, and what the plan says of those. None after a failure.
+) -> MixResult | None:
+    """Release the backup's stale locks, and keep what was settled since. Return None after a failure.
 
-    There is a mixture only with `stores`, and if a lock can be released.
+    There is a mixture only with `stores`, and if that changes a record.
     """
     try:
-        work = partial(_Mixer.release_locks, restored=restored, newest=newest, stores=stores, is_current=is_current)
+        work = partial(_Mixer.mix_without_pods, restored=restored, newest=newest, stores=stores, is_current=is_current)
         return _with_retries(services, plan, until, work)
     except Exception as error:  # noqa: BLE001 - as in `mix`
-        _LOG.warning("warning: could not release the locks in %s: %s", restored, _cause(error))
+        _LOG.warning("warning: could not change any record of %s: %s", restored, _cause(error))
         return None
 
 
@@ -183,7 +187,8 @@ class _Mixer:
     def mix(self, restored: StoredState, newest: StoredState, *, stores: bool, is_current: bool) -> MixResult:
         backup, present = self.open(restored), self.open(newest)
         is_lost = partial(is_lost_machine, self._plan.hosts)
-        selection = select_running(backup, present, is_lost, is_current=is_current)
+        rewind = self._rewind(restored, newest, backup, present)
+        selection = select_running(backup, present, is_lost, is_current=is_current, rewind=rewind)
         is_needed = selection.changes or self._plan.mixture  # an outdated mixture must be replaced in any case
         applications = Applications(
             basis=str(newest),
@@ -193,16 +198,30 @@ class _Mixer:
             has_leaders=selection.has_leaders,
             operated=name_operated(selection.operated, backup, present),
         )
-        added = (key for key in selection.changes if key not in backup or key.resource in _DECIDED)
-        return MixResult(applications, frozenset(added), selection.effects, operated=selection.operated)
+        return MixResult(applications, _added(selection, backup), selection.effects, operated=selection.operated)
 
-    def release_locks(
+    def mix_without_pods(
         self, restored: StoredState, newest: StoredState | None, *, stores: bool, is_current: bool
-    ) -> tuple[Mixture | None, Sequence[Effect]]:
+    ) -> MixResult:
         backup, present = self.open(restored), self.open(newest) if newest else None
-        selection = select_locks(backup, present, is_current=is_current)
+        rewind = self._rewind(restored, newest, backup, present) if newest and present else None
+        selection = select_without_pods(backup, present, is_current=is_current, rewind=rewind)
         mixture = self._store(backup, present or backup, selection) if stores and selection.changes else None
-        return mixture, selection.effects
+        return MixResult(Applications(mixture=mixture), _added(selection, backup), selection.effects)
+
+    def _rewind(
+        self, restored: StoredState, newest: StoredState, backup: StoredRecords, present: StoredRecords
+    ) -> Rewind:
+        reader, plan = self._services.reader, self._plan
+        history = read_history(reader, plan.cluster_id)
+        earlier = restores_between(history, partial(unchecked_plan, reader, plan.cluster_id), restored.at, newest.at)
+        revisions = read_head(backup.source).revision, read_head(present.source).revision
+        override = " --allow backup_not_verified" if "backup_not_verified" in plan.allowed else ""
+        return Rewind(
+            source=f"{plan.cluster_id} {restored.arguments}{override}",
+            deleted=plan.point.deleted.keys if plan.point and plan.point.deleted else (),
+            fork=with_unrecorded_restores(earlier, history, (), revisions).fork,
+        )
 
     def raise_revision(self, restored: StoredState) -> Mixture:
         backup = self.open(restored)
@@ -256,6 +275,10 @@ class _Mixer:
                 progress=self._check_time,
             )
         return mixture_of(snapshot, summary, Counter(key.resource for key in sorted(selection.changes)))
+
+
+def _added(selection: Selection, backup: StoredRecords) -> frozenset[ParsedKey]:
+    return frozenset(key for key in selection.changes if key not in backup or key.resource in _DECIDED)
 
 
 def _records(backup: StoredRecords, present: StoredRecords, selection: Selection, revision: int) -> Iterator[Record]:

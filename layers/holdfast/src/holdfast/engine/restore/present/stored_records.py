@@ -19,6 +19,7 @@ from holdfast.etcd.format.source import PageSource
 from holdfast.objects.etcd_key import ParsedKey
 from holdfast.objects.key_names import key_label
 from holdfast.planning.running.records import DoubtError, Records
+from holdfast.planning.undoes.access import BINDINGS
 
 # Two states at these limits fit into the function's 1,769 MB. Kubernetes itself supports 150,000 pods.
 MAX_INDEXED, MAX_PODS = 1_200_000, 150_000
@@ -38,7 +39,7 @@ class StoredRecords(Records):
         self._indexes: dict[str, dict[ParsedKey, int]] = {}
         self._fingerprints = defaultdict[str, "array[int]"](partial(array, "q"))  # in the order of the places
         self._changed: dict[ParsedKey, int | None] = {}  # None if only the other state has the key
-        encryption_keys = set()
+        encryption_keys, revisions = set(), {}
         for each in timed(live_keys(source), check):
             if (key := self._parse(each.key)) is None or key.resource in ("events", "masterleases"):
                 continue
@@ -46,9 +47,11 @@ class StoredRecords(Records):
             self._fingerprints[key.resource].append(hash((each.key, each.value)))
             if not each.offset:
                 self._inline[each.key] = each.value
+            if key.resource in BINDINGS:
+                revisions[key] = each.revision
             if label := key_label(each.value):
                 encryption_keys.add(label)
-        super().__init__({}, self._value, encryption_keys)
+        super().__init__({}, self._value, encryption_keys, revisions)
 
     def __contains__(self, key: ParsedKey) -> bool:
         return self._position(key) is not None

@@ -34,12 +34,12 @@ from holdfast.engine.restore.present.mixture import (
     MixResult,
     inspect_exact,
     mix,
-    release_locks,
+    mix_without_pods,
     with_raised_snapshot,
 )
 from holdfast.engine.restore.records.history import backup_revision, read_history
 from holdfast.engine.restore.records.journal import Journal
-from holdfast.engine.restore.records.run_state import PLAN
+from holdfast.engine.restore.records.run_state import unchecked_plan
 from holdfast.engine.services import Services
 from holdfast.errors import HoldfastError
 from holdfast.etcd.format.source import PageSource
@@ -53,7 +53,7 @@ from holdfast.objects.etcd_key import ParsedKey
 from holdfast.planning.continuous.merges import merge_overrides
 from holdfast.planning.lifecycle.data_loss import CLUSTER_LOST_DATA
 from holdfast.planning.lifecycle.standing import Standing
-from holdfast.planning.naming import parse_backup_id, run_key
+from holdfast.planning.naming import parse_backup_id
 from holdfast.planning.restores.hosts.node_objects import KnownNodes, Nodes, may_lack_node, with_nodes
 from holdfast.planning.running.plans import (
     NO_NEWER_STATE,
@@ -221,15 +221,16 @@ def _keep_and_compare(
             limit = min(services.clock() + _TIME_LIMIT, until + _OVERTIME)
             effects, gaps = inspect_exact(services, plan, restored, newest, limit, is_current=newest == emergency)
             others = [each for each in effects if each.code != LEADER_STALE]
-            may_release = not (kept.applications.exact_requested or planner_of(spec.driver).why_unmodified(plan))
-            if may_release and len(others) < len(effects):
-                known = None if gaps else newest
-                released = release_locks(
+            may_change = not (kept.applications.exact_requested or planner_of(spec.driver).why_unmodified(plan))
+            known = None if gaps else newest
+            if may_change and (known or len(others) < len(effects)):
+                changed = mix_without_pods(
                     services, plan, restored, known, limit, stores=not is_preview, is_current=known == emergency
                 )
-                if released:
-                    kept = replace(kept, applications=kept.applications.model_copy(update={"mixture": released[0]}))
-                    effects = [*released[1], *others]
+                if changed:
+                    applications = kept.applications.model_copy(update={"mixture": changed.applications.mixture})
+                    kept = replace(kept, applications=applications, added=changed.added)
+                    effects = [*changed.effects, *others]
         timer.restart(until + _OVERTIME)
         found = with_effects(comparison.with_newest(restored, emergency, kept.operated), effects, gaps)
     if is_postponed:
@@ -421,11 +422,7 @@ class Comparison:
         return replace(found, list_command=_list_command(self._spec.id, restored.arguments, other))
 
     def _plan_of(self, run_id: str) -> RestorePlan | None:
-        """Read the plan without the run's record, which the history outlives."""
-        try:
-            return RestorePlan.from_stored(self._services.reader.read(run_key(self._spec.id, run_id, PLAN)))
-        except HoldfastError, ValidationError:
-            return None
+        return unchecked_plan(self._services.reader, self._spec.id, run_id)
 
     def _judge(
         self,

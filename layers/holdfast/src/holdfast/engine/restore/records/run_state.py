@@ -11,6 +11,8 @@ import hashlib
 from datetime import timedelta
 from typing import Any
 
+from pydantic import ValidationError
+
 from holdfast.engine.catalogue.catalog import read_or_none
 from holdfast.engine.leases import take_lease
 from holdfast.engine.restore.records.journal import Journal
@@ -19,13 +21,14 @@ from holdfast.engine.restore.records.step_states import describe_no_return, past
 from holdfast.engine.run_spec import pin_run_storage
 from holdfast.engine.runs import none_if_run_unknown, public_record
 from holdfast.engine.services import Services
-from holdfast.errors import PermanentError, RefusedError, none_on
+from holdfast.errors import HoldfastError, PermanentError, RefusedError, none_on
 from holdfast.models.approval import Approval, RunDecision
 from holdfast.models.base import Model
 from holdfast.models.restore import ChangeRequest, ChangeRun, ChangeState, RestorePlan, StepRecord
 from holdfast.models.run import Progress, RunRecord
 from holdfast.planning.naming import EMERGENCY_PLAN, RUN_PLAN, cluster_of_run, run_key
 from holdfast.planning.restores.outcomes.restore_advice import start_command
+from holdfast.storage.base import ObjectReader
 
 # Includes the phases of the emergency backup.
 BEFORE_APPROVAL = ("Started", "Snapshot", "Secrets", "Seal", "Approval")
@@ -127,6 +130,14 @@ def plan_if_intact(services: Services, run: ChangeRun, record: RunRecord | None 
     except RefusedError as error:
         if error.code not in ("plan_changed", "run_record_lost"):
             raise
+        return None
+
+
+def unchecked_plan(reader: ObjectReader, cluster_id: str, run_id: str) -> RestorePlan | None:
+    """Read a plan without its run's record, which the history outlives. Return None if it cannot be read."""
+    try:
+        return RestorePlan.from_stored(reader.read(run_key(cluster_id, run_id, PLAN)))
+    except HoldfastError, ValidationError:
         return None
 
 
