@@ -284,3 +284,18 @@ def test_a_cluster_that_restarts_empty_does_not_outdate_the_plan(life: ClusterLi
 
     assert life.approve(run).status == "succeeded"
     assert life.has(keys)
+
+
+def test_a_restore_of_files_is_undone_with_the_files_that_it_replaced(life: ClusterLife) -> None:
+    keys = write(life)
+    outcome = life.restore("latest", "--mode", "full", "--allow", "cluster_healthy")
+    assert not life.has(keys)
+
+    undo = plan_of(life, life.follow(outcome.forward_command).run_id)
+
+    assert life.has(keys)
+    assert {node: undo.backup_id in key for node, key in undo.bundle_keys.items() if undo.backup_id} == {
+        "n1": True,
+        "n2": True,
+        "n3": True,
+    }

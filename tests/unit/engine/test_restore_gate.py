@@ -76,12 +76,17 @@ def rerun(cluster: GatedCluster, outcome: Outcome) -> str:
     return f"holdfast member replace {CLUSTER} n3" if is_replacement else f"restore run {CLUSTER} {cluster.backup}"
 
 
-@pytest.mark.parametrize(("minutes", "writes"), [(2, 500), (600, 0)], ids=["prompt", "idle"])
+@pytest.mark.parametrize(("minutes", "writes"), [(0.2, 500), (600, 0)], ids=["prompt", "idle"])
 def test_an_approval_that_loses_few_writes_costs_no_second_backup(
-    cluster: GatedCluster, minutes: int, writes: int
+    cluster: GatedCluster, minutes: float, writes: int
 ) -> None:
     cluster.execute(lambda: cluster.wait(minutes=minutes, writes=writes))
     assert ("swap" in cluster.nodes.ran, len(cluster.emergency_backups)) == (True, 1)
+
+
+def test_writes_of_more_than_30_seconds_are_backed_up(cluster: GatedCluster) -> None:
+    cluster.execute(lambda: cluster.wait(seconds=31, writes=1))
+    assert ("swap" in cluster.nodes.ran, len(cluster.emergency_backups)) == (True, 2)
 
 
 def test_a_late_approval_backs_up_after_the_download_and_before_anything_stops(cluster: GatedCluster) -> None:
@@ -161,7 +166,7 @@ def test_a_history_that_cannot_be_read_lets_nothing_pass(
 
 
 def test_a_cluster_that_dies_just_after_its_emergency_backup_is_restored(cluster: GatedCluster) -> None:
-    cluster.execute(change(cluster, hours=0.01, etcd_down=ALL_NODES))
+    cluster.execute(change(cluster, hours=0.002, etcd_down=ALL_NODES))
     assert "swap" in cluster.nodes.ran
 
 

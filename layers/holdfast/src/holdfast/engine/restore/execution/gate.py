@@ -54,6 +54,7 @@ from holdfast.planning.restores.approvals.gate import (
     MAX_UNSAVED,
     GateFacts,
     Verdict,
+    can_save_files,
     decide,
     nodes_with_other_authority,
     rewinds_data,
@@ -199,6 +200,7 @@ class Gate:
             working_peers=differences.working_peers,
             refilled=differences.refilled,
             rekeyed=nodes_with_other_authority(self._kept.authorities, reports.surveys),
+            has_files_to_save=emergency.has_separate_files(self._plan) and can_save_files(self._plan, reports.surveys),
         )
         resuming = past_no_return(self._plan, self._journal)  # any other run was judged when it was resumed
         facts = gather_facts(services, self._plan, self._journal, self._record, resuming=resuming, inspection=seen)
@@ -287,14 +289,14 @@ class Gate:
 
     def _keep_newer_pods(self, poll: GatePoll, state: BackupState) -> ChangePending | None:
         """Have the nodes load a mixture with the new backup, once per execution. The gate resumes when they have."""
-        run, backup, now = self._run, state.run.backup_id, self._services.clock()
-        mixed = mixed_backup(run, self._journal)
-        if mixed == backup and now - state.run.started_at > MAX_UNSAVED:
-            return self._wait(GatePoll(since=now), 1)
-        if mixed or stage_of(self._plan, self._journal) != "prepared":
-            return None
-        if mix_again(self._services, run, self._plan, self._journal, backup, self._began_at + TIME_LIMIT):
+        run, backup = self._run, state.run.backup_id
+        may_mix = not mixed_backup(run, self._journal) and stage_of(self._plan, self._journal) == "prepared"
+        if may_mix and mix_again(self._services, run, self._plan, self._journal, backup, self._began_at + TIME_LIMIT):
             return self._wait(poll, 1)
+        now = self._services.clock()
+        # Mixing takes time, so one more backup may follow. That one is not mixed, which ends the cycle.
+        if mixed_backup(run, self._journal) == backup and now - state.run.started_at > MAX_UNSAVED:
+            return self._wait(GatePoll(since=now), 1)
         return None
 
     def _without_backup(self, poll: GatePoll, failure: EndpointFailure | None) -> None:

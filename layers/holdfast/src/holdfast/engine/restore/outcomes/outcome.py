@@ -19,7 +19,12 @@ from holdfast.engine.restore.execution.steps import SKIPPED
 from holdfast.engine.restore.inspection.serving import have_all_nodes_reported, serving_warnings
 from holdfast.engine.restore.outcomes.folder_tasks import folder_tasks
 from holdfast.engine.restore.outcomes.follow_up_backup import start_backup_after
-from holdfast.engine.restore.present.emergency import clear_urls, forward_command, later_backup_notes
+from holdfast.engine.restore.present.emergency import (
+    clear_urls,
+    forward_command,
+    later_backup_notes,
+    unsaved_files_notes,
+)
 from holdfast.engine.restore.present.later_mixture import later_mixture_notes
 from holdfast.engine.restore.present.undoes import follow_up_tasks, tasks_after_failure
 from holdfast.engine.restore.records.journal import Journal
@@ -196,7 +201,7 @@ def finish(services: Services, run: ChangeRun) -> Outcome:
             *final_check_warnings(plan, records),
             *manual_tasks,
             *folder_tasks(services, plan),
-            *_undo_warnings(plan, forward),
+            *(_undo_warnings(services, run, plan) if plan and forward else ()),
         ),
         have_all_nodes_reported=have_all_nodes_reported(records),
     )
@@ -217,10 +222,10 @@ def finish(services: Services, run: ChangeRun) -> Outcome:
     return _close(services, run, outcome)
 
 
-def _undo_warnings(plan: RestorePlan | None, command: str) -> tuple[str, ...]:
-    if plan and command and any(each.code == CLUSTER_LOST_DATA for each in plan.findings):
+def _undo_warnings(services: Services, run: ChangeRun, plan: RestorePlan) -> tuple[str, ...]:
+    if any(each.code == CLUSTER_LOST_DATA for each in plan.findings):
         return ("the emergency backup is of the emptied cluster, so undoing this restore would empty it again",)
-    return ()
+    return unsaved_files_notes(services, run, plan)
 
 
 def _plan_warnings(plan: RestorePlan | None) -> tuple[str, ...]:

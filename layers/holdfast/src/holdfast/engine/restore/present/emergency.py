@@ -5,7 +5,8 @@ The restore's plan is kept in `emergency.json` until the backup is sealed. A fai
 user has overridden the check `no_emergency_snapshot`.
 
 If that backup is outdated when the cluster is about to stop, the gate takes a later one. Its `emergency.json` is stored
-under the backup's own run id, and the hash is in the restore's record.
+under the backup's own run id, and the hash is in the restore's record. A restore that replaces files always takes a
+later one, with secrets bundles, because the role of the Started state cannot write those.
 
 A restore does not wait for their verification. The cluster's next backup run does that (backups/verification.py).
 
@@ -23,6 +24,7 @@ from datetime import datetime
 from holdfast.distributions import distribution_of
 from holdfast.engine.backups.backup import put_manifest
 from holdfast.engine.backups.node_snapshot import URLS, poll_node_snapshot
+from holdfast.engine.backups.secrets import bundle_secrets
 from holdfast.engine.backups.stored_head import read_stored_head
 from holdfast.engine.catalogue.catalog import find_backup
 from holdfast.engine.choices import log_choice
@@ -49,6 +51,7 @@ from holdfast.planning.backups.backup_plan import plan_backup
 from holdfast.planning.backups.member_choice import choose_member, standby_members
 from holdfast.planning.naming import backup_id, backup_prefix, run_id, run_key
 from holdfast.planning.node_facts import unusable_nodes
+from holdfast.planning.restores.approvals.gate import can_save_files, replaces_files
 from holdfast.planning.restores.inspection.observed_cluster import ObservedCluster
 from holdfast.planning.restores.source.copy_choice import choose_copy
 from holdfast.transports.base import Transport, expedite
@@ -69,6 +72,8 @@ _LATER = f"/{EMERGENCY}"
 COPY = "/copy"
 # Follows the error code of a later emergency backup without which the run continued, also in `RunRecord.bound`.
 _FAILED = "/failed-backup"
+# Follows the id of a later emergency backup that has the files which the run replaces.
+_FILES = "/files"
 
 
 class EmergencyPlans(Model):
@@ -211,7 +216,11 @@ def poll_later(
     # The steps belong to the restore, so that they are stopped with it.
     owner = f"{run.run_id}.{backup}"
     driver = distribution_of(spec.driver)
-    state = poll_node_snapshot(services, transport, driver, plan, state, step_owner=owner, is_emergency=True)
+    if state.snapshot is None:
+        state = poll_node_snapshot(services, transport, driver, plan, state, step_owner=owner, is_emergency=True)
+    saves_files = has_separate_files(plans.plan) and can_save_files(plans.plan, plan.surveys)
+    if state.snapshot is not None and saves_files and not plan.database_file:
+        state = _poll_bundles(services, transport, run, plan.with_member(state.member), state)
     if state.pending is None and state.snapshot is not None:
         first = plans.plan.emergency if plan.database_file else None
         revision = read_stored_head(services.reader, state.snapshot).revision
@@ -219,6 +228,27 @@ def poll_later(
         if first and (revision == saved or (revision < saved and is_replayed(plans.plan))):
             return state
         put_manifest(services, plan, state, state.snapshot, plan_sha256=sha256, emergency=True)
+    return state
+
+
+def has_separate_files(plan: RestorePlan) -> bool:
+    """Return whether Holdfast saves the nodes' files itself, rather than as part of a vendor's archive."""
+    return not distribution_of(plan.driver).snapshot_includes_bundle
+
+
+def _poll_bundles(
+    services: Services, transport: Transport, run: ChangeRun, plan: BackupPlan, state: BackupState
+) -> BackupState:
+    """Poll once. Files that cannot be read do not fail the backup, because they may be the reason for the restore."""
+    try:
+        state = bundle_secrets(services, transport, distribution_of(plan.driver), plan, state)
+    except HoldfastError as error:
+        if not is_final(error):
+            raise
+        return state.model_copy(update={"pending": None, "failed_bundle_nodes": plan.bundle_nodes})
+    if state.pending is None and not state.failed_bundle_nodes:
+        name = plan.backup_id + _FILES
+        services.runs.bind(run.cluster_id, run.run_id, name, hashlib.sha256(name.encode()).hexdigest())
     return state
 
 
@@ -259,7 +289,18 @@ def forward_command(services: Services, run: ChangeRun, plan: RestorePlan | None
     newest = [first, *later_backups(services, run)][-1]
     if newest in (None, plan.backup_id):
         return ""
-    return f"holdfast restore run {run.cluster_id} {newest} --allow cluster_healthy --wait"
+    mode = " --mode full" if newest in _bound_names(services, run, _FILES) else ""
+    return f"holdfast restore run {run.cluster_id} {newest}{mode} --allow cluster_healthy --wait"
+
+
+def unsaved_files_notes(services: Services, run: ChangeRun, plan: RestorePlan) -> tuple[str, ...]:
+    """Say so if `forward_command` brings back only the data, although the run has replaced files."""
+    if not replaces_files(plan) or set(later_backups(services, run)[-1:]) & set(_bound_names(services, run, _FILES)):
+        return ()
+    return (
+        "the nodes' former files could not be backed up, so an undo restores only the data. "
+        "Any replaced files are in old-files/, next to the old data",
+    )
 
 
 def later_backups(services: Services, run: ChangeRun) -> list[str]:

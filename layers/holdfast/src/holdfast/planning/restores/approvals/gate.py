@@ -7,11 +7,12 @@ acts on the verdict.
 An approval covers etcd's cluster id, members, quorum and revision, the last restore, and the copies that are lost. What
 has happened since the plan was made, and what the run then does:
 
-- nothing changed, or only the revision within five minutes (30 seconds if an application has a leader): continues.
+- nothing changed, or only the revision within 30 seconds: continues.
+- the plan replaces the nodes' files: takes another emergency backup, with those files, and continues.
 - only the revision changed, over a longer time: takes another emergency backup, keeps the pods, disks and leaders in
   that one, and continues.
-- etcd is still down after five minutes, and the emergency backup is of a database file: copies that file again, and
-  continues.
+- etcd is still down but may have run, or five minutes have passed, and the emergency backup is of a database file:
+  copies that file again, and continues.
 - Holdfast chose the source, and a member, that copy, a backup or the continuous log now shows newer writes: is refused.
 - a snapshot was imported that is ahead of the source and of the running members: is refused.
 - Holdfast chose the nodes' own data, and a majority of the stopped members have run since: is refused.
@@ -22,7 +23,7 @@ has happened since the plan was made, and what the run then does:
   Secrets was removed: is refused.
 - a node whose keys the restore keeps has another certificate authority, as after `kubeadm init`: is refused.
 - the cluster, or the member to replace, has recovered: is refused.
-- the nodes are unreachable, or etcd went down with more than five minutes of unsaved writes: waits two minutes, then is
+- the nodes are unreachable, or etcd went down with more than 30 seconds of unsaved writes: waits two minutes, then is
   refused.
 
 A refused run is rolled back. The gate honours the overrides in the approved plan: with `--allow cluster_healthy`, a
@@ -46,6 +47,7 @@ from holdfast.models.restore import RestoreFacts, RestorePlan
 from holdfast.objects.key_names import missing_keys
 from holdfast.planning.backups.encryption_keys import needed_keys
 from holdfast.planning.lifecycle.data_loss import CLUSTER_LOST_DATA
+from holdfast.planning.restores.execution.restore_nodes import FILE_RESTORING_MODES
 from holdfast.planning.restores.execution.restore_plan import MIN_REVISION_BUMP
 from holdfast.planning.restores.inspection.history import PastRestore
 from holdfast.planning.restores.inspection.observed_cluster import ChosenBackup, ObservedCluster
@@ -54,11 +56,11 @@ from holdfast.planning.restores.source.remainder import unplanned_losses
 from holdfast.planning.restores.source.restore_loss import copy_name
 from holdfast.planning.text.figures import minute
 
-# A running cluster is written to all the time, so a restore always discards some writes that no backup has. A plan's
+# A running cluster is written to all the time, so a restore always discards some writes that no backup has. An
 # emergency backup is good enough until it is this old.
-MAX_UNSAVED = timedelta(minutes=5)
-# That backup also says who leads a database, and the restore would undo a failover that came after it.
-_MAX_UNSAVED_WITH_LEADERS = timedelta(seconds=30)
+MAX_UNSAVED = timedelta(seconds=30)
+# The copy of a stopped member's file lasts longer, as long as no member's log has changed.
+_MAX_COPY_AGE = timedelta(minutes=5)
 # How long to wait for nodes and members that may only be restarting.
 MAX_WAIT = timedelta(minutes=2)
 # A plan may already be this old when it is approved.
@@ -93,6 +95,7 @@ class Inspection:
     member nodes that the plan leaves out as unreachable, but that respond again. `working_peers` are the addresses of
     members that have a leader, although no member has reported through its node. `refilled` are the nodes that have
     a database or a log which they lacked when the plan was made. `rekeyed` are those of `nodes_with_other_authority`.
+    `has_files_to_save` is the result of `can_save_files`.
     """
 
     assumed: Datastore | None
@@ -107,6 +110,7 @@ class Inspection:
     working_peers: tuple[str, ...] = ()
     refilled: tuple[str, ...] = ()
     rekeyed: tuple[str, ...] = ()
+    has_files_to_save: bool = False
 
 
 @dataclass(frozen=True)
@@ -177,7 +181,20 @@ def decide(plan: RestorePlan, facts: GateFacts) -> Verdict:
         return _past_no_return(plan, facts, seen, seen.datastore)
     if reason := _change(plan, facts, seen, seen.datastore):
         return Verdict("refuse", reason)
-    return _save_writes(plan, facts, seen, seen.datastore)
+    verdict = _save_writes(plan, facts, seen, seen.datastore)
+    if verdict.action == "proceed" and seen.has_files_to_save and facts.stage in ("new", "prepared"):
+        return Verdict("try to back up", "has files that the restore replaces")
+    return verdict
+
+
+def replaces_files(plan: RestorePlan) -> bool:
+    return plan.job == "restore" and plan.mode in FILE_RESTORING_MODES and bool(plan.bundle_keys)
+
+
+def can_save_files(plan: RestorePlan, surveys: Iterable[NodeSurvey]) -> bool:
+    """Return whether the plan replaces files, and each of those nodes has some that an undo could bring back."""
+    with_files = {survey.node for survey in surveys if survey.bundle_paths}
+    return replaces_files(plan) and plan.emergency is not None and with_files.issuperset(plan.bundle_keys)
 
 
 def assumptions_of(observed: ObservedCluster, plan: RestorePlan, backup: ChosenBackup | None = None) -> Assumptions:
@@ -474,5 +491,6 @@ def _save_writes(plan: RestorePlan, facts: GateFacts, seen: Inspection, now: Dat
 
 def _is_backup_recent(plan: RestorePlan, facts: GateFacts, seen: Inspection) -> bool:
     """The backup began when the plan was made. A plan from the future shows a wrong clock, so its age is unknown."""
-    limit = _MAX_UNSAVED_WITH_LEADERS if plan.applications and plan.applications.has_leaders else MAX_UNSAVED
+    has_stood_still = seen.assumed is None and plan.assumes and plan.assumes.wal_sums and not seen.changed_logs
+    limit = _MAX_COPY_AGE if has_stood_still else MAX_UNSAVED
     return seen.is_saved and timedelta() <= facts.now - plan.made_at <= limit
