@@ -1735,7 +1735,9 @@ Resources:
                 Resource: !GetAtt SnapshotsBucket.Arn
               - Effect: Allow
                 Action: s3:GetObject
-                Resource: !Sub ${SnapshotsBucket.Arn}/*/manifest.json
+                Resource:
+                  - !Sub ${SnapshotsBucket.Arn}/*/manifest.json
+                  - !Sub ${SnapshotsBucket.Arn}/*/members.json
               # To find a point in the continuous log, and to plan its merge.
               - Effect: Allow
                 Action: s3:GetObject
@@ -2166,6 +2168,11 @@ Resources:
                   - !Sub ${SnapshotsBucket.Arn}/*/verified.json
                   - !Sub ${SnapshotsBucket.Arn}/*/damaged.json
                   - !Sub ${SnapshotsBucket.Arn}/*/accepted.json
+                  - !Sub ${SnapshotsBucket.Arn}/*/foreign.json
+                  - !Sub ${SnapshotsBucket.Arn}/*/outvoted.json
+                  - !Sub ${SnapshotsBucket.Arn}/*/disputed.json
+                  - !Sub ${SnapshotsBucket.Arn}/*/members.json
+                  - !Sub ${SnapshotsBucket.Arn}/*/bundle-damaged.json
                   - !Sub ${SnapshotsBucket.Arn}/*/runbook.md
                   - !Sub ${SnapshotsBucket.Arn}/*/objects.index
                   - !Sub ${SnapshotsBucket.Arn}/*/objects.history
@@ -2204,6 +2211,11 @@ Resources:
                   - !Sub ${SnapshotsBucket.Arn}/*/verified.json
                   - !Sub ${SnapshotsBucket.Arn}/*/damaged.json
                   - !Sub ${SnapshotsBucket.Arn}/*/accepted.json
+                  - !Sub ${SnapshotsBucket.Arn}/*/foreign.json
+                  - !Sub ${SnapshotsBucket.Arn}/*/outvoted.json
+                  - !Sub ${SnapshotsBucket.Arn}/*/disputed.json
+                  - !Sub ${SnapshotsBucket.Arn}/*/members.json
+                  - !Sub ${SnapshotsBucket.Arn}/*/bundle-damaged.json
                   - !Sub ${SnapshotsBucket.Arn}/*/runbook.md
                   - !Sub ${SnapshotsBucket.Arn}/*/objects.index
                   - !Sub ${SnapshotsBucket.Arn}/*/objects.history
@@ -2280,11 +2292,18 @@ Resources:
                 Resource:
                   - !Sub ${SnapshotsBucket.Arn}/*/runs/*/plan.json
                   - !Sub ${SnapshotsBucket.Arn}/*/verified.json
+                  - !Sub ${SnapshotsBucket.Arn}/*/members.json
+                  - !Sub ${SnapshotsBucket.Arn}/*/runs/*/comparison.json
               - Effect: Allow
                 Action: s3:PutObject
                 Resource:
                   - !Sub ${SnapshotsBucket.Arn}/*/runs/*/comparison.json
-                  - !Sub ${SnapshotsBucket.Arn}/*/catalog/*.v.outvoted-*
+                  - !Sub ${SnapshotsBucket.Arn}/*/outvoted.json
+                  - !Sub ${SnapshotsBucket.Arn}/*/disputed.json
+                  - !Sub ${SnapshotsBucket.Arn}/*/members.json
+                  - !Sub ${SnapshotsBucket.Arn}/*/catalog/*.v.outvoted
+                  - !Sub ${SnapshotsBucket.Arn}/*/catalog/*.v.disputed
+                  - !Sub ${SnapshotsBucket.Arn}/*/catalog/*.v.members-differ
               # To compare the previous backup plus the continuous log with the new backup.
               - Effect: Allow
                 Action: s3:ListBucket
@@ -2547,6 +2566,7 @@ Resources:
                   - !Sub ${SnapshotsBucket.Arn}/*/manifest.json
                   - !Sub ${SnapshotsBucket.Arn}/*/manifest.sig
                   - !Sub ${SnapshotsBucket.Arn}/*/verified.json
+                  - !Sub ${SnapshotsBucket.Arn}/*/members.json
                   - !Sub ${SnapshotsBucket.Arn}/*/objects.index
                   - !Sub ${SnapshotsBucket.Arn}/*/snapshot.db.zst
                   - !Sub ${SnapshotsBucket.Arn}/*/snapshot.db.gz
@@ -2711,6 +2731,7 @@ Resources:
                   - !Sub ${SnapshotsBucket.Arn}/*/runs/*/approval.json
                   - !Sub ${SnapshotsBucket.Arn}/*/runs/*/steps/*.json
                   - !Sub ${SnapshotsBucket.Arn}/*/runs/*/surveys.json
+                  - !Sub ${SnapshotsBucket.Arn}/*/members.json
               - Effect: Allow
                 Action: s3:ListBucket
                 Resource: !GetAtt SnapshotsBucket.Arn
@@ -2748,6 +2769,7 @@ Resources:
                 Action: s3:PutObject
                 Resource:
                   - !Sub ${SnapshotsBucket.Arn}/*/damaged.json
+                  - !Sub ${SnapshotsBucket.Arn}/*/bundle-damaged.json
                   - !Sub ${SnapshotsBucket.Arn}/*/catalog/*.d.*
               # Nodes download with presigned URLs, which have their signer's permissions.
               # Object restores read the snapshot directly.
@@ -3105,17 +3127,26 @@ Resources:
                   - !Sub ${SnapshotsBucket.Arn}/*/manifest.json
                   - !Sub ${SnapshotsBucket.Arn}/*/damaged.json
                   - !Sub ${SnapshotsBucket.Arn}/*/round.json
+                  - !Sub ${SnapshotsBucket.Arn}/*/members.json
+                  - !Sub ${SnapshotsBucket.Arn}/*/accepted.json
+                  - !Sub ${SnapshotsBucket.Arn}/*/catalog/*.hold
               # To see whether a failed restore has left the cluster half changed.
               - Effect: Allow
                 Action: s3:GetObject
                 Resource: !Sub ${SnapshotsBucket.Arn}/*/runs/*/plan.json
-              # To mark a backup that has lost objects, and to continue with the next backups at the next check.
+              # To mark a backup that has lost objects, to continue with the next backups at the next check, and to store
+              # beside a backup what only the catalogue has.
               - Effect: Allow
                 Action: s3:PutObject
                 Resource:
                   - !Sub ${SnapshotsBucket.Arn}/*/damaged.json
                   - !Sub ${SnapshotsBucket.Arn}/*/catalog/*.d.*
                   - !Sub ${SnapshotsBucket.Arn}/*/round.json
+                  - !Sub ${SnapshotsBucket.Arn}/*/held.json
+                  - !Sub ${SnapshotsBucket.Arn}/*/accepted.json
+                  - !Sub ${SnapshotsBucket.Arn}/*/foreign.json
+                  - !Sub ${SnapshotsBucket.Arn}/*/outvoted.json
+                  - !Sub ${SnapshotsBucket.Arn}/*/disputed.json
 
   # ---------------------------------------------------------------- diagnosis
   DiagnoseFunction:
@@ -3523,7 +3554,9 @@ Resources:
                   - !Sub ${SnapshotsBucket.Arn}/*/catalog/*.hold
               - Effect: Allow
                 Action: s3:PutObject
-                Resource: !Sub ${SnapshotsBucket.Arn}/*/catalog/*.hold
+                Resource:
+                  - !Sub ${SnapshotsBucket.Arn}/*/catalog/*.hold
+                  - !Sub ${SnapshotsBucket.Arn}/*/held.json
               - Effect: Allow
                 Action: [s3:GetObjectLegalHold, s3:GetObjectRetention]
                 Resource: [!Sub "${SnapshotsBucket.Arn}/*", !Sub "${SecretsBucket.Arn}/*"]
@@ -3882,6 +3915,7 @@ Resources:
                 Action: s3:GetObject
                 Resource:
                   - !Sub ${SnapshotsBucket.Arn}/*/verified.json
+                  - !Sub ${SnapshotsBucket.Arn}/*/members.json
                   - !Sub ${SnapshotsBucket.Arn}/*/damaged.json
                   - !Sub ${SnapshotsBucket.Arn}/*/drills/*.json
                   - !Sub ${SnapshotsBucket.Arn}/*/manifest.json
@@ -4111,6 +4145,7 @@ Resources:
                 Action: s3:GetObject
                 Resource:
                   - !Sub ${SnapshotsBucket.Arn}/*/verified.json
+                  - !Sub ${SnapshotsBucket.Arn}/*/members.json
                   - !Sub ${SnapshotsBucket.Arn}/*/damaged.json
                   - !Sub ${SnapshotsBucket.Arn}/*/drills/*.json
                   - !Sub ${SnapshotsBucket.Arn}/*/manifest.json
@@ -4576,6 +4611,7 @@ Resources:
               - !Sub ${SnapshotsBucket.Arn}/*/drills/*.json
               - !Sub ${SnapshotsBucket.Arn}/*/drill-logs/*.log
               - !Sub ${SnapshotsBucket.Arn}/*/damaged.json
+              - !Sub ${SnapshotsBucket.Arn}/*/bundle-damaged.json
               - !Sub ${SnapshotsBucket.Arn}/*/catalog/*.d.*
           - Effect: Allow
             Action: [kms:Decrypt, kms:GenerateDataKey]
@@ -4811,6 +4847,7 @@ Resources:
               - !Sub ${SnapshotsBucket.Arn}/*/catalog/*.hold
               - !Sub ${SnapshotsBucket.Arn}/*/catalog/*.accept
               - !Sub ${SnapshotsBucket.Arn}/*/accepted.json
+              - !Sub ${SnapshotsBucket.Arn}/*/held.json
           - Effect: Allow
             Action: s3:PutObject
             Resource: !Sub ${SnapshotsBucket.Arn}/_evidence/runs/*.json
@@ -5034,6 +5071,7 @@ Resources:
                 Action: s3:PutObject
                 Resource:
                   - !Sub ${SnapshotsBucket.Arn}/*/damaged.json
+                  - !Sub ${SnapshotsBucket.Arn}/*/bundle-damaged.json
                   - !Sub ${SnapshotsBucket.Arn}/*/catalog/*.d.*
               - Effect: Allow
                 Action: cloudformation:DescribeStacks
@@ -5226,13 +5264,13 @@ Resources:
     Type: AWS::CloudWatch::Alarm
     Properties:
       AlarmDescription: >-
-        Members of an etcd cluster hold different data. To find the cluster, see the backup's warning or the log of
-        backup-compare. See also holdfast explain member-comparison.
+        Members of an etcd cluster hold different data. Run holdfast status to find the cluster. See also holdfast
+        explain member-comparison.
       Namespace: Holdfast
       MetricName: MembersDiffer
       Dimensions: [{Name: Stack, Value: !Ref AWS::StackName}]
-      Statistic: Sum
-      Period: 300
+      Statistic: Maximum
+      Period: 1800
       EvaluationPeriods: 1
       Threshold: 1
       ComparisonOperator: GreaterThanOrEqualToThreshold

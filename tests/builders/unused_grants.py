@@ -268,7 +268,20 @@ UNUSED: tuple[UnusedGrant, ...] = (
         "when a backup is due for removal",
         timing_dependent=True,
     ),
-    UnusedGrant("BackupCompareRole", "s3:PutObject", r".*\.outvoted-\*", "for a backup of a corrupt member"),
+    UnusedGrant(
+        ".*",
+        "s3:.*",
+        r".*/(foreign|outvoted|disputed|members|bundle-damaged)\.json|.*\.v\.(outvoted|disputed|members-differ)",
+        "for a corrupt member or bundle (tests/unit/engine/test_member_doubts.py, tests/simulation)",
+        timing_dependent=True,
+    ),
+    UnusedGrant("BackupCompareRole", "s3:GetObject", r".*/comparison\.json", "to date a member's corruption"),
+    UnusedGrant(
+        "CheckFreshnessRole",
+        "s3:(Get|Put)Object",
+        r".*/(held|accepted)\.json|.*\.hold",
+        "for the markers of earlier releases (tests/unit/engine/test_evidence_files.py)",
+    ),
     UnusedGrant("BackupCompareRole", "s3:PutObject", r".*\.mismatch", "for a log that contradicts a snapshot"),
     UnusedGrant("BackupRetainRole", "s3:DeleteObjectVersion", ".*/log/.*", "when a log is older than an hour"),
     UnusedGrant(

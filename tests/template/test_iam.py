@@ -617,7 +617,11 @@ def test_catalogue_entries_have_their_intended_writers_and_no_function_removes_a
     assert not [
         each for owner in GRANTED for each in resources_of(owner, "s3:DeleteObjectVersion") if each.endswith(".hold")
     ]
-    assert resources_of("ApiReachRole", "s3:PutObject") == ["${SnapshotsBucket.Arn}/*/catalog/*.hold"]
+    assert resources_of("ApiReachRole", "s3:PutObject") == [
+        "${SnapshotsBucket.Arn}/*/catalog/*.hold",
+        "${SnapshotsBucket.Arn}/*/held.json",
+    ]
+    assert owners_of("s3:DeleteObjectVersion", "prod/backup/held.json") == {"BreakGlassRole"}
     others = GRANTED.keys() - {"ApiReachRole"}
     assert not [
         each for owner in others for each in resources_of(owner, "s3:PutObject") if each.endswith(("/*", ".hold"))
@@ -1030,6 +1034,7 @@ def test_restore_writes_only_run_files_markers_and_its_emergency_backup() -> Non
         *(runs + name for name in ("approval.json", "gate.json", "steps/*.json", "overwritten/*.objects")),
         *(runs + name for name in ("emergency.json", "upload.txt")),
         "${SnapshotsBucket.Arn}/*/restores/*.entry",
+        "${SnapshotsBucket.Arn}/*/bundle-damaged.json",
         "${SecretsBucket.Arn}/*/runs/*/overwritten/*.objects",
     }
     assert {resource for found in putting.values() for resource in found} == {
@@ -1055,12 +1060,19 @@ def test_freshness_check_reads_no_snapshot_and_writes_only_its_findings() -> Non
         "${SnapshotsBucket.Arn}/*/manifest.json",
         "${SnapshotsBucket.Arn}/*/damaged.json",
         "${SnapshotsBucket.Arn}/*/round.json",
+        "${SnapshotsBucket.Arn}/*/members.json",
+        "${SnapshotsBucket.Arn}/*/accepted.json",
+        "${SnapshotsBucket.Arn}/*/catalog/*.hold",
         "${SnapshotsBucket.Arn}/*/runs/*/plan.json",
     ]
     assert resources_of(role, "s3:PutObject") == [
         "${SnapshotsBucket.Arn}/_evidence/alerts/*.json",
         *DAMAGE_MARKS,
         "${SnapshotsBucket.Arn}/*/round.json",
+        *(
+            f"${{SnapshotsBucket.Arn}}/*/{name}.json"
+            for name in ("held", "accepted", "foreign", "outvoted", "disputed")
+        ),
     ]
     keys = {
         action: each.condition["ForAllValues:StringEquals"]["dynamodb:LeadingKeys"]

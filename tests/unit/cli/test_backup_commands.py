@@ -119,11 +119,13 @@ def test_verify_states_what_it_did_not_cover() -> None:
     verify = partial(holdfast, "backup", "verify", "prod-1", backup, services=services)
     text = verify().stdout
     assert text.startswith("sound: ")
-    assert "not checked: the secrets bundle of n1, n2." in text
+    assert "not checked" not in text
     services.secrets.remove([bundle_key("prod-1", backup, "n2")])
-    text = verify().stdout
-    assert text.startswith("only the snapshot is sound: ")
-    assert "the secrets bundle of n2 is gone" in text
+    result = verify()
+    assert (result.code, result.stdout.partition(":")[0]) == (1, "only the snapshot is sound")
+    assert "the secrets bundle of n2 is damaged or gone" in result.stdout
+    services.secrets = FaultyBucket(services.secrets, [Fault("read", access_denied, times=4)])  # type: ignore[assignment]
+    assert "not checked: the secrets bundle of n1." in verify().stdout
     drill = drill_record("prod-1", backup, services.clock(), "failed")
     write_record(services.writer, drill)
     found = verify("-o", "json").value

@@ -13,6 +13,7 @@ from builders.real_etcd import real_snapshot
 from builders.single_backup import one_backup, only_backup
 from holdfast.engine.backups.comparison import compare_members
 from holdfast.engine.backups.verification import load_report
+from holdfast.engine.catalogue.catalog import list_backups
 from holdfast.engine.continuous.log import list_log
 from holdfast.engine.continuous.timeline import read_timeline
 from holdfast.engine.leases import take_lease
@@ -170,8 +171,9 @@ def test_a_damaged_base_is_not_blamed_on_the_log(cluster: LoggedCluster) -> None
     bucket = cluster.services.bucket
     key = backup_key(CLUSTER, only_backup(cluster.services), SNAPSHOT)
     bucket.put(key, bytes(len(bucket.read(key))))
-    assert proved_backup(cluster).result == "unproved"
-    assert read_timeline(bucket, CLUSTER).gaps == ()
+    assert proved_backup(cluster).result == "first"  # the verification has already marked that base
+    assert [entry.state for entry in list_backups(bucket, CLUSTER)] == ["verified", "damaged"]
+    assert [gap.reason for gap in read_timeline(bucket, CLUSTER).gaps] == ["no_base"]
 
 
 def test_a_cluster_without_a_log_gets_only_the_member_comparison() -> None:

@@ -55,6 +55,7 @@ def test_stack_has_one_document_with_totals() -> None:
         "DrillsFailed": 0,
         "DrillsInconclusive": 0,
         "DrillsOverdue": 0,
+        "MembersDiffer": 0,
     }
 
 

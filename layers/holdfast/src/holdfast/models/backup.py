@@ -33,7 +33,10 @@ DoubtCode = Literal[
     "no_cluster",
     "foreign",
     "outvoted",
+    "disputed",
 ]
+# The evidence that a member's data is corrupt: a majority had other data, or members did and no majority decided.
+Contradiction = Literal["", "outvoted", "disputed"]
 DamageFinder = Literal["verification", "drill", "download", "restore", "check"]
 # The start of a manifest's warning about a node whose upload failed. Older manifests have no other record of it.
 NO_BUNDLE = "no secrets bundle for "
@@ -76,6 +79,8 @@ class SnapshotSource(StoredModel):
     platform_version: str = ""
     # The name of an adopted snapshot, which the cluster took and Holdfast imported; "" if Holdfast took the snapshot.
     own_snapshot: str = ""
+    # What an earlier comparison had found against the member.
+    contradiction: Contradiction = Field(default="", exclude_if=lambda value: not value)
 
 
 class SecretsBundle(StoredModel):
@@ -209,12 +214,37 @@ class VerificationReport(StoredModel):
     diverged_from: str = Field(default="", exclude_if=lambda value: not value)
 
 
+class Acceptance(StoredModel):
+    """`accepted.json`: an operator has confirmed that a suspicious backup shows what was intended."""
+
+    cluster_id: ClusterId
+    backup_id: BackupId
+    accepted_by: str
+    accepted_at: Utc
+    fell_from: int = Field(default=0, exclude_if=lambda value: not value)  # the lasting keys before an accepted fall
+
+
 class Hold(StoredModel):
-    """The content of a hold marker. It is informational: the hold applies as long as the marker exists."""
+    """`held.json`. Its content is informational: the hold applies as long as the file or its marker exists."""
 
     held_by: str = ""
     held_at: Utc | None = None
     reason: str = ""
+
+
+class MemberDoubt(StoredModel):
+    """A member whose data differed from others' at `revision`. `member` is its node's name, or its endpoint."""
+
+    member: str
+    member_id: str
+    contradiction: Contradiction
+    revision: int
+
+
+class MemberDoubts(StoredModel):
+    """`members.json`: the members that differ since this backup was compared. The file is emptied once none does."""
+
+    members: tuple[MemberDoubt, ...]
 
 
 class Doubt(Model):
@@ -248,6 +278,7 @@ class BackupEntry(Model):
     identity: str = Field(default="", exclude=True)  # a digest of the UID of kube-system, if it is known
     revision: int = Field(default=0, exclude=True)  # the datastore's revision; 0 if it is unknown
     failed_drill: str = ""  # its last conclusive drill, if that drill failed; set only by `with_failed_drills`
+    follows_passed_drill: bool = Field(default=False, exclude=True)  # it failed its drill, but an earlier backup passed
     undone: bool = Field(default=False, exclude=True)  # the cluster was later restored from an earlier backup
     doubts: tuple[Doubt, ...] = Field(default=(), exclude_if=lambda value: not value)  # set only in a `Listing`
     name: str = Field(default="", exclude_if=lambda value: not value)
@@ -266,8 +297,10 @@ class BackupEntry(Model):
     lacks_cluster: bool = Field(default=False, exclude=True)  # it has no namespace kube-system
     without_quorum: bool = Field(default=False, exclude=True)  # the members had no leader then, or disagreed
     has_new_keys: bool = Field(default=False, exclude=True)  # an import whose bundles lack the cluster's own keys
-    is_foreign: bool = Field(default=False, exclude=True)  # a replaced data folder of an earlier release took it
-    outvoted_member: str = Field(default="", exclude=True)  # the id of its member, if a majority had other data
+    is_foreign: bool = Field(default=False, exclude=True)  # another data folder than the present owner took it
+    contradiction: Contradiction = Field(default="", exclude=True)  # of the member that it was taken from
+    has_member_doubts: bool = Field(default=False, exclude=True)  # its `members.json` names members that differ
+    has_damaged_bundle: bool = Field(default=False, exclude=True)
 
     @property
     def may_lag(self) -> bool:

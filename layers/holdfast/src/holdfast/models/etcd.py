@@ -38,6 +38,8 @@ class MemberStatus(Model):
     revision: int
     errors: tuple[str, ...] = ()
     db_size_quota: int = 0  # 0 if it is unknown: etcd reports it from 3.6 on, and a node's survey has it too
+    # Its database is large, and it has finished no compaction since it started. Only a scan can then compare it.
+    lacks_stored_hash: bool = Field(default=False, exclude_if=lambda value: not value)
 
     @property
     def is_leader(self) -> bool:
@@ -87,6 +89,8 @@ class EtcdFacts(Model):
     client_certificate_left: timedelta | None = None
     # By member id. Only diagnoses and plans request them.
     digests: dict[str, MemberDigest] = Field(default_factory=dict, exclude_if=lambda value: not value)
+    # The ids of the members that an earlier comparison outvoted, while a majority of others still responds.
+    outvoted: tuple[str, ...] = Field(default=(), exclude_if=lambda value: not value)
 
     @property
     def is_sqlite(self) -> bool:

@@ -4,7 +4,14 @@ from typing import Literal, Self
 
 from pydantic import Field
 
-from holdfast.models.backup import MergeOrigin, SecretsBundle, SnapshotObject, SnapshotSource, TransportKind
+from holdfast.models.backup import (
+    Contradiction,
+    MergeOrigin,
+    SecretsBundle,
+    SnapshotObject,
+    SnapshotSource,
+    TransportKind,
+)
 from holdfast.models.base import BackupId, ClusterId, Model, RunId, Utc
 from holdfast.models.imports import Upload
 from holdfast.models.node import NodePath, NodeSurvey, OwnSnapshot
@@ -49,6 +56,7 @@ class MemberChoice(Model):
     version: str
     reason: str  # one sentence
     node: str = ""  # the member's node; "" with direct access to etcd
+    contradiction: Contradiction = Field(default="", exclude_if=lambda value: not value)  # by an earlier comparison
 
 
 class Step(Model):
@@ -142,6 +150,7 @@ class BackupPlan(Model):
             reason=self.member.reason,
             platform_version=platform_version,
             own_snapshot=self.adopted.name if self.adopted else "",
+            contradiction=self.member.contradiction,
         )
 
     @property

@@ -4,6 +4,7 @@ from typing import Literal
 
 from pydantic import Field
 
+from holdfast.models.backup import Contradiction
 from holdfast.models.base import BackupId, Model, Utc
 from holdfast.models.continuous import MergedPoint, RecoveryTarget
 from holdfast.models.data_copy import DataCopy
@@ -62,6 +63,7 @@ class NodeCopy(Model):
     reported_revision: int = 0  # as the node reported it before the upload; 0 if it is unknown
     stays_apart: bool = False  # its member has not joined the others, possibly because its data differs
     history: int = 0  # numbers the histories, if the members' logs have diverged
+    contradiction: Contradiction = Field(default="", exclude_if=lambda value: not value)  # by an earlier comparison
     folder: DataCopy | None = Field(default=None, exclude_if=lambda value: value is None)  # as in `RestoreSource`
 
     @property

@@ -220,6 +220,10 @@ class BackupState(Model):
     abandoned: tuple[str, ...] = Field(default=(), exclude_if=lambda value: not value)
     # The node of etcd's leader when the run started. Its member is hashed last.
     leader: str = Field(default="", exclude_if=lambda value: not value)
+    # For the comparison: the ids of the responding members by node or endpoint, and those in etcd's member list.
+    member_ids: dict[str, str] = Field(default_factory=dict, exclude_if=lambda value: not value)
+    listed_members: tuple[str, ...] = Field(default=(), exclude_if=lambda value: not value)
+    has_member_doubts: bool = Field(default=False, exclude_if=lambda value: not value)
     member: MemberChoice | None = Field(default=None, exclude_if=lambda value: value is None)
     not_streamed: str = Field(default="", exclude_if=lambda value: not value)  # as in Manifest
 

@@ -65,11 +65,18 @@ count_keys() {
 	fi
 }
 
+count_compactions() { # a member has a stored hash only if it has finished a compaction since it started
+	finished=$(metrics_if_large "$answer" "${http_url:-$endpoint}" "$ca" "$cert" "$key_file" |
+		awk '$1 == "etcd_debugging_mvcc_db_compaction_total_duration_milliseconds_count" { print $2 }')
+	[ -z "$finished" ] || text_section compactions "$finished"
+}
+
 ask_the_rest() { # the queries run at once, so that their timeouts do not add up
 	# Without a leader, these two can only time out, unless an old release answers from its own state.
 	case $answer in *'etcdserver: no leader'*) query_timeout_s=2 ;; esac
 	ask members member list -w json >asked.members &
 	ask alarms alarm list -w json >asked.alarms &
+	count_compactions >asked.compactions &
 	if [ -n "${contents:-}" ]; then
 		prefix=/registry query_timeout_s=5
 		[ "$how" != openshift ] || prefix=/kubernetes.io

@@ -133,8 +133,13 @@ def read_facts(node_name: str, result: CommandResult, layout: EtcdLayout) -> Nod
         )
         for name in _QUERIES
     }
-    extras = {"contents": _contents(node_name, output), "wal_reach_s": wal_reach_s(output.get("wal", ""))}
-    return read_query_results(node_name, results, layout).model_copy(update=extras)
+    report = read_query_results(node_name, results, layout)
+    extras = {
+        "status": report.status.model_copy(update={"lacks_stored_hash": output.get("compactions", "").strip() == "0"}),
+        "contents": _contents(node_name, output),
+        "wal_reach_s": wal_reach_s(output.get("wal", "")),
+    }
+    return report.model_copy(update=extras)
 
 
 def _contents(node_name: str, output: Mapping[str, str]) -> MemberContents | None:

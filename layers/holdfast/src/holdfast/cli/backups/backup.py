@@ -177,7 +177,8 @@ def verify(
 ) -> None:
     """Download a backup and fully verify it on this machine.
 
-    Here, "latest" is the newest verified backup, even if it is suspicious. Exit code 1 if it is damaged.
+    Here, "latest" is the newest verified backup, even if it is suspicious. Exit code 1 if its snapshot or a secrets
+    bundle is damaged.
     """
     import tempfile
     from contextlib import nullcontext
@@ -186,6 +187,7 @@ def verify(
     from holdfast.cli.backups.backup_details import SIGNATURE_LABELS
     from holdfast.cli.backups.live import byte_bar
     from holdfast.engine.backups.verification import verify_and_record, verify_backup
+    from holdfast.engine.catalogue.bundle_checks import check_bundles, read_bundles
     from holdfast.engine.catalogue.catalog import load_manifest
     from holdfast.engine.catalogue.damage import reporting_damage
     from holdfast.engine.catalogue.details import unchecked_parts
@@ -213,7 +215,10 @@ def verify(
                 clock=services.clock,
                 progress=progress,
             )
-    rest = unchecked_parts(services, manifest)
+    bundles = (
+        check_bundles(services, manifest, "verification") if record else read_bundles(services.secrets_reader, manifest)
+    )
+    rest = unchecked_parts(services, manifest, bundles)
     print_result(
         {"verification": report, **asdict(rest)},
         lambda: [
@@ -223,6 +228,8 @@ def verify(
         ],
         as_json=session.as_json,
     )
+    if bundles.damaged:
+        raise typer.Exit(1)
 
 
 def _caveats(manifest: "Manifest", rest: "UncheckedParts") -> "Iterator[str]":
@@ -231,7 +238,7 @@ def _caveats(manifest: "Manifest", rest: "UncheckedParts") -> "Iterator[str]":
         nodes, command = ", ".join(rest.unchecked_bundles), f"holdfast drill run {cluster} {manifest.backup_id} --wait"
         yield f"not checked: the secrets bundle of {nodes}. A drill checks bundles: {command}"
     for node in rest.lost_bundles:
-        yield f"warning: the secrets bundle of {node} is gone, so its certificates and keys cannot be restored"
+        yield f"warning: the secrets bundle of {node} is damaged or gone, so a restore needs another backup's files"
     if rest.failed_drill:
         yield f"warning: this backup failed its last drill: holdfast drill show {cluster} {rest.failed_drill}"
 

@@ -161,7 +161,7 @@ def index_backups(
     from holdfast.engine.catalogue.catalog import list_backups
     from holdfast.engine.catalogue.catalog_index import rebuild_catalog
     from holdfast.engine.catalogue.damage import report_indexed_damage
-    from holdfast.engine.catalogue.suspicion import record_acceptances
+    from holdfast.engine.catalogue.evidence import carry_over_markers
     from holdfast.engine.objects import indexing
     from holdfast.engine.restore.records.markers import rebuild_restore_markers
 
@@ -172,10 +172,14 @@ def index_backups(
     # Restores go first, or the backups that they undid would be listed as a loss of data.
     restores = rebuild_restore_markers(session.services, cluster)
     changes = rebuild_catalog(session.services, cluster)
-    report_indexed_damage(session.services, list_backups(session.services.reader, cluster, merged=True))
+    entries = list_backups(session.services.reader, cluster, merged=True)
+    report_indexed_damage(session.services, entries)
     repairs = [
         *(f"the restore {run}: written to the catalogue" for run in restores),
-        *(f"{backup}: acceptance stored with the backup" for backup in record_acceptances(session.services, cluster)),
+        *(
+            f"{backup}: its markers are now stored with the backup"
+            for backup in carry_over_markers(session.services, entries)
+        ),
     ]
     if not (changes.written or changes.removed or changes.unreadable):
         session.services.clusters.get(cluster)  # raises `cluster_unknown`

@@ -29,6 +29,7 @@ _DOUBTS_WITHOUT_ROW = (
     "inexact",
     "uncommitted",
     "outvoted",
+    "disputed",
     "no_cluster",
     "future_dated",
     "unknown",

@@ -63,13 +63,15 @@ def recovery_host(observed: ObservedCluster, backup: ChosenBackup) -> NodeSurvey
 def quorum_host(observed: ObservedCluster) -> NodeSurvey | None:
     """Return the host with the highest raft index among those that have member data and quorum-restore.sh.
 
-    If a member is running, the index that it reports is more recent than the one in its revision.json.
+    If a member is running, the index that it reports is more recent than the one in its revision.json. An outvoted
+    member is no candidate.
     """
     raft_indexes = {observed.nodes[status.member_id]: status.raft_index for status in _statuses(observed)}
     candidates = [
         survey
         for survey in hosts(observed)
         if survey.etcd and "member" in host_of(survey).data_entries and QUORUM_RESTORE in host_of(survey).scripts
+        if observed.doubt_about(survey.node) != "outvoted"
     ]
     return max(
         candidates, key=lambda survey: max(raft_indexes.get(survey.node, 0), host_of(survey).raft_index), default=None

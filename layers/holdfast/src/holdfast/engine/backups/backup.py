@@ -4,6 +4,7 @@ Every phase is idempotent, so retries, redrives and duplicate events are safe.
 """
 
 import hashlib
+from collections.abc import Sequence
 from contextlib import closing, suppress
 from dataclasses import replace
 from datetime import datetime
@@ -18,11 +19,13 @@ from holdfast.engine.backups.server_token import bundle_token
 from holdfast.engine.backups.stored_head import read_stored_head
 from holdfast.engine.backups.streamed_snapshot import try_streaming
 from holdfast.engine.backups.transfer import transfer_snapshot
-from holdfast.engine.catalogue.catalog import find_backup, list_backups, read_or_none
+from holdfast.engine.catalogue.catalog import find_backup, read_or_none
 from holdfast.engine.catalogue.catalog_index import mark_sealed
+from holdfast.engine.catalogue.evidence import read_member_doubts
 from holdfast.engine.catalogue.last_plan import last_plan, with_known_machines
 from holdfast.engine.catalogue.recovery_files import keep_recovery_files, mark_own
 from holdfast.engine.catalogue.signing import put_signature
+from holdfast.engine.catalogue.standing import all_entries
 from holdfast.engine.choices import log_choice
 from holdfast.engine.leases import lease_cluster
 from holdfast.engine.nodes.machines import FOR_BACKUP
@@ -33,7 +36,7 @@ from holdfast.engine.progress import ProgressReporter, enter_phase
 from holdfast.engine.run_spec import keep_spec, spec_of_run
 from holdfast.engine.services import Services
 from holdfast.errors import HoldfastError, PermanentError, RefusedError
-from holdfast.models.backup import Manifest, SnapshotObject, SnapshotSource
+from holdfast.models.backup import BackupEntry, Manifest, SnapshotObject, SnapshotSource
 from holdfast.models.cluster import ClusterSpec, NodeTransport
 from holdfast.models.database import DatabaseHead
 from holdfast.models.plan import BackupPlan
@@ -42,6 +45,7 @@ from holdfast.planning.backups.backup_plan import LEASE_DURATION, apply_force, p
 from holdfast.planning.backups.own_snapshots import require_same_cluster
 from holdfast.planning.backups.preflight import cluster_warnings
 from holdfast.planning.backups.version_watch import reported_release
+from holdfast.planning.lifecycle.standing import with_open_member_doubts
 from holdfast.planning.naming import (
     MANIFEST,
     RUN_PLAN,
@@ -137,10 +141,11 @@ def plan_and_save(
     services: Services, spec: ClusterSpec, run: BackupRun, observed: ClusterObservation, *, force: bool = False
 ) -> BackupState:
     """Plan the backup, store the plan, and return the state for the next phases."""
-    if len(observed.etcd.statuses) > 1:
+    entries: Sequence[BackupEntry] = ()
+    if observed.etcd.statuses and not observed.etcd.is_sqlite:
         with suppress(HoldfastError):  # the comparison finds a corrupt member again
-            entries = list_backups(services.reader, spec.id)
-            observed = replace(observed, outvoted=frozenset(filter(None, (each.outvoted_member for each in entries))))
+            entries = all_entries(services.reader, spec.id)
+            observed = replace(observed, doubts=read_member_doubts(services.reader, entries))
     member = observed.choose()
     log_choice(f"{spec.id}: member for the snapshot", [member.reason])
     plan = plan_backup(
@@ -161,7 +166,15 @@ def plan_and_save(
     abandoned = tuple(report.node for report in reports if report.abandoned)
     leaders = (report.node for report in reports if report.status.is_leader and not report.abandoned)
     leader = next(leaders, "") if len(reports) > 1 else ""
-    return save_plan(services, spec, run, plan).model_copy(update={"abandoned": abandoned, "leader": leader})
+    for_comparison: dict[str, object] = {"abandoned": abandoned, "leader": leader}
+    has_doubts, etcd = bool(with_open_member_doubts(entries)), observed.etcd
+    if has_doubts or len(etcd.statuses) > 1:
+        for_comparison |= {
+            "member_ids": {observed.nodes.get(each.member_id, each.endpoint): each.member_id for each in etcd.statuses},
+            "listed_members": tuple(each.member_id for each in etcd.members),
+            "has_member_doubts": has_doubts,
+        }
+    return save_plan(services, spec, run, plan).model_copy(update=for_comparison)
 
 
 def save_plan(services: Services, spec: ClusterSpec, run: BackupRun, plan: BackupPlan) -> BackupState:

@@ -14,8 +14,8 @@ from dataclasses import replace
 
 from holdfast.distributions import distribution_of
 from holdfast.engine.backups.backup import load_plan
+from holdfast.engine.backups.member_doubts import COMPARISON, record_member_doubts
 from holdfast.engine.backups.verification import load_report
-from holdfast.engine.catalogue.catalog import load_manifest
 from holdfast.engine.choices import log_choice
 from holdfast.engine.nodes.member_hashes import NodeQueries, query_endpoints, query_members
 from holdfast.engine.nodes.observe import etcd_of, node_transport
@@ -28,19 +28,17 @@ from holdfast.models.command import Command
 from holdfast.models.comparison import CompareState, Comparison, HashProgress, MemberHash
 from holdfast.models.etcd import HashKV
 from holdfast.models.node import NodeStep
-from holdfast.models.run import BackupRun, Pending
+from holdfast.models.run import Pending
 from holdfast.planning.backups.comparison import (
     HASH_TIMEOUT_S,
     conclude_comparison,
     difference_warnings,
     hash_arguments,
     hash_command,
-    is_outvoted,
     read_etcdctl_hash,
     read_script_hash,
 )
 from holdfast.planning.backups.hash_queries import ComparedCluster
-from holdfast.planning.lifecycle.catalog_key import outvoted_key
 from holdfast.planning.naming import run_key
 from holdfast.planning.waiting import next_wait
 
@@ -55,12 +53,14 @@ def compare_members(services: Services, state: CompareState, spec: ClusterSpec |
     database = load_report(services.reader, run.cluster_id, run.backup_id).database
     snapshot, driver = database.hash_kv, distribution_of(spec.driver).for_cluster(spec)
     if snapshot is None or not spec.compare_members or driver.backs_up_externally:
+        record_member_doubts(services, state, None)
         return state.model_copy(update={"pending": None})
     surveys = {survey.node: survey for survey in plan.surveys if survey.node not in state.abandoned}
     layouts = {node: survey.etcd for node, survey in surveys.items() if survey.etcd}
     cluster = ComparedCluster(
         members=tuple(layouts),
         leader=state.leader,
+        source=plan.member.node or plan.member.endpoint,
         size=plan.expected_bytes,
         version=plan.member.version,
         revision=snapshot.revision,
@@ -123,17 +123,10 @@ def _record(services: Services, state: CompareState, comparison: Comparison) -> 
     run = state.run
     log_choice("member comparison", [comparison.result])
     warnings = (*difference_warnings(run.cluster_id, comparison), *state.warnings)
-    key = run_key(run.cluster_id, run.run_id, "comparison.json")
+    key = run_key(run.cluster_id, run.run_id, COMPARISON)
     try:
-        if comparison.result == "different":
-            _mark_if_outvoted(services, run, comparison)
+        record_member_doubts(services, state, comparison)
         services.writer.put(key, comparison.model_dump_json(indent=2).encode())
     except HoldfastError as error:  # a difference must still be reported
         warnings = (*warnings, f"{key} was not stored: {error}")
     return state.model_copy(update={"comparison": comparison, "warnings": warnings, "hashing": None, "pending": None})
-
-
-def _mark_if_outvoted(services: Services, run: BackupRun, comparison: Comparison) -> None:
-    source = load_manifest(services.reader, run.cluster_id, run.backup_id)[0].source
-    if is_outvoted(comparison, source.node or source.endpoint):
-        services.writer.put(outvoted_key(run.cluster_id, run.backup_id, source.member_id), b"")

@@ -3,14 +3,18 @@
 import logging
 from collections.abc import Iterator, Sequence
 from contextlib import contextmanager
+from dataclasses import replace
 from functools import lru_cache, partial
 
 from holdfast.engine.backups.stored_head import open_stored
 from holdfast.engine.catalogue.catalog import list_backups, load_manifest
+from holdfast.engine.catalogue.damage import reporting_damage
+from holdfast.engine.services import Services
 from holdfast.errors import PermanentError
 from holdfast.etcd.format.lineage import Lineage, RecordedState, compare_lineage, records_up_to
 from holdfast.etcd.format.source import PageSource
-from holdfast.models.backup import BackupEntry, Manifest, SnapshotObject
+from holdfast.etcd.format.writer import Record
+from holdfast.models.backup import BackupEntry, DamageFinder, Manifest, SnapshotObject
 from holdfast.models.salvage import SalvageReport
 from holdfast.planning.lifecycle.catalog_key import identity_digest
 from holdfast.planning.lifecycle.rewinds import predecessors_of
@@ -27,16 +31,23 @@ _LOG = logging.getLogger(__name__)
 class StoredStates:
     """Reads stored databases in place. Its methods return None for SQLite files and listings, which have no records."""
 
-    def __init__(self, reader: ObjectReader, cluster_id: str) -> None:
-        self._reader, self._cluster_id = reader, cluster_id
-        self._open = lru_cache(maxsize=3)(partial(_open_snapshot, reader))
+    def __init__(self, services: Services, cluster_id: str, found_by: DamageFinder) -> None:
+        self._services, self._cluster_id, self._found_by = services, cluster_id, found_by
+        self._open = lru_cache(maxsize=3)(partial(_open_snapshot, services.reader))
 
     def of_backup(self, backup: str, *, only_committed: bool = False) -> RecordedState | None:
-        manifest = load_manifest(self._reader, self._cluster_id, backup)[0]
-        if manifest.listing:
-            return None
+        """If reading the state's records finds the snapshot damaged, the backup is marked."""
+        manifest = load_manifest(self._services.reader, self._cluster_id, backup)[0]
         salvage = manifest.salvage if only_committed else None
-        return self.of_snapshot(manifest.snapshot, manifest.database.revision, salvage)
+        state = None if manifest.listing else self.of_snapshot(manifest.snapshot, manifest.database.revision, salvage)
+        if state is None:
+            return None
+
+        def records(up_to: int) -> Iterator[Record]:
+            with reporting_damage(self._services, self._cluster_id, backup, self._found_by):
+                yield from state.records(up_to)
+
+        return replace(state, records=records)
 
     def of_snapshot(
         self, snapshot: SnapshotObject, revision: int, salvage: SalvageReport | None
@@ -58,17 +69,17 @@ def _open_snapshot(reader: ObjectReader, snapshot: SnapshotObject) -> PageSource
     return open_stored(reader, snapshot, cached_frames=frames)
 
 
-def find_fork(reader: ObjectReader, manifest: Manifest, database: PageSource, cluster_uid: str) -> str:
+def find_fork(services: Services, manifest: Manifest, database: PageSource, cluster_uid: str) -> str:
     """Return the previous backup if it has writes that this one lacks, or "". Raises TransientError."""
     if manifest.emergency or manifest.imported or manifest.merge or manifest.listing or manifest.snapshot.sqlite:
         return ""
-    cluster_id, own = manifest.cluster_id, RecordedState.of(database)
+    reader, cluster_id, own = services.reader, manifest.cluster_id, RecordedState.of(database)
     entries: Sequence[BackupEntry] = ()
     with _skipping("the earlier backups"):
         entries = list_backups(reader, cluster_id)
     for previous in predecessors_of(manifest.backup_id, identity_digest(cluster_uid), entries)[:_MAX_TRIED]:
         with _skipping(previous.backup_id):
-            state = StoredStates(reader, cluster_id).of_backup(previous.backup_id)
+            state = StoredStates(services, cluster_id, "download").of_backup(previous.backup_id)
             lineage = compare_lineage(state, own) if state else None
             is_suspect = lineage is Lineage.UNKNOWN and was_restored_manually(reader, previous, own.revision)
             return previous.backup_id if is_suspect or lineage is Lineage.DIVERGED else ""

@@ -11,6 +11,7 @@ from holdfast.engine.backups.content_warnings import content_warnings
 from holdfast.engine.backups.forks import find_fork
 from holdfast.engine.backups.readback import open_database
 from holdfast.engine.backups.server_token import unverifiable_error
+from holdfast.engine.catalogue.bundle_checks import check_bundles
 from holdfast.engine.catalogue.catalog import list_backups, load_manifest, read_report
 from holdfast.engine.catalogue.catalog_index import mark_verified
 from holdfast.engine.catalogue.damage import doubtful_backups, record_damage, withdraw_damage, withdrawable_damage
@@ -57,6 +58,8 @@ def verify(services: Services, run: BackupRun, work_dir: Path) -> VerificationRe
         if error.code not in _NEVER_VERIFIED:
             raise
         report = None
+    if services.folder:  # on AWS, only the drill function may read secrets bundles
+        check_bundles(services, load_manifest(services.reader, run.cluster_id, run.backup_id)[0], "verification")
     if not (run.urgent or is_merged(run.backup_id)):
         with suppress(HoldfastError):  # the next run retries
             _verify_others(services, run, work_dir, reverify_until)
@@ -117,7 +120,7 @@ def verify_and_record(
         except DamagedError as error:
             record_damage(services, cluster_id, backup, error)
             raise
-        previous = find_fork(services.reader, manifest, source, report.database.cluster_uid)
+        previous = find_fork(services, manifest, source, report.database.cluster_uid)
         warnings = (*report.cluster_warnings, *content_warnings(manifest, report.database))
         report = report.model_copy(update={"diverged_from": previous, "cluster_warnings": warnings})
         report = _record(services, manifest, report)

@@ -21,12 +21,12 @@ from holdfast.planning.lifecycle.catalog_key import (
     catalog_prefix,
     is_damaged_key,
     parse_catalog_keys,
+    with_evidence,
     with_plausible_time,
 )
 from holdfast.planning.lifecycle.standing import is_verified
 from holdfast.planning.lifecycle.wrong_dates import with_upload_times
 from holdfast.planning.naming import (
-    ACCEPTED,
     DAMAGED,
     FILES,
     GZIPPED_SNAPSHOT,
@@ -64,9 +64,23 @@ def read_catalog(reader: ObjectReader, cluster_id: str) -> Catalog:
     prefix = catalog_prefix(cluster_id)
     objects = list(reader.list(prefix))
     catalog = _parse_keys(reader, cluster_id, objects)
+    catalog = replace(catalog, entries=tuple(_without_withdrawn(reader, entry) for entry in catalog.entries))
     newest_first = sorted(objects, key=lambda info: info.modified, reverse=True)
     catalogued_at = {info.key.removeprefix(prefix).partition(".")[0]: info.modified for info in newest_first}
     return replace(catalog, entries=with_upload_times(catalog.entries, catalogued_at, CLOCK_SKEW))
+
+
+def _without_withdrawn(reader: ObjectReader, entry: BackupEntry) -> BackupEntry:
+    """Check the markers of reports that can be withdrawn. The roles that withdraw one may not delete its marker."""
+    if not (entry.has_member_doubts or entry.has_damaged_bundle):
+        return entry
+    return with_evidence(entry, file_sizes(reader, entry.cluster_id, entry.backup_id))
+
+
+def file_sizes(reader: ObjectReader, cluster_id: str, backup: str) -> dict[str, int]:
+    """Return the sizes of a backup's files by name, using one LIST call."""
+    prefix = backup_prefix(cluster_id, backup)
+    return {info.key.removeprefix(prefix): info.size for info in reader.list(prefix)}
 
 
 def _parse_keys(reader: ObjectReader, cluster_id: str, objects: Iterable[ObjectInfo]) -> Catalog:
@@ -130,8 +144,7 @@ def newest_verified(reader: ObjectReader, cluster_id: str) -> str | None:
     """
     newest = sorted(stored_backup_ids(reader, cluster_id), reverse=True)
     for backup in newest[:MAX_SPOT_CHECKS]:
-        prefix = backup_prefix(cluster_id, backup)
-        if is_verified(_state({info.key.removeprefix(prefix): info.size for info in reader.list(prefix)})):
+        if is_verified(_state(file_sizes(reader, cluster_id, backup))):
             return backup
     if len(newest) <= MAX_SPOT_CHECKS:
         return None
@@ -140,10 +153,9 @@ def newest_verified(reader: ObjectReader, cluster_id: str) -> str | None:
 
 
 def inspect_backup(reader: ObjectReader, entry: BackupEntry) -> BackupEntry:
-    """Return the entry with its actual state and size, using one LIST call."""
-    prefix = backup_prefix(entry.cluster_id, entry.backup_id)
-    sizes = {info.key.removeprefix(prefix): info.size for info in reader.list(prefix)}
-    return current_entry(entry, _state(sizes), _size(sizes))
+    """Return the entry with its actual state, size and evidence, using one LIST call."""
+    sizes = file_sizes(reader, entry.cluster_id, entry.backup_id)
+    return current_entry(with_evidence(entry, sizes), _state(sizes), _size(sizes))
 
 
 def current_entry(entry: BackupEntry, state: State, size: int) -> BackupEntry:
@@ -173,11 +185,11 @@ def _entry(
     cluster_id: str, backup: str, sizes: dict[str, int], catalog: Catalog, indexed: BackupEntry | None
 ) -> BackupEntry:
     size, state = _size(sizes), _state(sizes)
-    held, accepted = backup in catalog.held, backup in catalog.accepted or ACCEPTED in sizes
+    held, accepted = backup in catalog.held, backup in catalog.accepted
     if indexed:
-        return indexed.model_copy(update={"size": size, "state": state, "held": held, "accepted": accepted})
+        return with_evidence(indexed.model_copy(update={"size": size, "state": state}), sizes)
     taken_at, kind = parse_backup_id(backup)
-    return BackupEntry(
+    entry = BackupEntry(
         cluster_id=cluster_id,
         backup_id=backup,
         kind=kind,
@@ -187,6 +199,7 @@ def _entry(
         held=held,
         accepted=accepted,
     )
+    return with_evidence(entry, sizes)
 
 
 def _size(sizes: dict[str, int]) -> int:

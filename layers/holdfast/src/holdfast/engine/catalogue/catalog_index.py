@@ -12,13 +12,13 @@ from holdfast.engine.catalogue.catalog import (
     read_or_none,
     scan_objects,
 )
+from holdfast.engine.catalogue.evidence import index_evidence
 from holdfast.engine.services import Services
 from holdfast.errors import DamagedError, PermanentError
 from holdfast.models.backup import BackupEntry, Manifest, VerificationReport
 from holdfast.planning.backups.cluster_findings import NO_CLUSTER
 from holdfast.planning.backups.suspicion import count_lasting_keys, resources_digest
 from holdfast.planning.lifecycle.catalog_key import (
-    accept_key,
     backup_keys_prefix,
     catalog_key,
     catalog_prefix,
@@ -26,7 +26,7 @@ from holdfast.planning.lifecycle.catalog_key import (
     gaps_digest,
     hold_key,
     identity_digest,
-    outvoted_key,
+    is_evidence_key,
     own_key,
     parse_catalog_keys,
 )
@@ -39,6 +39,20 @@ _EMPTY = b""
 _CONTENT_TYPE = "text/plain"
 # Errors from `load_manifest` that prevent a backup from being indexed.
 _NOT_INDEXABLE = ("backup_of_other_cluster", "backup_unknown", "manifest_newer")
+# The fields of an entry that neither the manifest nor the verification report has.
+_LATER_FACTS = (
+    "held",
+    "accepted",
+    "fell_from",
+    "undone",
+    "next_restore",
+    "restored",
+    "failed_drill",
+    "follows_passed_drill",
+    "is_foreign",
+    "has_member_doubts",
+    "has_damaged_bundle",
+)
 
 
 def mark_sealed(writer: ObjectWriter, manifest: Manifest) -> None:
@@ -91,7 +105,7 @@ def rebuild_catalog(services: Services, cluster_id: str) -> RebuildResult:
         for entry in scan_objects(services.reader, cluster_id, merged=True)
         if entry.state != "unsealed" or entry.backup_id in indexed_states
     ]
-    _index_acceptances(services.writer, stored, keys)
+    index_evidence(services, stored, set(keys))  # first, or an accepted backup would be listed as a loss of data
     written, unreadable = [], []
     for entry in stored:
         if indexed_states.get(entry.backup_id) == entry.state:
@@ -116,13 +130,6 @@ def rebuild_catalog(services: Services, cluster_id: str) -> RebuildResult:
     return RebuildResult(tuple(written), tuple(removed), tuple(unreadable))
 
 
-def _index_acceptances(writer: ObjectWriter, stored: Iterable[BackupEntry], keys: Iterable[str]) -> None:
-    """Write the markers that are missing. They go first, or an accepted backup would be listed as a loss of data."""
-    markers = {accept_key(entry.cluster_id, entry.backup_id) for entry in stored if entry.accepted}
-    for key in sorted(markers.difference(keys)):
-        writer.put(key, _EMPTY, content_type=_CONTENT_TYPE)
-
-
 def _damaged_if_unsealed(entry: BackupEntry) -> BackupEntry:
     """Mark a catalogued backup as damaged if its manifest is missing.
 
@@ -137,14 +144,9 @@ def _stale_keys(keys: Iterable[str], actual: BackupEntry) -> Iterator[str]:
     `keys` was listed before the rebuild began, so a key that a concurrent verification has written since is kept.
     """
     cluster_id, backup = actual.cluster_id, actual.backup_id
-    kept = {
-        hold_key(cluster_id, backup),
-        accept_key(cluster_id, backup),
-        own_key(cluster_id, backup),
-        *entry_keys(actual),
-    }
+    kept = {own_key(cluster_id, backup), *entry_keys(actual)}
     own = (key for key in keys if key.startswith(backup_keys_prefix(cluster_id, backup)))
-    return (key for key in own if key not in kept and not key.startswith(outvoted_key(cluster_id, backup, "")))
+    return (key for key in own if key not in kept and not is_evidence_key(key))
 
 
 def described_entry(reader: ObjectReader, entry: BackupEntry) -> BackupEntry | None:
@@ -157,8 +159,8 @@ def described_entry(reader: ObjectReader, entry: BackupEntry) -> BackupEntry | N
         return None
     if actual.state == "sealed":
         return None
-    markers = ("held", "accepted", "fell_from", "undone", "next_restore", "restored", "failed_drill", "outvoted_member")
-    return actual.model_copy(update={name: getattr(entry, name) for name in markers})
+    later = {name: getattr(entry, name) for name in _LATER_FACTS}
+    return actual.model_copy(update=later | {"contradiction": entry.contradiction or actual.contradiction})
 
 
 def _entry_from_files(reader: ObjectReader, entry: BackupEntry) -> BackupEntry:
@@ -191,6 +193,7 @@ def _sealed_entry(manifest: Manifest) -> BackupEntry:
         possibly_dirty=manifest.possibly_dirty,
         name=manifest.name,
         emergency=manifest.emergency,
+        contradiction=manifest.source.contradiction,
         imported_at=manifest.snapshot.started_at.replace(microsecond=0) if manifest.imported else None,
         incomplete=bool(unlisted),
         gaps_digest=gaps_digest(unlisted) if unlisted else "",

@@ -20,10 +20,11 @@ from pydantic import ValidationError
 
 from holdfast.engine.catalogue.catalog import list_backups, read_or_none
 from holdfast.engine.catalogue.catalog_index import mark_damaged
+from holdfast.engine.catalogue.evidence import record_evidence
 from holdfast.engine.services import Services
 from holdfast.errors import DamagedError, HoldfastError, PermanentError
 from holdfast.models.backup import BackupEntry, DamageFinder, DamageReport
-from holdfast.planning.naming import DAMAGED, MANIFEST, VERIFIED, backup_key
+from holdfast.planning.naming import BUNDLE_DAMAGED, DAMAGED, MANIFEST, VERIFIED, backup_key
 from holdfast.storage.base import ObjectReader
 
 OBJECT_GONE = "backup_object_gone"
@@ -50,6 +51,14 @@ def report_damage(services: Services, cluster_id: str, backup: str, error: Damag
         mark_damaged(services, cluster_id, backup)
     else:
         _write(services, damage_report(services, cluster_id, backup, error, by))
+
+
+def report_bundle_damage(
+    services: Services, cluster_id: str, backup: str, error: PermanentError, by: DamageFinder
+) -> None:
+    """Record that one of a backup's secrets bundles is damaged or gone. Its snapshot stays usable."""
+    report = damage_report(services, cluster_id, backup, error, by)
+    record_evidence(services.writer, cluster_id, backup, BUNDLE_DAMAGED, report)
 
 
 def report_indexed_damage(services: Services, written: Iterable[BackupEntry]) -> None:
@@ -87,7 +96,7 @@ def reporting_damage(services: Services, cluster_id: str, backup: str, by: Damag
 
 
 def damage_report(
-    services: Services, cluster_id: str, backup: str, error: DamagedError, by: DamageFinder
+    services: Services, cluster_id: str, backup: str, error: PermanentError, by: DamageFinder
 ) -> DamageReport:
     return DamageReport(
         cluster_id=cluster_id,

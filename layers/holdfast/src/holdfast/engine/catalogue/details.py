@@ -3,6 +3,7 @@
 from contextlib import suppress
 from dataclasses import dataclass
 
+from holdfast.engine.catalogue.bundle_checks import BundleCheck
 from holdfast.engine.catalogue.catalog import read_report
 from holdfast.engine.catalogue.copies import copy_state
 from holdfast.engine.catalogue.damage import OBJECT_GONE, damage_report, load_damage
@@ -43,7 +44,7 @@ class BackupDetails:
 
 @dataclass(frozen=True)
 class UncheckedParts:
-    """What a verification does not cover. Bundles are named by their node."""
+    """What a verification could not confirm. Bundles are named by their node."""
 
     unchecked_bundles: tuple[str, ...]
     lost_bundles: tuple[str, ...]
@@ -67,15 +68,16 @@ def load_details(services: Services, cluster: str, backup: str) -> BackupDetails
     )
 
 
-def unchecked_parts(services: Services, manifest: Manifest) -> UncheckedParts:
-    """Return what is known about a backup beyond its snapshot, without reading a secrets bundle."""
+def unchecked_parts(services: Services, manifest: Manifest, check: BundleCheck) -> UncheckedParts:
+    """Return what is known about a backup beyond its snapshot. `check` is the result of reading its bundles."""
     cluster, backup = manifest.cluster_id, manifest.backup_id
     lost: tuple[str, ...] = ()
-    if manifest.bundles:
+    if check.unread:
         with suppress(HoldfastError):  # the bundles are reported as not checked in any case
             keys = {each.key for each in services.secrets_reader.list(backup_prefix(cluster, bundle_owner(manifest)))}
             lost = tuple(each.node for each in manifest.bundles if each.key not in keys)
-    unchecked = tuple(each.node for each in manifest.bundles if each.node not in lost)
+    lost = tuple(dict.fromkeys((*check.damaged, *lost)))
+    unchecked = tuple(node for node in check.unread if node not in lost)
     return UncheckedParts(unchecked, lost, _failed_drill(services.reader, cluster, backup))
 
 

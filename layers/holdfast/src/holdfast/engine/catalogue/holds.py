@@ -1,7 +1,7 @@
-"""Holds: a marker object protects a backup from retention. With Object Lock, legal holds also block any other deletion.
+"""Holds: `held.json` protects a backup from retention. With Object Lock, legal holds also block any other deletion.
 
-The marker is written first and removed last, so an interrupted command is safe to repeat. To protect objects that were
-added later, such as the runbook, hold the backup again.
+That file and its marker are written first and removed last, so an interrupted command is safe to repeat. To protect
+objects that were added later, such as the runbook, hold the backup again.
 """
 
 from collections.abc import Callable
@@ -10,11 +10,21 @@ from functools import partial
 from typing import Literal
 
 from holdfast.engine.catalogue.catalog import find_backup, read_or_none
+from holdfast.engine.catalogue.evidence import record_evidence
 from holdfast.engine.services import Services
 from holdfast.errors import PermanentError
 from holdfast.models.backup import Hold
 from holdfast.planning.lifecycle.catalog_key import hold_key
-from holdfast.planning.naming import FILES, INDEX_FILES, MANIFEST, backup_of_bundle_key, backup_prefix, parse_backup_id
+from holdfast.planning.naming import (
+    FILES,
+    HELD,
+    INDEX_FILES,
+    MANIFEST,
+    backup_key,
+    backup_of_bundle_key,
+    backup_prefix,
+    parse_backup_id,
+)
 from holdfast.storage.base import LockState, ObjectLocks
 
 Bucket = Literal["snapshots", "secrets"]
@@ -50,9 +60,8 @@ def hold(services: Services, cluster_id: str, backup: str, *, reason: str = "", 
     parse_backup_id(backup)
     _require_backup(services, cluster_id, backup)
     existing = hold_of(services, cluster_id, backup)
-    if existing is None:
-        marker = Hold(held_by=held_by or services.identity.caller(), held_at=services.clock(), reason=reason)
-        services.writer.put(hold_key(cluster_id, backup), marker.model_dump_json(indent=2).encode())
+    details = existing or Hold(held_by=held_by or services.identity.caller(), held_at=services.clock(), reason=reason)
+    record_evidence(services.writer, cluster_id, backup, HELD, details)
     result = _apply_to_objects(services, cluster_id, backup, lambda locks, key: locks.hold(key))
     _require_backup(services, cluster_id, backup)
     return replace(result, existing_hold=existing)
@@ -61,25 +70,32 @@ def hold(services: Services, cluster_id: str, backup: str, *, reason: str = "", 
 def unhold(services: Services, cluster_id: str, backup: str) -> HoldResult:
     """Release a hold, idempotently.
 
-    The stack's Lambda functions cannot do this, because they have no permission to delete the marker.
+    The stack's Lambda functions cannot do this, because they have no permission to delete `held.json`.
     """
     parse_backup_id(backup)
     result = _apply_to_objects(services, cluster_id, backup, lambda locks, key: locks.release(key), reverse=True)
-    was_marked = services.remover.remove([hold_key(cluster_id, backup)])
+    # One at a time: an interruption must not leave a hold that no listing shows.
+    was_marked = sum(services.remover.remove([key]) for key in hold_keys(cluster_id, backup))
     if not (was_marked or result.objects or result.without_lock):
         raise _unknown_backup_error(cluster_id, backup)
     return result
 
 
 def hold_of(services: Services, cluster_id: str, backup: str) -> Hold | None:
-    """Return a backup's hold. An unreadable marker counts as an anonymous hold."""
-    body = read_or_none(services.reader, hold_key(cluster_id, backup))
+    """Return a backup's hold. An unreadable record counts as an anonymous hold."""
+    bodies = (read_or_none(services.reader, key) for key in hold_keys(cluster_id, backup))
+    body = next((each for each in bodies if each is not None), None)
     if body is None:
         return None
     try:
         return Hold.model_validate_json(body)
     except ValueError:
         return Hold()
+
+
+def hold_keys(cluster_id: str, backup: str) -> tuple[str, str]:
+    """Return the keys of a hold's record and of its marker. Either one protects the backup."""
+    return backup_key(cluster_id, backup, HELD), hold_key(cluster_id, backup)
 
 
 def lock_statuses(
@@ -161,7 +177,7 @@ def _locks_by_bucket(services: Services) -> dict[Bucket, ObjectLocks]:
 def _snapshot_keys(services: Services, cluster_id: str, backup: str) -> list[str]:
     """Return the backup's keys with the manifest first, because a removal deletes the manifest first."""
     prefix = backup_prefix(cluster_id, backup)
-    names = set(FILES).difference(INDEX_FILES)
+    names = set(FILES).difference(INDEX_FILES, [HELD])
     keys = [info.key for info in services.reader.list(prefix) if info.key.removeprefix(prefix) in names]
     return sorted(keys, key=lambda each: (each != f"{prefix}{MANIFEST}", each))
 

@@ -15,8 +15,9 @@ from holdfast.engine.services import Services
 from holdfast.errors import HoldfastError
 from holdfast.models.backup import BackupEntry
 from holdfast.models.base import is_merged
-from holdfast.planning.drills.results import failed_drills
-from holdfast.planning.lifecycle.standing import standings
+from holdfast.models.drill import DrillEntry
+from holdfast.planning.drills.results import failed_drills, passed_drills
+from holdfast.planning.lifecycle.standing import standings, verified_entries
 from holdfast.planning.naming import parse_backup_id
 from holdfast.planning.schedules.freshness import CLOCK_SKEW
 from holdfast.planning.text.figures import plural
@@ -119,22 +120,31 @@ def with_failed_drills(reader: ObjectReader, entries: Sequence[BackupEntry]) -> 
     """Return one cluster's entries with `failed_drill` set. Makes one LIST call per 1,000 drills since the oldest."""
     if not entries:
         return []
-    failed = failed_drills_since(reader, entries[0].cluster_id, min(entry.taken_at for entry in entries))
-    return [
-        each.model_copy(update={"failed_drill": failed[each.backup_id]}) if each.backup_id in failed else each
-        for each in entries
-    ]
+    since = min(entry.taken_at for entry in entries)
+    drills = _drills_since(reader, entries[0].cluster_id, since)
+    failed = _failures(reader, drills, since)
+    passed = passed_drills(drills).intersection(entry.backup_id for entry in verified_entries(entries))
+
+    def with_failure(entry: BackupEntry) -> BackupEntry:
+        follows_pass = any(backup < entry.backup_id for backup in passed)
+        return entry.model_copy(update={"failed_drill": failed[entry.backup_id], "follows_passed_drill": follows_pass})
+
+    return [with_failure(entry) if entry.backup_id in failed else entry for entry in entries]
 
 
 def failed_drills_since(reader: ObjectReader, cluster: str, since: datetime) -> dict[str, str]:
-    """Map each backup whose last conclusive drill failed to that drill's id, ignoring what predates `since`.
+    """Map each backup whose last conclusive drill failed to that drill's id, ignoring what predates `since`."""
+    return _failures(reader, _drills_since(reader, cluster, since), since)
 
-    A backup that a wrong clock dated ahead may have been drilled before its date, so the first page always counts.
-    """
+
+def _drills_since(reader: ObjectReader, cluster: str, since: datetime) -> list[DrillEntry]:
+    """The first page always counts: a backup that a wrong clock dated ahead may have been drilled before its date."""
     start, listed = since - CLOCK_SKEW, enumerate(list_drills(reader, cluster), start=1)
-    drills = [
-        drill for _, drill in takewhile(lambda each: each[0] < _PAGE_SIZE or each[1].requested_at >= start, listed)
-    ]
+    return [drill for _, drill in takewhile(lambda each: each[0] < _PAGE_SIZE or each[1].requested_at >= start, listed)]
+
+
+def _failures(reader: ObjectReader, drills: Sequence[DrillEntry], since: datetime) -> dict[str, str]:
+    start = since - CLOCK_SKEW
     suspect = {
         drill.backup_id
         for drill in drills

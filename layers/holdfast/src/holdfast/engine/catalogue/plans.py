@@ -8,7 +8,7 @@ from holdfast.engine.catalogue.signing import SignedManifest
 from holdfast.errors import PermanentError, RefusedError, none_on
 from holdfast.models.backup import Manifest
 from holdfast.models.plan import BackupPlan
-from holdfast.planning.naming import EMERGENCY_PLAN, RUN_PLAN, run_key
+from holdfast.planning.naming import EMERGENCY_PLAN, RUN_PLAN, bundle_owner, run_key
 from holdfast.planning.restores.inspection.observed_cluster import ChosenBackup
 from holdfast.storage.base import ObjectReader
 
@@ -25,6 +25,7 @@ def describe_backup(reader: ObjectReader, signed: SignedManifest) -> ChosenBacku
             hint=f"List the backups: holdfast backup list {cluster_id}",
         )
     report = none_on("report_unreadable", lambda: read_report(reader, cluster_id, backup_id))
+    owner = entry if bundle_owner(manifest) == backup_id else find_backup(reader, cluster_id, bundle_owner(manifest))
     return ChosenBackup(
         state=entry.state if entry.size == manifest.snapshot.size else "damaged",
         manifest=manifest,
@@ -34,6 +35,7 @@ def describe_backup(reader: ObjectReader, signed: SignedManifest) -> ChosenBacku
         signature=signed.signature,
         manifest_sha256=signed.sha256,
         point=manifest.merge.point if manifest.merge else None,
+        has_damaged_bundle=bool(owner and owner.has_damaged_bundle),
     )
 
 

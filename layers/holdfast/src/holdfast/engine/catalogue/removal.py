@@ -16,9 +16,10 @@ from datetime import datetime
 from functools import partial
 
 from holdfast.engine.catalogue.bundles import secret_keys
-from holdfast.engine.catalogue.catalog import find_backup
+from holdfast.engine.catalogue.catalog import file_sizes, find_backup
 from holdfast.engine.catalogue.catalog_index import remove_catalog_keys
 from holdfast.engine.catalogue.damage import doubtful_damage
+from holdfast.engine.catalogue.holds import hold_keys
 from holdfast.engine.evidence.recording import record, recorded_labels
 from holdfast.engine.services import Services
 from holdfast.errors import RefusedError, none_on
@@ -26,9 +27,8 @@ from holdfast.models.audit import Removal
 from holdfast.models.backup import State
 from holdfast.models.base import is_merged
 from holdfast.models.retention import Verdict
-from holdfast.planning.lifecycle.catalog_key import hold_key
 from holdfast.planning.lifecycle.retention import Lock, lock_reason
-from holdfast.planning.naming import FILES, VERIFIED, backup_key, backup_prefix
+from holdfast.planning.naming import EVIDENCE_FILES, FILES, HELD, VERIFIED, backup_key, backup_prefix
 from holdfast.storage.base import LockState, ObjectLocks
 
 # A backup is kept if its state has improved since the plan was made. For each state, these are the better states.
@@ -123,9 +123,8 @@ def _change_since_plan(services: Services, cluster_id: str, verdict: Verdict) ->
 
 
 def _hold_reason(services: Services, cluster_id: str, backup: str) -> str:
-    return (
-        "it was put on hold after the plan was made" if any(services.reader.list(hold_key(cluster_id, backup))) else ""
-    )
+    is_held = any(any(services.reader.list(key)) for key in hold_keys(cluster_id, backup))
+    return "it was put on hold after the plan was made" if is_held else ""
 
 
 def _locks(services: Services, cluster_id: str, backup: str) -> Iterator[LockState]:
@@ -159,7 +158,9 @@ def remove_backup(services: Services, cluster_id: str, backup: str, *, was_locke
     if was_locked:
         services.remover.remove([backup_key(cluster_id, backup, VERIFIED)])
     remove_catalog_keys(services, cluster_id, backup)
-    manifest, *others = (backup_key(cluster_id, backup, name) for name in FILES)
+    # Most backups have no evidence, and each key costs a request. Retention has no permission to delete a hold.
+    skipped = {HELD, *set(EVIDENCE_FILES).difference(file_sizes(services.reader, cluster_id, backup))}
+    manifest, *others = (backup_key(cluster_id, backup, name) for name in FILES if name not in skipped)
     services.remover.remove([manifest])
     _remove_secrets(services, cluster_id, backup)
     services.remover.remove(others)

@@ -21,7 +21,9 @@ from functools import cache, partial
 from itertools import islice
 
 from holdfast.engine.catalogue.bundles import backups_with_secrets, has_bundle, with_own_secrets
+from holdfast.engine.catalogue.catalog import list_backups
 from holdfast.engine.catalogue.damage import damage_if_readable
+from holdfast.engine.catalogue.evidence import carry_over_markers
 from holdfast.engine.catalogue.in_use import backups_being_copied, backups_in_use, dropped_by_restores
 from holdfast.engine.catalogue.listing import with_failed_drills
 from holdfast.engine.catalogue.merged_retention import with_merged_backups
@@ -350,6 +352,8 @@ def retain(services: Services, run: BackupRun) -> tuple[Verdict, ...]:
         remove_uploads(services, run)
         return ()
     until = services.clock() + TIME_LIMIT
+    if services.folder:  # it may have no scheduler. On AWS, the freshness check does this, and retention may not
+        carry_over_markers(services, list_backups(services.reader, run.cluster_id, merged=True))
     decision = plan_retention(services, run.cluster_id, current=run.backup_id)
     verdicts = decision.plan.verdicts
     removals = (f"{verdict.backup_id}: to be removed: {verdict.reason}" for verdict in verdicts if not verdict.keep)

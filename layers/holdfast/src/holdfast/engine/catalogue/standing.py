@@ -28,8 +28,8 @@ from holdfast.storage.base import ObjectReader
 
 
 def find_latest(reader: ObjectReader, cluster_id: str, now: datetime) -> Latest:
-    """Return the backup that `latest` stands for, and the newer ones that it passes over. Drills are not read."""
-    latest = choose_latest(read_standings(reader, cluster_id, now, drills=False))
+    """Return the backup that `latest` stands for, and the newer ones that it passes over."""
+    latest = choose_latest(read_standings(reader, cluster_id, now))
     log_choice(f"{cluster_id}: latest", latest.reasons())
     return latest
 
@@ -46,7 +46,7 @@ def find_newest(reader: ObjectReader, cluster_id: str, now: datetime) -> str | N
 def standing_findings(reader: ObjectReader, cluster_id: str, backup: str, now: datetime) -> tuple[Finding, ...]:
     """Return a backup's doubts for a plan and, if it is `latest`, the newer ones. An error never blocks a restore."""
     try:
-        ranked = read_standings(reader, cluster_id, now, drills=False)
+        ranked = read_standings(reader, cluster_id, now)
     except HoldfastError as error:
         text = f"{backup} could not be compared with the other backups: {error.message}"
         return (warn(STANDING_UNKNOWN, text, error.hint),)
@@ -68,6 +68,7 @@ def read_standings(
 
     Makes two LIST calls per 1,000 backups and one for the objects of `latest`, plus those of `with_failed_drills`.
     With `scanned`, the result of `scan_objects`, every backup that has lost objects counts as damaged.
+    Without `drills`, the result must not choose what is restored.
     """
     listed = list_backups(reader, cluster_id)
     if scanned is not None:
@@ -79,6 +80,13 @@ def read_standings(
     omitted = omitted_entries(reader, cluster_id, {entry.backup_id for entry in listed})
     entries = with_failed_drills(reader, [*listed, *omitted]) if drills else [*listed, *omitted]
     return checked_standings(reader, entries, now, omitted={entry.backup_id for entry in omitted})
+
+
+def all_entries(reader: ObjectReader, cluster_id: str) -> list[BackupEntry]:
+    """Return the catalogue's entries and the backups that it omits, newest first, using only LIST calls."""
+    listed = list_backups(reader, cluster_id)
+    omitted = omitted_entries(reader, cluster_id, {entry.backup_id for entry in listed})
+    return sorted((*listed, *omitted), key=lambda entry: entry.backup_id, reverse=True)
 
 
 def omitted_entries(reader: ObjectReader, cluster_id: str, listed: Collection[str]) -> list[BackupEntry]:

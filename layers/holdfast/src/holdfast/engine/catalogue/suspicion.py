@@ -7,11 +7,11 @@ from collections.abc import Sequence
 from datetime import datetime
 
 from holdfast.engine.catalogue.catalog import find_backup, read_report
+from holdfast.engine.catalogue.evidence import record_evidence
 from holdfast.engine.catalogue.standing import read_standings
 from holdfast.engine.services import Services
 from holdfast.errors import HoldfastError, PermanentError, RefusedError
-from holdfast.models.backup import BackupEntry, VerificationReport
-from holdfast.models.base import BackupId, ClusterId, StoredModel, Utc
+from holdfast.models.backup import Acceptance, BackupEntry, VerificationReport
 from holdfast.models.plan import Finding, warn
 from holdfast.planning.backups.suspicion import (
     DataLoss,
@@ -22,15 +22,12 @@ from holdfast.planning.backups.suspicion import (
     vanished_resources,
 )
 from holdfast.planning.lifecycle.catalog_key import (
-    accept_key,
     accepted_fall_key,
-    catalog_prefix,
-    parse_catalog_keys,
     restore_key,
 )
 from holdfast.planning.lifecycle.data_loss import CLUSTER_LOST_DATA
 from holdfast.planning.lifecycle.standing import is_verified
-from holdfast.planning.naming import ACCEPTED, backup_key, parse_backup_id
+from holdfast.planning.naming import ACCEPTED, parse_backup_id
 from holdfast.storage.base import ObjectReader
 
 
@@ -86,15 +83,6 @@ def mark_restored(services: Services, cluster_id: str, backup: str, at: datetime
     return ()
 
 
-class Acceptance(StoredModel):
-    """`accepted.json`, from which the catalogue's marker can be rebuilt. Only the existence of either counts."""
-
-    cluster_id: ClusterId
-    backup_id: BackupId
-    accepted_by: str
-    accepted_at: Utc
-
-
 def accept_backup(
     services: Services, cluster_id: str, backup: str, *, accepted_by: str, confirmation: str = ""
 ) -> Acceptance:
@@ -115,13 +103,17 @@ def accept_backup(
     loss = next((each.loss for each in ranked if each.backup_id == backup), None)
     if loss and loss.is_wipe and confirmation != cluster_id:
         raise _unconfirmed_wipe(cluster_id, backup, loss)
-    if loss and loss.is_fall:
-        services.writer.put(accepted_fall_key(cluster_id, backup, loss.keys_before), b"", content_type="text/plain")
+    fell_from = loss.keys_before if loss and loss.is_fall else entry.fell_from
+    if fell_from:
+        services.writer.put(accepted_fall_key(cluster_id, backup, fell_from), b"", content_type="text/plain")
     acceptance = Acceptance(
-        cluster_id=cluster_id, backup_id=backup, accepted_by=accepted_by, accepted_at=services.clock()
+        cluster_id=cluster_id,
+        backup_id=backup,
+        accepted_by=accepted_by,
+        accepted_at=services.clock(),
+        fell_from=fell_from,
     )
-    for key in (backup_key(cluster_id, backup, ACCEPTED), accept_key(cluster_id, backup)):
-        services.writer.put(key, acceptance.model_dump_json(indent=2).encode())
+    record_evidence(services.writer, cluster_id, backup, ACCEPTED, acceptance)
     return acceptance
 
 
@@ -133,21 +125,3 @@ def _unconfirmed_wipe(cluster_id: str, backup: str, loss: DataLoss) -> RefusedEr
         hint=f"See how to bring the data back: holdfast status {cluster_id}\n"
         f"If you rebuilt the cluster on purpose: {accept_command(cluster_id, backup, is_wipe=True)}",
     )
-
-
-def record_acceptances(services: Services, cluster_id: str) -> tuple[str, ...]:
-    """Write `accepted.json` where an earlier release wrote only the marker. Return those backups.
-
-    The record names no author, because operators may not read the marker.
-    """
-    marked_at = {info.key: info.modified for info in services.reader.list(catalog_prefix(cluster_id))}
-    recorded = []
-    for entry in parse_catalog_keys(cluster_id, marked_at).all_entries:
-        backup = entry.backup_id
-        key = backup_key(cluster_id, backup, ACCEPTED)
-        if entry.accepted and not any(info.key == key for info in services.reader.list(key)):
-            at = marked_at[accept_key(cluster_id, backup)]
-            record = Acceptance(cluster_id=cluster_id, backup_id=backup, accepted_by="", accepted_at=at)
-            services.writer.put(key, record.model_dump_json(indent=2).encode())
-            recorded.append(backup)
-    return tuple(recorded)

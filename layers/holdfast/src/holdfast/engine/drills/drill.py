@@ -15,14 +15,15 @@ from holdfast.engine.backups.server_token import unverifiable_error
 from holdfast.engine.backups.stored_head import check_size
 from holdfast.engine.backups.verification import compare as compare_with_manifest
 from holdfast.engine.backups.verification import find_report
+from holdfast.engine.catalogue.bundle_checks import check_bundles
 from holdfast.engine.catalogue.catalog import read_or_none
 from holdfast.engine.catalogue.damage import reporting_damage
 from holdfast.engine.catalogue.signing import SignedManifest, load_signed
-from holdfast.engine.catalogue.standing import find_latest
+from holdfast.engine.catalogue.standing import read_standings
 from holdfast.engine.continuous.cluster_log import ClusterLog
 from holdfast.engine.continuous.past_objects import PastObjects
 from holdfast.engine.continuous.points import find_point
-from holdfast.engine.drills.bundles import BUNDLES, check_bundles
+from holdfast.engine.drills.bundles import BUNDLES, drill_check
 from holdfast.engine.drills.checks import check_api, check_data, check_requests, kubernetes_prefix, newest_kubelet
 from holdfast.engine.drills.history import failed_check, failed_decryption
 from holdfast.engine.drills.point import merge_point
@@ -45,6 +46,7 @@ from holdfast.planning.drills.record_key import log_key
 from holdfast.planning.drills.tools import upstream_version
 from holdfast.planning.drills.verdict import compare, skipped
 from holdfast.planning.etcd_versions import can_bump_revision
+from holdfast.planning.lifecycle.standing import choose_latest
 from holdfast.planning.naming import MANIFEST, backup_key, initial_cluster_token, parse_backup_id
 from holdfast.planning.restores.execution.restore_plan import revision_bump
 from holdfast.planning.text.figures import human_bytes
@@ -137,7 +139,6 @@ class _Drill:
             signed = self._find_backup()
             manifest = signed.manifest
             self._check_disk_space(manifest.snapshot.raw_size)
-            server, restorer = self._install_etcd(testbed, manifest)
         with progress.step("fetch"), snapshot.open("w+b") as file:
 
             def check_deadline(_bytes_read: int) -> None:
@@ -151,6 +152,8 @@ class _Drill:
                 self._check_bundles(manifest)
             if manifest.listing and manifest.listing.gaps:
                 progress.require([skipped("kinds", f"the backup lacks {describe_gaps(manifest.listing.gaps)}")])
+            # Only now, so that a missing tool does not keep the stored files from being checked.
+            server, restorer = self._install_etcd(testbed, manifest)
         if point := progress.record.point:
             with progress.step("merge"):
                 database, manifest = merge_point(self._services, point, manifest, snapshot)
@@ -194,8 +197,10 @@ class _Drill:
         backup, requested = record.backup_id, self._progress.requested_backup
         if backup is None and requested:
             backup = resolve_backup_id(services, record.cluster_id, requested)
-        if backup is None and (latest := find_latest(services.reader, record.cluster_id, services.clock()).chosen):
-            backup = latest.backup_id
+        if backup is None:  # a backup that failed its drill is tried again
+            ranked = read_standings(services.reader, record.cluster_id, services.clock(), drills=False)
+            latest = choose_latest(ranked).chosen
+            backup = latest.backup_id if latest else None
         if backup is None:
             services.clusters.get(record.cluster_id)
             hint = f"Take one: holdfast backup run {record.cluster_id} --wait"
@@ -286,10 +291,11 @@ class _Drill:
     def _check_bundles(self, manifest: Manifest) -> None:
         """Check the secrets bundles. A drill that cannot read them does not overrule one that found them damaged."""
         services, cluster, backup = self._services, manifest.cluster_id, manifest.backup_id
-        check, error = check_bundles(services.secrets_reader, manifest)
+        bundles = check_bundles(services, manifest, "drill")
+        check = drill_check(bundles, manifest)
         self._progress.update(checks=(*self._progress.record.checks, check))
-        if error:
-            raise error
+        if bundles.error:
+            raise bundles.error
         if check.status == "skipped" and (
             failure := failed_check(services.reader, cluster, backup, BUNDLES, services.clock())
         ):

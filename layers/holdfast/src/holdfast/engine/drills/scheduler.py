@@ -20,7 +20,6 @@ from holdfast.models.cluster import ClusterSpec
 from holdfast.models.drill import DrillEntry, DrillRecord, DrillRequest
 from holdfast.models.drill_schedule import ScheduledDrills
 from holdfast.planning.drills.record_key import new_drill_id
-from holdfast.planning.drills.results import lacked_tool
 from holdfast.planning.drills.schedule import (
     SCHEDULER,
     WEEK,
@@ -31,7 +30,6 @@ from holdfast.planning.drills.schedule import (
     is_point_due,
     version_changed,
 )
-from holdfast.planning.drills.tools import TOOLS_PREFIX
 from holdfast.planning.lifecycle.standing import choose_latest
 from holdfast.planning.schedules.groups import with_effective_schedules
 from holdfast.planning.text.name_lists import summarize
@@ -73,14 +71,6 @@ def schedule_drills(services: Services, now: datetime, cluster: str | None = Non
             hint=f"Wait for the next attempt in an hour, or retry now: holdfast drill run {cluster_id}",
         ) from first_error
     return ScheduledDrills(checked=len(specs), started=started)
-
-
-def waits_for_tool(services: Services, cluster_id: str, now: datetime) -> bool:
-    """Return whether the cluster's last drill, within a week, lacked a tool, and none has been added since."""
-    last = next(recent_drills(services.reader, cluster_id, now, WEEK), None)
-    if last is None or last.result != "inconclusive" or not lacked_tool(record_if_readable(services.reader, last)):
-        return False
-    return all(each.modified < last.requested_at for each in services.drill_tools.list(TOOLS_PREFIX))
 
 
 def _due_drill(services: Services, spec: ClusterSpec, now: datetime) -> DrillRequest | None:

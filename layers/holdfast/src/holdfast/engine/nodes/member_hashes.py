@@ -14,8 +14,9 @@ from holdfast.etcd.base import EtcdCluster
 from holdfast.facts.etcd_metrics import read_compactions
 from holdfast.models.command import Command, CommandResult
 from holdfast.models.comparison import Compactions, HashProgress, MemberHash
+from holdfast.models.etcd import EtcdFacts, MemberStatus
 from holdfast.models.node import NodeStep, NodeSurvey
-from holdfast.planning.backups.hash_queries import ComparedCluster, HashQuery, next_query
+from holdfast.planning.backups.hash_queries import LARGE_BYTES, ComparedCluster, HashQuery, next_query
 from holdfast.transports.base import Transport
 
 type _Answers = Mapping[str, Compactions | MemberHash | None]
@@ -52,6 +53,22 @@ def query_endpoints(cluster: ComparedCluster, etcd: EtcdCluster, clock: Callable
         lambda endpoint: read_compactions(etcd.metrics_twice(endpoint), clock().timestamp()),
         lambda endpoint, revision: MemberHash(member=endpoint, hash_kv=etcd.hash_kv(endpoint, revision)),
     )
+
+
+def with_stored_hashes(etcd: EtcdCluster, facts: EtcdFacts, clock: Callable[[], datetime]) -> EtcdFacts:
+    """Note which members of a large cluster lack a stored hash. On nodes, node/etcd_facts.sh reports that."""
+    if len(facts.statuses) < 2 or all(status.db_size < LARGE_BYTES for status in facts.statuses):
+        return facts
+
+    def checked(status: MemberStatus) -> MemberStatus:
+        try:
+            compactions = read_compactions(etcd.metrics_twice(status.endpoint), clock().timestamp())
+        except HoldfastError:  # the comparison copes without metrics too
+            return status
+        return status.model_copy(update={"lacks_stored_hash": bool(compactions and not compactions.has_finished_one)})
+
+    with ThreadPoolExecutor() as pool:
+        return facts.model_copy(update={"statuses": tuple(pool.map(checked, facts.statuses))})
 
 
 @dataclass(frozen=True)

@@ -11,17 +11,19 @@ from holdfast.distributions.base import Distribution
 from holdfast.engine.data_folder import capturing
 from holdfast.engine.nodes.abandoned import with_abandoned
 from holdfast.engine.nodes.etcd_access import check_server_token, etcd_secret_name
+from holdfast.engine.nodes.member_hashes import with_stored_hashes
 from holdfast.engine.nodes.node_facts import NodeReports, inspect_nodes, query_nodes
 from holdfast.engine.nodes.snapshot_stream import can_stream
 from holdfast.engine.services import Services
 from holdfast.etcd.base import EtcdCluster
+from holdfast.models.backup import MemberDoubt
 from holdfast.models.cluster import ClusterSpec, EtcdTransport, KubernetesTransport, NodeTransport, Transport
 from holdfast.models.credentials import EtcdTls
 from holdfast.models.etcd import EtcdFacts
 from holdfast.models.node import NodeSurvey
 from holdfast.models.plan import Finding, MemberChoice, info
 from holdfast.models.run import Pending
-from holdfast.planning.backups.member_choice import choose_member, standby_members, with_outvoted
+from holdfast.planning.backups.member_choice import choose_member, standby_members
 from holdfast.planning.backups.preflight import backup_findings, check_certificate_expiry
 from holdfast.planning.backups.stale_file import with_update_advice
 from holdfast.planning.backups.streaming import without_disk_need
@@ -48,7 +50,7 @@ class ClusterObservation:
     tool_host: str = ""
     api_server: MemberChoice | None = None
     reports: NodeReports | None = None  # of the nodes, if commands ran on them
-    outvoted: frozenset[str] = frozenset()  # the ids of members whose data differed in an earlier backup
+    doubts: tuple[MemberDoubt, ...] = ()  # the members whose data differed in an earlier backup
 
     def choose(self) -> MemberChoice:
         """Choose the member to take the snapshot from. Raises the same errors as `choose_member`."""
@@ -57,16 +59,17 @@ class ClusterObservation:
         if self.tool_host:
             reason = f"the vendor's tool on {self.tool_host} takes the snapshot"
             return MemberChoice(endpoint="", member_id="", name="", version="", reason=reason, node=self.tool_host)
-        chosen = choose_member(self.etcd, self._unusable_members())
+        chosen = choose_member(self.etcd, self._unusable_members(), self.doubts)
         return chosen.model_copy(update={"node": self.nodes.get(chosen.member_id, "")})
 
     def standbys(self) -> tuple[MemberChoice, ...]:
         """Return the members whose nodes can take over from the chosen one. Raises the same errors as `choose`."""
-        return standby_members(self.etcd, self.choose(), self._unusable_members(), self.nodes) if self.nodes else ()
+        if not self.nodes:
+            return ()
+        return standby_members(self.etcd, self.choose(), self._unusable_members(), self.nodes, self.doubts)
 
     def _unusable_members(self) -> dict[str, str]:
-        unusable = {member: self.unusable[node] for member, node in self.nodes.items() if node in self.unusable}
-        return with_outvoted(self.etcd, unusable, self.outvoted)
+        return {member: self.unusable[node] for member, node in self.nodes.items() if node in self.unusable}
 
 
 def observe_cluster(
@@ -81,7 +84,7 @@ def observe_cluster(
     transport_spec = node_transport(spec.transport)
     if transport_spec is None:
         etcd, tls = _connect(services, spec)
-        facts = etcd.facts()
+        facts = with_stored_hashes(etcd, etcd.facts(), services.clock)
         findings = (*backup_findings(facts), *check_server_token(spec, tls, etcd, facts), *_no_bundle_findings())
         return ClusterObservation(etcd=facts, findings=findings, surveys=(), nodes={}, unusable={})
     driver = distribution_of(spec.driver).for_cluster(spec)

@@ -15,6 +15,7 @@ from functools import cache
 
 from holdfast.engine.catalogue.catalog import inspect_backup, list_backups, read_report
 from holdfast.engine.catalogue.damage import OBJECT_GONE, damage_if_readable
+from holdfast.engine.catalogue.evidence import carry_over_markers, read_member_doubts
 from holdfast.engine.catalogue.presence import continue_round, defect_of, held_defects, report_defects
 from holdfast.engine.catalogue.standing import omitted_entries, standings_of
 from holdfast.engine.catalogue.standing_facts import describe_omitted, find_future_dated
@@ -30,12 +31,13 @@ from holdfast.models.freshness import Freshness, FreshnessReport, FreshnessSumma
 from holdfast.models.log_status import LogStatus
 from holdfast.models.plan import Finding, refuse, warn
 from holdfast.planning.backups.cluster_findings import NO_CLUSTER, warning_findings
+from holdfast.planning.backups.member_doubts import members_differ_finding
 from holdfast.planning.backups.suspicion import entries_dated, entries_until
 from holdfast.planning.drills.results import drill_findings, restored_backup
 from holdfast.planning.lifecycle.data_loss import with_diagnosis_first
 from holdfast.planning.lifecycle.falls import latest_findings
 from holdfast.planning.lifecycle.rewinds import find_rewinds, rewind_findings
-from holdfast.planning.lifecycle.standing import Standing, own_or_imported, verified_entries
+from holdfast.planning.lifecycle.standing import Standing, own_or_imported, verified_entries, with_open_member_doubts
 from holdfast.planning.lifecycle.wrong_dates import overtaken_backups
 from holdfast.planning.naming import GZIPPED_SNAPSHOT, MANIFEST, SNAPSHOT, backup_prefix
 from holdfast.planning.schedules.freshness import (
@@ -172,6 +174,8 @@ def _check_cluster(
     findings += _damage_findings(reader, spec, entries, defects, complete, omitted=omitted)
     findings += _replica_findings(copies_of, present, now)
     findings += _bundle_findings(present, complete)
+    if with_open_member_doubts(entries):
+        findings.append(members_differ_finding(spec.id, read_member_doubts(reader, entries)))
     findings += _warning_findings(reader, [entry for entry in present if entry.backup_id not in overtaken])
     log, log_findings = check_log(spec, present)
     findings += log_findings
@@ -227,6 +231,7 @@ def _check_older(
     """Record `defects`, and continue the round over all backups. Return a finding if that fails or takes too long."""
     try:
         report_defects(services, cluster_id, defects)
+        carry_over_markers(services, entries)
         progress = continue_round(services, cluster_id, entries)
     except HoldfastError as error:
         text = f"older backups could not be checked: {error.code}: {error.message}"
@@ -287,6 +292,9 @@ def _bundle_findings(present: Sequence[BackupEntry], complete: Sequence[Observed
     """Report that the newest backup lacks a secrets bundle. Its run succeeded, so no other alarm would go off."""
     newest = max(complete, key=lambda each: each.at, default=None)
     entry = next((each for each in present if newest and each.backup_id == newest.backup_id), None)
+    if entry and entry.has_damaged_bundle:
+        text = f"{entry.backup_id} has a secrets bundle that is damaged or gone"
+        return [refuse("bundle_missing", text, f"Back up again: holdfast backup run {entry.cluster_id} --wait")]
     if entry is None or not entry.bundle_gaps:
         return []
     text = f"{entry.backup_id} lacks the secrets bundle of at least one node, so it cannot restore that node's keys"

@@ -10,7 +10,7 @@ The result is stored as `<cluster>/runs/<run>/comparison.json`:
 
 - `equal`: Every member has the snapshot's hash, or the same stored hash at `compared_revision`.
 - `different`: Two hashes with the same compact revision differ. The run ends with a warning, and `MembersDifferAlarm`
-  fires. If a majority contradicts the snapshot, the catalogue marks the backup, and later ones avoid its member.
+  fires. member_doubts.py decides which members and backups are in doubt.
 - `incomplete`: No difference was found, but a member was unreachable, lagged behind, had compacted since the
   snapshot, or had no stored hash.
 """
@@ -27,7 +27,7 @@ from holdfast.planning.backups.hash_queries import conflicting_hashes, deciding_
 from holdfast.planning.etcdctl import FORMAT
 
 HASH_TIMEOUT_S = 120
-_SNAPSHOT = "this backup"
+SNAPSHOT = "this backup"
 
 
 def compare_hashes(snapshot: HashKV, members: Iterable[MemberHash]) -> Comparison:
@@ -62,7 +62,7 @@ def conclude_comparison(
 
 def difference_warnings(cluster_id: str, comparison: Comparison) -> tuple[str, ...]:
     """Return a warning that lists each member's hash, or an empty tuple if no difference was found."""
-    conflict = _conflict(comparison.snapshot, comparison.members)
+    conflict = conflict_in(comparison)
     if not conflict:
         return ()
     hashes = "; ".join(f"{', '.join(names)}: {value}" for value, names in conflict.items())
@@ -74,15 +74,13 @@ def difference_warnings(cluster_id: str, comparison: Comparison) -> tuple[str, .
     return (warning,)
 
 
-def is_outvoted(comparison: Comparison, source: str) -> bool:
-    """Return whether a majority agrees on other data than the snapshot's. `source` is its node or endpoint."""
-    groups = _conflict(comparison.snapshot, comparison.members).values()
-    own = [names for names in groups if _SNAPSHOT in names or source in names]
-    return bool(own) and any(2 * len(names) > len(comparison.members) for names in groups if names not in own)
+def conflict_in(comparison: Comparison) -> dict[int, list[str]]:
+    """Group the members, and the `SNAPSHOT` if it is comparable, by hash. Returns {} unless they differ."""
+    return _conflict(comparison.snapshot, comparison.members)
 
 
 def _conflict(snapshot: HashKV, members: Iterable[MemberHash]) -> dict[int, list[str]]:
-    return conflicting_hashes((MemberHash(member=_SNAPSHOT, hash_kv=snapshot), *members))
+    return conflicting_hashes((MemberHash(member=SNAPSHOT, hash_kv=snapshot), *members))
 
 
 def hash_command(etcd_facts: Command, revision: int) -> Command:

@@ -5,10 +5,11 @@ no more than their applied indexes do, unless one has skipped or repeated entrie
 check this. Close revisions prove nothing, though: members agree only if their hashes do.
 """
 
-from collections.abc import Iterable
+from collections.abc import Iterable, Sequence
 from itertools import combinations
 from statistics import median_low
 
+from holdfast.models.backup import MemberDoubt
 from holdfast.models.etcd import EtcdFacts, MemberDigest, MemberStatus
 
 # etcd does not read its revision and its indexes at the same instant. A real difference soon grows beyond this, because
@@ -30,14 +31,32 @@ def diverged_members(facts: EtcdFacts | None) -> frozenset[str]:
     """Return the ids of the members whose data contradicts that of a majority that agrees."""
     if facts is None:
         return frozenset()
-    statuses = _comparable(facts)
-    voters = max(sum(not each.is_learner for each in facts.members), len(statuses) + len(facts.failures))
+    statuses, voters = _comparable(facts), _voters(facts)
 
     def is_outvoted(status: MemberStatus) -> bool:
         others = [each for each in statuses if _disagree(facts, status, each)]
         return any(not _any_disagree(facts, majority) for majority in combinations(others, voters // 2 + 1))
 
-    return frozenset(each.member_id for each in statuses if is_outvoted(each))
+    return frozenset(each.member_id for each in statuses if is_outvoted(each)).union(facts.outvoted)
+
+
+def with_doubts(facts: EtcdFacts, doubts: Sequence[MemberDoubt]) -> tuple[EtcdFacts, tuple[MemberDoubt, ...]]:
+    """Add what earlier comparisons found. Also return the doubts that the members' present hashes do not end."""
+    doubted = {doubt.member_id for doubt in doubts}
+    others = [each for each in _comparable(facts) if each.member_id not in doubted]
+
+    def compares_as_equal(doubt: MemberDoubt) -> bool:
+        own = facts.digests.get(doubt.member_id) or MemberDigest()
+        peers = (_digest(facts, each) for each in others)
+        hashes = {peer.hash for peer in peers if _cover_same_revisions(own, peer)}
+        return own.revision >= doubt.revision and hashes == {own.hash}
+
+    remaining = tuple(doubt for doubt in doubts if not compares_as_equal(doubt))
+    if 2 * len(others) <= _voters(facts):
+        return facts, remaining
+    responding = {each.member_id for each in facts.statuses}
+    outvoted = responding.intersection(each.member_id for each in remaining if each.contradiction == "outvoted")
+    return facts.model_copy(update={"outvoted": tuple(sorted(outvoted))}), remaining
 
 
 def has_unattributed_corruption(facts: EtcdFacts | None) -> bool:
@@ -76,6 +95,10 @@ def revision_to_compare(statuses: Iterable[MemberStatus]) -> int:
     """
     revisions = [each.revision for each in statuses if each.leader_id != "0" and not each.is_learner]
     return median_low(revisions) if len(revisions) > 1 else 0
+
+
+def _voters(facts: EtcdFacts) -> int:
+    return max(sum(not each.is_learner for each in facts.members), len(_comparable(facts)) + len(facts.failures))
 
 
 def _staying(facts: EtcdFacts, without: str) -> list[MemberStatus]:

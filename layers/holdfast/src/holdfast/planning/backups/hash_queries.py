@@ -6,6 +6,7 @@ such a revision, HashKV returns the stored result. Without one, it scans at the 
 returns "compacted" at an earlier one (etcd's `mvcc/hash.go`, and `hashByRev` in `mvcc/kvstore.go`).
 
 So a large cluster first reports its compactions, and only the members that have a stored hash are asked for it.
+If a backup's own member has none, all members scan: corruption often comes with a restart.
 
 Limits:
 
@@ -39,6 +40,7 @@ class ComparedCluster:
     size: int  # of the database, in bytes
     version: str
     revision: int  # at which to scan
+    source: str = ""  # the member that a backup was taken from, which must be compared
     compacted: int = 0  # the revision of a finished compaction, if the caller knows one
     accepts_writes: bool = True
     is_suspected: bool = False  # an alarm or the members' revisions show a difference
@@ -64,6 +66,8 @@ def next_query(cluster: ComparedCluster, progress: HashProgress) -> HashQuery | 
     if not (stores_hashes and _has_compacted_lately(cluster, progress)):
         return None if cluster.is_routine else _scan(cluster, progress)
     revision, holders = _best_compaction(cluster, progress)
+    if cluster.source in cluster.members and cluster.source not in holders and len(cluster.members) > 1:
+        return _scan(cluster, progress)
     if len(holders) > 1 and (unasked := _without(holders, progress.stored)):
         may_scan = any(progress.compactions[member] is None for member in unasked)
         return HashQuery("stored", _next_in_turn(cluster, unasked) if may_scan else unasked, revision)

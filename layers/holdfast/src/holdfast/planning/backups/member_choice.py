@@ -1,8 +1,9 @@
 """Choose the member to take a snapshot from, and explain the choice."""
 
-from collections.abc import Collection, Mapping
+from collections.abc import Mapping, Sequence
 
 from holdfast.errors import RefusedError
+from holdfast.models.backup import Contradiction, MemberDoubt
 from holdfast.models.etcd import EtcdFacts, MemberStatus
 from holdfast.models.plan import MemberChoice
 from holdfast.planning.backups.corruption import (
@@ -17,18 +18,22 @@ from holdfast.planning.backups.corruption import (
 MAX_LAG = 1_000
 
 
-def choose_member(facts: EtcdFacts, unusable: Mapping[str, str] | None = None) -> MemberChoice:
+def choose_member(
+    facts: EtcdFacts, unusable: Mapping[str, str] | None = None, doubts: Sequence[MemberDoubt] = ()
+) -> MemberChoice:
     """Choose a responding voting member that is not corrupt, preferring an up-to-date follower to the leader.
 
     A snapshot is read from the member's own file, so it works without a quorum and despite a NOSPACE alarm. Without a
     quorum, the most advanced member is chosen. Learners are never chosen, because before etcd 3.4.28 the snapshot call
     hangs on them. Ties are broken by name and endpoint. `unusable` maps a member's id to the reason that its node
-    cannot take a snapshot.
+    cannot take a snapshot. A member with one of the `doubts` is the last resort, and its snapshot inherits the doubt.
 
     Raises RefusedError `no_member_answers`, `only_learners_answer`, `members_corrupt` or `no_usable_node`.
     """
     unusable = unusable or {}
-    candidates = _usable(_candidates(facts), facts, unusable)
+    contradictions = {doubt.member_id: doubt.contradiction for doubt in doubts}
+    candidates = _least_doubted(_usable(_candidates(facts), facts, unusable), contradictions)
+    unusable = {**dict.fromkeys(contradictions, "its data differed in an earlier backup"), **unusable}
     if facts.is_sqlite:
         chosen, description = candidates[0], "the only server, and uses SQLite"
     elif quorum_lost(facts):
@@ -49,11 +54,16 @@ def choose_member(facts: EtcdFacts, unusable: Mapping[str, str] | None = None) -
         name=_name(facts, chosen),
         version=chosen.version,
         reason=reason,
+        contradiction=contradictions.get(chosen.member_id, ""),
     )
 
 
 def standby_members(
-    facts: EtcdFacts, chosen: MemberChoice, unusable: Mapping[str, str], nodes: Mapping[str, str]
+    facts: EtcdFacts,
+    chosen: MemberChoice,
+    unusable: Mapping[str, str],
+    nodes: Mapping[str, str],
+    doubts: Sequence[MemberDoubt] = (),
 ) -> tuple[MemberChoice, ...]:
     """Return the members to try if the chosen one's snapshot fails, best first. `nodes` maps member ids to nodes.
 
@@ -64,7 +74,7 @@ def standby_members(
     standbys = []
     for _ in statuses:
         try:
-            choice = choose_member(facts, passed_over)
+            choice = choose_member(facts, passed_over, doubts)
         except RefusedError:
             break
         if choice.member_id in nodes and _is_as_recent(facts, statuses[choice.member_id], statuses[chosen.member_id]):
@@ -75,11 +85,10 @@ def standby_members(
     return tuple(standbys)
 
 
-def with_outvoted(facts: EtcdFacts, unusable: Mapping[str, str], outvoted: Collection[str]) -> dict[str, str]:
-    """Add the members that were outvoted in an earlier backup, unless they are all that is left."""
-    avoided = dict.fromkeys(outvoted, "its data differed in an earlier backup") | dict(unusable)
-    others = (each for each in facts.statuses if each.member_id not in {*avoided, *corrupt_members(facts)})
-    return avoided if any(each.leader_id != "0" and not each.is_learner for each in others) else dict(unusable)
+def _least_doubted(candidates: list[MemberStatus], contradictions: Mapping[str, Contradiction]) -> list[MemberStatus]:
+    undoubted = [status for status in candidates if status.member_id not in contradictions]
+    disputed = [status for status in candidates if contradictions.get(status.member_id) == "disputed"]
+    return undoubted or disputed or candidates
 
 
 def _is_as_recent(facts: EtcdFacts, status: MemberStatus, chosen: MemberStatus) -> bool:
@@ -131,10 +140,17 @@ def _usable(candidates: list[MemberStatus], facts: EtcdFacts, unusable: Mapping[
 _RESTORE_HINT = "Check the endpoints' errors. If every member is lost, restore from the newest verified backup."
 
 
-def _preference(facts: EtcdFacts, status: MemberStatus) -> tuple[bool, bool, bool, int, str, str]:
+def _preference(facts: EtcdFacts, status: MemberStatus) -> tuple[bool, bool, bool, bool, int, str, str]:
     """Return a sort key; lower is better."""
     lag = _lag(facts, status)
-    return (status.leader_id == "0", lag > MAX_LAG, status.is_leader, lag, *_tie_breaker(facts, status))
+    return (
+        status.leader_id == "0",
+        lag > MAX_LAG,
+        status.lacks_stored_hash,
+        status.is_leader,
+        lag,
+        *_tie_breaker(facts, status),
+    )
 
 
 def _tie_breaker(facts: EtcdFacts, status: MemberStatus) -> tuple[str, str]:
@@ -169,6 +185,7 @@ def _describe_skipped(facts: EtcdFacts, status: MemberStatus, unusable: Mapping[
         ("CORRUPT alarm", status.member_id in alarmed_members(facts)),
         ("its data differs", status.member_id in diverged_members(facts)),
         ("cut off from the leader", status.leader_id == "0" and not quorum_lost(facts)),
+        ("has no stored hash", status.lacks_stored_hash),
         ("leader", status.is_leader),
         (f"{_entries(lag)} behind", lag > 0),
     ]

@@ -94,11 +94,20 @@ def with_point_results(results: DrillResults, drills: Iterable[DrillEntry]) -> D
 
 def failed_drills(drills: Iterable[DrillEntry]) -> dict[str, str]:
     """Map each backup whose last conclusive drill failed to that drill's id. `drills` must be sorted newest first."""
+    return {backup: drill.drill_id for backup, drill in _last_conclusive(drills).items() if drill.result == "failed"}
+
+
+def passed_drills(drills: Iterable[DrillEntry]) -> set[str]:
+    """Return the backups whose last conclusive drill passed. `drills` must be sorted newest first."""
+    return {backup for backup, drill in _last_conclusive(drills).items() if drill.result == "passed"}
+
+
+def _last_conclusive(drills: Iterable[DrillEntry]) -> dict[str, DrillEntry]:
     last: dict[str, DrillEntry] = {}
     for drill in drills:
         if drill.backup_id and drill.result != "inconclusive":
             last.setdefault(drill.backup_id, drill)
-    return {backup: drill.drill_id for backup, drill in last.items() if drill.result == "failed"}
+    return last
 
 
 def restored_backup(results: DrillResults, backups: Sequence[BackupEntry], now: datetime) -> RestoredBackup | None:
@@ -150,7 +159,7 @@ def drill_findings(
     if inconclusive and not spec.drill.paused:
         yield warn("drill_inconclusive", *_explain(inconclusive, "was inconclusive"))
     is_scheduled = isinstance(latest, DrillRecord) and latest.started_by == SCHEDULER
-    if latest and is_scheduled and is_overdue(spec, latest, now) and not lacked_tool(latest):
+    if latest and is_scheduled and is_overdue(spec, latest, now):
         text = f"no drill has finished since {minute(latest.requested_at)}"
         query = log_query(phase="ScheduleDrills")
         log = f"the log of the function schedule-drills: {query}" if on_aws else "the scheduler's output"
@@ -164,10 +173,6 @@ def drill_findings(
 def failure_finding(drill: DrillEntry) -> Finding:
     """Return the finding that pauses retention."""
     return refuse("drill_failed", *_explain(drill, "failed"))
-
-
-def lacked_tool(drill: DrillEntry) -> bool:
-    return isinstance(drill, DrillRecord) and drill.error is not None and drill.error.code == "drill_tool_missing"
 
 
 def is_overdue(spec: ClusterSpec, latest: DrillEntry, now: datetime) -> bool:

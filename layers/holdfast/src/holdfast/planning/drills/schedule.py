@@ -71,8 +71,8 @@ def is_point_due(spec: ClusterSpec, last_week: Sequence[DrillEntry], now: dateti
 
 
 def _is_weekly_due(spec: ClusterSpec, night: datetime, tonight: Sequence[DrillEntry]) -> bool:
-    # Whatever made tonight's drill inconclusive would most likely affect another one too.
-    is_conclusive = any(each.result != "inconclusive" for each in tonight)
+    # Whatever kept tonight's drill from reading its backup would most likely affect another one too.
+    is_conclusive = any(map(_has_read_backup, tonight))
     return spec.drill.older and night.weekday() == _hash(spec.id) % 7 and is_conclusive
 
 
@@ -88,8 +88,13 @@ def version_changed(last: DrillRecord, source: SnapshotSource, holdfast_version:
 
 def choose_older(backups: Sequence[str], drills: Iterable[DrillEntry], seed: str) -> str:
     """Pick one of the backups at random, preferring those that were never tested. The seed determines the choice."""
-    tested = {each.backup_id for each in drills if each.result != "inconclusive"}
+    tested = {each.backup_id for each in drills if _has_read_backup(each)}
     return min(backups, key=lambda backup: (backup in tested, _hash(seed + backup)))
+
+
+def _has_read_backup(drill: DrillEntry) -> bool:
+    """A drill that lacks a tool is inconclusive, but has still checked the stored files."""
+    return drill.result != "inconclusive" or drill.level == "verified"
 
 
 def choose_point(ranges: Sequence[LogRange], seed: str, since: datetime) -> RecoveryTarget | None:

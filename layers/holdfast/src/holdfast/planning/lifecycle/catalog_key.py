@@ -10,7 +10,10 @@
     <cluster>/catalog/<backup>.v.new-keys                                          imported with newly created keys
     <cluster>/catalog/<backup>.v.<inexact|uncommitted>                             the cluster may never have had it
     <cluster>/catalog/<backup>.v.diverged-<backup>                                 it lacks writes of that backup
-    <cluster>/catalog/<backup>.v.outvoted-<member id>                              its member differed from the rest
+    <cluster>/catalog/<backup>.<s|v>.<outvoted|disputed>                           its member differed from others
+    <cluster>/catalog/<backup>.v.members-differ                                    unless `members.json` is empty
+    <cluster>/catalog/<backup>.d.bundle                                            the same for `bundle-damaged.json`
+    <cluster>/catalog/<backup>.s.foreign                                           another data folder took it
     <cluster>/catalog/<backup>.<s|v>.name-<name>                                   its name, if it has one
     <cluster>/catalog/<backup>.<s|v>.imported-<time>                               when it was imported from a file
     <cluster>/catalog/<backup>.hold                                                exempt from retention
@@ -26,7 +29,7 @@ digest of the missing kinds if a backup through the Kubernetes API could not lis
 digest of the nodes that failed to upload their secrets bundle. A backup that was sealed and later verified has two keys
 until the Retain phase removes the outdated one: damaged overrides verified, which overrides sealed. A damaged key stays
 even if a later verification succeeds, so readers also check that backup's objects. The other facts have
-their own keys, so that an older command line can still read the entry.
+their own keys. The catalogue is only an index: each fact is also in the backup's folder or in the restore history.
 
 A key is written after the backup's objects and removed before them. After a crash, the catalogue may omit a backup, but
 it never lists one that is gone. Nothing is rewritten, so there are no conflicts and writers need no read permission.
@@ -42,14 +45,24 @@ bucket would have no catalogue.
 import hashlib
 import re
 from collections import defaultdict
-from collections.abc import Iterable, Iterator, Sequence
+from collections.abc import Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass
 from datetime import UTC, datetime, timedelta
 
 from holdfast.errors import InvalidInputError
 from holdfast.models.backup import BackupEntry, State
 from holdfast.models.base import is_merged
-from holdfast.planning.naming import parse_backup_id
+from holdfast.planning.naming import (
+    ACCEPTED,
+    BUNDLE_DAMAGED,
+    DISPUTED,
+    EVIDENCE_FILES,
+    FOREIGN,
+    HELD,
+    MEMBER_DOUBTS,
+    OUTVOTED,
+    parse_backup_id,
+)
 
 # If a backup has several keys, the state listed last here wins. "damaged" is final unless the damage report was
 # withdrawn, which catalog.py checks.
@@ -67,13 +80,19 @@ _GIVEN_NAME = re.compile(r"[svd]\.name-([a-z0-9._-]{1,63})")
 _IMPORT = re.compile(r"[svd]\.imported-([0-9]{10})")
 _LASTING = re.compile(rf"v\.lasting-{_NUMBER}\.([0-9]{{1,19}})")
 _DIVERGED = re.compile(r"v\.diverged-([0-9A-Za-z-]+)")
-_OUTVOTED = re.compile(r"v\.outvoted-([0-9a-f]{1,16})")
+_CONTRADICTED = re.compile(r"[svd]\.(outvoted|disputed)(?:-[0-9a-f]{1,16})?")
 _EMERGENCY = re.compile(r"[svd]\.emergency")
 _WARNED = "v.warned"
 _LEADERLESS = "v.leaderless"
 _NO_CLUSTER = "v.no-cluster"
 _NEW_KEYS = "v.new-keys"
+_MEMBERS_DIFFER = "v.members-differ"
+_BUNDLE_DAMAGED = "d.bundle"
+_FOREIGN = "s.foreign"
 _FLAGS = {
+    _MEMBERS_DIFFER: "has_member_doubts",
+    _BUNDLE_DAMAGED: "has_damaged_bundle",
+    _FOREIGN: "is_foreign",
     _WARNED: "has_warnings",
     _LEADERLESS: "without_quorum",
     _NO_CLUSTER: "lacks_cluster",
@@ -83,6 +102,15 @@ _PROVISIONAL = re.compile(r"v\.(inexact|uncommitted)")
 _ACCEPTED_FALL = re.compile(rf"fell-{_NUMBER}\.accept")
 _HOLD, _ACCEPT = "hold", "accept"
 _TAKEOVER, _OWN = "taken-over", "s.own"
+_EVIDENCE_MARKERS = {
+    ACCEPTED: _ACCEPT,
+    HELD: _HOLD,
+    FOREIGN: _FOREIGN,
+    OUTVOTED: "v.outvoted",
+    DISPUTED: "v.disputed",
+    MEMBER_DOUBTS: _MEMBERS_DIFFER,
+    BUNDLE_DAMAGED: _BUNDLE_DAMAGED,
+}
 
 
 @dataclass(frozen=True)
@@ -143,9 +171,49 @@ def own_key(cluster_id: str, backup: str) -> str:
     return f"{backup_keys_prefix(cluster_id, backup)}{_OWN}"
 
 
-def outvoted_key(cluster_id: str, backup: str, member_id: str) -> str:
-    """Return the marker of a backup whose data contradicts that of a majority of the members."""
-    return f"{backup_keys_prefix(cluster_id, backup)}v.outvoted-{member_id}"
+def evidence_key(cluster_id: str, backup: str, file: str) -> str:
+    """Return the marker that indexes one of a backup's `EVIDENCE_FILES`."""
+    return f"{backup_keys_prefix(cluster_id, backup)}{_EVIDENCE_MARKERS[file]}"
+
+
+def is_evidence_key(key: str) -> bool:
+    """Return whether a key indexes one of the `EVIDENCE_FILES`."""
+    marker = key.rpartition("/")[2].partition(".")[2]
+    return marker in _EVIDENCE_MARKERS.values() or any(
+        each.fullmatch(marker) for each in (_CONTRADICTED, _ACCEPTED_FALL)
+    )
+
+
+def evidence_files(entry: BackupEntry) -> tuple[str, ...]:
+    """Return the `EVIDENCE_FILES` that an entry's fields stand for."""
+    applies = {
+        ACCEPTED: entry.accepted,
+        HELD: entry.held,
+        FOREIGN: entry.is_foreign,
+        OUTVOTED: entry.contradiction == "outvoted",
+        DISPUTED: entry.contradiction == "disputed",
+        MEMBER_DOUBTS: entry.has_member_doubts,
+        BUNDLE_DAMAGED: entry.has_damaged_bundle,
+    }
+    return tuple(file for file in EVIDENCE_FILES if applies[file])
+
+
+def with_evidence(entry: BackupEntry, sizes: Mapping[str, int]) -> BackupEntry:
+    """Add what a backup's files show. `sizes` has them by name. An empty report has been withdrawn."""
+    accepted, contradiction = entry.accepted or ACCEPTED in sizes, entry.contradiction
+    if OUTVOTED in sizes:
+        contradiction = "outvoted"
+    elif DISPUTED in sizes and not contradiction:
+        contradiction = "disputed"
+    found = {
+        "accepted": accepted,
+        "held": entry.held or HELD in sizes,
+        "is_foreign": (entry.is_foreign or FOREIGN in sizes) and not (accepted or entry.restored),
+        "contradiction": contradiction,
+        "has_member_doubts": bool(sizes.get(MEMBER_DOUBTS)),
+        "has_damaged_bundle": bool(sizes.get(BUNDLE_DAMAGED)),
+    }
+    return entry.model_copy(update=found)
 
 
 def is_restore_key(key: str) -> bool:
@@ -195,7 +263,7 @@ def entry_keys(entry: BackupEntry) -> tuple[str, ...]:
         entry.has_new_keys and _NEW_KEYS,
         entry.provisional and f"v.{entry.provisional}",
         entry.diverged_from and f"v.diverged-{entry.diverged_from}",
-        entry.outvoted_member and f"v.outvoted-{entry.outvoted_member}",
+        entry.contradiction and f"{_letter(entry)}.{entry.contradiction}",
         entry.name and f"{_letter(entry)}.name-{entry.name}",
         entry.imported_at and f"{_letter(entry)}.imported-{entry.imported_at.timestamp():010.0f}",
     )
@@ -231,6 +299,8 @@ def parse_catalog_keys(cluster_id: str, keys: Iterable[str]) -> Catalog:
         elif backup == _TAKEOVER:
             takeovers.append(marker)
         elif found := _parse_marker(marker):
+            if facts[backup].get("contradiction") == "outvoted":  # a majority settles a dispute
+                found.pop("contradiction", None)
             facts[backup] |= found
         elif restore := _RESTORE.fullmatch(name):
             restores.append((restore[1], restore[2]))
@@ -238,19 +308,20 @@ def parse_catalog_keys(cluster_id: str, keys: Iterable[str]) -> Catalog:
             unrecognized.append(key)
     lasting = list(_lasting(restores))[::-1]
     held, accepted = frozenset(marked[_HOLD]), frozenset(marked[_ACCEPT])
-    vouched = {*marked[_OWN], *accepted, *(source for _, source in lasting)}
+    vouched = {*accepted, *(source for _, source in lasting)}
 
     def with_markers(backup: str, entry: BackupEntry) -> BackupEntry:
         source = _next_restore(backup, lasting)
         is_undone = "" < source < backup
-        awaits_restore = "imported_at" in facts[backup] or "provisional" in facts[backup]
+        awaits_restore = not facts[backup].keys().isdisjoint(("imported_at", "provisional", "is_foreign"))
+        follows_takeover = bool(takeovers) and backup > min(takeovers) and backup not in marked[_OWN]
         markers = {
             "held": backup in held,
             "accepted": backup in accepted,
             "undone": is_undone,
             "next_restore": "" if is_undone else source,
             "restored": awaits_restore and any(backup == each for _, each in lasting),
-            "is_foreign": bool(takeovers) and backup > min(takeovers) and backup not in vouched,
+            "is_foreign": (follows_takeover or "is_foreign" in facts[backup]) and backup not in vouched,
         }
         return entry.model_copy(update=facts[backup] | markers) if facts[backup] or any(markers.values()) else entry
 
@@ -281,8 +352,8 @@ def _parse_marker(marker: str) -> dict[str, object]:
         return {"provisional": provisional[1]}
     if diverged := _DIVERGED.fullmatch(marker):
         return {"diverged_from": diverged[1]}
-    if outvoted := _OUTVOTED.fullmatch(marker):
-        return {"outvoted_member": outvoted[1]}
+    if contradicted := _CONTRADICTED.fullmatch(marker):
+        return {"contradiction": contradicted[1]}
     if marker in _FLAGS:
         return {_FLAGS[marker]: True}
     return {"emergency": True} if _EMERGENCY.fullmatch(marker) else {}

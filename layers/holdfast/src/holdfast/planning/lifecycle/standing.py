@@ -6,33 +6,11 @@ forbids them to compare a backup's state themselves.
 Facts choose `latest`: damage, a wipe, a future date, and having been undone by a restore. A fall in size is only a
 guess. It counts as `data_loss` for `FALL_HOLD`, and afterwards as `shrunk`, which does not affect `latest`.
 
-The doubts, what each says about a backup, and whether that backup can be `latest`:
-
-- `damaged`, `not_verified`: is damaged or unverified. Can be `latest`: no.
-- `data_loss`: was taken after a wipe, or a fall in size within the last 24 hours, and is not accepted. Can be `latest`:
-  as a last resort.
-- `undone`: holds changes that a restore has undone. Can be `latest`: as a last resort.
-- `stale`: is an import, an emergency backup or a backup taken while the members had no quorum or disagreed, and its
-  revision is below that of the previous backup. Can be `latest`: as a last resort.
-- `uncommitted`: was replayed for a plan that has not been carried out, and ends with writes that no majority is known
-  to have. Can be `latest`: as a last resort. A restore that names no backup uses it if no other backup has all the
-  writes that etcd had committed.
-- `inexact`: is an imported result of `snapshot salvage --best-effort` that has not been restored. Can be `latest`: as a
-  last resort, but never for a restore that names no backup.
-- `foreign`: was taken by a data folder of an earlier release after another had taken the store over, and is neither
-  accepted nor restored. Can be `latest`: as a last resort.
-- `future_dated`: was dated in the future by a wrong clock, as the time of its upload shows. Can be `latest`: as a last
-  resort.
-- `shrunk`: was taken after an earlier fall in size, and is not accepted. Can be `latest`: yes.
-- `no_cluster`: has no namespace `kube-system`, as when the etcd for events was backed up, and is not accepted. Can be
-  `latest`: yes.
-- `failed_drill`: failed its last drill. Can be `latest`: yes.
-- `missing_kinds`: could not list every kind. Can be `latest`: yes.
-- `missing_bundle`: lacks a node's secrets bundle. Can be `latest`: yes.
-- `unknown`: is missing from the catalogue. Can be `latest`: yes.
+docs/reference/retention.md lists the doubts. A restore that names no backup never chooses an `inexact` one. It uses an
+`uncommitted` one if no other backup has all the writes that etcd had committed.
 """
 
-from collections.abc import Collection, Iterator, Mapping, Sequence
+from collections.abc import Collection, Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass
 from datetime import datetime, timedelta
 
@@ -55,10 +33,15 @@ _MISLEADING: tuple[DoubtCode, ...] = (
     "uncommitted",
     "foreign",
     "outvoted",
+    "disputed",
 )
 _PROVISIONAL: dict[DoubtCode, str] = {
     "inexact": "was rescued with --best-effort, so objects may be missing, outdated or revived",
     "uncommitted": "was rebuilt for a plan, and ends with writes that the cluster may never have committed",
+}
+_CONTRADICTED: dict[DoubtCode, str] = {
+    "outvoted": "is of a member whose data differed from the majority's",
+    "disputed": "is of a member whose data differed from another's, and no majority supports it",
 }
 _STALE_MEMBER = "is of a member that was behind the previous backup"
 _STALE_IMPORT = "has a lower revision than the previous backup, so it is older than its date"
@@ -70,6 +53,7 @@ _LABELS: dict[DoubtCode, str] = {
     "stale": "stale",
     "foreign": "foreign",
     "outvoted": "outvoted",
+    "disputed": "disputed",
     "inexact": "inexact",
     "uncommitted": "uncommitted",
     "no_cluster": "no cluster",
@@ -103,14 +87,28 @@ class Standing:
         return not self.has(*_UNUSABLE)
 
     @property
+    def is_contradicted(self) -> bool:
+        """Whether a comparison has found its member's data to differ, so that it may have wrong values."""
+        return self.has(*_CONTRADICTED)
+
+    @property
+    def is_disproved(self) -> bool:
+        """Whether it failed a drill that an earlier backup passed. A damaged bundle says nothing against its data."""
+        return self.entry.follows_passed_drill and not self.entry.has_damaged_bundle
+
+    @property
     def can_be_latest(self) -> bool:
-        """Whether it is usable, and not future-dated, taken after a loss of data, undone, stale or provisional."""
-        return not self.has(*_UNUSABLE, *_MISLEADING)
+        """Whether it is usable, and no doubt makes `latest` pass it over."""
+        return not self.has(*self._objections)
+
+    @property
+    def _objections(self) -> tuple[DoubtCode, ...]:
+        return (*_UNUSABLE, *_MISLEADING, "failed_drill") if self.is_disproved else (*_UNUSABLE, *_MISLEADING)
 
     @property
     def objection(self) -> str:
         """The text of the doubts for which `latest` passes it over, or ""."""
-        return " and ".join(doubt.text for doubt in self.doubts if doubt.code in (*_UNUSABLE, *_MISLEADING))
+        return " and ".join(doubt.text for doubt in self.doubts if doubt.code in self._objections)
 
     @property
     def shortcomings(self) -> frozenset[tuple[str, str]]:
@@ -119,7 +117,8 @@ class Standing:
         An imported backup lacks the nodes' layout and files. That is no doubt, but it displaces only other imports.
         One with new keys displaces only others with new keys, because an older one may have the cluster's own.
         """
-        lacks = {"missing_kinds": self.entry.gaps_digest, "missing_bundle": self.entry.bundle_gaps}
+        bundles = "damaged" if self.entry.has_damaged_bundle else self.entry.bundle_gaps
+        lacks = {"missing_kinds": self.entry.gaps_digest, "missing_bundle": bundles}
         origin = [("imported", "")] if self.entry.imported_at else []
         if self.entry.has_new_keys:
             origin.append(("new_keys", ""))
@@ -252,8 +251,8 @@ def _doubts(
         yield Doubt(code="future_dated", text="is dated in the future by a wrong clock")
     if entry.is_foreign:
         yield Doubt(code="foreign", text="was taken by a data folder that has been replaced")
-    if entry.outvoted_member and not (entry.accepted or entry.next_restore == entry.backup_id):
-        yield Doubt(code="outvoted", text="is of a member whose data differed from the majority's")
+    if entry.contradiction and not (entry.accepted or entry.next_restore == entry.backup_id):
+        yield Doubt(code=entry.contradiction, text=_CONTRADICTED[entry.contradiction])
     if entry.undone:
         yield Doubt(code="undone", text="holds changes that a later restore undid")
     if entry.provisional and not entry.restored:
@@ -264,7 +263,9 @@ def _doubts(
         yield Doubt(code="failed_drill", text="failed its last restore drill")
     if entry.incomplete:
         yield Doubt(code="missing_kinds", text="lacks kinds that could not be listed")
-    if entry.bundle_gaps:
+    if entry.has_damaged_bundle:
+        yield Doubt(code="missing_bundle", text="has a secrets bundle that is damaged or gone")
+    elif entry.bundle_gaps:
         yield Doubt(code="missing_bundle", text="lacks the secrets bundle of at least one node")
     if is_unknown:
         yield Doubt(code="unknown", text="is not in the catalogue, so a loss of data cannot be ruled out")
@@ -277,9 +278,19 @@ def choose_latest(ranked: Sequence[Standing]) -> Latest:
     its data. The caller must then show its doubts. Unsealed backups are not backups yet, so they are not passed over.
     """
     usable = [each for each in ranked if each.is_usable]
-    chosen = min(usable, key=lambda each: (each.has("data_loss"), not each.can_be_latest), default=None)
+    chosen = min(usable, key=_fallback_rank, default=None)
     newer = (each for each in ranked if chosen is None or _position(each.entry) > _position(chosen.entry))
     return Latest(chosen, tuple(each for each in newer if each.entry.state != "unsealed"))
+
+
+def _fallback_rank(standing: Standing) -> tuple[bool, bool, bool]:
+    return standing.has("data_loss"), standing.has("outvoted"), not standing.can_be_latest
+
+
+def with_open_member_doubts(entries: Iterable[BackupEntry]) -> list[BackupEntry]:
+    """Return the backups whose record of differing members still counts, oldest first. A restore ends it."""
+    recorded = (entry for entry in entries if entry.has_member_doubts and not (entry.next_restore or entry.undone))
+    return sorted(recorded, key=lambda entry: entry.backup_id)
 
 
 def witnesses(ranked: Sequence[Standing], kept: Collection[str]) -> dict[str, str]:
@@ -296,6 +307,8 @@ def witnesses(ranked: Sequence[Standing], kept: Collection[str]) -> dict[str, st
         for each in ranked
         if each.loss and each.backup_id in kept and each.backup_id not in losses
     }
+    for entry in with_open_member_doubts(each.entry for each in ranked if each.backup_id not in kept):
+        needed[entry.backup_id] = "shows that the members hold different data"
     for entry in _links(ranked, {*kept, *needed}):
         needed[entry.backup_id] = (
             "accepted, which shows that the backups after it lost no data"
@@ -348,6 +361,7 @@ def newest_with_fallbacks(ranked: Sequence[Standing], count: int, *, with_bundle
     `with_bundles` has the ids of those that have a secrets bundle. An emergency backup has none, and no doubt for it.
     """
     usable = [each for each in ranked if each.is_usable]
+    with_bundles = set(with_bundles).difference(each.backup_id for each in usable if each.entry.has_damaged_bundle)
     with_own_keys = [each for each in usable if each.backup_id in with_bundles and not each.entry.has_new_keys]
     fallbacks = (
         (each for each in usable if each.can_be_latest),
@@ -369,7 +383,8 @@ def newest_with_fallbacks(ranked: Sequence[Standing], count: int, *, with_bundle
 
 def describe_state(entry: BackupEntry) -> str:
     """Describe a listed backup's state and doubts for a table cell, such as `verified, data loss`."""
-    labels = [] if entry.state == "damaged" else [_LABELS[each.code] for each in entry.doubts if each.code in _LABELS]
+    names = _LABELS | {"missing_bundle": "bundle damaged"} if entry.has_damaged_bundle else _LABELS
+    labels = [] if entry.state == "damaged" else [names[each.code] for each in entry.doubts if each.code in names]
     origins = {"imported": entry.imported_at, "emergency": entry.emergency}
     return ", ".join((entry.state, *labels, *(name for name, applies in origins.items() if applies)))
 

@@ -15,6 +15,7 @@ from holdfast.models.comparison import Comparison
 from holdfast.models.freshness import Freshness, FreshnessReport
 from holdfast.models.run import Outcome
 from holdfast.planning.backups.cluster_findings import DEGRADED_CODES
+from holdfast.planning.backups.member_doubts import MEMBERS_UNEQUAL
 from holdfast.planning.continuous.findings import is_log_stale
 
 NAMESPACE = "Holdfast"
@@ -77,6 +78,7 @@ def freshness_metrics(stack: str, report: FreshnessReport) -> Iterator[Document]
             "DrillsFailed": _count_with(report, *_FAILED_TESTS),
             "DrillsInconclusive": _count_with(report, "drill_inconclusive"),
             "DrillsOverdue": _count_with(report, "drill_overdue"),
+            "MembersDiffer": _count_with(report, MEMBERS_UNEQUAL),
         }
         | _log_metrics(report),
     )

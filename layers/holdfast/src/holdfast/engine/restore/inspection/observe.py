@@ -7,6 +7,7 @@ from datetime import datetime
 
 from holdfast.distributions import distribution_of
 from holdfast.distributions.base import Distribution
+from holdfast.engine.catalogue.evidence import read_member_doubts
 from holdfast.engine.catalogue.plans import describe_backup
 from holdfast.engine.catalogue.signing import load_signed
 from holdfast.engine.catalogue.standing import read_standings, standing_findings
@@ -28,6 +29,7 @@ from holdfast.models.etcd import EndpointFailure
 from holdfast.models.node import NodeSurvey
 from holdfast.models.restore import NodeAnswers, RestoreFacts, StartedPoll
 from holdfast.models.run import Pending
+from holdfast.planning.backups.corruption import with_doubts
 from holdfast.planning.edits.named_files import paths_to_find
 from holdfast.planning.lifecycle.falls import candidate_findings
 from holdfast.planning.lifecycle.standing import Standing
@@ -305,7 +307,10 @@ def with_diagnosis(
     """Compare the members with the backups (`ranked`, if already read), to find out whether the data is lost."""
     now = services.clock()
     if ranked is None:
-        ranked = read_standings(services.reader, spec.id, now, drills=False)
+        ranked = read_standings(services.reader, spec.id, now)
+    if doubts := read_member_doubts(services.reader, (each.entry for each in ranked)):
+        etcd, doubts = with_doubts(observed.etcd, doubts) if observed.etcd else (None, doubts)
+        observed = replace(observed, etcd=etcd, doubts=doubts)
     loss = diagnose_cluster(services.reader, spec, ranked, live_sample(observed, now), services=services)
     regular = (each.entry for each in ranked if is_own_history(each) and not each.entry.emergency)
     observed = replace(observed, backed_up_at=max((each.taken_at for each in regular), default=None))

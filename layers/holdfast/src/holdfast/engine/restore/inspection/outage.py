@@ -57,7 +57,7 @@ def inspect_hosts(
 ) -> tuple[ObservedCluster, dict[str, ChosenBackup]]:
     """Poll the nodes to the end, and diagnose the cluster. Also return a backup for each node that lost its files."""
     # Read them first: a backup that finishes during the survey would seem to be ahead of the cluster.
-    ranked = read_standings(services.reader, spec.id, services.clock(), drills=False)
+    ranked = read_standings(services.reader, spec.id, services.clock())
     spec, found = diagnosing_silence(FOR_DIAGNOSIS, services, spec).run(services, spec, wait)
     files = _files(services, spec, ranked)
 
@@ -114,7 +114,7 @@ def with_outage(
     services: Services, spec: ClusterSpec, observed: ObservedCluster, files: ChosenBackup | None = None
 ) -> ObservedCluster:
     """Add the diagnosis. `files` is the result of `newest_with_files`, if the caller has it."""
-    ranked = read_standings(services.reader, spec.id, services.clock(), drills=False)
+    ranked = read_standings(services.reader, spec.id, services.clock())
     files = _files(services, spec, ranked, files) if _reaches_hosts(spec) else None
     return _diagnose(services, spec, observed, ranked, files)
 

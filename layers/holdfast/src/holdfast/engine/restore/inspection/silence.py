@@ -42,7 +42,7 @@ def diagnosing_silence(survey: MachineSurvey, services: Services, spec: ClusterS
 def lost_cluster(services: Services, spec: ClusterSpec, backup: ChosenBackup | None) -> LostCluster:
     """`backup` has the cluster's machines."""
     now = services.clock()
-    ranked = read_standings(services.reader, spec.id, now, drills=False)
+    ranked = read_standings(services.reader, spec.id, now)
     newest = choose_copy(list_stored_copies(services, spec, ranked, None)).source
     return LostCluster(spec, planner_of(spec.driver), backup, newest, now, readable_unsigned_end(services, spec))
 

@@ -1,8 +1,11 @@
 """What is stored of a cluster: the yardstick for the data and the files on its nodes."""
 
 from collections.abc import Collection, Sequence
+from contextlib import suppress
+from dataclasses import replace
 
 from holdfast.distributions import distribution_of
+from holdfast.engine.catalogue.bundle_checks import check_bundles, read_bundles
 from holdfast.engine.catalogue.catalog import UNUSABLE_MANIFEST, load_manifest
 from holdfast.engine.catalogue.standing import read_standings
 from holdfast.engine.choices import log_choice
@@ -10,11 +13,13 @@ from holdfast.engine.restore.inspection.observe import load_first_usable
 from holdfast.engine.restore.records.history import backup_revision, read_history
 from holdfast.engine.restore.records.stored_copies import list_stored_copies
 from holdfast.engine.services import Services
-from holdfast.errors import PermanentError
+from holdfast.errors import PermanentError, TransientError
 from holdfast.models.cluster import ClusterSpec
 from holdfast.models.data_copy import DataCopy
 from holdfast.models.node import NodeSurvey
 from holdfast.models.restore_source import OwnHistory, RestoreSource
+from holdfast.objects.key_names import missing_keys
+from holdfast.planning.backups.encryption_keys import bundled_keys, needed_keys
 from holdfast.planning.lifecycle.standing import Standing
 from holdfast.planning.restores.execution.restore_plan import MIN_REVISION_BUMP
 from holdfast.planning.restores.inspection.observed_cluster import ChosenBackup, ObservedCluster
@@ -27,7 +32,7 @@ def newest_with_files(
 ) -> ChosenBackup | None:
     """Return the newest backup of the cluster's own history that has secrets bundles, preferably of all nodes."""
     if ranked is None:
-        ranked = read_standings(services.reader, spec.id, services.clock(), drills=False)
+        ranked = read_standings(services.reader, spec.id, services.clock())
     return load_first_usable(services, _by_their_files(ranked), lambda backup: backup.has_keys)
 
 
@@ -44,24 +49,56 @@ def _by_their_files(ranked: Sequence[Standing]) -> list[Standing]:
 def files_for(services: Services, spec: ClusterSpec, backup: ChosenBackup) -> ChosenBackup:
     """Return the backup that the nodes' files come from: this one, or else another of the same cluster."""
     uid = backup.cluster_uid
-    if not (backup.manifest.emergency or (backup.manifest.imported and uid and not backup.has_keys)):
+    if backup.has_keys and not backup.manifest.failed_bundle_nodes:
+        return backup
+    lacks_files = backup.manifest.emergency or (backup.manifest.imported and uid and not backup.has_keys)
+    if not (lacks_files or backup.has_damaged_bundle):
         return backup
 
     def is_same_cluster(other: ChosenBackup) -> bool:
         return other.cluster_uid == uid
 
-    ranked = _by_their_files(read_standings(services.reader, spec.id, services.clock(), drills=False))
+    def has_sound_keys(other: ChosenBackup) -> bool:
+        return other.has_keys and with_bundles_checked(services, other).has_keys
+
+    ranked = _by_their_files(read_standings(services.reader, spec.id, services.clock()))
+    if backup.has_damaged_bundle:
+        return load_first_usable(services, ranked, lambda each: _fits(each, backup) and has_sound_keys(each)) or backup
     if backup.manifest.emergency:
         own = load_first_usable(
-            services, ranked, lambda each: each.has_keys and (not each.manifest.imported or is_same_cluster(each))
+            services,
+            ranked,
+            lambda each: (not each.manifest.imported or is_same_cluster(each)) and has_sound_keys(each),
         )
         return own or backup
     if distribution_of(spec.driver).companion != "pki":
         return backup
-    found = load_first_usable(services, ranked, lambda each: each.has_keys and is_same_cluster(each))
+    found = load_first_usable(services, ranked, lambda each: is_same_cluster(each) and has_sound_keys(each))
     if found is None and not backup.manifest.bundles:
         found = load_first_usable(services, ranked, lambda each: each.has_new_keys and is_same_cluster(each))
     return found or backup
+
+
+def _fits(files: ChosenBackup, data: ChosenBackup) -> bool:
+    """Return whether a backup's files are of the same cluster and release as another's data, and can decrypt it."""
+    is_same_release = files.manifest.source.platform_version == data.manifest.source.platform_version
+    lacks_keys = missing_keys(needed_keys(data.verified), bundled_keys(files.manifest))
+    return files.cluster_uid == data.cluster_uid and is_same_release and not lacks_keys
+
+
+def with_bundles_checked(services: Services, backup: ChosenBackup) -> ChosenBackup:
+    """On AWS, a plan may not read bundles. There, a drill or a failed download finds their damage."""
+    if services.folder is None or backup.has_damaged_bundle:
+        return backup
+    with suppress(TransientError):  # the restore may not need them
+        return replace(backup, has_damaged_bundle=bool(check_bundles(services, backup.manifest, "restore").error))
+    return backup
+
+
+def require_readable_bundles(services: Services, backup: ChosenBackup) -> None:
+    """Raise the error that would fail a node's download, such as PermanentError `recovery_key_missing`."""
+    if services.folder and (unread := read_bundles(services.secrets_reader, backup.manifest).unread):
+        raise next(iter(unread.values()))
 
 
 def best_stored(

@@ -11,7 +11,7 @@ from holdfast.engine.restore.inspection.observe import (
     observe_for_restore,
 )
 from holdfast.engine.restore.inspection.outage import with_outage
-from holdfast.engine.restore.inspection.stored_state import files_for
+from holdfast.engine.restore.inspection.stored_state import files_for, require_readable_bundles, with_bundles_checked
 from holdfast.engine.restore.present import emergency
 from holdfast.engine.restore.records.history import with_history
 from holdfast.engine.restore.records.stored_copies import list_stored_copies
@@ -100,7 +100,7 @@ def with_remainder(
     """Return what a restore loses, and its source for the plan. Raises the same error as `settle_imports`."""
     if source is None and not isinstance(request.task, RestoreBackup):
         return None, None
-    ranked = read_standings(services.reader, spec.id, services.clock(), drills=False)
+    ranked = read_standings(services.reader, spec.id, services.clock())
     stored = list_stored_copies(services, spec, ranked, observed.lost_data, allow=request.allow)
     lost = remainder_of(stored, observed, backup, source)
     return lost, settle_imports(source, lost, request).model_copy(update={"copies": ()}) if source else None
@@ -117,9 +117,11 @@ def with_scope(
     """Return what to plan with. If Holdfast chose the source, it also chooses the mode and the nodes."""
     if backup is None or not isinstance(request.task, RestoreBackup):
         return spec, request, backup
+    backup = with_bundles_checked(services, backup)
     files, planner = files_for(services, spec, backup), planner_of(spec.driver)
     keys = _compared_keys(services, spec, observed, backup if backup.manifest.emergency else files)
-    needs_bundle = distribution_of(spec.driver).snapshot_includes_bundle and bool(source and source.is_own_data)
+    lacks_own_bundle = bool(source and source.is_own_data) or backup.has_damaged_bundle
+    needs_bundle = distribution_of(spec.driver).snapshot_includes_bundle and lacks_own_bundle
     if source:
         mode = choose_mode(planner, observed, backup, files, request)
         source = source.model_copy(update={"keeps_files": source.is_own_data and mode != request.mode})
@@ -132,6 +134,8 @@ def with_scope(
         source = source.model_copy(update={"files_from": files_from, "left_out": nodes_to_leave_out(observed, files)})
         spec = without_nodes(spec, source.left_out)
         backup = replace(backup, source=source, notes=() if source.is_own_data else backup.notes)
+    if request.mode in FILE_RESTORING_MODES or needs_bundle:
+        require_readable_bundles(services, files)
     return spec, request, with_files_of(replace(backup, keys=keys), files, request.mode, needs_bundle=needs_bundle)
 
 

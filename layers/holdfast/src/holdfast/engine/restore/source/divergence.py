@@ -77,7 +77,7 @@ def preview_divergence(
 
 class _Comparison:
     def __init__(self, services: Services, spec: ClusterSpec) -> None:
-        self._services, self._spec, self._states = services, spec, _States(services, spec.id)
+        self._services, self._spec, self._states = services, spec, _States(services, spec.id, "restore")
         self._deadline = services.clock() + _TIME_LIMIT
         self.problems: dict[str, str] = {}
 
@@ -90,7 +90,7 @@ class _Comparison:
 
     def stored_rivals(self, source: RestoreSource, search: SourceSearch) -> list[Rival]:
         services, cluster_id = self._services, self._spec.id
-        ranked = read_standings(services.reader, cluster_id, services.clock(), drills=False)
+        ranked = read_standings(services.reader, cluster_id, services.clock())
         was_restored = partial(was_restored_manually, services.reader, revision=source.revision)
         rivals = [*rival_backups(ranked, source, search, was_restored)]
         if self._spec.continuous:
@@ -146,10 +146,6 @@ class _Comparison:
 
 class _States(StoredStates):
     """Reads the points of the continuous log too."""
-
-    def __init__(self, services: Services, cluster_id: str) -> None:
-        super().__init__(services.reader, cluster_id)
-        self._services = services
 
     def of_source(self, source: RestoreSource) -> RecordedState | None:
         if source.target is None:

@@ -139,11 +139,12 @@ def stored_bases(services: Services, run: ChangeRun, search: SourceSearch) -> tu
     """Return the backups and points that the logs may continue. A search reads them only once."""
     if search.bases is not None:
         return search.bases
-    ranked = read_standings(services.reader, run.cluster_id, services.clock(), drills=False)
+    ranked = read_standings(services.reader, run.cluster_id, services.clock())
     usable = [
         each
         for each in ranked
-        if each.is_usable and not (each.has("undone", "inexact", "outvoted") or (each.loss and each.loss.is_wipe))
+        if each.is_usable and not (each.is_contradicted or each.is_disproved)
+        if not (each.has("undone", "inexact") or (each.loss and each.loss.is_wipe))
     ]
     backups = (
         ReplayBase(
@@ -161,6 +162,8 @@ def _unreadable(search: SourceSearch) -> Iterator[ReplayBase]:
     """A database that cannot even be opened may still have its previous commit, or show that the logs end too soon."""
     for each in search.copies:
         file = each.state.snapshot
+        if each.contradiction:
+            continue
         if file and each.revision is None and each.history == search.replays and file.raw_size <= _MAX_SCANNED_BYTES:
             yield ReplayBase(name=_base_name(each), revision=0, snapshot=file, is_own=True, node=each.node)
 

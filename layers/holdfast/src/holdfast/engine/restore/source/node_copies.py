@@ -71,6 +71,7 @@ def begin_copies(
                 reported_revision=reported_state(observed, data)[0],
                 stays_apart=data.folder is None and _stays_apart(observed, data),
                 folder=data.folder,
+                contradiction=data.contradiction,
             )
         )
     return tuple(copies)
@@ -115,7 +116,7 @@ def plan_node_copy(
     plan = plan_backup(
         spec,
         facts,
-        member,
+        member.model_copy(update={"contradiction": data.contradiction}),
         findings=(),
         surveys=observed.surveys,
         run_id=run_id(spec.id, backup),

@@ -9,7 +9,12 @@ from holdfast.models.restore import ChangeRun, RestorePlan
 from holdfast.models.restore_source import NodeCopy, OwnHistory, SourceSearch
 from holdfast.planning.restores.source.copy_choice import choose_copy, doubted_if_behind
 from holdfast.planning.restores.source.copy_list import refined, searched_copies
-from holdfast.planning.restores.source.source_choice import history_problem, newest_copy, with_copied_files
+from holdfast.planning.restores.source.source_choice import (
+    contradiction_problem,
+    history_problem,
+    newest_copy,
+    with_copied_files,
+)
 from holdfast.planning.waiting import wait_in_restore
 
 
@@ -41,7 +46,8 @@ def poll_reading(
 def _judged(copy: NodeCopy, history: OwnHistory) -> NodeCopy:
     if copy.revision is None:
         return copy
-    return copy.model_copy(update={"problem": history_problem(copy.node, copy.revision, history)})
+    problem = contradiction_problem(copy.contradiction) or history_problem(copy.node, copy.revision, history)
+    return copy.model_copy(update={"problem": problem})
 
 
 def seal_lost(services: Services, run: ChangeRun, search: SourceSearch, lost: Remainder) -> set[str]:

@@ -189,7 +189,7 @@ def _poll_unverified_backups(services: Services, run: ChangeRun, search: SourceS
         if is_running(view, now - (search.verifying_since or run.started_at)):
             return search
         take_lease(services, run.cluster_id, run.run_id, LEASE_DURATION)
-    ranked = read_standings(services.reader, run.cluster_id, now, drills=False)
+    ranked = read_standings(services.reader, run.cluster_id, now)
     ahead = choose_copy(list_backup_copies(services.reader, ranked)).copies
     unverified = (each.name for each in ahead if (each.condition, each.objection) == ("unread", "doubted"))
     due = next((each for each in unverified if each not in tried), None)
@@ -217,7 +217,7 @@ def preview_source(
     if predicted.source is None:
         stored = without_own_data(request, search.stored, (*predicted.rejected, *search.notes))
         return if_emptied_in_place(stored, search)
-    ranked = read_standings(services.reader, spec.id, services.clock(), drills=False)
+    ranked = read_standings(services.reader, spec.id, services.clock())
     candidates = filter(None, (choose_latest(ranked).chosen, *(each for each in ranked if each.can_be_latest)))
     stand_in = load_first_usable(services, candidates, lambda _: True)
     if stand_in is None:
@@ -236,7 +236,7 @@ def preview_source(
 def _new_search(
     services: Services, spec: ClusterSpec, observed: ObservedCluster, allow: Collection[str], *, reads_log: bool = True
 ) -> SourceSearch:
-    ranked = read_standings(services.reader, spec.id, services.clock(), drills=False)
+    ranked = read_standings(services.reader, spec.id, services.clock())
     stored = best_stored(services, spec, ranked, observed, reads_log=reads_log, allow=allow)
     history = own_history(services, spec.id, ranked, stored.revision if stored else 0, observed.surveys)
     is_split = bool(stray_failures(without_abandoned(observed.etcds))) or has_unequal_members(observed.etcd)
@@ -303,7 +303,7 @@ def _poll_verification(
     waited = now - search.verifying_since
     if is_running(view, waited):
         return _wait(services, run, search, VERIFYING, wait_in_restore(waited.total_seconds()))
-    ranked = read_standings(services.reader, cluster_id, now, drills=False)
+    ranked = read_standings(services.reader, cluster_id, now)
     standing = next((each for each in ranked if each.backup_id == copy.backup_id), None)
     search = search.model_copy(update={"verifying_since": None, "attempt": search.attempt + 1})
     if standing is None or standing.has("not_verified"):

@@ -206,7 +206,7 @@ def replay_bases(
 
     Backups without a signature are skipped, because that of the point would vouch for them.
     """
-    ranked = read_standings(services.reader, cluster_id, services.clock(), drills=False)
+    ranked = read_standings(services.reader, cluster_id, services.clock())
     loaded = (
         load_first_usable(
             services, [each], lambda backup: "manifest_unsigned" in allow or backup.signature != "missing"
@@ -245,7 +245,7 @@ def _newest_backup_with_object(services: Services, cluster_id: str, target: Reco
     if target.before_deletion is None:
         return None
     kind, namespace, name = split_object(target.before_deletion)
-    ranked = read_standings(services.reader, cluster_id, services.clock(), drills=False)
+    ranked = read_standings(services.reader, cluster_id, services.clock())
     for each in islice(filter(is_own_history, ranked), _MAX_SEARCHED):
         # The backup may lack the object or its kind, or be unreadable.
         with suppress(PermanentError), open_backup(services, cluster_id, each.backup_id) as snapshot:

@@ -82,6 +82,8 @@ class DataFacts(FileFacts):
             return "damaged"
         if status and self.observed.lost_data:
             return "empty"
+        if self.observed.doubt_about(self.name) == "disputed" and self._has_database:
+            return "unchecked"
         if status and (has_unattributed_corruption(self.observed.etcd) or has_unequal_members(self.observed.etcd)):
             return "unchecked"
         if status and status.is_sqlite and not status.is_leader and not self._was_read_in_full:
@@ -128,7 +130,13 @@ class DataFacts(FileFacts):
 
     @property
     def has_diverged(self) -> bool:
+        if self.observed.doubt_about(self.name) == "outvoted" and self._has_database:
+            return not self.observed.lost_data
         return self.status is not None and self.status.member_id in diverged_members(self.observed.etcd)
+
+    @property
+    def _has_database(self) -> bool:
+        return self.status is not None or bool(self.facts and self.facts.db_size)
 
     @property
     def has_bad_data(self) -> bool:
@@ -163,6 +171,8 @@ def describe_revisions(observed: ObservedCluster) -> str:
     ]
     if revision := compared_revision(observed.etcd):
         parts.append(f"their hashes were compared at revision {revision}")
+    else:
+        parts += (f"a backup found {each.member} to differ at revision {each.revision}" for each in observed.doubts)
     return "; ".join(parts)
 
 

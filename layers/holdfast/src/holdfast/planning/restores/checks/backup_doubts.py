@@ -10,6 +10,7 @@ from holdfast.planning.text.figures import plural
 
 PASSED_OVER = "backup_passed_over"
 STANDING_UNKNOWN = "backup_standing_unknown"
+LACKS_BUNDLE = "backup_lacks_bundle"
 _PROVISIONAL = "backup_provisional"
 # The code and hint of each doubt's warning. `check_backup_state` reports the other doubts from the backup's own files.
 _WARNINGS: dict[DoubtCode, tuple[str, str]] = {
@@ -26,8 +27,9 @@ _WARNINGS: dict[DoubtCode, tuple[str, str]] = {
     "inexact": (_PROVISIONAL, "Review the salvage's report, or choose another: holdfast backup list {}"),
     "uncommitted": (_PROVISIONAL, "If the other members ran on without it, choose another: holdfast backup list {}"),
     "outvoted": (_PROVISIONAL, "It is probably corrupt. Choose another: holdfast backup list {}"),
+    "disputed": (_PROVISIONAL, "It may be corrupt. Choose another: holdfast backup list {}"),
     "future_dated": ("backup_future_dated", "Check whether a more recent backup exists: holdfast backup list {}"),
-    "missing_bundle": ("backup_lacks_bundle", "If the nodes lost their files, choose another: holdfast backup list {}"),
+    "missing_bundle": (LACKS_BUNDLE, "If the nodes lost their files, choose another: holdfast backup list {}"),
     "unknown": (STANDING_UNKNOWN, "Rebuild the catalogue: holdfast backup index {}"),
 }
 _DOUBT_CODES = frozenset(

@@ -115,7 +115,14 @@ def check_bundles(
         return
     nodes = [node for node in node_names(spec, observed) if not backup.was_worker(node)]
     without_bundle = [node for node in nodes if backup.bundle_of(node) is None]
-    if without_bundle and backup.manifest.imported and not backup.has_keys and not backup.has_new_keys:
+    if backup.has_damaged_bundle:
+        yield refuse(
+            "bundle_missing",
+            f"a secrets bundle of {backup.manifest.backup_id} is damaged, and no other backup has files that fit",
+            f"Choose another backup: holdfast backup list {spec.id}. If the nodes still have their files, use "
+            "`--mode etcd` instead.",
+        )
+    elif without_bundle and backup.manifest.imported and not backup.has_keys and not backup.has_new_keys:
         yield _import_without_files(backup)
     elif without_bundle:
         yield refuse(

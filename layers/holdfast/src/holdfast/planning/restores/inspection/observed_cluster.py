@@ -5,7 +5,7 @@ from dataclasses import dataclass, field
 from datetime import datetime
 from typing import Literal
 
-from holdfast.models.backup import Manifest, SecretsBundle, State, VerificationReport
+from holdfast.models.backup import Contradiction, Manifest, MemberDoubt, SecretsBundle, State, VerificationReport
 from holdfast.models.cluster import ClusterSpec
 from holdfast.models.continuous import RecoveryPoint
 from holdfast.models.data_loss import LostData
@@ -16,6 +16,7 @@ from holdfast.models.plan import BackupPlan, Finding
 from holdfast.models.restore import NodeAnswers, RestoreFacts, RestoreMode
 from holdfast.models.restore_source import RestoreSource
 from holdfast.models.signature import SignatureState
+from holdfast.planning.backups.member_doubts import doubt_of
 from holdfast.planning.restores.inspection.membership import UnseenMember, has_proved_quorum, peers_in, unseen_members
 from holdfast.planning.restores.inspection.quorum import Tally, quorum_of, tally
 
@@ -59,6 +60,7 @@ class ChosenBackup:
     standing: tuple[Finding, ...] = ()  # how it compares with the cluster's other backups
     source: RestoreSource | None = None  # set if Holdfast chose it
     keys: KeyComparison | None = None  # set for the plan of a restore
+    has_damaged_bundle: bool = False
 
     @property
     def cluster_uid(self) -> str:
@@ -72,7 +74,7 @@ class ChosenBackup:
     @property
     def has_keys(self) -> bool:
         """Whether a restore can put the cluster's own keys on the nodes."""
-        return bool(self.manifest.bundles and self.surveys) and not self.has_new_keys
+        return bool(self.manifest.bundles and self.surveys) and not (self.has_new_keys or self.has_damaged_bundle)
 
     @property
     def is_own_data(self) -> bool:
@@ -140,6 +142,7 @@ class ObservedCluster:
     answers: NodeAnswers | None = field(default=None, compare=False, repr=False)  # what the above was made from
     workers: Workers = field(default_factory=Workers)  # only for the plan of a move
     backed_up_at: datetime | None = None  # when the newest regular backup of the cluster's own history was taken
+    doubts: tuple[MemberDoubt, ...] = ()  # the members whose data differed in an earlier comparison
 
     @property
     def reported_surveys(self) -> tuple[NodeSurvey, ...]:
@@ -148,6 +151,11 @@ class ObservedCluster:
 
     def survey_of(self, node: str) -> NodeSurvey | None:
         return next((survey for survey in self.surveys if survey.node == node), None)
+
+    def doubt_about(self, node: str) -> Contradiction:
+        """Return what earlier comparisons found against the data on a node."""
+        member_id = next((report.status.member_id for report in self.etcds if report.node == node), "")
+        return doubt_of(self.doubts, node, member_id)
 
     def is_abandoned(self, node: str) -> bool:
         """Return whether the node runs an etcd that a restore has abandoned."""

@@ -22,6 +22,7 @@ from holdfast.models.node import NodeSurvey
 from holdfast.models.plan import Finding, warn
 from holdfast.models.restore import ChangeRequest, RestoreMode
 from holdfast.models.restore_source import RestoreSource
+from holdfast.planning.restores.checks.backup_doubts import LACKS_BUNDLE
 from holdfast.planning.restores.checks.key_findings import KEYS_DIFFER
 from holdfast.planning.restores.checks.restore_backup_checks import check_encryption_keys
 from holdfast.planning.restores.execution.restore_nodes import FILE_RESTORING_MODES
@@ -127,9 +128,13 @@ def with_files_of(
     `needs_bundle` means that the distribution's restore takes the files in every mode.
     """
     if mode in FILE_RESTORING_MODES or needs_bundle:
-        return replace(
-            backup, manifest=backup.manifest.model_copy(update={"bundles": files.manifest.bundles}), plan=files.plan
-        )
+        if backup.has_damaged_bundle and not files.has_damaged_bundle:
+            name = backup.manifest.backup_id
+            text = f"a secrets bundle of {name} is damaged, so the nodes' files come from {files.manifest.backup_id}"
+            others = (each for each in backup.standing if each.code != LACKS_BUNDLE)
+            backup = replace(backup, standing=(*others, warn(LACKS_BUNDLE, text)))
+        manifest = backup.manifest.model_copy(update={"bundles": files.manifest.bundles})
+        return replace(backup, manifest=manifest, plan=files.plan, has_damaged_bundle=files.has_damaged_bundle)
     if backup.plan is None:
         return backup
     unreached = tuple(each for each in files.surveys if backup.survey_of(each.node) is None)

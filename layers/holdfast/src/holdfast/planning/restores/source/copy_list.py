@@ -21,7 +21,7 @@ from holdfast.planning.restores.source.other_folders import chosen_folders, fold
 def is_own_history(standing: Standing) -> bool:
     """Return whether the cluster's data descends from a backup. Unlike `latest`, it may follow a recent fall."""
     is_wiped = standing.loss is not None and not standing.loss.is_fall
-    is_aside = is_wiped or standing.has("undone", "future_dated", "stale", "outvoted")
+    is_aside = is_wiped or standing.is_contradicted or standing.has("undone", "future_dated", "stale")
     return standing.is_usable and standing.entry.is_witness and not is_aside
 
 
@@ -102,7 +102,8 @@ def _objection(standing: Standing, reached: int) -> Objection:
         return "emptied"
     if standing.has("inexact", "future_dated") or entry.possibly_dirty:
         return "unproved"
-    adds_writes = is_own_history(standing) and not standing.has("data_loss") and entry.revision > reached
+    is_sound = not (standing.has("data_loss") or standing.is_disproved)
+    adds_writes = is_own_history(standing) and is_sound and entry.revision > reached
     return "" if adds_writes else "doubted"
 
 
@@ -185,7 +186,8 @@ def reported_copies(observed: ObservedCluster) -> Iterator[DataCopy]:
 
 
 def _member_copy(observed: ObservedCluster, node: str, status: MemberStatus) -> DataCopy:
-    contents, is_corrupt = observed.contents.get(status.member_id), status.member_id in corrupt_members(observed.etcd)
+    contents = observed.contents.get(status.member_id)
+    is_corrupt = status.member_id in corrupt_members(observed.etcd) or observed.doubt_about(node) == "outvoted"
     has_majority = observed.voters().has_quorum and not has_unequal_members(observed.etcd)
     return DataCopy(
         kind="member",

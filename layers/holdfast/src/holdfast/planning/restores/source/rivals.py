@@ -61,7 +61,7 @@ def rivals_on_nodes(cluster_id: str, search: SourceSearch, source: RestoreSource
     """Yield the copies that lost only by their revision. They are suspect if the restore discards all nodes' data."""
     chosen = _chosen_copy(search, source)
     for copy in search.copies:
-        if copy == chosen or copy.is_damaged or not copy.revision:
+        if copy == chosen or copy.is_damaged or copy.contradiction == "outvoted" or not copy.revision:
             continue
         if not copy.problem or copy.revision < search.history.revision:
             is_suspect = chosen is None or search.is_split or copy.stays_apart or copy.history != chosen.history
@@ -121,6 +121,7 @@ def _since_last_choice(ranked: Sequence[Standing]) -> list[BackupEntry]:
     for each in ranked:
         entry = each.entry
         is_misleading = (each.loss and each.loss.is_wipe) or each.has("undone", "inexact", "future_dated")
+        is_misleading = is_misleading or each.has("outvoted")  # it differs by its damage, not by its writes
         if not is_misleading and is_restorable(entry.state) and entry.next_restore in ("", entry.backup_id):
             entries.append(entry)
         if entry.accepted:

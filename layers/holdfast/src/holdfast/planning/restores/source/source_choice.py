@@ -10,10 +10,11 @@ predict the source.
 
 import shlex
 from collections.abc import Iterator, Sequence
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 
 from holdfast.errors import PermanentError, RefusedError
 from holdfast.facts.etcd_log import shows_damaged_sqlite, shows_other_data
+from holdfast.models.backup import Contradiction
 from holdfast.models.data_copy import DataCopy
 from holdfast.models.etcd import MemberStatus
 from holdfast.models.plan import Finding, info, warn
@@ -65,6 +66,7 @@ class NodeData:
     status: MemberStatus | None = None
     is_log: bool = False  # `file` is the folder of the write-ahead log
     folder: DataCopy | None = None  # if `file` is not in the configured data directory
+    contradiction: Contradiction = ""  # such a database is saved, but is no source and no base for a log
 
 
 @dataclass(frozen=True)
@@ -107,7 +109,19 @@ def data_on_nodes(observed: ObservedCluster) -> list[NodeData]:
             found.append(NodeData(survey.node, facts.db_size, f"{survey.etcd.host_data_dir}/member/snap/db", status))
         elif status:
             found.append(NodeData(survey.node, status.db_size, None, status))
-    return found
+    return [replace(data, contradiction=_contradiction(observed, data.node)) for data in found]
+
+
+def _contradiction(observed: ObservedCluster, node: str) -> Contradiction:
+    """While the sides of a dispute are both running, the plan names them, and the user chooses."""
+    doubt = observed.doubt_about(node)
+    return "" if doubt == "disputed" and has_unequal_members(observed.etcd) else doubt
+
+
+def contradiction_problem(contradiction: Contradiction) -> str:
+    """Return why a contradicted member's database is no source, or ""."""
+    others = "the majority's" if contradiction == "outvoted" else "another member's"
+    return f"may have a corrupt database: its data differed from {others}" if contradiction else ""
 
 
 def logs_on_nodes(observed: ObservedCluster) -> list[NodeData]:
@@ -138,7 +152,9 @@ def all_logs(observed: ObservedCluster) -> list[NodeData]:
 def reads_nodes(planner: Planner, observed: ObservedCluster) -> bool:
     """Return whether a restore that names no backup uploads the nodes' data, rather than leave it to a vendor."""
     has_stopped = not observed.etcds and bool(logs_on_nodes(observed))
-    is_beyond_vendor = has_stopped or has_unequal_members(observed.etcd)  # its script would save no other member
+    # Its script would save no other member, and would spread a corrupt one's data.
+    is_doubted = has_unequal_members(observed.etcd) or any(data.contradiction for data in data_on_nodes(observed))
+    is_beyond_vendor = has_stopped or is_doubted
     return planner.restores_own_data or (planner.restores_stopped_data and is_beyond_vendor)
 
 
@@ -149,7 +165,8 @@ def predict_source(planner: Planner, observed: ObservedCluster, history: OwnHist
     problems, names = {}, {}
     for data in data_on_nodes(observed):
         revision, damage = reported_state(observed, data)
-        problems[data.node] = history_problem(data.node, revision, history) if revision else damage
+        problem = history_problem(data.node, revision, history) if revision else damage
+        problems[data.node] = contradiction_problem(data.contradiction) or problem
         names[data.node] = f"{folder_name(data.folder.folder)} on {data.node}" if data.folder else data.node
     rejected = tuple(f"{names[node]} {problem}" for node, problem in problems.items() if problem)
     databases = (each for each in reported_copies(observed) if each.kind != "wal" and problems.get(each.name) == "")
@@ -189,7 +206,9 @@ def _predict_vendor(planner: Planner, observed: ObservedCluster, history: OwnHis
     status = next((each.status for each in data_on_nodes(observed) if each.node == survivor), None)
     if status is None:
         return Prediction(None)
-    if problem := history_problem(survivor, status.revision, history):
+    if problem := contradiction_problem(_contradiction(observed, survivor)) or history_problem(
+        survivor, status.revision, history
+    ):
         return Prediction(None, (f"{survivor} {problem}",))
     return Prediction(RestoreSource(kind="vendor", node=survivor))
 

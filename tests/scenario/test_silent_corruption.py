@@ -1,0 +1,76 @@
+"""A disk changes one byte of a member's database or of a secrets bundle. A real etcd judges the default restore."""
+
+import time
+from pathlib import Path
+
+import pytest
+
+from builders.folder_user import FolderUser
+from builders.kubeadm_node import kubeadm_cluster
+from builders.moving_cluster import moving_cluster
+from builders.node import why_no_nodes
+from builders.restore_scene import shorten_sleeps
+from builders.waiting import wait_for
+from lab.cluster import why_no_kubernetes
+
+pytestmark = [pytest.mark.exhaustive, pytest.mark.timeout(1500)]
+SOUND, FLIPPED = "the-balance-is-1000", "the-balance-is-9000"
+
+
+@pytest.mark.skipif(bool(why_no_kubernetes()), reason=why_no_kubernetes())
+def test_real_kubeadm_gets_the_right_value_back_from_an_outvoted_survivor(tmp_path: Path) -> None:
+    with moving_cluster(tmp_path) as (cluster, holdfast):
+        survivor, *others = cluster.site.machines("n1", "n2", "n3")
+        cluster.create(survivor, *others)
+        cluster.kubectl("create", "configmap", "account", f"--from-literal=balance={SOUND}")
+        holdfast.register(survivor, *others)
+        holdfast.back_up()
+        database = survivor.path("/var/lib/etcd/member/snap/db")
+        wait_for(lambda: SOUND.encode() in database.read_bytes(), "the commit of the value", 30)
+        cluster.site.power_off(survivor)
+        with database.open("r+b") as file:
+            content = file.read().replace(SOUND.encode(), FLIPPED.encode())
+            file.seek(0)
+            file.write(content)
+        cluster.site.power_on(survivor)
+        cluster.wait_for_members()
+
+        def is_outvoted() -> bool:  # a comparison is incomplete if etcd compacts meanwhile
+            time.sleep(1)
+            holdfast.back_up()
+            return "a majority contradicts n1" in " ".join(holdfast.output("status").split())
+
+        wait_for(is_outvoted, "the comparison", 120)
+        holdfast.back_up()
+        cluster.lab.wait_until_ready()
+        cluster.kubectl("create", "configmap", "after-the-last-backup")
+        cluster.site.lose(*others)
+        holdfast.succeed()
+
+        cluster.nodes = (survivor,)
+        assert cluster.kubectl("get", "configmap", "account", "-o=jsonpath={.data.balance}") == SOUND
+        assert cluster.kubectl("get", "configmap", "after-the-last-backup", "-o=name")
+        assert "contradicts" not in holdfast.output("status")
+
+
+@pytest.mark.skipif(bool(why_no_nodes()), reason=why_no_nodes())
+def test_a_restore_keeps_the_newest_data_and_takes_the_files_from_a_sound_bundle(tmp_path: Path) -> None:
+    with kubeadm_cluster(tmp_path / "nodes", 1, api=True) as cluster:
+        shorten_sleeps(cluster.nodes)
+        (node,), user = cluster.nodes, FolderUser(tmp_path / "laptop", cluster.nodes)
+        user.register()
+        user.shell("holdfast backup run prod-1 --wait")
+        cluster.writer().put(b"/registry/configmaps/since/first", b"kept")
+        newest = user.json("backup run prod-1 --wait")["run"]["backup_id"]
+        bundle = user.data / f"secrets/prod-1/{newest}/n1/bundle.tar"
+        bundle.write_bytes(bundle.read_bytes()[::-1])
+        key = node.path("/etc/kubernetes/pki/ca.key").read_bytes()
+        node.stop_etcd()
+        node.run("rm", "-rf", "/var/lib/etcd/member", "/etc/kubernetes/pki/ca.key")
+
+        user.shell("holdfast restore run prod-1 && holdfast restore approve latest --confirm prod-1 --wait")
+
+        assert cluster.client().key_count(node.endpoint, "/registry/configmaps/since/") == 1
+        assert node.path("/etc/kubernetes/pki/ca.key").read_bytes() == key
+        listed = next(each for each in user.json("backup list prod-1")["backups"] if each["backup_id"] == newest)
+        assert [doubt["code"] for doubt in listed["doubts"]] == ["missing_bundle"]
