@@ -60,7 +60,7 @@ def _answer_alarms(world: World, cluster: Cluster) -> None:
     if model.lost_catalogue:
         world.terminal.run("backup", "index", cluster.id)
     for backup in model.present():
-        if backup.is_held or backup.damaged_at:  # a legal hold outlives a lost catalogue
+        if backup.is_held or backup.damaged_at:
             world.terminal.run("backup", "unhold", cluster.id, backup.id)
     world.terminal.run("status", cluster.id)
     for hint in dict.fromkeys(world.terminal.last_hints):

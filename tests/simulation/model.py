@@ -26,6 +26,8 @@ SNAPSHOT, MANIFEST, VERIFIED, DAMAGED = "snapshot.db.zst", "manifest.json", "ver
 CLOCK_SKEW = timedelta(minutes=15)
 # For so long, a fall in size may keep `latest` at the backup before it.
 HOLD_BACK = timedelta(hours=24)
+# What a bad disk leaves in a value.
+FLIPPED = b"flipped-on-disk"
 _IDENTITY = "/registry/namespaces/kube-system"
 _EXPIRING = ("events", "leases")
 
@@ -90,6 +92,8 @@ class Backup:
     damaged_at: datetime | None = None
     is_damage_known: bool = False  # Holdfast has had a reason to look
     is_marked_damaged: bool = False
+    is_corrupt: bool = False  # its member had a value that the cluster never had
+    is_disputed: bool = False  # it is sound, but only a corrupt member was there to be compared with
     is_imported: bool = False
     is_emergency: bool = False
     lost_entry: bool = False  # with the catalogue
@@ -178,6 +182,7 @@ class File:
     continuous: Continuous = "on"  # only in a story with a log
     rule: Rule = "last"  # what `keep` counts
     at_least: int = 1
+    compares: bool = False  # whether backups compare the members
 
 
 @dataclass
@@ -254,6 +259,8 @@ class ClusterModel:
         self.due: list[datetime] = []  # the scheduled times of its backups
         self.schedules: set[str] = set()  # every kind of schedule that it has had
         self.lost_catalogue = False
+        self.is_corruption_known = False  # a backup has compared a corrupt member with a sound one
+        self.bad_bundles: set[str] = set()  # the keys of those that Holdfast has had a reason to find damaged
         self.store_failed_at_apply = False  # so the audit trail may lack the registration until the hourly check
         self.log = LogModel()
         self.changes = 0  # counts the changes of its backups
@@ -442,7 +449,9 @@ class ClusterModel:
         state, gaps = self._listed or (self.find_state(read_snapshot(decompress(body))[0]), frozenset())
         # If a node's step dies after its upload, the bundle is stored but has no signed hash, so no restore can use it.
         bundles = tuple(each["key"] for each in manifest.get("bundles", ()) if each["key"] in self.bundles)
-        return Backup(name, manifest["run_id"], state, body, now, bundles, gaps, is_imported="imported" in manifest)
+        backup = Backup(name, manifest["run_id"], state, body, now, bundles, gaps, is_imported="imported" in manifest)
+        backup.is_corrupt = FLIPPED in decompress(body)
+        return backup
 
     def backup_with(self, key: str) -> Backup | None:
         """Return the backup that cannot do without this object."""
@@ -492,6 +501,8 @@ class ClusterModel:
         yield "future", backup.taken_at > now + CLOCK_SKEW
         yield "no-bundle", self.has_bundles and not backup.bundles
         yield "lost-bundle", bool(backup.bundles) and not any(key in self.bundles for key in backup.bundles)
+        yield "lost-bundle", not self.bad_bundles.isdisjoint(backup.bundles)
+        yield "corrupt", backup.is_corrupt and self.is_corruption_known
         yield "emptied", self._is_emptied(backup)
         yield "shrunk", self.fall_before(backup) is not None
         yield "undone", self._was_discarded(backup)
@@ -508,7 +519,7 @@ class ClusterModel:
             )
         unclear = {"emptied": looks_wiped, "shrunk": bool(larger), "future": backup.is_misdated}
         unclear |= {"damaged": backup.damaged_at is not None, "undone": self._may_be_undone(backup)}
-        unclear["stale"] = self._looks_stale(backup)
+        unclear |= {"stale": self._looks_stale(backup), "corrupt": backup.is_corrupt or backup.is_disputed}
         doubts = self.doubts(backup, now) | {name for name, holds in unclear.items() if holds}
         return doubts | ({"no-bundle", "lost-bundle"} if doubts & {"no-bundle", "lost-bundle"} else set())
 
@@ -666,13 +677,19 @@ class ClusterModel:
 
     def wanted(self, now: datetime, *, is_wiped: bool = False) -> list[Backup]:
         """Return the backups that nothing can keep from being `latest`, newest first."""
-        objections = {"damaged", "unverified", "future", "emptied", "undone", "stale"}
+        objections = {"damaged", "unverified", "future", "emptied", "undone", "stale", "corrupt"}
         sound = (each for each in self.present() if not self.possible_doubts(each, now) & objections)
+        sound = (each for each in sound if not self.is_disproved(each))
         return [each for each in sound if is_wiped or not self.may_be_held_back(each, now)]
+
+    def is_disproved(self, backup: Backup) -> bool:
+        """Return whether it failed its drill, and an earlier backup passed one."""
+        earlier = (each for each in self.present() if each.id < backup.id and each.drill)
+        return backup.failed_drill and any(not each.failed_drill for each in earlier)
 
     def unwanted(self, backup: Backup, now: datetime) -> set[str]:
         """Return why a backup must not be recommended."""
-        reasons = self.doubts(backup, now) & {"damaged", "emptied", "future", "undone"}
+        reasons = self.doubts(backup, now) & {"damaged", "emptied", "future", "undone", "corrupt"}
         return reasons | ({"mistaken"} if self.must_be_held_back(backup, now) else set())
 
     def newest_verified(self) -> Backup | None:

@@ -73,11 +73,13 @@ ORDINARY = HARMLESS | {
 # These may end an ordinary life, after which it no longer counts as one.
 FINALES = {
     "approve-late",
+    "bundle-rots",
     "copies-differ",
     "deletion-is-undone",
     "lagging-member-is-forced",
     "lagging-member-survives",
     "lost-members-return",
+    "member-is-silently-corrupt",
     "members-diverge",
     "plan-of-a-deposed-leader-is-declined",
     "quorum-is-lost-after-a-clean-up",

@@ -96,6 +96,20 @@ def test_no_outage_before_or_after_the_plan_loses_a_write_unseen(
     )
 
 
+@pytest.mark.parametrize(("backups", "catalogue"), [(1, "kept"), (3, "lost")])
+@pytest.mark.parametrize("host", EVENTS["member-is-silently-corrupt"].choices["host"])
+@pytest.mark.parametrize("then", EVENTS["member-is-silently-corrupt"].choices["then"])
+def test_no_restore_spreads_a_value_that_a_comparison_refuted(
+    then: str, host: str, backups: int, catalogue: str
+) -> None:
+    result = _play(
+        "setup prod-1 hosts=3",
+        "days-pass prod-1 days=1",
+        f"member-is-silently-corrupt prod-1 host={host} backups={backups} catalogue={catalogue} then={then}",
+    )
+    assert result.counts["restore succeeded"] == 1
+
+
 @pytest.mark.parametrize("seeds", _SEEDS, ids=lambda seeds: ",".join(map(str, seeds)))
 def test_no_sequence_of_events_breaks_a_rule(seeds: tuple[int, ...]) -> None:
     counts: Counter[str] = Counter()

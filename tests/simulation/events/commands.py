@@ -107,10 +107,10 @@ def _spec(cluster: Cluster, file: File) -> dict[str, Any]:
 
 def _log_spec(cluster: Cluster, file: File) -> dict[str, Any]:
     if cluster.access == "api" or file.continuous == "off":
-        return {"compare_members": False}
+        return {"compare_members": file.compares}
     continuous = {"keep": f"{WINDOW.days}d", "paused": file.continuous == "paused"}
     port = {"kind": "etcd", "endpoints": [NODE_ENDPOINT], "credentials": "holdfast/simulation/etcd"}
-    spec = {"continuous": continuous, "compare_members": False}
+    spec = {"continuous": continuous, "compare_members": file.compares}
     return spec | ({"capture_transport": port} if cluster.access == "ssh" else {})
 
 

@@ -88,12 +88,11 @@ def lose_bundles(world: World, cluster: Cluster, age: int) -> None:
 
 @event("disasters", 1.5, has_backups)
 def lose_catalogue(world: World, cluster: Cluster) -> None:
-    """Holds are lost with it."""
     objects = world.services.snapshots.objects
     for key in [each for each in objects if each.startswith(f"{cluster.id}/catalog/")]:
         del objects[key]
     for backup in cluster.model.backups.values():
-        backup.is_held, backup.lost_entry = False, True
+        backup.lost_entry = True
     cluster.model.lost_catalogue = True
     _note_loss(world, cluster, "the catalogue is lost")
 

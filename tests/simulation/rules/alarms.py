@@ -23,6 +23,8 @@ def _missing(world: World, model: ClusterModel) -> Iterator[tuple[str, str]]:
         if model.store_failed_at_apply and not model.is_in_trail:  # `cluster apply` has warned of that
             return
         yield "lost-cluster", "the table has lost it"
+    if model.is_corruption_known and world.nodes.has_flipped_value(world.clusters[model.id]):
+        yield "differing-members", "a backup has found that its members differ"
     verified = [each for each in model.own() if each.verified_at and each.taken_at <= world.now]
     due = [each for each in model.due[-2:] if each < world.now - _GRACE]
     # Only the store dates a backup whose clock was ahead, and a recovery stores it again.

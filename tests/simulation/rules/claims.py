@@ -2,8 +2,10 @@
 
 from holdfast.engine.catalogue.standing import find_latest
 from holdfast.models.run import Outcome
-from simulation.model import Backup, ClusterModel
+from simulation.model import FLIPPED, Backup, ClusterModel
 from simulation.tables import Violations, rule
+from simulation.world.cluster import Cluster
+from simulation.world.etcd import Etcd
 from simulation.world.terminal import Reply, Words
 from simulation.world.world import World
 
@@ -15,7 +17,10 @@ def the_list_is_true(world: World, model: ClusterModel) -> Violations:
         backup = model.backups.get(entry["backup_id"])
         if entry["state"] != "verified":
             continue
-        if backup is None or backup.state is None:
+        if backup and backup.is_corrupt:
+            if model.is_corruption_known and not entry.get("doubts"):
+                yield "list-hides-corruption", f"{backup.id} has a corrupt member's data, but no doubt"
+        elif backup is None or backup.state is None:
             yield "list-shows-fiction", f"{entry['backup_id']} is listed, but {model.id} never had that state"
         elif not model.is_restorable(backup) and (backup.is_damage_known or backup.damaged_at is None):
             yield "list-hides-damage", f"{backup.id} is listed as verified, but it cannot be restored"
@@ -25,7 +30,9 @@ def the_list_is_true(world: World, model: ClusterModel) -> Violations:
 def the_status_is_true(world: World, model: ClusterModel) -> Violations:
     for status in world.terminal.observe("status", model.id).value.get("clusters", ()):
         name = (status["last_good"] or {}).get("backup_id") if status["suspicious"] else status["backup_id"]
-        if name and (wrong := _unfit(world, model, model.backups[name]) - {"future", "undone"}):
+        if name and model.backups[name].is_corrupt and model.is_corruption_known and not status["findings"]:
+            yield "status-hides-corruption", f"status names {name} and no finding, although its member is corrupt"
+        if name and (wrong := _unfit(world, model, model.backups[name]) - {"future", "undone", "corrupt"}):
             yield f"status-offers-{min(wrong)}", f"status calls {name} good, but it is {sorted(wrong)}"
 
 
@@ -64,6 +71,18 @@ def _check_plan(world: World, model: ClusterModel, *, has_choice: bool) -> Viola
 
 def _unfit(world: World, model: ClusterModel, backup: Backup) -> set[str]:
     return model.unwanted(backup, world.now)
+
+
+@rule(11, "swap")
+def no_refuted_value_comes_back(world: World, cluster: Cluster, run: str, old: Etcd | None, new: Etcd) -> Violations:
+    if cluster.model.is_corruption_known and any(FLIPPED in value.data for value in new.keys.values()):
+        yield "corrupt-value-restored", f"{run} gives {cluster.id} a value that a comparison had refuted"
+
+
+@rule(11, "bundle download")
+def no_damaged_bundle_is_tried_again(world: World, model: ClusterModel, key: str) -> Violations:
+    if key in model.bad_bundles:
+        yield "damaged-bundle-chosen", f"a restore fetches {key}, which an earlier one found damaged"
 
 
 @rule(11, "run ended")

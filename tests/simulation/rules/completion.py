@@ -49,6 +49,7 @@ def _is_owed(world: World, restore: Restore) -> bool:
     if (
         backup is None
         or backup.damaged_at
+        or not model.bad_bundles.isdisjoint(backup.bundles)
         or any(key not in model.bundles for key in backup.bundles if not backup.is_removed)
     ):
         return False
@@ -84,7 +85,7 @@ def the_outcome_shows_the_way_forward(world: World, outcome: Outcome, had_faults
     command = outcome.forward_command
     for backup in [each for each in model.own() if each.id in restore.emergency_backups and not each.damaged_at][:1]:
         if backup.id != outcome.backup_id and not any(
-            each.id in command and each.includes(backup) for each in model.own()
+            each.id in command and (each is backup or each.includes(backup)) for each in model.own()
         ):
             yield "no-way-forward", f"{restore.id} saved {backup.id}, but its outcome gives {command!r}"
 

@@ -54,7 +54,7 @@ def only_better_backups_displace(world: World, model: ClusterModel, backup: Back
 def a_hold_is_listed(world: World) -> Violations:
     """The store's legal hold and a last check would still save the backup, so removals do not show an ignored hold."""
     for model in world.model.clusters.values():
-        held = {each.id for each in model.present() if each.is_held}
+        held = {each.id for each in model.present() if each.is_held and not (each.lost_entry and model.lost_catalogue)}
         with world.faults.suspended():
             listed = list_backups(world.services.reader, model.id) if held else ()
         for entry in (each for each in listed if each.backup_id in held and not each.held):
@@ -155,6 +155,8 @@ def expired_backups_are_removed(world: World, outcome: Outcome, had_faults: bool
     if model is None or outcome.job != "backup" or outcome.error or outcome.read_again or had_faults:
         return
     if "-p-" in str(outcome.backup_id):  # a merge applies no retention
+        return
+    if world.nodes.has_flipped_value(world.clusters[model.id]):  # the backup that first showed it stays
         return
     if any(each.is_imported and each.id == outcome.backup_id for each in model.backups.values()):  # nor does an import
         return

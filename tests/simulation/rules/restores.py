@@ -135,6 +135,8 @@ def discarded_writes_are_saved(world: World, cluster: Cluster, run: str, old: Et
     ]
     if last is None or any(state and last in state.writes for state in states):
         return
+    if any(each.is_corrupt and each.sealed_at > last.at and not each.is_removed for each in model.backups.values()):
+        return  # it has the writes, beside a wrong value
     told = [each for each in restore.told.get("findings", ()) if each["code"] == "no_emergency_snapshot"]
     was_written_before = bool(told) and last.at < datetime.fromisoformat(restore.told["made_at"])
     is_accepted = "no_emergency_snapshot" in restore.told.get("allowed", ())

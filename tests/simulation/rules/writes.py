@@ -128,7 +128,9 @@ def _hosts(world: World, cluster: Cluster) -> Iterator[_Holder]:
     for name, host in cluster.hosts.items():
         is_running, is_reachable = not host.crashed and host.has_kubelet, name not in nodes.unreachable
         if host.data and (is_running or name in nodes.readable_files - nodes.damaged_files):
-            yield _Holder(name, model.state_of(nodes.database_of(host)), is_reachable, not is_running)
+            is_sound = host.data.member_id(name) not in nodes.flipped
+            database = nodes.database_of(host) if is_sound else host.data
+            yield _Holder(name, model.state_of(database), is_reachable and is_sound, not is_running)
         is_logged = host.data is not None and name in nodes.readable_logs
         if host.data and is_logged and (state := model.last_state_before_loss(host.data, host.data.revision)):
             yield _Holder(name, state, is_reachable and has_base, not is_running)

@@ -25,7 +25,7 @@ from holdfast.models.restore_reports import SHARED_REPORTS
 from holdfast.transports.base import Running
 from holdfast.transports.memory import MemoryTransport
 from holdfast.transports.remote_files import command_failed
-from simulation.model import decompress
+from simulation.model import FLIPPED, decompress
 from simulation.world.cluster import API, ETCD, PODS, Cluster, Host, RunFolder
 from simulation.world.etcd import Etcd, resource_of
 from simulation.world.keys import bundle_of, read_bundle
@@ -38,6 +38,7 @@ _POLLS = {"fetch": 2, "stop_pods": 1}
 _SLOW_POLLS = _POLLS | {"facts": 4, "snapshot": 1, "swap": 5, "etcd_ready": 5}
 # Optional parts of a survey that take long to parse.
 _SLOW_SECTIONS = ("kubelet-config", "kubeadm-config")
+_OLD_KEY = "/registry/configmaps/kube-system/kubeadm-config"
 _CONTENTS = {"keys": "/", "secrets": "/registry/secrets/", "namespace": "/registry/namespaces/kube-system"}
 _CONSTANT_REPORTS: dict[str, Report] = {
     "restart_kubelet": {"active": True},
@@ -89,6 +90,7 @@ class Nodes(MemoryTransport):
         self.damaged_files: set[str] = set()  # those of `readable_files` whose file is there, but damaged
         self.full_disks: set[str] = set()  # the hosts that have no room for a copy of their data
         self.corrupt: dict[tuple[str, Etcd], Etcd] = {}  # what a host's member of an etcd has in its database instead
+        self.flipped: set[int] = set()  # the ids of the members in whose database a value has changed
         self.raises_alarms = False  # whether etcd notices that
         self.has_etcd_tool = True
         self._rebuilt: dict[str, Etcd] = {}
@@ -97,7 +99,16 @@ class Nodes(MemoryTransport):
 
     def database_of(self, host: Host) -> Etcd:
         assert host.data
-        return self.corrupt.get((host.name, host.data), host.data)
+        etcd = self.corrupt.get((host.name, host.data), host.data)
+        if etcd.member_id(host.name) in self.flipped:
+            etcd = etcd.fork()
+            value = etcd.keys[_OLD_KEY]
+            etcd.keys[_OLD_KEY] = replace(value, data=value.data.replace(b'"write"', b'"%b"' % FLIPPED), record=None)
+        return etcd
+
+    def has_flipped_value(self, cluster: Cluster) -> bool:
+        hosts = cluster.hosts.values() if cluster is self.cluster else ()
+        return any(host.data and host.data.member_id(host.name) in self.flipped for host in hosts)
 
     def upgrade(self) -> None:
         """Install the next patch releases. An etcd that cannot raise its revision stays as it is."""
@@ -164,6 +175,8 @@ class Nodes(MemoryTransport):
     def _etcd(self, host: Host, values: Values) -> CommandResult:
         if "surveyed_at" in values and self._surveyed_files.get(host.name) != self._files_of(host):
             return CommandResult(3, "")  # node/unchanged.sh
+        if "hash_revision" in values:
+            return self._hash(host, int(values["hash_revision"]))
         etcd, answers = host.data, {"version": f"etcdctl version: {self._version}\nAPI version: 3.5\n"}
         if etcd and host.runs(ETCD):
             header = {"cluster_id": etcd.cluster_id, "member_id": etcd.member_id(host.name), "raft_term": 2}
@@ -188,6 +201,13 @@ class Nodes(MemoryTransport):
             code, error = ("0\n", "") if query in answers else ("1\n", "Error: context deadline exceeded\n")
             output |= {f"{query} code": code, f"{query} out": answers.get(query, ""), f"{query} err": error}
         return framed_output(ETCD_FRAME, output)
+
+    def _hash(self, host: Host, revision: int) -> CommandResult:
+        """Every write is compacted at once here, so only the present revision has a hash."""
+        if not host.runs(ETCD) or self.database_of(host).revision != revision:
+            return framed_output(ETCD_FRAME, {"hash code": "1", "hash err": "Error: context deadline exceeded\n"})
+        hashed = {"revision": revision, "hash": self.database_of(host).hash_kv(), "compact_revision": revision}
+        return framed_output(ETCD_FRAME, {"hash code": "0", "hash out": json.dumps([{"HashKV": hashed}])})
 
     def _alarms(self, etcd: Etcd) -> str:
         alarms = [{"memberID": etcd.member_id(name), "alarm": 2} for name, data in self.corrupt if data is etcd]
@@ -284,6 +304,12 @@ class Nodes(MemoryTransport):
         response = self._services().secrets_grants.receive(values["bundle_url"], method="GET")
         if response.status != 200:
             raise ScriptError("download_gone")
+        model = self.cluster.model
+        key = next(key for key in model.bundles if key in values["bundle_url"])
+        self._notify("bundle download", model=model, key=key)
+        if hashlib.sha256(response.body).hexdigest() != values["bundle_sha256"]:
+            model.bad_bundles.add(key)
+            raise ScriptError("restore_bundle_differs")
         folder = _folder(host, values)
         folder.bundle_keys, folder.bundle_pki = read_bundle(response.body)
         return {"files": 7}

@@ -31,7 +31,14 @@ ACCESS: dict[str, Access] = {"prod-1": "ssh", "edge-1": "etcd", "shop-1": "api"}
 # Every schedule fires at 02:00. One freshness check a day, after the grace period, stands for the 96 real ones.
 _FIRING, _CHECK = START + timedelta(hours=14), START + timedelta(hours=15, minutes=10)
 # The metrics of a freshness check that have an alarm in template.yaml.
-_ALARM_METRICS = ("ClustersStale", "SuspiciousBackups", "BackupObjectsGone", "DrillsFailed", "FreshnessCheckFailed")
+_ALARM_METRICS = (
+    "MembersDiffer",
+    "ClustersStale",
+    "SuspiciousBackups",
+    "BackupObjectsGone",
+    "DrillsFailed",
+    "FreshnessCheckFailed",
+)
 
 
 class World:
