@@ -16,6 +16,7 @@ from builders.history import entry
 from builders.specs import cluster_spec
 from builders.stored_history import write_backups
 from holdfast.engine.catalogue.removal import remove_backup
+from holdfast.engine.catalogue.standing import find_latest
 from holdfast.engine.data_folder import take_over
 from holdfast.engine.registry.clusters import apply_cluster
 from holdfast.planning.naming import SNAPSHOT, backup_key
@@ -124,6 +125,11 @@ class CopiedFolder:
     def remove_backup(self, backup: str) -> None:
         with self.opened() as folder:
             remove_backup(folder.services, CLUSTER, backup)
+
+    def latest(self) -> str:
+        with self.opened() as folder:
+            chosen = find_latest(folder.services.reader, CLUSTER, datetime.now(UTC)).chosen
+        return chosen.backup_id if chosen else ""
 
     def snapshot(self, backup: str) -> Path:
         return self.root / "snapshots" / backup_key(CLUSTER, backup, SNAPSHOT)

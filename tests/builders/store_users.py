@@ -100,6 +100,7 @@ def store_scene(site: Site, folder: Path) -> Iterator[StoreScene]:
     keys = json.loads(site.keys)
     with pytest.MonkeyPatch.context() as patch, kubeadm_cluster(folder / "nodes", members=1, api=True) as cluster:
         patch.chdir(folder)
+        patch.setenv("HOME", str(folder))  # for the recovery key
         for name in ("AWS_CA_BUNDLE", "REQUESTS_CA_BUNDLE", "AWS_ENDPOINT_URL", "AWS_PROFILE", "AWS_SESSION_TOKEN"):
             patch.delenv(name, raising=False)
         patch.setenv("AWS_ACCESS_KEY_ID", keys["access_key"])

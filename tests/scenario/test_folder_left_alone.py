@@ -35,6 +35,7 @@ def must(line: str, data: str = "data") -> CliResult:
 def node(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Iterator[KubeadmCluster]:
     """The file `config` in the current folder reaches the node n1."""
     monkeypatch.chdir(tmp_path)
+    monkeypatch.setenv("HOME", str(tmp_path))  # for the recovery key
     monkeypatch.setenv("AWS_CONFIG_FILE", str(tmp_path / "aws"))
     for name in ("AWS_CA_BUNDLE", "REQUESTS_CA_BUNDLE", "AWS_ENDPOINT_URL", "AWS_PROFILE"):
         monkeypatch.delenv(name, raising=False)
@@ -67,7 +68,7 @@ def store(node: KubeadmCluster, tmp_path: Path) -> Iterator[Store]:
             file.write(f"storage: {json.dumps(storage)}\n")
         applied = must("cluster apply -f prod-1.yaml", "old").stdout
         fingerprint = must("backup signing-key -o json", "old").value["signing_key"]["sha256"]
-        assert "does not encrypt" in applied
+        assert "but not the snapshots" in applied
         assert fingerprint in applied
         must("backup run prod-1", "old")
         keys = json.loads(site.keys)
@@ -77,7 +78,7 @@ def store(node: KubeadmCluster, tmp_path: Path) -> Iterator[Store]:
         )
         stored = site.client().list_objects_v2(Bucket="snapshots", Prefix="prod-1/recovery/")["Contents"]
         for each in stored:
-            body = site.client().get_object(Bucket="snapshots", Key=each["Key"])["Body"].read().decode()
+            body = site.client().get_object(Bucket="snapshots", Key=each["Key"])["Body"].read().decode("latin-1")
             assert keys["secret_key"] not in body
             assert "PRIVATE" not in body
         yield Store(f"recover --from snapshots --from-endpoint {site.url} --from-profile store", fingerprint)

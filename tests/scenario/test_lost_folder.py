@@ -95,6 +95,7 @@ def test_minios_address_and_keys_bring_the_cluster_back(scene: Scene, tmp_path: 
         buckets = {name: new_bucket(minio.client(), versioned=True) for name in ("bucket", "secrets_bucket")}
         scene.edit_cluster(storage=minio.storage(**buckets, **secrets))
         scene.old.type("holdfast backup run prod-1 --wait")
+        shutil.move(scene.old.folder / "holdfast-recovery-key.txt", scene.new.folder)
         scene.lose_both_machines()
 
         keys = json.loads(minio.keys)

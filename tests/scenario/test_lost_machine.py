@@ -367,7 +367,9 @@ def test_a_snapshot_file_and_the_pki_folder_are_enough(site: Site, tmp_path: Pat
 
 
 @pytest.mark.skipif(bool(why_no_server("garage")), reason=why_no_server("garage"))
-def test_a_bucket_is_enough_if_the_backup_machine_is_lost_too_and_then_returns(tmp_path: Path, programs: Path) -> None:
+def test_a_bucket_and_the_key_are_enough_if_the_backup_machine_is_lost_too_and_then_returns(
+    tmp_path: Path, programs: Path
+) -> None:
     with garage_site(tmp_path / "garage") as garage, ExitStack() as stack:
         keys, bucket, client = json.loads(garage.keys), new_bucket(garage.client()), garage.client()
         variables = {"AWS_ACCESS_KEY_ID": keys["access_key"], "AWS_SECRET_ACCESS_KEY": keys["secret_key"]}
@@ -388,7 +390,8 @@ def test_a_bucket_is_enough_if_the_backup_machine_is_lost_too_and_then_returns(t
             path.rename(old_machine / path.name)
 
         with scene.loss("shop", "web", "login", "ledger"):
-            recovered = user.type(f"holdfast recover --from {bucket} --from-endpoint {garage.url}", approves="yes")
+            source = f"--from {bucket} --from-endpoint {garage.url} --recovery-key holdfast-recovery-key.txt"
+            recovered = user.type(f"holdfast recover {source}", approves="yes")
             count, outcome = scene.paste(recovered.rpartition("If the machines are lost")[2], {"NEW": "m2"})
             scene.finish(outcome)
 

@@ -44,6 +44,8 @@ def test_a_folder_with_a_store_updates_with_its_log_and_a_waiting_restore(scene:
     objects = {key for key in scene.objects() if "/catalog/" not in key and "/recovery/heads/" not in key}
 
     new = FolderUser(old.folder, scene.cluster.nodes, old.data)
+    assert "recovery_key_missing" in new.shell("! holdfast status")
+    new.shell("holdfast copy --recovery-key ~/holdfast-recovery-key.txt")
     assert new.json("status")["scheduler"]["last_run_at"] == old.json("status")["scheduler"]["last_run_at"]
     assert new.json("timeline prod-1 --limit 0")["ranges"] == [log_before]
     made_since = scene.write("made-since")

@@ -7,6 +7,8 @@ its machines. The model says what the user wants:
 2. The copy gives the owner's machines and its newest backup back.
 3. No folder backs up another's machines.
 4. A folder that was replaced plans no restore until the user takes the copy back.
+5. No change of owner costs the copy a backup. So a folder takes it back only once it has fetched all of them.
+6. A backup that a folder has fetched from its successor is never `latest` there.
 """
 
 import random
@@ -28,7 +30,7 @@ from builders.stranger import Stranger
 _RECOVER = "recover --from ./disk --recovery-key key.txt"
 _TOUR = (
     "rehearse:1 decline:1 back_up:0 rehearse:2 back_up:2 back_up:0 decline:0 take_back:0 decline:0 back_up:2 "
-    "back_up:0 decline:2 back_up:1 take_back:2 back_up:2"
+    "back_up:0 take_back:0 back_up:0 decline:2 back_up:1 take_back:2 back_up:2"
 )
 
 
@@ -47,9 +49,17 @@ def _machine_of(folder: str) -> str:
     return str(_must(folder, "cluster show prod-1 -o json").value["cluster"]["transport"]["nodes"][0]["name"])
 
 
+def _backups(folder: str) -> set[str]:
+    return {backup["backup_id"] for backup in _must(folder, "backup list prod-1 -o json").value["backups"]}
+
+
+def _latest(folder: str) -> str:
+    return str(_must(folder, "backup show prod-1 latest -o json").value["manifest"]["backup_id"])
+
+
 @dataclass
 class Life:
-    """`rehearsals` are up to date with the copy, and have never owned it."""
+    """`rehearsals` are up to date with the copy, and have never owned it. `copied` are the backups in the copy."""
 
     owner: str = "0"
     newest: str = ""
@@ -57,6 +67,7 @@ class Life:
     rehearsals: set[str] = field(default_factory=set)
     replaced: set[str] = field(default_factory=set)
     taking_back: set[str] = field(default_factory=set)
+    copied: set[str] = field(default_factory=set)
 
     def play(self, event: str, folder: str) -> None:
         print(event, folder)  # noqa: T201 - the story of a failure
@@ -66,11 +77,14 @@ class Life:
         _must("probe", _RECOVER)
         assert _machine_of("probe") == f"of-{self.owner}", "rule 2"
         _must("probe", f"backup verify prod-1 {self.newest}")
+        assert _backups("probe") >= self.copied, "rule 5"
+        self.copied = _backups("probe")
         shutil.rmtree("probe")
         assert [_machine_of(name) for name in self.folders] == [f"of-{name}" for name in self.folders], "rule 3"
 
     def apply(self, folder: str) -> None:
         spec = yaml.safe_load(Path("prod-1.yaml").read_text()) | {"continuous": False, "drill": False}
+        spec["retention"] = {"keep_last": 100}
         spec["transport"]["nodes"][0]["name"] = f"of-{folder}"
         Path("prod-1.yaml").write_text(yaml.safe_dump(spec))
         _must(folder, "cluster apply --replace -f prod-1.yaml")
@@ -83,7 +97,7 @@ class Life:
 
     def back_up(self, folder: str) -> None:
         backup = _must(folder, "backup run prod-1 --wait -o json").value["run"]["backup_id"]
-        if folder in self.rehearsals | self.taking_back:
+        if folder in self.rehearsals or (folder in self.taking_back and _backups(folder) >= self.copied):
             self.replaced = (self.replaced | {self.owner}) - {folder}
             self.taking_back.discard(folder)
             self.owner = folder
@@ -99,7 +113,10 @@ class Life:
             self.rehearsals.clear()  # they lack its emergency backup
 
     def take_back(self, folder: str) -> None:
+        latest = _latest(folder)
         _must(folder, _RECOVER)
+        assert _backups(folder) >= self.copied, "rule 5"
+        assert _latest(folder) == latest, "rule 6"
         self.taking_back.add(folder)
 
 
@@ -113,6 +130,7 @@ def life(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Iterator[Life]:
         life.apply("0")
         life.back_up("0")
         _must("0", "copy ./disk --recovery-key key.txt")
+        life.copied = _backups("0")
         yield life
 
 

@@ -24,7 +24,7 @@ from builders.alert_rules import firing, needs_promtool
 from builders.capabilities import small_disk
 from builders.command_line import holdfast
 from builders.embedded import PROJECT
-from builders.folder_copies import CopiedFolder, bad_sectors, contents, filled, flip_byte
+from builders.folder_copies import CLUSTER, CopiedFolder, bad_sectors, contents, filled, flip_byte
 from builders.shifted_clock import ShiftedClock
 from holdfast.engine.data_folder import allow_planning
 from holdfast.errors import InvalidInputError, RefusedError
@@ -505,7 +505,7 @@ def test_each_of_the_users_own_recipients_recovers_the_copy(folder: CopiedFolder
 @pytest.mark.parametrize("line_end", ["\r", "\r\n", " ", ""])
 def test_a_recovery_key_is_read_whatever_became_of_its_line_ends(tmp_path: Path, line_end: str) -> None:
     path, signing_key = tmp_path / "key", "0a" * 32
-    recipient = create_recovery_key(path, "s3://backups", signing_key)
+    recipient = create_recovery_key(path, tmp_path, signing_key)
     path.write_bytes(path.read_bytes().replace(b"\n", line_end.encode()))
     key = read_recovery_keys([path])
     (identity,) = key.identities
@@ -533,6 +533,28 @@ def test_a_bad_destination_changes_nothing(folder: CopiedFolder, line: str) -> N
     assert (folder.root / "copy.json").read_bytes() == before
 
 
+@pytest.mark.parametrize(
+    ("pattern", "report"),
+    [("snapshots/*/{}/snapshot.db.zst", "damaged.json"), ("secrets/*/{}/*/bundle.tar", "bundle-damaged.json")],
+)
+def test_damage_in_the_folder_is_recorded_beside_the_backup_but_not_in_the_sound_copy(
+    folder: CopiedFolder, pattern: str, report: str
+) -> None:
+    _, backup = folder.create()
+    with folder.opened() as opened:
+        opened.services.secrets_writer.put(f"{CLUSTER}/{backup}/n1/bundle.tar", b"the keys")
+    folder.succeed("copy --now")
+    flip_byte(next(folder.root.glob(pattern.format(backup))))
+
+    for line in ("copy --verify", "copy --now"):
+        assert folder.run(line).code == 1
+
+    assert "encrypted copy" in folder.snapshot(backup).with_name(report).read_text()
+    recovered = folder.recovered()
+    assert not recovered.snapshot(backup).with_name(report).exists()
+    assert recovered.latest() == backup
+
+
 def test_a_rehearsal_only_reads_and_a_replaced_folder_writes_nothing(folder: CopiedFolder) -> None:
     first, _ = folder.create()
     before = contents(folder.disk)
@@ -552,13 +574,20 @@ def test_a_rehearsal_only_reads_and_a_replaced_folder_writes_nothing(folder: Cop
     assert str(new.root) in folder.run("status").stdout
 
     taken_back = folder.succeed(f"recover --from {folder.disk} --recovery-key {folder.key}")
-    assert "removes that folder's 1 backup" in taken_back.stdout
+    assert "fetched that folder's 1 backup" in taken_back.stdout
+    meanwhile = new.add_backup(at=datetime.now(UTC) + timedelta(seconds=1))
+    new.succeed("copy --now")
+    folder.start_user_run()
+    assert "has added 1 backup" in folder.run("copy --now").stderr
+    folder.succeed(f"recover --from {folder.disk} --recovery-key {folder.key}")
     folder.start_user_run()
     folder.succeed("copy --now")
-    assert (folder.snapshot(newest).exists(), new.run("copy --now").code) == (False, 3)
+    assert new.run("copy --now").code == 3
     assert folder.problems() == {}
     assert contents(folder.recovered("later").root).items() >= contents(folder.root).items()
-    assert not folder.other("later").snapshot(newest).exists()
+    for backup in (newest, meanwhile):
+        assert folder.other("later").snapshot(backup).read_bytes() == new.snapshot(backup).read_bytes()
+    assert "" < folder.other("later").latest() < newest
 
 
 def test_a_replaced_folder_says_so_first_also_once_its_copy_is_out_of_reach(folder: CopiedFolder) -> None:

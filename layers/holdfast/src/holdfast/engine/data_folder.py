@@ -43,6 +43,9 @@ class DataFolder(Protocol):
     def note_user_run(self) -> None:
         """Let the next update of the encrypted copy take it over."""
 
+    def keep_identities(self, cluster_id: str) -> None:
+        """Give the cluster's store what a recovery needs, besides the recovery key, to read its secrets."""
+
     def note_applied_file(self, cluster_id: str) -> None: ...
 
     def may_schedule_take_over(self, cluster_id: str) -> bool: ...

@@ -20,6 +20,13 @@ class CopyAddress(StoredModel):
         return self.location.startswith("s3://")
 
 
+class RecoveryKeys(StoredModel):
+    """The public halves of a folder's recovery keys. `signing_key` is the SHA-256 that their files name, if known."""
+
+    recipients: tuple[str, ...] = ()
+    signing_key: str = ""
+
+
 class CopySettings(StoredModel):
     """`signing_key` is the SHA-256 of the public key that the recovery key names."""
 

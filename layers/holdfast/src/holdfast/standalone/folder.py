@@ -10,6 +10,7 @@ What the folder holds:
 - `trusted-keys.pem`: the public keys of earlier folders, which `holdfast recover` has added.
 - `copy.json`, `changed-files`: the settings of the encrypted copy, and the changes that it has yet to follow.
   `copy.off.json` and `changed-files.history` keep them for a destination that the folder has left.
+- `recovery-keys.json`: the public recovery keys, as long as there is no `copy.json` to hold them.
 - `recovery-unfinished`: exists while a recovery from that copy has files left to fetch.
 - `state/holdfast.db`: an SQLite file with the clusters, schedules, leases, runs and undelivered notifications.
 - `state/folder-id`: tells this folder from its copies, so that only one writes to a store.
@@ -50,6 +51,7 @@ if TYPE_CHECKING:
     from cryptography.hazmat.primitives.asymmetric.ec import EllipticCurvePrivateKey
 
     from holdfast.standalone.copy.successor import SuccessorCheck
+    from holdfast.standalone.keyring import FolderKeyring
 
 
 class DataFolder:
@@ -87,6 +89,7 @@ class DataFolder:
             write=self._write,
             signing_key=self._read_signing_key,
             function=partial(LocalFunction, self.functions),
+            keyring=lambda: self.keyring,
             report=self.report,
             copy_replacement=lambda: self._successor_check.refusal(),
         )
@@ -96,6 +99,12 @@ class DataFolder:
 
     def _read_signing_key(self) -> "EllipticCurvePrivateKey":
         return folder_checks.read_signing_key(self.root)
+
+    @cached_property
+    def keyring(self) -> "FolderKeyring":
+        from holdfast.standalone.keyring import FolderKeyring
+
+        return FolderKeyring(self.root)
 
     @cached_property
     def _successor_check(self) -> "SuccessorCheck":

@@ -11,7 +11,7 @@ from holdfast.notify.receiver_faults import read_fault
 from holdfast.planning.text.figures import minute
 from holdfast.schedules.attendance import read_scheduler_record
 from holdfast.standalone.scheduler import is_neglected
-from holdfast.standalone.store_health import owner_findings
+from holdfast.standalone.store_health import key_findings, owner_findings
 from holdfast.wiring.folder import SLACK_SECRET, WEBHOOK_SECRET
 
 if TYPE_CHECKING:
@@ -26,6 +26,7 @@ def folder_findings(folder: "DataFolder") -> tuple[Finding, ...]:
     return (
         *_unused_findings(folder),
         *owner_findings(folder.services),
+        *key_findings(folder),
         *_scheduler_findings(folder),
         *_receiver_findings(folder),
     )

@@ -1,5 +1,6 @@
-"""Whether a data folder is the only writer of its clusters' stores."""
+"""Whether a data folder is the only writer of its clusters' stores, and whether its recovery key protects them."""
 
+import shlex
 from collections.abc import Iterator
 from datetime import timedelta
 from typing import TYPE_CHECKING
@@ -8,12 +9,32 @@ from holdfast.engine.catalogue.catalog import list_backups
 from holdfast.errors import HoldfastError
 from holdfast.models.plan import Finding, refuse, warn
 from holdfast.planning.text.figures import minute
+from holdfast.planning.text.name_lists import summarize
+from holdfast.standalone.copy.recovery_key import NEW_KEY_COMMAND, default_key_file, keys_at_default_paths
+from holdfast.standalone.copy.settings import has_settings, recovery_keys
 
 if TYPE_CHECKING:
+    from holdfast.standalone.folder import DataFolder
     from holdfast.wiring.folder import FolderServices
 
 # After this long without another backup, a replaced folder counts as stopped.
 _FOREIGN_WRITER_ACTIVE = timedelta(hours=25)
+_TIME_TO_MOVE_KEY = timedelta(days=1)
+
+
+def key_findings(folder: "DataFolder") -> Iterator[Finding]:
+    recipients = recovery_keys(folder.root).recipients
+    stored = [spec.id for spec in folder.services.clusters.readable()[0] if spec.storage and spec.storage.bucket]
+    if stored and not (recipients or has_settings(folder.root)):  # the copy's status reports damaged settings
+        effect = "only this folder can read the keys of {} in the store"
+        if not folder.keyring.is_encrypting:
+            effect = "the keys of {} go to the store unencrypted"
+        text = f"this folder has no recovery key, so {effect.format(summarize(stored))}"
+        yield refuse("recovery_key_missing", text, f"Create one: {NEW_KEY_COMMAND} {default_key_file()}")
+    for path in keys_at_default_paths(recipients):
+        if folder.services.clock().timestamp() - path.stat().st_mtime > _TIME_TO_MOVE_KEY.total_seconds():
+            text = f"the recovery key is still in {shlex.quote(str(path))}, where it would be lost with this machine"
+            yield refuse("recovery_key_not_moved", text, "Move that file to another machine or a password manager.")
 
 
 def owner_findings(services: "FolderServices") -> Iterator[Finding]:

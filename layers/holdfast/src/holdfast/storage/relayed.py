@@ -12,7 +12,7 @@ from xml.sax.saxutils import escape
 from holdfast.errors import HoldfastError, PermanentError, TransientError
 from holdfast.storage.base import UrlSettings
 from holdfast.storage.folder_files import FolderFiles
-from holdfast.storage.folder_grants import FolderGrants
+from holdfast.storage.folder_grants import BundleGrants, FolderGrants
 
 CHUNK_BYTES = 4 << 20
 _STORE_TIMEOUTS_S = (20, 60)  # to connect and to read, as for curl in node/common.sh
@@ -49,9 +49,13 @@ class NodeResponse:
 class RelayedRequests:
     """Answers requests as S3 would. The caller decides which URLs a node may use; their signatures are checked here."""
 
-    def __init__(self, root: Path) -> None:
+    def __init__(self, root: Path, *bundles: BundleGrants) -> None:
         self._files = FolderFiles(root)
-        self._sides = (FolderGrants(root, "snapshots"), FolderGrants(root, "secrets"))
+        self._sides: list[FolderGrants | BundleGrants] = [
+            FolderGrants(root, "snapshots"),
+            FolderGrants(root, "secrets"),
+        ]
+        self._sides += bundles
 
     @contextmanager
     def answer(self, request: NodeRequest) -> Iterator[NodeResponse]:
@@ -64,7 +68,7 @@ class RelayedRequests:
                 response = error_response(error)
             yield response
 
-    def _in_folder(self, grants: FolderGrants, request: NodeRequest, stack: ExitStack) -> NodeResponse:
+    def _in_folder(self, grants: FolderGrants | BundleGrants, request: NodeRequest, stack: ExitStack) -> NodeResponse:
         if request.body is not None:
             grants.upload(request.url, request.body, request.content_md5)
             return NodeResponse(200)

@@ -5,7 +5,7 @@ from __future__ import annotations
 import threading
 from dataclasses import dataclass
 from functools import cached_property, partial
-from typing import TYPE_CHECKING, Any, NoReturn
+from typing import TYPE_CHECKING, Any, NoReturn, Protocol
 
 from holdfast.errors import InvalidInputError, RefusedError, none_on
 from holdfast.settings import Settings
@@ -40,12 +40,23 @@ if TYPE_CHECKING:
     from holdfast.state.folder_identity import FolderIdentity
     from holdfast.state.sqlite import SqliteRuns
     from holdfast.storage.base import Bucket, ObjectLocks, ObjectReader, UploadGrants
+    from holdfast.storage.encrypted import Keyring
+    from holdfast.storage.folder_grants import BundleGrants
     from holdfast.storage.probing import StoreProbe
     from holdfast.storage.routing import RoutedBucket, SpecCache, StorageLocation
     from holdfast.storage.s3_stores import S3Stores
     from holdfast.transports.base import Transport
     from holdfast.transports.relay import Relay
     from holdfast.transports.ssh.pool import ConnectionPool
+
+    class _FolderKeyring(Keyring, Protocol):
+        path: Path
+
+        @property
+        def is_encrypting(self) -> bool: ...
+
+        def store(self, bucket: Bucket, cluster_id: str) -> None: ...
+
 
 # Notifications go to the receivers in these secrets, if they exist.
 WEBHOOK_SECRET, SLACK_SECRET = "holdfast-notify/webhook", "holdfast-notify/slack"
@@ -92,6 +103,7 @@ class FolderParts:
     write: Callable[[Path, bytes], None]
     signing_key: Callable[[], EllipticCurvePrivateKey]
     function: Callable[[str, float], Function]
+    keyring: Callable[[], _FolderKeyring]
     report: Callable[[str], None] = lambda _: None
     copy_replacement: Callable[[], RefusedError | None] = lambda: None
 
@@ -149,7 +161,17 @@ class FolderServices(AwsServices):
         from holdfast.storage.relayed import RelayedRequests
         from holdfast.transports.relay import Relay
 
-        return Relay(RelayedRequests(self._root))
+        return Relay(RelayedRequests(self._root, self._bundle_grants))
+
+    @cached_property
+    def _bundle_grants(self) -> BundleGrants:
+        """The owner's guard applies when a URL is signed, as it does for a store's own URLs."""
+        from holdfast.storage.folder_grants import BundleGrants
+
+        return BundleGrants(self._root, partial(self._bucket, "secrets", is_guarded=False))
+
+    def keep_identities(self, cluster_id: str) -> None:
+        self._parts.keyring().store(self._snapshots, cluster_id)
 
     @property
     def nodes(self) -> Callable[[NodeTransport], Transport]:
@@ -409,10 +431,20 @@ class FolderServices(AwsServices):
             spec = self.storage_of(cluster_id)
             if not spec.bucket_of(side):
                 return StorageLocation(in_folder, spec.folder or "")
+            if (side, adapter) == ("secrets", "grants"):
+                return StorageLocation(self._bundle_grants)
             store = self._s3_stores.open(spec, side, "")
+            if (side, adapter) == ("secrets", "bucket"):
+                return StorageLocation(self._encrypted(StorageLocation(store.bucket, store.folder)))
             return StorageLocation(getattr(store, adapter), store.folder)
 
         return location_of
+
+    def _encrypted(self, location: StorageLocation[Bucket]) -> Bucket:
+        from holdfast.storage.encrypted import EncryptedBucket
+        from holdfast.storage.routing import RoutedBucket
+
+        return EncryptedBucket(RoutedBucket(lambda _: location), self._parts.keyring())
 
     def _bucket(self, side: Side, *, is_guarded: bool = True) -> RoutedBucket:
         from holdfast.storage.folder import FolderBucket
@@ -472,7 +504,12 @@ class FolderServices(AwsServices):
         from holdfast.planning.runbooks.runbook import buckets_of
 
         names = str(self._root / "snapshots"), str(self._root / "secrets")
-        return lambda cluster_id: buckets_of(self.storage_of(cluster_id), *names)
+
+        def buckets(cluster_id: str) -> Buckets:
+            storage, keyring = self.storage_of(cluster_id), self._parts.keyring()
+            return buckets_of(storage, *names, str(keyring.path) if storage.bucket and keyring.is_encrypting else "")
+
+        return buckets
 
     @cached_property
     def store_probe(self) -> StoreProbe:

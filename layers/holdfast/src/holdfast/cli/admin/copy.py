@@ -8,6 +8,7 @@ from typing import TYPE_CHECKING, Annotated
 import typer
 
 from holdfast.cli.admin.copy_address import absolute, missing_keys, parse_address
+from holdfast.cli.admin.recovery_keys import hand_over, set_up_recovery_keys
 from holdfast.cli.context import Session, session_of
 from holdfast.cli.errors import FAILED
 from holdfast.cli.output.render import console, key_value_table, print_note, print_result
@@ -63,9 +64,11 @@ def copy(
 
     With a destination, tests it and makes the first copy. Backups and the scheduler then keep it up to date, and
     `holdfast recover` brings it back. Without arguments, shows the copy. Exit code 1 if it needs attention.
+    The recovery keys also protect the secrets in a cluster's own store, and can be set without a destination.
     """
     from holdfast.standalone.copy.health import copy_status
     from holdfast.standalone.copy.sending import Request, copy_lock, run_round
+    from holdfast.standalone.copy.settings import has_settings
     from holdfast.standalone.copy.setup import current_settings
 
     session = session_of(context)
@@ -84,7 +87,10 @@ def copy(
     if off:
         return _turn_off(session)
     if runs_round and destination is None and current_settings(folder) is None:
-        context.fail("this folder has no copy yet: pass a DESTINATION")
+        if not is_setup or now or verify or has_settings(folder.root):
+            context.fail("this folder has no copy yet: pass a DESTINATION")
+        set_up_recovery_keys(session, key_file, recipients or ())
+        runs_round = False
     if runs_round:
         with _waiting(session), copy_lock(folder), _copy_hints():
             if is_setup:
@@ -146,8 +152,8 @@ def _set_up(
 ) -> None:
     """The key is handed over before the first copy, which may fail or be interrupted."""
     from holdfast.standalone.copy.health import has_copy, recover_command
-    from holdfast.standalone.copy.recovery_key import signing_key_line
-    from holdfast.standalone.copy.settings import last_settings, read_settings
+    from holdfast.standalone.copy.recovery_key import default_key_file
+    from holdfast.standalone.copy.settings import read_settings, recovery_keys
     from holdfast.standalone.copy.setup import current_settings, set_up
 
     folder, earlier = session.folder, current_settings(session.folder)
@@ -160,23 +166,17 @@ def _set_up(
             address = earlier.address.model_copy(update=address.model_dump(exclude_none=True))
         elif address.is_bucket and keys is None:
             raise missing_keys("--to")
-    has_keys = last_settings(folder.root) is not None
+    has_keys = bool(recovery_keys(folder.root).signing_key)  # an earlier folder's key would not trust this copy
     had_keys = has_keys or has_copy(folder)
     is_first_key = key_file is None and not has_keys and not recipients
     if is_first_key:
-        key_file = _KEY_FILE
+        key_file = default_key_file()
     key_file = key_file and absolute(key_file)
     stripped = [text.strip() for text in recipients]
     settings = set_up(folder, address, keys, stripped, key_file, is_first_key=is_first_key, report=print_note)
-    if key_file:
-        print_note(
-            f"The recovery key is in {key_file}. Move it off this machine: without it, nobody can read the copy."
-        )
+    hand_over(key_file, settings.signing_key if recipients else "", "the copy")
     if had_keys and key_file:
-        print_note("warning: the earlier keys no longer open the copy. Keep them for any other destination.")
-    if recipients:
-        line = signing_key_line(settings.signing_key)
-        print_note(f"Add this line to your own keys' files, so that a recovery can trust the copy:\n  {line}")
+        print_note("warning: the earlier keys no longer open the copy. Keep them for any other destination or store.")
     if key_file or recipients:
         command = recover_command(address, key_file.name if key_file else "KEY-FILE")
         print_note(f"To recover into a new data folder: {command}")

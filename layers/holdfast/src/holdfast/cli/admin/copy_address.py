@@ -34,6 +34,10 @@ def parse_address(
     return _in_bucket(f"s3://{match[1]}{match[2]}", endpoint, region, profile, prefix)
 
 
+def is_path(location: str) -> bool:
+    return location.strip().startswith(_PATH_STARTS)
+
+
 def absolute(path: Path) -> Path:
     try:
         return path.expanduser().resolve()
@@ -45,7 +49,7 @@ def absolute(path: Path) -> Path:
 
 def refuse_copy_without_key(location: str, index_keys: Iterable[str] = ()) -> None:
     """Raise InvalidInputError `recovery_key_invalid` for a directory, or if these keys are those of a copy's index."""
-    if location.strip().startswith(_PATH_STARTS) or any(".head." in key for key in index_keys):
+    if is_path(location) or any(".head." in key for key in index_keys):
         text = f"{location} can only be recovered as an encrypted copy, which needs its recovery key"
         raise InvalidInputError("recovery_key_invalid", text, hint="Add --recovery-key FILE.")
 

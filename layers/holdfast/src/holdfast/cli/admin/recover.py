@@ -9,7 +9,8 @@ from typing import TYPE_CHECKING, Annotated
 
 import typer
 
-from holdfast.cli.admin.copy_address import refuse_copy_without_key
+from holdfast.cli.admin.copy_address import is_path, refuse_copy_without_key
+from holdfast.cli.admin.recovery_keys import StoreUnlocking, ensure_recovery_key
 from holdfast.cli.context import Session, session_of
 from holdfast.cli.errors import FAILED
 from holdfast.cli.output.render import console, echo, print_result, spinner
@@ -23,6 +24,7 @@ if TYPE_CHECKING:
 
 _LOCATION = re.compile(r"(?:s3://|arn:aws[a-z-]*:s3:::)?([a-z0-9][a-z0-9.-]{1,61}[a-z0-9])(?:/(.*))?")
 _MAX_KEY_FILE_BYTES = 64 * 1024
+_ONLY_WHOLE = "an encrypted copy is recovered whole: omit the ids, --from-secrets and --save-files"
 
 
 def recover(
@@ -57,7 +59,9 @@ def recover(
     ] = None,
     recovery_keys: Annotated[
         list[Path] | None,
-        typer.Option("--recovery-key", metavar="FILE", help="Key of the encrypted copy in --from; repeatable."),
+        typer.Option(
+            "--recovery-key", metavar="FILE", help="Key of the encrypted copy or store in --from; repeatable."
+        ),
     ] = None,
     newest: Annotated[
         int | None,
@@ -80,23 +84,25 @@ def recover(
 
     Registers the clusters with their schedules paused, and brings back the access file, backups and holds. Never
     changes the source. With --recovery-key, brings a whole data folder back from its encrypted copy, in a bucket or a
-    directory, and pauses nothing. Exit code 1 if something cannot be recovered.
+    directory, and pauses nothing; from a data folder's store, that key opens the clusters' certificates and keys.
+    Exit code 1 if something cannot be recovered.
     """
     from holdfast.cli.admin.recover_view import plan_view, result_view
     from holdfast.engine.recovery.plan import plan_recovery
 
     session = session_of(context)
     if recovery_keys:
-        from holdfast.cli.admin.recover_copy import recover_copy
+        from holdfast.cli.admin.recover_copy import is_store, recover_copy
 
-        if snapshots is None or session.options.data is None:
+        store, is_partial = (endpoint, region, profile), bool(clusters or secrets or folder)
+        if snapshots is None or not (session.options.data or secrets):
             context.fail("--recovery-key needs --from, and a data folder: pass --data FOLDER or set HOLDFAST_DATA")
-        if clusters or secrets or folder:
-            context.fail("an encrypted copy is recovered whole: omit the ids, --from-secrets and --save-files")
-        signers = [key for path in keys or () for key in _read_keys(path)]
-        store = endpoint, region, profile
-        problems = recover_copy(session, snapshots, store, recovery_keys, signers, newest=newest, dry_run=dry_run)
-        raise typer.Exit(FAILED if problems else 0)
+        if is_partial and (is_path(snapshots) or Path(snapshots).is_dir()):
+            context.fail(_ONLY_WHOLE)
+        if not (is_partial or is_store(session, snapshots, store)):
+            signers = [key for path in keys or () for key in _read_keys(path)]
+            problems = recover_copy(session, snapshots, store, recovery_keys, signers, newest=newest, dry_run=dry_run)
+            raise typer.Exit(FAILED if problems else 0)
     session.creates_folder = snapshots is not None  # even a plan needs the folder's signing key
     if snapshots is None and any((secrets, profile, region, endpoint, keys, newest)):
         context.fail("--from is missing: the other --from-… options, --trust-key and --newest apply to its bucket")
@@ -106,19 +112,27 @@ def recover(
         from holdfast.cli.login import share_mfa_code
 
         share_mfa_code(session.options, profile)
-    source = None
+    source, unlocking, is_of_stack = None, StoreUnlocking(), False
     if snapshots is not None:
         trusted = tuple(key for path in keys or () for key in _read_keys(path))
         refuse_copy_without_key(snapshots)
         source = replace(_open_source(session, snapshots, secrets, profile, region, endpoint), trusted=trusted)
         if session.options.data:
             index = source.snapshots.list(f"{source.folder}/index/0".removeprefix("/"))
-            refuse_copy_without_key(snapshots, (info.key for info in index))
+            names = [info.key for info in index]
+            if names and recovery_keys:
+                context.fail(_ONLY_WHOLE)
+            refuse_copy_without_key(snapshots, names)
+        if not (is_of_stack := source.has_audit_trail()):
+            unlocking = StoreUnlocking.of(source, recovery_keys or ())
+            source = unlocking.decrypting(source)
         if folder is not None:
             source = replace(source, own_file=partial(_own_file, folder))
     with spinner("reading the buckets"):
         plan = plan_recovery(session.services, source, clusters=clusters or (), newest=newest)
-    if source and session.options.data and source.has_audit_trail():
+    if source and not is_of_stack:
+        plan = plan.model_copy(update={"findings": (*plan.findings, *unlocking.findings(session, source, plan))})
+    if is_of_stack and session.options.data:
         echo(console(stderr=True), "warning: a data folder has no HTTP API, chat, four-eyes rule or transport ssm")
     if not session.as_json:
         for part in plan_view(plan):
@@ -131,12 +145,16 @@ def recover(
         _confirm(session)
     if source and not dry_run:
         _note_recovered(session, plan, source)
+        if session.options.data:
+            unlocking.keep(session)
     if applied:
         plan, findings = _carry_out(session, plan, source, clusters or (), newest)
         if session.options.data:  # or the next command would repeat the recovery
             from holdfast.standalone.rebuild import note_up_to_date
 
             note_up_to_date(session.services, session.folder.database)
+            if source:
+                _ensure_recovery_key(session, plan)
         if source and folder is None:
             _save_missing_files(plan)
     shows_steps = not dry_run and bool(session.options.data or (source and applied))
@@ -151,6 +169,14 @@ def recover(
     )
     if any(each.level == "refuse" for each in (*plan.findings, *findings)):
         raise typer.Exit(FAILED)
+
+
+def _ensure_recovery_key(session: Session, plan: "RecoveryPlan") -> None:
+    """Keep the new folder's backups from sending the keys unencrypted. A failure must not hold up a restore."""
+    try:
+        ensure_recovery_key(session, (cluster.spec for cluster in plan.clusters if cluster.spec))
+    except HoldfastError as error:
+        echo(console(stderr=True), f"warning: {error.message}. {error.hint}")
 
 
 def _own_file(folder: Path, cluster_id: str) -> "Configuration | None":

@@ -14,22 +14,25 @@ from holdfast.cli.context import Session
 from holdfast.cli.output.render import print_note, print_result
 from holdfast.cli.overview.status import folder_lines
 from holdfast.database import Database
+from holdfast.engine.catalogue.evidence import mark_foreign
 from holdfast.errors import HoldfastError, RefusedError, none_on
 from holdfast.models.folder_copy import CopiedFile, CopyAddress, CopySettings
 from holdfast.models.plan import Finding, refuse
-from holdfast.planning.lifecycle.folder_copy import lacked_writes
+from holdfast.planning.lifecycle.folder_copy import added_backups, is_taken_along, own_backups
 from holdfast.planning.lifecycle.ownership import parse_claims
 from holdfast.planning.text.figures import human_bytes, minute, plural
+from holdfast.planning.text.name_lists import summarize
 from holdfast.standalone.copy import fetching, settings
 from holdfast.standalone.copy.destinations import OWNERS, open_destination
 from holdfast.standalone.copy.fetching import Fetcher, OpenCopy
 from holdfast.standalone.copy.health import recover_command
-from holdfast.standalone.copy.index import REPAIR_HINT, fingerprint, with_earlier_state
+from holdfast.standalone.copy.index import INDEX, REPAIR_HINT, fingerprint, with_earlier_state
 from holdfast.standalone.copy.ledger import stored_files, stored_state
 from holdfast.standalone.copy.local_files import scan, start_recording
 from holdfast.standalone.copy.newest_state import files_that_can_wait
 from holdfast.standalone.copy.recovered import has_own_history, note_recovered, note_taken_back
 from holdfast.standalone.copy.recovery_key import read_recovery_keys
+from holdfast.storage.folder import FolderBucket
 from holdfast.workstation.data_files import SIGNING_KEY
 from holdfast.workstation.folder_checks import STATE
 
@@ -64,8 +67,7 @@ def recover_copy(
     fetching.check_key(copy)
     fetching.check_folder(root, copy)
     if _was_replaced(root, copy):
-        _allow_taking_back(session, copy, dry_run=dry_run)
-        return ()
+        return _allow_taking_back(session, copy, dry_run=dry_run)
     _refuse_own_history(root, copy)
     is_unused = fetching.is_unused(root)
     damaged = _damaged_files(root)
@@ -97,6 +99,17 @@ def recover_copy(
     summary = {"location": address.location, "copied_at": copy.head.at, "files": len(files), "size": size}
     print_result({"copy": summary, "applied": not dry_run, "findings": findings}, view, as_json=session.as_json)
     return findings
+
+
+def is_store(session: Session, location: str, store: tuple[str | None, str | None, str | None]) -> bool:
+    """Return whether the location is a cluster's own store, and holds no encrypted copy."""
+    address, keys = parse_address(location, *store, prefix="--from")
+    if not address.is_bucket:
+        return False
+    destination = open_destination(address, lambda: keys or _identity(session.folder_path, address, profile=store[2]))
+    if destination.sizes(INDEX):
+        return False
+    return any(key.split("/")[1:2] == ["recovery"] for key in destination.sizes(""))
 
 
 def _next_steps(session: Session) -> Iterator[str]:
@@ -138,29 +151,57 @@ def _was_replaced(root: Path, copy: OpenCopy) -> bool:
     return (claims.current or "") > state.claim
 
 
-def _allow_taking_back(session: Session, copy: OpenCopy, *, dry_run: bool) -> None:
-    """Fetch nothing of the successor's: its cluster files and backups may be those of other machines."""
+def _allow_taking_back(session: Session, copy: OpenCopy, *, dry_run: bool) -> tuple[Finding, ...]:
+    """Fetch only the successor's backups, as foreign ones: its cluster files may be those of other machines."""
     root = session.folder_path
+    added, own = added_backups(copy.files, _read_state(root, stored_files) or ()), scan(root)
+    backups = added - own_backups(own)  # two folders give their scheduled backups the same ids
+    files = [file for name, file in copy.files.items() if name not in own and is_taken_along(name, backups)]
+    findings: tuple[Finding, ...] = ()
     if not dry_run:
-        if fetching.public_key_of(root) is None and SIGNING_KEY in copy.files:  # without it, the folder does not open
-            Fetcher(root, copy).fetch([copy.files[SIGNING_KEY]], lambda _done, _total: None)
-        session.creates_folder = True  # so a round follows, which updates what `status` says
-        note_taken_back(session.folder)
-    backups, _ = lacked_writes(copy.files.keys() - (_read_state(root, stored_files) or {}).keys(), scan(root))
+        fetcher = _fetch_foreign(session, copy, backups, files)
+        files, findings = fetcher.fetched, tuple(_failures(fetcher))
+        note_taken_back(session.folder, added)
 
     def view() -> Iterator[str]:
-        yield f"another folder has taken the copy over, so nothing is fetched: {root} keeps its own clusters"
+        yield from folder_lines(findings)
+        yield f"another folder has taken the copy over; {root} keeps its own clusters and continuous logs"
         if backups:
+            count = plural(len(backups), "backup")
+            yield f"{'would fetch' if dry_run else 'fetched'} that folder's {count}, which `latest` passes over"
+        if twins := [backup for _, backup in added - backups]:
             yield (
-                f"warning: taking the copy back removes that folder's {plural(backups, 'backup')} from it. "
-                "To keep them, first recover into a new data folder."
+                f"warning: both folders have a backup {summarize(twins)}, and only this one's stays in the copy. "
+                "To keep the other, first recover into a new data folder."
             )
         if not dry_run:
             cluster_id = next((spec.id for spec in session.folder.services.clusters.readable()[0]), "ID")
             yield f"Your next backup or approved restore takes it back: holdfast backup run {cluster_id} --wait"
 
-    summary = {"location": copy.address.location, "copied_at": copy.head.at, "files": 0, "size": 0}
-    print_result({"copy": summary, "applied": not dry_run, "findings": ()}, view, as_json=session.as_json)
+    size = sum(file.size for file in files)
+    summary = {"location": copy.address.location, "copied_at": copy.head.at, "files": len(files), "size": size}
+    print_result({"copy": summary, "applied": not dry_run, "findings": findings}, view, as_json=session.as_json)
+    return findings
+
+
+def _fetch_foreign(
+    session: Session, copy: OpenCopy, backups: Collection[tuple[str, str]], files: Sequence[CopiedFile]
+) -> Fetcher:
+    """Mark each backup first, so that it cannot be `latest` if this is interrupted."""
+    root = session.folder_path
+    if fetching.public_key_of(root) is None and SIGNING_KEY in copy.files:  # without it, the folder does not open
+        Fetcher(root, copy).fetch([copy.files[SIGNING_KEY]], lambda _done, _total: None)
+    session.creates_folder = True  # so a round follows, which updates what `status` says
+    bucket, fetcher = FolderBucket(session.folder.root, "snapshots"), Fetcher(root, copy)
+    was_unfinished = (root / settings.UNFINISHED).exists()
+    for cluster_id, backup in backups:
+        mark_foreign(bucket, cluster_id, backup)
+    try:
+        _fetch_with_bar(fetcher, "that folder's backups", files)
+    finally:
+        if not was_unfinished:  # until the fetch succeeds, `status` prints this command anyway
+            (root / settings.UNFINISHED).unlink(missing_ok=True)
+    return fetcher
 
 
 def _read_state[T](root: Path, read: Callable[[Database], T]) -> T | None:

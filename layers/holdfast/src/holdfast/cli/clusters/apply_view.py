@@ -60,7 +60,7 @@ def store_lines(session: "Session", specs: Sequence["ClusterSpec"]) -> list[str]
     from holdfast.engine.catalogue.signing import public_key_info
 
     return [
-        "note: Holdfast does not encrypt what it stores there: read access exposes the cluster's keys",
+        "note: the store gets the cluster's keys encrypted, but not the snapshots, which hold its Secrets",
         "Note the SHA-256 of this folder's signing key. If the folder is lost, `holdfast recover` shows it again:",
         f"  {public_key_info(session.services.signing).sha256}",
     ]

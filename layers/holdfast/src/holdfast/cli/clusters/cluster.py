@@ -81,9 +81,11 @@ def apply(
         for spec in specs:
             check_storage_for_aws(spec)
     elif not validate and any(spec.storage for spec in specs):
+        from holdfast.cli.admin.recovery_keys import ensure_recovery_key
         from holdfast.cli.clusters.store_setup import set_up_stores
 
         set_up_stores(session, specs, dry_run=dry_run)
+        ensure_recovery_key(session, specs, dry_run=dry_run)
     if validate:
         shared = SharedNodes(specs)
         _warn(text for spec in specs for text in shared.warnings(spec))

@@ -26,7 +26,7 @@ class Rke1RunbookText(RunbookText):
         key = bundle_key(plan.cluster_id, owner, nodes_of(plan)[0])
         _, *rest = rke_restore_commands(None, ".")
         copy = f"cp {shlex.quote(buckets.secrets)}" if is_local else "aws s3 cp s3://SECRETS"
-        fetch = f"{copy}/{key} bundle.tar.packed"
+        fetch = f"{copy}/{key} {'- | decrypt >' if buckets.is_encrypted else ''}bundle.tar.packed"
         unpack = "{ zstd -dcq bundle.tar.packed || gzip -dc <bundle.tar.packed; }"
         yield shell_code_block("\n".join((fetch, f"{unpack} | tar -xOf - {STATE_FILE} >cluster.rkestate", *rest)))
         yield (

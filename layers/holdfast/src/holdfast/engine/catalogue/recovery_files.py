@@ -5,6 +5,7 @@
 
 Neither is signed, so `holdfast recover` shows both before it uses them. A key is never overwritten: a new folder that
 backs up into the same store must not hide the key of the older backups. No credential is stored.
+standalone/keyring.py adds what opens the encrypted secrets.
 """
 
 import hashlib
@@ -33,6 +34,7 @@ def keep_recovery_files(services: Services, cluster_id: str) -> None:
         spec, key = services.clusters.get(cluster_id), services.signing.key
         if not (key and spec.storage and spec.storage.bucket):
             return
+        services.folder.keep_identities(cluster_id)
         name = f"{_keys_prefix(cluster_id)}{hashlib.sha256(key.public_key()).hexdigest()}.pem"
         if read_or_none(services.reader, name) is None:
             services.writer.put(name, pem(key.public_key()).encode(), content_type="application/x-pem-file")

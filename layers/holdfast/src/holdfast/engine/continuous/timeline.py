@@ -110,7 +110,7 @@ def read_stored_log(
 
 def _dated(ranked: Sequence[Standing], uploads: Mapping[str, datetime]) -> list[BackupEntry]:
     """Return the usable backups whose date is right. An imported file may be from any history, and of any date."""
-    own = (each.entry for each in ranked if each.is_usable and not each.has("foreign", "outvoted"))
+    own = (each.entry for each in ranked if each.is_usable and not (each.has("foreign") or each.is_contradicted))
     return without_misdated([entry for entry in own if not entry.imported_at], uploads)
 
 

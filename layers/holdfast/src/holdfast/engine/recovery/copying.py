@@ -22,6 +22,7 @@ What `holdfast recover --from` does with each part of the source:
 import hashlib
 from collections.abc import Collection, Iterable
 from contextlib import suppress
+from functools import partial
 
 from holdfast.engine.catalogue.catalog import load_manifest, read_or_none, stored_backup_ids
 from holdfast.engine.catalogue.holds import hold, hold_of
@@ -84,8 +85,9 @@ class ClusterCopier:
         hashes = {bundle.key: bundle.object_sha256 for bundle in manifest.bundles}
         prefix = backup_prefix(self._cluster_id, manifest.backup_id)
         for key, info in _missing(self._secrets, self._services.secrets_reader, prefix).items():
-            if backup_of_bundle_key(key):
-                _copy(self._secrets, self._services.secrets_writer, info, hashes.get(key))
+            if backup_of_bundle_key(key):  # without its key, the snapshot is still worth having; the plan has warned
+                copy = partial(_copy, self._secrets, self._services.secrets_writer, info, hashes.get(key))
+                none_on("recovery_key_missing", copy)
 
     def copy_run(self, run_id: str) -> None:
         """Copy a run's objects. Two journals of one run are never mixed, but one that is behind catches up."""

@@ -10,7 +10,15 @@ from typing import NamedTuple
 from holdfast.models.base import is_merged
 from holdfast.models.folder_copy import CopiedFile, CopySettings
 from holdfast.planning.continuous.keys import is_upload_key, parse_log_key
-from holdfast.planning.naming import MANIFEST, parse_backup_id, split_backup_key
+from holdfast.planning.naming import (
+    ACCEPTED,
+    BUNDLE_DAMAGED,
+    DAMAGED,
+    FOREIGN,
+    MANIFEST,
+    parse_backup_id,
+    split_backup_key,
+)
 
 SETTINGS = "copy.json"
 # In this order: a file may depend on those of later folders, which were written before it.
@@ -81,7 +89,14 @@ def differing(found: Mapping[str, LocalFile], known: Mapping[str, KnownFile], re
         is_same = (file.size, file.modified_ns) == (local.size, local.modified_ns)
         return record.is_gone or file.recipients != recipients or not is_same
 
-    return [name for name, local in found.items() if differs(local, known.get(name))]
+    return without_local_damage((name for name, local in found.items() if differs(local, known.get(name))), known)
+
+
+def without_local_damage(names: Iterable[str], known: Mapping[str, KnownFile]) -> list[str]:
+    """Leave out the damage reports of backups whose files are damaged only in the folder. The copy's are sound."""
+    damaged = {backup_of(name) for name, record in known.items() if record.damaged_ns}
+    reports = (f"/{DAMAGED}", f"/{BUNDLE_DAMAGED}")
+    return [name for name in names if not (name.endswith(reports) and backup_of(name) in damaged)]
 
 
 def lacked_writes(names: Collection[str], own: Collection[str]) -> tuple[int, bool]:
@@ -90,6 +105,29 @@ def lacked_writes(names: Collection[str], own: Collection[str]) -> tuple[int, bo
     backups = sum(not is_merged(backup) for _, backup in filter(None, manifests))
     own_ends = _log_ends(own)
     return backups, any(log not in own_ends or end > own_ends[log] for log, end in _log_ends(names).items())
+
+
+def added_backups(names: Iterable[str], known: Collection[str]) -> set[tuple[str, str]]:
+    """Return the cluster and the id of each backup among `names` that is not among the `known` files."""
+    manifests = (name for name in names if name.endswith(f"/{MANIFEST}") and is_object(name) and name not in known)
+    return set(filter(None, map(backup_of, manifests)))
+
+
+def own_backups(names: Collection[str]) -> set[tuple[str, str]]:
+    """Return a folder's backups, except those that it has fetched from a successor."""
+    foreign = {backup_of(name) for name in names if name.endswith(f"/{FOREIGN}")}
+    return added_backups(names, ()) - foreign
+
+
+def is_taken_along(name: str, backups: Collection[tuple[str, str]]) -> bool:
+    """Return whether a file comes with one of a successor's backups.
+
+    Its runs stay behind, and so does its acceptance, which would let the backup become `latest`.
+    """
+    backup = backup_of(name)
+    if backup is None or backup not in backups or name.endswith((f"/{ACCEPTED}", ".accept")):
+        return False
+    return name.removeprefix("locks/").split("/")[2] in (backup[1], "catalog", "drills")
 
 
 def _log_ends(names: Iterable[str]) -> dict[str, datetime]:

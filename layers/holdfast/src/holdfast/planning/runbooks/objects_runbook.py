@@ -6,6 +6,7 @@ from holdfast.models.backup import Manifest
 from holdfast.planning.runbooks.markdown import escape_markdown, fenced
 from holdfast.planning.runbooks.runbook import Buckets
 from holdfast.planning.runbooks.runbook_blocks import is_in_folder
+from holdfast.planning.runbooks.runbook_store import DECRYPTION_NOTE
 from holdfast.planning.text.listing import listing_warnings
 
 _SCOPE = (
@@ -22,10 +23,11 @@ _WITHOUT_HOLDFAST = (
 def objects_runbook(manifest: Manifest, buckets: Buckets | None) -> str:
     cluster, backup, buckets = manifest.cluster_id, manifest.backup_id, buckets or Buckets()
     listing = manifest.listing
+    bundles = (_read(buckets.secrets or "SECRETS_BUCKET", bundle.key) for bundle in manifest.bundles)
     download = (
         *buckets.store,
         f"{_read(buckets.snapshots or 'SNAPSHOTS_BUCKET', manifest.snapshot.key)} | zstd -d >snapshot.db",
-        *(f"{_read(buckets.secrets or 'SECRETS_BUCKET', each.key)} | tar -xzf -" for each in manifest.bundles),
+        *(f"{bundle}{buckets.to_plain} | tar -xzf -" for bundle in bundles),
     )
     read = "holdfast snapshot get snapshot.db KIND/NAME -n NAMESPACE --encryption-config encryption-config.json"
     is_open = is_in_folder(buckets.secrets) or buckets.store
@@ -39,6 +41,7 @@ def objects_runbook(manifest: Manifest, buckets: Buckets | None) -> str:
         fenced(f"holdfast object restore {cluster} {backup} -A --decrypt", "sh"),
         "## From the files",
         f"Fetch the snapshot and the key for its Secrets.{permission}",
+        *([DECRYPTION_NOTE] if buckets.is_encrypted else ()),
         fenced("\n".join(download), "sh"),
         "The command line reads these files on its own:",
         fenced(f"holdfast snapshot list snapshot.db\n{read} --reveal", "sh"),

@@ -14,7 +14,7 @@ from holdfast.planning.runbooks.markdown import escape_markdown
 from holdfast.planning.runbooks.runbook_blocks import MANUAL_DIR, blocks_of, is_in_folder, shell_code_block
 from holdfast.planning.runbooks.runbook_prepare import prepare, prepare_bundles
 from holdfast.planning.runbooks.runbook_rollback import after_no_return, before_no_return, restoring_again
-from holdfast.planning.runbooks.runbook_store import store_lines
+from holdfast.planning.runbooks.runbook_store import decryption_lines, store_lines
 from holdfast.planning.undoes.section import to_do_list
 
 _NO_RETURN_WARNING = (
@@ -81,19 +81,26 @@ class Buckets:
     """The two bucket names, each followed by the storage folder if there is one.
 
     If a name is empty, the runbook asks the operator to fill it in. `store` has the shell lines that point `aws` at a
-    third-party store.
+    third-party store. If `is_encrypted`, they also define the filter `decrypt`.
     """
 
     snapshots: str = ""
     secrets: str = ""
     store: tuple[str, ...] = ()
+    is_encrypted: bool = False
+
+    @property
+    def to_plain(self) -> str:
+        """What to append to a command that prints a secrets bundle."""
+        return " | decrypt" if self.is_encrypted else ""
 
 
-def buckets_of(spec: StorageSpec, default_snapshots: str, default_secrets: str) -> Buckets:
-    """Return the spec's buckets, defaulting to the stack's."""
+def buckets_of(spec: StorageSpec, default_snapshots: str, default_secrets: str, identity_file: str = "") -> Buckets:
+    """Return the spec's buckets, defaulting to the stack's. `identity_file` opens encrypted secrets."""
     snapshots = f"{spec.bucket_of('snapshots') or default_snapshots}/{spec.folder_of('snapshots')}".removesuffix("/")
     secrets = f"{spec.bucket_of('secrets') or default_secrets}/{spec.folder_of('secrets')}".removesuffix("/")
-    return Buckets(snapshots, secrets, store_lines(spec))
+    decryption = decryption_lines(identity_file) if identity_file else ()
+    return Buckets(snapshots, secrets, (*store_lines(spec), *decryption), is_encrypted=bool(decryption))
 
 
 def runbook(
@@ -107,10 +114,10 @@ def runbook(
     names = buckets or Buckets()
     parts = [
         *_introduction(plan, text, names),
-        *prepare(plan, names.snapshots, names.secrets, names.store),
+        *prepare(plan, names.snapshots, names.secrets, names.store, is_encrypted=names.is_encrypted),
         *_steps(plan, text),
         *_dangers(plan),
-        *(_lost_files(lost_files_plan, names.secrets) if lost_files_plan else ()),
+        *(_lost_files(lost_files_plan, names) if lost_files_plan else ()),
         *before_no_return(plan),
         *text.after_no_return(plan),
         *(_ONLY_ONCE if plan.mixture else text.restoring_again(plan)),
@@ -218,7 +225,7 @@ def _step(number: int, step: RestoreStep, plan: RestorePlan) -> Iterator[str]:
     )
 
 
-def _lost_files(plan: RestorePlan, secrets: str) -> Iterator[str]:
+def _lost_files(plan: RestorePlan, buckets: Buckets) -> Iterator[str]:
     """Render the extra steps for nodes that lost their files."""
     steps = [
         step
@@ -237,7 +244,7 @@ def _lost_files(plan: RestorePlan, secrets: str) -> Iterator[str]:
     )
     if any(step.name == "enable-units" for step in steps):
         yield "systemd runs etcd here, so install `etcd`, `etcdctl` and `etcdutl` at their old paths, not an image."
-    yield from prepare_bundles(plan, secrets)
+    yield from prepare_bundles(plan, buckets.secrets, is_encrypted=buckets.is_encrypted)
     for step in steps:
         yield f"### {step.name}"
         yield f"{step.title}."

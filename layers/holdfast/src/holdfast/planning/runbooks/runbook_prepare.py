@@ -6,6 +6,7 @@ from collections.abc import Iterator
 from holdfast.models.restore import NodeCommand, RestorePlan
 from holdfast.planning.naming import MANIFEST, RUN_PLAN, SIGNATURE, run_key
 from holdfast.planning.runbooks.runbook_blocks import MANUAL_DIR, command_group, is_in_folder, shell_code_block
+from holdfast.planning.runbooks.runbook_store import DECRYPTION_NOTE
 
 _WORK_DIR = "$HOME/holdfast-restore"
 # These commands are pasted on a workstation, which may be a Mac. Its `head` takes no negative count, it may have only
@@ -17,7 +18,9 @@ _PORTABLE_SHELL = (
 )
 
 
-def prepare(plan: RestorePlan, snapshots: str, secrets: str, store: tuple[str, ...] = ()) -> Iterator[str]:
+def prepare(
+    plan: RestorePlan, snapshots: str, secrets: str, store: tuple[str, ...] = (), *, is_encrypted: bool = False
+) -> Iterator[str]:
     yield "## Prepare"
     source = "the data folder" if is_in_folder(snapshots) else "`aws`"
     yield (
@@ -34,6 +37,8 @@ def prepare(plan: RestorePlan, snapshots: str, secrets: str, store: tuple[str, .
     lines += ["sed -n '/^# functions: begin/,/^# functions: end/p' runbook.md >functions.sh", "sh -n functions.sh"]
     yield command_group(lines)
     fetch_commands = _commands(plan, "fetch")
+    if is_encrypted:
+        yield DECRYPTION_NOTE
     if store:
         yield "Point `aws` at the store that has the backups. The settings last for this terminal session:"
         yield shell_code_block("\n".join(store))
@@ -50,10 +55,10 @@ def prepare(plan: RestorePlan, snapshots: str, secrets: str, store: tuple[str, .
         lines.append(f"ssh -n root@{node} 'umask 077; mkdir -p {MANUAL_DIR}'")
         lines.append(f"scp -p functions.sh{' snapshot.db' if needs_snapshot else ''} root@{node}:{MANUAL_DIR}/")
     yield command_group(lines)
-    yield from prepare_bundles(plan, secrets)
+    yield from prepare_bundles(plan, secrets, is_encrypted=is_encrypted)
 
 
-def prepare_bundles(plan: RestorePlan, secrets: str) -> Iterator[str]:
+def prepare_bundles(plan: RestorePlan, secrets: str, *, is_encrypted: bool) -> Iterator[str]:
     """Yield the instructions for fetching the plan's bundles, if it has any."""
     commands = _commands(plan, "fetch-bundle")
     if not commands:
@@ -63,8 +68,9 @@ def prepare_bundles(plan: RestorePlan, secrets: str) -> Iterator[str]:
     lines = []
     for command in commands:
         compressed = f"bundle-{command.node}.packed"
+        target = f"- | decrypt >{compressed}" if is_encrypted else compressed
         lines += [
-            f"{_copy_from(secrets, 'SECRETS')}{shlex.quote(plan.bundle_keys[command.node])} {compressed} &&",
+            f"{_copy_from(secrets, 'SECRETS')}{shlex.quote(plan.bundle_keys[command.node])} {target} &&",
             f"echo '{command.values['bundle_sha256']}  {compressed}' | sha256sum -c - &&",
             f"{_decompress_command(command)} {compressed} >bundle-{command.node}.tar",
         ]

@@ -1,14 +1,26 @@
-"""The runbook's shell settings that point `aws` at a third-party store."""
+"""The runbook's shell settings that point `aws` at a third-party store, and decrypt its secrets."""
 
 import shlex
 from collections.abc import Iterator
 
 from holdfast.models.storage import StorageSpec
 
+DECRYPTION_NOTE = (
+    "The secrets bundles are encrypted, so install `age`. Away from the data folder, first set `RECOVERY_KEY` to the "
+    "full path of your recovery key."
+)
+
 
 def store_lines(spec: StorageSpec) -> tuple[str, ...]:
     """Return the shell lines, or an empty tuple if `aws` needs no settings."""
     return tuple(_lines(spec))
+
+
+def decryption_lines(identity_file: str) -> tuple[str, ...]:
+    """Define the filter `decrypt`. It passes on an older bundle, which starts like gzip or zstd, and not like age."""
+    peek = 'first=$(dd bs=1 count=1 2>/dev/null); { printf %s "$first"; cat; }'
+    convert = 'if [ "$first" = a ]; then age -d -i "$RECOVERY_KEY"; else cat; fi'
+    return f"RECOVERY_KEY=${{RECOVERY_KEY:-{shlex.quote(identity_file)}}}", f"decrypt() {{ {peek} | {convert}; }}"
 
 
 def _lines(spec: StorageSpec) -> Iterator[str]:

@@ -15,7 +15,7 @@ from holdfast.planning.lifecycle.ownership import (
 from holdfast.standalone.copy.destinations import OWNERS, Destination, put
 from holdfast.standalone.copy.health import known_replacement, recover_command
 from holdfast.standalone.copy.ledger import REPLACED_NOTE, Ledger
-from holdfast.standalone.copy.recovered import is_recovered, newer_state
+from holdfast.standalone.copy.recovered import is_recovered, newer_state, unfetched_backups
 from holdfast.standalone.copy.successor import note_successor, read_claim
 from holdfast.wiring.folder import RECOVERED_NOTE, USER_RUN_NOTE
 
@@ -79,7 +79,8 @@ class Ownership:
         return self._claim(name)
 
     def _refuse_newer_state(self) -> None:
-        if newer := newer_state(self._folder, self._settings, self._destination):
+        copy = self._folder, self._settings, self._destination
+        if newer := newer_state(*copy) or unfetched_backups(*copy):
             self._clear(USER_RUN_NOTE)
             raise RefusedError("folder_copy_taken", f"{newer.text}, so this one does not take it over", hint=newer.hint)
 

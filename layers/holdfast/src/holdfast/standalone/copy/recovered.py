@@ -1,16 +1,18 @@
 """Keep the histories of two folders that have written one copy apart.
 
 A recovered folder must not overwrite the backups and captures that the other has added since. Whatever else the other
-has added leaves the copy with the takeover. If a folder takes its copy back, so does all that its successor has added.
+has added leaves the copy with the takeover. If a folder takes its copy back, it first fetches its successor's backups,
+and all else that the successor has added leaves.
 """
 
-from collections.abc import Mapping
+from collections.abc import Iterable, Mapping
 from dataclasses import dataclass
 from datetime import datetime
 from functools import partial
 from typing import TYPE_CHECKING
 
 from holdfast.database import Database
+from holdfast.errors import none_on
 from holdfast.models.folder_copy import CopiedFile, CopySettings, IndexHead
 from holdfast.planning.lifecycle import folder_copy as rules
 from holdfast.planning.naming import MANIFEST
@@ -30,7 +32,7 @@ if TYPE_CHECKING:
 
 # The time of the state that was recovered. It stays, because another disk may have a newer state.
 _STATE_NOTE = "copy recovered as of"
-# Set until a folder that takes its copy back has dropped its successor's files.
+# Set until a folder that takes its copy back has dropped its successor's files. It lists the backups that were fetched.
 _TAKEN_BACK_NOTE = "copy taken back"
 
 
@@ -48,9 +50,9 @@ def note_recovered(folder: "DataFolder", head: IndexHead) -> None:
     folder.database.put_note(_STATE_NOTE, head.at.isoformat())
 
 
-def note_taken_back(folder: "DataFolder") -> None:
+def note_taken_back(folder: "DataFolder", backups: Iterable[tuple[str, str]]) -> None:
     """Like `note_recovered`, for a replaced folder that keeps its own history, whatever the copy has."""
-    folder.database.put_note(_TAKEN_BACK_NOTE, "yes")
+    folder.database.put_note(_TAKEN_BACK_NOTE, " ".join(("fetched:", *sorted(map("/".join, backups)))))
     folder.database.put_note(_STATE_NOTE, "")
     _allow_takeover(folder)
 
@@ -128,6 +130,21 @@ def _state_before_rollback(folder: "DataFolder", settings: CopySettings, destina
         return None
     text = f"the encrypted copy has {plural(count, 'newer backup')} than this folder"
     return NewerState(text, f"To fetch what is missing first: {recover_command(settings.address)}")
+
+
+def unfetched_backups(folder: "DataFolder", settings: CopySettings, destination: Destination) -> NewerState | None:
+    """Return what a successor has backed up since this folder began to take the copy back."""
+    if not (note := folder.database.note(_TAKEN_BACK_NOTE)):
+        return None
+    sizes = destination.sizes(index.INDEX)
+    head = index.newest_head(destination, sizes, settings.signing_key.__eq__)
+    files = none_on("folder_copy_damaged", partial(index.read_files, destination, head, sizes)) if head else None
+    added = rules.added_backups(files or (), {*stored_files(folder.database), *scan(folder.root)})
+    if not (count := len(set(map("/".join, added)) - set(note.split()))):
+        return None
+    text = f"another folder has added {plural(count, 'backup')} to the encrypted copy"
+    hint = f"Stop that folder's scheduler, and fetch them: {recover_command(settings.address)}. Then back up again."
+    return NewerState(text, hint)
 
 
 def newer_state(folder: "DataFolder", settings: CopySettings, destination: Destination) -> NewerState | None:

@@ -5,15 +5,17 @@ Anyone who knows a recipient can encrypt for it. So that comment, not the identi
 
 import os
 import re
-from collections.abc import Iterable
+from collections.abc import Collection, Iterable, Iterator
+from functools import partial
+from itertools import chain, count
 from pathlib import Path
 from typing import NamedTuple
 
 import pyrage
 
 from holdfast.credentials.decoding import decode_text
-from holdfast.errors import InvalidInputError, PermanentError
-from holdfast.standalone.copy.streams import Identity, Recipient
+from holdfast.errors import InvalidInputError, PermanentError, none_on
+from holdfast.storage.encrypted import Identity, Recipient
 from holdfast.storage.folder_files import sync_folder
 from holdfast.system import sync_file
 
@@ -22,6 +24,8 @@ _SIGNING_KEY = re.compile(r"#\s*signing key:\s*([0-9a-f]{64})(?=$|\s|#|AGE-)", r
 _AGE_KEY = re.compile(r"AGE-SECRET-KEY-[0-9A-Z]+", re.IGNORECASE)
 _SSH_KEY = re.compile(r"-----BEGIN [A-Z ]*PRIVATE KEY-----.*?-----END [A-Z ]*PRIVATE KEY-----", re.DOTALL)
 _MAX_BYTES = 64 * 1024
+NEW_KEY_COMMAND = "holdfast copy --recovery-key"
+_DEFAULT_NAME = "holdfast-recovery-key"
 
 
 class RecoveryKey(NamedTuple):
@@ -29,6 +33,26 @@ class RecoveryKey(NamedTuple):
 
     identities: tuple[Identity, ...]
     signing_keys: frozenset[str]
+
+
+def default_key_file() -> Path:
+    """Return the first default path that is free, with `~`. The others may have the keys of other folders."""
+    names = chain([_DEFAULT_NAME], (f"{_DEFAULT_NAME}-{number}" for number in count(2)))
+    paths = (Path(f"~/{name}.txt") for name in names)
+    return next(path for path in paths if not os.path.lexists(os.path.expanduser(path)))  # noqa: PTH111 - never raises
+
+
+def keys_at_default_paths(recipients: Collection[str]) -> Iterator[Path]:
+    """Yield the files that have the private key of one of these recipients."""
+    for path in sorted(Path(os.path.expanduser("~")).glob(f"{_DEFAULT_NAME}*.txt")):  # noqa: PTH111 - never raises
+        key = none_on("recovery_key_invalid", partial(read_recovery_keys, [path]))
+        if key and any(recipient in recipients for recipient in public_keys(key.identities)):
+            yield path
+
+
+def public_keys(identities: Iterable[Identity]) -> list[str]:
+    """Return the recipients of the age identities. pyrage does not reveal those of SSH keys."""
+    return [str(identity.to_public()) for identity in identities if isinstance(identity, pyrage.x25519.Identity)]
 
 
 def signing_key_line(sha256: str) -> str:
@@ -44,11 +68,11 @@ def parse_recipient(text: str) -> Recipient:
         raise InvalidInputError("input_invalid", "--recipient is not a valid age recipient", hint=hint) from None
 
 
-def create_recovery_key(path: Path, location: str, signing_key: str) -> str:
+def create_recovery_key(path: Path, root: Path, signing_key: str) -> str:
     """Write a new key, and return its recipient. Never replaces a file. Raises PermanentError `file_failed`."""
     identity = pyrage.x25519.Identity.generate()
     lines = (
-        f"# The recovery key of Holdfast's encrypted copy in {location}. Keep this whole file, on another machine.",
+        f"# The recovery key of Holdfast's data folder {root}. Keep this whole file, on another machine.",
         f"# public key: {identity.to_public()}",
         signing_key_line(signing_key),
         f"{identity}\n",
@@ -64,7 +88,7 @@ def create_recovery_key(path: Path, location: str, signing_key: str) -> str:
                 raise
         sync_folder(path.parent)
     except OSError as error:
-        hint = "Name a new file with --recovery-key."
+        hint = f"Name a new file: {NEW_KEY_COMMAND} NEW-FILE"
         raise PermanentError("file_failed", f"cannot create {path}: {error.strerror}", hint=hint) from error
     return str(identity.to_public())
 
@@ -109,5 +133,5 @@ def _read(path: Path) -> str:
 
 
 def _invalid(text: str) -> InvalidInputError:
-    hint = "Pass the file that `holdfast copy` has written, or the identity of one of your own recipients."
+    hint = "Pass the recovery key that Holdfast has written, or the identity of one of your own recipients."
     return InvalidInputError("recovery_key_invalid", text, hint=hint)

@@ -33,6 +33,7 @@ from holdfast.planning.naming import MANIFEST
 from holdfast.signing.file import FileSigningKey
 from holdfast.signing.public_keys import pem
 from holdfast.standalone.copy import index
+from holdfast.standalone.copy.damage import report_damaged_files
 from holdfast.standalone.copy.destinations import OF_ONE_OBJECT, OWNERS, Destination, open_destination
 from holdfast.standalone.copy.file_sender import FileSender, UnreadableError
 from holdfast.standalone.copy.ledger import Ledger
@@ -143,6 +144,7 @@ class _Round:
         self._ownership = Ownership(folder, settings, self._destination, ledger, is_setup=request.is_setup)
         self._done_bytes = self._total_bytes = 0
         self._unreadable: dict[str, UnreadableError] = {}
+        self._newly_damaged: list[str] = []
         self._needs_base = False
         self._stored_index: dict[str, int] = {}
         self._upkeep_errors: list[HoldfastError] = []
@@ -163,6 +165,8 @@ class _Round:
         self._catch_up(repairs=self._needs_base)
         with self._upkeep():
             self._check_and_repair()
+        with self._upkeep():
+            report_damaged_files(self._folder.services, self._newly_damaged)
         if self._request.trusts_folder:
             (self._root / UNFINISHED).unlink(missing_ok=True)
 
@@ -281,7 +285,7 @@ class _Round:
     def _send_changes(self, doubted: Collection[str], changes: Changes, *, repairs: bool) -> dict[str, LocalFile]:
         """Return the files that the folder had. Those in `doubted` are compared even if they look unchanged."""
         known, found = self._ledger.files, scan(self._root)
-        names = {*self._differing(found, repairs=repairs), *(name for name in doubted if name in found)}
+        names = {*self._differing(found, repairs=repairs), *rules.without_local_damage(found.keys() & doubted, known)}
         if self._request.trusts_folder:
             names |= {name for name in found if name in known and known[name].damaged_ns}
         self._total_bytes += sum(found[name].size for name in names if name not in known or name not in doubted)
@@ -354,6 +358,8 @@ class _Round:
                     if record and record != known.get(name):
                         self._note_sent(record.file, known.get(name))
                         records.append(record)
+                        if record.damaged_ns:
+                            self._newly_damaged.append(name)
                     if records and time.monotonic() - saved_at > _SAVE_INTERVAL_S:
                         self._ledger.save(records)
                         records, saved_at = [], time.monotonic()

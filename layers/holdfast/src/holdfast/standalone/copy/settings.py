@@ -8,7 +8,7 @@ from pydantic import ValidationError
 
 from holdfast.credentials.folder import FolderCredentials, secret_path
 from holdfast.errors import PermanentError
-from holdfast.models.folder_copy import CopySettings
+from holdfast.models.folder_copy import CopySettings, RecoveryKeys
 from holdfast.models.storage import StoreKeys
 from holdfast.planning.lifecycle.folder_copy import SETTINGS
 from holdfast.storage.folder_changes import CHANGES
@@ -18,6 +18,8 @@ from holdfast.workstation.data_files import CREDENTIALS
 _SECRET = "holdfast-copy/keys"  # noqa: S105 - a name
 # The settings of a copy that was turned off. They keep the recovery key valid.
 _FORMER_SETTINGS = "copy.off.json"
+# The recovery keys of a folder without a copy.
+_RECOVERY_KEYS = "recovery-keys.json"
 # While a recovery has files left to fetch, this file has the command that continues it.
 UNFINISHED = "recovery-unfinished"
 SETUP_COMMAND = "holdfast copy DESTINATION"
@@ -40,12 +42,18 @@ def read_settings(root: Path) -> CopySettings:
         raise PermanentError("file_failed", f"cannot read {root / SETTINGS}: {reason}", hint=LOST_SETTINGS) from error
 
 
-def last_settings(root: Path) -> CopySettings | None:
-    """Return the usable settings, also if the copy has been turned off since."""
-    for name in (SETTINGS, _FORMER_SETTINGS):
+def recovery_keys(root: Path) -> RecoveryKeys:
+    """Return the keys for which the copy and the clusters' stores are encrypted. There may be none."""
+    for name, model in ((SETTINGS, CopySettings), (_RECOVERY_KEYS, RecoveryKeys), (_FORMER_SETTINGS, CopySettings)):
         with suppress(OSError, ValidationError):
-            return CopySettings.model_validate_json((root / name).read_bytes())
-    return None
+            stored = model.model_validate_json((root / name).read_bytes())
+            return RecoveryKeys(recipients=stored.recipients, signing_key=stored.signing_key)
+    return RecoveryKeys()
+
+
+def write_recovery_keys(root: Path, keys: RecoveryKeys) -> None:
+    """Store the keys of a folder without a copy."""
+    _write(root, _RECOVERY_KEYS, keys.model_dump_json(indent=2))
 
 
 def read_keys(root: Path) -> StoreKeys:
@@ -57,7 +65,8 @@ def write_settings(root: Path, settings: CopySettings, keys: StoreKeys | None) -
         fields = {"access_key": keys.access_key, "secret_key": keys.secret_key.get_secret_value()}
         _write(root, str(secret_path(Path(CREDENTIALS), _SECRET)), json.dumps(fields))
     _write(root, SETTINGS, settings.model_dump_json(indent=2, exclude_none=True))
-    (root / _FORMER_SETTINGS).unlink(missing_ok=True)
+    for name in (_FORMER_SETTINGS, _RECOVERY_KEYS):
+        (root / name).unlink(missing_ok=True)
 
 
 def remove_settings(root: Path) -> None:

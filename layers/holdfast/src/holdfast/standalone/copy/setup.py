@@ -8,21 +8,22 @@ from pathlib import Path
 from typing import TYPE_CHECKING
 
 from holdfast.errors import DamagedError, HoldfastError, InvalidInputError, RefusedError, none_on
-from holdfast.models.folder_copy import CopyAddress, CopySettings, IndexHead
+from holdfast.models.folder_copy import CopyAddress, CopySettings, IndexHead, RecoveryKeys
 from holdfast.models.storage import StoreKeys
 from holdfast.signing.file import FileSigningKey
 from holdfast.standalone.copy import index, ledger
 from holdfast.standalone.copy.destinations import Destination, open_destination, put
 from holdfast.standalone.copy.local_files import start_recording
-from holdfast.standalone.copy.recovery_key import create_recovery_key, parse_recipient
+from holdfast.standalone.copy.recovery_key import NEW_KEY_COMMAND, create_recovery_key, parse_recipient
 from holdfast.standalone.copy.sending import trusted_fingerprints
 from holdfast.standalone.copy.settings import (
     LOST_SETTINGS,
     has_settings,
-    last_settings,
     read_keys,
     read_settings,
+    recovery_keys,
     remove_settings,
+    write_recovery_keys,
     write_settings,
 )
 from holdfast.storage.folder_changes import CHANGES, keep_history, replay_history
@@ -65,15 +66,11 @@ def set_up(
         text = f"{address.location} has this folder's copy, but the folder no longer knows its recovery key"
         raise InvalidInputError("input_invalid", text, hint=LOST_SETTINGS)
     if key_file:
-        _check_key_file(key_file, root, address)
+        _check_key_file(key_file, root, Path(address.location))
     _probe(destination, address)
 
-    signing_key = index.fingerprint(FileSigningKey(SIGNING_KEY, read_signing_key(root)).public_key())
-    if key_file:
-        recipients = (create_recovery_key(key_file, address.location, signing_key), *recipients)
-    elif last := last_settings(root):
-        recipients, signing_key = (*last.recipients, *recipients), last.signing_key
-    settings = CopySettings(address=address, recipients=tuple(dict.fromkeys(recipients)), signing_key=signing_key)
+    chosen = _next_keys(folder, recipients, key_file, replaces=not is_first_key)
+    settings = CopySettings(address=address, recipients=chosen.recipients, signing_key=chosen.signing_key)
     start_recording(root)
     if earlier is None or earlier.address.location != address.location or earlier.address.endpoint != address.endpoint:
         files = FolderFiles(root)
@@ -91,6 +88,29 @@ def set_up(
     return settings
 
 
+def set_up_keys(folder: "DataFolder", recipients: Sequence[str], key_file: Path | None) -> RecoveryKeys:
+    """Like `set_up`, for a folder that has no copy, and needs the keys only for its clusters' stores."""
+    for text in recipients:
+        parse_recipient(text)
+    if key_file:
+        _check_key_file(key_file, folder.root)
+    chosen = _next_keys(folder, recipients, key_file, replaces=True)
+    write_recovery_keys(folder.root, chosen)
+    return chosen
+
+
+def _next_keys(folder: "DataFolder", added: Sequence[str], key_file: Path | None, *, replaces: bool) -> RecoveryKeys:
+    root, last = folder.root, recovery_keys(folder.root)
+    signing_key = index.fingerprint(FileSigningKey(SIGNING_KEY, read_signing_key(root)).public_key())
+    if key_file is None:
+        recipients, signing_key = (*last.recipients, *added), last.signing_key or signing_key
+    else:
+        recipients = (create_recovery_key(key_file, root, signing_key), *(() if replaces else last.recipients), *added)
+        if replaces:
+            folder.keyring.renew()
+    return RecoveryKeys(recipients=tuple(dict.fromkeys(recipients)), signing_key=signing_key)
+
+
 def turn_off(folder: "DataFolder") -> None:
     """The destination is left as it is."""
     files = FolderFiles(folder.root)
@@ -101,16 +121,17 @@ def turn_off(folder: "DataFolder") -> None:
     ledger.forget(folder.database)
 
 
-def _check_key_file(path: Path, root: Path, address: CopyAddress) -> None:
-    hint = "Name a new file in another place with --recovery-key."
+def _check_key_file(path: Path, root: Path, copy: Path | None = None) -> None:
+    option = "with --recovery-key." if copy else f"first: {NEW_KEY_COMMAND} NEW-FILE"
+    hint = f"Name a new file in another place {option}"
     if path.exists():
         raise InvalidInputError("input_invalid", f"{path} already exists, and may be another copy's key", hint=hint)
-    if is_inside(path, root) or is_inside(path, Path(address.location)):
+    if is_inside(path, root) or (copy and is_inside(path, copy)):
         text = f"the recovery key {path} must not be in the data folder or in its copy"
         raise InvalidInputError("input_invalid", text, hint=hint)
     if is_lost_with_container(path, root):
         text = f"the recovery key {path} would be lost with this container"
-        raise InvalidInputError("input_invalid", text, hint="Name a new file in a volume with --recovery-key.")
+        raise InvalidInputError("input_invalid", text, hint=f"Name a new file in a volume {option}")
 
 
 def _prepare_directory(path: Path, root: Path) -> None:

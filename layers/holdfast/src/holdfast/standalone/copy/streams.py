@@ -12,9 +12,7 @@ from typing import IO, Any
 import pyrage
 
 from holdfast.errors import DamagedError, InvalidInputError
-
-type Recipient = pyrage.x25519.Recipient | pyrage.ssh.Recipient
-type Identity = pyrage.x25519.Identity | pyrage.ssh.Identity
+from holdfast.storage.encrypted import Identity, Recipient
 
 _CHUNK_BYTES = 1 << 20
 

@@ -279,7 +279,9 @@ def extract(
     paths = shlex.join(path.lstrip("/") for path in files)
     extract = f"tar -xp --{bundle.compression} {'--overwrite' if overwrites else '--skip-old-files'} -C {folder} -f"
     download = shlex.join(("aws", "s3", "cp", f"s3://{buckets.secrets or 'SECRETS'}/{bundle.key}"))
-    read = f"{download} -"
+    read = f"{download} -{buckets.to_plain}"
+    if buckets.is_encrypted:
+        download = f"{read} >"
     if is_in_folder(buckets.secrets):
         path = shlex.quote(f"{buckets.secrets}/{bundle.key}")
         download, read = f"cp {path}", f"cat {path}"
