@@ -2781,9 +2781,15 @@ Resources:
                   - !Sub ${SnapshotsBucket.Arn}/*/objects.index
                   - !Sub ${SnapshotsBucket.Arn}/*/snapshot.db.zst
                   - !Sub ${SnapshotsBucket.Arn}/*/snapshot.db.gz
+              # A restore that replaces the nodes' files saves them with its last emergency backup.
               - Effect: Allow
-                Action: s3:GetObject
-                Resource: !Sub ${SecretsBucket.Arn}/*/bundle.tar
+                Action: [s3:GetObject, s3:PutObject]
+                Resource:
+                  - !Sub ${SecretsBucket.Arn}/*/bundle.tar
+                  - !Sub ${SecretsBucket.Arn}/*/certificates.pem
+              - Effect: Allow
+                Action: s3:ListBucket
+                Resource: !GetAtt SecretsBucket.Arn
               # The objects that an object restore overwrites. Those with secrets go into the secrets bucket.
               - Effect: Allow
                 Action: [s3:GetObject, s3:PutObject]

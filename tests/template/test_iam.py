@@ -598,7 +598,7 @@ def test_each_backup_file_has_only_its_intended_writers() -> None:
         "damaged.json": {*MARKING_DAMAGE, "DrillPolicy", "BreakGlassRole"},
         "snapshot.db.zst": {"BackupSnapshotRole", "RestorePhaseRole", "RestoreStartedRole"},
         "snapshot.db.gz": {"BackupSnapshotRole", "RestorePhaseRole", "RestoreStartedRole"},
-        "bundle.tar": {"BackupSecretsRole"},
+        "bundle.tar": {"BackupSecretsRole", "RestorePhaseRole"},
     }
 
 
@@ -734,13 +734,14 @@ def test_only_restores_and_drills_read_a_secrets_bundle() -> None:
         ("BackupSecretsRole", "${SecretsBucket.Arn}/*/imports/*.import"),
         ("DrillRole", "${SecretsBucket.Arn}/*/bundle.tar"),
         ("RestorePhaseRole", "${SecretsBucket.Arn}/*/bundle.tar"),
+        ("RestorePhaseRole", "${SecretsBucket.Arn}/*/certificates.pem"),
         ("RestorePhaseRole", "${SecretsBucket.Arn}/*/runs/*/overwritten/*.objects"),
         ("BreakGlassRole", "${SecretsBucket.Arn}/*"),
     }
 
 
-def test_no_role_writes_to_both_buckets() -> None:
-    """The exceptions are copies of overwritten objects and uploads for imports, which are not part of any backup."""
+def test_only_an_approved_restore_writes_to_both_buckets() -> None:
+    """Copies of overwritten objects and uploads for imports do not count, because they are part of no backup."""
     writing = {
         (each.owner, text_of(resource).partition(".")[0])
         for each in ALL
@@ -748,7 +749,7 @@ def test_no_role_writes_to_both_buckets() -> None:
         if "s3:PutObject" in each.actions and not text_of(resource).endswith(("/overwritten/*.objects", ".import"))
     }
     owners = {bucket: {owner for owner, prefix in writing if prefix == bucket} for _, bucket in writing}
-    assert owners["${SecretsBucket"] == {"BackupSecretsRole"}
+    assert owners["${SecretsBucket"] == {"BackupSecretsRole", "RestorePhaseRole"}
     assert "BackupSecretsRole" not in owners["${SnapshotsBucket"]
 
 
@@ -1036,6 +1037,8 @@ def test_restore_writes_only_run_files_markers_and_its_emergency_backup() -> Non
         "${SnapshotsBucket.Arn}/*/restores/*.entry",
         "${SnapshotsBucket.Arn}/*/bundle-damaged.json",
         "${SecretsBucket.Arn}/*/runs/*/overwritten/*.objects",
+        "${SecretsBucket.Arn}/*/bundle.tar",
+        "${SecretsBucket.Arn}/*/certificates.pem",
     }
     assert {resource for found in putting.values() for resource in found} == {
         runs + name for name in ("report.json", "summary.json", "upload.txt", "steps/guard-off*.-.*.json")

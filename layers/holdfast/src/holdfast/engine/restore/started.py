@@ -107,7 +107,7 @@ def preview(
         services = with_catalog_listed_once(services, spec.id)
     now, dry_run = services.clock(), DryRun(wait, allow_parts, reads_snapshots)
     job = Job(services, request, run_id, now, dry_run, known_spec=spec, planned_at=now)
-    replaced = services.folder and services.folder.replacement(spec.id)
+    replaced = services.folder.replacement(spec.id) if services.folder else None
     try:
         run_stages(STAGES, job)
     except HoldfastError as error:

@@ -27,6 +27,8 @@ from holdfast.engine.backups.node_snapshot import URLS, poll_node_snapshot
 from holdfast.engine.backups.secrets import bundle_secrets
 from holdfast.engine.backups.stored_head import read_stored_head
 from holdfast.engine.catalogue.catalog import find_backup
+from holdfast.engine.catalogue.evidence import read_member_doubts
+from holdfast.engine.catalogue.standing import all_entries
 from holdfast.engine.choices import log_choice
 from holdfast.engine.nodes.observe import node_transport
 from holdfast.engine.restore.inspection.observe import transport_of
@@ -122,8 +124,9 @@ def _plan(
     driver = distribution_of(spec.driver)
     unusable = unusable_nodes(observed.surveys, largest, driver.why_unusable)
     excluded = {member: unusable[node] for member, node in observed.nodes.items() if node in unusable}
+    doubts = observed.doubts or read_member_doubts(services.reader, all_entries(services.reader, spec.id))
     try:
-        chosen = choose_member(observed.etcd, excluded)
+        chosen = choose_member(observed.etcd, excluded, doubts)
     except RefusedError as error:
         return EndpointFailure.of("", error)
     log_choice("member for the emergency backup", [chosen.reason])
@@ -140,7 +143,7 @@ def _plan(
         # Back up an unhealthy cluster too, even if a rollout is stuck or the API is down.
         force=driver.snapshot_includes_bundle,
         saves_pair=driver.snapshot_includes_bundle,
-        standbys=standby_members(observed.etcd, chosen, excluded, observed.nodes),
+        standbys=standby_members(observed.etcd, chosen, excluded, observed.nodes, doubts),
     )
     # The IAM role of the Started state cannot write to the secrets bucket, so the bundle stays on its node.
     return plan.model_copy(update={"keep_at": f"{_OLD_DATA_DIR}/{backup_run}/emergency"}) if plan.pair else plan
@@ -297,10 +300,8 @@ def unsaved_files_notes(services: Services, run: ChangeRun, plan: RestorePlan) -
     """Say so if `forward_command` brings back only the data, although the run has replaced files."""
     if not replaces_files(plan) or set(later_backups(services, run)[-1:]) & set(_bound_names(services, run, _FILES)):
         return ()
-    return (
-        "the nodes' former files could not be backed up, so an undo restores only the data. "
-        "Any replaced files are in old-files/, next to the old data",
-    )
+    text = "the nodes' former files could not be backed up, so an undo restores only the data"
+    return (f"{text}. Any replaced files are in old-files/, next to the old data",)
 
 
 def later_backups(services: Services, run: ChangeRun) -> list[str]:
