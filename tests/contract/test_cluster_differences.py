@@ -201,8 +201,3 @@ def test_servers_cannot_join_through_a_lost_server(mode: RestoreMode) -> None:
     else:
         assert refusals(plan) == {}
         assert plan.step("readdress").commands[0].values["replacements"] == "10.0.0.1:6443 10.0.0.2:6443"
-
-
-def test_plan_of_an_earlier_release_keeps_its_digest() -> None:
-    stored = situation("kubeadm").plan("etcd").model_dump_json(exclude={"comparison"})
-    assert RestorePlan.model_validate_json(stored).model_dump_json() == stored

@@ -10,16 +10,14 @@ from builders.listed_cluster import back_up, listed_services, listing_server
 from builders.live_cluster import MemoryApiServer, Object, failure
 from builders.machine import BackupMachine
 from builders.object_restores import ObjectScene, scene_with, stored_object
-from builders.restore_machine import ChangeMachine, Stopped
+from builders.restore_machine import Stopped
 from builders.single_backup import CLUSTER
-from holdfast.engine.restore.records.run_state import load_plan, put_with_hash
-from holdfast.models.restore import ChangeRequest, ChangeRun
+from holdfast.models.restore import ChangeRequest
 from holdfast.objects.etcd_key import ParsedKey
 from holdfast.planning.object_restore.candidates import Candidate
 from holdfast.planning.object_restore.completion import missing_owners, untrimming_patch, with_marks
 from holdfast.planning.object_restore.field_managers import creating_manager
 from holdfast.planning.object_restore.rounds import OTHER_OBJECTS, BackEnd, gate_awaits
-from holdfast.planning.object_restore.summary import CONVERGE
 from holdfast.transports.cluster_api import ApiResponse, Body, Method
 
 WEBHOOK_DOWN = failure(500, 'Internal error occurred: failed calling webhook "gate.example": EOF')
@@ -143,24 +141,6 @@ def test_a_webhook_whose_back_end_never_starts_is_not_written() -> None:
 def test_when_a_gate_is_written(has_started: bool | None, waited_s: int, others_wait: bool, awaited: str) -> None:
     unready = [] if has_started is None else [BackEnd("a", has_started)]
     assert gate_awaits(unready, waited_s, 300, others_wait=others_wait) == awaited
-
-
-def test_a_plan_of_an_earlier_release_runs_without_rounds() -> None:
-    class EarlierPlanner(ChangeMachine):
-        def _enter(self, state: str, data: Any) -> None:
-            super()._enter(state, data)
-            if state == "Approval":
-                run = ChangeRun.model_validate(data["run"])
-                plan = load_plan(self.services, run)
-                earlier = plan.model_copy(update={"steps": tuple(each for each in plan.steps if each != CONVERGE)})
-                put_with_hash(self.services, run, "plan.json", earlier.model_dump_json().encode())
-
-    scene = scene_with(stored_object("v1", "ResourceQuota", "ration"), stored_object("v1", "Secret", "code"))
-    reject(scene, "Secret", WEBHOOK_DOWN, polls=1)
-    results = scene.results(
-        EarlierPlanner(scene.services, on_wait=lambda _: None).execute("earlier", scene.request(namespace="shop"))
-    )
-    assert (created(scene), results["Secret/code"].code) == (["ResourceQuota"], "object_waiting")
 
 
 def test_a_later_stage_links_owners_but_leaves_a_claim_free_that_a_user_has_freed() -> None:

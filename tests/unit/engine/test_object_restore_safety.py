@@ -23,7 +23,7 @@ from holdfast.engine.registry.unfinished import find_unfinished
 from holdfast.errors import PermanentError
 from holdfast.models.access import AccessSpec
 from holdfast.models.evidence import Period
-from holdfast.models.object_restore import ObjectPlan, ObjectRequest
+from holdfast.models.object_restore import ObjectRequest
 from holdfast.models.restore import ChangeRequest
 from holdfast.models.run import Outcome
 from holdfast.transports.cluster_api import ApiResponse, Body, Method
@@ -320,20 +320,6 @@ def test_a_stateful_set_is_not_started_without_a_claim_that_failed() -> None:
     scene.api.admit = lambda found: failure(403, "denied") if found["kind"] == "PersistentVolumeClaim" else None
     outcome = scene.restore(names=("sts/db",))
     assert (scene.results(outcome)["StatefulSet/db"].code, scene.api.writes) == ("object_unsafe", [])
-
-
-def test_a_plan_of_the_last_release_keeps_its_digest() -> None:
-    request = {"namespace": "shop", "names": [], "kind": "", "selector": "", "overwrite": False, "decrypt": False}
-    item = {"kind": "Secret", "namespace": "shop", "name": "a", "code": "", "reason": "", "state": "missing"}
-    item |= {"action": "create", "api_version": "v1", "fields": [], "live_version": "", "new_volume": False}  # type: ignore[dict-item]
-    stored = {
-        "request": request | {"allow_unknown_fields": False},
-        "route": "n1",
-        "contents_sha256": "0" * 64,
-        "items": [item | {"dry_run": "passed"}],
-    }
-    text = json.dumps(stored, separators=(",", ":"))
-    assert ObjectPlan.model_validate_json(text).model_dump_json() == text
 
 
 def test_status_offers_no_abort_once_objects_are_written() -> None:

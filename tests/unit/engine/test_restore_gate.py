@@ -3,9 +3,11 @@
 import json
 from collections.abc import Callable, Iterable
 from datetime import timedelta
+from typing import Any
 
 import pytest
 
+from builders.command_line import holdfast
 from builders.fake_node_backups import CLUSTER, with_advancing_clock
 from builders.fake_nodes import failure
 from builders.gated_cluster import ALL_NODES, GatedCluster, gated_cluster
@@ -17,8 +19,9 @@ from holdfast.engine.catalogue.catalog import load_manifest
 from holdfast.engine.restore.commands import abort_change, resume_change
 from holdfast.engine.restore.inspection.observe import load_chosen_backup
 from holdfast.engine.restore.outcomes.outcome import end
+from holdfast.engine.restore.records.plan_format import require_safe_update
 from holdfast.engine.restore.records.plan_signature import sign_plan
-from holdfast.engine.restore.records.run_state import PLAN, put_with_hash, run_of
+from holdfast.engine.restore.records.run_state import APPROVAL, PLAN, find_approval, load_plan, put_with_hash, run_of
 from holdfast.errors import RefusedError, TransientError
 from holdfast.models.restore import (
     ChangeEndedEvent,
@@ -272,21 +275,69 @@ def test_a_run_past_the_point_of_no_return_is_not_resumed_over_a_later_restore(c
     assert "abort" not in refused.value.hint
 
 
-@pytest.mark.parametrize(("state", "swaps"), [({}, True), ({"cluster_id": 0xC2}, False)])
-def test_a_waiting_plan_of_the_previous_release_keeps_its_digest_and_is_gated(
-    cluster: GatedCluster, state: dict[str, object], *, swaps: bool
-) -> None:
+def rewrite_plan(cluster: GatedCluster, run_id: str, *, without: Iterable[str] = (), **changes: object) -> None:
+    """Store the run's plan as another release would have."""
     services = cluster.services
+    fields = json.loads(services.reader.read(run_key(CLUSTER, run_id, PLAN))) | changes
+    body = json.dumps({name: value for name, value in fields.items() if name not in without}).encode()
+    run = run_of(services.runs.get(CLUSTER, run_id))
+    put_with_hash(services, run, PLAN, body)
+    sign_plan(services, CLUSTER, run_id, body)
+    if approval := find_approval(services, run):
+        approval = approval.model_copy(update={"digest": load_plan(services, run).digest})
+        put_with_hash(services, run, APPROVAL, approval.model_dump_json().encode())
+
+
+@pytest.mark.parametrize(
+    "edit", [{"plan_format": 2, "later": 1}, {"without": ("plan_format", "assumes")}], ids=["newer", "older"]
+)
+def test_a_plan_of_another_format_is_shown_and_rolled_back_but_not_run(
+    cluster: GatedCluster, edit: dict[str, Any]
+) -> None:
+    stop_at(cluster, "rebuild")
+    stopped = cluster.execute()
+    rewrite_plan(cluster, stopped.run_id, **edit)
+    assert holdfast("restore", "status", stopped.run_id, "--cluster", CLUSTER, services=cluster.services).stdout
+
+    with pytest.raises(RefusedError, match="plan_changed") as refused:
+        resume_change(cluster.services, CLUSTER, stopped.run_id, sleep=lambda _: None)
+    assert f"holdfast restore run {CLUSTER} {cluster.backup}" in refused.value.hint
+
+    outcome = cluster.execute(resume=stopped.run_id)
+    assert (outcome.error and outcome.error.code, "stop_pods" in cluster.nodes.ran) == ("plan_changed", False)
+    assert cluster.nodes.ran[-1] == "forget_new"
+    require_safe_update(cluster.services)
+
+
+def test_a_plan_of_another_format_cannot_be_approved(cluster: GatedCluster) -> None:
+    with pytest.raises(RefusedError, match="in a format that this one does not run"):
+        cluster.execute(lambda: rewrite_plan(cluster, "run-1", plan_format=2))
+    assert cluster.nodes.ran == []
+
+
+def test_a_plan_from_before_the_format_numbers_runs_if_the_gate_can_check_it(cluster: GatedCluster) -> None:
     stop_at(cluster, "fetch")
     stopped = cluster.execute()
-    fields = json.loads(services.reader.read(run_key(CLUSTER, stopped.run_id, PLAN)))
-    del fields["assumes"]
-    old_body = json.dumps(fields, separators=(",", ":"), ensure_ascii=False)
-    put_with_hash(services, run_of(services.runs.get(CLUSTER, stopped.run_id)), PLAN, old_body.encode())
-    sign_plan(services, CLUSTER, stopped.run_id, old_body.encode())
-    assert cluster.plan_of(stopped).model_dump_json() == old_body
-    cluster.execute(change(cluster, hours=1, **state), resume=stopped.run_id)
-    assert ("swap" in cluster.nodes.ran, len(cluster.emergency_backups)) == (swaps, 2 if swaps else 1)
+    rewrite_plan(cluster, stopped.run_id, without=["plan_format"])
+    cluster.execute(resume=stopped.run_id)
+    assert "swap" in cluster.nodes.ran
+
+
+def test_no_update_strands_a_run_that_has_passed_the_gate(cluster: GatedCluster) -> None:
+    stopped = cluster.execute()
+    require_safe_update(cluster.services)
+    rewrite_plan(cluster, stopped.run_id, plan_format=2)
+
+    with pytest.raises(RefusedError, match="cluster_at_work") as refused:
+        require_safe_update(cluster.services)
+    assert f"holdfast restore resume {stopped.run_id}" in refused.value.hint
+    with pytest.raises(RefusedError, match="plan_changed") as refused:
+        resume_change(cluster.services, CLUSTER, stopped.run_id, sleep=lambda _: None)
+    assert cluster.services.reader.read(refused.value.hint.split()[-1]).startswith(b"# ")
+
+    cluster.wait(hours=1)
+    with_advancing_clock(BackupMachine(cluster.services)).execute(CLUSTER, cluster.services.clock())
+    require_safe_update(cluster.services)
 
 
 def abort_without_stopping(cluster: GatedCluster) -> None:

@@ -1,7 +1,6 @@
 """What a plan compares its backup with, where it shows the result, and what the outcome makes of it."""
 
 import base64
-import hashlib
 import json
 import shlex
 from datetime import timedelta
@@ -93,11 +92,6 @@ def test_the_outcome_warns_of_ownerless_disks_if_the_newest_state_is_old(
     stopped = plan.model_copy(update={"emergency": None, "made_at": plan.made_at + timedelta(minutes=minutes)})
     plan = add_undoes(scene.services, scene.services.clusters.get(CLUSTER), scene.request(), stopped)
     assert any("may now have no owner" in each for each in to_do_list(undoes_of(plan), {})) == warns
-
-
-def test_plan_of_an_earlier_release_keeps_its_digest() -> None:
-    stored = restore_plan().model_dump_json(exclude={"undoes"})
-    assert RestorePlan.model_validate_json(stored).digest == hashlib.sha256(stored.encode()).hexdigest()
 
 
 def test_plan_of_an_earlier_release_says_that_it_was_not_compared() -> None:

@@ -1,9 +1,10 @@
 """Validate a deployment, build and upload the artifacts, and create the change set."""
 
 import json
-from collections.abc import Callable, Iterator, Sequence
+from collections.abc import Callable, Iterator, Mapping, Sequence
 from contextlib import contextmanager
 from dataclasses import dataclass
+from typing import Any
 
 from holdfast.aws import tags_of
 from holdfast.deployment.change_set import ChangeSet, change_set, delete_stack
@@ -21,6 +22,10 @@ from holdfast.deployment.decisions import (
 )
 from holdfast.deployment.target import Target
 from holdfast.deployment.uploads import Uploads
+from holdfast.engine.restore.records.plan_format import require_safe_update
+from holdfast.errors import HoldfastError
+from holdfast.settings import Settings
+from holdfast.wiring import AwsServices
 from holdfast.workstation import project, stack_build, template
 from holdfast.workstation.home import Home
 
@@ -49,8 +54,8 @@ def plan_deployment(
 ) -> Iterator[ChangeSet]:
     """Yield the change set, which takes effect only if the caller executes it. Uploads are kept for reuse.
 
-    Raises `template_missing`, `make_missing`, `build_failed` and the errors in decisions.py, uploads.py and
-    change_set.py.
+    Raises `template_missing`, `make_missing`, `build_failed`, `cluster_at_work` and the errors in decisions.py,
+    uploads.py and change_set.py.
     """
     check_name(target.stack)
     check_partition(target.caller, target.region)
@@ -68,6 +73,8 @@ def plan_deployment(
         delete_stack(target, progress)
         stack = None
     kind = kind_of_change(target.stack, stack)
+    if stack and kind == "UPDATE":
+        _require_no_stranded_run(target, stack, progress)
     if kind == "UPDATE" and moves_storage(overrides, previous):
         progress("warning: Storage names another location; Holdfast loses access to the backups you do not copy there")
     content, files = stack_build.build(home.template, home.builds, progress)
@@ -87,3 +94,14 @@ def plan_deployment(
     finally:
         if request.dry_run:
             uploads.remove_template(body)
+
+
+def _require_no_stranded_run(target: Target, stack: Mapping[str, Any], progress: Callable[[str], None]) -> None:
+    """A table that cannot be read does not block the deployment, which may be its repair."""
+    outputs = {output["OutputKey"]: output["OutputValue"] for output in stack.get("Outputs", ())}
+    try:
+        require_safe_update(AwsServices(Settings.from_outputs(outputs), target.session, target.endpoint_url))
+    except HoldfastError as error:
+        if error.code == "cluster_at_work":
+            raise
+        progress(f"warning: could not check for unfinished restores: {error.message}")

@@ -67,6 +67,8 @@ CONTROL_PLANE_PHASES: tuple[ChangePhase, ...] = ("Shutdown", "RestartCluster")
 _PURPOSES = ("backup", "target", "rancher", "replace", "quorum", "csrs", "resume", "abort")
 # A JSON string, or the whitespace between two tokens.
 _STRING_OR_SPACE = re.compile(rb'("[^"\\]*(?:\\.[^"\\]*)*")|\s+')
+# Raise this whenever a stored plan, its journal or its polling state would mean something else to today's code.
+PLAN_FORMAT = 1
 StepName = Annotated[str, StringConstraints(pattern=r"^[a-z][a-z0-9-]{1,40}$")]
 
 
@@ -272,6 +274,7 @@ class RestorePlan(Model):
     """A run's steps, and the values that the restored database is checked against."""
 
     schema_version: Literal[1] = 1
+    plan_format: int = PLAN_FORMAT  # a plan of another format is not run (engine/restore/records/plan_format.py)
     job: Change
     cluster_id: ClusterId
     run_id: RunId
@@ -305,9 +308,9 @@ class RestorePlan(Model):
     point: RecoveryPoint | None = Field(default=None, exclude_if=lambda value: value is None)  # of a merged backup
     # Set in the dry run of a point that is not merged yet. The backup `backup_id` then does not exist.
     unmerged: RecoveryTarget | None = Field(default=None, exclude_if=lambda value: value is None)
-    # What the gate checks before the first destructive step. None for object restores and plans of earlier releases.
+    # What the gate checks before the first destructive step. None unless the run changes etcd.
     assumes: Assumptions | None = Field(default=None, exclude_if=lambda value: value is None)
-    # How the cluster differs from the backup's. None unless a backup is restored, and in plans of earlier releases.
+    # How the cluster differs from the backup's. None unless a backup is restored.
     comparison: ClusterComparison | None = Field(default=None, exclude_if=lambda value: value is None)
     # None unless the control plane ends up on other machines than the backup's, or its API at another address.
     hosts: HostPlan | None = Field(default=None, exclude_if=lambda value: value is None)
@@ -317,14 +320,14 @@ class RestorePlan(Model):
     preparation: RestoreStep | None = Field(default=None, exclude_if=lambda value: value is None)
 
     rancher: RancherPlan | None = Field(default=None, exclude_if=lambda value: value is None)  # if Rancher restores
-    # What the restore undoes. None unless a whole cluster is restored, and in plans of earlier releases.
+    # What the restore undoes. None unless a whole cluster is restored.
     undoes: Undoes | None = Field(default=None, exclude_if=lambda value: value is None)
     source: RestoreSource | None = Field(default=None, exclude_if=lambda value: value is None)  # if Holdfast chose it
-    # The copies that are or may be ahead of the source. None unless the source is known, and in earlier releases.
+    # The copies that are or may be ahead of the source. None unless the source is known.
     lost: Remainder | None = Field(default=None, exclude_if=lambda value: value is None)
-    # The UID of kube-system in the backup. "" if it is unknown, and in plans of earlier releases.
+    # The UID of kube-system in the backup. "" if it is unknown.
     cluster_uid: str = Field(default="", exclude_if=lambda value: not value)
-    # None unless a whole cluster is restored, and in plans of earlier releases.
+    # None unless a whole cluster is restored.
     applications: Applications | None = Field(default=None, exclude_if=lambda value: value is None)
 
     @property
@@ -355,6 +358,8 @@ class RestorePlan(Model):
     def from_stored(cls, body: bytes) -> Self:
         """Parse a stored plan. Its digest is that of `body`, whichever fields the model has gained or lost since."""
         plan = cls.model_validate_json(body, extra="ignore")
+        if "plan_format" not in plan.model_fields_set:  # format 1 has what the gate checks
+            plan = plan.model_copy(update={"plan_format": 1 if plan.assumes else 0})
         vars(plan)["digest"] = hashlib.sha256(_STRING_OR_SPACE.sub(rb"\1", body)).hexdigest()
         return plan
 

@@ -146,7 +146,6 @@ class ObjectSteps:
         last_failed = max((each.attempt for each in records if each.error and each.error.code in _VERDICTS), default=0)
         self._records = [each for each in records if each.attempt > last_failed or each.step == CHECK.name]
         self._waiting_for = ""
-        self._has_rounds = False  # the plans of earlier releases lack that step
         self._postponed = Postponed()
         for position, result in self._results.items():
             self._postponed.update(plan.items[position], result)
@@ -161,10 +160,6 @@ class ObjectSteps:
         done = {each.step for each in self._records if each.status == "done"}
         if not (remaining := [step for step in steps if step.name not in done]):
             return None
-        if self._plan.cluster_uid is None:
-            text = "an earlier release made this plan, without the checks that protect volumes"
-            raise RefusedError("plan_changed", text, hint="Start a new run.")
-        self._has_rounds = CONVERGE.name in (step.name for step in steps)
         with connect(self._services, spec) as cluster, self._files:
             require_planned_cluster(spec.id, self._plan, cluster.uid(), cluster.route, cluster.server)
             for step in remaining:
@@ -435,7 +430,7 @@ class ObjectSteps:
         item, earlier = self._plan.items[position], self._results.get(position)
         if not item.writes or (earlier and earlier.written):
             return None
-        return postponed(item, OTHER_OBJECTS) if self._has_rounds and is_gate(item) else self._write(writer, position)
+        return postponed(item, OTHER_OBJECTS) if is_gate(item) else self._write(writer, position)
 
     def _retry(self, writer: LiveWriter, gate_wait: Callable[[int], str], position: int) -> RestoredObject | None:
         item = self._plan.items[position]

@@ -15,6 +15,7 @@ from holdfast.engine.restore.inspection.acceptance import require_spec_allows
 from holdfast.engine.restore.outcomes.outcome import stop_unreported
 from holdfast.engine.restore.records.journal import Journal
 from holdfast.engine.restore.records.outlived import refuse_outlived
+from holdfast.engine.restore.records.plan_format import require_current_format
 from holdfast.engine.restore.records.rollback import is_rolled_back, refuse_rolled_back, rolled_back_error
 from holdfast.engine.restore.records.run_state import (
     APPROVAL,
@@ -106,6 +107,7 @@ def resume_change(
         _wait_for_outcome(services, record, sleep)
     plan, journal = plan_to_resume(services, run_of(record), record), Journal(services, run_of(record))
     refuse_rolled_back(plan, journal)
+    require_current_format(services, plan, journal)
     refuse_outlived(services, plan, journal, record=record)
     if APPROVAL in record.bound:
         take_over(services, cluster_id)

@@ -7,6 +7,8 @@ from datetime import timedelta
 from holdfast.engine.data_folder import allow_planning, take_over
 from holdfast.engine.restore.approvals.break_glass import break_glass_reason, needs_second_person
 from holdfast.engine.restore.approvals.console import proven_approval
+from holdfast.engine.restore.records.journal import Journal
+from holdfast.engine.restore.records.plan_format import require_current_format
 from holdfast.engine.restore.records.run_state import (
     APPROVAL,
     BEFORE_APPROVAL,
@@ -23,7 +25,7 @@ from holdfast.engine.run_spec import pin_run_storage
 from holdfast.engine.services import Services
 from holdfast.errors import PermanentError, RefusedError
 from holdfast.models.approval import Approval, ApprovalRequest, ApprovalResponse, ProvenApproval
-from holdfast.models.restore import ChangeRun, RestorePlan
+from holdfast.models.restore import PLAN_FORMAT, ChangeRun, RestorePlan
 from holdfast.models.run import Outcome, Progress, RunRecord
 from holdfast.planning.naming import run_key
 
@@ -137,6 +139,8 @@ def approve(
     pin_run_storage(services, record)
     allow_planning(services, cluster_id)
     plan = load_plan(services, run_of(record), record)
+    if plan.plan_format != PLAN_FORMAT and not (record.recovery and record.recovery.action == "abort"):
+        require_current_format(services, plan, Journal(services, run_of(record)))
     if {digest, plan.digest} != {question.digest}:
         raise RefusedError(
             "plan_changed",

@@ -30,7 +30,7 @@ FINAL_CHECK = "final-check"
 
 
 def has_final_check(plan: RestorePlan) -> bool:
-    """Return whether the run ends with the check. As at the gate, a plan without assumptions predates it."""
+    """Return whether the run ends with the check."""
     return rewinds_data(plan) and plan.assumes is not None and not _is_restored_by_vendor(plan)
 
 

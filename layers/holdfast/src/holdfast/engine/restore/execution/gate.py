@@ -32,7 +32,6 @@ from holdfast.engine.restore.records.journal import Journal
 from holdfast.engine.restore.records.kept_surveys import KeptSurveys, find_surveys
 from holdfast.engine.restore.records.rollback import is_step_finished
 from holdfast.engine.restore.records.run_state import (
-    EMERGENCY,
     GATE,
     aborted_error,
     commit,
@@ -138,7 +137,7 @@ class Gate:
         # A replacement that has removed its member changes the cluster by design, and discards no writes.
         if past_no_return(self._plan, self._journal) and not rewinds_data(self._plan):
             return False
-        return self._transport is not None and self._assumptions() is not None
+        return self._transport is not None and self._plan.assumes is not None
 
     @property
     def _nodes(self) -> Transport:
@@ -153,19 +152,6 @@ class Gate:
     def _can_destroy_data(self) -> bool:
         steps = (step for step in self._plan.steps if step.no_return)
         return not all(is_step_finished(self._journal, step, undo=False) for step in steps)
-
-    def _assumptions(self) -> Assumptions | None:
-        """Return the plan's assumptions. For a plan of an earlier release, return what its other records show."""
-        plan = self._plan
-        if plan.assumes:
-            return plan.assumes
-        if EMERGENCY in self._record.bound:
-            cluster_id = emergency.load(self._services, self._run).backup.etcd_cluster_id
-            revision = backup_revision(self._services.reader, plan.cluster_id, plan.emergency) if plan.emergency else 0
-            is_wiped = plan.job == "restore" and 0 < revision < plan.revision
-            return Assumptions(datastore=Datastore(cluster_id=cluster_id, revision=revision, is_wiped=is_wiped))
-        was_down = any((each.code, each.level) == ("no_emergency_snapshot", "info") for each in plan.findings)
-        return Assumptions() if was_down else None
 
     def _enforce(self, facts: GateFacts) -> Verdict:
         verdict = decide(self._plan, facts)
@@ -191,7 +177,7 @@ class Gate:
         reports, differences = answer
         if not past_no_return(self._plan, self._journal):  # from then on, the newest restore is this one
             reports = with_abandoned(services.reader, self._spec, reports)
-        assumed = (self._assumptions() or Assumptions()).datastore
+        assumed = (self._plan.assumes or Assumptions()).datastore
         seen = inspection_of(services.reader, self._plan, self._journal, reports, assumed, now - poll.since)
         seen = replace(
             seen,

@@ -21,6 +21,7 @@ from holdfast.engine.restore.execution.steps import WAIT_WINDOW, NodeFailure, St
 from holdfast.engine.restore.inspection.serving import SERVING_CHECK, poll_serving_check
 from holdfast.engine.restore.present.later_mixture import plan_in_effect
 from holdfast.engine.restore.records.journal import ALL_NODES, Journal
+from holdfast.engine.restore.records.plan_format import require_current_format
 from holdfast.engine.restore.records.rollback import current_step_name as current_step_name
 from holdfast.engine.restore.records.rollback import is_rolled_back as is_rolled_back
 from holdfast.engine.restore.records.rollback import is_step_finished
@@ -89,6 +90,7 @@ def advance(services: Services, state: PhaseState, *, run_ahead: bool = False) -
         _refuse_past_no_return(services, record, plan, journal)
     else:
         require_permission_to_start(services, run, record)
+        require_current_format(services, approved, journal)
         accept_approval(services, run, approved, state.approval, record)
     phase_name = "Restore" if plan.objects and state.phase in CONTROL_PLANE_PHASES else state.phase
     progress = _progress(phase_name, steps, journal)

@@ -281,7 +281,6 @@ def _bump(plan: RestorePlan) -> int:
 
 
 def _restored_since(plan: RestorePlan, facts: GateFacts) -> str:
-    # A plan without assumptions is from a release that kept no history, so every entry is newer.
     known = plan.assumes.last_restore if plan.assumes else 0
     later = [each for each in facts.history if each.serial > known and each.run_id != plan.run_id]
     return f"has been restored by {later[-1].run_id} since the plan was made" if later else ""
@@ -297,7 +296,7 @@ def _outlived(plan: RestorePlan, facts: GateFacts) -> str:
     has_begun_restoring = rewinds_data(plan) and facts.stage != "new"
     is_only_prepared = has_begun_restoring and facts.stage == "prepared"
     # A cluster that was never stopped is expected to run on. The inspection then deals with its writes.
-    may_have_run = not pause.record_lost and (not has_begun_restoring or (is_only_prepared and plan.assumes))
+    may_have_run = not pause.record_lost and (not has_begun_restoring or is_only_prepared)
     if pause.later_backup and not may_have_run:
         return f"has run since the last step of {plan.run_id} (backup {pause.later_backup})"
     if is_only_prepared and facts.now - pause.last_step_at > _MAX_PAUSE:

@@ -12,8 +12,6 @@ from holdfast.planning.text.failure import AWS_ERRORS, error_of, phase_of
 
 # How an error message refers to a step.
 STEP_LABEL = "the step"
-# How an error of an earlier release, which has no `step`, begins if it names one.
-_FORMER_STEP_PREFIXES = ("the step ", "rolling back the step ")
 PLAN_OUTDATED = "plan_outdated"
 _DECLINED = "Holdfast.Declined"
 _ANOTHER_RUN_BY_JOB: dict[Change, str] = {"replace-member": "another replacement"}
@@ -51,7 +49,7 @@ def failed_phase(caught: CaughtError) -> str:
 
 def with_step(error: ErrorInfo, step: str) -> ErrorInfo:
     """Add the current step to an error that names none, as happens when an execution is stopped."""
-    if not step or error.step or error.message.startswith(_FORMER_STEP_PREFIXES):
+    if not step or error.step:
         return error
     return error.model_copy(update={"message": f"{error.message}, at {STEP_LABEL} {step}", "step": step})
 
