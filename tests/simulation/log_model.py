@@ -54,6 +54,7 @@ class LogModel:
     lost_segments: set[datetime] = field(default_factory=set)  # by the time in their keys
     table_lost_at: datetime = LONG_AGO
     resumed_at: datetime = LONG_AGO
+    was_dated_ahead: bool = False  # by a capture, and no later one has succeeded
     key_names: list[str] = field(default_factory=list)  # the encryption keys that Secrets were written with
     unsaved_key_since: datetime | None = None  # when the key changed, unless a backup has started since
     own_backups: list[datetime] = field(default_factory=list)  # when a capture started one
@@ -71,6 +72,8 @@ class LogModel:
                 self.causes.append(Cause("mismatch", before.at, now))
         if is_compacted:
             self.broke("gap", now)
+        if self.was_dated_ahead:
+            self.broke("clock", now)
         # The log starts again only when it is next captured.
         captured_at = self.captures[-1].at if self.captures else LONG_AGO
         if self.table_lost_at >= captured_at:

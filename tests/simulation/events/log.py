@@ -123,6 +123,24 @@ def compact(world: World, cluster: Cluster) -> None:
     cluster.etcd.compacted_to = max(old, default=0)
 
 
+@event(
+    "log-breaks",
+    2,
+    _with_log(_is_capturing, _is_serving, lambda world, _: not world.scheduler.is_busy),
+    hours=(2, 2, 24 * 400),
+)
+def capture_with_wrong_clock(world: World, cluster: Cluster, hours: int) -> None:
+    """Run one capture, and any backup that it starts, while Holdfast's clock is ahead. Then capture again."""
+    cluster.churn()
+    world.clock.ahead = timedelta(hours=hours)
+    world.logs.capture(cluster)
+    world.scheduler.settle()
+    world.clock.ahead = timedelta(0)
+    cluster.model.log.was_dated_ahead = True
+    cluster.churn()
+    world.logs.capture(cluster)
+
+
 @event("log-breaks", 1.5, _with_log(_is_capturing), how=("paused", "paused", "off"))
 def pause_log(world: World, cluster: Cluster, how: Continuous) -> None:
     apply_file(world, cluster, replace(cluster.model.file, continuous=how))

@@ -21,6 +21,7 @@ from simulation.world.world import DAY, World
 type Json = dict[str, Any]
 
 EXPECTED |= {f"gap for {each}" for each in ("gap", "restore", "pause", "missing", "unsigned", "damaged", "no_base")}
+EXPECTED |= {"gap for clock"}
 _LOSSES = ("missing", "damaged", "unsigned", "no_base")
 _LOG_FILES = (".segment", ".rollup")
 _LAG_NOTICED_WITHIN = timedelta(minutes=20)
@@ -157,6 +158,16 @@ def a_new_key_is_saved(world: World, cluster: Cluster, error: str | None) -> Vio
 def captures_carry_on(world: World, cluster: Cluster, error: str | None) -> Violations:
     if error and cluster.model.is_capturing:
         yield f"capture-fails-with-{error}", f"the capture of {cluster.id} fails, although etcd and AWS answer"
+    log = cluster.model.log
+    if not error and log.was_dated_ahead and cluster.model.is_capturing:
+        yield "capture-reads-nothing", f"the capture of {cluster.id} has not read etcd since the clock was corrected"
+
+
+@rule(7, "timeline")
+def nothing_unseen_is_offered(world: World, model: ClusterModel, timeline: Json) -> Violations:
+    for offered in timeline["ranges"]:
+        if _period(world, offered)[1] > world.now:
+            yield "offered-point-is-in-the-future", f"{model.id} offers points until {offered['end']}"
 
 
 @rule(8, "timeline")

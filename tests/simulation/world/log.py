@@ -70,8 +70,9 @@ class Logs:
                 return
             world.tell(f"{cluster.id} is captured up to revision {state.revision} of {state.timeline}")
             # A capture that was overtaken returns the other one's state.
-            for poll in [each for each in log.polls[polls:] if each.at == state.until][-1:]:
+            for poll in [each for each in log.polls[polls:] if each.at == state.until - world.clock.ahead][-1:]:
                 cluster.model.captured(poll)
+                log.was_dated_ahead = False
         self.started_backups |= world.services.executions.payloads.keys() - runs
         world.count("capture failed" if error else "capture succeeded")
         for hours in (1, 2):
@@ -153,7 +154,8 @@ class EtcdPort:
         head, first = _head(etcd, clock), first or etcd.revision
         compacted = max(etcd.started_at, etcd.compacted_to)
         has_lost_data = bool(model.state_of(etcd).loss)
-        model.log.polled(etcd, head.started_at, is_compacted=first < compacted, has_lost_data=has_lost_data)
+        now = head.started_at - self._world.clock.ahead
+        model.log.polled(etcd, now, is_compacted=first < compacted, has_lost_data=has_lost_data)
         if not compacted <= first <= etcd.revision:
             return Changes(head, compacted=first < compacted)
         last = min(etcd.revision, first + POLL_REVISIONS)

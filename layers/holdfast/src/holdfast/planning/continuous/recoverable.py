@@ -15,7 +15,7 @@ closes the gap.
 
 from collections.abc import Collection, Iterable, Iterator, Sequence
 from dataclasses import dataclass, replace
-from datetime import datetime, timedelta
+from datetime import UTC, datetime, timedelta
 from itertools import dropwhile, pairwise, takewhile
 
 from holdfast.errors import HoldfastError
@@ -138,10 +138,10 @@ def _histories(log: StoredLog) -> list[_History]:
     return sorted((_history(log, name, files[name], heads.get(name), recorded.get(name)) for name in files), key=_order)
 
 
-def _order(history: _History) -> tuple[datetime, bool, str]:
+def _order(history: _History) -> tuple[datetime, datetime, str]:
     """A timeline that began while the clock was ahead precedes the one that began with the correction."""
-    name, corrected_at = history.record.timeline, history.record.corrected_at
-    return min(_start(name), corrected_at or _start(name)), corrected_at is None, name
+    name, corrected_at = history.record.timeline, history.record.corrected_at or datetime.max.replace(tzinfo=UTC)
+    return min(_start(name), corrected_at), corrected_at, name
 
 
 def _history(
