@@ -42,14 +42,13 @@ def test_real_kubeadm_gets_the_right_value_back_from_an_outvoted_survivor(tmp_pa
 
         wait_for(is_outvoted, "the comparison", 120)
         holdfast.back_up()
-        cluster.lab.wait_until_ready()
-        cluster.kubectl("create", "configmap", "after-the-last-backup")
+        cluster.deploy("after-the-last-backup")
         cluster.site.lose(*others)
         holdfast.succeed()
 
         cluster.nodes = (survivor,)
         assert cluster.kubectl("get", "configmap", "account", "-o=jsonpath={.data.balance}") == SOUND
-        assert cluster.kubectl("get", "configmap", "after-the-last-backup", "-o=name")
+        assert cluster.kubectl("get", "deployment", "after-the-last-backup", "-o=name")
         assert "contradicts" not in holdfast.output("status")
 
 

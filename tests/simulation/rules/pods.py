@@ -9,8 +9,8 @@ from simulation.world.etcd import Etcd, resource_of
 from simulation.world.world import World
 
 EXPECTED |= {"restore keeps a newer pod"}
-# A plan's emergency backup counts for five minutes, and the run then takes a few more to stop the cluster.
-_UNSEEN = timedelta(minutes=10)
+# A plan's emergency backup counts for 30 seconds, and the run then takes a few minutes to stop the cluster.
+_UNSEEN = timedelta(minutes=5)
 
 
 @rule(3, "swap")

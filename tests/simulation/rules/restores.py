@@ -11,7 +11,8 @@ from simulation.world.cluster import Cluster
 from simulation.world.etcd import Etcd
 from simulation.world.world import World
 
-_LAST_MINUTES = timedelta(minutes=10)
+# 30 seconds, and the time that the last emergency backup takes.
+_UNSAVED = timedelta(minutes=2)
 
 
 @rule(3, "destructive step")
@@ -127,7 +128,7 @@ def discarded_writes_are_saved(world: World, cluster: Cluster, run: str, old: Et
     writes = model.state_of(old).writes
     # The cluster may have been down ever since an earlier execution stopped it.
     lasting = (each for each in restore.earlier_stops if all(write.at <= each for write in writes))
-    cutoff = next(lasting, restore.first_stop_at or world.now) - _LAST_MINUTES
+    cutoff = next(lasting, restore.first_stop_at or world.now) - _UNSAVED
     last = next((each for each in reversed(writes) if each.at < cutoff), None)
     states = [
         model.find_state(new.keys),

@@ -10,7 +10,7 @@ import pytest
 from builders.services import START
 from holdfast.models.backup import BackupEntry
 from holdfast.models.retention import RetentionSpec
-from holdfast.planning.backups.suspicion import newest_unsuspicious, suspicions
+from holdfast.planning.backups.suspicion import suspicions
 from holdfast.planning.lifecycle.catalog_key import catalog_key, parse_catalog_keys
 from holdfast.planning.lifecycle.retention import decide
 from holdfast.planning.lifecycle.standing import choose_latest, newest_with_fallbacks, standings
@@ -104,10 +104,8 @@ def test_latest_is_the_newest_good_backup_or_else_the_least_doubted(
 
 def test_a_damaged_backup_shows_a_loss_but_is_not_the_one_to_return_to() -> None:
     entries = history(GOOD, DAMAGED, EMPTY)
-    assert ([each.code for each in suspicions(entries)], newest_unsuspicious(entries)) == (
-        ["backup_keys_fell"],
-        entries[0],
-    )
+    chosen = choose_latest(standings(entries)).chosen
+    assert ([each.code for each in suspicions(entries)], chosen and chosen.entry) == (["backup_keys_fell"], entries[0])
 
 
 def test_backups_of_an_emptied_cluster_displace_no_good_one_after_it_is_refilled() -> None:

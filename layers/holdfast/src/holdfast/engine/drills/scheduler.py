@@ -1,7 +1,6 @@
 """Start the drills that are due.
 
-One EventBridge rule serves the whole fleet. No cluster needs a drill schedule of its own, so clusters registered by an
-older release need no migration.
+One EventBridge rule serves the whole fleet. No cluster needs a drill schedule of its own.
 """
 
 from collections.abc import Sequence

@@ -186,12 +186,6 @@ def baseline_start(entries: Sequence[BackupEntry]) -> str:
     return max((each.backup_id for each in in_line if each.accepted and _is_intact(each)), default="")
 
 
-def newest_unsuspicious(entries: Sequence[BackupEntry]) -> BackupEntry | None:
-    """Return the newest backup in the baseline of the newest verified backup."""
-    comparison = _newest_comparison(entries)
-    return next(filter(_is_intact, reversed(comparison.baseline)), None) if comparison else None
-
-
 def backups_to_compare(entries: Sequence[BackupEntry]) -> tuple[BackupEntry, BackupEntry] | None:
     """Return the (earlier, newest) backups whose `verified.json` should be compared, or None if all digests match."""
     comparison = _newest_comparison(entries)
