@@ -32,11 +32,11 @@ from bench.problem import BenchError
 from bench.stores import Target, store, with_bucket
 from builders.live_cluster import live_cluster
 from builders.object_backups import back_up
+from builders.object_search import find_objects
 from builders.services import START, MemoryServices, services_with
 from builders.stored_objects import api_objects
 from builders.undoes import undo_scene
 from holdfast.engine.backups.verification import load_report, verify_and_record, verify_backup
-from holdfast.engine.objects.find import find_objects
 from holdfast.engine.objects.history import newest_history, write_history
 from holdfast.engine.objects.index import Entry, digest_of
 from holdfast.engine.objects.snapshot import Filter

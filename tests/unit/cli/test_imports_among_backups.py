@@ -10,6 +10,7 @@ from builders.continuous_log import logged_cluster
 from builders.dated_snapshots import OTHER_UID, dated_snapshot
 from builders.drills import drill_record
 from builders.log_proofs import proved_backup
+from builders.object_search import find_objects
 from builders.services import MemoryServices, services_with
 from builders.specs import cluster_spec
 from builders.started_backups import run_started_backup
@@ -18,7 +19,7 @@ from holdfast.engine.catalogue.retention import plan_retention
 from holdfast.engine.drills.records import write_record
 from holdfast.engine.evidence.recording import record_configuration
 from holdfast.engine.evidence.report import build_report
-from holdfast.engine.objects.find import find_objects, recent_deletions
+from holdfast.engine.objects.find import recent_deletions
 from holdfast.engine.overview.freshness import check_freshness
 from holdfast.models.drill import DrillResult
 from holdfast.models.evidence import Period

@@ -7,11 +7,12 @@ import pytest
 
 from builders.bolt_writer import etcd_database, put, with_checksum
 from builders.object_backups import back_up, backups_of
+from builders.object_search import find_objects
 from builders.stored_objects import live_objects
 from holdfast.engine.catalogue.catalog import list_backups
 from holdfast.engine.object_restore.selection import select
 from holdfast.engine.objects.diff import compare
-from holdfast.engine.objects.find import find_objects, recent_deletions
+from holdfast.engine.objects.find import recent_deletions
 from holdfast.engine.objects.listing import list_objects
 from holdfast.engine.objects.snapshot import Filter, Snapshot
 from holdfast.engine.objects.stored_backup import open_backup

@@ -39,7 +39,6 @@ from holdfast.planning.restores.inspection.observed_cluster import ObservedClust
 from holdfast.planning.restores.inspection.quorum import healthy_voters
 from holdfast.planning.restores.plan.planner import no_plan_error
 
-TOPOLOGIES = REPLACEABLE_TOPOLOGIES
 _RESTORE_HINT = (
     "Recover more voting members. If that fails, restore from a surviving member's data: holdfast restore plan ID "
     "--quorum. Or restore from a backup: holdfast restore plan ID BACKUP"
@@ -113,7 +112,7 @@ def _api_unreachable() -> Iterator[Finding]:
 def _topology(spec: ClusterSpec, observed: ObservedCluster) -> Iterator[Finding]:
     unsupported = [*topology(observed, code="openshift_topology_unsupported")]
     yield from unsupported
-    if not unsupported and reported_topology(observed.surveys) not in ("", *TOPOLOGIES):
+    if not unsupported and reported_topology(observed.surveys) not in ("", *REPLACEABLE_TOPOLOGIES):
         yield refuse(
             "openshift_topology_unsupported",
             f"the control plane's topology is {reported_topology(observed.surveys)}: "

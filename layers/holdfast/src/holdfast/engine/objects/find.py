@@ -41,22 +41,6 @@ _WILDCARDS = re.compile(r"[*?]")
 _MAX_NAMESPACE_READS = 10
 
 
-def find_objects(
-    services: Services,
-    cluster_id: str,
-    pattern: str,
-    *,
-    namespace: str | None = None,
-    kind: str | None = None,
-    deleted: bool = False,
-    limit: int = 200,
-) -> ObjectSearch:
-    """Search one namespace or kind with an `ObjectFinder`, and raise the same errors."""
-    finder = ObjectFinder(services, cluster_id)
-    wanted = Filter(namespace, finder.kind_name(kind) if kind else None)
-    return finder.search(pattern, wanted, deleted=deleted, limit=limit)[0]
-
-
 class ObjectFinder:
     """Searches the verified backups of a cluster.
 

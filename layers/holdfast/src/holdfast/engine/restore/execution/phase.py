@@ -22,10 +22,7 @@ from holdfast.engine.restore.inspection.serving import SERVING_CHECK, poll_servi
 from holdfast.engine.restore.present.later_mixture import plan_in_effect
 from holdfast.engine.restore.records.journal import ALL_NODES, Journal
 from holdfast.engine.restore.records.plan_format import require_current_format
-from holdfast.engine.restore.records.rollback import current_step_name as current_step_name
-from holdfast.engine.restore.records.rollback import is_rolled_back as is_rolled_back
-from holdfast.engine.restore.records.rollback import is_step_finished
-from holdfast.engine.restore.records.rollback import steps_to_undo as steps_to_undo
+from holdfast.engine.restore.records.rollback import is_step_finished, steps_to_undo
 from holdfast.engine.restore.records.run_state import (
     enter_phase,
     find_record,

@@ -12,11 +12,7 @@ from holdfast.planning.backups.encryption_keys import bundled_keys, needed_keys,
 from holdfast.planning.etcd_versions import same_minor
 from holdfast.planning.lifecycle.standing import is_verified
 from holdfast.planning.restores.checks.key_findings import import_with_keys
-from holdfast.planning.restores.checks.restore_version_checks import (
-    check_etcd_versions as check_etcd_versions,  # re-exported for compatibility
-)
-from holdfast.planning.restores.execution.renewal import MIN_CERTIFICATE_VALIDITY as MIN_CERTIFICATE_VALIDITY
-from holdfast.planning.restores.execution.renewal import check_renewals, renewal_for
+from holdfast.planning.restores.execution.renewal import MIN_CERTIFICATE_VALIDITY, check_renewals, renewal_for
 from holdfast.planning.restores.execution.restore_nodes import FILE_RESTORING_MODES
 from holdfast.planning.restores.execution.restore_task import MemberRestorer, RestoreDriver
 from holdfast.planning.restores.hosts.host_pairs import pair_hosts
