@@ -17,8 +17,8 @@ from holdfast.chat.base import Chat
 from holdfast.credentials.memory import MemoryCredentials, MemoryDataKeys
 from holdfast.engine.backups.inspect import inspect_stream
 from holdfast.engine.catalogue.retention import apply_on_request
-from holdfast.engine.data_folder import DataFolder
 from holdfast.engine.evidence.issue import handle_event
+from holdfast.engine.services import DataFolder
 from holdfast.errors import PermanentError
 from holdfast.etcd.base import EtcdCluster
 from holdfast.etcd.memory import FakeEtcdCluster

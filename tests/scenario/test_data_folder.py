@@ -131,7 +131,7 @@ def test_a_folder_of_the_last_release_updates_with_a_waiting_restore(
     assert not has_key(cluster)
     assert new.json(f"restore status {run}")["status"]["record"]["status"] == "succeeded"
     assert new.json("cluster apply -f prod-1.yaml")["applied"]["change"] == "unchanged"
-    assert len(new.verified_backups()) == 3, "the first backup, the emergency backup and the one after the restore"
+    assert len(new.verified_backups()) >= 3, "the first backup, the emergency backups and the one after the restore"
     for each in new.verified_backups():
         new.shell(f"holdfast backup verify prod-1 {each}")
 

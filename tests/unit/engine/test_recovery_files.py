@@ -5,7 +5,7 @@ from unittest.mock import create_autospec
 from builders.services import MemoryServices
 from builders.specs import cluster_spec
 from holdfast.engine.catalogue.recovery_files import keep_recovery_files, stored_configuration
-from holdfast.engine.data_folder import DataFolder
+from holdfast.engine.services import DataFolder
 from holdfast.models.cluster import ClusterSpec
 
 STORAGE = {"endpoint": "https://s3.example", "bucket": "backups", "credentials": "holdfast-store/lab"}

@@ -1,54 +1,14 @@
-"""What a data folder has and a stack lacks, and the steps in which the engine treats the two differently."""
-
-from __future__ import annotations
+"""The steps in which the engine treats a data folder differently from a stack."""
 
 import shlex
 from contextlib import suppress
-from pathlib import Path
-from typing import TYPE_CHECKING, Literal, Protocol
+from typing import Literal
 
-from holdfast.errors import HoldfastError, RefusedError
-
-if TYPE_CHECKING:
-    from holdfast.engine.catalogue.store_owner import StoreOwner
-    from holdfast.engine.services import Services
-    from holdfast.schedules.attendance import Attendance
-    from holdfast.signing.trusted_file import TrustedKeysFile
+from holdfast.engine.services import Services
+from holdfast.errors import HoldfastError
 
 # Who captures a continuous log: schedules elsewhere, this machine, or at present nobody.
 type Capturing = Literal["remote", "local", "idle"]
-
-
-class DataFolder(Protocol):
-    """An installation without a stack, policies or log group. Its runs take place on the user's own machine."""
-
-    requested_backups: set[str]  # the clusters whose next backup takes the encrypted copy over
-
-    @property
-    def attendance(self) -> Attendance:
-        """When a scheduler has been running."""
-
-    @property
-    def store_owner(self) -> StoreOwner:
-        """Keeps other data folders from writing to a cluster's store. On AWS, permissions do that."""
-
-    @property
-    def trusted_keys_file(self) -> TrustedKeysFile: ...
-
-    def secret_path(self, name: str) -> Path: ...
-
-    def replacement(self, cluster_id: str) -> RefusedError | None:
-        """Return a refusal if another folder has replaced this one. Raises the errors of the cluster's store."""
-
-    def note_user_run(self) -> None:
-        """Let the next update of the encrypted copy take it over."""
-
-    def keep_identities(self, cluster_id: str) -> None:
-        """Give the cluster's store what a recovery needs, besides the recovery key, to read its secrets."""
-
-    def note_applied_file(self, cluster_id: str) -> None: ...
-
-    def may_schedule_take_over(self, cluster_id: str) -> bool: ...
 
 
 def capturing(services: Services) -> Capturing:

@@ -11,7 +11,8 @@ if TYPE_CHECKING:
 
     from holdfast.chat.base import Chat
     from holdfast.credentials.base import CredentialStore, DataKeys
-    from holdfast.engine.data_folder import DataFolder
+    from holdfast.engine.catalogue.store_owner import StoreOwner
+    from holdfast.errors import RefusedError
     from holdfast.etcd.base import EtcdCluster
     from holdfast.executions.base import Executions, Function
     from holdfast.identity.base import Identity
@@ -25,14 +26,48 @@ if TYPE_CHECKING:
     from holdfast.notify.base import Notifier, WebhookSender
     from holdfast.planning.runbooks.runbook import Buckets
     from holdfast.rancher.base import Rancher
+    from holdfast.schedules.attendance import Attendance
     from holdfast.schedules.base import Schedules
     from holdfast.signing.base import Signing
+    from holdfast.signing.trusted_file import TrustedKeysFile
     from holdfast.state.base import AccessFile, Captures, ChatNotes, ClusterRegistry, FreshnessNotes, Leases, Runs
     from holdfast.storage.base import Bucket, ObjectLocks, ObjectReader, ObjectRemover, ObjectWriter, UploadGrants
     from holdfast.storage.probing import StoreProbe
     from holdfast.testbed.base import Testbed
     from holdfast.transports.base import Transport
     from holdfast.transports.cluster_api import DirectApi
+
+
+class DataFolder(Protocol):
+    """An installation without a stack, policies or log group. Its runs take place on the user's own machine."""
+
+    requested_backups: set[str]  # the clusters whose next backup takes the encrypted copy over
+
+    @property
+    def attendance(self) -> Attendance:
+        """When a scheduler has been running."""
+
+    @property
+    def store_owner(self) -> StoreOwner:
+        """Keeps other data folders from writing to a cluster's store. On AWS, permissions do that."""
+
+    @property
+    def trusted_keys_file(self) -> TrustedKeysFile: ...
+
+    def secret_path(self, name: str) -> Path: ...
+
+    def replacement(self, cluster_id: str) -> RefusedError | None:
+        """Return a refusal if another folder has replaced this one. Raises the errors of the cluster's store."""
+
+    def note_user_run(self) -> None:
+        """Let the next update of the encrypted copy take it over."""
+
+    def keep_identities(self, cluster_id: str) -> None:
+        """Give the cluster's store what a recovery needs, besides the recovery key, to read its secrets."""
+
+    def note_applied_file(self, cluster_id: str) -> None: ...
+
+    def may_schedule_take_over(self, cluster_id: str) -> bool: ...
 
 
 class Services(Protocol):

@@ -16,7 +16,7 @@ if TYPE_CHECKING:
     from holdfast.aws import AwsSession
     from holdfast.chat.base import Chat
     from holdfast.credentials.base import CredentialStore, DataKeys
-    from holdfast.engine.data_folder import DataFolder
+    from holdfast.engine.services import DataFolder
     from holdfast.etcd.base import EtcdCluster
     from holdfast.executions.base import Executions, Function
     from holdfast.identity.base import Identity
