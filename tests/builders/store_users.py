@@ -22,6 +22,7 @@ from holdfast.engine.services import Services
 from holdfast.local.machines.kubeadm import KubeadmCluster
 
 CLUSTER = "prod-1"
+WITH_KEY = "--recovery-key holdfast-recovery-key.txt"
 
 
 @dataclass(frozen=True)
@@ -59,7 +60,7 @@ class StoreScene:
 
     def replace_folder(self, folder: str) -> None:
         """Recover into a new folder, and give the intact node its key."""
-        self.recover(folder)
+        self.recover(folder, WITH_KEY)
         self.must(folder, f"cluster init {CLUSTER} --update -F config --ssh n1")
         self.must(folder, f"cluster apply -f {CLUSTER}.yaml")
 

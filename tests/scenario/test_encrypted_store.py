@@ -115,7 +115,7 @@ def test_a_recovery_asks_for_the_key_and_brings_back_the_snapshots_without_it(sc
     assert not isinstance(raised.value, DamagedError)
     source = f"--from {scene.bucket} --from-endpoint {scene.site.url}"
     assert "recovery_key_invalid" in scene.run("new", f"recover {source} --recovery-key {KEY} --yes").stderr
-    scene.must("keyless", f"recover prod-1 --from {scene.bucket} --recovery-key {saved} --yes")
+    scene.must("keyless", raised.value.hint.partition("holdfast ")[2].replace("KEY-FILE", str(saved)))
     assert_readable(scene, "keyless", backup)
 
     KEY.unlink()

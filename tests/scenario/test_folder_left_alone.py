@@ -171,7 +171,7 @@ def test_any_cron_interval_drills_and_a_missing_tool_is_named_once(monkeypatch: 
         now = start + timedelta(days=days)
         monkeypatch.setattr("holdfast.wiring.services._utc_now", lambda now=now: now)
         codes.append(run("scheduler --once").code)
-    assert (len(must("drill list prod-1 -o json").value["drills"]), codes) == (1, [0] * 4)
+    assert (len(must("drill list prod-1 -o json").value["drills"]), codes) == (4, [0] * 4)
     status = must("status").stdout
     assert (status.count("holdfast drill tools add etcd"), "drill_overdue" in status) == (1, False)
 

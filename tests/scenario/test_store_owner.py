@@ -14,7 +14,7 @@ from builders.s3_server import new_bucket
 from builders.s3_servers import garage_site, why_no_server
 from builders.shifted_clock import ShiftedClock
 from builders.sites import Site
-from builders.store_users import StoreScene, store_scene
+from builders.store_users import WITH_KEY, StoreScene, store_scene
 from builders.terminal_user import commands_in
 
 pytestmark = pytest.mark.skipif(bool(why_no_server("garage")), reason=why_no_server("garage"))
@@ -150,7 +150,7 @@ def test_a_copy_of_the_folder_is_another_writer(scene: StoreScene) -> None:
 def test_every_command_offers_an_unsigned_end(scene: StoreScene) -> None:
     revision = _with_a_log(scene)
     scene.remove("prod-1/recovery/heads/")
-    screens = [scene.recover("new").stdout]
+    screens = [scene.recover("new", WITH_KEY).stdout]
     scene.must("new", "cluster init prod-1 --update -F config --ssh n1")
     (node,) = scene.cluster.nodes
     node.stop_etcd()

@@ -12,9 +12,13 @@ from holdfast.engine.continuous.capture import capture_once
 from holdfast.engine.continuous.points import resolve_point
 from holdfast.engine.continuous.rollup import roll_up
 from holdfast.engine.continuous.status import LogChecker
+from holdfast.engine.continuous.stored_heads import StoredHeads
 from holdfast.engine.continuous.timeline import read_timeline
 from holdfast.errors import RefusedError, TransientError
 from holdfast.models.continuous import CaptureState, RecoveryPoint, RecoveryTarget
+from holdfast.signing.base import Signing
+from holdfast.signing.memory import MemorySigningKey
+from holdfast.storage.memory import MemoryBucket
 
 MINUTE, AHEAD = timedelta(minutes=1), timedelta(hours=2)
 
@@ -98,3 +102,15 @@ def test_small_step_back_breaks_nothing_and_skips_no_write(cluster: LoggedCluste
     before, revision = capture(cluster), cluster.put("/a")
     state = capture(cluster, -timedelta(seconds=5))
     assert (state.timeline, state.revision) == (before.timeline, revision)
+
+
+def test_head_that_a_store_kept_from_the_future_does_not_replace_the_new_one(cluster: LoggedCluster) -> None:
+    services, store, signing = cluster.services, MemoryBucket(), Signing(key=MemorySigningKey())
+    vars(services)["captures"] = StoredHeads(services.captures, store, lambda _: True, list, lambda: signing)
+    capture(cluster, AHEAD)
+    (locked,) = store.list("")
+    body = store.read(locked.key)
+    corrected = capture(cluster, MINUTE - AHEAD)
+    assert [info.key < locked.key for info in store.list("")] == [True]
+    store.put(locked.key, body)
+    assert capture(cluster).timeline == corrected.timeline

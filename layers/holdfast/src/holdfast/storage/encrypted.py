@@ -32,7 +32,7 @@ class Keyring(Protocol):
         """Return whom to encrypt for, or nothing to store objects as they are. The first is this keyring's own."""
 
 
-def decrypt(body: bytes, identities: Sequence[Identity], key: str) -> bytes:
+def decrypt(body: bytes, identities: Sequence[Identity], key: str, store: str = "BUCKET") -> bytes:
     """Raises PermanentError `recovery_key_missing`, and DamagedError `object_sha256_mismatch`."""
     try:
         return pyrage.decrypt(body, list(identities) or [pyrage.x25519.Identity.generate()])
@@ -40,15 +40,16 @@ def decrypt(body: bytes, identities: Sequence[Identity], key: str) -> bytes:
         if str(error) != _NO_KEY:
             text = f"{key} has changed since it was encrypted"
             raise DamagedError("object_sha256_mismatch", text, hint="Use another backup.") from error
-    hint = f"Pass the recovery key once: holdfast recover {key.partition('/')[0]} --from BUCKET --recovery-key KEY-FILE"
+    cluster_id = key.partition("/")[0]
+    hint = f"Pass the recovery key once: holdfast recover {cluster_id} --from {store} --recovery-key KEY-FILE"
     raise PermanentError(KEY_MISSING, f"{key} is encrypted, and this installation lacks its key", hint=hint)
 
 
 class DecryptingReader:
-    """Listing an object takes one more request, for its header."""
+    """Listing an object takes one more request, for its header. `store` is what a hint passes to `recover --from`."""
 
-    def __init__(self, reader: ObjectReader, keyring: Keyring) -> None:
-        self._reader, self._keyring = reader, keyring
+    def __init__(self, reader: ObjectReader, keyring: Keyring, store: str = "BUCKET") -> None:
+        self._reader, self._keyring, self._store = reader, keyring, store
 
     def head(self, key: str) -> ObjectInfo:
         return self._plain_info(self._reader.head(key))
@@ -57,7 +58,7 @@ class DecryptingReader:
         """Also raises the errors of `decrypt`."""
         body = self._reader.read(key)
         if body.startswith(_MAGIC):
-            body = decrypt(body, self._keyring.identities(), key)
+            body = decrypt(body, self._keyring.identities(), key, self._store)
         if end is not None and end > len(body):
             raise TransientError("storage_unavailable", f"{key} has fewer than {end} bytes")
         return body[start:end]
@@ -85,8 +86,8 @@ class DecryptingReader:
 
 
 class EncryptedBucket(DecryptingReader):
-    def __init__(self, bucket: Bucket, keyring: Keyring) -> None:
-        super().__init__(bucket, keyring)
+    def __init__(self, bucket: Bucket, keyring: Keyring, store: str = "BUCKET") -> None:
+        super().__init__(bucket, keyring, store)
         self._bucket = bucket
 
     def put(self, key: str, body: bytes, *, content_type: str = "application/json") -> str | None:

@@ -435,16 +435,17 @@ class FolderServices(AwsServices):
                 return StorageLocation(self._bundle_grants)
             store = self._s3_stores.open(spec, side, "")
             if (side, adapter) == ("secrets", "bucket"):
-                return StorageLocation(self._encrypted(StorageLocation(store.bucket, store.folder)))
+                return StorageLocation(self._encrypted(StorageLocation(store.bucket, store.folder), spec))
             return StorageLocation(getattr(store, adapter), store.folder)
 
         return location_of
 
-    def _encrypted(self, location: StorageLocation[Bucket]) -> Bucket:
+    def _encrypted(self, location: StorageLocation[Bucket], spec: StorageSpec) -> Bucket:
         from holdfast.storage.encrypted import EncryptedBucket
         from holdfast.storage.routing import RoutedBucket
 
-        return EncryptedBucket(RoutedBucket(lambda _: location), self._parts.keyring())
+        store = "/".join(filter(None, (spec.bucket, spec.folder)))
+        return EncryptedBucket(RoutedBucket(lambda _: location), self._parts.keyring(), store)
 
     def _bucket(self, side: Side, *, is_guarded: bool = True) -> RoutedBucket:
         from holdfast.storage.folder import FolderBucket

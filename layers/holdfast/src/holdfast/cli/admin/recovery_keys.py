@@ -122,14 +122,15 @@ class StoreUnlocking:
                 yield warn("recovery_key_missing", text, hint)
 
     def keep(self, session: Session) -> None:
-        """Let the folder read the store from now on, and encrypt for the same keys unless it has its own."""
-        from holdfast.models.folder_copy import RecoveryKeys
+        """Let the folder read the store from now on. Unless it has a copy, it also encrypts for the same keys."""
         from holdfast.standalone.copy.recovery_key import public_keys
-        from holdfast.standalone.copy.settings import recovery_keys, write_recovery_keys
+        from holdfast.standalone.copy.settings import has_settings, recovery_keys, write_recovery_keys
 
-        if not self.opened:
-            return
         folder = session.folder
+        if set(public_keys(self.opened)) <= set(public_keys(folder.keyring.identities())):
+            return
         folder.keyring.add(self.opened)
-        if not recovery_keys(folder.root).recipients:
-            write_recovery_keys(folder.root, RecoveryKeys(recipients=tuple(public_keys(self.keys))))
+        if not has_settings(folder.root):
+            own = recovery_keys(folder.root)
+            recipients = tuple(dict.fromkeys((*own.recipients, *public_keys(self.keys))))
+            write_recovery_keys(folder.root, own.model_copy(update={"recipients": recipients}))
