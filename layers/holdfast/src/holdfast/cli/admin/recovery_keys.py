@@ -115,6 +115,8 @@ class StoreUnlocking:
                     "The snapshots do not need it, but a restore onto new machines does"
                 )
                 hint = "Repeat this command with --recovery-key FILE."
+                if not source.endpoint:  # without an id, a bare name would be taken for a copy's directory
+                    hint = f"Then pass that key: holdfast recover {name} --from {source.name} --recovery-key KEY-FILE"
                 if is_unreadable:
                     hint = (
                         f"A stack cannot read them in that store, so take a backup: holdfast backup run {name} --wait"
