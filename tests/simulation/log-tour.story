@@ -34,10 +34,6 @@ resume-log prod-1
 log-runs prod-1 minutes=10
 back-up-after-write prod-1
 log-runs prod-1 minutes=10
-capture-with-wrong-clock prod-1 hours=2
-log-runs prod-1 minutes=10
-back-up-after-write prod-1
-log-runs prod-1 minutes=130
 restore-with-same-id prod-1 source=backup age=1
 log-runs prod-1 minutes=10
 

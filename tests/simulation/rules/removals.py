@@ -179,6 +179,8 @@ def expired_backups_are_removed(world: World, outcome: Outcome, had_faults: bool
             yield "emergency-backup-never-expires", f"{each.id} is kept for more than 30 days"
     log_kept = _LOG_KEPT if model.file.continuous == "off" else WINDOW + DAY
     yield from _check_log_expiry(model, whole, log_kept)
+    # The log's window ends at the newest good backup that the log has reached, which may not yet be that of this run.
+    window_end = min((each.taken_at for each in whole[:2]), default=world.now)
     for kind in "rm":
         good = [each for each in whole if each.kind == kind and not each.is_emergency]
         for index, each in enumerate(good):
@@ -187,9 +189,9 @@ def expired_backups_are_removed(world: World, outcome: Outcome, had_faults: bool
             if _is_promised(model, each, good[skipped:index]) or _is_still_needed(model, each, whole[0]):
                 continue
             if model.log.polls and not any(
-                each.id < newer.id and whole[0].taken_at - newer.taken_at > log_kept for newer in good
+                each.id < newer.id and window_end - newer.taken_at > log_kept for newer in good
             ):
-                continue  # it may be a base: the log's window ends at the newest good backup
+                continue  # it may be a base
             if not (each.is_held or each.is_accepted or each.drill or each.id == outcome.backup_id):
                 yield "never-expires", f"{each.id} is kept although {index} newer ones are good"
 

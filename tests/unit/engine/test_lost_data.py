@@ -251,7 +251,7 @@ def test_an_acceptance_by_an_earlier_release_has_only_its_marker(site: Site) -> 
 def test_indexing_makes_an_acceptance_by_an_earlier_release_outlive_the_catalogue(site: Site) -> None:
     site.wipe()
     site.services.writer.put(accept_key(CLUSTER, site.back_up().backup_id or ""), b"{}")
-    assert "acceptance stored" in text_of(site.run("backup", "index", CLUSTER))
+    assert "now stored with the backup" in text_of(site.run("backup", "index", CLUSTER))
     assert "up to date" in text_of(site.run("backup", "index", CLUSTER))
     site.services.remover.remove([key for key in site.services.bucket.objects if "/catalog/" in key])
     assert "lost" not in text_of(site.run("status"))

@@ -21,6 +21,7 @@ if TYPE_CHECKING:
 
     from rich.console import RenderableType
 
+    from holdfast.engine.catalogue.bundle_checks import BundleCheck
     from holdfast.engine.catalogue.details import UncheckedParts
     from holdfast.engine.catalogue.signing import SignedManifest
     from holdfast.models.backup import Manifest, VerificationReport
@@ -224,7 +225,7 @@ def verify(
         lambda: [
             _verified_line(manifest, report, rest),
             f"signature {SIGNATURE_LABELS[report.signature]}",
-            *_caveats(manifest, rest),
+            *_caveats(manifest, rest, bundles),
         ],
         as_json=session.as_json,
     )
@@ -232,11 +233,12 @@ def verify(
         raise typer.Exit(1)
 
 
-def _caveats(manifest: "Manifest", rest: "UncheckedParts") -> "Iterator[str]":
+def _caveats(manifest: "Manifest", rest: "UncheckedParts", bundles: "BundleCheck") -> "Iterator[str]":
     cluster = manifest.cluster_id
     if rest.unchecked_bundles:
-        nodes, command = ", ".join(rest.unchecked_bundles), f"holdfast drill run {cluster} {manifest.backup_id} --wait"
-        yield f"not checked: the secrets bundle of {nodes}. A drill checks bundles: {command}"
+        drill = f"A drill checks bundles: holdfast drill run {cluster} {manifest.backup_id} --wait"
+        hint = next((error.hint for error in bundles.unread.values() if error.code == "recovery_key_missing"), drill)
+        yield f"not checked: the secrets bundle of {', '.join(rest.unchecked_bundles)}. {hint}"
     for node in rest.lost_bundles:
         yield f"warning: the secrets bundle of {node} is damaged or gone, so a restore needs another backup's files"
     if rest.failed_drill:
