@@ -24,19 +24,23 @@ _FIELD = re.compile(
     r"(?P<name>\w+)(?P<mark>[!?]?)(?P<wrapped>\*?)(?P<many>\[\]|\{\}|)(?::(?P<type>\w+))?|\+(?P<inline>\w+)"
 )
 
+_WORKLOADS = ("workloads", "pod_groups_v1beta1", "pod_groups")
 # The tables of each API version, in addition to the shared ones. The first table that defines a message wins. Versions
 # of one group may use the same field number for different things, so a version that is not listed is not decoded.
 _VERSIONS: dict[str, dict[str, tuple[str, ...]]] = {
     "": {"v1": ()},
     "admissionregistration.k8s.io": {"v1 v1beta1 v1alpha1": ("admission",)},
-    "apps": {"v1 v1beta2 v1beta1": ("workloads",)},
+    "apps": {"v1 v1beta2 v1beta1": _WORKLOADS},
     "autoscaling": {"v2 v2beta2": ("autoscaling",), "v1": ("autoscaling_v1", "autoscaling")},
-    "batch": {"v1 v1beta1 v2alpha1": ("workloads",)},
-    "certificates.k8s.io": {"v1 v1beta1 v1alpha1": ("requests", "certificates")},
+    "batch": {"v1 v1beta1 v2alpha1": _WORKLOADS},
+    "certificates.k8s.io": {
+        "v1": ("requests", "certificates_v1", "certificates"),
+        "v1beta1 v1alpha1": ("requests", "certificates"),
+    },
     "coordination.k8s.io": {"v1 v1beta1 v1alpha2": ("policies",)},
     "discovery.k8s.io": {"v1": ("discovery",), "v1beta1 v1alpha1": ("discovery_v1beta1", "discovery")},
     "events.k8s.io": {"v1 v1beta1": ("events",)},
-    "extensions": {"v1beta1": ("extensions", "networking_v1beta1", "networking", "workloads")},
+    "extensions": {"v1beta1": ("extensions", "networking_v1beta1", "networking", *_WORKLOADS)},
     "flowcontrol.apiserver.k8s.io": {
         "v1 v1beta3": ("requests",),
         "v1beta2 v1beta1 v1alpha1": ("requests_v1beta1", "requests"),
@@ -52,12 +56,13 @@ _VERSIONS: dict[str, dict[str, tuple[str, ...]]] = {
         "v1alpha3": ("device_taints",),
     },
     "scheduling.k8s.io": {
-        "v1 v1beta1": ("policies",),
+        "v1": ("policies",),
+        "v1beta1 v1alpha3": ("policies", "pod_groups_v1beta1", "pod_groups"),
         "v1alpha2": ("pod_groups",),
         "v1alpha1": ("pod_groups_v1alpha1", "pod_groups", "policies"),
     },
     "storage.k8s.io": {"v1 v1beta1 v1alpha1": ("policies",)},
-    "storagemigration.k8s.io": {"v1beta1": ("migrations",), "v1alpha1": ("migrations_v1alpha1", "migrations")},
+    "storagemigration.k8s.io": {"v1 v1beta1": ("migrations",), "v1alpha1": ("migrations_v1alpha1", "migrations")},
     "apps.openshift.io": {"v1": ("openshift_apps",)},
     "build.openshift.io": {"v1": ("openshift_builds",)},
     "image.openshift.io": {"v1": ("openshift_images",)},

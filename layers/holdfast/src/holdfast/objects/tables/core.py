@@ -120,7 +120,10 @@ Node
 
 NodeSpec
     1 podCIDR  2 externalID  3 providerID  4 unschedulable:bool  5 taints[]:Taint  6 configSource:NodeConfigSource
-    7 podCIDRs[]
+    7 podCIDRs[]  8 podPreemptionPolicy:NodePodPreemptionPolicy
+
+NodePodPreemptionPolicy
+    1 disableResizePreemption[]
 
 NodeConfigSource
     2 configMap:ConfigMapNodeConfigSource
@@ -154,7 +157,7 @@ DaemonEndpoint
 
 NodeSystemInfo
     1 machineID!  2 systemUUID!  3 bootID!  4 kernelVersion!  5 osImage!  6 containerRuntimeVersion!  7 kubeletVersion!
-    8 kubeProxyVersion!  9 operatingSystem!  10 architecture!  11 swap:NodeSwapStatus
+    8 kubeProxyVersion!  9 operatingSystem!  10 architecture!  11 swap:NodeSwapStatus  12 runningInUserNamespace!:bool
 
 NodeSwapStatus
     1 capacity!:int

@@ -29,7 +29,7 @@ ResourcePoolStatusRequest
     1 metadata:ObjectMeta  2 spec:ResourcePoolStatusRequestSpec  3 status:ResourcePoolStatusRequestStatus
 
 ResourcePoolStatusRequestSpec
-    1 driver!  2 poolName!  3 limit!:int
+    1 driver!  2 poolName!  3 limit!:int  4 defaultPartitionTypeAttribute!
 
 ResourcePoolStatusRequestStatus
     2 pools[]:PoolStatus  3 conditions[]:Condition  6 poolCount!:int
@@ -37,4 +37,14 @@ ResourcePoolStatusRequestStatus
 PoolStatus
     1 driver  2 poolName  3 nodeName!  4 totalDevices!:int  5 allocatedDevices!:int  6 availableDevices!:int
     7 unavailableDevices!:int  8 resourceSliceCount!:int  9 generation!:int  10 validationError!
+    11 partitionSummary[]:PartitionTypeStatus  13 shareableSummary:ShareableSummaryStatus
+
+PartitionTypeStatus
+    1 type  2 total!:int  3 allocatable!:int  4 attribute
+
+ShareableSummaryStatus
+    1 fullyAvailableDevices!:int  2 partiallyAvailableDevices!:int  3 capacity[]:ShareableCapacityStatus
+
+ShareableCapacityStatus
+    1 name  2 total!:quantity  3 consumed!:quantity  4 available!:quantity
 """

@@ -36,11 +36,14 @@ DeviceRequest
 
 ExactRequest
     1 deviceClassName!  2 selectors[]:DeviceSelector  3 allocationMode  4 count:int  5 adminAccess!:bool
-    6 tolerations[]:Toleration  7 capacity:CapacityRequests
+    6 tolerations[]:Toleration  7 capacity:CapacityRequests  8 derivedAttributes[]:DeviceDerivedAttribute
 
 SubRequest
     1 name!  2 deviceClassName!  3 selectors[]:DeviceSelector  4 allocationMode  5 count:int
-    6 tolerations[]:Toleration  7 capacity:CapacityRequests
+    6 tolerations[]:Toleration  7 capacity:CapacityRequests  8 derivedAttributes[]:DeviceDerivedAttribute
+
+DeviceDerivedAttribute
+    1 name!  2 expression!
 
 CapacityRequests
     1 requests{}:quantity
@@ -62,7 +65,7 @@ AllocatedDevices
 
 AllocatedDevice
     1 request!  2 driver!  3 pool!  4 device!  5 adminAccess!:bool  6 tolerations[]:Toleration  7 bindingConditions[]
-    8 bindingFailureConditions[]  9 shareID!  10 consumedCapacity{}:quantity
+    8 bindingFailureConditions[]  9 shareID!  10 consumedCapacity{}:quantity  11 skipNodeOperations[]
 
 AllocatedConfig
     1 source!  2 requests[]  3 +DeviceConfig
@@ -81,7 +84,7 @@ ResourceSlice
 
 ResourceSliceSpec
     1 driver!  2 pool:ResourcePool  3 nodeName!  4 nodeSelector:NodeSelector  5 allNodes!:bool  6 devices[]:Device
-    7 perDeviceNodeSelection!:bool  8 sharedCounters[]:CounterSet
+    7 perDeviceNodeSelection!:bool  8 sharedCounters[]:CounterSet  9 partitionTypeAttribute!  10 skipNodeOperations[]
 
 ResourcePool
     1 name!  2 generation!:int  3 resourceSliceCount!:int
@@ -91,6 +94,7 @@ Device
     5 nodeName!  6 nodeSelector:NodeSelector  7 allNodes!:bool  8 taints[]:DeviceTaint  9 bindsToNode!:bool
     10 bindingConditions[]  11 bindingFailureConditions[]  12 allowMultipleAllocations!:bool
     13 nodeAllocatableResourceMappings{}:NodeAllocatableResourceMapping
+    14 nodeAllocatableResources{}:NodeAllocatableResource
 
 DeviceAttribute
     2 int!:int  3 bool!:bool  4 string!  5 version!  6 ints[]:int  7 bools[]:bool  8 strings[]  9 versions[]
@@ -105,13 +109,22 @@ CapacityRequestPolicyRange
     1 min!:quantity  2 max!:quantity  3 step!:quantity
 
 DeviceCounterConsumption
-    1 counterSet!  2 counters{}:Counter
+    1 counterSet!  2 counters{}:Counter  3 compatibilityGroups[]
 
 Counter
     1 value!:quantity
 
 NodeAllocatableResourceMapping
     1 capacityKey!  2 allocationMultiplier!:quantity
+
+NodeAllocatableResource
+    3 mapping:NodeAllocatableMapping  4 overhead:NodeAllocatableOverhead
+
+NodeAllocatableMapping
+    1 capacityKey!  2 capacityMultiplier!:quantity  3 deviceMultiplier!:quantity
+
+NodeAllocatableOverhead
+    1 perPod!:quantity  2 perContainer!:quantity
 
 CounterSet
     1 name!  2 counters{}:Counter

@@ -22,7 +22,10 @@ PodSpec
     33 topologySpreadConstraints[]:TopologySpreadConstraint  34 ephemeralContainers[]:EphemeralContainer
     35 setHostnameAsFQDN!:bool  36 os:PodOS  37 hostUsers!:bool  38 schedulingGates[]:PodSchedulingGate
     39 resourceClaims[]:PodResourceClaim  40 resources:ResourceRequirements  41 hostnameOverride!
-    42 workloadRef:WorkloadReference  43 schedulingGroup:PodSchedulingGroup
+    42 workloadRef:WorkloadReference  43 schedulingGroup:PodSchedulingGroup  44 evictionResponders[]:EvictionResponder
+
+EvictionResponder
+    1 name!  2 priority?:int
 
 Container
     1 name!  2 image  3 command[]  4 args[]  5 workingDir  6 ports[]:ContainerPort  7 env[]:EnvVar
@@ -211,6 +214,10 @@ PodStatus
     15 resourceClaimStatuses[]:PodResourceClaimStatus  16 hostIPs[]:PodIP  17 observedGeneration:int
     18 extendedResourceClaimStatus:PodExtendedResourceClaimStatus  19 allocatedResources{}:quantity
     20 resources:ResourceRequirements  21 nodeAllocatableResourceClaimStatuses[]:NodeAllocatableResourceClaimStatus
+    22 volumeHealth[]:PodVolumeHealth
+
+PodVolumeHealth
+    1 name!  2 healthConditions[]:VolumeHealthCondition  3 lastTransitionTime!:time
 
 PodExtendedResourceClaimStatus
     1 requestMappings?[]:ContainerExtendedResourceRequest  2 resourceClaimName!
@@ -219,7 +226,14 @@ ContainerExtendedResourceRequest
     1 containerName!  2 resourceName!  3 requestName!
 
 NodeAllocatableResourceClaimStatus
-    1 resourceClaimName!  2 containers[]  3 resources?{}:quantity
+    1 resourceClaimName!  2 containers[]  3 resources{}:quantity  4 mapping[]:NodeAllocatableMappedResources
+    5 overhead[]:NodeAllocatableOverheadResources
+
+NodeAllocatableMappedResources
+    1 name!  2 quantity?:quantity
+
+NodeAllocatableOverheadResources
+    1 name!  2 perPod!:quantity  3 perContainer!:quantity
 
 PodCondition
     1 type!  2 status!  3 lastProbeTime!:time  4 lastTransitionTime!:time  5 reason  6 message  7 observedGeneration:int

@@ -80,7 +80,16 @@ TokenRequest
     1 audience!  2 expirationSeconds!:int
 
 CSINode
-    1 metadata:ObjectMeta  2 spec:CSINodeSpec
+    1 metadata:ObjectMeta  2 spec:CSINodeSpec  3 status:CSINodeStatus
+
+CSINodeStatus
+    1 storageHealth[]:StorageHealth
+
+StorageHealth
+    1 name!  2 healthConditions[]:StorageHealthCondition
+
+StorageHealthCondition
+    1 status!  2 reason!  3 message  4 accessMode!  5 volumeMode!  6 lastTransitionTime!:time
 
 CSINodeSpec
     1 drivers?[]:CSINodeDriver

@@ -192,7 +192,13 @@ PersistentVolumeClaimSpec
 PersistentVolumeClaimStatus
     1 phase  2 accessModes[]  3 capacity{}:quantity  4 conditions[]:PersistentVolumeClaimCondition
     5 allocatedResources{}:quantity  6 resizeStatus!  7 allocatedResourceStatuses{}  8 currentVolumeAttributesClassName!
-    9 modifyVolumeStatus:ModifyVolumeStatus
+    9 modifyVolumeStatus:ModifyVolumeStatus  10 healthStatus:VolumeHealthStatus
+
+VolumeHealthStatus
+    1 healthConditions[]:VolumeHealthCondition  2 lastTransitionTime!:time
+
+VolumeHealthCondition
+    1 status!  2 reason!  3 message
 
 PersistentVolumeClaimCondition
     1 type!  2 status!  3 lastProbeTime!:time  4 lastTransitionTime!:time  5 reason  6 message

@@ -87,7 +87,11 @@ JobSpec
     5 manualSelector!:bool  6 template:PodTemplateSpec  7 backoffLimit!:int  8 ttlSecondsAfterFinished!:int
     9 completionMode!  10 suspend!:bool  11 podFailurePolicy:PodFailurePolicy
     12 backoffLimitPerIndex!:int  13 maxFailedIndexes!:int  14 podReplacementPolicy!  15 managedBy!
-    16 successPolicy:SuccessPolicy
+    16 successPolicy:SuccessPolicy  17 scheduling:JobSchedulingConfiguration
+
+JobSchedulingConfiguration
+    1 schedulingPolicy:PodGroupSchedulingPolicy  2 schedulingConstraints:PodGroupSchedulingConstraints
+    3 disruptionMode:DisruptionMode  4 resourceClaims[]:PodGroupResourceClaim
 
 PodFailurePolicy
     1 rules?[]:PodFailurePolicyRule
