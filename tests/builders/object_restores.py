@@ -108,7 +108,7 @@ def stored_object(api_version: str, kind: str, name: str, *, namespace: str = "s
 
 def _etcd_key(obj: Object) -> str:
     group, metadata = obj["apiVersion"].rpartition("/")[0], obj["metadata"]
-    custom = group if group.endswith((".example", "apiextensions.k8s.io")) else ""
+    custom = group if group.endswith((".example", "apiextensions.k8s.io", "apiregistration.k8s.io")) else ""
     resource = "services/specs" if obj["kind"] == "Service" and not custom else plural(obj["kind"])
     return "/".join(filter(None, ("/registry", custom, resource, metadata.get("namespace"), metadata["name"])))
 

@@ -218,6 +218,22 @@ def test_a_removed_api_version_is_converted_or_named() -> None:
     assert "autoscaling/v2beta1" in results["HorizontalPodAutoscaler/b"].reason
 
 
+def test_a_kind_that_is_stored_as_beta_is_restored_as_stable_unless_it_has_finished() -> None:
+    done = {"conditions": [{"type": "Succeeded", "status": "True"}]}
+    scene = scene_with(
+        stored_object("certificates.k8s.io/v1beta1", "PodCertificateRequest", "a"),
+        stored_object("storagemigration.k8s.io/v1beta1", "StorageVersionMigration", "b", status=done),
+    )
+    scene.api.kinds = {
+        ("v1", "Namespace"): False,
+        ("certificates.k8s.io/v1", "PodCertificateRequest"): True,
+        ("storagemigration.k8s.io/v1", "StorageVersionMigration"): True,
+    }
+    results = scene.results(scene.restore(namespace="shop"))
+    assert scene.api.objects["PodCertificateRequest", "shop", "a"]["apiVersion"] == "certificates.k8s.io/v1"
+    assert "already finished" in results["StorageVersionMigration/b"].reason
+
+
 @pytest.mark.parametrize("error", [Killed(), TransientError("kubernetes_unreachable", "connection reset")])
 def test_a_write_whose_response_is_lost_is_not_repeated(error: BaseException) -> None:
     scene = scene_with(*map(config_map, "abc"))

@@ -127,6 +127,22 @@ def test_extract_and_the_api_select_and_copy_alike_and_keep_dependencies_apart(
     assert [name.partition("/")[0] for name in answer["dependencies"]] == ["dependencies"]
 
 
+@pytest.mark.parametrize("served", ["v1", "v1beta1"])
+def test_extract_writes_the_version_that_the_cluster_served(served: str, tmp_path: Path) -> None:
+    scene = scene_with(
+        cluster_wide("certificates.k8s.io/v1beta1", "ClusterTrustBundle", "roots", spec={"trustBundle": "PEM"}),
+        *(
+            cluster_wide("apiregistration.k8s.io/v1", "APIService", f"{version}.certificates.k8s.io")
+            for version in {"v1", served}
+        ),
+    )
+    holdfast(
+        "object", "extract", CLUSTER, "latest", "clustertrustbundle/roots", f"-o{tmp_path}", services=scene.services
+    )
+    (manifest,) = (yaml.safe_load(path.read_text()) for path in tmp_path.iterdir())
+    assert manifest["apiVersion"] == f"certificates.k8s.io/{served}"
+
+
 def test_extract_withholds_other_kinds_with_secrets_and_never_exports_a_volume_that_deletes(tmp_path: Path) -> None:
     route = stored_object("route.openshift.io/v1", "Route", "web", spec={"tls": {"key": "private"}})
     volume = cluster_wide("v1", "PersistentVolume", "disk", spec={"persistentVolumeReclaimPolicy": "Delete"})

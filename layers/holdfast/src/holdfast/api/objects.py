@@ -252,7 +252,7 @@ def extract_objects(
     source_gone: Annotated[bool, Query(description="Also copy what acts outside the cluster.")] = False,
 ) -> Manifests:
     from holdfast.engine.object_restore.request import object_request, selection_fields
-    from holdfast.engine.object_restore.selection import select, unmatched_in
+    from holdfast.engine.object_restore.selection import select, served_versions, unmatched_in
     from holdfast.planning.object_restore.export import export, export_warnings
 
     current_request().require("restore", "approve")
@@ -269,8 +269,9 @@ def extract_objects(
     )
     with open_indexed(cluster, backup) as snapshot:
         selected, unmatched = select(snapshot, request, max_bytes=_MAX_EXTRACT_BYTES), unmatched_in(snapshot, request)
+        served = served_versions(snapshot)
     unmatched += selected.unmatched_labels
-    exported = list(export(selected.candidates, request, include_secrets=False))
+    exported = list(export(selected.candidates, request, include_secrets=False, served=served))
     return Manifests(
         objects=tuple(each.entry for each in exported),
         files={each.file: each.manifest for each in exported if each.file and not each.is_dependency},

@@ -130,7 +130,7 @@ def extract(
     from holdfast.cli.files.new_folder import require_empty, write_files
     from holdfast.cli.output.as_yaml import yaml_text
     from holdfast.engine.object_restore.request import selection_fields
-    from holdfast.engine.object_restore.selection import select, unmatched_in
+    from holdfast.engine.object_restore.selection import select, served_versions, unmatched_in
     from holdfast.engine.objects.reveal import record_reveal
     from holdfast.planning.object_restore.export import DEPENDENCIES_FOLDER, export, export_warnings
     from holdfast.planning.object_restore.summary import cli_arguments
@@ -154,12 +154,13 @@ def extract(
         session, cluster, backup, decrypt=decrypt, encryption_config=encryption_config, point=point, allow=allow
     ) as snapshot:
         selected, unmatched, gaps = select(snapshot, request), unmatched_in(snapshot, request), snapshot.gaps
+        served = served_versions(snapshot)
         if found and point_target and request.deleted_with:
             from holdfast.engine.object_restore.plan import omissions
 
             omitted = omissions(session.services, found, point_target, request, selected, snapshot)
     unmatched += selected.unmatched_labels
-    exported = list(export(selected.candidates, request, include_secrets=reveal))
+    exported = list(export(selected.candidates, request, include_secrets=reveal, served=served))
     files = ((each.file, yaml_text(each.manifest)) for each in exported if each.file)
     subfolders = [DEPENDENCIES_FOLDER] if any(each.is_dependency for each in exported) else []
     write_files(folder, files, private=reveal or request.decrypt, subfolders=subfolders)

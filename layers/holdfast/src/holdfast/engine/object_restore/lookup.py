@@ -73,7 +73,7 @@ class LiveLookup:
 
     def _resource_in_backup(self, candidate: Candidate) -> Resource | None:
         if candidate.api_version:
-            versions = writable_versions(candidate.api_version, candidate.kind)
+            versions = writable_versions(candidate.api_version)
             resource = next(filter(None, (self._cluster.resource(each, candidate.kind) for each in versions)), None)
             if resource is None and self._cluster.unavailable.intersection(versions):
                 text = f"the API {candidate.api_version} is unavailable"

@@ -14,7 +14,7 @@ from holdfast.engine.continuous.changes import ChangeScan, scan_changes
 from holdfast.engine.continuous.clock import LeaseClock
 from holdfast.engine.continuous.history_points import HistoryPoint, history_objects
 from holdfast.engine.object_restore.parts import PartedSelection, select_any
-from holdfast.engine.object_restore.selection import indexed
+from holdfast.engine.object_restore.selection import indexed, served_versions
 from holdfast.engine.objects.index import Entry
 from holdfast.engine.objects.snapshot import Filter, Snapshot
 from holdfast.errors import PermanentError
@@ -31,7 +31,7 @@ from holdfast.planning.object_restore.side_effects import export_limits
 from holdfast.planning.object_restore.summary import content_warnings, format_names, format_reasons
 from holdfast.planning.object_restore.terminating import TERMINATING, finish_deletion_hint, volumes_at_risk
 from holdfast.planning.object_restore.undelete import keys_to_restore
-from holdfast.planning.object_restore.versions import writable_versions
+from holdfast.planning.object_restore.versions import version_served
 from holdfast.planning.text.name_lists import join_first
 
 _MAX_INCIDENTS = 1000
@@ -172,6 +172,7 @@ class _LastState:
 
     def __init__(self, snapshot: Snapshot, history: History, revision: int) -> None:
         self._snapshot, self._history = snapshot, history
+        self._served = served_versions(snapshot)
         # By resource and namespace, and then by name: the entry in the snapshot, or the number of the newest event.
         self._places: defaultdict[tuple[str, str], dict[str, Entry | int]] = defaultdict(dict)
         for entry in snapshot.entries(Filter()):
@@ -185,7 +186,7 @@ class _LastState:
             self._resources[snapshot.custom_kinds.get(resource) or kind_of(resource)].add(resource)
 
     def served_version(self, candidate: Candidate) -> str:
-        return writable_versions(candidate.api_version, candidate.kind)[-1]
+        return version_served(candidate.api_version, self._served)
 
     def current(self, candidate: Candidate) -> Object | None:
         return self._read(candidate.key)

@@ -45,6 +45,7 @@ MAX_OBJECTS, MAX_BYTES = 5_000, 50_000_000
 _MAX_OBJECTS_WITH_CONTEXT = 30_000
 
 _NAMESPACES, _ROLES, _VOLUMES = "namespaces", "clusterroles", "persistentvolumes"
+_API_SERVICES = "apiservices.apiregistration.k8s.io"
 _CLUSTER_FOLDERS = (_NAMESPACES, _VOLUMES, BINDINGS, *(each.partition(".")[0] for each in NEEDED_KINDS))
 
 
@@ -110,6 +111,13 @@ def cluster_uid(snapshot: Snapshot) -> str:
         for stored in snapshot.objects(wanted):
             return listed.uid if (listed := stored.listing_entry()) else ""
     return ""
+
+
+def served_versions(snapshot: Snapshot) -> frozenset[str]:
+    """Return the API versions of the snapshot's cluster, each of which has an APIService VERSION.GROUP."""
+    entries = snapshot.entries(Filter("", KindName(_API_SERVICES, frozenset([_API_SERVICES]))))
+    names = (key.name.partition(".") for entry in entries if (key := snapshot.parse_key(entry.key)))
+    return frozenset(f"{group}/{version}".lstrip("/") for version, _, group in names)
 
 
 class _SelectionBuilder:

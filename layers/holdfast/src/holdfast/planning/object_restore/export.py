@@ -16,7 +16,7 @@ from holdfast.planning.object_restore.outside import outside_warnings
 from holdfast.planning.object_restore.safeguards import safeguard
 from holdfast.planning.object_restore.side_effects import export_limits
 from holdfast.planning.object_restore.summary import request_notes, selection_warnings, unmatched_warnings
-from holdfast.planning.object_restore.versions import writable_versions
+from holdfast.planning.object_restore.versions import version_served
 
 # Applying these could downgrade or widen what the cluster already has, so they are kept apart.
 DEPENDENCIES_FOLDER = "dependencies"
@@ -47,12 +47,14 @@ def export(
     include_secrets: bool,
     known: ClusterView | None = None,
     context: Sequence[Candidate] = (),
+    served: frozenset[str] = frozenset(),
 ) -> Iterator[ExportedObject]:
-    """Yield the objects that a restore into an empty, up-to-date cluster would create, or write into a `known` one.
+    """Yield the objects that a restore into an empty cluster would create, or write into a `known` one.
 
-    Objects that hold secrets are skipped unless `include_secrets` is true. `context` is as for `decide`.
+    Objects that hold secrets are skipped unless `include_secrets` is true. `context` is as for `decide`. `served`
+    are the API versions of the empty cluster.
     """
-    cluster: ClusterView = known or _EmptyCluster()
+    cluster: ClusterView = known or _EmptyCluster(served)
     generated = GeneratedObjects((*candidates, *context))
     for candidate, item in zip(candidates, decide(candidates, cluster, request, None, context=context), strict=True):
         if (owner := generated.rollout_owner(candidate)) and not candidate.requested_by_name:
@@ -116,9 +118,12 @@ def _file_name(candidate: Candidate) -> str:
     return f"{DEPENDENCIES_FOLDER + '/' if candidate.needed_by else ''}{rank:02}_{stem}.yaml"
 
 
+@dataclass(frozen=True)
 class _EmptyCluster:
+    served: frozenset[str]
+
     def served_version(self, candidate: Candidate) -> str:
-        return writable_versions(candidate.api_version, candidate.kind)[-1]
+        return version_served(candidate.api_version, self.served)
 
     def current(self, candidate: Candidate) -> None:
         del candidate

@@ -155,10 +155,9 @@ def _has_finished(candidate: Candidate) -> bool:
     match candidate.group_kind, candidate.stored.get("status"):
         case "Pod", {"phase": "Succeeded" | "Failed"}:
             return True
-        case "Job.batch", {"conditions": list(conditions)}:
-            return any(
-                each.get("type") in ("Complete", "Failed") and each.get("status") == "True" for each in conditions
-            )
+        case "Job.batch" | "StorageVersionMigration.storagemigration.k8s.io", {"conditions": list(conditions)}:
+            ends = ("Complete", "Succeeded", "Failed")
+            return any(each.get("type") in ends and each.get("status") == "True" for each in conditions)
         # Without its status, either of these would have the certificate issued again.
         case "CertificateRequest.cert-manager.io", {"certificate": _} | {"failureTime": _}:
             return True

@@ -1,22 +1,10 @@
-"""Convert manifests from removed Kubernetes API versions to the versions that replaced them."""
+"""Convert manifests from alpha and beta API versions to the stable versions that replaced them."""
 
 import re
+from collections.abc import Container
 
 from holdfast.planning.object_restore.manifest import Object, clone
 
-_SUCCESSORS = {
-    "admissionregistration.k8s.io/v1beta1": "admissionregistration.k8s.io/v1",
-    "apiregistration.k8s.io/v1beta1": "apiregistration.k8s.io/v1",
-    "autoscaling/v2beta2": "autoscaling/v2",
-    "batch/v1beta1": "batch/v1",
-    "networking.k8s.io/v1beta1": "networking.k8s.io/v1",
-    "node.k8s.io/v1beta1": "node.k8s.io/v1",
-    "policy/v1beta1": "policy/v1",
-    "rbac.authorization.k8s.io/v1beta1": "rbac.authorization.k8s.io/v1",
-    "resource.k8s.io/v1beta2": "resource.k8s.io/v1",
-    "scheduling.k8s.io/v1beta1": "scheduling.k8s.io/v1",
-    "storage.k8s.io/v1beta1": "storage.k8s.io/v1",
-}
 _BUILT_IN_GROUPS = re.compile(
     r"[a-z]*|(admissionregistration|apiextensions|apiregistration|certificates|coordination|discovery|events"
     r"|(flowcontrol|internal)\.apiserver|networking|node|rbac\.authorization|resource|scheduling|storage"
@@ -29,11 +17,18 @@ def is_custom(api_version: str) -> bool:
     return not _BUILT_IN_GROUPS.fullmatch(api_version.rpartition("/")[0])
 
 
-def writable_versions(api_version: str, kind: str) -> tuple[str, ...]:
-    """Return the stored API version, and its successor if `convert` can convert to it."""
-    if api_version in _SUCCESSORS and kind != "PodSecurityPolicy":
-        return api_version, _SUCCESSORS[api_version]
-    return (api_version,)
+def writable_versions(api_version: str) -> tuple[str, ...]:
+    """Return the stored API version, and after a built-in alpha or beta version, the stable one.
+
+    A release may store a kind in a version that it no longer serves. The API server rejects fields that have changed.
+    """
+    stable = re.sub(r"(alpha|beta)\d+$", "", api_version)
+    return (api_version,) if stable == api_version or is_custom(api_version) else (api_version, stable)
+
+
+def version_served(api_version: str, served: Container[str]) -> str:
+    """Return the first of the `writable_versions` that is `served`, or else the stored one."""
+    return next((version for version in writable_versions(api_version) if version in served), api_version)
 
 
 def convert(manifest: Object, api_version: str) -> Object:
