@@ -109,7 +109,11 @@ REFUSALS = [
     pytest.param(with_facts(etcd_tool="3.6.14"), None, "version_differs", id="a tool newer than the server"),
     pytest.param(
         None,
-        backup(SHAPE, source=backup(SHAPE).manifest.source.model_dump() | {"etcd_version": "3.6.1"}),
+        backup(
+            SHAPE,
+            source=backup(SHAPE).manifest.source.model_dump() | {"etcd_version": "3.6.1"},
+            database=backup(SHAPE).manifest.database.model_dump() | {"cluster_version": "3.6.0"},
+        ),
         "version_differs",
         id="a backup of a newer minor",
     ),
@@ -149,8 +153,13 @@ def test_every_refusal_says_what_to_do() -> None:
             assert finding.text
 
 
-def backup_from(version: str) -> ChosenBackup:
-    return backup(SHAPE, source=backup(SHAPE).manifest.source.model_dump() | {"etcd_version": version})
+def backup_from(version: str, cluster_version: str = "") -> ChosenBackup:
+    manifest = backup(SHAPE).manifest
+    return backup(
+        SHAPE,
+        source=manifest.source.model_dump() | {"etcd_version": version},
+        database=manifest.database.model_dump() | {"cluster_version": cluster_version},
+    )
 
 
 def on_etcd(version: str, image: str = "registry.k8s.io/etcd:{}-0") -> ObservedCluster:
@@ -181,6 +190,12 @@ def test_newer_etcd_accepts_a_backup_and_older_etcd_does_not(
     made: str, now: str, expected: list[tuple[str, str]]
 ) -> None:
     assert codes(on_etcd(now), backup_from(made)) == expected
+
+
+def test_backup_during_a_rolling_upgrade_fits_the_older_etcd() -> None:
+    assert codes(on_etcd("3.6.14"), backup_from("3.7.1", cluster_version="3.6.0")) == []
+    assert codes(on_etcd("3.6.14"), backup_from("3.7.1", cluster_version="3.7.0")) == [("refuse", "version_differs")]
+    assert codes(on_etcd("3.7.1"), backup_from("3.7.1", cluster_version="3.0.0")) == []  # a cluster that is forming
 
 
 def test_failed_upgrade_is_rolled_back_with_the_image_from_the_backup() -> None:

@@ -76,6 +76,14 @@ def can_read_data(version: str, data_version: str) -> bool:
     return reader[:2] == writer[:2] or reader[:2] in _READABLE_BY.get(writer[:2], ())
 
 
+def data_version(program: str, cluster: str) -> str:
+    """Return the version of the data that the etcd `program` wrote in a cluster whose version was `cluster`.
+
+    During a rolling upgrade, and once a downgrade is enabled, a member keeps the format of the cluster's older version.
+    """
+    return cluster if not same_minor(program, cluster) and can_read_data(program, cluster) else program
+
+
 def refuses_experimental(version: str) -> bool:
     """Return whether this etcd version rejects --experimental-* flags."""
     parsed = _parse_version(version)

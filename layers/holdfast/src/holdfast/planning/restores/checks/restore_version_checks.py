@@ -5,7 +5,7 @@ from collections.abc import Iterator
 
 from holdfast.models.plan import Finding, info, refuse, warn
 from holdfast.models.restore import ChangeRequest
-from holdfast.planning.etcd_versions import can_read_data, refuses_experimental, same_minor
+from holdfast.planning.etcd_versions import can_read_data, data_version, refuses_experimental, same_minor
 from holdfast.planning.restores.execution.restore_nodes import FILE_RESTORING_MODES
 from holdfast.planning.restores.inspection.observed_cluster import ChosenBackup, ObservedCluster, survey_after_restore
 
@@ -15,7 +15,7 @@ _TAG = re.compile(r":v?(\d+\.\d+\.\d+)")
 
 def check_etcd_versions(observed: ObservedCluster, backup: ChosenBackup, request: ChangeRequest) -> Iterator[Finding]:
     """Check the backup's version. Only tested upgrades are accepted, and an older etcd cannot read newer data."""
-    backup_version = backup.manifest.source.etcd_version
+    backup_version = data_version(backup.manifest.source.etcd_version, backup.manifest.database.cluster_version)
     node_versions = _node_versions(observed, backup, request)
     if incompatible := [text for text, version in node_versions.items() if not can_read_data(version, backup_version)]:
         yield refuse(
