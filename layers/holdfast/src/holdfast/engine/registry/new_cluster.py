@@ -7,7 +7,7 @@ from contextlib import suppress
 from dataclasses import dataclass
 from datetime import UTC, datetime
 
-from cryptography.hazmat.primitives.asymmetric.ed25519 import Ed25519PrivateKey
+from cryptography.hazmat.primitives.asymmetric import ec
 from cryptography.hazmat.primitives.serialization import Encoding, NoEncryption, PrivateFormat, PublicFormat
 from pydantic import SecretStr
 
@@ -156,7 +156,8 @@ def omitted_members(surveys: Sequence[NodeSurvey], driver: str, runners: Mapping
 
 
 def new_key(cluster_id: str) -> NewKey:
-    private = Ed25519PrivateKey.generate().private_bytes(Encoding.PEM, PrivateFormat.OpenSSH, NoEncryption())
+    """Generate an ECDSA P-256 key. Nodes in FIPS mode reject Ed25519."""
+    private = ec.generate_private_key(ec.SECP256R1()).private_bytes(Encoding.PEM, PrivateFormat.OpenSSH, NoEncryption())
     return existing_key(cluster_id, SshKey(private_key=SecretStr(private.decode())))
 
 
