@@ -27,6 +27,8 @@ POSIX_TOOLS = (
     *("chmod", "chown", "cp", "dirname", "ln", "ls", "mktemp", "rmdir", "stat", "sync", "uname"),
 )
 OTHER_TOOLS = ("curl", "zstd")
+# On a busybox node, every stand-in warns first, as a newer release may. No script may take that for a result.
+_WARNING = "echo 'Warning: this setting is deprecated' >&2\n"
 # Keep the host's /etc/environment from affecting tests, and shorten the scripts' pauses.
 TEST_VALUES = {"environment_file": "/nowhere", "retry_pause_s": "0", "renew_pause_s": "1"}
 
@@ -45,7 +47,8 @@ def toolbox(folder: Path, shell: Shell, *, without: Iterable[str] = (), stubs: M
         (folder / name).symlink_to(real)
     for name, text in (stubs or {}).items():
         path = folder / name
-        path.write_text(f"#!/bin/sh\n{text}")
+        warns = shell == "busybox" and name not in (*POSIX_TOOLS, "id", "timeout")
+        path.write_text(f"#!/bin/sh\n{_WARNING * warns}{text}")
         path.chmod(0o755)
     return str(folder)
 

@@ -58,7 +58,7 @@ def run(
         timeout=30,
         check=False,
     )
-    assert completed.stderr == ""
+    assert not [line for line in completed.stderr.splitlines() if not line.startswith("Warning: ")]
     (line,) = completed.stdout.splitlines()
     report = dict(json.loads(line))
     assert (completed.returncode == 0) == ("key" in report)

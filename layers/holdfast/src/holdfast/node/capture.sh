@@ -12,7 +12,7 @@ call_etcd() { # PATH BODY SECONDS; replaces the shell, so that $! is curl
 }
 
 ask() { # PATH BODY: set $response
-	response=$(call_etcd "$1" "$2" 5 2>&1) || give_up node_etcd_not_running "$http_url: $response"
+	response=$(output_of call_etcd "$1" "$2" 5) || give_up node_etcd_not_running "$http_url: $response"
 }
 
 values_of() { # NAME: print the values of a JSON string field on standard input

@@ -12,6 +12,7 @@ umask 077
 LC_ALL=C
 export LC_ALL
 PATH=$PATH:/usr/local/sbin:/usr/local/bin:/usr/sbin:/sbin
+true # library: processes
 unset key certificate token # an inherited variable would be exported to every child process
 
 give_up() { # CODE MESSAGE
@@ -70,7 +71,7 @@ in_namespace() {
 
 print_from_secret() { # read the certificates from the Secret that the etcd pods mount
 	token=""
-	found=$(in_namespace get secrets -o name 2>&1) ||
+	found=$(output_of in_namespace get secrets -o name) ||
 		give_up etcd_authority_missing "kubectl on $(uname -n): $(printf '%s' "$found" | tail -n 1)"
 	secret=$(printf '%s\n' "$found" | grep '/kube-etcd-certs' | head -n 1)
 	[ -n "$secret" ] || give_up etcd_authority_missing "the namespace $namespace has no Secret kube-etcd-certs"
@@ -113,8 +114,8 @@ main() {
 	ca_pem=$(cat "$authority")
 	if [ -f "$authority_key" ] && command -v openssl >/dev/null; then
 		key=$(new_key) || give_up node_tool_failed "openssl cannot generate a P-256 key"
-		csr=$(request 2>&1) || give_up node_tool_failed "openssl cannot create the certificate request: $csr"
-		certificate=$(printf '%s\n' "$csr" | sign 2>&1) ||
+		csr=$(output_of request) || give_up node_tool_failed "openssl cannot create the certificate request: $csr"
+		certificate=$(printf '%s\n' "$csr" | output_of sign) ||
 			give_up node_tool_failed "openssl cannot sign the certificate: $certificate"
 		answer issued
 	elif [ -f "$own" ] && [ -f "$own_key" ]; then

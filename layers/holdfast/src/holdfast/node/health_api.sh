@@ -15,7 +15,7 @@ fetch_api() { # PATH [BODY]: set $response, or the error. Returns 0 if it succee
 	if [ -n "$kubectl" ]; then
 		[ $# -eq 1 ] && verb="get" || verb="create -f -"
 		# shellcheck disable=SC2086 # split into words on purpose
-		response=$(unset http_proxy https_proxy HTTP_PROXY HTTPS_PROXY && printf '%s' "${2:-}" | briefly $kubectl $verb --raw "$1" 2>&1) && return
+		response=$(unset http_proxy https_proxy HTTP_PROXY HTTPS_PROXY && printf '%s' "${2:-}" | output_of briefly $kubectl $verb --raw "$1") && return
 		case $response in *'Error from server'* | *Unauthorized*) return 1 ;; *) return 2 ;; esac
 	fi
 	[ $# -eq 1 ] || set -- "$1" -H 'Content-Type: application/json' -d "$2"

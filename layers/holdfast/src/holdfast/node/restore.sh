@@ -381,9 +381,13 @@ locate_etcd() { # find the member's container once for the queries that follow; 
 	is_located=1
 }
 
-ask_etcd() { # ARGUMENTS: run etcdctl on the member, and print its output and errors
+member_etcdctl() { # ARGUMENTS: run etcdctl on the member
 	[ -n "${is_located:-}" ] || ! in_container || find_container "$etcd_name" 2>/dev/null || return 1
-	run_etcdctl --command-timeout 8s "$@" 2>&1 </dev/null
+	run_etcdctl --command-timeout 8s "$@" </dev/null
+}
+
+ask_etcd() { # ARGUMENTS: print the output of etcdctl, and its errors if it fails
+	output_of member_etcdctl "$@"
 }
 
 resolve_revision() { # replace $at with the current revision if it is 0, compacted or in the future
@@ -420,7 +424,8 @@ try_api() { # like ask_api, but sets $output, and ends the step if a permission 
 
 count_voters() { # set $members, $voters, $healthy and $healthy_others (excluding $member_id); fails if listing fails
 	members=$(ask_etcd member list) || return 1
-	health=$(ask_etcd endpoint health --cluster)
+	# Some releases report a member's health on stderr.
+	health=$(member_etcdctl endpoint health --cluster 2>&1 | grep -E ' is healthy|Active Alarm')
 	# shellcheck disable=SC2046 # split into words on purpose
 	set -- $(printf '%s\n' "$health" "" "$members" | awk -F ', ' -v id="${member_id:-}" '
 		/ is healthy|Active Alarm/ { split($0, words, " "); healthy_urls[words[1]] = 1 }

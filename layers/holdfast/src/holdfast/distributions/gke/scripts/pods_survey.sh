@@ -7,7 +7,7 @@ kubelet="" there="" problem=""
 query() { # KINDS TEMPLATE: query the admin cluster, unless an earlier query failed
 	answer=""
 	[ -z "$problem" ] || return 0
-	answer=$(kube get "$1" --request-timeout 15s -o "jsonpath=$2" 2>&1) || problem=$answer answer=""
+	answer=$(output_of kube get "$1" --request-timeout 15s -o "jsonpath=$2") || problem=$answer answer=""
 }
 
 member() { # get the settings that a utility pod copies from etcd's pod; --data-dir is the only flag reported

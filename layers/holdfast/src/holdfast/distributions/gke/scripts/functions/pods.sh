@@ -18,7 +18,7 @@ workload_names() { # print the names as JSON strings
 find_pods() { # set pods to "WORKLOAD POD PHASE READY" lines, including terminating pods
 	template='{range .items[*]}{.metadata.ownerReferences[0].kind}/{.metadata.ownerReferences[0].name} {.metadata.name} '
 	template=$template'{.status.phase} {.status.conditions[?(@.type=="Ready")].status}{"\n"}{end}'
-	output=$(kube get pods -o "jsonpath=$template" 2>&1) || return 1
+	output=$(output_of kube get pods -o "jsonpath=$template") || return 1
 	pods=$(printf '%s\n' "$output" | awk -v workloads="$workloads" '
 		BEGIN { count = split(workloads, each, " "); for (i = 1; i <= count; i++) { sub(/=.*/, "", each[i]); known[each[i]] } }
 		{ owner = $1; sub(/^StatefulSet/, "statefulset", owner) }
@@ -60,7 +60,7 @@ all_pods_match() { # FIELD WORD: whether missing_pods prints nothing
 volume_is_open() { # MEMBER: whether its utility pod is running; creates the pod if necessary
 	template='{.status.phase}{.metadata.deletionTimestamp} {.status.conditions[*].message}'
 	template=$template' {.status.containerStatuses[*].state.waiting.reason}'
-	output=$(kube get pod "holdfast-$1" --ignore-not-found -o "jsonpath=$template" 2>&1) || return 1
+	output=$(output_of kube get pod "holdfast-$1" --ignore-not-found -o "jsonpath=$template") || return 1
 	case $output in
 	"Running "*) return 0 ;; # does not match a terminating pod, whose phase is followed by its deletion timestamp
 	"Failed "* | "Succeeded "*) output=$(kube delete pod "holdfast-$1" 2>&1) ;;

@@ -3,7 +3,7 @@
 # Variables: kubeconfig, pod_namespace, pod_container, initial_cluster, how (container), endpoint, ca, cert, key_file, at (a
 # revision, or 0), limit_s.
 ask() { # ARGUMENTS: run etcdctl on $member
-	runtime=kubectl container=$member run_etcdctl --command-timeout 8s "$@" 2>&1 </dev/null
+	runtime=kubectl container=$member output_of run_etcdctl --command-timeout 8s "$@" </dev/null
 }
 members_are_ready() {
 	states="" voters=0

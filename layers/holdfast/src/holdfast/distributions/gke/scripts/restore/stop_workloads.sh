@@ -11,7 +11,7 @@ pods_are_gone() {
 	return 1
 }
 for each in $workloads; do
-	now=$(kube get "${each%=*}" -o 'jsonpath={.spec.replicas}' 2>&1) ||
+	now=$(output_of kube get "${each%=*}" -o 'jsonpath={.spec.replicas}') ||
 		stopped_by admin_cluster_refuses "reading ${each%=*}" "$now"
 	case $now in
 	0 | "${each#*=}") ;;

@@ -1,9 +1,9 @@
 # shellcheck shell=sh disable=SC2034,SC2154 # the caller sets the variables
 # Wait until the API is ready, and stays so while each node renews its lease twice. A server that crashes soon after each
 # start responds now and then, and the restored data says that its Node is Ready.
-# Variables: product, data, limit_s, node_names (optional).
+# Variables: product, data, unit, limit_s, node_names (optional).
 api_answers() {
-	output=$(server_kubectl get --raw /readyz 2>&1)
+	output=$(output_of server_kubectl get --raw /readyz)
 	[ "$output" = ok ]
 }
 wait_for api_answers || stopped_by api_not_ready "the API is not ready after $limit_s s" "$output"

@@ -20,9 +20,7 @@ is_pacemaker_managed() {
 }
 
 oc_get() { # ARGUMENTS of oc get: set $output to the result without warnings, or to the error
-	output=$(ask_oc get "$@" 2>/dev/null </dev/null) && return 0
-	output=$(ask_oc get "$@" 2>&1 >/dev/null </dev/null)
-	return 1
+	output=$(output_of ask_oc get "$@" </dev/null)
 }
 
 # The vendor's scripts copy etcdctl out of etcd's image, and keep going after a podman error until the copy fails. So
@@ -79,6 +77,6 @@ machine_runs() { # NAME: whether it is Running with a Ready node; sets node
 }
 
 etcd_pods() { # print "NAME PHASE READY" for each pod
-	ask_oc get pods -n openshift-etcd -l k8s-app=etcd \
-		-o "jsonpath={range .items[*]}{.metadata.name} {.status.phase} {$ready_status}{\"\\n\"}{end}" 2>&1 </dev/null
+	output_of ask_oc get pods -n openshift-etcd -l k8s-app=etcd \
+		-o "jsonpath={range .items[*]}{.metadata.name} {.status.phase} {$ready_status}{\"\\n\"}{end}" </dev/null
 }

@@ -3,10 +3,10 @@
 # running.
 # Variables: alone (1, or empty), limit_s.
 api_is_back() {
-	output=$(ask_oc get --raw /readyz 2>&1 </dev/null) || return 1
+	output=$(output_of ask_oc get --raw /readyz </dev/null) || return 1
 	[ -n "$alone" ] || return 0
-	output=$(ask_oc get pods -n openshift-etcd -l k8s-app=etcd \
-		-o 'jsonpath={range .items[*]}{.metadata.name} {.status.phase}{"\n"}{end}' 2>&1 </dev/null) || return 1
+	output=$(output_of ask_oc get pods -n openshift-etcd -l k8s-app=etcd \
+		-o 'jsonpath={range .items[*]}{.metadata.name} {.status.phase}{"\n"}{end}' </dev/null) || return 1
 	[ "$(printf '%s\n' "$output" | grep -c .)" -eq 1 ] && [ "${output##* }" = Running ]
 }
 wait_for api_is_back || stopped_by openshift_api_silent "the API server is not ready after $limit_s s" "$output"

@@ -17,7 +17,7 @@ retry_or_fail() { # COMMAND...: retry until the API responds
 # Otherwise that object is queried on its own.
 
 list_requests() { # set $rows to NAME|UID|SIGNER|CONDITIONS, and $requests to the names of the pending requests
-	output=$(ask_oc get csr -o jsonpath='{range .items[*]}{.metadata.name}{"|"}{.metadata.uid}{"|"}{.spec.signerName}{"|"}{.status.conditions[*].type}{"\n"}{end}' 2>&1) || return 1
+	output=$(output_of ask_oc get csr -o jsonpath='{range .items[*]}{.metadata.name}{"|"}{.metadata.uid}{"|"}{.spec.signerName}{"|"}{.status.conditions[*].type}{"\n"}{end}') || return 1
 	rows=$output
 	requests=$(printf '%s\n' "$rows" | awk -F '|' -v signers=" $signers " '
 		NF == 4 && $1 ~ /^[a-z0-9][a-z0-9.-]*$/ && length($1) < 254 && $4 == "" &&
@@ -40,7 +40,7 @@ classify_approvals() { # sort the requests in $approve into approved, open and g
 		} }' | sort | sed '/^doubtful /!s/ [^ ]*$//')
 	for name in $(printf '%s\n' "$sorted" | sed -n 's/^doubtful \([^ ]*\) .*/\1/p'); do
 		uid=$(printf '%s\n' "$sorted" | sed -n "s/^doubtful $name //p")
-		output=$(ask_oc get csr "$name" --ignore-not-found -o jsonpath='{.metadata.uid}{"|"}{.status.conditions[*].type}' 2>&1) || return 1
+		output=$(output_of ask_oc get csr "$name" --ignore-not-found -o jsonpath='{.metadata.uid}{"|"}{.status.conditions[*].type}') || return 1
 		case $output in "$uid|") what=open ;; "$uid|"*Approved*) what=approved ;; *) what=gone ;; esac
 		sorted="$sorted
 $what $name"
@@ -61,9 +61,9 @@ approve_all() { # only requests whose uid is unchanged
 }
 
 list_nodes() { # set nodes (one NAME|READY|ADDRESSES line per node), and two lists of names: doubtful, not_ready
-	output=$(ask_oc get nodes -o name 2>&1) || return 1
+	output=$(output_of ask_oc get nodes -o name) || return 1
 	names=$output
-	output=$(ask_oc get nodes -o jsonpath='{range .items[*]}{.metadata.name}{"|"}{.status.conditions[?(@.type=="Ready")].status}{"|"}{.status.addresses[*].address}{"\n"}{end}' 2>&1) || return 1
+	output=$(output_of ask_oc get nodes -o jsonpath='{range .items[*]}{.metadata.name}{"|"}{.status.conditions[?(@.type=="Ready")].status}{"|"}{.status.addresses[*].address}{"\n"}{end}') || return 1
 	nodes=$({
 		printf '%s\n' "$names"
 		printf '%s\n' "$output"
@@ -81,7 +81,7 @@ list_nodes() { # set nodes (one NAME|READY|ADDRESSES line per node), and two lis
 
 list_machines() { # set machines (NODE|ADDRESSES lines), and has_machines (false without the Machine API)
 	has_machines=true
-	output=$(ask_oc get "$MACHINE_KIND" -n openshift-machine-api -o jsonpath='{range .items[*]}{.status.nodeRef.name}{"|"}{.status.addresses[*].address}{"\n"}{end}' 2>&1) || case $output in
+	output=$(output_of ask_oc get "$MACHINE_KIND" -n openshift-machine-api -o jsonpath='{range .items[*]}{.status.nodeRef.name}{"|"}{.status.addresses[*].address}{"\n"}{end}') || case $output in
 	*"doesn't have a resource type"*) output="" has_machines=false ;;
 	*) return 1 ;;
 	esac
@@ -99,7 +99,7 @@ fetch_page() { # COUNT: set page (names), json and packed, skipping deleted requ
 	json="" packed=""
 	[ -n "$page" ] || return 0
 	# shellcheck disable=SC2086 # split into words on purpose
-	json=$(ask_oc get csr $page --ignore-not-found -o json 2>&1) || {
+	json=$(output_of ask_oc get csr $page --ignore-not-found -o json) || {
 		output=$json
 		return 1
 	}
@@ -129,7 +129,7 @@ json_strings() { # print lines or words as JSON strings
 }
 
 query_node() { # NAME: set row from a separate query, which other nodes cannot forge
-	output=$(ask_oc get node "$1" --ignore-not-found -o jsonpath='{.status.conditions[?(@.type=="Ready")].status}{"\n"}{.status.addresses[*].address}' 2>&1) || return 1
+	output=$(output_of ask_oc get node "$1" --ignore-not-found -o jsonpath='{.status.conditions[?(@.type=="Ready")].status}{"\n"}{.status.addresses[*].address}') || return 1
 	row="$1|$(printf '%s\n' "$output" | head -n 1 | tr '|' ' ')|$(printf '%s\n' "$output" | tail -n +2 | tr '|\n' '  ')"
 }
 

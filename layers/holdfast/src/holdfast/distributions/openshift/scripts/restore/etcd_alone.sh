@@ -3,7 +3,7 @@
 # Variables: how, etcd_name, endpoint, ca, cert, key_file, pod_namespace, revision (the restored one, or 0), old_cluster
 # (the previous cluster id, or empty), limit_s.
 etcd_is_alone() {
-	running=$(crictl ps --label io.kubernetes.container.name=etcd -q 2>&1) || { output=$running && return 1; }
+	running=$(output_of crictl ps --label io.kubernetes.container.name=etcd -q) || { output=$running && return 1; }
 	output="crictl shows $(printf '%s\n' "$running" | grep -c .) containers named etcd"
 	[ "$(printf '%s\n' "$running" | grep -c .)" -eq 1 ] || return 1
 	output=$(ask_etcd endpoint health) || return 1

@@ -2,7 +2,7 @@
 # Wait until the given nodes are Ready, and report any others that are not.
 # Variables: node_names, limit_s.
 nodes_are_ready() {
-	all=$(ask_oc get nodes -o 'jsonpath={range .items[*]}{.metadata.name} {.status.conditions[?(@.type=="Ready")].status}{"\n"}{end}' 2>&1 </dev/null) ||
+	all=$(output_of ask_oc get nodes -o 'jsonpath={range .items[*]}{.metadata.name} {.status.conditions[?(@.type=="Ready")].status}{"\n"}{end}' </dev/null) ||
 		{ output=$all && return 1; }
 	for each in $node_names; do
 		output="node $each is not Ready"

@@ -4,7 +4,7 @@
 # previous state as "RUNNING POLICY:RETRIES".
 
 inspect_container() { # NAME FORMAT: print the result as one line, because Docker starts an error with a blank line
-	inspected=$(docker inspect --type container --format "$2" "$1" 2>&1 </dev/null)
+	inspected=$(output_of docker inspect --type container --format "$2" "$1" </dev/null)
 	code=$?
 	printf '%s\n' "$inspected" | tr '\n' ' ' | sed 's/^ *//; s/ *$//'
 	return $code
