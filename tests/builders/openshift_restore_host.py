@@ -25,11 +25,15 @@ COMPONENTS = ("etcd", "kube-apiserver", "kube-controller-manager", "kube-schedul
 CONNECTION_REFUSED = "The connection to the server localhost:6443 was refused - did you specify the right host or port?"
 
 # Files in "stuck" name containers that do not stop. If "silent" exists, the runtime times out.
+# "listed.NAME" has the JSON that lists the containers with that name.
 _CRICTL = """
 [ ! -e {folder}/silent ] || {{ echo "crictl: deadline exceeded" >&2; exit 1; }}
 list_id() {{ [ ! -f {folder}/manifests/$1-pod.yaml ] && [ ! -f {folder}/stuck/$2 ] || echo "0123456789ab$2"; }}
 case "$*" in
 "ps -q") echo 0123456789ab ;;
+"ps --label io.kubernetes.container.name="*" -o json")
+	cat {folder}/listed.${{3#*=}} 2>/dev/null || echo '{{"containers": []}}'
+	;;
 "ps --label io.kubernetes.container.name=etcd"*" -q")
 	name=${{3#*=}}
 	list_id etcd "$name"

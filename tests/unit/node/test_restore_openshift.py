@@ -4,6 +4,7 @@ Nothing counts as stopped while it may still run, no old data is lost, and every
 """
 
 import hashlib
+import json
 import os
 import signal
 from dataclasses import replace
@@ -65,6 +66,25 @@ def test_stray_files_are_allowed_if_the_vendor_script_moves_them(host: OpenShift
     (host.data / "lost+found").mkdir()
     assert host.run("check_host").code == "openshift_data_stray"
     assert host.run_ok("check_host", resources=str(host.folder / "resources")) == {"containers": 1}
+
+
+@pytest.mark.parametrize("indent", [None, 2])
+def test_workload_with_a_container_named_etcd_is_found_before_anything_stops(
+    host: OpenShiftNode, indent: int | None
+) -> None:
+    def list_etcd_in(*namespaces: str) -> None:
+        labels = [{"io.kubernetes.pod.name": "etcd-0", "io.kubernetes.pod.namespace": name} for name in namespaces]
+        listed = {"containers": [{"labels": each} for each in labels]}
+        (host.folder / "listed.etcd").write_text(json.dumps(listed, indent=indent))
+
+    list_etcd_in("openshift-etcd")
+    host.run_ok("check_host")
+
+    list_etcd_in("openshift-etcd", "databases")
+    result = host.run("check_host")
+    assert result.code == "openshift_workload_in_the_way"
+    assert "the pod databases/etcd-0 has a container named etcd" in result.report["message"]
+    host.run_ok("check_host", scripts="", components="")
 
 
 def test_host_check_requires_the_script_the_runtime_and_root(host: OpenShiftNode) -> None:

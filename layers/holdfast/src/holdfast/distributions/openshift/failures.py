@@ -43,6 +43,10 @@ _REFUSED: dict[str, str] = {
     "openshift_data_stray": (
         "Move the stray files out of /var/lib/etcd: they would make the vendor's script fail after etcd has stopped."
     ),
+    "openshift_workload_in_the_way": (
+        "Move that pod off the control-plane hosts, or scale its workload to zero: the vendor's script would stop "
+        "etcd, and then wait for that container forever."
+    ),
     "topology_unsupported": "Follow the vendor's procedure for two-node clusters with fencing.",
 }
 _CHANGE_FAILURES: dict[str, str] = {

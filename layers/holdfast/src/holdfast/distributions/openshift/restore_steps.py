@@ -39,7 +39,8 @@ def restore_steps(task: OpenShiftTask) -> tuple[RestoreStep, ...]:
 
 
 def _prepare(task: OpenShiftTask) -> Iterator[RestoreStep]:
-    yield check_hosts(task.hosts, restore_scripts(task), recovery=task.recovery)
+    stopped = ("etcd",) if task.generation == "4.18" else _CONTROL_PLANE
+    yield check_hosts(task.hosts, restore_scripts(task), stopped, recovery=task.recovery)
     yield fetch(task)
     yield fetch_bundle(task)
     yield save_old(task)
@@ -101,7 +102,7 @@ def quorum_steps(task: QuorumTask) -> tuple[RestoreStep, ...]:
     """
     host = task.host
     return (
-        check_hosts((host,), quorum_restore_scripts(task)),
+        check_hosts((host,), quorum_restore_scripts(task), ("etcd",)),
         shared.stop_pods(task.run_id, (host,), ("etcd",), name="stop-etcd"),
         copy_data(task),
         quorum_restore(task),
@@ -114,6 +115,7 @@ def quorum_steps(task: QuorumTask) -> tuple[RestoreStep, ...]:
     )
 
 
+_CONTROL_PLANE = ("etcd", "kube-apiserver", "kube-controller-manager", "kube-scheduler")
 _RESTORE, _DISABLE, _QUORUM = "cluster-restore.sh", "disable-etcd.sh", "quorum-restore.sh"
 # A manual restore downloads nothing: the user has copied the snapshot and the decompressed archive to the host
 # (planning/runbooks/runbook_prepare.py).
@@ -139,9 +141,13 @@ result "{\\"files\\":$files}"
 
 
 def check_hosts(
-    hosts: Sequence[TaskNode], scripts: dict[str, tuple[str, ...]], *, recovery: TaskNode | None = None
+    hosts: Sequence[TaskNode],
+    scripts: dict[str, tuple[str, ...]],
+    stopped: Sequence[str],
+    *,
+    recovery: TaskNode | None = None,
 ) -> RestoreStep:
-    """Check the hosts. `scripts` maps each node to the vendor scripts that it needs.
+    """Check the hosts. `scripts` maps each node to the vendor scripts that it needs, which stop the `stopped` pods.
 
     Only the recovery host, `recovery`, is checked for stray files in etcd's data directory. The others may have
     archives of old data, left from when they rejoined the cluster.
@@ -150,14 +156,16 @@ def check_hosts(
     def data_to_check(host: TaskNode) -> dict[str, str]:
         return shared.data_dir() if recovery and host.node == recovery.node else dict.fromkeys(shared.data_dir(), "")
 
+    def scripts_to_check(host: TaskNode) -> dict[str, str]:
+        needed = scripts[host.node]
+        return {"scripts": " ".join(needed), "components": " ".join(stopped if needed else ())}
+
     return RestoreStep(
         name="check-hosts",
         phase="Shutdown",
         title="Check root access and the vendor's scripts on every host; look for stray files on the recovery host",
         script="openshift/check_host",
-        commands=tuple(
-            node_command(host, data_to_check(host), {"scripts": " ".join(scripts[host.node])}) for host in hosts
-        ),
+        commands=tuple(node_command(host, data_to_check(host), scripts_to_check(host)) for host in hosts),
         timeout_s=2 * TIMEOUT_MARGIN_S,
         done_when="every host passes the checks",
     )

@@ -5,7 +5,7 @@
 
 containers_of() { # COMPONENT: print the containers that the vendor's scripts wait for
 	case $1 in
-	etcd) echo etcd etcdctl etcd-metrics etcd-readyz etcd-rev ;;
+	etcd) echo etcd etcdctl etcd-metrics etcd-readyz etcd-rev etcd-backup-server ;;
 	*) echo "$1" ;;
 	esac
 }
@@ -90,7 +90,7 @@ need_one_pair() { # the vendor's script picks the last snapshot and the last arc
 }
 
 need_whole_archive() { # sets files to the number of files in the archive
-	listed=$(tar -tzf "$stage/$bundle" 2>&1) ||
+	listed=$(output_of tar -tzf "$stage/$bundle") ||
 		give_up restore_bundle_differs "$stage/$bundle cannot be read: $(printf '%s\n' "$listed" | tail -n 1)"
 	for each in etcd kube-apiserver kube-controller-manager kube-scheduler; do
 		printf '%s\n' "$listed" | grep -qE "(^|/)$each-pod-[0-9]+/" ||
