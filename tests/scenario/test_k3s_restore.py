@@ -4,6 +4,7 @@ unit/distributions/k3s/test_restore.py fails every step on every server in memor
 """
 
 import io
+import re
 import sys
 from collections.abc import Iterator
 from pathlib import Path
@@ -21,6 +22,7 @@ from holdfast.engine.backups.verification import load_report
 from holdfast.engine.catalogue.catalog import load_manifest
 from holdfast.engine.restore.records.run_state import load_plan, run_of
 from holdfast.local.demo.k3s import K3sScene
+from holdfast.local.pki import issue_ca
 from holdfast.planning.naming import RUNBOOK, backup_key
 
 pytestmark = pytest.mark.exhaustive
@@ -81,6 +83,18 @@ def test_the_revision_rises_above_any_that_a_client_has_seen(k3s: ServerScene) -
     k3s.assert_restored()
     assert min(each.revision for each in k3s.cluster.client().facts().statuses) > seen + 10**9
     assert not [each for each in outcome.warnings if "revision" in each]
+
+
+def test_server_that_once_had_another_authority_joins(tmp_path: Path) -> None:
+    """With a token that has no hash, as in the vendors' guides, a server trusts only the authority on its disk."""
+    with server_scene(tmp_path, form="file") as scene:
+        for node in scene.cluster.nodes:
+            config = node.path("/etc/rancher/k3s/config.yaml")
+            config.write_text(re.sub(r"K10\d+::server:", "", config.read_text()))
+            node.write(f"{node.data}/server/tls/server-ca.crt", issue_ca("k3s-server-ca").certificate)
+        scene.change()
+        scene.restore()
+        scene.assert_restored()
 
 
 def test_emergency_backup_undoes_a_restore(k3s: ServerScene) -> None:

@@ -197,6 +197,33 @@ def test_a_server_whose_join_address_belongs_to_no_server_joins_the_restored_one
     assert (command.node, command.values["join_url"]) == ("n2", "https://10.0.0.1:6443")
 
 
+@pytest.mark.parametrize(
+    ("ports", "expected"),
+    [({"https-listen-port": "7443"}, 7443), ({"https-listen-port": "7443", "supervisor-port": "9345"}, 9345)],
+)
+def test_servers_join_at_the_configured_port(ports: dict[str, str], expected: int) -> None:
+    first = server(1, own={"token": "set", "joins": "no"} | ports)
+    stale = server(2, own={"token": "set", "joins": "yes", JOIN_URL: "https://192.0.2.99:7443"})
+    (command,) = planned(observed=seen(first, stale, server(3))).step("set-join-url").commands
+    assert command.values["join_url"].endswith(f":{expected}")
+
+
+def test_plan_stops_each_server_by_the_name_of_its_unit() -> None:
+    plan = planned(observed=seen(server(1, host_settings={"unit": "k3s-prod"}), server(2), server(3)))
+    assert [each.values["unit"] for each in plan.step("stop-servers").commands] == ["k3s-prod", "k3s", "k3s"]
+
+
+def test_new_server_needs_the_unit_that_has_its_arguments() -> None:
+    def named(unit: str) -> tuple[NodeSurvey, ...]:
+        return tuple(server(number, host_settings={"unit": unit}) for number in (1, 2, 3))
+
+    original = backup()
+    assert original.plan
+    chosen = replace(original, plan=original.plan.model_copy(update={"surveys": named("k3s-prod")}))
+    assert refusals(seen(*named("k3s")), chosen, mode="new-hosts") == {"node_needs_repair"}
+    assert refusals(seen(*named("k3s-prod")), chosen, mode="new-hosts") == set()
+
+
 def test_backup_without_bundle_needs_the_token_of_the_original_servers() -> None:
     def plan(mode: str) -> RestorePlan:
         return planner_of("k3s").plan(

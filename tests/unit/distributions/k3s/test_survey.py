@@ -10,7 +10,7 @@ import pytest
 from builders.frames import framed_output, parse_outcome
 from holdfast import node
 from holdfast.distributions import distribution_of
-from holdfast.distributions.k3s.survey import FORMAT, moved_data_problem, product_data_dir
+from holdfast.distributions.k3s.survey import FORMAT, join_port, moved_data_problem, product_data_dir, server_unit
 from holdfast.models.command import CommandResult
 from holdfast.models.node import NodeSurvey
 from holdfast.transports.steps import assignments
@@ -226,3 +226,16 @@ def test_etcds_folders_come_from_its_own_configuration(settings: str, data: str,
     assert found.etcd
     assert (found.etcd.host_data_dir, found.etcd.wal_dir, product_data_dir(found.etcd)) == (data, wal, DATA)
     assert bool(moved_data_problem(found)) == data.startswith("/ssd")
+
+
+def test_survey_finds_the_unit_and_port_of_a_stopped_server(tmp_path: Path) -> None:
+    def unit(*words: str) -> str:
+        return "[Service]\nExecStart=/usr/local/bin/k3s \\\n" + "".join(f"    {word} \\\n" for word in words) + "\n"
+
+    files = {
+        "/etc/systemd/system/k3s-agent.service": unit("agent"),
+        "/etc/systemd/system/k3s-prod.service": unit("server", "'--https-listen-port=7443'"),
+    }
+    found = run_survey(tmp_path, 1, files)
+    assert (server_unit("k3s", found), join_port("k3s", found.own)) == ("k3s-prod", "7443")
+    assert DRIVER.controls(found).stop_etcd == "systemctl stop k3s-prod"

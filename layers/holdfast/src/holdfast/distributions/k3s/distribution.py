@@ -22,9 +22,11 @@ from holdfast.distributions.k3s.sqlite_restore import restores_sqlite
 from holdfast.distributions.k3s.survey import (
     SNAPSHOT_DIR,
     data_disk_problem,
+    join_port,
     node_findings,
     product_data_dir,
     read_survey,
+    server_unit,
 )
 from holdfast.distributions.k3s.token import token_bundle, token_key
 from holdfast.distributions.k3s.view import server_rows
@@ -89,13 +91,12 @@ class K3s(Distribution):
         ),
     )
 
-    unit = "k3s"
     reports = REPORTS
     runbook = K3sRunbookText()
 
     @property
     def planner(self) -> K3sPlanner:
-        return K3sPlanner(self.name, self.unit)
+        return K3sPlanner(self.name)
 
     def survey(self) -> Command:
         values = {"product": self.name, "tool_names": " ".join(TOOLS)}
@@ -135,22 +136,23 @@ class K3s(Distribution):
 
     def controls(self, survey: NodeSurvey) -> NodeControls:
         """A server renews its certificates whenever it starts, and RKE2's static pods have their own logs."""
-        is_embedded, restart = self.name == "k3s", f"systemctl restart --no-block {self.unit}"
+        unit = server_unit(self.name, survey)
+        is_embedded, restart = self.name == "k3s", f"systemctl restart --no-block {unit}"
         data = product_data_dir(survey.etcd) if survey.etcd else f"/var/lib/rancher/{self.name}"
         peer = f"{data}/server/tls/etcd/peer"
         return NodeControls(
-            service=self.unit,
+            service=unit,
             service_is_etcd=True,
             restore_readdresses=True,
-            etcd_log=f"unit {self.unit}" if is_embedded else "pod etcd",
-            api_log=f"unit {self.unit}" if is_embedded else "pod kube-apiserver",
+            etcd_log=f"unit {unit}" if is_embedded else "pod etcd",
+            api_log=f"unit {unit}" if is_embedded else "pod kube-apiserver",
             kubectl="k3s kubectl" if is_embedded else f"{data}/bin/kubectl --kubeconfig {self.admin_kubeconfig}",
             etcdctl="" if is_embedded else etcdctl_line(ETCDCTL_OF_CONTAINER, survey.etcd),
-            stop_etcd=f"systemctl stop {self.unit}" if is_embedded else f"{self.name}-killall.sh",
+            stop_etcd=f"systemctl stop {unit}" if is_embedded else f"{self.name}-killall.sh",
             etcd_peer=(f"{peer}-ca.crt", f"{peer}-server-client.crt", f"{peer}-server-client.key"),
             restart=restart,
             renewal=(restart,),
-            renewal_hint=f"Restart the servers one at a time, which renews them: systemctl restart {self.unit}",
+            renewal_hint=f"Restart the servers one at a time, which renews them: systemctl restart {unit}",
         )
 
     def expiring_certificates(self, survey: NodeSurvey) -> tuple[str, ...]:
@@ -202,6 +204,7 @@ class K3s(Distribution):
             "native_s": str(seconds),
             "folder": survey.own.get(SNAPSHOT_DIR, ""),
             "http_url": survey.etcd_http_url,
+            "port": join_port(self.name, survey.own),
         }
         return Command(
             node.program("k3s/k3s_backup", _FUNCTIONS, _TOKEN_SCRIPT, "sending"), values, timeout_s=2 * seconds

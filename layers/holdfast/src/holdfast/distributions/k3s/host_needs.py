@@ -2,7 +2,7 @@
 
 from collections.abc import Iterator, Mapping
 
-from holdfast.distributions.k3s.survey import PROFILE, PROTECTS_KERNEL, PUBLIC_ADDRESSES
+from holdfast.distributions.k3s.survey import PROFILE, PROTECTS_KERNEL, PUBLIC_ADDRESSES, UNIT
 from holdfast.models.node import NodeSurvey
 from holdfast.models.plan import Finding, refuse, warn
 from holdfast.planning.restores.hosts.host_pairs import HostPair
@@ -27,6 +27,18 @@ def check_hardening(server: NodeSurvey, settings: Mapping[str, str]) -> Iterator
             f"the server on {server.node} would not start: its {setting} needs a user or kernel settings that the "
             "host lacks",
             f"Run as root on {server.node}, and plan again: {' && '.join(commands)}",
+        )
+
+
+def check_unit(pair: HostPair) -> Iterator[Finding]:
+    """The server's arguments are in its unit, so a new host needs one with the same name."""
+    needed, installed = pair.before.host_settings.get(UNIT), pair.now.host_settings.get(UNIT)
+    if needed and installed and needed != installed:
+        name = needed.partition("-")[2]
+        yield refuse(
+            "node_needs_repair",
+            f"the backup's server is the service {needed}, but {pair.now.node} has {installed}",
+            f"Uninstall it there, and install it with INSTALL_K3S_NAME={name} INSTALL_K3S_SKIP_START=true.",
         )
 
 

@@ -1,7 +1,7 @@
 """What a K3s or RKE2 restore changes if servers are lost, or have other names or addresses than in the backup.
 
 Before a new machine is changed, the step `check-alone` fails with `cluster_still_runs` if this cluster's etcd, or its
-API on port 6443, responds at an address in the backup. It cannot see servers that were added since.
+API, responds at an address in the backup. It cannot see servers that were added since.
 """
 
 from collections.abc import Iterable, Iterator, Mapping, Sequence
@@ -10,7 +10,7 @@ from ipaddress import ip_address
 from urllib.parse import urlsplit
 
 from holdfast.distributions.k3s.agents import reconnect_command
-from holdfast.distributions.k3s.survey import JOIN_URL
+from holdfast.distributions.k3s.survey import JOIN_URL, api_port
 from holdfast.models.advice import Task, Urgency
 from holdfast.models.differences import DifferenceKind
 from holdfast.models.hosts import LOCAL_HOSTS, url_host
@@ -151,14 +151,15 @@ def cleanup_hints(plan: RestorePlan) -> Iterator[str]:
         yield Task(text, "each agent that was not reconnected" if is_any_listed else "each agent", Urgency.RECONNECT)
 
 
-def outside_urls(recorded: Iterable[NodeSurvey], listed: Sequence[NodeSurvey]) -> tuple[str, ...]:
+def outside_urls(product: str, recorded: Iterable[NodeSurvey], listed: Sequence[NodeSurvey]) -> tuple[str, ...]:
     """Return the URLs of the recorded servers' etcd and API, unless a listed machine has or may have that address."""
     own = {host for each in listed for host in (*each.addresses, *map(host_of, _etcd_urls(each)))} | LOCAL_HOSTS
     unknown = {each.node for each in listed if each.topology != "none" and not each.addresses}
     urls: set[str] = set()
     for server in (each for each in recorded if each.topology != "none" and each.node not in unknown):
         hosts = [*map(host_of, _etcd_urls(server))] or server.addresses
-        urls.update(_etcd_urls(server), (f"https://{url_host(host)}:6443" for host in hosts))
+        port = api_port(product, server.own)
+        urls.update(_etcd_urls(server), (f"https://{url_host(host)}:{port}" for host in hosts))
     return tuple(sorted(url for url in urls if host_of(url) not in own))
 
 

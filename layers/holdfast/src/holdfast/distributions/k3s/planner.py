@@ -6,9 +6,9 @@ from datetime import datetime
 from typing import Unpack
 
 from holdfast.distributions.k3s.agents import reconnect_command, reconnect_step
-from holdfast.distributions.k3s.host_needs import check_hardening, check_public_addresses
+from holdfast.distributions.k3s.host_needs import check_hardening, check_public_addresses, check_unit
 from holdfast.distributions.k3s.moved_servers import ON_NEW_HOSTS, MovedServers, outside_urls
-from holdfast.distributions.k3s.replacement import SUPERVISOR_PORTS, Replacement, listed_member, task_node
+from holdfast.distributions.k3s.replacement import Replacement, listed_member, task_node
 from holdfast.distributions.k3s.restore import ServerTask, restore_steps
 from holdfast.distributions.k3s.roles import Roles, settings_after_restore
 from holdfast.distributions.k3s.sqlite import DB_SUBDIR
@@ -20,6 +20,7 @@ from holdfast.distributions.k3s.survey import (
     RANCHER,
     RANCHER_URL,
     describe_rancher,
+    join_port,
     moved_data_problem,
     product_data_dir,
 )
@@ -57,10 +58,9 @@ _FORM_EMPTY_CLUSTER = (
 
 @dataclass(frozen=True)
 class K3sPlanner(RestoreOnlyPlanner):
-    """The planner for K3s and RKE2. `unit` is the systemd service."""
+    """The planner for K3s and RKE2."""
 
     product: str
-    unit: str
     modes = ("etcd", "new-hosts")
     restores_own_data = True
     needs_raised_snapshot = True
@@ -86,24 +86,26 @@ class K3sPlanner(RestoreOnlyPlanner):
         observed = _with_layout_to_restore(given.observed, backup, request)
         api_move = ApiMove()
         if first := Roles.of(_etcd_servers(spec, observed), backup, request).first:
-            api_move = self._api_move(
-                MovedServers(given.backup.surveys, pairs, _as_reported(observed, first)), observed
-            )
+            moved = MovedServers(given.backup.surveys, pairs, _as_reported(observed, first))
+            api_move = self._api_move(moved, observed, settings_after_restore(first, backup, request))
         problems = {
             server.node: moved_data_problem(survey_after_restore(request.mode, server, backup))
             for server in observed.surveys
         }
         return replace(given, observed=observed, backup=backup, api_move=api_move, layout_problems=problems)
 
-    def _api_move(self, moved: MovedServers, observed: ObservedCluster) -> ApiMove:
+    def _join_url(self, moved: MovedServers, settings: Mapping[str, str]) -> str:
+        """`settings` are those that the first server will start with."""
+        return f"https://{moved.first_host}:{join_port(self.product, settings)}"
+
+    def _api_move(self, moved: MovedServers, observed: ObservedCluster, settings: Mapping[str, str]) -> ApiMove:
         """An agent that joins through a load balancer needs no change."""
         if not moved.addresses:
             return ApiMove()
         astray = {
             agent.node: "its server is unknown" for agent in observed.workers.surveys if not agent.own.get(AGENT_URL)
         }
-        endpoint = f"https://{moved.first_host}:{SUPERVISOR_PORTS[self.product]}"
-        return ApiMove(endpoint, astray, reconnect_command(self.product, moved.successors))
+        return ApiMove(self._join_url(moved, settings), astray, reconnect_command(self.product, moved.successors))
 
     def why_unmodified(self, plan: RestorePlan) -> str:
         if plan.rancher:
@@ -153,7 +155,7 @@ class K3sPlanner(RestoreOnlyPlanner):
     ) -> tuple[Finding, ...]:
         if not request.replace:
             return super().findings(spec, observed, backup, request, now)
-        replacement = Replacement(self.product, self.unit, spec, observed, request.replace, backup)
+        replacement = Replacement(self.product, spec, observed, request.replace, backup)
         return override_and_sort(request.allow, replacement.findings())
 
     def plan(
@@ -166,7 +168,7 @@ class K3sPlanner(RestoreOnlyPlanner):
     ) -> RestorePlan:
         if not request.replace:
             return super().plan(spec, observed, backup, request, **run)
-        return Replacement(self.product, self.unit, spec, observed, request.replace, backup).plan(request, **run)
+        return Replacement(self.product, spec, observed, request.replace, backup).plan(request, **run)
 
     def member_name(self, spec: ClusterSpec, observed: ObservedCluster, node: str) -> str:
         del spec
@@ -185,7 +187,7 @@ class K3sPlanner(RestoreOnlyPlanner):
         if backup.manifest.snapshot.sqlite:
             yield from check_datastore(spec.id, _etcd_servers(spec, observed), observed)
         else:
-            yield from _check_roles(_etcd_servers(spec, observed), backup, request)
+            yield from _check_roles(self.product, _etcd_servers(spec, observed), backup, request)
         if first := Roles.of(_etcd_servers(spec, observed), backup, request).first:
             join_urls = {
                 each.node: settings_after_restore(each, backup, request).get(JOIN_URL, "")
@@ -198,6 +200,7 @@ class K3sPlanner(RestoreOnlyPlanner):
         for server in observed.surveys:
             yield from check_hardening(server, settings_after_restore(server, backup, request))
         for pair in pairs if request.mode == "new-hosts" else ():
+            yield from check_unit(pair)
             yield from check_public_addresses(pair)
         yield from _check_bundles(
             _etcd_servers(spec, observed), _api_only_servers(spec, observed, backup, request), backup, request
@@ -267,8 +270,8 @@ class K3sPlanner(RestoreOnlyPlanner):
             without_etcd=without_etcd,
             replacements=moved.replacements() if new_hosts else {},
             detours=detours,
-            outside_urls=outside_urls(recorded, observed.reported_surveys),
-            join_url=f"https://{moved.first_host}:{SUPERVISOR_PORTS[self.product]}",
+            outside_urls=outside_urls(self.product, recorded, observed.reported_surveys),
+            join_url=self._join_url(moved, settings_after_restore(first, backup, request)),
             addresses={pair.now.node: pair.now.addresses for pair in pairs if new_hosts or pair.moved_addresses},
             reconnect_agents=reconnect_step(
                 self.product, moved.agent_urls((*observed.workers.surveys, *observed.surveys))
@@ -291,7 +294,7 @@ class K3sPlanner(RestoreOnlyPlanner):
     def _node(self, survey: NodeSurvey, backup: ChosenBackup, request: ChangeRequest) -> TaskNode:
         bundle = _bundle(backup, survey, request)
         settings = settings_of(backup.survey_of(bundle.node), bundle) if bundle else None
-        return replace(task_node(survey, self.unit), bundle=bundle, settings=settings)
+        return replace(task_node(self.product, survey), bundle=bundle, settings=settings)
 
 
 def _pairs(
@@ -432,7 +435,9 @@ def _check_layout(
         )
 
 
-def _check_roles(servers: tuple[NodeSurvey, ...], backup: ChosenBackup, request: ChangeRequest) -> Iterator[Finding]:
+def _check_roles(
+    product: str, servers: tuple[NodeSurvey, ...], backup: ChosenBackup, request: ChangeRequest
+) -> Iterator[Finding]:
     installed = tuple(each for each in servers if each.own or request.mode == "new-hosts")
     roles = Roles.of(installed, backup, request)
     standalone = [each.node for each in roles.standalone]
@@ -444,11 +449,11 @@ def _check_roles(servers: tuple[NodeSurvey, ...], backup: ChosenBackup, request:
             "If a different server has no `server:` in its configuration, list that one first in the cluster file.",
         )
     elif len(standalone) > 1:
+        port = join_port(product, settings_after_restore(roles.standalone[0], backup, request))
         yield refuse(
             "server_joins",
             f"{', '.join(standalone)} have no `server:` in their configuration, so each would start its own cluster",
-            f"Add `server: https://ADDRESS-OF-{standalone[0]}:6443` on all but {standalone[0]}. "
-            "On RKE2, use port 9345.",
+            f"Add `server: https://ADDRESS-OF-{standalone[0]}:{port}` on all but {standalone[0]}.",
         )
 
 

@@ -13,7 +13,7 @@ from dataclasses import dataclass, replace
 from functools import cached_property
 from typing import Unpack
 
-from holdfast.distributions.k3s.host_needs import check_hardening, check_public_addresses
+from holdfast.distributions.k3s.host_needs import check_hardening, check_public_addresses, check_unit
 from holdfast.distributions.k3s.moved_servers import STALE_JOIN_URL, MovedServers, outside_urls, split_url
 from holdfast.distributions.k3s.restore import ServerTask, replace_steps
 from holdfast.distributions.k3s.survey import (
@@ -22,8 +22,10 @@ from holdfast.distributions.k3s.survey import (
     JOIN_URL,
     RANCHER,
     describe_rancher,
+    join_port,
     moved_data_problem,
     product_data_dir,
+    server_unit,
 )
 from holdfast.models.cluster import ClusterSpec
 from holdfast.models.node import NodeSurvey
@@ -39,8 +41,6 @@ from holdfast.planning.restores.inspection.observed_cluster import ChosenBackup,
 from holdfast.planning.restores.inspection.quorum import healthy_voters
 from holdfast.planning.restores.plan.planner import RunDetails, no_plan_error
 
-SUPERVISOR_PORTS = {"k3s": 6443, "rke2": 9345}
-
 
 def listed_member(observed: ObservedCluster, node: str, backup: ChosenBackup | None = None) -> str:
     """Return the name of the node's member, which is its host's name with a suffix that changes at every reset."""
@@ -54,7 +54,6 @@ class Replacement:
     """`backup` is the newest one that has the node's files."""
 
     product: str
-    unit: str
     spec: ClusterSpec
     observed: ObservedCluster
     node: str
@@ -122,6 +121,7 @@ class Replacement:
         if self._pair and self.backup:
             yield info("files_from_backup", f"{self.node} gets its files from backup {self.backup.manifest.backup_id}")
             yield from check_signature(self.backup)
+            yield from check_unit(self._pair)
             yield from check_public_addresses(self._pair)
             yield from self._check_join_urls(self._pair)
 
@@ -142,7 +142,7 @@ class Replacement:
             text = f"{self.node} is unreachable, or no healthy member responded"
             raise no_plan_error(run["findings"], "node_unreachable", text)
         backup = self.backup if pair else None
-        server = replace(task_node(layout, self.unit), bundle=backup.bundle_of(self.node) if backup else None)
+        server = replace(task_node(self.product, layout), bundle=backup.bundle_of(self.node) if backup else None)
         if backup:
             server = replace(server, settings=settings_of(backup.survey_of(self.node), server.bundle))
         size = max((each.db_size for each in observed.etcd.statuses), default=0)
@@ -163,7 +163,7 @@ class Replacement:
             release=helper.kubernetes_version,
             first=server,
             others=(),
-            outside_urls=outside_urls([pair.before], observed.reported_surveys) if pair else (),
+            outside_urls=outside_urls(self.product, [pair.before], observed.reported_surveys) if pair else (),
             new_hosts=pair is not None,
             replacements=pair.moved_addresses if pair else {},
             addresses={self.node: layout.addresses} if pair else {},
@@ -171,12 +171,12 @@ class Replacement:
         api = next((each for each in observed.surveys if each.own.get(DATASTORE) == "elsewhere"), helper)
         steps = replace_steps(
             task,
-            helper=task_node(helper, self.unit),
-            api=task_node(api, self.unit),
+            helper=task_node(self.product, helper),
+            api=task_node(self.product, api),
             member_id=forecast.outgoing.member_id if forecast.outgoing else "",
             voters=forecast.after_promotion.voters,
             config=self._settings.get(CONFIG_FILE) or f"/etc/rancher/{self.product}/config.yaml",
-            join_url=f"https://{MovedServers((), (), helper).first_host}:{SUPERVISOR_PORTS[self.product]}",
+            join_url=f"https://{MovedServers((), (), helper).first_host}:{join_port(self.product, helper.own)}",
         )
         return RestorePlan(
             job="replace-member",
@@ -197,12 +197,12 @@ class Replacement:
         )
 
 
-def task_node(survey: NodeSurvey, unit: str) -> TaskNode:
+def task_node(product: str, survey: NodeSurvey) -> TaskNode:
     return TaskNode(
         node=survey.node,
         name=survey.node_name or survey.hostname.lower(),
         data_dir=survey.etcd.host_data_dir if survey.etcd else "",
         member=survey.etcd,
-        unit=unit,
+        unit=server_unit(product, survey),
         kubelet=False,
     )

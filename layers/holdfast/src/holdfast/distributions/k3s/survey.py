@@ -44,11 +44,13 @@ CONFIG_FILE = "config"
 # Settings that hold an address which need not be on any of the host's interfaces; "?" for a list.
 PUBLIC_ADDRESSES = ("node-external-ip", "advertise-address")
 PROFILE, PROTECTS_KERNEL = "profile", "protect-kernel-defaults"
-_OPTIONAL_FACTS = (CONFIG_FILE, *PUBLIC_ADDRESSES, PROFILE, PROTECTS_KERNEL)
+_API_PORT, _SUPERVISOR_PORT = "https-listen-port", "supervisor-port"
+_OPTIONAL_FACTS = (CONFIG_FILE, *PUBLIC_ADDRESSES, PROFILE, PROTECTS_KERNEL, _API_PORT, _SUPERVISOR_PORT)
 _FACT_NAMES = (
     *(TOKEN_ORIGIN, IN_CONFIG_FILES, JOINS, JOIN_URL, CLUSTER_INIT, DATASTORE, SNAPSHOT_DIR),
     *(SCHEDULE, SNAPSHOT_COUNT, NEWEST, RANCHER, RANCHER_URL),
 )
+UNIT = "unit"  # a key in NodeSurvey.host_settings
 _RELEASE = re.compile(r"v\d+\.\d+\.\d+[0-9A-Za-z.+-]{0,40}", re.ASCII)
 # The files that a new machine needs from the server's folder, besides the database.
 _BUNDLED = ("token", "agent-token", "cred", "tls", "manifests")
@@ -100,6 +102,21 @@ def read_survey(node: str, result: CommandResult, *, asked_at: datetime, read_at
     )
     settings = read_settings(output, lambda label, path: label if survey.is_bundled(path) else "")
     return survey.model_copy(update={"settings": settings})
+
+
+def server_unit(product: str, survey: NodeSurvey) -> str:
+    """Return the name of the server's systemd service, or the usual one if the survey does not record it."""
+    return survey.host_settings.get(UNIT) or ("k3s" if product == "k3s" else "rke2-server")
+
+
+def api_port(product: str, settings: Mapping[str, str]) -> str:
+    """Return the port of the Kubernetes API. `settings` are a survey's `own`; RKE2's ports are fixed."""
+    return settings.get(_API_PORT, "6443") if product == "k3s" else "6443"
+
+
+def join_port(product: str, settings: Mapping[str, str]) -> str:
+    """Return the port at which servers and agents join."""
+    return settings.get(_SUPERVISOR_PORT, api_port(product, settings)) if product == "k3s" else "9345"
 
 
 def _why_no_backup(datastore: str, release: str) -> str:

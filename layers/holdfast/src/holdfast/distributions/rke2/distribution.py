@@ -6,4 +6,3 @@ from holdfast.distributions.k3s.distribution import K3s
 class Rke2(K3s):
     name = "rke2"
     admin_kubeconfig = "/etc/rancher/rke2/rke2.yaml"
-    unit = "rke2-server"

@@ -3,7 +3,7 @@
 # Needs common.sh, functions/k3s.sh, k3s_token.sh and sending.sh.
 #
 # Variables: those of sending.sh, product, data, folder (the server's snapshot directory, or empty), native_s (the
-# timeout for saving).
+# timeout for saving), port (the supervisor's).
 # Only the snapshot file proves success. In releases before April 2024, `etcd-snapshot save` writes the file itself and
 # prints nothing. In later ones it sends a request to the server, and can exit with 0 without saving, or time out after
 # two minutes while the server is still saving.
@@ -23,6 +23,10 @@ clean() {
 native() { # VERB ARGUMENTS: run etcd-snapshot, ignoring the server's own S3 settings, which may be broken
 	verb=$1
 	shift
+	# Releases that send a request to the server assume its usual port.
+	if [ "$product" = k3s ] && [ "${port:-6443}" != 6443 ] && k3s etcd-snapshot save --help 2>/dev/null | grep -q etcd-server; then
+		set -- "--etcd-server=https://127.0.0.1:$port" "$@"
+	fi
 	# The first command after an upgrade unpacks the server's programs, so it needs systemd's usual umask.
 	(umask 022 && exec "$product" etcd-snapshot "$verb" "--data-dir=$data" --etcd-s3=false "$@" </dev/null)
 }

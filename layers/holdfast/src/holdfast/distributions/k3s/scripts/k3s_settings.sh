@@ -24,6 +24,8 @@ _report='
 			if (value !~ /^(\/[ -~]*)?$/) return
 		} else if (name ~ /^(node-external-ip|advertise-address|profile)$/) {
 			if (value !~ /^[-A-Za-z0-9.:,]*$/) value = "?"
+		} else if (name ~ /^(https-listen|supervisor)-port$/) {
+			if (value !~ /^[1-9][0-9]*$/) return
 		} else if (name == "etcd-snapshot-schedule-cron") {
 			if (value !~ /^[-A-Za-z0-9 *\/,@?#=]*$/) return
 		} else return

@@ -24,8 +24,14 @@ open_database() { # print the database that the server or RKE2's etcd has open
 		grep -E '/server/db/(etcd/member/snap/db|state\.db)$' | sort | head -n 1
 }
 
-service_name() { # print the process's unit, or the default, without ".service"
-	found=$(sed -n "s|.*/\(${product}[^/]*\)\.service\(/.*\)\{0,1\}\$|\1|p" "$server/cgroup" | head -n 1)
+named_units() { # print the server units that K3s's installer has written with INSTALL_K3S_NAME, unless there is a usual one
+	[ "$product" = k3s ] && [ ! -f "$root/etc/systemd/system/k3s.service" ] || return 0
+	grep -lE '^([[:space:]]*|ExecStart=[^ ]* +)server( |$)' "$root"/etc/systemd/system/k3s-*.service
+}
+
+service_name() { # print the unit of the process, or else the installed or default one, without ".service"
+	found=$(if [ -n "$server" ]; then cat "$server/cgroup"; else named_units; fi |
+		sed -n "s|.*/\(${product}[^/]*\)\.service\(/.*\)\{0,1\}\$|\1|p" | head -n 1)
 	case $found:$product in :k3s) echo k3s ;; :*) echo "$product-server" ;; *) echo "$found" ;; esac
 }
 
@@ -101,7 +107,8 @@ about() {
 	joined=$(configured server) # the URL of the server to join
 	if [ -n "$joined" ]; then echo "joins=yes"; else echo "joins=no"; fi
 	echo "joined=$joined"
-	for each in cluster-init config node-external-ip advertise-address profile protect-kernel-defaults; do
+	for each in cluster-init config node-external-ip advertise-address profile protect-kernel-defaults \
+		https-listen-port supervisor-port; do
 		echo "$each=$(configured $each)"
 	done
 	# The token is generated unless it was set at installation or given to a joining server.
@@ -109,7 +116,8 @@ about() {
 	echo "token-in-files=$(file_settings "$configuration/config.yaml" | setting token)" # where Rancher looks
 }
 
-host_settings() { # print what a hardened server needs from its host
+host_settings() { # print the server's unit, and what a hardened server needs from its host
+	echo "unit=$unit"
 	for each in vm/overcommit_memory vm/panic_on_oom kernel/panic kernel/panic_on_oops; do
 		[ ! -r "$root/proc/sys/$each" ] || echo "${each%/*}.${each#*/}=$(cat "$root/proc/sys/$each")"
 	done

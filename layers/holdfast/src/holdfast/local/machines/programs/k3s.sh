@@ -36,8 +36,12 @@ datastore and could cause a cluster outage. Remove the file(s) from disk and res
 	printf '%s\n' "$1" | tail -n +2 >"$file"
 }
 
+own_authority() { # prints a checksum of the server's certificate authority, if a test has given it one
+	[ ! -f "$server/tls/server-ca.crt" ] || cksum <"$server/tls/server-ca.crt"
+}
+
 share_settings() { # retries until etcd has a leader; ends with the server, or it could overwrite a later one's settings
-	while kill -0 $$ && ! printf '%s\n%s' "$(etcd_setting name)" "$(shared_settings)" | local_etcdctl put $SHARED; do
+	while kill -0 $$ && ! printf '%s\n%s\n%s' "$(etcd_setting name)" "$(own_authority)" "$(shared_settings)" | local_etcdctl put $SHARED; do
 		sleep 0.3
 	done >/dev/null 2>&1
 }
@@ -53,9 +57,14 @@ join() { # URL: joins as a learner, which is promoted once it has caught up
 	until shared=$(etcdctl_at "$first" get $SHARED --print-value-only 2>/dev/null) && [ -n "$shared" ] &&
 		etcdctl_at "$first" member list | awk -v name=", $(printf '%s\n' "$shared" | head -n 1), " \
 			'index($0, name) { found = 1 } END { exit !(found || NR > 1) }'; do sleep 0.3; done
+	# Unless its token has a hash, a joining server trusts only the authority on its own disk (k3s: WithCACertificate).
+	authority=$(printf '%s\n' "$shared" | sed -n 2p)
+	case $token:$(own_authority) in K10* | *: | *:"$authority") ;;
+	*) [ -z "$authority" ] || fatal "failed to bootstrap cluster data: tls: failed to verify certificate: x509: certificate signed by unknown authority" ;;
+	esac
 	keys=$(read_bootstrap_keys "$first" "$token")
 	[ -n "$keys" ] || fatal "starting kubernetes: preparing server: failed to validate server configuration: $1/v1-$product/config: 401 Unauthorized"
-	[ "$(printf '%s\n' "$shared" | tail -n +2)" = "$(shared_settings)" ] || fatal "starting kubernetes: preparing server: failed \
+	[ "$(printf '%s\n' "$shared" | tail -n +3)" = "$(shared_settings)" ] || fatal "starting kubernetes: preparing server: failed \
 to validate server configuration: critical configuration value mismatch between servers"
 	reconcile "$keys"
 	until added=$(etcdctl_at "$first" member add "$(etcd_setting name)" --peer-urls="$(etcd_setting listen-peer-urls)" --learner 2>&1); do

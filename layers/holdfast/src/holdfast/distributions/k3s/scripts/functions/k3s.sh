@@ -5,7 +5,6 @@
 PATH=$PATH:/opt/rke2/bin
 export PATH
 : "${new:=}"
-case ${unit:-}${product:-} in k3s) unit=k3s ;; rke2) unit=rke2-server ;; esac # older plans do not set it
 
 # Print the URL of etcd's HTTP API, unless the caller has http_url from a survey. A restore's steps have none, because
 # the server writes this configuration again whenever it starts.
@@ -24,9 +23,9 @@ etcd_http() {
 	tls=$data/server/tls/etcd url=$(etcd_url 2>/dev/null) body='{}'
 	[ $# -lt 2 ] || body=$2
 	[ -n "$url" ] || { echo "$data/server/db/etcd/config has no https client URL" >&2 && return 1; }
-	http_response=$(curl -q --silent --show-error --noproxy '*' --max-time "${query_timeout_s:-8}" --cacert "$tls/server-ca.crt" \
+	http_response=$(output_of curl -q --silent --show-error --noproxy '*' --max-time "${query_timeout_s:-8}" --cacert "$tls/server-ca.crt" \
 		--cert "$tls/client.crt" --key "$tls/client.key" --request POST --data "$body" --write-out '\n%{http_code}' \
-		"$url/v3/$1" 2>&1)
+		"$url/v3/$1")
 	code=$?
 	case $code:${http_response##*
 } in

@@ -1,6 +1,6 @@
 # shellcheck shell=sh disable=SC2034,SC2154 # the caller sets the variables
 # Start the server, and wait until etcd has the expected number of voters, including this member.
-# Variables: product, data, unit, voters, at (the revision to hash, or 0), limit_s.
+# Variables: product, data, data_dir, unit, voters, at (the revision to hash, or 0), limit_s.
 member_is_ready() {
 	output=$(etcd_http maintenance/status 2>&1) || return 1
 	status=$output
@@ -13,6 +13,11 @@ member_is_ready() {
 	[ "$counted" -ge "$voters" ] && printf '%s\n' "$voting" | grep -q "\"ID\":\"$own\"" &&
 		[ "$(printf '%s' "$status" | number leader)" != 0 ]
 }
+# If its token has no hash, a joining server trusts only the authority on its own disk, which may be another cluster's.
+# put_aside.sh has saved a copy. The first server needs its file: the reset has just written it.
+if [ "$voters" -gt 1 ] && [ ! -d "$data_dir/member" ]; then
+	rm -f "$data/server/tls/server-ca.crt" "$data/server/tls/dynamic-cert.json"
+fi
 output=$(systemctl start --no-block "$unit" 2>&1) || stopped_by restore_unit_failed "systemctl start $unit" "$output"
 if ! wait_for member_is_ready; then
 	why=$(journalctl -u "$unit" -n 300 --no-pager -o cat 2>/dev/null | last_fatal)
