@@ -22,7 +22,8 @@ from holdfast.engine.restore.records.run_state import change_status
 from holdfast.engine.restore.started import preview
 from holdfast.engine.services import Services
 from holdfast.models.object_restore import ObjectRequest, PlannedObject, RestoredObject
-from holdfast.models.restore import Allowance, ChangeRequest, ChangeRun
+from holdfast.models.restore import ChangeRequest, ChangeRun
+from holdfast.models.restore_options import Allowance
 from holdfast.models.run import Outcome
 
 

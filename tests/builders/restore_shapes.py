@@ -19,7 +19,8 @@ from holdfast.models.database import DatabaseHead, DatabaseSummary, ResourceCoun
 from holdfast.models.etcd import EtcdFacts, HashKV
 from holdfast.models.node import ApiServerLayout, Certificate, EtcdLayout, NodeSurvey
 from holdfast.models.plan import BackupPlan, MemberChoice
-from holdfast.models.restore import ChangeRequest, RestoreFacts, RestoreMode
+from holdfast.models.restore import ChangeRequest, RestoreFacts
+from holdfast.models.restore_options import RestoreMode
 from holdfast.planning.restores.inspection.observed_cluster import ChosenBackup, ObservedCluster
 
 KUBEADM = Kubeadm()
@@ -250,7 +251,6 @@ def _plan(shape: Shape) -> BackupPlan:
         part_bytes=1,
         surveys=tuple(survey(shape, node) for node in shape.nodes),
         findings=(),
-        phases=(),
     )
 
 

@@ -15,7 +15,8 @@ from holdfast.engine.restore.stages.node_plan import findings_of, plan_of
 from holdfast.models.cluster import ClusterSpec
 from holdfast.models.differences import DifferenceKind
 from holdfast.models.node import NodeSurvey
-from holdfast.models.restore import ChangeRequest, ChangeRun, RestoreMode, RestorePlan
+from holdfast.models.restore import ChangeRequest, ChangeRun, RestorePlan
+from holdfast.models.restore_options import RestoreMode
 from holdfast.planning.restores.inspection.observed_cluster import ChosenBackup, ObservedCluster
 
 OLD, NEW = "10.0.0.3", "192.0.2.77"

@@ -19,7 +19,8 @@ from holdfast.distributions import ALL, REPORTS, distribution_of
 from holdfast.engine.restore.stages.node_plan import findings_of
 from holdfast.models.etcd import EndpointFailure
 from holdfast.models.health import HealthProbe
-from holdfast.models.restore import RestoreMode, RestorePlan, RestoreStep
+from holdfast.models.restore import RestorePlan, RestoreStep
+from holdfast.models.restore_options import RestoreMode
 from holdfast.models.restore_source import OwnHistory
 from holdfast.planning.outages.diagnosis import OutageFacts, diagnose_outage
 from holdfast.planning.outages.node_health import InspectedNode

@@ -17,7 +17,7 @@ from holdfast.distributions import ALL, planner_of
 from holdfast.engine.restore.stages.node_plan import findings_of
 from holdfast.facts.settings_files import read_settings_file
 from holdfast.models.etcd import EndpointFailure
-from holdfast.models.restore import RestoreMode
+from holdfast.models.restore_options import RestoreMode
 from holdfast.models.settings import NodeSettings
 from holdfast.planning.restores.checks.safeguards import SAFEGUARDS
 from holdfast.planning.restores.inspection.observed_cluster import (

@@ -13,10 +13,9 @@ from builders.fleet_history import fleet
 from builders.runs import run_record
 from builders.services import MemoryServices, services_with
 from builders.started_backups import run_started_backup
-from holdfast.cli.commands import COMPLETION_VARIABLE
 from holdfast.cli.context import Session
 from holdfast.cli.main import main
-from holdfast.cli.options import GlobalOptions
+from holdfast.cli.options import COMPLETION_VARIABLE, GlobalOptions
 from holdfast.cli.usage import completion_cache
 from holdfast.local.machines.waiting import wait_for
 

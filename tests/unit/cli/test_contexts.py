@@ -11,11 +11,10 @@ import pytest
 from builders.command_line import holdfast
 from builders.services import services_with
 from builders.specs import cluster_spec
-from holdfast.cli.admin.contexts import apply_context
 from holdfast.cli.files.context_file import NamedContext, add_context, parse_contexts, remove_context, use_context
 from holdfast.cli.learn.local import stack_json
 from holdfast.cli.options import GlobalOptions
-from holdfast.cli.selected_context import OVERRIDING_VARIABLES
+from holdfast.cli.selected_context import OVERRIDING_VARIABLES, apply_context
 from holdfast.errors import InvalidInputError
 from holdfast.local.stack import StackInfo
 

@@ -8,7 +8,7 @@ from builders.backup_store import BackupStore, backup_store
 from builders.command_line import holdfast
 from builders.messages import inline, mentions
 from builders.specs import cluster_spec
-from holdfast.cli.output.render import age
+from holdfast.planning.text.figures import age
 from holdfast.storage.faulty import Fault, FaultyBucket, access_denied
 
 NOW = datetime(2026, 11, 21, 12, 0, tzinfo=UTC)

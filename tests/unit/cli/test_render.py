@@ -5,8 +5,8 @@ import io
 import pytest
 from rich.console import Console
 
-from holdfast.cli.output.render import echo, human_bytes, human_seconds, human_speed, table
-from holdfast.planning.text.figures import duration_and_speed, plural
+from holdfast.cli.output.render import echo, table
+from holdfast.planning.text.figures import duration_and_speed, human_bytes, human_seconds, human_speed, plural
 
 
 @pytest.mark.parametrize(

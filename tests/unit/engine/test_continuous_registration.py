@@ -20,7 +20,7 @@ from holdfast.errors import InvalidInputError, PermanentError, RefusedError
 from holdfast.models.continuous import CaptureRoute
 from holdfast.models.continuous_spec import ContinuousSpec
 from holdfast.models.database import SqliteDatabase
-from holdfast.planning.continuous.cost import estimated_dollars, expected_usage, monthly_dollars
+from holdfast.planning.continuous.cost import continuous_usage, expected_usage, monthly_dollars
 from holdfast.planning.naming import MANIFEST, backup_key
 
 ETCD = "{kind: etcd, endpoints: ['https://192.0.2.1:2379'], credentials: holdfast/prod-1/etcd}"
@@ -112,8 +112,7 @@ def test_the_cost_includes_the_reads_of_each_roll_up() -> None:
 
 
 def test_apply_states_the_cost(tmp_path: Path) -> None:
-    dollars = estimated_dollars(cluster_spec(continuous=True))
-    assert dollars is not None
+    dollars = monthly_dollars(continuous_usage(cluster_spec(continuous=True)))
     assert 0.5 < dollars <= 1.10
     assert dollars < monthly_dollars(expected_usage(ContinuousSpec(), secret_misses=1))
     result = holdfast(

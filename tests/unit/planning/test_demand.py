@@ -11,7 +11,6 @@ from builders.messages import mentions
 from builders.services import MemoryServices
 from builders.specs import cluster_spec
 from holdfast.models.cluster import _Transport
-from holdfast.planning.continuous.cost import estimated_dollars
 from holdfast.planning.installation.demand import cluster_demand
 from holdfast.planning.installation.network_routes import SERVICES
 from holdfast.planning.installation.quote import quote
@@ -72,7 +71,7 @@ def test_captures_are_billed_only_on_hybrid_nodes(changes: dict[str, Any], bille
     defaults: dict[str, Any] = {"continuous": True}
     spec = cluster_spec(**defaults | changes)
     assert cluster_demand(spec).continuous.hybrid_commands == billed
-    assert quote(spec).continuous == estimated_dollars(spec) == pytest.approx(0.002 * billed + 2, abs=1.2)
+    assert quote(spec).continuous == pytest.approx(0.002 * billed + 2, abs=1.2)
 
 
 @pytest.mark.parametrize("options", [(), ("--dry-run",)])

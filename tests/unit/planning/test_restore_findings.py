@@ -25,7 +25,7 @@ from builders.restore_shapes import (
 )
 from holdfast.models.etcd import EndpointFailure
 from holdfast.models.node import Certificate
-from holdfast.models.restore import RestoreMode
+from holdfast.models.restore_options import RestoreMode
 from holdfast.planning.restores.checks.restore_findings import OVERRIDABLE, emergency_findings, restore_findings
 from holdfast.planning.restores.checks.restore_node_checks import WAL_BYTES, check_cluster_health
 from holdfast.planning.restores.execution.restore_quota import check_quota

@@ -23,7 +23,8 @@ from builders.restore_shapes import (
     spec,
     survey,
 )
-from holdfast.models.restore import CHANGE_PHASES, RestoreMode, RestorePlan
+from holdfast.models.restore import CHANGE_PHASES, RestorePlan
+from holdfast.models.restore_options import RestoreMode
 from holdfast.node import restore_script
 from holdfast.planning.restores.execution.restore_plan import MIN_REVISION_BUMP, REVISIONS_PER_S, plan_restore
 from holdfast.planning.restores.inspection.observed_cluster import (

@@ -14,7 +14,8 @@ from builders.restore_shapes import KUBEADM, NOW, Shape, backup, observed_cluste
 from holdfast.engine.backups.backup_runbook import runbook_of_backup
 from holdfast.etcd.format.trailer import TRAILER_BYTES
 from holdfast.models.plan import Finding
-from holdfast.models.restore import RestoreMode, RestorePlan
+from holdfast.models.restore import RestorePlan
+from holdfast.models.restore_options import RestoreMode
 from holdfast.planning.restores.approvals.gate import restored_revision
 from holdfast.planning.restores.execution.restore_plan import plan_restore, revision_bump
 from holdfast.planning.restores.plan.replace_plan import plan_replacement

@@ -14,7 +14,8 @@ from holdfast.distributions.kubeadm.distribution import Kubeadm
 from holdfast.distributions.kubeadm.survey import node_findings
 from holdfast.facts.sections import sections
 from holdfast.models.node import EtcdUnit, NodeSurvey
-from holdfast.models.restore import RestoreMode, RestorePlan
+from holdfast.models.restore import RestorePlan
+from holdfast.models.restore_options import RestoreMode
 from holdfast.planning.restores.inspection.observed_cluster import ChosenBackup, ObservedCluster
 
 DRIVER = Kubeadm()

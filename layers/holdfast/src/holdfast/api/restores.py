@@ -18,7 +18,8 @@ from holdfast.models.cluster import NodeName
 from holdfast.models.hosts import ApiAddress
 from holdfast.models.object_restore import ObjectRequest
 from holdfast.models.rancher_restore import RancherRequest
-from holdfast.models.restore import Allowance, ChangeRequest, RestoreMode, RestorePlan, StepRecord
+from holdfast.models.restore import ChangeRequest, RestorePlan, StepRecord
+from holdfast.models.restore_options import Allowance, RestoreMode
 
 router = new_router()
 _TAGS = ["restores"]

@@ -15,8 +15,8 @@ from typing import Any, NamedTuple
 import typer
 from typer.core import TyperCommand, TyperGroup
 
-from holdfast.cli.options import COMPLETION_VARIABLE as COMPLETION_VARIABLE
 from holdfast.cli.options import (
+    COMPLETION_VARIABLE,
     GLOBAL_OPTIONS_HELP,
     misuses_name_output,
     misuses_prometheus_output,

@@ -11,10 +11,18 @@ from typing import Annotated, Any
 
 import typer
 
-from holdfast.cli.commands import COMPLETION_VARIABLE, Root, subcommand_in
+from holdfast.cli.commands import Root, subcommand_in
 from holdfast.cli.context import Session, session_of
 from holdfast.cli.errors import INTERRUPTED, OK, run_guarded
-from holdfast.cli.options import DEFAULT_STACK, OUTPUT, GlobalOptions, OutputFormat, wants_debug, wants_json
+from holdfast.cli.options import (
+    COMPLETION_VARIABLE,
+    DEFAULT_STACK,
+    OUTPUT,
+    GlobalOptions,
+    OutputFormat,
+    wants_debug,
+    wants_json,
+)
 from holdfast.cli.output.text import escape_unencodable_output
 from holdfast.cli.pasted import normalize_pasted
 from holdfast.cli.repeated_options import handle_repeated_options

@@ -14,7 +14,7 @@ from holdfast.models.text import Lines, SafeText, sanitize
 # The name of a step's directory on a node (`step_key` in planning/naming.py).
 StepKey = Annotated[str, StringConstraints(pattern=r"^[A-Za-z0-9][A-Za-z0-9_.-]{0,150}$")]
 NodePath = Annotated[str, StringConstraints(pattern=r"^/[^\x00-\x1f\x7f]{0,1000}$")]
-# A key in `NodeSurvey.own`, where earlier releases can read it: the URL of etcd's HTTP API, if it has its own port.
+# A key in `NodeSurvey.own`: the URL of etcd's HTTP API, if it has its own port.
 HTTP_URL = "etcd-http-url"
 # Another: on an agent of K3s or RKE2, the URL of the server that it joins; "" if no setting names one.
 AGENT_URL = "agent-url"

@@ -116,11 +116,10 @@ class BackupPlan(Model):
     database_file: NodePath | None = Field(default=None, exclude_if=lambda value: value is None)
     # Over Systems Manager: the instance id of each node, also of the unreachable ones.
     instances: dict[str, str] = Field(default_factory=dict, exclude_if=lambda value: not value)
-    # The members to try if `member` fails, best first. They move to the run's state before the plan is stored, because
-    # earlier releases read a backup's plan, and reject unknown fields.
+    # The members to try if `member` fails, best first. They move to the run's state before the plan is stored.
     standbys: tuple[MemberChoice, ...] = Field(default=(), exclude_if=lambda value: not value)
     findings: tuple[Finding, ...]
-    phases: tuple[Phase, ...]
+    phases: tuple[Phase, ...] = ()  # unused, but stored plans have it
 
     @property
     def bundle_nodes(self) -> tuple[str, ...]:

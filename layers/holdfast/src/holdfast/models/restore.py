@@ -50,8 +50,7 @@ from holdfast.models.node import NodePath, NodeStep
 from holdfast.models.object_restore import ObjectPlan, ObjectRequest
 from holdfast.models.plan import Finding
 from holdfast.models.rancher_restore import RancherPlan, RancherRequest
-from holdfast.models.restore_options import Allowance as Allowance
-from holdfast.models.restore_options import RestoreMode as RestoreMode
+from holdfast.models.restore_options import Allowance, RestoreMode
 from holdfast.models.restore_source import NodeCopy, RestoreSource, SourceSearch, WalPoint
 from holdfast.models.run import BackupState, CaughtError, ErrorInfo, ExecutionName, Outcome, Pending
 from holdfast.models.signature import SignatureState

@@ -21,8 +21,12 @@ import typer
 from holdfast.cli.context import session_of
 from holdfast.cli.options import GLOBAL_OPTIONS_HELP
 from holdfast.cli.output.render import print_result, table
-from holdfast.cli.selected_context import OVERRIDING_VARIABLES, contexts_path, load_contexts, read_contexts_file
-from holdfast.cli.selected_context import apply_context as apply_context
+from holdfast.cli.selected_context import (
+    OVERRIDING_VARIABLES,
+    contexts_path,
+    load_contexts,
+    read_contexts_file,
+)
 
 if TYPE_CHECKING:
     from rich.console import RenderableType

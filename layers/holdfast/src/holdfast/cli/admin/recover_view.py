@@ -6,10 +6,10 @@ from typing import TYPE_CHECKING
 from holdfast.cli.admin.access import access_view
 from holdfast.cli.clusters.check_view import finding_row
 from holdfast.cli.files.spec_folder import spec_text
-from holdfast.cli.output.render import human_bytes, key_value_table, moment, table
+from holdfast.cli.output.render import key_value_table, table
 from holdfast.models.plan import Finding
 from holdfast.models.recovery import ClusterRecovery, NeededSecret, Recorded, RecoveryPlan
-from holdfast.planning.text.figures import plural
+from holdfast.planning.text.figures import human_bytes, moment, plural
 from holdfast.planning.text.step_labels import JOB_NAMES
 
 if TYPE_CHECKING:

@@ -7,7 +7,8 @@ import typer
 
 from holdfast.cli.clusters.cluster import ClusterArgument
 from holdfast.cli.context import Session, session_of
-from holdfast.cli.output.render import human_bytes, moment, print_result, table
+from holdfast.cli.output.render import print_result, table
+from holdfast.planning.text.figures import human_bytes, moment
 
 if TYPE_CHECKING:
     from rich.console import RenderableType

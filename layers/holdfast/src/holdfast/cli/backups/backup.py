@@ -11,9 +11,10 @@ from holdfast.cli.clusters.cluster import ClusterArgument
 from holdfast.cli.context import Session, session_of
 from holdfast.cli.ids import GroupOption, resolve_backup, resolve_cluster
 from holdfast.cli.options import GLOBAL_OPTIONS_HELP
-from holdfast.cli.output.render import console, human_bytes, human_seconds, key_value_table, print_note, print_result
+from holdfast.cli.output.render import console, key_value_table, print_note, print_result
 from holdfast.cli.point_backup import BackupOrPoint, split_arguments, stored_backup, target_of
 from holdfast.cli.target_options import AllowUnsignedMergeOption, AtOption, BeforeDeletionOption, RevisionOption
+from holdfast.planning.text.figures import human_bytes, human_seconds
 from holdfast.planning.text.listing import describe_gaps
 
 if TYPE_CHECKING:

@@ -10,8 +10,8 @@ import typer
 from holdfast.cli.clusters.cluster import ClusterArgument
 from holdfast.cli.context import Session, session_of
 from holdfast.cli.ids import OptionalCluster, resolve_cluster
-from holdfast.cli.output.render import age, console, echo, human_bytes, moment, print_result, table
-from holdfast.planning.text.figures import plural
+from holdfast.cli.output.render import console, echo, print_result, table
+from holdfast.planning.text.figures import age, human_bytes, moment, plural
 
 if TYPE_CHECKING:
     from rich.console import RenderableType

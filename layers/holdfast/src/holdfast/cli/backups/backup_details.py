@@ -4,14 +4,14 @@ from collections.abc import Iterator
 from typing import TYPE_CHECKING
 
 from holdfast.cli.backups.backup_holds import hold_line, lock_table
-from holdfast.cli.output.render import human_bytes, human_seconds, key_value_table, moment, table
+from holdfast.cli.output.render import key_value_table, table
 from holdfast.engine.catalogue.details import BackupDetails
 from holdfast.models.backup import Manifest, SecretsBundle, SnapshotSource
 from holdfast.models.copies import CopyKind
 from holdfast.models.listing import ApiListing
 from holdfast.models.signature import SignatureState
 from holdfast.planning.naming import backup_prefix, bundle_owner, parse_backup_id
-from holdfast.planning.text.figures import duration_and_speed
+from holdfast.planning.text.figures import duration_and_speed, human_bytes, human_seconds, moment
 from holdfast.planning.text.salvage import salvage_loss, salvage_source
 from holdfast.storage.base import LockState
 

@@ -8,10 +8,10 @@ import typer
 from holdfast.cli.clusters.cluster import ClusterArgument
 from holdfast.cli.context import session_of
 from holdfast.cli.ids import resolve_backup
-from holdfast.cli.output.render import console, echo, moment, print_result, table
+from holdfast.cli.output.render import console, echo, print_result, table
 from holdfast.errors import InvalidInputError
 from holdfast.planning.text.command_lines import as_prose
-from holdfast.planning.text.figures import plural
+from holdfast.planning.text.figures import moment, plural
 
 if TYPE_CHECKING:
     from holdfast.cli.output.table import FittedTable

@@ -7,8 +7,8 @@ import typer
 
 from holdfast.cli.context import Session
 from holdfast.cli.errors import FAILED, OK, REFUSED
-from holdfast.cli.output.render import RUN_STYLES, console, echo, format_elapsed, moment, print_result, table
-from holdfast.planning.text.figures import plural
+from holdfast.cli.output.render import RUN_STYLES, console, echo, print_result, table
+from holdfast.planning.text.figures import format_elapsed, moment, plural
 
 if TYPE_CHECKING:
     from rich.console import RenderableType

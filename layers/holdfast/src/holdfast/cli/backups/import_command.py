@@ -9,7 +9,8 @@ import typer
 
 from holdfast.cli.clusters.cluster import ClusterArgument
 from holdfast.cli.context import session_of
-from holdfast.cli.output.render import console, echo, human_bytes, moment, print_result
+from holdfast.cli.output.render import console, echo, print_result
+from holdfast.planning.text.figures import human_bytes, moment
 
 if TYPE_CHECKING:
     from holdfast.cli.context import Session

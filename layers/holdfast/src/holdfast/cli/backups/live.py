@@ -14,8 +14,9 @@ from rich.spinner import Spinner
 from rich.table import Column, Table
 from rich.text import Text
 
-from holdfast.cli.output.render import echo, human_bytes, human_seconds, timestamp_prefix
+from holdfast.cli.output.render import echo, timestamp_prefix
 from holdfast.engine.runs import Observation
+from holdfast.planning.text.figures import human_bytes, human_seconds
 
 if TYPE_CHECKING:
     from holdfast.models.run import Outcome, Progress

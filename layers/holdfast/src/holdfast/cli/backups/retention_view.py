@@ -4,8 +4,8 @@ from collections.abc import Callable, Iterator
 from contextlib import contextmanager
 from typing import TYPE_CHECKING
 
-from holdfast.cli.output.render import human_bytes, table
-from holdfast.planning.text.figures import plural
+from holdfast.cli.output.render import table
+from holdfast.planning.text.figures import human_bytes, plural
 
 if TYPE_CHECKING:
     from rich.console import Console, RenderableType

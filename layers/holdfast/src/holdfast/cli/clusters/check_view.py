@@ -7,9 +7,10 @@ from typing import TYPE_CHECKING
 
 from rich.text import Text
 
-from holdfast.cli.output.render import console, human_bytes, key_value_table, table
+from holdfast.cli.output.render import console, key_value_table, table
 from holdfast.cli.output.table import Message
-from holdfast.cli.output.text import one_line
+from holdfast.planning.text.figures import human_bytes
+from holdfast.planning.text.safe_text import one_line
 
 if TYPE_CHECKING:
     from rich.console import RenderableType

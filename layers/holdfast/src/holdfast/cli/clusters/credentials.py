@@ -14,7 +14,8 @@ from holdfast.cli.context import Session, session_of
 from holdfast.cli.dry_run_option import NOTHING_CHANGED, DryRunOption
 from holdfast.cli.duration_option import duration_parser
 from holdfast.cli.options import GLOBAL_OPTIONS_HELP
-from holdfast.cli.output.render import moment, print_result
+from holdfast.cli.output.render import print_result
+from holdfast.planning.text.figures import moment
 
 if TYPE_CHECKING:
     from holdfast.credentials.writer import SecretWriter

@@ -13,9 +13,9 @@ from holdfast.cli.clusters.schedule_view import schedule_summary
 from holdfast.cli.context import Session, session_of
 from holdfast.cli.dry_run_option import DryRunOption
 from holdfast.cli.errors import FAILED
-from holdfast.cli.output.render import console, echo, moment, print_result, spinner, table
+from holdfast.cli.output.render import console, echo, print_result, spinner, table
 from holdfast.errors import RefusedError
-from holdfast.planning.text.figures import plural
+from holdfast.planning.text.figures import moment, plural
 
 if TYPE_CHECKING:
     from datetime import datetime

@@ -15,19 +15,9 @@ from holdfast.cli.context import Session, session_of
 from holdfast.cli.dry_run_option import NOTHING_CHANGED, DryRunOption
 from holdfast.cli.errors import FAILED
 from holdfast.cli.options import GLOBAL_OPTIONS_HELP
-from holdfast.cli.output.render import (
-    age,
-    console,
-    echo,
-    format_elapsed,
-    human_bytes,
-    key_value_table,
-    moment,
-    print_note,
-    print_result,
-    table,
-)
+from holdfast.cli.output.render import console, echo, key_value_table, print_note, print_result, table
 from holdfast.cli.restores.restore import AllowOption, override_codes
+from holdfast.planning.text.figures import age, format_elapsed, human_bytes, moment
 
 if TYPE_CHECKING:
     from pathlib import Path

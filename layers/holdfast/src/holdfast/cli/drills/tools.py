@@ -7,7 +7,8 @@ from typing import TYPE_CHECKING, Annotated, Literal
 import typer
 
 from holdfast.cli.context import Session, session_of
-from holdfast.cli.output.render import console, echo, human_bytes, print_result, spinner, table
+from holdfast.cli.output.render import console, echo, print_result, spinner, table
+from holdfast.planning.text.figures import human_bytes
 
 if TYPE_CHECKING:
     from rich.console import RenderableType

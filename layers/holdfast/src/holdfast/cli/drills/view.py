@@ -5,10 +5,11 @@ from collections.abc import Iterable, Iterator
 from rich.console import RenderableType
 from rich.text import Text
 
-from holdfast.cli.output.render import age, human_bytes, human_seconds, key_value_table, moment, table
+from holdfast.cli.output.render import key_value_table, table
 from holdfast.models.drill import DrillEntry, DrillLevel, DrillRecord
 from holdfast.planning.drills.points import drill_subject
 from holdfast.planning.drills.results import decryption_caveat
+from holdfast.planning.text.figures import age, human_bytes, human_seconds, moment
 
 _STYLES = {"passed": "green", "failed": "bold red", "inconclusive": "yellow", "skipped": "yellow"}
 _LEVELS: dict[DrillLevel, str] = {

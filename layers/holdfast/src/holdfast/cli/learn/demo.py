@@ -10,9 +10,9 @@ from typing import TYPE_CHECKING, Annotated
 import typer
 
 from holdfast.cli.context import session_of
-from holdfast.cli.output.render import console, human_bytes, human_seconds, key_value_table, print_result
+from holdfast.cli.output.render import console, key_value_table, print_result
 from holdfast.local.demo.distributions import DEFAULT, DemoDistribution
-from holdfast.planning.text.figures import plural
+from holdfast.planning.text.figures import human_bytes, human_seconds, plural
 
 if TYPE_CHECKING:
     from rich.console import RenderableType

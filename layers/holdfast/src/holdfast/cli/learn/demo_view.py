@@ -3,7 +3,8 @@
 from collections.abc import Iterable, Iterator
 from typing import TYPE_CHECKING
 
-from holdfast.cli.output.render import echo, human_seconds, key_value_table
+from holdfast.cli.output.render import echo, key_value_table
+from holdfast.planning.text.figures import human_seconds
 
 if TYPE_CHECKING:
     from rich.console import Console

@@ -10,7 +10,8 @@ import typer
 
 from holdfast.cli.context import session_of
 from holdfast.cli.options import GLOBAL_OPTIONS_HELP
-from holdfast.cli.output.render import key_value_table, moment, print_note, print_result
+from holdfast.cli.output.render import key_value_table, print_note, print_result
+from holdfast.planning.text.figures import moment
 
 if TYPE_CHECKING:
     from rich.console import RenderableType

@@ -8,7 +8,8 @@ from typing import TYPE_CHECKING, Annotated
 
 import typer
 
-from holdfast.cli.output.render import console, echo, human_bytes
+from holdfast.cli.output.render import console, echo
+from holdfast.planning.text.figures import human_bytes
 
 if TYPE_CHECKING:
     from holdfast.cli.context import Session

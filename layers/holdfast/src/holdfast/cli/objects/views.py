@@ -7,12 +7,13 @@ from typing import TYPE_CHECKING, Any
 
 from holdfast.cli.options import OUTPUT, OutputFormat
 from holdfast.cli.output.as_yaml import yaml_text
-from holdfast.cli.output.render import console, echo, human_bytes, print_result, table
-from holdfast.cli.output.text import json_text, one_line
+from holdfast.cli.output.render import console, echo, print_result, table
+from holdfast.cli.output.text import json_text
 from holdfast.objects.kinds import qualified_name
 from holdfast.objects.masking import masked
-from holdfast.planning.text.figures import plural
+from holdfast.planning.text.figures import human_bytes, plural
 from holdfast.planning.text.name_lists import join_first, summarize
+from holdfast.planning.text.safe_text import one_line
 
 if TYPE_CHECKING:
     from rich.console import RenderableType

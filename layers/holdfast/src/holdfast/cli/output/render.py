@@ -21,14 +21,9 @@ from typing import TYPE_CHECKING, Any
 
 from holdfast.cli.options import OUTPUT, OutputFormat
 from holdfast.cli.output.commands import laid_out
-from holdfast.cli.output.text import json_text, one_line
-from holdfast.planning.text.figures import age as age
-from holdfast.planning.text.figures import format_elapsed as format_elapsed
-from holdfast.planning.text.figures import human_bytes as human_bytes
-from holdfast.planning.text.figures import human_seconds as human_seconds
-from holdfast.planning.text.figures import human_speed as human_speed
-from holdfast.planning.text.figures import moment as moment
-from holdfast.planning.text.safe_text import printable
+from holdfast.cli.output.text import json_text
+from holdfast.planning.text.figures import moment
+from holdfast.planning.text.safe_text import one_line, printable
 
 if TYPE_CHECKING:
     from rich.console import Console, RenderableType

@@ -7,7 +7,6 @@ from io import TextIOWrapper
 from typing import TextIO
 
 from holdfast.planning.text.safe_text import UNSAFE_CATEGORIES
-from holdfast.planning.text.safe_text import one_line as one_line
 
 
 def json_text(value: object, *, indent: int | None = None) -> str:

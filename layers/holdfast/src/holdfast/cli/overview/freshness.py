@@ -8,7 +8,8 @@ import typer
 from holdfast.cli.context import session_of
 from holdfast.cli.errors import FAILED
 from holdfast.cli.ids import GroupOption, selected_clusters
-from holdfast.cli.output.render import age, moment, print_result, table
+from holdfast.cli.output.render import print_result, table
+from holdfast.planning.text.figures import age, moment
 
 if TYPE_CHECKING:
     from rich.console import RenderableType

@@ -8,7 +8,8 @@ import typer
 
 from holdfast.cli.context import session_of
 from holdfast.cli.ids import GroupOption, resolve_cluster, selected_clusters
-from holdfast.cli.output.render import human_bytes, print_result, spinner
+from holdfast.cli.output.render import print_result, spinner
+from holdfast.planning.text.figures import human_bytes
 
 
 def report(

@@ -7,7 +7,8 @@ import typer
 
 from holdfast.cli.context import session_of
 from holdfast.cli.ids import resolve_cluster
-from holdfast.cli.output.render import age, print_result, spinner, table
+from holdfast.cli.output.render import print_result, spinner, table
+from holdfast.planning.text.figures import age
 
 if TYPE_CHECKING:
     from rich.console import RenderableType

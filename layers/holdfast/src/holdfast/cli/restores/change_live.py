@@ -17,7 +17,7 @@ from rich.spinner import Spinner
 from rich.table import Column, Table
 from rich.text import Text
 
-from holdfast.cli.output.render import echo, human_seconds, moment
+from holdfast.cli.output.render import echo
 from holdfast.engine.restore.approvals.approval import approval_hint, deadline_text
 from holdfast.engine.restore.execution.final_check import FINAL_CHECK
 from holdfast.engine.restore.execution.gate import BACKING_UP, INSPECTING
@@ -30,6 +30,7 @@ from holdfast.engine.restore.source.point import MERGING
 from holdfast.engine.restore.source.source_search import REPLAYING, SAVING, VERIFYING
 from holdfast.models.restore import CHANGE_PHASES, CONTROL_PLANE_PHASES
 from holdfast.planning.restores.execution.lost_nodes import describe_unreachable
+from holdfast.planning.text.figures import human_seconds, moment
 from holdfast.planning.text.step_labels import STATE_LABELS
 
 if TYPE_CHECKING:

@@ -7,7 +7,7 @@ from typing import TYPE_CHECKING
 from rich.text import Text
 
 from holdfast.cli.backups.run_view import task_lines
-from holdfast.cli.output.render import format_elapsed, human_seconds, key_value_table, moment, table
+from holdfast.cli.output.render import key_value_table, table
 from holdfast.cli.restores.change_live import (
     MARKS,
     node_messages,
@@ -20,6 +20,7 @@ from holdfast.engine.restore.approvals.impact import estimate_impact, point_fact
 from holdfast.engine.restore.commands import next_steps
 from holdfast.engine.restore.records.step_states import StepState, step_states, unresolved_failures
 from holdfast.planning.text.command_lines import as_prose
+from holdfast.planning.text.figures import format_elapsed, human_seconds, moment
 from holdfast.planning.text.step_labels import STATE_LABELS
 
 if TYPE_CHECKING:

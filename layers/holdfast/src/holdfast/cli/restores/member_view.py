@@ -6,8 +6,8 @@ from typing import TYPE_CHECKING
 
 from rich.text import Text
 
-from holdfast.cli.output.render import human_bytes, table
-from holdfast.planning.text.figures import plural
+from holdfast.cli.output.render import table
+from holdfast.planning.text.figures import human_bytes, plural
 from holdfast.planning.text.name_lists import join_all
 from holdfast.planning.text.safe_text import printable
 

@@ -8,13 +8,14 @@ from rich.text import Text
 
 from holdfast import node
 from holdfast.cli.clusters.check_view import finding_row
-from holdfast.cli.output.render import key_value_table, moment, table
+from holdfast.cli.output.render import key_value_table, table
 from holdfast.cli.restores.object_view import planned_objects
 from holdfast.cli.restores.verdict import verdict
 from holdfast.models.restore import CHANGE_PHASES
 from holdfast.models.text import sanitize
 from holdfast.planning.restores.outcomes.restore_advice import rerun_command
 from holdfast.planning.restores.source.source_choice import NEWER_ON_NODES
+from holdfast.planning.text.figures import moment
 
 if TYPE_CHECKING:
     from rich.console import RenderableType

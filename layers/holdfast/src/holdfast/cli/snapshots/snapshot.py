@@ -8,9 +8,10 @@ import typer
 
 from holdfast.cli.context import session_of
 from holdfast.cli.options import GLOBAL_OPTIONS_HELP
-from holdfast.cli.output.render import human_bytes, key_value_table, print_result, table
+from holdfast.cli.output.render import key_value_table, print_result, table
 from holdfast.cli.snapshots import snapshot_objects, snapshot_salvage
 from holdfast.cli.snapshots.snapshot_file import FileArgument, refuse_cluster_id, standard_input
+from holdfast.planning.text.figures import human_bytes
 
 if TYPE_CHECKING:
     from rich.console import RenderableType

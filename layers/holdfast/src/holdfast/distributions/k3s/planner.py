@@ -29,7 +29,8 @@ from holdfast.models.cluster import ClusterSpec
 from holdfast.models.differences import Difference
 from holdfast.models.node import AGENT_URL, NodeSurvey
 from holdfast.models.plan import Finding, info, refuse, warn
-from holdfast.models.restore import ChangeRequest, NodeCommand, RestoreMode, RestorePlan
+from holdfast.models.restore import ChangeRequest, NodeCommand, RestorePlan
+from holdfast.models.restore_options import RestoreMode
 from holdfast.planning.backups.node_requirements import tools_problem
 from holdfast.planning.etcd_versions import is_newer, same_minor
 from holdfast.planning.naming import TOKEN_BUNDLE

@@ -37,7 +37,8 @@ from holdfast.models.cluster import ClusterSpec
 from holdfast.models.differences import Difference
 from holdfast.models.openshift import Generation, OpenShiftCluster
 from holdfast.models.plan import Finding
-from holdfast.models.restore import ChangeRequest, RestoreMode, RestorePlan
+from holdfast.models.restore import ChangeRequest, RestorePlan
+from holdfast.models.restore_options import RestoreMode
 from holdfast.planning.naming import parse_backup_id
 from holdfast.planning.restores.execution.restore_plan import plan_from_backup
 from holdfast.planning.restores.hosts.differences import host_differences

@@ -14,7 +14,8 @@ from holdfast.models.cluster import ClusterSpec
 from holdfast.models.differences import Difference
 from holdfast.models.node import NodeSurvey
 from holdfast.models.plan import Finding, refuse, warn
-from holdfast.models.restore import ChangeRequest, RestoreMode, RestorePlan
+from holdfast.models.restore import ChangeRequest, RestorePlan
+from holdfast.models.restore_options import RestoreMode
 from holdfast.planning.naming import initial_cluster_token
 from holdfast.planning.restores.checks.safeguards import Scene
 from holdfast.planning.restores.execution.restore_plan import plan_restore

@@ -12,7 +12,8 @@ from holdfast.engine.run_spec import spec_of_run
 from holdfast.engine.services import Services
 from holdfast.errors import HoldfastError
 from holdfast.models.cluster import ClusterSpec
-from holdfast.models.restore import ChangeRequest, RestoreMode, RestorePlan
+from holdfast.models.restore import ChangeRequest, RestorePlan
+from holdfast.models.restore_options import RestoreMode
 from holdfast.models.run import BackupRun
 from holdfast.planning.naming import RUNBOOK, backup_key, manual_run_id
 from holdfast.planning.restores.inspection.observed_cluster import ChosenBackup, cluster_from_backup

@@ -112,7 +112,6 @@ def plan_merge(services: Services, run: BackupRun, origin: MergeOrigin) -> Backu
             next_bundles=next_bundles(services, base, origin.point),
         ),
         findings=(),
-        phases=(),
     )
 
 

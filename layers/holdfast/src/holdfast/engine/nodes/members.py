@@ -9,7 +9,8 @@ from holdfast.engine.nodes.member_hashes import query_endpoints
 from holdfast.engine.nodes.observe import etcd_of, observe_cluster
 from holdfast.engine.nodes.without_store import is_store_error, pin_short_timeouts, with_empty_store, with_store_error
 from holdfast.engine.remote_diagnosis import diagnose_in_stack
-from holdfast.engine.restore.accepted_advice import diagnose_hosts, with_outage
+from holdfast.engine.restore.accepted_advice import diagnose_hosts
+from holdfast.engine.restore.inspection.outage import with_outage
 from holdfast.engine.services import Services
 from holdfast.engine.short_ids import resolve_cluster_id
 from holdfast.errors import HoldfastError

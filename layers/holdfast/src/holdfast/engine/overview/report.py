@@ -18,7 +18,8 @@ from typing import Literal
 from holdfast.engine.catalogue.catalog import list_backups
 from holdfast.engine.objects.find import recent_deletions
 from holdfast.engine.overview.freshness import THREADS, LogCheck, log_check, registered_specs
-from holdfast.engine.overview.status import CHANGE_UNFINISHED, cluster_status, severity_key, unreadable_status
+from holdfast.engine.overview.run_findings import CHANGE_UNFINISHED
+from holdfast.engine.overview.status import cluster_status, severity_key, unreadable_status
 from holdfast.engine.restore.inspection.acceptance import restore_refusal
 from holdfast.engine.restore.records.journal import Journal
 from holdfast.engine.restore.records.run_state import owning_execution, plan_if_intact, run_of

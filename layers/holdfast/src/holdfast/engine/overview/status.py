@@ -10,8 +10,7 @@ from datetime import datetime, timedelta
 
 from holdfast.engine.overview.bundles import vanished_backup, with_lost_bundles
 from holdfast.engine.overview.freshness import THREADS, LogCheck, cluster_freshness, log_check, registered_specs
-from holdfast.engine.overview.run_findings import CHANGE_UNFINISHED as CHANGE_UNFINISHED
-from holdfast.engine.overview.run_findings import run_findings, runs_unknown
+from holdfast.engine.overview.run_findings import CHANGE_UNFINISHED, run_findings, runs_unknown
 from holdfast.engine.registry.unfinished import find_unfinished
 from holdfast.engine.runs import none_if_run_unknown
 from holdfast.engine.services import Services

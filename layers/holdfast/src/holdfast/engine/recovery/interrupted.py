@@ -7,9 +7,9 @@ resume or abort the run, repeating `holdfast recover` copies the steps that have
 from pydantic import ValidationError
 
 from holdfast.engine.catalogue.catalog import read_or_none
+from holdfast.engine.restore.records.gate_facts import later_backup
 from holdfast.engine.restore.records.journal import Journal
 from holdfast.engine.restore.records.lost_record import reported_success
-from holdfast.engine.restore.records.outlived import later_backup
 from holdfast.engine.restore.records.rollback import is_rolled_back, is_step_finished
 from holdfast.engine.restore.records.run_state import PLAN, find_record, record_lost_error
 from holdfast.engine.services import Services

@@ -21,8 +21,7 @@ from holdfast.errors import HoldfastError, PermanentError, RefusedError, Transie
 from holdfast.models.base import Model
 from holdfast.models.cluster import ClusterSpec
 from holdfast.models.credentials import KubernetesAccess
-from holdfast.rancher.addresses import MAX_ID_LENGTH, proxy_url, split_proxy_url
-from holdfast.rancher.addresses import slug as slug
+from holdfast.rancher.addresses import MAX_ID_LENGTH, proxy_url, slug, split_proxy_url
 from holdfast.rancher.base import Rancher
 from holdfast.rancher.models import ManagedCluster, Origin, SnapshotSettings
 

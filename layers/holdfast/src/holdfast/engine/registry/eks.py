@@ -3,12 +3,12 @@
 from collections.abc import Iterable, Iterator, Mapping
 from typing import Literal
 
-from holdfast.engine.registry.discover import slug
 from holdfast.errors import HoldfastError, PermanentError, RefusedError
 from holdfast.installation.base import EksAccount
 from holdfast.models.base import Model
 from holdfast.models.cluster import ApiTransport, ClusterSpec
 from holdfast.models.eks import AccessEntry, EksCluster, EksRoles
+from holdfast.rancher.addresses import slug
 
 
 class FoundCluster(Model):

@@ -11,8 +11,7 @@ from functools import partial
 from holdfast.distributions import planner_of
 from holdfast.engine.catalogue.listed_once import with_catalog_listed_once
 from holdfast.engine.restore.inspection.observe import observed_in
-from holdfast.engine.restore.inspection.outage import inspect_hosts
-from holdfast.engine.restore.inspection.outage import with_outage as with_outage
+from holdfast.engine.restore.inspection.outage import inspect_hosts, with_outage
 from holdfast.engine.restore.inspection.silence import readable_unsigned_end
 from holdfast.engine.restore.inspection.stored_state import newest_with_files
 from holdfast.engine.services import Services

@@ -11,7 +11,7 @@ from holdfast.local.demo.objects import ConfigMaps
 from holdfast.local.demo.view import DemoView
 from holdfast.local.machines.machine import Machine
 from holdfast.models.cluster import Driver
-from holdfast.models.restore import RestoreMode
+from holdfast.models.restore_options import RestoreMode
 
 MEMBERS = 3
 

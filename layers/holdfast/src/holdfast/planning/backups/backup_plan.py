@@ -58,7 +58,6 @@ def plan_backup(
         pair=pair,
         standbys=standbys,
         findings=findings,
-        phases=(),  # unused, but older releases require the field
     )
 
 

@@ -89,7 +89,6 @@ def plan_import(spec: ClusterSpec, run: BackupRun, upload: Upload, now: datetime
         surveys=upload.surveys,
         upload=upload.model_copy(update={"surveys": ()}),
         findings=tuple(warn("imported", text) for text in upload.warnings),
-        phases=(),
     )
 
 

@@ -146,7 +146,6 @@ def plan_adoption(
         adopted=snapshot,
         members=() if snapshot.node or chosen_by_name else _member_names(surveys, etcd),
         findings=findings,
-        phases=(),
     )
 
 

@@ -137,8 +137,3 @@ def capture_slots(spec: ClusterSpec) -> float:
         return 0
     invocations, _, seconds = _captures(spec.continuous, _poll_s(spec))
     return invocations * seconds / _MONTH.total_seconds()
-
-
-def estimated_dollars(spec: ClusterSpec) -> float | None:
-    """Return the monthly cost while the capture runs, or None for a cluster without continuous backup."""
-    return round(monthly_dollars(continuous_usage(spec)), 2) if spec.continuous else None

@@ -23,7 +23,8 @@ from holdfast.models.cluster import ClusterSpec
 from holdfast.models.database import DatabaseHead
 from holdfast.models.node import NodeSurvey
 from holdfast.models.plan import BackupPlan, Finding, info, warn
-from holdfast.models.restore import ChangeRequest, RestoreFacts, RestoreMode
+from holdfast.models.restore import ChangeRequest, RestoreFacts
+from holdfast.models.restore_options import RestoreMode
 from holdfast.planning.backups.cluster_findings import RESTORE_BLOCKED, RESTORE_LIMITED
 from holdfast.planning.edits.findings import rehearse_edits
 from holdfast.planning.outages.plan_findings import check_repairs

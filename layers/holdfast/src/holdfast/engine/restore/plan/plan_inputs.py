@@ -11,12 +11,16 @@ from holdfast.engine.restore.inspection.observe import (
     observe_for_restore,
 )
 from holdfast.engine.restore.inspection.outage import with_outage
-from holdfast.engine.restore.inspection.stored_state import files_for, require_readable_bundles, with_bundles_checked
+from holdfast.engine.restore.inspection.stored_state import (
+    files_for,
+    newest_with_files,
+    require_readable_bundles,
+    with_bundles_checked,
+)
 from holdfast.engine.restore.present import emergency
 from holdfast.engine.restore.records.history import with_history
 from holdfast.engine.restore.records.stored_copies import list_stored_copies
 from holdfast.engine.restore.source.point import with_log_facts
-from holdfast.engine.restore.source.source_search import newest_with_files
 from holdfast.engine.services import Services
 from holdfast.models.change_tasks import ApproveCsrs, ReplaceMember, RestoreBackup, RestoreObjects
 from holdfast.models.cluster import ClusterSpec

@@ -9,8 +9,9 @@ import hashlib
 from pydantic import ValidationError
 
 from holdfast.engine.catalogue.catalog import read_or_none
+from holdfast.engine.restore.records.gate_facts import later_backup
 from holdfast.engine.restore.records.journal import Journal
-from holdfast.engine.restore.records.outlived import later_backup, refuse_outlived
+from holdfast.engine.restore.records.outlived import refuse_outlived
 from holdfast.engine.restore.records.plan_signature import plan_signature
 from holdfast.engine.restore.records.run_state import (
     PLAN,

@@ -4,7 +4,6 @@ Only stored facts count here. The resumed run queries the nodes before its next 
 """
 
 from holdfast.engine.restore.records.gate_facts import gather_facts
-from holdfast.engine.restore.records.gate_facts import later_backup as later_backup
 from holdfast.engine.restore.records.journal import Journal
 from holdfast.engine.services import Services
 from holdfast.errors import RefusedError

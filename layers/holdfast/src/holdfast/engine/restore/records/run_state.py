@@ -364,7 +364,7 @@ def refuse_past_no_return(services: Services, record: RunRecord) -> None:
 
 def past_no_return_error(services: Services, record: RunRecord, plan: RestorePlan, journal: Journal) -> RefusedError:
     """Return the refusal of a rollback, with what is known about each node."""
-    from holdfast.engine.restore.records.outlived import later_backup  # as in `resume_or_abort`
+    from holdfast.engine.restore.records.gate_facts import later_backup
 
     state = "restored objects are never deleted" if plan.objects else describe_no_return(plan, journal)
     hint = f"To finish it: holdfast restore resume {plan.run_id}"

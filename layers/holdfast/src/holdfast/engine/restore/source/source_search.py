@@ -15,8 +15,7 @@ from holdfast.engine.idempotency import start_once
 from holdfast.engine.leases import take_lease
 from holdfast.engine.restore.inspection.observe import load_first_usable, observe_for_restore
 from holdfast.engine.restore.inspection.outage import with_outage
-from holdfast.engine.restore.inspection.stored_state import best_stored, own_history
-from holdfast.engine.restore.inspection.stored_state import newest_with_files as newest_with_files
+from holdfast.engine.restore.inspection.stored_state import best_stored, newest_with_files, own_history
 from holdfast.engine.restore.records.run_state import LEASE_DURATION
 from holdfast.engine.restore.records.stored_copies import list_backup_copies
 from holdfast.engine.restore.source.divergence import with_divergence
@@ -193,8 +192,7 @@ def _poll_unverified_backups(services: Services, run: ChangeRun, search: SourceS
     ahead = choose_copy(list_backup_copies(services.reader, ranked)).copies
     unverified = (each.name for each in ahead if (each.condition, each.objection) == ("unread", "doubted"))
     due = next((each for each in unverified if each not in tried), None)
-    is_of_earlier_release = search is not None and not tried
-    if due is None or len(tried) >= _MAX_VERIFICATIONS or is_of_earlier_release:
+    if due is None or len(tried) >= _MAX_VERIFICATIONS:
         return None
     start_verification(services, run, name(len(tried) + 1), due)
     return SourceSearch(has_begun=False, tried=(*tried, due), verifying_since=now)

@@ -15,7 +15,8 @@ from typing import get_args
 from holdfast.models.cluster import ClusterSpec
 from holdfast.models.etcd import EndpointFailure
 from holdfast.models.plan import Finding, info, refuse
-from holdfast.models.restore import Allowance, ChangeRequest
+from holdfast.models.restore import ChangeRequest
+from holdfast.models.restore_options import Allowance
 from holdfast.planning.backups.node_findings import sort_findings
 from holdfast.planning.restores.checks import restore_backup_checks as backup_checks
 from holdfast.planning.restores.checks import restore_node_checks as node_checks

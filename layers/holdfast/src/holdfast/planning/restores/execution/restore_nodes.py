@@ -4,7 +4,8 @@ from dataclasses import replace
 
 from holdfast.models.backup import SecretsBundle
 from holdfast.models.node import NodeSurvey
-from holdfast.models.restore import PodFile, RestoreFacts, RestoreMode
+from holdfast.models.restore import PodFile, RestoreFacts
+from holdfast.models.restore_options import RestoreMode
 from holdfast.planning.restores.execution.restore_task import MemberRestorer, TaskNode, settings_of
 from holdfast.planning.restores.hosts.host_moves import Relocation
 from holdfast.planning.restores.hosts.workers import workers_to_reconnect

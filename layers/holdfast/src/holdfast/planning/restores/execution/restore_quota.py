@@ -10,7 +10,7 @@
 from collections.abc import Iterator
 
 from holdfast.models.plan import Finding, refuse, warn
-from holdfast.models.restore import RestoreMode
+from holdfast.models.restore_options import RestoreMode
 from holdfast.planning.backups.preflight import NEAR_QUOTA
 from holdfast.planning.restores.execution.restore_nodes import FILE_RESTORING_MODES
 from holdfast.planning.restores.inspection.observed_cluster import ChosenBackup, ObservedCluster, survey_after_restore

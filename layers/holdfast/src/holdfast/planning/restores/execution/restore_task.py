@@ -10,7 +10,8 @@ from typing import Protocol
 
 from holdfast.models.backup import Compression, SecretsBundle
 from holdfast.models.node import ApiServerLayout, EtcdLayout, EtcdUnit, NodeSurvey
-from holdfast.models.restore import PodFile, RestoreFacts, RestoreMode, RestoreStep
+from holdfast.models.restore import PodFile, RestoreFacts, RestoreStep
+from holdfast.models.restore_options import RestoreMode
 from holdfast.models.settings import NodeSettings
 from holdfast.planning.restores.hosts.host_moves import Relocation
 from holdfast.planning.timeouts import TIMEOUT_MARGIN_S

@@ -10,7 +10,7 @@ from holdfast.models.cluster import ClusterSpec
 from holdfast.models.differences import ClusterComparison, Difference, DifferenceKind
 from holdfast.models.node import NodeSurvey
 from holdfast.models.plan import Finding, refuse, warn
-from holdfast.models.restore import RestoreMode
+from holdfast.models.restore_options import RestoreMode
 from holdfast.planning.etcd_versions import is_newer, same_minor
 from holdfast.planning.restores.hosts.host_pairs import HostPair, advertised_addresses, pair_hosts, short_name
 from holdfast.planning.restores.inspection.observed_cluster import ChosenBackup, ObservedCluster, node_names

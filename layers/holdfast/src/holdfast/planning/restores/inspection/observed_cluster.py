@@ -13,7 +13,8 @@ from holdfast.models.etcd import EndpointFailure, EtcdFacts, Member
 from holdfast.models.health import Diagnosis
 from holdfast.models.node import MemberContents, NodeEtcd, NodeSurvey
 from holdfast.models.plan import BackupPlan, Finding
-from holdfast.models.restore import NodeAnswers, RestoreFacts, RestoreMode
+from holdfast.models.restore import NodeAnswers, RestoreFacts
+from holdfast.models.restore_options import RestoreMode
 from holdfast.models.restore_source import RestoreSource
 from holdfast.models.signature import SignatureState
 from holdfast.planning.backups.member_doubts import doubt_of

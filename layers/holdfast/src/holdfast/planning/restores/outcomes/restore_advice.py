@@ -3,7 +3,8 @@
 import json
 import shlex
 
-from holdfast.models.restore import Change, RestoreMode, RestorePlan
+from holdfast.models.restore import Change, RestorePlan
+from holdfast.models.restore_options import RestoreMode
 from holdfast.models.run import CaughtError, ErrorInfo, Job
 from holdfast.planning.continuous.merges import target_options
 from holdfast.planning.object_restore.summary import cli_arguments

@@ -11,7 +11,8 @@ from holdfast.models.differences import ClusterComparison, Difference
 from holdfast.models.hosts import HostPlan, PlannedHost
 from holdfast.models.node import NodeSurvey
 from holdfast.models.plan import Finding
-from holdfast.models.restore import ChangeRequest, RestoreMode, RestorePlan
+from holdfast.models.restore import ChangeRequest, RestorePlan
+from holdfast.models.restore_options import RestoreMode
 from holdfast.planning.edits.findings import check_joins, check_moved_files
 from holdfast.planning.naming import initial_cluster_token
 from holdfast.planning.restores.checks.host_plan import hosts_after_move, hosts_as_they_are, replaced_hosts

@@ -14,7 +14,8 @@ from holdfast.errors import RefusedError
 from holdfast.models.cluster import ClusterSpec
 from holdfast.models.differences import ClusterComparison, Difference
 from holdfast.models.plan import Finding, refuse
-from holdfast.models.restore import ChangeRequest, NodeCommand, RestoreMode, RestorePlan
+from holdfast.models.restore import ChangeRequest, NodeCommand, RestorePlan
+from holdfast.models.restore_options import RestoreMode
 from holdfast.planning.restores.hosts.differences import compare_releases, host_differences
 from holdfast.planning.restores.inspection.observed_cluster import ChosenBackup, ObservedCluster
 

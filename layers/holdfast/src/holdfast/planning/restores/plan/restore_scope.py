@@ -20,7 +20,8 @@ from holdfast.models.cluster import ClusterSpec
 from holdfast.models.etcd import EndpointFailure
 from holdfast.models.node import NodeSurvey
 from holdfast.models.plan import Finding, warn
-from holdfast.models.restore import ChangeRequest, RestoreMode
+from holdfast.models.restore import ChangeRequest
+from holdfast.models.restore_options import RestoreMode
 from holdfast.models.restore_source import RestoreSource
 from holdfast.planning.restores.checks.backup_doubts import LACKS_BUNDLE
 from holdfast.planning.restores.checks.key_findings import KEYS_DIFFER
