@@ -6,7 +6,7 @@
 # (those that the scripts stop).
 workload_with() { # NAME: print NAMESPACE/POD of a container with that name outside the control plane's namespaces
 	listed=$(output_of crictl ps --label "io.kubernetes.container.name=$1" -o json) || { echo "$listed" && return 1; }
-	printf '%s\n' "$listed" | tr '{,' '\n\n' | awk -F '"' -v own="^openshift-(etcd|kube-(apiserver|controller-manager|scheduler))$" '
+	printf '%s\n' "$listed" | tr , '\n' | tr '{' '\n' | awk -F '"' -v own="^openshift-(etcd|kube-(apiserver|controller-manager|scheduler))$" '
 		$2 == "io.kubernetes.pod.name" { pod = $4 }
 		$2 == "io.kubernetes.pod.namespace" && $4 !~ own { print $4 "/" pod; exit }'
 }
