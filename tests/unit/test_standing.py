@@ -13,6 +13,7 @@ OWNERS = {
     "planning/lifecycle/standing.py: is_restorable",
     "planning/backups/suspicion.py: _is_intact",  # standing.py is built on this module, which cannot import it
     "pages/fleet.py: _describe_days",  # the state of a day, not of a backup
+    "planning/drills/schedule.py: _has_read_backup",  # the level that a drill has reached
 }
 
 

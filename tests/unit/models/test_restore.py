@@ -33,7 +33,7 @@ STORED = (
 
 
 def test_a_plan_that_was_approved_before_an_upgrade_stays_approved() -> None:
-    assert RestorePlan.model_validate_json(STORED).digest == hashlib.sha256(STORED.encode()).hexdigest()
+    assert RestorePlan.from_stored(STORED.encode()).digest == hashlib.sha256(STORED.encode()).hexdigest()
 
 
 def test_an_approval_covers_the_hash_that_is_expected() -> None:
