@@ -19,6 +19,7 @@ import pytest
 from builders.machine import BackupMachine
 from builders.services import MemoryServices, services_with
 from builders.specs import cluster_spec
+from builders.waiting import wait_for
 from holdfast.engine.continuous.capture import capture_once
 from holdfast.engine.continuous.log import Log, list_log
 from holdfast.engine.continuous.merging import merge_log
@@ -90,6 +91,20 @@ def scene_of(etcd: LocalEtcd) -> Scene:
 def etcd(tmp_path_factory: pytest.TempPathFactory) -> Iterator[LocalEtcd]:
     with LocalEtcd.start(tmp_path_factory.mktemp("etcd"), members=1) as running:
         yield running
+
+
+def test_captures_leave_no_connection_open(etcd: LocalEtcd) -> None:
+    def open_files() -> int:
+        return len(list(Path("/proc/self/fd").iterdir()))
+
+    scene = scene_of(etcd)
+    scene.capture()
+    before = open_files()
+    for number in range(30):
+        etcd.writer().put(b"/leak", b"%d" % number)
+        scene.services.clock.advance(timedelta(minutes=1))
+        scene.capture()
+    wait_for(lambda: open_files() <= before + 5, "the connections to close")
 
 
 def test_the_double_polls_like_etcd(etcd: LocalEtcd) -> None:

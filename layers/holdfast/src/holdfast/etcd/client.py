@@ -87,7 +87,7 @@ class GrpcEtcdCluster:
         self._require_endpoint(endpoint)
         self._refuse_expired_certificate()
         with (
-            open_channel(endpoint, self._tls, self._server_name, self._dial) as channel,
+            open_channel(endpoint, self._tls, self._server_name, self._dial, for_snapshot=True) as channel,
             snapshot_stream(
                 channel,
                 endpoint,

@@ -51,8 +51,6 @@ def channel_options(server_name: str | None) -> list[tuple[str, str | int]]:
         ("grpc.enable_http_proxy", 0),
         # Do not inherit another channel's reconnect backoff.
         ("grpc.use_local_subchannel_pool", 1),
-        # Read streams on the caller's thread, which saves a quarter of the CPU time for 32 KiB messages.
-        (ChannelOptions.SingleThreadedUnaryStream, 1),
     ]
     if server_name:
         options.append(("grpc.ssl_target_name_override", server_name))
@@ -61,7 +59,7 @@ def channel_options(server_name: str | None) -> list[tuple[str, str | int]]:
 
 @contextmanager
 def open_channel(
-    endpoint: str, tls: EtcdTls, server_name: str | None, dial: Dial | None = None
+    endpoint: str, tls: EtcdTls, server_name: str | None, dial: Dial | None = None, *, for_snapshot: bool = False
 ) -> Iterator[grpc.Channel]:
     """Yield a channel that connects on its first call and always closes on exit."""
     credentials = grpc.ssl_channel_credentials(
@@ -70,6 +68,10 @@ def open_channel(
         certificate_chain=tls.cert.get_secret_value().encode(),
     )
     options = channel_options(expected_server_name(endpoint, server_name) if dial else server_name)
+    if for_snapshot:
+        # Reading on the caller's thread saves a quarter of the CPU time. But a stream that is cancelled, as every watch
+        # is, would then keep its connection open after the channel has closed.
+        options.append((ChannelOptions.SingleThreadedUnaryStream, 1))
     with resolve_address(endpoint, dial) as (host, port):
         target = f"[{host}]:{port}" if ":" in host else f"{host}:{port}"
         channel = grpc.secure_channel(target, credentials, options=options)
