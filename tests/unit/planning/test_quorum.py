@@ -5,6 +5,7 @@ from dataclasses import replace
 import pytest
 
 from builders.etcd_facts import etcd_facts, member, status
+from builders.moves import blank
 from builders.restore_shapes import (
     KUBEADM,
     NOW,
@@ -176,6 +177,13 @@ def test_target_node_must_be_reachable_and_other_nodes_only_warn() -> None:
     assert ("refuse", "node_unreachable") in codes(replace(before, surveys=remaining), "n3", shape)
     remaining = tuple(each for each in before.surveys if each.node != "n5")
     assert codes(replace(before, surveys=remaining), "n3", shape) == [("warn", "node_unreachable")]
+
+
+def test_naming_the_lost_machine_leads_to_the_command_for_the_new_one() -> None:
+    shape, before = cluster(3, 3)
+    observed = replace(before, surveys=(*before.surveys[:2], blank("n3")))
+    finding = replacement_findings(KUBEADM, spec(shape), observed, "old-3", replacement("old-3"), NOW)[0]
+    assert finding.hint.endswith("holdfast member replace prod-1 n3 --wait")
 
 
 def test_other_guardrails_refuse_the_replacement() -> None:

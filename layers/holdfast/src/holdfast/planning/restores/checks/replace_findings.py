@@ -33,6 +33,7 @@ from holdfast.planning.restores.checks.restore_node_checks import (
 )
 from holdfast.planning.restores.checks.safeguards import check_joined_workers, wal_problem
 from holdfast.planning.restores.execution.restore_task import RestoreDriver, settings_of
+from holdfast.planning.restores.hosts.host_identity import is_blank
 from holdfast.planning.restores.inspection.observed_cluster import (
     ChosenBackup,
     ObservedCluster,
@@ -141,12 +142,13 @@ def replacement_findings(
 
 
 def unknown_node(spec: ClusterSpec, observed: ObservedCluster, node: str) -> Iterator[Finding]:
-    if node not in node_names(spec, observed):
-        yield refuse(
-            "node_unknown",
-            f"the cluster file has no node {node}; it has {', '.join(node_names(spec, observed))}",
-            "Use a node name from the cluster file, not a member id.",
-        )
+    listed = node_names(spec, observed)
+    if node in listed:
+        return
+    hint = "Use a node name from the cluster file, not a member id."
+    if blank := next((each.node for each in observed.surveys if each.node in listed and is_blank(each)), None):
+        hint = f"Name the new machine, not the lost one: holdfast member replace {spec.id} {blank} --wait"
+    yield refuse("node_unknown", f"the cluster file has no node {node}; it has {', '.join(listed)}", hint)
 
 
 def _unreachable_nodes(spec: ClusterSpec, observed: ObservedCluster, node: str) -> Iterator[Finding]:
