@@ -167,7 +167,7 @@ def _fallback(plan: RestorePlan) -> str:
     if plan.emergency is None:
         return _without_emergency_backup(plan)
     caveat = "; newer writes are lost if they cannot be backed up" if "no_emergency_snapshot" in plan.allowed else ""
-    return f"the current data is saved first, up to 5 min before the stop, as backup {plan.emergency}{caveat}"
+    return f"the current data is saved first, up to 30 s before the stop, as backup {plan.emergency}{caveat}"
 
 
 def _without_emergency_backup(plan: RestorePlan) -> str:

@@ -36,7 +36,7 @@ that was started again.
 """
 
 from collections.abc import Collection, Iterable, Mapping
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from datetime import datetime, timedelta
 from typing import Literal
 
@@ -246,10 +246,13 @@ def _assumed_keys(observed: ObservedCluster, backup: ChosenBackup) -> tuple[str,
 
 
 def datastore_of(observed: ObservedCluster, plan: RestorePlan) -> Datastore | None:
-    """Summarize the members' reports. Return None if there are none."""
-    etcd = observed.etcd
-    if etcd is None or not etcd.statuses:
+    """Summarize the members' reports. Return None if there are none.
+
+    The gate compares no hashes, so what a plan has learned from those does not count either.
+    """
+    if observed.etcd is None or not observed.etcd.statuses:
         return None
+    etcd = observed.etcd.model_copy(update={"digests": {}, "outvoted": ()})
     newest = max(etcd.statuses, key=lambda status: status.revision)
     # Every revision takes a raft entry, and a restore starts a new raft log.
     was_born_empty = newest.is_sqlite or newest.raft_index >= newest.revision
@@ -258,7 +261,7 @@ def datastore_of(observed: ObservedCluster, plan: RestorePlan) -> Datastore | No
         revision=newest.revision,
         members=tuple(sorted(member.member_id for member in etcd.members)),
         healthy=tuple(sorted(observed.nodes[each] for each in healthy_voters(etcd) if each in observed.nodes)),
-        has_quorum=observed.voters().has_quorum,
+        has_quorum=replace(observed, etcd=etcd).voters().has_quorum,
         is_wiped=plan.job == "restore" and was_born_empty and 0 < newest.revision < plan.revision,
         raft_index=max(status.raft_index for status in etcd.statuses),
     )
