@@ -4,6 +4,7 @@ import json
 import re
 import shutil
 import signal
+import time
 from collections.abc import Iterator
 from datetime import timedelta
 from functools import partial
@@ -24,6 +25,7 @@ from holdfast.etcd import methods
 from holdfast.etcd.connection import open_channel
 from holdfast.etcd.rpc_pb2 import RangeRequest
 from holdfast.local.machines.kubeadm import KubeadmCluster
+from holdfast.planning.restores.approvals.gate import MAX_UNSAVED
 
 DOCS = Path(__file__).parents[2] / "docs"
 KEY = "/registry/configmaps/default/late"
@@ -60,6 +62,25 @@ def has_new_record(user: FolderUser, before: set[str]) -> bool:
 
 def has_entered(user: FolderUser, state: str) -> bool:
     return state in user.entered_states()
+
+
+@pytest.mark.exhaustive
+def test_the_undo_of_a_resumed_restore_brings_its_files_back(cluster: KubeadmCluster, tmp_path: Path) -> None:
+    user, manifests = backed_up(cluster, tmp_path), cluster.nodes[0].path("/etc/kubernetes/manifests")
+    scheduler = manifests / "kube-scheduler.yaml"
+    scheduler.write_text(f"{scheduler.read_text()}# upgraded\n")
+    user.shell(f"{RESTORE} --mode full")
+    user.interrupt(APPROVE, lambda: not (manifests / "kube-apiserver.yaml").exists(), signal.SIGKILL)
+    cluster.writer().put(KEY.encode(), b"{}")
+    time.sleep(MAX_UNSAVED.total_seconds())  # so that the resumed run backs up again
+    (resume,) = re.findall(r"holdfast restore resume [\w-]+", user.shell("holdfast cluster list 2>&1"))
+    outcome = user.shell(f"{resume} --wait 2>&1")
+    assert (has_key(cluster), "upgraded" in scheduler.read_text()) == (False, False)
+
+    (undo,) = re.findall(r"(holdfast restore run prod-1 \S+ --mode full --allow cluster_healthy) --wait", outcome)
+    user.shell(f"{undo} && holdfast {APPROVE}")
+
+    assert (has_key(cluster), "upgraded" in scheduler.read_text()) == (True, True)
 
 
 def test_a_killed_restore_is_reported_and_resumed(cluster: KubeadmCluster, tmp_path: Path) -> None:

@@ -114,6 +114,8 @@ class BackupPlan(Model):
     merge: MergePlan | None = Field(default=None, exclude_if=lambda value: value is None)
     # Set if the member is down, so that the snapshot is a copy of this file.
     database_file: NodePath | None = Field(default=None, exclude_if=lambda value: value is None)
+    # An earlier emergency backup of the same restore that has the nodes' files.
+    files_in: BackupId | None = Field(default=None, exclude_if=lambda value: value is None)
     # Over Systems Manager: the instance id of each node, also of the unreachable ones.
     instances: dict[str, str] = Field(default_factory=dict, exclude_if=lambda value: not value)
     # The members to try if `member` fails, best first. They move to the run's state before the plan is stored.

@@ -56,6 +56,7 @@ from holdfast.planning.restores.approvals.gate import (
     can_save_files,
     decide,
     nodes_with_other_authority,
+    replaces_files,
     rewinds_data,
     why_source_is_outdated,
 )
@@ -243,6 +244,9 @@ class Gate:
         if not isinstance(planned, BackupPlan):
             self._without_backup(poll, planned)
             return None
+        if replaces_files(self._plan):
+            has_moved_files = stage_of(self._plan, self._journal) not in _UNTOUCHED
+            planned = emergency.with_earlier_files(self._services, self._run, planned, has_moved_files=has_moved_files)
         state = emergency.begin_later(self._services, self._run, planned, self._plan)
         # Ids count seconds, and this one must be older than the record of the restore, which marks it as undone.
         return self._wait(poll.model_copy(update={"backup": state}), 1)

@@ -61,7 +61,11 @@ def files_for(services: Services, spec: ClusterSpec, backup: ChosenBackup) -> Ch
     def has_sound_keys(other: ChosenBackup) -> bool:
         return other.has_keys and with_bundles_checked(services, other).has_keys
 
-    ranked = _by_their_files(read_standings(services.reader, spec.id, services.clock()))
+    standings = read_standings(services.reader, spec.id, services.clock())
+    earlier = (each for each in standings if backup.plan and each.backup_id == backup.plan.files_in)
+    if of_same_restore := load_first_usable(services, earlier, has_sound_keys):
+        return of_same_restore
+    ranked = _by_their_files(standings)
     if backup.has_damaged_bundle:
         return load_first_usable(services, ranked, lambda each: _fits(each, backup) and has_sound_keys(each)) or backup
     if backup.manifest.emergency:

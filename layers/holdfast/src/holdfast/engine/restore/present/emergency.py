@@ -115,6 +115,18 @@ def later_file_plan(services: Services, run: ChangeRun, first: str) -> BackupPla
     return plan.model_copy(update=changes) if plan.database_file else None
 
 
+def with_earlier_files(services: Services, run: ChangeRun, plan: BackupPlan, *, has_moved_files: bool) -> BackupPlan:
+    """Name the run's last backup of the nodes' files, in case this one gets none, as once some are moved."""
+    if has_moved_files and not plan.pair:
+        surveys = tuple(survey.model_copy(update={"bundle_paths": ()}) for survey in plan.surveys)
+        plan = plan.model_copy(update={"surveys": surveys})
+    return plan.model_copy(update={"files_in": _backup_with_files(services, run)})
+
+
+def _backup_with_files(services: Services, run: ChangeRun) -> str | None:
+    return max(set(later_backups(services, run)).intersection(_bound_names(services, run, _FILES)), default=None)
+
+
 def _plan(
     services: Services, spec: ClusterSpec, observed: ObservedCluster, backup_run: str, backup: str
 ) -> BackupPlan | EndpointFailure | None:
@@ -292,13 +304,13 @@ def forward_command(services: Services, run: ChangeRun, plan: RestorePlan | None
     newest = [first, *later_backups(services, run)][-1]
     if newest in (None, plan.backup_id):
         return ""
-    mode = " --mode full" if newest in _bound_names(services, run, _FILES) else ""
+    mode = " --mode full" if _backup_with_files(services, run) else ""
     return f"holdfast restore run {run.cluster_id} {newest}{mode} --allow cluster_healthy --wait"
 
 
 def unsaved_files_notes(services: Services, run: ChangeRun, plan: RestorePlan) -> tuple[str, ...]:
     """Say so if `forward_command` brings back only the data, although the run has replaced files."""
-    if not replaces_files(plan) or set(later_backups(services, run)[-1:]) & set(_bound_names(services, run, _FILES)):
+    if not replaces_files(plan) or _backup_with_files(services, run):
         return ()
     text = "the nodes' former files could not be backed up, so an undo restores only the data"
     return (f"{text}. Any replaced files are in old-files/, next to the old data",)
