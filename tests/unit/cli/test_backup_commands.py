@@ -348,6 +348,18 @@ def test_show_reports_the_state_of_the_copy() -> None:
     assert (shown["kind"], shown["compared"]) == ("there", True)
 
 
+def test_verify_shows_its_result_to_a_caller_who_may_not_store_it() -> None:
+    services, backup = backed_up()
+    mark_unverified(services, backup)
+
+    def denied(key: str, *_: object, **__: object) -> None:
+        raise PermanentError("storage_access_denied", key)
+
+    services.bucket.put = denied  # type: ignore[method-assign,assignment]
+    result = holdfast("backup", "verify", "prod-1", backup, services=services)
+    assert (result.code, "the result is not stored" in result.stderr) == (0, True)
+
+
 def test_denied_access_to_the_copy_hides_nothing_else() -> None:
     services, backup = backed_up()
     services.copy_bucket = MemoryBucket("copies")

@@ -14,6 +14,7 @@ from holdfast.cli.options import GLOBAL_OPTIONS_HELP
 from holdfast.cli.output.render import console, key_value_table, print_note, print_result
 from holdfast.cli.point_backup import BackupOrPoint, split_arguments, stored_backup, target_of
 from holdfast.cli.target_options import AllowUnsignedMergeOption, AtOption, BeforeDeletionOption, RevisionOption
+from holdfast.errors import PermanentError
 from holdfast.planning.text.figures import human_bytes, human_seconds
 from holdfast.planning.text.listing import describe_gaps
 
@@ -197,17 +198,23 @@ def verify(
     session = session_of(context)
     cluster = cluster if record else resolve_cluster(session, cluster)
     owner = session.services.folder.store_owner if session.services.folder else None
+    unstored = ""
     if record and owner and owner.refusal(cluster):
-        print_note(f"note: the result is not stored, because {cluster} belongs to another data folder")
-        record = False
+        record, unstored = False, f"note: the result is not stored, because {cluster} belongs to another data folder"
     backup = resolve_backup(session, cluster, backup, newest=True)
     with reporting_damage(session.services, cluster, backup, "verification") if record else nullcontext():
         manifest, _ = load_manifest(session.services.reader, cluster, backup)
     with byte_bar(console(stderr=True), "verifying", manifest.snapshot.size) as progress:
         services, folder = session.services, work_dir or Path(tempfile.gettempdir())
         if record:
-            report = verify_and_record(services, cluster, backup, work_dir=folder, progress=progress)
-        else:
+            try:
+                report = verify_and_record(services, cluster, backup, work_dir=folder, progress=progress)
+            except PermanentError as error:
+                if error.code != "storage_access_denied":
+                    raise
+                record = False
+                unstored = "note: the result is not stored, because you may not write to the bucket"
+        if not record:
             report = verify_backup(
                 services.reader,
                 cluster,
@@ -217,6 +224,8 @@ def verify(
                 clock=services.clock,
                 progress=progress,
             )
+    if unstored:
+        print_note(unstored)
     bundles = (
         check_bundles(services, manifest, "verification") if record else read_bundles(services.secrets_reader, manifest)
     )
