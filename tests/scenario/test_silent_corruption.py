@@ -1,5 +1,6 @@
 """A disk changes one byte of a member's database or of a secrets bundle. A real etcd judges the default restore."""
 
+import re
 import time
 from pathlib import Path
 
@@ -50,6 +51,51 @@ def test_real_kubeadm_gets_the_right_value_back_from_an_outvoted_survivor(tmp_pa
         assert cluster.kubectl("get", "configmap", "account", "-o=jsonpath={.data.balance}") == SOUND
         assert cluster.kubectl("get", "deployment", "after-the-last-backup", "-o=name")
         assert "contradicts" not in holdfast.output("status")
+
+
+@pytest.mark.skipif(bool(why_no_nodes()), reason=why_no_nodes())
+def test_the_printed_cure_replaces_an_outvoted_member_that_still_runs(tmp_path: Path) -> None:
+    with kubeadm_cluster(tmp_path / "nodes", 3, api=True) as cluster:
+        shorten_sleeps(cluster.nodes)
+        node, user = cluster.nodes[0], FolderUser(tmp_path / "laptop", cluster.nodes)
+        user.register()
+        cluster.writer().put(b"/registry/configmaps/default/account", SOUND.encode())
+        user.shell("holdfast backup run prod-1 --wait")
+        database = node.path("/var/lib/etcd/member/snap/db")
+        node.stop_etcd()
+        database.write_bytes(database.read_bytes().replace(SOUND.encode(), FLIPPED.encode()))
+        node.start_etcd()
+        cluster.wait_until_healthy()
+        user.shell("holdfast backup run prod-1 --wait")
+        assert "went back" not in user.shell("holdfast status 2>&1 || true")
+        assert "holdfast member replace prod-1 n1" in user.shell("holdfast member status prod-1")
+
+        user.shell("holdfast member replace prod-1 n1 && holdfast restore approve latest --confirm prod-1 --wait")
+
+        assert FLIPPED.encode() not in database.read_bytes()
+        assert "members_unequal" not in user.shell("holdfast status 2>&1 || true")
+
+
+@pytest.mark.skipif(bool(why_no_nodes()), reason=why_no_nodes())
+def test_an_empty_majority_is_stopped_rather_than_the_member_with_the_data(tmp_path: Path) -> None:
+    with kubeadm_cluster(tmp_path / "nodes", 3, api=True) as cluster:
+        user = FolderUser(tmp_path / "laptop", cluster.nodes)
+        user.register()
+        user.shell("holdfast backup run prod-1 --wait")
+        for node in cluster.nodes[1:]:
+            node.stop_etcd()
+            node.run("rm", "-rf", "/var/lib/etcd/member")
+        for node in cluster.nodes[1:]:
+            node.start_etcd()
+
+        def advice() -> str:
+            text = user.shell("holdfast member status prod-1")
+            return text if "etcd is split" in text and "2 of 3 voters healthy" in text else ""
+
+        assert re.findall(r"^On (n\d), as root", wait_for(advice, "the empty etcd's leader"), re.MULTILINE) == [
+            "n2",
+            "n3",
+        ]
 
 
 @pytest.mark.skipif(bool(why_no_nodes()), reason=why_no_nodes())

@@ -1,7 +1,9 @@
 """What a comparison finds against a member is stored beside a backup, and every later decision reads it."""
 
 import json
+import re
 from datetime import timedelta
+from functools import partial
 from typing import Any
 
 from builders.command_line import holdfast
@@ -21,22 +23,30 @@ from holdfast.planning.text.metrics import freshness_metrics
 
 
 class Nodes(RestorableNodes):
-    """`corrupt` has other data, `mute` members return no hash, and `restarted` ones have no stored hash."""
+    """`corrupt` and `infected` have other data, `mute` members return no hash, and `restarted` ones have none stored.
 
-    corrupt = ""
+    `behind` has applied every entry, but skipped a write.
+    """
+
+    corrupt = infected = behind = ""
     mute: tuple[str, ...] = ()
     restarted: tuple[str, ...] = ()
 
     def program(self, node: str, command: Command) -> CommandResult:
         if not (revision := int(command.values.get("hash_revision", 0))):
             return super().program(node, command)
+        if node == self.behind:
+            return framed_output(ETCD, {"hash code": "1", "hash err": "mvcc: required revision is a future revision"})
         if node in self.mute:
             return framed_output(ETCD, {"hash code": "1", "hash err": "Error: context deadline exceeded"})
-        digest = {"revision": revision, "hash": 1 + (node == self.corrupt), "compact_revision": 200}
+        digest = {"revision": revision, "hash": 1 + (node in (self.corrupt, self.infected)), "compact_revision": 200}
         return framed_output(ETCD, {"hash code": "0", "hash out": json.dumps([{"HashKV": digest}])})
 
     def _etcd(self, node: str) -> CommandResult:
         output = dict(sections(node, ETCD, super()._etcd(node)))
+        if node == self.behind:
+            lower = partial(re.sub, r'(?<="revision": )\d+', lambda revision: str(int(revision[0]) - 1))
+            output = {name: lower(text) for name, text in output.items()}
         return framed_output(ETCD, output | {"compactions": "0" if node in self.restarted else "3"})
 
 
@@ -119,6 +129,33 @@ def test_to_differ_from_an_outvoted_member_is_no_doubt() -> None:
     site.back_up()
     site.nodes.mute = ("n1",)
     assert site.back_up().backup_id == site.latest()
+
+
+def test_a_member_that_joins_an_outvoted_one_gives_it_no_majority() -> None:
+    site = Site()
+    site.nodes.corrupt = "n1"
+    site.back_up()
+    site.nodes.infected = "n2"
+    site.back_up()
+    assert "a majority contradicts n1 and n2" in site.alarm()
+    assert site.back_up().source.node == "n3"
+    verdict = holdfast("member", "status", CLUSTER, "-o", "json", services=site.services).value["members"]["verdict"]
+    assert "restore the data on n3" in verdict["advice"]
+
+
+def test_a_member_that_has_skipped_writes_is_outvoted_although_it_has_no_hash() -> None:
+    site = Site()
+    site.nodes.behind = "n1"
+    site.back_up()
+    assert "a majority contradicts n1" in site.alarm()
+
+
+def test_no_acceptance_makes_an_outvoted_backup_the_latest() -> None:
+    site = Site()
+    site.nodes.corrupt = site.first.source.node
+    outvoted = site.back_up().backup_id
+    holdfast("retention", "accept", CLUSTER, outvoted, "--confirm", CLUSTER, services=site.services)
+    assert site.latest() == site.first.backup_id
 
 
 def test_neither_retention_nor_a_lost_catalogue_forgets_the_member() -> None:

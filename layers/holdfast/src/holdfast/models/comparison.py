@@ -15,6 +15,7 @@ class MemberHash(StoredModel):
     member: str  # a node's name or an endpoint
     hash_kv: HashKV | None = None
     error: SafeText = ""  # why there is no hash
+    has_skipped_writes: bool = Field(default=False, exclude_if=lambda value: not value)
 
 
 class Compactions(Model):

@@ -42,6 +42,7 @@ from holdfast.models.database import DatabaseHead
 from holdfast.models.plan import BackupPlan
 from holdfast.models.run import BackupRequest, BackupRun, BackupState, Pending, RunRecord
 from holdfast.planning.backups.backup_plan import LEASE_DURATION, apply_force, plan_backup, raise_if_refused
+from holdfast.planning.backups.corruption import members_behind
 from holdfast.planning.backups.own_snapshots import require_same_cluster
 from holdfast.planning.backups.preflight import cluster_warnings
 from holdfast.planning.backups.version_watch import reported_release
@@ -169,8 +170,10 @@ def plan_and_save(
     for_comparison: dict[str, object] = {"abandoned": abandoned, "leader": leader}
     has_doubts, etcd = bool(with_open_member_doubts(entries)), observed.etcd
     if has_doubts or len(etcd.statuses) > 1:
+        ids = {observed.nodes.get(each.member_id, each.endpoint): each.member_id for each in etcd.statuses}
         for_comparison |= {
-            "member_ids": {observed.nodes.get(each.member_id, each.endpoint): each.member_id for each in etcd.statuses},
+            "member_ids": ids,
+            "behind": tuple(name for name, member_id in ids.items() if member_id in members_behind(etcd)),
             "listed_members": tuple(each.member_id for each in etcd.members),
             "has_member_doubts": has_doubts,
         }

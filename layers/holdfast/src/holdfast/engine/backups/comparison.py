@@ -37,6 +37,7 @@ from holdfast.planning.backups.comparison import (
     hash_command,
     read_etcdctl_hash,
     read_script_hash,
+    with_skipped_writes,
 )
 from holdfast.planning.backups.hash_queries import ComparedCluster
 from holdfast.planning.naming import run_key
@@ -120,7 +121,7 @@ def _waiting(
 
 
 def _record(services: Services, state: CompareState, comparison: Comparison) -> CompareState:
-    run = state.run
+    run, comparison = state.run, with_skipped_writes(comparison, state.behind)
     log_choice("member comparison", [comparison.result])
     warnings = (*difference_warnings(run.cluster_id, comparison), *state.warnings)
     key = run_key(run.cluster_id, run.run_id, COMPARISON)

@@ -9,13 +9,13 @@ that it is a copy of one member's database, so it is enough that all members agr
 The result is stored as `<cluster>/runs/<run>/comparison.json`:
 
 - `equal`: Every member has the snapshot's hash, or the same stored hash at `compared_revision`.
-- `different`: Two hashes with the same compact revision differ. The run ends with a warning, and `MembersDifferAlarm`
-  fires. member_doubts.py decides which members and backups are in doubt.
+- `different`: Two hashes with the same compact revision differ, or a member has skipped writes. The run ends with a
+  warning, and `MembersDifferAlarm` fires. member_doubts.py decides which members and backups are in doubt.
 - `incomplete`: No difference was found, but a member was unreachable, lagged behind, had compacted since the
   snapshot, or had no stored hash.
 """
 
-from collections.abc import Iterable
+from collections.abc import Collection, Iterable
 from dataclasses import replace
 
 from holdfast.facts.etcdctl import last_error_line, read_hash_kv
@@ -28,6 +28,7 @@ from holdfast.planning.etcdctl import FORMAT
 
 HASH_TIMEOUT_S = 120
 SNAPSHOT = "this backup"
+_FUTURE_REVISION = "future revision"  # in etcd's error
 
 
 def compare_hashes(snapshot: HashKV, members: Iterable[MemberHash]) -> Comparison:
@@ -60,12 +61,22 @@ def conclude_comparison(
     return comparison.model_copy(update=changes)
 
 
+def with_skipped_writes(comparison: Comparison, behind: Collection[str]) -> Comparison:
+    """Mark the members that were `behind` before the snapshot, and still have not reached its revision."""
+    skipped = [each for each in comparison.members if each.member in behind and _FUTURE_REVISION in each.error]
+    if not skipped:
+        return comparison
+    members = (each.model_copy(update={"has_skipped_writes": each in skipped}) for each in comparison.members)
+    return comparison.model_copy(update={"result": "different", "members": tuple(members)})
+
+
 def difference_warnings(cluster_id: str, comparison: Comparison) -> tuple[str, ...]:
     """Return a warning that lists each member's hash, or an empty tuple if no difference was found."""
     conflict = conflict_in(comparison)
     if not conflict:
         return ()
-    hashes = "; ".join(f"{', '.join(names)}: {value}" for value, names in conflict.items())
+    values = {", ".join(names): "has skipped writes" if value < 0 else value for value, names in conflict.items()}
+    hashes = "; ".join(f"{names}: {value}" for names, value in values.items())
     revision = comparison.compared_revision or comparison.snapshot.revision
     warning = (
         f"etcd members of {cluster_id} hold different data at revision {revision}, so at least one"
@@ -75,8 +86,18 @@ def difference_warnings(cluster_id: str, comparison: Comparison) -> tuple[str, .
 
 
 def conflict_in(comparison: Comparison) -> dict[int, list[str]]:
-    """Group the members, and the `SNAPSHOT` if it is comparable, by hash. Returns {} unless they differ."""
-    return _conflict(comparison.snapshot, comparison.members)
+    """Group the members, and the `SNAPSHOT` if it is comparable, by hash. Returns {} unless they differ.
+
+    A member that has skipped writes has no hash. It is a group of its own, with a negative key.
+    """
+    snapshot, members = comparison.snapshot, comparison.members
+    groups = _conflict(snapshot, members)
+    skipped = {-number: [each.member] for number, each in enumerate(members, 1) if each.has_skipped_writes}
+    if skipped and not groups:
+        hashes = {SNAPSHOT: snapshot} | {each.member: each.hash_kv for each in members if each.hash_kv}
+        common = max(hashes.values(), key=list(hashes.values()).count)  # a compaction may have come between them
+        groups = {common.hash: [member for member, hashed in hashes.items() if hashed == common]}
+    return groups | skipped
 
 
 def _conflict(snapshot: HashKV, members: Iterable[MemberHash]) -> dict[int, list[str]]:

@@ -6,7 +6,7 @@ check this. Close revisions prove nothing, though: members agree only if their h
 """
 
 from collections.abc import Iterable, Sequence
-from itertools import combinations
+from itertools import combinations, permutations
 from statistics import median_low
 
 from holdfast.models.backup import MemberDoubt
@@ -34,7 +34,7 @@ def diverged_members(facts: EtcdFacts | None) -> frozenset[str]:
     statuses, voters = _comparable(facts), _voters(facts)
 
     def is_outvoted(status: MemberStatus) -> bool:
-        others = [each for each in statuses if _disagree(facts, status, each)]
+        others = [each for each in statuses if each.member_id not in facts.outvoted and _disagree(facts, status, each)]
         return any(not _any_disagree(facts, majority) for majority in combinations(others, voters // 2 + 1))
 
     return frozenset(each.member_id for each in statuses if is_outvoted(each)).union(facts.outvoted)
@@ -52,10 +52,15 @@ def with_doubts(facts: EtcdFacts, doubts: Sequence[MemberDoubt]) -> tuple[EtcdFa
         return own.revision >= doubt.revision and hashes == {own.hash}
 
     remaining = tuple(doubt for doubt in doubts if not compares_as_equal(doubt))
-    if 2 * len(others) <= _voters(facts):
-        return facts, remaining
     responding = {each.member_id for each in facts.statuses}
     outvoted = responding.intersection(each.member_id for each in remaining if each.contradiction == "outvoted")
+    # A member that has joined an outvoted one has its data, and the two must not outvote the others.
+    if outvoted and (minority := diverged_members(facts)) and minority.isdisjoint(doubted):
+        majority = {each.member_id for each in _comparable(facts)} - minority
+        if majority & outvoted:
+            return facts.model_copy(update={"outvoted": tuple(sorted(majority))}), remaining
+    if 2 * max(len(others), len(outvoted)) <= _voters(facts):
+        return facts, remaining
     return facts.model_copy(update={"outvoted": tuple(sorted(outvoted))}), remaining
 
 
@@ -80,6 +85,20 @@ def has_uncompared_members(facts: EtcdFacts | None, *, without: str = "") -> boo
         return False
     digests = (_digest(facts, each) for each in _staying(facts, without))
     return not all(_cover_same_revisions(*pair) for pair in combinations(digests, 2))
+
+
+def members_behind(facts: EtcdFacts) -> frozenset[str]:
+    """Return the ids of the members whose revision is lower than the entries that they have applied explain.
+
+    Under load, that can be so for a moment.
+    """
+    statuses = _comparable(facts)
+    return frozenset(
+        one.member_id
+        for one, other in permutations(statuses, 2)
+        if one.leader_id == other.leader_id
+        if other.revision - one.revision > max(0, other.raft_applied_index - one.raft_applied_index)
+    )
 
 
 def compared_revision(facts: EtcdFacts | None) -> int:

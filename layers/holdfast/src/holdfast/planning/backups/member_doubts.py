@@ -1,6 +1,7 @@
 """Decide from a comparison which members are in doubt, and whether its backup is.
 
 A member is `outvoted` if a majority agrees on other data, and `disputed` if members differ and no majority decides.
+A member that has the data of an outvoted one, as after joining it, shares its doubt and gives it no majority.
 The doubt ends when the member compares as equal, is replaced, or is restored.
 """
 
@@ -70,13 +71,23 @@ def is_vouched_for(comparison: Comparison, member: str) -> bool:
 
 
 def _contradictions(comparison: Comparison, doubts: Iterable[MemberDoubt]) -> dict[str, Contradiction]:
+    groups, credible = conflict_in(comparison).values(), _credible_groups(comparison, doubts)
+    if majority := _majority(comparison, credible):
+        credible = [majority]
+    found: dict[str, Contradiction] = {
+        member: "outvoted" for group in groups if group not in credible for member in group
+    }
+    if len(credible) > 1:
+        found |= {member: "disputed" for group in credible for member in group}
+    return found
+
+
+def _credible_groups(comparison: Comparison, doubts: Iterable[MemberDoubt]) -> list[list[str]]:
+    """Return the groups that differ, without those of an outvoted member: to differ from that is no evidence."""
     groups = list(conflict_in(comparison).values())
-    if majority := _majority(comparison, groups):
-        return {member: "outvoted" for group in groups if group != majority for member in group}
-    # To differ from a member that is known to be corrupt is no evidence.
     corrupt = {doubt.member for doubt in doubts if doubt.contradiction == "outvoted"}
-    groups = [group for group in groups if not corrupt.intersection(group)]
-    return {member: "disputed" for group in groups for member in group} if len(groups) > 1 else {}
+    credible = [group for group in groups if corrupt.isdisjoint(group)]
+    return credible if any(group != [SNAPSHOT] for group in credible) else groups
 
 
 def _majority(comparison: Comparison, groups: Iterable[list[str]]) -> list[str] | None:
@@ -85,8 +96,8 @@ def _majority(comparison: Comparison, groups: Iterable[list[str]]) -> list[str] 
 
 def _vouched_members(comparison: Comparison, doubts: Iterable[MemberDoubt]) -> set[str]:
     """Return the members that agree with a majority or, if nothing differs, with a member that is not in doubt."""
-    if groups := conflict_in(comparison):
-        return set(_majority(comparison, groups.values()) or ())
+    if groups := _credible_groups(comparison, doubts):
+        return set(_majority(comparison, groups) or ())
     doubted, vouched = {doubt.member for doubt in doubts}, set()
     for hashed in {each.hash_kv for each in comparison.members if each.hash_kv}:
         group = [each.member for each in comparison.members if each.hash_kv == hashed]

@@ -43,7 +43,7 @@ def find_rewinds(entries: Sequence[BackupEntry], future_dated: Collection[str] =
     """Return the rewinds since the newest accepted backup, oldest first. `entries` may be in any order.
 
     The backups that a restore undid do not take part, nor do those whose place in the order a wrong clock decided.
-    Nor do imported ones, whose date may be an estimate.
+    Nor do imported ones, whose date may be an estimate, or those of a corrupt member, which only look like a rewind.
     """
     dated = [
         each for each in verified_entries(entries) if each.backup_id not in future_dated and each.imported_at is None
@@ -54,7 +54,8 @@ def find_rewinds(entries: Sequence[BackupEntry], future_dated: Collection[str] =
     for entry in (each for each in dated if not each.undone):
         if entry.accepted:
             found, by_identity = [], {}
-        if not (entry.identity and entry.revision):
+        is_corrupt = entry.contradiction and entry.next_restore != entry.backup_id
+        if is_corrupt or not (entry.identity and entry.revision):
             continue
         earlier = by_identity.setdefault(entry.identity, [])
         if ahead := _ahead_of(entry, earlier):

@@ -251,7 +251,7 @@ def _doubts(
         yield Doubt(code="future_dated", text="is dated in the future by a wrong clock")
     if entry.is_foreign:
         yield Doubt(code="foreign", text="was taken by a data folder that has been replaced")
-    if entry.contradiction and not (entry.accepted or entry.next_restore == entry.backup_id):
+    if entry.contradiction and entry.next_restore != entry.backup_id:
         yield Doubt(code=entry.contradiction, text=_CONTRADICTED[entry.contradiction])
     if entry.undone:
         yield Doubt(code="undone", text="holds changes that a later restore undid")

@@ -39,7 +39,7 @@ from holdfast.planning.outages.newest_writes import describe_abandoned, describe
 from holdfast.planning.outages.outage_facts import OutageFacts, common_revision, highest_revision, is_behind_backup
 from holdfast.planning.outages.proof import combined_proof
 from holdfast.planning.outages.repairs import Nodes
-from holdfast.planning.outages.safety import kept_nodes
+from holdfast.planning.outages.safety import is_empty_beside_the_data, kept_nodes
 from holdfast.planning.outages.subjects.member_data import (
     compare_members,
     describe_revisions,
@@ -111,6 +111,9 @@ def split_etcd(facts: OutageFacts) -> Verdict | None:
     if len({each.cluster_id for each in etcds}) == len(etcds) > 2:
         problem = f"etcd is split: each of {join_all(sorted(each.node for each in etcds))} runs a separate etcd"
     verdict = Verdict("etcd_split", problem, "repair", evidence=tuple(evidence), is_whole_sentence=True)
+    if is_empty_beside_the_data(facts.nodes):
+        advice = f"The etcd on {names(kept)} is empty. Stop it, and check again to restore the data on {names(strays)}."
+        return replace(verdict, advice=advice, commands=(*stop_members(kept), recheck_command(facts)))
     claims = {each.node: claim_to_cluster(each, etcds, recorded) for each in etcds}
     is_sound = facts.voters.has_quorum and not has_unequal_members(facts.observed.etcd)
     has_majority = is_sound and max(claims[node.name][1] for node in kept) > len(strays)
@@ -147,6 +150,18 @@ def split_etcd(facts: OutageFacts) -> Verdict | None:
         rejoin = rejoin.model_copy(update={"effects": Effects(removes=(strays[0].name,))})
         return replace(verdict, cure="replace_member", advice=advice, commands=(*stop_members(strays), rejoin))
     return replace(verdict, advice=advice, commands=(*stop_members(strays), recheck_command(facts)))
+
+
+def corrupt_majority(facts: OutageFacts) -> Verdict | None:
+    """While the corrupt members accept writes, the sound one's data would change between any plan and its restore."""
+    outvoted = facts.observed.etcd.outvoted if facts.observed.etcd else ()
+    corrupt = [node for node in facts.nodes if node.status and node.status.member_id in outvoted]
+    sound = [node for node in facts.nodes if node.data == "intact"]
+    if not sound or len(corrupt) < facts.voters.needed:
+        return None
+    problem = f"etcd on {names(corrupt)} has data that an earlier comparison refuted"
+    advice = f"Stop those members, and check again to restore the data on {names(sound)}."
+    return Verdict("data_damaged", problem, "repair", advice, (*stop_members(corrupt), recheck_command(facts)), corrupt)
 
 
 def _may_be_restored(facts: OutageFacts, strays: Nodes, kept: Nodes) -> bool:

@@ -18,6 +18,8 @@ The causes in the order of their precedence, each with its meaning and its cure:
 - `etcd_split`: Nodes run separate etcds, as after a wipe or a manual restore of single members. Or a member does not
   start because its data differs from its peers'. Cure: Keep one side, save the other's data, and let it rejoin. Save
   and compare a member that differs before you replace it.
+- `etcd_split`: Most members have founded an empty etcd. Cure: Stop them, and restore the remaining member's data.
+- `data_damaged`: Most members have the data of one that was outvoted. Cure: The same.
 - `files_missing`: Every reachable control-plane machine is blank. Cure: Restore with `--new-hosts`.
 - `disk_read_only`: etcd's data is on a read-only file system. Cure: Check the disk, and mount it read-write.
 - `disk_full`: etcd has no room or no inode for its next log file, or Holdfast cannot write to `/var/lib`. Cure: Free
@@ -281,6 +283,7 @@ _PRECEDENCE: tuple[Cause | Callable[[OutageFacts], Verdict | None], ...] = (
     "data_misplaced",  # looks like a split or a loss, but the data may be safe
     data_verdicts.returned_members,
     data_verdicts.split_etcd,
+    data_verdicts.corrupt_majority,
     data_verdicts.unseen_split,
     member_verdicts.blank_machines,
     # Repairs come before the data, because a restore would wait for the same fault.

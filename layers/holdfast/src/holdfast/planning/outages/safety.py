@@ -127,6 +127,14 @@ def kept_nodes(nodes: Nodes) -> list[InspectedNode]:
     return [node for node in nodes if any(each.node == node.name for each in main)]
 
 
+def is_empty_beside_the_data(nodes: Nodes) -> bool:
+    """Return whether most members have founded an empty etcd, while another still runs the one that was backed up."""
+    observed, backup = nodes[0].observed, nodes[0].files
+    recorded, kept = backup.manifest.source.etcd_cluster_id if backup else "", kept_nodes(nodes)
+    with_data = {report.node for report in observed.etcds if report.cluster_id == recorded}
+    return bool(observed.lost_data and with_data) and with_data.isdisjoint(node.name for node in kept)
+
+
 def _broken_rules(commands: Sequence[CureCommand], nodes: Nodes) -> Iterator[str]:
     is_restore = any(each.effects.restores for each in commands)
     if is_restore and may_hide_quorum(nodes):
@@ -167,6 +175,8 @@ def _has_sound_quorum(nodes: Nodes) -> bool:
 def _may_serve(node: InspectedNode, nodes: Nodes) -> bool:
     if node.status is None:
         return may_work_unseen(node, nodes)
+    if is_empty_beside_the_data(nodes) and node in kept_nodes(nodes):
+        return False
     return node in kept_nodes(nodes) and node.status.leader_id != "0" and not node.is_damaged
 
 

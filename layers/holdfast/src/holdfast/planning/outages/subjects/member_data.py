@@ -81,7 +81,7 @@ class DataFacts(FileFacts):
         if "CORRUPT" in self.alarms or self.has_diverged or self.sqlite_damage:
             return "damaged"
         if status and self.observed.lost_data:
-            return "empty"
+            return "empty" if self.name in self.observed.nodes.values() else "unchecked"  # or it runs another etcd
         if self.observed.doubt_about(self.name) == "disputed" and self._has_database:
             return "unchecked"
         if status and (has_unattributed_corruption(self.observed.etcd) or has_unequal_members(self.observed.etcd)):
