@@ -155,7 +155,7 @@ def test_a_privileged_pod_makes_the_same_backup_as_ssh(k3s: K3sScene, through: R
 
 
 @pytest.mark.exhaustive
-def test_backup_waits_for_a_save_that_outlives_its_command(k3s: K3sScene) -> None:
+def test_etcd_saves_the_snapshot_if_the_servers_command_times_out(k3s: K3sScene) -> None:
     for node in k3s.cluster.nodes:
         node.break_program("late")
     assert_backup_is_complete(k3s)

@@ -254,3 +254,13 @@ def test_one_answer_from_the_api_is_not_enough(tmp_path: Path, readyz: str, leas
 def test_reset_runs_with_the_services_umask(tmp_path: Path, shell: Shell) -> None:
     assert OneServer(tmp_path, shell).run("k3s/reset").exit_code == 0
     assert (tmp_path / "arguments").stat().st_mode & 0o777 == 0o644
+
+
+def test_the_tarballs_unit_does_not_override_that_of_a_package(server: OneServer) -> None:
+    unit = Path("/usr/local/lib/systemd/system/holdfast-test.service")
+    bundled = server.keep / "files/tree" / unit.relative_to("/")
+    bundled.parent.mkdir(parents=True)
+    bundled.write_text("[Service]\nExecStart=/usr/local/bin/not-installed server\n")
+    (server.keep / "files/tree/server-token").unlink()
+    assert server.run("k3s/put_files").exit_code == 0
+    assert not unit.exists()

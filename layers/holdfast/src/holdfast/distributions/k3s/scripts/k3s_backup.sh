@@ -6,7 +6,7 @@
 # timeout for saving), port (the supervisor's).
 # Only the snapshot file proves success. In releases before April 2024, `etcd-snapshot save` writes the file itself and
 # prints nothing. In later ones it sends a request to the server, and can exit with 0 without saving, or time out after
-# two minutes while the server is still saving.
+# two minutes, which also ends the server's attempt.
 name=holdfast-$(cut -c 1-8 </proc/sys/kernel/random/uuid) file=""
 token_file=$data/server/token
 folder=${folder:-$data/server/db/snapshots}
@@ -62,6 +62,17 @@ find_snapshot() { # set $file once the snapshot is complete; releases before Apr
 	return 1
 }
 
+save_from_etcd() { # etcd sends a line of JSON for each piece. send_snapshot notices if some are missing
+	say "the server's command has timed out, so etcd saves the snapshot"
+	need base64
+	tls=$data/server/tls/etcd file=$data/server/db/snapshots/$name-$(date +%s)
+	mkdir -p "${file%/*}"
+	curl -q --silent --show-error --noproxy '*' --max-time "$native_s" --cacert "$tls/server-ca.crt" --cert "$tls/client.crt" \
+		--key "$tls/client.key" --data '{}' "$(etcd_url)/v3/maintenance/snapshot" 2>work/native |
+		awk -F '"blob":"' 'NF > 1 { sub(/".*/, "", $2); print $2 }' | base64 -d >"$file" 2>>work/native
+	[ -s "$file" ] || failed 1 work/native native_snapshot_failed "saving from etcd"
+}
+
 save() {
 	run_with_progress work/native native save --name "$name" --etcd-snapshot-compress=false
 	status=$?
@@ -71,13 +82,7 @@ save() {
 	elif grep -q 'already in progress' work/native; then
 		give_up native_snapshot_busy "the server is saving another snapshot"
 	elif grep -q 'deadline exceeded' work/native; then
-		say "the server is still saving"
-		waited=0
-		until find_snapshot; do
-			[ $waited -lt "$native_s" ] || give_up native_snapshot_missing "the server did not finish $name within $native_s s"
-			sleep 5
-			waited=$((waited + 5))
-		done
+		save_from_etcd
 	elif [ $status -eq 0 ]; then
 		give_up native_snapshot_missing \
 			"$product etcd-snapshot save exited with 0, but $name is not in $folder: check the server's log"

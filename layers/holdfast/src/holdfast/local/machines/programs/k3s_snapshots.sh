@@ -6,7 +6,7 @@
 #   learner, failed   a save prints nothing and exits with 0
 #   busy              another save is in progress
 #   refused           a save fails with a server error
-#   late              a save times out, but the server continues it
+#   late              a save times out, which ends the server's attempt too
 #   silent            a save prints its usual output, but writes no file
 #   s3                the configured snapshot bucket is unreachable
 save_as() { # NAME
@@ -22,10 +22,7 @@ save() {
 	busy) fatal "see server log for details: snapshot save already in progress" ;;
 	refused) fatal "see server log for details: failed to get etcd-snapshot-dir" ;;
 	silent) ;;
-	late)
-		(sleep 1 && save_as "$full") >/dev/null 2>&1 &
-		fatal "Post \"https://127.0.0.1:6443/db/snapshot\": context deadline exceeded"
-		;;
+	late) fatal "Post \"https://127.0.0.1:6443/db/snapshot\": context deadline exceeded" ;;
 	*) save_as "$full" || fatal "see server log for details" ;;
 	esac
 	if [ "$minor" -ge 30 ]; then log info "Snapshot $full saved."; else log info "Saving etcd snapshot to $snapshots/$full"; fi

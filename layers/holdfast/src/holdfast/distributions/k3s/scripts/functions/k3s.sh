@@ -110,6 +110,9 @@ kill_etcd() {
 	fi
 	wait_for is_free || not_in_use
 }
+program_of() { # UNIT-FILE: print the program that it runs
+	sed -n 's/^ExecStart=[-@:+!]*\([^ ]*\).*/\1/p' "$1" 2>/dev/null | tail -n 1
+}
 configuration() { # print the configuration and the service that the server will start with
 	if [ -n "$new" ]; then tree=$keep/files/tree; else tree=""; fi
 	cat "$tree/etc/rancher/$product/config.yaml" "$tree/etc/rancher/$product/config.yaml.d"/*.y*ml

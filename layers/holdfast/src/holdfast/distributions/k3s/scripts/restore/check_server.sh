@@ -27,7 +27,7 @@ elif [ -e "$data_dir" ] || [ -L "$data_dir" ]; then
 it. Stop $unit, make it a plain folder with the same content, and mount or link ${data_dir%/*} instead"
 	check_data_layout
 fi
-service_binary=$(sed -n 's/^ExecStart=[-@:+!]*\([^ ]*\).*/\1/p' "$keep/files/tree/etc/systemd/system/$unit.service" 2>/dev/null | tail -n 1)
+service_binary=$(program_of "$keep/files/tree/etc/systemd/system/$unit.service")
 [ -z "$new$service_binary" ] || [ -z "$service_binary" ] || [ -x "$service_binary" ] ||
 	give_up server_program_missing "the backed-up service runs $service_binary, which does not exist"
 if [ -n "${addresses:-}" ]; then

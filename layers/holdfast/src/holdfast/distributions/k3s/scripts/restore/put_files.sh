@@ -16,6 +16,8 @@ while IFS= read -r path; do
 	if [ -n "${only_missing:-}" ] && [ -d "$keep/old/member" ] && [ -s "$path" ] && [ "$path" != "$data/server/token" ]; then
 		continue
 	fi
+	# The installer's unit would override a package's, although the package has put the program elsewhere.
+	case $path in /usr/local/lib/systemd/system/*.service) [ -x "$(program_of "$tree$path")" ] || continue ;; esac
 	mkdir -p "${path%/*}"
 	put_file "$tree$path" "$path" "$keep/old-files$path"
 done <"$keep/to-put"
