@@ -1,8 +1,12 @@
 """Complete OpenShift backups: a real sshd, a real etcd, and doubles of each generation of the vendor's scripts."""
 
+import gzip
 import io
+import os
+import shutil
 import tarfile
 import tempfile
+import time
 from collections.abc import Iterator
 from contextlib import contextmanager
 from pathlib import Path
@@ -169,3 +173,31 @@ def test_a_privileged_pod_makes_the_same_backup_as_ssh(scene: OpenShiftScene) ->
         (bundle,) = manifest.bundles
         assert (bundle.node, bundle.encryption_keys) == (manifest.source.node, ("aescbc:key1",))
         assert services.unfinished_uploads() == []
+
+
+@newest_only
+@pytest.mark.parametrize(
+    ("folder", "is_upgraded"),
+    [("/etc/kubernetes/cluster-backup/default-29471040-m1", False), ("/home/core/assets/backup", True)],
+)
+def test_the_clusters_own_backup_is_adopted_with_its_archive(
+    scene: OpenShiftScene, folder: str, *, is_upgraded: bool
+) -> None:
+    services, node = scene.services(), scene.cluster.nodes[0]
+    node.run(SCRIPT, folder)
+    snapshot, archive = sorted(node.path(folder).iterdir())
+    if is_upgraded:
+        archive.write_bytes(gzip.compress(gzip.decompress(archive.read_bytes()).replace(b"@sha256:", b"@sha255:")))
+    taken = snapshot.read_bytes(), archive.read_bytes()
+    for file in (snapshot, archive):
+        os.utime(file, (time.time() - 600,) * 2)
+    try:
+        manifest = manifest_of(services, scene.backup(services, adopt=True))
+        assert (snapshot.read_bytes(), archive.read_bytes()) == taken
+    finally:
+        shutil.rmtree(node.path(folder))
+    (bundle,) = manifest.bundles
+    assert (manifest.source.own_snapshot, manifest.snapshot.sha256) == (snapshot.name, taken[0][-32:].hex())
+    assert services.secrets_reader.read(bundle.key) == taken[1]
+    assert bool(manifest.source.platform_version) != is_upgraded
+    assert_no_leftovers(scene, services)

@@ -768,7 +768,7 @@ class ClusterSpec(Model):
         if self.schedule is not None and self.schedule.adopt and not self.can_adopt:
             raise ValueError(
                 "schedule.adopt needs own_snapshots (the bucket that receives the cluster's snapshots). You can omit "
-                "own_snapshots only for k3s, rke2 or rke1, with a transport that runs commands on the nodes"
+                "own_snapshots only for k3s, rke2, rke1 or openshift, with a transport that runs commands on the nodes"
             )
         return self
 
@@ -781,7 +781,7 @@ class ClusterSpec(Model):
     def can_adopt(self) -> bool:
         """Whether Holdfast can locate the cluster's own snapshots."""
         return self.own_snapshots is not None or (
-            self.driver in ("k3s", "rke2", "rke1") and self.transport.runs_on_hosts
+            self.driver in ("k3s", "rke2", "rke1", "openshift") and self.transport.runs_on_hosts
         )
 
     @property

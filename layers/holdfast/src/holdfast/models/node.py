@@ -275,6 +275,7 @@ class SnapshotReport(StoredModel):
     started: int  # Unix time on the node's clock, like `finished`
     finished: int
     possibly_dirty: bool = False  # the vendor's backup script marked its files as possibly dirty
+    rolled_out: bool = False  # an adopted snapshot is not of the release that the node runs
     sqlite: SqliteDatabase | None = None
     warnings: Lines = ()
 

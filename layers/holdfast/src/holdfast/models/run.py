@@ -190,7 +190,7 @@ class BackupState(Model):
     # The step whose directory holds the secrets bundle. Set only if the node created the bundle with the snapshot.
     kept: StepKey | None = None
     possibly_dirty: bool = False
-    # A snapshot attempt overlapped a rollout, so the cluster's version may have changed.
+    # The snapshot overlapped a rollout or precedes one, so the cluster's version may have changed.
     rolled_out: bool = False
     bundles: tuple[SecretsBundle, ...] = ()
     failed_bundle_nodes: tuple[str, ...] = Field(default=(), exclude_if=lambda value: not value)

@@ -154,6 +154,12 @@ class OpenShift(Distribution):
         timeout_s = vendor_s + snapshot_timeout_s(expected_bytes)
         return Command(node.program(*BACKUP), values, timeout_s=timeout_s)
 
+    def upload_own_snapshot(self, survey: NodeSurvey, path: str, *, expected_bytes: int, part_bytes: int) -> Command:
+        """Like `snapshot`, but take the files that the operator or an earlier cluster-backup.sh has written."""
+        del survey
+        values = {"adopted": path, "expected_bytes": str(expected_bytes), "part_bytes": str(part_bytes)}
+        return Command(node.program(*BACKUP), values, timeout_s=snapshot_timeout_s(expected_bytes))
+
     def bundle(self, survey: NodeSurvey) -> Command:
         """Upload the archive that `snapshot` left on the host, and no other files."""
         del survey

@@ -7,7 +7,7 @@ With `schedule.adopt`:
 
 - An adopted backup's age is measured from when its snapshot was taken, so set the schedule to fire shortly after the
   cluster's own snapshots.
-- Secrets bundles contain the nodes' files at the time of adoption.
+- Secrets bundles contain the nodes' files at the time of adoption. OpenShift's is the snapshot's own archive.
 - If there is no newer snapshot, backups eventually become late.
 """
 
@@ -15,6 +15,7 @@ from collections.abc import Callable, Iterable, Sequence
 from datetime import datetime
 from itertools import takewhile
 
+from holdfast.distributions import distribution_of
 from holdfast.engine.backups.backup import open_run, run_of_request, save_plan
 from holdfast.engine.backups.own_snapshots import date_own_snapshot, find_own_snapshots, list_own_snapshots
 from holdfast.engine.backups.usable_snapshots import (
@@ -96,6 +97,7 @@ def start_adoption(
         nodes=observed.nodes,
         findings=(*(each.finding for each in unusable), *time_findings(spec.id, chosen, time), *observed.findings),
         chosen_by_name=request.own_snapshot is not None,
+        saves_pair=distribution_of(spec.driver).snapshot_includes_bundle,
         now=services.clock(),
     )
     return save_plan(services, spec, run, plan)

@@ -114,6 +114,7 @@ def poll_node_snapshot(
     kept_step = pending.steps[0].key if plan.pair and not plan.keep_at else None
     dirty = plan.force or report.possibly_dirty
     changes = {"snapshot": snapshot, "kept": kept_step, "possibly_dirty": dirty, "notes": notes}
+    changes["rolled_out"] = state.rolled_out or report.rolled_out
     return state.model_copy(update={"pending": None, **changes})
 
 

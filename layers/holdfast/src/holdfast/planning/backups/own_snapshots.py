@@ -37,8 +37,8 @@ def require_known_location(spec: ClusterSpec) -> None:
             f"Holdfast does not know where {spec.id} keeps its own snapshots",
             hint=(
                 "Set the snapshots' bucket under `own_snapshots` in the cluster file. Without a bucket, Holdfast can "
-                "find snapshots only on the nodes of k3s, rke2 and rke1 clusters. To do so, it needs one of these "
-                "transports: ssh, ssm, or kubernetes (with `via: pod`)."
+                "find snapshots only on the nodes of k3s, rke2, rke1 and openshift clusters. To do so, it needs one of "
+                "these transports: ssh, ssm, or kubernetes (with `via: pod`)."
             ),
         )
 
@@ -119,13 +119,14 @@ def plan_adoption(
     nodes: dict[str, str],
     findings: tuple[Finding, ...],
     chosen_by_name: bool,
+    saves_pair: bool = False,
     now: datetime,
 ) -> BackupPlan:
     """Plan the adoption of a snapshot.
 
     `nodes` maps member ids to nodes. Both `nodes` and `etcd` may be empty, because no running member is needed.
     `chosen_by_name` means that the user chose the snapshot by name, which skips the check that it belongs to this
-    cluster.
+    cluster. `saves_pair` is as for `plan_backup`.
     """
     largest = max((status.db_size for status in etcd.statuses), default=0)
     expected = max(largest, snapshot.size * (_ZIP_RATIO if snapshot.path.endswith(".zip") else 1))
@@ -144,6 +145,7 @@ def plan_adoption(
         part_bytes=node_part_size(expected) if snapshot.node else part_size(expected),
         surveys=surveys,
         adopted=snapshot,
+        pair=saves_pair and bool(snapshot.node),
         members=() if snapshot.node or chosen_by_name else _member_names(surveys, etcd),
         findings=findings,
     )

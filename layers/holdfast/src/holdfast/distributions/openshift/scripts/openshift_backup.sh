@@ -4,12 +4,12 @@
 # openshift_bundle.sh. Needs common.sh, containers.sh, openshift.sh and sending.sh.
 #
 # Variables: those of sending.sh, how (openshift), pod_namespace, vendor_s (the timeout for the vendor's script), force
-# (1 passes --force if supported), keep_at (a folder in which to leave the archive on this host; default ./kept). All
-# other files are in ./work and ./kept.
+# (1 passes --force if supported), keep_at (a folder in which to leave the archive on this host; default ./kept),
+# adopted (a snapshot that is on the host already, with its archive beside it). All other files are in ./work and ./kept.
 #
 # The vendor's script has no timeout, and leaves files behind when one of its own checks fails. So it writes to ./work,
 # which is always removed.
-: "${cluster_backup:=/usr/local/bin/cluster-backup.sh}" "${force:=}" "${keep_at:=}"
+: "${cluster_backup:=/usr/local/bin/cluster-backup.sh}" "${force:=}" "${keep_at:=}" "${adopted:=}"
 SAVED="snapshot db and kube resources are successfully saved to"
 DIRTY=__POSSIBLY_DIRTY__
 pair=$PWD/work/pair vendor="" dirty="" kept=${keep_at:-$PWD/kept}
@@ -119,6 +119,25 @@ vendor_failed() { # STATUS
 	failed "$1" work/vendor openshift_backup_failed cluster-backup.sh
 }
 
+link_pair() { # link or copy the adopted files, as the operator may delete them at any time
+	stamp=${adopted##*/snapshot_}
+	mkdir "$pair"
+	for each in "$adopted" "${adopted%/*}/static_kuberesources_${stamp%.db}.tar.gz"; do
+		[ -s "$each" ] || give_up own_snapshot_gone "$each is missing or empty"
+		ln -- "$each" "$pair" 2>/dev/null || cp -- "$each" "$pair" 2>work/tool || failed $? work/tool node_disk_full "copying $each"
+	done
+}
+
+images() { # print the images in the manifest on standard input
+	grep -oE '"?image"?: *"?[^", ]+' | sed 's/^[^:]*: *"\{0,1\}//' | sort -u
+}
+
+is_of_this_release() { # ARCHIVE: each release has its own images for the API server's pod
+	name=$(grep -E '/kube-apiserver-pod-[0-9]+/kube-apiserver-pod\.yaml$' work/names | head -n 1)
+	archived=$(tar -xzOf "$1" "$name" 2>/dev/null | images)
+	[ -n "$archived" ] && [ "$archived" = "$(images 2>/dev/null <"$manifests/kube-apiserver-pod.yaml")" ]
+}
+
 find_pair() { # sets stamp, database, archive and dirty
 	# shellcheck disable=SC2012 # only the vendor's file names are accepted
 	names=$(ls -A "$pair" 2>/dev/null | tr '\n' ' ')
@@ -160,18 +179,24 @@ keep_archive() {
 trap clean EXIT
 trap 'exit 143' TERM INT HUP
 printf '%s\n' "$kept" >leftovers || give_up node_disk_full "cannot write to $PWD"
-need curl sha256sum awk sed od df dd tail head mkfifo mv tar gzip grep
+need curl sha256sum awk sed od df dd tail head mkfifo mv tar gzip grep ln cp sort
 prepare_work_dir
 enough_space
 fetch_plan
-choose_container
-check_member
-fetch_proxy
-run_vendor
+if [ -n "$adopted" ]; then
+	link_pair
+else
+	choose_container
+	check_member
+	fetch_proxy
+	run_vendor
+fi
 find_pair
 check_archive "$pair/$archive"
+outdated=""
+[ -z "$adopted" ] || is_of_this_release "$pair/$archive" || outdated=1
 mv -- "$pair/$database" work/snapshot.db
 send_snapshot
 keep_archive
 rm -f leftovers
-report_snapshot "$(printf %x "$member_id")" "${dirty:+,\"possibly_dirty\":true}"
+report_snapshot "${member_id:+$(printf %x "$member_id")}" "${dirty:+,\"possibly_dirty\":true}${outdated:+,\"rolled_out\":true}"

@@ -51,6 +51,16 @@ paths() {
 	} 2>/dev/null | sort -u | while IFS= read -r path; do kind_of "$path"; done
 }
 
+# The folders of the default backup policy, of the automatic backups before 5.1, and of the vendor's guide to cluster-backup.sh.
+own_backups() { # print "SIZE MTIME PATH" for the newest snapshots that have their archive
+	for folder in /etc/kubernetes/cluster-backup /var/lib/etcd-auto-backup /home/core; do
+		for each in "$root$folder"/snapshot_*.db "$root$folder"/*/snapshot_*.db "$root$folder"/*/*/snapshot_*.db; do
+			stamp=${each##*/snapshot_}
+			[ ! -f "${each%/*}/static_kuberesources_${stamp%.db}.tar.gz" ] || stat -c '%s %Y %n' "$each"
+		done
+	done | sed "s| $root/| /|" | grep -v ' /home/core/holdfast-' | sort -k 2nr | head -n 20
+}
+
 pods() { # print the etcd and API manifests for their images
 	redact label=manifest "$root$manifests/etcd-pod.yaml" "$root$manifests/kube-apiserver-pod.yaml"
 }
@@ -129,5 +139,6 @@ client_files=$(kubelet_client 2>/dev/null)
 	disks | section disks
 	inventory | section inventory
 	key_service 2>/dev/null | section key-service
+	own_backups 2>/dev/null | section own-snapshots
 	cluster 2>/dev/null
 } | pack holdfast-openshift-survey-1

@@ -1,6 +1,6 @@
 """The copies of the data that a distribution's servers have saved on their own disks.
 
-K3s, RKE2 and RKE1 keep snapshots on their nodes. If no member has intact data, and the newest of those snapshots is
+K3s, RKE2, RKE1 and OpenShift keep snapshots on their nodes. If no member has intact data, and the newest of those is
 newer than any backup, the cure begins with `holdfast backup adopt`. Without a stack, the commands pass it to the
 salvage as `--base`. A restore never adopts one on its own, but its plan warns with `newer_own_snapshot`.
 """
