@@ -9,6 +9,7 @@ import pytest
 
 from builders.openshift_scene import ADDED_PREFIX, BACKED_UP_PREFIX, OpenShiftScene, data_inodes, openshift_scene
 from builders.restore_faults import Fault, FaultKind, KillAtEveryStep, round_robin
+from builders.restore_scene import OPENSHIFT_PERIODS
 from builders.waiting import wait_for
 from doubles.openshift.pods import DATA
 from holdfast.errors import HoldfastError
@@ -36,6 +37,19 @@ def test_single_host_is_restored_although_the_function_is_killed_at_every_step(t
         assert scene.counts(BACKED_UP_PREFIX) == {3}
         assert data_inode in data_inodes(scene.cluster.nodes[0])
         scene.back_up()  # the operator has rolled out a revision that can be backed up
+
+
+def test_a_second_restore_raises_the_revision_although_the_raft_index_started_again(tmp_path: Path) -> None:
+    with openshift_scene(tmp_path, members=1) as scene:
+        scene.services.ssh_nodes.short_periods = OPENSHIFT_PERIODS
+        for _ in range(2):
+            scene.change()
+            seen = scene.cluster.client().facts().statuses[0].revision
+            outcome = scene.machine().execute(scene.next_run_name(), scene.request(allow=("cluster_healthy",)))
+            assert outcome.status == "succeeded", outcome.error
+            scene.settle()
+            assert scene.cluster.client().facts().statuses[0].revision > seen + 10**6
+            assert scene.counts(BACKED_UP_PREFIX) == {3}
 
 
 def count(scene: OpenShiftScene, prefix: str) -> int:

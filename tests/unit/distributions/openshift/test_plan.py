@@ -71,7 +71,7 @@ def test_from_4_18_on_only_etcd_stops_and_the_operator_brings_it_back() -> None:
     assert names(planned(NEWEST)) == [
         *("check-hosts", "fetch", "fetch-bundle", "save-old", "disable-etcd"),
         "cluster-restore",
-        *("etcd-alone", "api-back", "csrs-client", "csrs-serving", "guard-off", "wait-stable", "guard-on"),
+        *("etcd-alone", "api-back", "csrs-client", "csrs-serving", "guard-off", "rejoin", "wait-stable", "guard-on"),
         *FINISHED,
     ]
 

@@ -64,7 +64,6 @@ class K3sPlanner(RestoreOnlyPlanner):
     product: str
     modes = ("etcd", "new-hosts")
     restores_own_data = True
-    needs_raised_snapshot = True
     readdresses_workers = True
 
     @property
@@ -112,6 +111,9 @@ class K3sPlanner(RestoreOnlyPlanner):
         if plan.rancher:
             return super().why_unmodified(plan)
         return "the datastore is SQLite" if restores_sqlite(plan) else ""
+
+    def needs_raised_snapshot(self, plan: RestorePlan) -> bool:
+        return not self.why_unmodified(plan)
 
     def api_access(self, plan: RestorePlan) -> NodeCommand | None:
         command = plan.step("api-ready").commands[0]

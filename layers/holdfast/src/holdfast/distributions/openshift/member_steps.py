@@ -22,7 +22,7 @@ from holdfast.distributions.openshift.shared_steps import (
 )
 from holdfast.models.restore import RestoreStep
 from holdfast.planning.restores.execution.restore_task import report_step
-from holdfast.planning.timeouts import ETCD_READY_S, TIMEOUT_MARGIN_S, snapshot_timeout_s
+from holdfast.planning.timeouts import ETCD_READY_S, TIMEOUT_MARGIN_S
 
 OptionalSteps = Iterable[RestoreStep | None]
 
@@ -85,8 +85,6 @@ def _finish(task: MemberTask) -> OptionalSteps:
 # Terminating an unresponsive instance can be slow, and a new machine must install, reboot and join.
 MACHINE_GONE_S = 30 * 60
 MACHINE_READY_S = 60 * 60
-# How long to wait for the operator before forcing a redeployment.
-REDEPLOY_AFTER_S = 10 * 60
 QUERY_S = 120
 
 
@@ -212,28 +210,8 @@ def await_host(task: MemberTask) -> RestoreStep:
 
 def rejoin(task: MemberTask) -> RestoreStep:
     """Wait for the member. If the node is reused, nothing triggers the operator, so force a redeployment right away."""
-    redeploy = {
-        "patience_s": "0" if task.procedure == "same-node" else str(REDEPLOY_AFTER_S),
-        "reason": f"holdfast-{task.run_id}",
-    }
-    limit_s = ROLLOUT_S + REDEPLOY_AFTER_S + snapshot_timeout_s(task.raw_size)
-    return RestoreStep(
-        name="rejoin",
-        phase="RestartCluster",
-        title=f"Wait until etcd has {task.voters} healthy voters; force a redeployment if no member joins",
-        script="openshift/rejoin",
-        commands=(
-            node_command(
-                task.helper,
-                access(task.helper),
-                {"voters": str(task.voters)},
-                redeploy,
-                limit(limit_s),
-            ),
-        ),
-        timeout_s=limit_s + TIMEOUT_MARGIN_S,
-        done_when=f"{task.voters} voters are healthy",
-    )
+    patience_s = 0 if task.procedure == "same-node" else shared.REDEPLOY_AFTER_S
+    return shared.rejoin(task.helper, task.run_id, voters=task.voters, size=task.raw_size, patience_s=patience_s)
 
 
 def members_settled(task: MemberTask) -> RestoreStep:

@@ -63,6 +63,11 @@ class OpenShiftPlanner(Planner):
     def exemptions(self) -> Mapping[str, str]:
         return EXEMPTIONS
 
+    def needs_raised_snapshot(self, plan: RestorePlan) -> bool:
+        """From 4.18, the vendor adds the Raft index to the revision, but that index starts again at each restore."""
+        del plan
+        return True
+
     def quorum_survivor(self, observed: ObservedCluster) -> str:
         host = quorum_host(observed)
         return host.node if host else ""

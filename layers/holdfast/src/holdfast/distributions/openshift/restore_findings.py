@@ -32,7 +32,7 @@ EXEMPTIONS: Mapping[str, str] = {
     "disk_space": "its own check counts the copies that the vendor's script makes",
     "workers_left_behind": "the hosts keep their addresses",
     "kubernetes_versions": "its own check compares the releases of OpenShift",
-    "revisions": "the vendor's procedure restarts the kubelets, or raises the revision",
+    "revisions": "a run raises the revision in the snapshot, and warns if it cannot",
 }
 
 

@@ -78,6 +78,10 @@ def _start(task: OpenShiftTask) -> Iterator[RestoreStep]:
     if task.others and task.generation != "4.18":
         for kind in shared.REDEPLOYED_KINDS:
             yield shared.redeploy(task.recovery, task.run_id, kind)
+    elif task.others:
+        patience_s = len(task.others) * shared.REDEPLOY_AFTER_S
+        voters = len(task.hosts)
+        yield shared.rejoin(task.recovery, task.run_id, voters=voters, size=files.raw_size, patience_s=patience_s)
     yield shared.wait_stable(task.recovery)
     if task.others and task.guarded:
         yield shared.guard_on(task.recovery, task.run_id)

@@ -14,7 +14,7 @@ from holdfast.models.backup import Compression
 from holdfast.models.openshift import Generation
 from holdfast.models.restore import ChangePhase, NodeCommand, RestorePlan, RestoreStep
 from holdfast.planning.restores.execution.restore_task import TaskNode
-from holdfast.planning.timeouts import PODS_S, TIMEOUT_MARGIN_S
+from holdfast.planning.timeouts import PODS_S, TIMEOUT_MARGIN_S, snapshot_timeout_s
 
 # The survey makes a dozen API queries. It starts no new query after QUERIES_S, and each times out after 15 s.
 OPENSHIFT_SURVEY_S = 120
@@ -25,6 +25,7 @@ VENDOR_SCRIPT_TIMEOUT_S = 1800
 RESTORE_POD_S = 600
 ROLLOUT_S = 1800
 STABLE_TIMEOUT_S = 2700
+REDEPLOY_AFTER_S = 10 * 60  # for each member that has to join
 STABLE_FOR_S = 300
 PODS_BACK_S = 300
 OC_S = 300
@@ -273,6 +274,21 @@ def redeploy(host: TaskNode, run_id: str, kind: OperatorKind, *, phase: ChangePh
         ),
         timeout_s=ROLLOUT_S + 2 * OC_S + TIMEOUT_MARGIN_S,
         done_when="NodeInstallerProgressing reports AllNodesAtLatestRevision, with a single, newer revision",
+    )
+
+
+def rejoin(host: TaskNode, run_id: str, *, voters: int, size: int, patience_s: int) -> RestoreStep:
+    """Wait for the members. If they have not joined after `patience_s`, force a redeployment, as the vendor advises."""
+    values = {"voters": str(voters), "patience_s": str(patience_s), "reason": f"holdfast-{run_id}"}
+    limit_s = ROLLOUT_S + max(patience_s, REDEPLOY_AFTER_S) + snapshot_timeout_s(size)
+    return RestoreStep(
+        name="rejoin",
+        phase="RestartCluster",
+        title=f"Wait until etcd has {voters} healthy voters; force a redeployment if no member joins",
+        script="openshift/rejoin",
+        commands=(node_command(host, access(host), values, limit(limit_s)),),
+        timeout_s=limit_s + TIMEOUT_MARGIN_S,
+        done_when=f"{voters} voters are healthy",
     )
 
 

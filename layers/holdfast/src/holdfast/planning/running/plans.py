@@ -5,6 +5,7 @@ from datetime import datetime
 from heapq import nsmallest
 
 from holdfast.models.applications import Applications, Mixture, Names
+from holdfast.models.plan import warn
 from holdfast.models.restore import NodeCommand, RestorePlan, RestoreStep
 from holdfast.objects.etcd_key import ParsedKey
 from holdfast.objects.kinds import kind_of
@@ -57,9 +58,17 @@ def with_applications(plan: RestorePlan, applications: Applications) -> RestoreP
 
 def can_raise_snapshot(planner: Planner, plan: RestorePlan) -> bool:
     """Return whether a run writes a mixture for the sake of the revision, even if it keeps no record."""
-    if not planner.needs_raised_snapshot or planner.why_unmodified(plan):
+    if not planner.needs_raised_snapshot(plan):
         return False
     return int(plan.step("fetch").commands[0].values["raw_size"]) <= MAX_BASE_BYTES
+
+
+def with_revision_warning(plan: RestorePlan) -> RestorePlan:
+    if any(each.code == "revisions_repeat" for each in plan.findings):
+        return plan
+    text = "the revision in the snapshot could not be raised, so the watches of controllers may miss changes"
+    warning = warn("revisions_repeat", text, "After the restore, restart the kubelets and the operators.")
+    return plan.model_copy(update={"findings": (*plan.findings, warning)})
 
 
 def without_revision_warning(plan: RestorePlan) -> RestorePlan:

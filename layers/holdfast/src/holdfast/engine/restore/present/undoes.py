@@ -60,6 +60,7 @@ from holdfast.planning.running.plans import (
     can_raise_snapshot,
     why_exact,
     with_applications,
+    with_revision_warning,
     without_revision_warning,
 )
 from holdfast.planning.text.figures import age, minute
@@ -188,6 +189,8 @@ def add_undoes(
             plan = without_revision_warning(plan)
         elif plan.backup_id:
             plan = with_raised_snapshot(services, plan, Moment.of_backup(plan.backup_id), until)
+    if planner.needs_raised_snapshot(plan) and not (plan.mixture or is_preview):
+        plan = with_revision_warning(plan)
     return with_undoes(plan, without_kept(found, kept.added), prevent=request.prevent_dangers)
 
 

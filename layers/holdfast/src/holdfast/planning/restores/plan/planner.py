@@ -68,8 +68,6 @@ class Planner(ABC):
     moves_hosts: bool = False
     # Its own refusals that depend on the disaster, so that a backup does not report them (rehearsal.py).
     disaster_codes: tuple[str, ...] = ()
-    # Whether its steps cannot raise the revision, so that even an exact restore needs a mixture (planning/running).
-    needs_raised_snapshot: bool = False
     # Whether its workers call a server's own address, so that a restore reconnects them whenever that has changed.
     readdresses_workers: bool = False
 
@@ -83,6 +81,11 @@ class Planner(ABC):
         if any(step.script == "rebuild" for step in plan.steps):
             return ""
         return f"the procedure of {'Rancher' if plan.rancher else plan.driver} restores the snapshot as it is"
+
+    def needs_raised_snapshot(self, plan: RestorePlan) -> bool:
+        """Return whether the steps cannot raise the revision, but would restore a snapshot in which it is raised."""
+        del plan
+        return False
 
     def api_access(self, plan: RestorePlan) -> NodeCommand | None:
         """Return a node that reaches the restored API server, with the variables of node/restore/serving.sh."""
