@@ -22,6 +22,7 @@ from holdfast.errors import RefusedError
 from holdfast.models.etcd import Alarm, EtcdFacts
 from holdfast.planning.restores.checks.replace_findings import forecast_quorum, replacement_findings
 from holdfast.planning.restores.checks.restore_node_checks import check_cluster_health
+from holdfast.planning.restores.hosts.member_move import new_machine_for
 from holdfast.planning.restores.inspection.observed_cluster import ObservedCluster
 from holdfast.planning.restores.inspection.quorum import Tally, healthy_voters, quorum_of, tally
 from holdfast.planning.restores.plan.replace_plan import plan_replacement
@@ -184,6 +185,16 @@ def test_naming_the_lost_machine_leads_to_the_command_for_the_new_one() -> None:
     observed = replace(before, surveys=(*before.surveys[:2], blank("n3")))
     finding = replacement_findings(KUBEADM, spec(shape), observed, "old-3", replacement("old-3"), NOW)[0]
     assert finding.hint.endswith("holdfast member replace prod-1 n3 --wait")
+
+
+def test_the_lost_members_name_stands_for_the_only_blank_machine() -> None:
+    _, before = cluster(3, 2)
+    lost = before.member_list()[2].name
+    observed = replace(before, surveys=(*before.surveys[:2], blank("n4")))
+    assert new_machine_for(observed, ("n1", "n2", "n4"), lost) == "n4"
+    assert new_machine_for(observed, ("n1", "n2", "n4"), "typo") == "typo"
+    two = replace(observed, surveys=(*observed.surveys, blank("n5")))
+    assert new_machine_for(two, ("n1", "n2", "n4", "n5"), lost) == lost
 
 
 def test_other_guardrails_refuse_the_replacement() -> None:

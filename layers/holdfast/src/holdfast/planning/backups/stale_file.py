@@ -53,11 +53,11 @@ def _update_command(cluster_id: str, transport: SshTransport, surveys: tuple[Nod
     )
     addresses = [(each.host, each.port) for each in listed]
     addresses += [(host_of(url), transport.nodes[0].port) for each in new for url in each.peer_urls[:1]]
-    targets = (_ssh_target(transport.user, *each) for each in addresses)
+    targets = (ssh_target(transport.user, *each) for each in addresses)
     return shlex.join(("holdfast", "cluster", "init", cluster_id, "--update", "--ssh", *targets))
 
 
-def _ssh_target(user: str, host: str, port: int) -> str:
+def ssh_target(user: str, host: str, port: int) -> str:
     if port == 22:
         return f"{user}@{host}"
     return f"ssh://{user}@{url_host(host)}:{port}"

@@ -33,6 +33,7 @@ from holdfast.planning.restores.checks.worker_findings import check_serving_else
 from holdfast.planning.restores.execution.restore_nodes import FILE_RESTORING_MODES
 from holdfast.planning.restores.execution.restore_quota import check_quota
 from holdfast.planning.restores.hosts.differences import check_comparison
+from holdfast.planning.restores.hosts.member_move import new_machine_for
 from holdfast.planning.restores.inspection.observed_cluster import ChosenBackup, ObservedCluster, node_names
 from holdfast.planning.restores.outcomes.restore_advice import PLAN_OUTDATED
 from holdfast.planning.restores.plan.restore_scope import (
@@ -57,6 +58,9 @@ def _plan(job: Job, _: Waiting | None) -> None:
             f"{', '.join(returned)} came back while the source was being chosen, and may have newer data",
             hint=f"Start the restore again: {advised_restore(spec.id)}",
         )
+    if job.request.replace and planner_of(spec.driver).moves_hosts:
+        node = new_machine_for(observed, node_names(spec, observed), job.request.replace)
+        job.request = job.request.model_copy(update={"replace": node})
     run = job.run
     lost, source = with_remainder(services, spec, job.request, observed, job.backup, job.source)
     scope, job.request, backup = with_scope(services, spec, job.request, observed, job.backup, source)

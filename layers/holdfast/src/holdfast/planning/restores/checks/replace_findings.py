@@ -4,7 +4,7 @@ from collections.abc import Iterator
 from dataclasses import dataclass
 from datetime import datetime
 
-from holdfast.models.cluster import ClusterSpec
+from holdfast.models.cluster import ClusterSpec, SshTransport
 from holdfast.models.etcd import Member
 from holdfast.models.node import NodeSurvey
 from holdfast.models.plan import Finding, info, refuse, warn
@@ -15,6 +15,7 @@ from holdfast.planning.backups.corruption import (
     has_unequal_members,
 )
 from holdfast.planning.backups.node_findings import check_api_permissions
+from holdfast.planning.backups.stale_file import ssh_target
 from holdfast.planning.edits.named_files import check_named_files
 from holdfast.planning.restores.checks.advised_restore import advised_restore
 from holdfast.planning.restores.checks.restore_backup_checks import (
@@ -34,6 +35,7 @@ from holdfast.planning.restores.checks.restore_node_checks import (
 from holdfast.planning.restores.checks.safeguards import check_joined_workers, wal_problem
 from holdfast.planning.restores.execution.restore_task import RestoreDriver, settings_of
 from holdfast.planning.restores.hosts.host_identity import is_blank
+from holdfast.planning.restores.hosts.workers import update_commands
 from holdfast.planning.restores.inspection.observed_cluster import (
     ChosenBackup,
     ObservedCluster,
@@ -147,15 +149,26 @@ def unknown_node(spec: ClusterSpec, observed: ObservedCluster, node: str) -> Ite
         return
     hint = "Use a node name from the cluster file, not a member id."
     if blank := next((each.node for each in observed.surveys if each.node in listed and is_blank(each)), None):
-        hint = f"Name the new machine, not the lost one: holdfast member replace {spec.id} {blank} --wait"
+        hint = f"Name the new machine: holdfast member replace {spec.id} {blank} --wait"
     yield refuse("node_unknown", f"the cluster file has no node {node}; it has {', '.join(listed)}", hint)
 
 
 def _unreachable_nodes(spec: ClusterSpec, observed: ObservedCluster, node: str) -> Iterator[Finding]:
     hint = "Provision a machine with kubelet and a container runtime first, and list it in the cluster file."
+    if commands := update_commands(spec, [*_other_machines(spec, node), "NEW"], {}):
+        hint = "\n".join((f"{hint} If its address is new, put that in place of NEW:", *commands))
     for each in node_names(spec, observed):
         if observed.survey_of(each) is None or each not in observed.facts:
             yield unreachable_target(observed, each, hint) if each == node else unreachable_peer(observed, each)
+
+
+def _other_machines(spec: ClusterSpec, node: str) -> list[str]:
+    """Return the other nodes and the workers, as `cluster init` takes them."""
+    transport = spec.transport
+    if isinstance(transport, SshTransport):
+        others = (each for each in (*transport.nodes, *transport.workers) if each.name != node)
+        return [each.alias or ssh_target(transport.user, each.host, each.port) for each in others]
+    return [instance for name, instance in transport.instances.items() if name != node]
 
 
 def unreachable_target(observed: ObservedCluster, node: str, hint: str) -> Finding:

@@ -1,11 +1,21 @@
 """Decide which lost member a blank machine replaces."""
 
+from collections.abc import Collection
+
 from holdfast.models.etcd import Member
 from holdfast.models.node import NodeSurvey
 from holdfast.planning.restores.hosts.host_identity import host_of, hosts_of, is_blank, url_hosts, with_identity
 from holdfast.planning.restores.hosts.host_moves import Relocation, plan_move
 from holdfast.planning.restores.inspection.observed_cluster import ChosenBackup, ObservedCluster
 from holdfast.planning.restores.inspection.quorum import healthy_voters
+
+
+def new_machine_for(observed: ObservedCluster, listed: Collection[str], name: str) -> str:
+    """Return the node to replace for `name`. A lost member's name means the only blank machine in the list."""
+    blank = [survey.node for survey in observed.surveys if survey.node in listed and is_blank(survey)]
+    members = (member for member in observed.member_list() if member.name == name)
+    is_lost = any(not any(_runs(survey, member) for survey in observed.surveys) for member in members)
+    return blank[0] if name not in listed and is_lost and len(blank) == 1 else name
 
 
 def map_member(observed: ObservedCluster, backup: ChosenBackup, node: str) -> Relocation | None:
