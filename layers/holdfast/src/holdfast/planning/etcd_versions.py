@@ -37,7 +37,7 @@ KNOWN_BUGS = (
         False,
         "a member that is defragmented while it receives a snapshot from the leader can be damaged",
     ),
-    KnownBug({(3, 6): 17}, False, "starting with --force-new-cluster can permanently break a member"),
+    KnownBug({(3, 6): 17, (3, 7): 4}, False, "starting with --force-new-cluster can permanently break a member"),
 )
 
 
