@@ -8,7 +8,7 @@ from collections.abc import Iterator
 from pathlib import Path
 
 from builders.real_etcd import two_free_ports
-from builders.shell import Shell, toolbox
+from builders.shell import ETCDCTL_WARNS, Shell, toolbox
 from builders.waiting import wait_for
 from holdfast.local.pki import CertificateAuthority, issue_ca
 from holdfast.models.command import STDERR_LIMIT, STDOUT_LIMIT, Command, CommandResult
@@ -43,7 +43,7 @@ class NodeShell:
         result = subprocess.run(
             [str(shutil.which(shell[0])), *shell[1:], str(script)],
             cwd=self._folder,
-            env={"PATH": self._path},
+            env={"PATH": self._path, **(ETCDCTL_WARNS if self._shell == "busybox" else {})},
             stdin=subprocess.DEVNULL,
             capture_output=True,
             text=True,

@@ -29,6 +29,7 @@ POSIX_TOOLS = (
 OTHER_TOOLS = ("curl", "zstd")
 # On a busybox node, every stand-in warns first, as a newer release may. No script may take that for a result.
 _WARNING = "echo 'Warning: this setting is deprecated' >&2\n"
+ETCDCTL_WARNS = {"ETCDCTL_UNKNOWN": "1"}  # the real etcdctl warns about a variable that it does not know
 # Keep the host's /etc/environment from affecting tests, and shorten the scripts' pauses.
 TEST_VALUES = {"environment_file": "/nowhere", "retry_pause_s": "0", "renew_pause_s": "1"}
 
@@ -100,10 +101,12 @@ class NodeProgram:
         (self.folder / "script").write_text(assignments(self.command.values) + self.command.script)
         (self.folder / "secrets").write_text(assignments(self.secrets))
         shell = ("busybox", "sh") if self.shell == "busybox" else (self.shell,)
+        warns = ETCDCTL_WARNS if self.shell == "busybox" else {}
+        home = os.environ.get("HOME", "/")
         return subprocess.Popen(
             [*prefix, str(shutil.which(shell[0])), *shell[1:], "./script"],
             cwd=self.folder,
-            env={"PATH": self.path, "HOME": os.environ.get("HOME", "/"), "GOMAXPROCS": "1", **self.environment},
+            env={"PATH": self.path, "HOME": home, "GOMAXPROCS": "1", **warns, **self.environment},
             stdin=subprocess.DEVNULL,
             stdout=subprocess.PIPE,
             stderr=subprocess.PIPE,
