@@ -62,7 +62,7 @@ once = $(if $(filter-out 1,$(PART)),,$1)
 # The unit tests, except those that run shells, nodes and stacks.
 QUICK = $(filter-out tests/unit/node tests/unit/transports tests/unit/local %__pycache__,$(wildcard tests/unit/*))
 
-.PHONY: help setup system tools platform requirements proto iam-page openapi cluster-schema commands-page parts golden lint lint-quick lint-types lint-template check format test test-rest test-all suite slow-checks before-tests before-rest compile-tests programs packages optional-axe page-test newest-etcd simulate e2e demo demo-aws recording samples picture local bench build clean
+.PHONY: help setup system tools platform requirements proto iam-page openapi cluster-schema commands-page parts golden lint lint-quick lint-types lint-template check format test test-rest test-all test-release suite slow-checks before-tests before-rest compile-tests programs packages optional-axe page-test newest-etcd simulate e2e demo demo-aws recording samples picture local bench build clean
 
 help: ## list the targets
 	@awk -F ':.*## ' '/^[a-z0-9-]+:.*## / {printf "  make %-14s %s\n", $$1, $$2}' Makefile
@@ -233,6 +233,16 @@ newest-etcd: setup system ## run the etcd tests against Debian's newest etcd (pa
 	@if .ci/newest_etcd.sh .tools/etcd; then \
 		HOLDFAST_LOCAL_ETCD="$(CURDIR)/.tools/etcd" $(TESTS) tests/contract/test_etcd_*.py; \
 	else echo "NOT TESTED on the newest etcd, for the reason above" >&2; fi
+
+RELEASE_TESTS = tests/contract/test_etcd_*.py tests/contract/test_salvage_judged_by_etcd.py \
+	$(patsubst %,tests/scenario/test_%.py,real_kubernetes real_undelete undone_upgrade object_round_trip drills_against_api_server)
+test-release: platform ## run the etcd and kubeadm tests on the official builds of RELEASE=1.37, and upgrade from PREVIOUS=1.36
+	@$(MAKE) $(PARALLEL) before-rest
+	@.ci/official.sh $(RELEASE) .tools/official-$(RELEASE) && .ci/official.sh $(PREVIOUS) .tools/official-$(PREVIOUS)
+	@ln -sf ../kubernetes/bin/helm .tools/official-$(RELEASE)/
+	@HOLDFAST_LOCAL_KUBERNETES=$(CURDIR)/.tools/official-$(RELEASE) HOLDFAST_LOCAL_ETCD=$(CURDIR)/.tools/official-$(RELEASE) \
+		HOLDFAST_PREVIOUS_RELEASE=$(CURDIR)/.tools/official-$(PREVIOUS) \
+		$(MAKE) --no-print-directory suite PROCESSES=2 SELECTION="-m '' $(RELEASE_TESTS)"
 
 simulate: setup ## simulate clusters' lives for MINUTES=5, or replay SEED=N or STORY=FILE (tests/README.md)
 	@PYTHONPATH=tests $(BIN)/python -m simulation $(if $(MINUTES),--minutes $(MINUTES)) $(if $(SEED),--seed $(SEED)) $(if $(STORY),--story $(STORY))

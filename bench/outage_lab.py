@@ -27,8 +27,9 @@ from holdfast.local.demo.shell import shell_environment
 from holdfast.local.machines.kubeadm_files import ENCRYPTION, MANIFESTS, encryption_config
 from holdfast.local.machines.waiting import wait_for
 from holdfast.local.stack import StackInfo
-from lab.cluster import TOOLS, KubernetesCluster, kubernetes_cluster
+from lab.cluster import KubernetesCluster, kubernetes_cluster
 from lab.node import KubernetesNode
+from lab.release import TOOLS
 
 TIMEOUT_S = 600
 WRITES = "/api/v1/namespaces/default/configmaps"

@@ -29,8 +29,9 @@ from holdfast.local.machines.kubeadm_files import ENCRYPTION, MANIFESTS, encrypt
 from holdfast.models.health import CureCommand
 from holdfast.models.restore import ChangeRequest
 from holdfast.planning.restores.inspection.observed_cluster import ObservedCluster
-from lab.cluster import SHELL, KubernetesCluster, kubernetes_cluster
+from lab.cluster import KubernetesCluster, kubernetes_cluster
 from lab.node import REGISTRY, KubernetesNode
+from lab.release import SHELL
 
 type Nodes = Sequence[KubernetesNode]
 

@@ -64,3 +64,17 @@ jobs:
     name: make test-all
     if: github.event_name == 'schedule' || github.event_name == 'workflow_dispatch'
     uses: ./.github/workflows/all-tests.yaml
+
+  releases:
+    name: Kubernetes ${{ matrix.release }}
+    if: github.event_name == 'schedule' || github.event_name == 'workflow_dispatch'
+    strategy:
+      fail-fast: false
+      matrix:
+        include:
+          - {release: "1.34", previous: "1.33"}
+          - {release: "1.37", previous: "1.36"}
+    uses: ./.github/workflows/suite.yaml
+    with:
+      target: test-release RELEASE=${{ matrix.release }} PREVIOUS=${{ matrix.previous }}
+      minutes: 90

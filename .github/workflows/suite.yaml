@@ -23,6 +23,7 @@ jobs:
       # Any other skip fails the job. Hosted runners have cgroup v2, where the real kubeadm node is unproven.
       HOLDFAST_EXPECTED_SKIPS: |
         a real Kubernetes did not start on cgroup v2
+        `make test-release` fetches
       PYTEST_ADDOPTS: --junitxml=.build/results.xml
       TARGET: ${{ inputs.target }}
     steps:

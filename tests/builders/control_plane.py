@@ -23,10 +23,11 @@ from holdfast.etcd.client import GrpcEtcdCluster
 from holdfast.local.pki import issue_ca
 from holdfast.models.credentials import EtcdTls, KubernetesAccess
 from holdfast.transports.kubernetes.client import KubernetesApi
+from lab.release import RELEASE
 
 type Object = dict[str, Any]
 
-PROGRAMS = Path(__file__).resolve().parents[2] / ".tools" / "kubernetes" / "bin"
+PROGRAMS = RELEASE.kubernetes
 TOKEN = "admin-token"
 # The servers share their cores with other tests.
 _TIMEOUT_S = 240

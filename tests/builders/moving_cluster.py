@@ -25,8 +25,9 @@ from holdfast.local.machines.waiting import wait_for
 from holdfast.models.cluster import SshTransport
 from holdfast.models.restore import ChangeRequest
 from holdfast.models.run import Outcome
-from lab.cluster import SHELL, KubernetesCluster, Site
+from lab.cluster import KubernetesCluster, Site
 from lab.node import REGISTRY, KubernetesNode
+from lab.release import SHELL
 
 ROLE = "node-role.kubernetes.io/control-plane"
 _ENCRYPTION = "/etc/kubernetes/pki/encryption.yaml"

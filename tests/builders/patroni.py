@@ -12,9 +12,10 @@ from builders.embedded import PROJECT
 from builders.undoes import RBAC, Object, obj
 from holdfast.errors import HoldfastError
 from holdfast.local.machines.waiting import wait_for
-from lab.cluster import SHELL, Site
+from lab.cluster import Site
 from lab.node import REGISTRY, KubernetesNode
 from lab.pod_network import PYTHON, PodNetwork
+from lab.release import SHELL
 
 PATRONI = PROJECT / ".tools/patroni"
 _TIMEOUT_S, _USER = 400, 999

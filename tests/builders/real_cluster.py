@@ -25,8 +25,9 @@ from holdfast.models.credentials import KubernetesAccess
 from holdfast.transports.kubernetes.client import KubernetesApi
 from holdfast.transports.kubernetes.exec import execute
 from holdfast.transports.kubernetes.pods import EtcdPod, etcd_pods
-from lab.cluster import SHELL, KubernetesCluster
+from lab.cluster import KubernetesCluster
 from lab.node import REGISTRY
+from lab.release import SHELL
 
 VARIABLES = ("HOLDFAST_E2E_KUBECONFIG", "HOLDFAST_E2E_SSH_CONFIG")
 ETCD_PKI = "/etc/kubernetes/pki/etcd"

@@ -13,9 +13,10 @@ from holdfast.errors import HoldfastError
 from holdfast.local.machines.waiting import wait_for
 from lab import application
 from lab.client import PORT, call, failed_seconds
-from lab.cluster import SHELL, KubernetesCluster, Site
+from lab.cluster import KubernetesCluster, Site
 from lab.node import REGISTRY, KubernetesNode
 from lab.pod_network import PYTHON, PodNetwork
+from lab.release import SHELL
 
 _TIMEOUT_S = 400
 _CERTIFICATE = """openssl req -x509 -config /dev/null -newkey rsa:2048 -nodes -keyout /root/policy.key \

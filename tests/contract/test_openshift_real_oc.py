@@ -11,7 +11,7 @@ from typing import Any
 
 import pytest
 
-from builders.control_plane import PROGRAMS, ControlPlane, control_plane
+from builders.control_plane import ControlPlane, control_plane
 from builders.openshift_contract import signing_request
 from builders.openshift_crds import openshift_crds
 from builders.restore_node import RestoreNode
@@ -21,8 +21,9 @@ from doubles.openshift.seed import MACHINE_NAMESPACE, OPERATOR_RESOURCES, condit
 from holdfast.distributions.openshift.csr import verdicts_of
 from holdfast.distributions.openshift.shared_steps import REDEPLOYED_KINDS
 from holdfast.models.csr import CLIENT_SIGNER, CsrPage
+from lab.release import TOOLS
 
-OC = PROGRAMS.parents[1] / "oc/bin/oc"
+OC = TOOLS / "oc/bin/oc"
 pytestmark = [
     pytest.mark.exhaustive,
     pytest.mark.skipif(not OC.exists(), reason="NOT TESTED without oc: `make test-all` fetches it with micromamba"),

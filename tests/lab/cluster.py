@@ -3,7 +3,6 @@
 `make test-rest` fetches the programs (.ci/kubernetes.sh, .ci/docker.sh, .ci/newest_etcd.sh). No image registry is used.
 """
 
-import fcntl
 import json
 import re
 import shutil
@@ -19,18 +18,13 @@ from builders.node import why_no_nodes
 from holdfast.errors import HoldfastError
 from holdfast.local.machines.waiting import wait_for
 from lab.image_store import install_store, save_store
-from lab.images import write_image
 from lab.network import Namespace, Relay, Switch
-from lab.node import HOST_CGROUPS, PAUSE, REGISTRY, SOCKET, KubernetesNode
+from lab.node import HOST_CGROUPS, REGISTRY, SOCKET, KubernetesNode
+from lab.release import IMAGES, RELEASE, TOOLS, Release
 
-TOOLS = Path(__file__).resolve().parents[2] / ".tools"
-KUBERNETES, RUNTIME, ETCD = TOOLS / "kubernetes", TOOLS / "docker", TOOLS / "etcd"
 API_PORT = 6443
-SHELL = "shell:1"  # with sh, chroot and sleep
-_NODE_PROGRAMS = (KUBERNETES / "bin", ("kubeadm", "kubelet", "kubectl"))
-_RUNTIME_PROGRAMS = (RUNTIME, ("containerd", "containerd-shim-runc-v2", "ctr", "runc"))
+_RUNTIME = tuple(TOOLS / "docker" / name for name in ("containerd", "containerd-shim-runc-v2", "ctr", "runc"))
 _WORKER = re.compile(r"w\d+")
-_COMPONENTS = ("kube-apiserver", "kube-controller-manager", "kube-scheduler")
 _TOKEN, _KEY = "abcdef.0123456789abcdef", "0123456789abcdef" * 4  # for short-lived test clusters
 # The cluster shares its cores with other tests.
 _TIMEOUT_S = 300
@@ -40,8 +34,8 @@ def why_no_kubernetes() -> str:
     """Return why a real Kubernetes cannot run here, or "" if it can."""
     if reason := why_no_nodes() or HOST_CGROUPS.why_unusable() or _why_no_network():
         return reason
-    programs = [folder / name for folder, names in (_NODE_PROGRAMS, _RUNTIME_PROGRAMS) for name in names]
-    missing = next((each for each in (*programs, ETCD / "etcd") if not each.exists()), None)
+    programs = (*RELEASE.node_programs, *_RUNTIME, RELEASE.etcd / "etcd")
+    missing = next((each for each in programs if not each.exists()), None)
     return f"no real Kubernetes here: {missing} is missing; run `make test-rest` to fetch it" if missing else ""
 
 
@@ -59,6 +53,7 @@ class Site:
     """
 
     def __init__(self, stack: ExitStack, folder: Path, ports: tuple[int, ...] = ()) -> None:
+        self.release = RELEASE  # of the machines that boot next
         self.before_boot: Callable[[KubernetesNode], None] = lambda _: None
         self._stack, self._folder, self._ports = stack, folder, ports
         self._switch, self._host = Switch(), Namespace()
@@ -86,16 +81,18 @@ class Site:
     @HOST_CGROUPS.skip_unless_it_starts()
     def machines(self, *names: str) -> tuple[KubernetesNode, ...]:
         """Boot blank machines. The number at the end of a name decides the address, and w1, w2, ... are workers."""
-        saved = _saved_store() if _saved_store().exists() else None
+        images = self.release.images()
+        store = _saved_store(images)
+        saved = store if store.exists() else None
         nodes = tuple(self._launch(name, None if _WORKER.fullmatch(name) else saved) for name in names)
         for node in nodes:
             node.wait_until_up()
             wait_for(partial(_containerd_is_up, node), f"containerd on {node.name}", _TIMEOUT_S)
             if _WORKER.fullmatch(node.name):
-                _load(node, [each for each in _images() if each.name.startswith(("pause", "shell"))])
+                _load(node, [each for each in images if each.name.startswith(("pause", "shell"))])
             elif saved is None:
-                _load(node, _images())
-                save_store(node, _saved_store())
+                _load(node, images)
+                save_store(node, store)
         return nodes
 
     def _launch(self, name: str, store: Path | None = None) -> KubernetesNode:
@@ -105,7 +102,7 @@ class Site:
             self._stack.callback(network.close)
             for port in self._ports:
                 self._stack.enter_context(Relay(network, ("127.0.0.1", port), self._host, [("127.0.0.1", port)]))
-        programs = tuple(folder / each for folder, names in (_NODE_PROGRAMS, _RUNTIME_PROGRAMS) for each in names)
+        programs = (*self.release.node_programs, *_RUNTIME)
         node = KubernetesNode(self._folder, name, self._networks[number], programs)
         self._stack.callback(node.stop)
         self._set_link(node, "up")
@@ -143,7 +140,7 @@ class Site:
     @HOST_CGROUPS.skip_unless_it_starts(is_last_step=True)
     def create_cluster(self, nodes: Sequence[KubernetesNode], **configuration: Any) -> "KubernetesCluster":
         """Run kubeadm on the machines. `configuration` overrides fields of its ClusterConfiguration."""
-        _init(nodes[0], self.endpoint, configuration)
+        _init(nodes[0], self.endpoint, self.release, configuration)
         for node in nodes[1:]:
             _join(node, self.endpoint)
         return KubernetesCluster(tuple(nodes), self.api_port, self)
@@ -229,10 +226,9 @@ def _load(node: KubernetesNode, archives: Sequence[Path]) -> None:
         node.load(archive)
 
 
-def _saved_store() -> Path:
+def _saved_store(images: Sequence[Path]) -> Path:
     """The name changes with the images and with containerd."""
-    newest = max(each.stat().st_mtime_ns for each in (*_images(), RUNTIME / "containerd"))
-    return KUBERNETES / f"images/store-{newest}"
+    return IMAGES / f"store-{sum(each.stat().st_mtime_ns for each in (*images, *_RUNTIME))}"
 
 
 def _containerd_is_up(node: KubernetesNode) -> bool:
@@ -242,45 +238,7 @@ def _containerd_is_up(node: KubernetesNode) -> bool:
         return False
 
 
-def _version(program: Path) -> str:
-    output = subprocess.run([program, "--version"], capture_output=True, text=True, check=True, timeout=30).stdout
-    match = re.search(r"\d+\.\d+\.\d+", output)
-    assert match, output
-    return match[0]
-
-
-@cache
-def _images() -> tuple[Path, ...]:
-    """Return the archives of the images that a node needs, building them on first use."""
-    folder = KUBERNETES / "images"
-    folder.mkdir(exist_ok=True)
-    # In a new checkout, several test processes get here at once.
-    with (folder / "lock").open("w") as lock:
-        fcntl.flock(lock, fcntl.LOCK_EX)
-        return _build_missing_images(folder)
-
-
-def _build_missing_images(folder: Path) -> tuple[Path, ...]:
-    release, etcd = _version(KUBERNETES / "bin/kubelet"), _version(ETCD / "etcd")
-    components = {f"{name}:v{release}": {name: KUBERNETES / "bin" / name} for name in _COMPONENTS}
-    members = {f"etcd:{etcd}-0": {name: ETCD / name for name in ("etcd", "etcdctl", "etcdutl")}}
-    tool_paths = {"sh": "/usr/bin/dash", "sleep": "/usr/bin/sleep", "chroot": "/usr/sbin/chroot"}
-    tools = {name: Path(path) for name, path in tool_paths.items()}
-    archives = []
-    for name, programs in {**components, **members, PAUSE: tools, SHELL: tools}.items():
-        archives.append(folder / f"{name.replace(':', '-')}.tar")
-        if not archives[-1].exists():
-            unfinished = archives[-1].with_suffix(".new")
-            files = {
-                f"/{'bin' if programs is tools else 'usr/local/bin'}/{each}": file for each, file in programs.items()
-            }
-            command = ("/bin/sleep", "infinity") if name == PAUSE else ()
-            write_image(unfinished, f"{REGISTRY}/{name}", files, command)
-            unfinished.rename(archives[-1])
-    return tuple(archives)
-
-
-def _init(node: KubernetesNode, endpoint: str, configuration: Mapping[str, Any] | None = None) -> None:
+def _init(node: KubernetesNode, endpoint: str, release: Release, configuration: Mapping[str, Any]) -> None:
     arguments = [{"name": "node-ip", "value": node.ip}]
     parts: tuple[dict[str, Any], ...] = (
         {
@@ -292,20 +250,21 @@ def _init(node: KubernetesNode, endpoint: str, configuration: Mapping[str, Any] 
         },
         {
             "kind": "ClusterConfiguration",
-            "kubernetesVersion": f"v{_version(KUBERNETES / 'bin/kubelet')}",
+            "kubernetesVersion": release.version,
             "imageRepository": REGISTRY,
             "controlPlaneEndpoint": endpoint,
             "apiServer": {"certSANs": ["127.0.0.1", endpoint.partition(":")[0]]},
-            "etcd": {"local": {"imageTag": f"{_version(ETCD / 'etcd')}-0"}},
+            "etcd": {"local": {"imageTag": release.etcd_tag}},
             # The default is in /usr, which is read-only on a machine.
             "controllerManager": {
                 "extraArgs": [{"name": "flex-volume-plugin-dir", "value": "/var/lib/kubelet/plugins"}]
             },
-            **(configuration or {}),
+            **configuration,
         },
         {
             "kind": "KubeletConfiguration",
             "cgroupDriver": "cgroupfs",
+            "failCgroupV1": False,
             "oomScoreAdj": 0,
             "evictionHard": {"memory.available": "50Mi"},
             "imageGCHighThresholdPercent": 100,  # there is no registry to pull a deleted image from

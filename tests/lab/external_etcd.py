@@ -3,8 +3,8 @@
 import json
 from typing import Any
 
-from lab.cluster import ETCD, KUBERNETES, _version
 from lab.node import REGISTRY, SOCKET, KubernetesNode
+from lab.release import RELEASE
 
 _PKI = "/etc/kubernetes/pki"
 _CLIENT = {
@@ -19,6 +19,7 @@ authorization: {{mode: AlwaysAllow}}
 address: 127.0.0.1
 containerRuntimeEndpoint: {SOCKET}
 staticPodPath: /etc/kubernetes/manifests
+failCgroupV1: false
 oomScoreAdj: 0
 evictionHard: {{memory.available: 50Mi}}
 imageGCHighThresholdPercent: 100
@@ -31,9 +32,9 @@ def external_etcd(host: KubernetesNode, client: KubernetesNode) -> dict[str, Any
         {"kind": "InitConfiguration", "localAPIEndpoint": {"advertiseAddress": host.ip}},
         {
             "kind": "ClusterConfiguration",
-            "kubernetesVersion": f"v{_version(KUBERNETES / 'bin/kubelet')}",
+            "kubernetesVersion": RELEASE.version,
             "imageRepository": REGISTRY,
-            "etcd": {"local": {"imageTag": f"{_version(ETCD / 'etcd')}-0"}},
+            "etcd": {"local": {"imageTag": RELEASE.etcd_tag}},
         },
     )
     texts = (json.dumps({"apiVersion": "kubeadm.k8s.io/v1beta4", **part}) for part in parts)

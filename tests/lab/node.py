@@ -63,8 +63,7 @@ class KubernetesNode(Machine):
         self._group = f"holdfast-{os.getpid()}-{name}"
         self._host_namespace = Namespace()
         self._ssh: Relay | None = None
-        for each in programs:
-            _link(each, self.path(f"/usr/local/bin/{each.name}"))
+        self.install(*programs)
         for name in ("systemctl", "journalctl"):
             self.write(f"/usr/local/bin/{name}", program(name), mode=0o755)
         self.write("/etc/containerd/config.toml", _CONTAINERD)
@@ -91,6 +90,13 @@ class KubernetesNode(Machine):
             self._ssh.__exit__()
             self._ssh = None
         HOST_CGROUPS.remove(self._group)
+
+    def install(self, *programs: Path) -> None:
+        """Replace programs, as a package manager does."""
+        for program_file in programs:
+            target = self.path(f"/usr/local/bin/{program_file.name}")
+            target.unlink(missing_ok=True)
+            _link(program_file, target)
 
     def load(self, image: Path) -> None:
         """Import an image into the runtime, in place of a pull."""

@@ -10,9 +10,10 @@ from pathlib import Path
 from typing import Any
 
 from holdfast.local.machines.waiting import wait_for
-from lab.cluster import KUBERNETES, KubernetesCluster, Site, why_no_kubernetes
+from lab.cluster import KubernetesCluster, Site, why_no_kubernetes
 from lab.images import write_image
 from lab.node import REGISTRY, KubernetesNode
+from lab.release import RELEASE
 
 _NFT, _PLUGINS, PYTHON = Path("/usr/sbin/nft"), Path("/usr/lib/cni"), Path("/usr/bin/python3")
 _NETWORKING = {"podSubnet": "198.18.0.0/16", "serviceSubnet": "203.0.113.0/24"}
@@ -54,7 +55,7 @@ class PodNetwork:
     def __init__(self, site: Site, folder: Path) -> None:
         self._site, self._image = site, folder / "kube-proxy.tar"
         site.before_boot = _configure
-        program = KUBERNETES / "bin/kube-proxy"
+        program = RELEASE.kubernetes / "kube-proxy"
         release = subprocess.check_output([program, "--version"], text=True).split()[-1].partition("-")[0]
         files = {"/usr/local/bin/kube-proxy": program, str(_NFT): _NFT, "/etc/protocols": Path("/etc/protocols")}
         write_image(self._image, f"{REGISTRY}/kube-proxy:{release}", files)

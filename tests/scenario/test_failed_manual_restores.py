@@ -18,8 +18,9 @@ from holdfast.local.machines.machine import Machine
 from holdfast.models.health import Diagnosis
 from holdfast.models.members import MemberReport
 from holdfast.planning.outages.without_stack import NEW_CLUSTER
-from lab.cluster import SHELL, KubernetesCluster, kubernetes_cluster, why_no_kubernetes
+from lab.cluster import KubernetesCluster, kubernetes_cluster, why_no_kubernetes
 from lab.node import REGISTRY
+from lab.release import SHELL
 
 pytestmark = [pytest.mark.exhaustive, pytest.mark.timeout(1200)]
 either_way = pytest.mark.parametrize("has_backup", [True, False], ids=["backup", "ssh"])

@@ -30,8 +30,9 @@ from builders.waiting import wait_for
 from builders.wheel import install_wheel
 from holdfast.local.demo.shell import shell_environment
 from lab.client import call, failed_seconds
-from lab.cluster import KUBERNETES, KubernetesCluster, Site
+from lab.cluster import KubernetesCluster, Site
 from lab.pod_network import why_no_pod_network
+from lab.release import RELEASE
 
 _WHY_NOT = why_no_pod_network() or why_no_patroni()
 pytestmark = [
@@ -70,7 +71,7 @@ class Scene:
         self.spares = [database.network.machine(name) for name in spares]
         machines = (self.old, self.new, *self.spares, database.client, *database.workers)
         self.user = TerminalUser(folder / "user", machines, programs, environment)
-        (self.user.folder / "bin/kubectl").symlink_to(KUBERNETES / "bin/kubectl")
+        (self.user.folder / "bin/kubectl").symlink_to(RELEASE.kubernetes / "kubectl")
         (self.user.folder / ".kube").mkdir()
         shutil.copy(self.old.path("/etc/kubernetes/admin.conf"), self.user.folder / ".kube/config")
         self.addresses: dict[str, str] = {}

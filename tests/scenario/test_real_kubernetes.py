@@ -36,8 +36,9 @@ from holdfast.models.restore import ChangeRequest, ChangeRun, RestorePlan
 from holdfast.models.run import Outcome
 from holdfast.planning.naming import RUNBOOK, backup_key
 from holdfast.transports.kubernetes.client import KubernetesApi
-from lab.cluster import SHELL, KubernetesCluster, kubernetes_cluster, why_no_kubernetes
+from lab.cluster import KubernetesCluster, kubernetes_cluster, why_no_kubernetes
 from lab.node import REGISTRY, KubernetesNode
+from lab.release import SHELL
 
 pytestmark = pytest.mark.timeout(900)
 # The files in a step's directory that hold secrets.

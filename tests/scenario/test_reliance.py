@@ -12,9 +12,9 @@ from builders.undoes import Object, binding, obj
 from builders.waiting import wait_for
 from holdfast.errors import HoldfastError
 from lab.client import PORT
-from lab.cluster import SHELL
 from lab.node import REGISTRY
 from lab.pod_network import why_no_pod_network
+from lab.release import SHELL
 
 pytestmark = [
     pytest.mark.exhaustive,

@@ -16,9 +16,10 @@ from builders.stranger import Stranger
 from holdfast.engine.catalogue.catalog import list_backups, load_manifest
 from holdfast.local.machines.kubeadm_files import KUBELET_CLIENT, MANIFESTS, PKI
 from holdfast.models.health import Diagnosis
-from lab.cluster import SHELL, why_no_kubernetes
+from lab.cluster import why_no_kubernetes
 from lab.network import SUBNET
 from lab.node import REGISTRY, KubernetesNode
+from lab.release import SHELL
 
 pytestmark = [pytest.mark.exhaustive, pytest.mark.timeout(1200)]
 TLS = f"--cacert {PKI}/etcd/ca.crt --cert {PKI}/etcd/healthcheck-client.crt --key {PKI}/etcd/healthcheck-client.key"

@@ -22,8 +22,9 @@ from builders.manual_samples import DOCS
 from builders.page_reader import PageReader, commands_in, filled_in, holdfast_commands, shared_pages
 from builders.stranger import POWER_CUT
 from builders.waiting import wait_for
-from lab.cluster import ETCD, SHELL, KubernetesCluster, kubernetes_cluster, why_no_kubernetes
+from lab.cluster import KubernetesCluster, kubernetes_cluster, why_no_kubernetes
 from lab.node import REGISTRY, KubernetesNode
+from lab.release import RELEASE, SHELL
 
 # The shared pages whose commands other tests run. The distributions' pages need their stand-ins.
 ELSEWHERE = {
@@ -95,7 +96,7 @@ def test_the_pages_on_backups(scene: Scene) -> None:
     user.shell("mkdir clusters && cp prod-1.yaml cluster.yaml")
     version = scene.cluster.etcdctl("endpoint", "status")[0]["Status"]["version"]
     with tarfile.open(archive := user.folder / "etcd.tar.gz", "w:gz", compresslevel=1) as tar:
-        tar.add(ETCD, f"etcd-v{version}-linux-amd64")
+        tar.add(RELEASE.etcd, f"etcd-v{version}-linux-amd64")
     release = f"{version} --file {archive} --sha256 {hashlib.sha256(archive.read_bytes()).hexdigest()}"
 
     user.follow_page("reference/drills.md", {"3.5.21": release, "/var/tmp": "."})
