@@ -117,7 +117,7 @@ class MovingCluster:
         control_plane = {name: each for name, each in self.node_objects().items() if ROLE in each["metadata"]["labels"]}
         assert set(control_plane) == {each.name for each in self.nodes}
         assert all(ROLE in str(each["spec"]["taints"]) for each in control_plane.values())
-        self.nodes[-1].run("kubeadm", "upgrade", "node", "--dry-run", timeout_s=_TIMEOUT_S)
+        self.nodes[-1].rehearse_upgrade()
 
 
 @dataclass

@@ -35,7 +35,9 @@ def data_dir(etcd: LocalEtcd, tmp_path: Path) -> Path:
 
 
 def etcd_http(data_dir: Path, *arguments: str) -> subprocess.CompletedProcess[str]:
-    script = f'data={data_dir} product=k3s\n{node.script("k3s/functions/k3s")}\netcd_http "$@"'
+    script = (
+        f'data={data_dir} product=k3s\n{node.script("processes")}{node.script("k3s/functions/k3s")}\netcd_http "$@"'
+    )
     return subprocess.run(["sh", "-c", script, "sh", *arguments], capture_output=True, text=True, check=False)
 
 

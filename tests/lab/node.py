@@ -98,6 +98,12 @@ class KubernetesNode(Machine):
             target.unlink(missing_ok=True)
             _link(program_file, target)
 
+    def rehearse_upgrade(self) -> None:
+        """Let kubeadm judge the node's files. From 1.35, it would refuse a host with cgroup v1."""
+        self.run(
+            "kubeadm", "upgrade", "node", "--dry-run", "--ignore-preflight-errors=SystemVerification", timeout_s=300
+        )
+
     def load(self, image: Path) -> None:
         """Import an image into the runtime, in place of a pull."""
         command = [*self.enter(), "ctr", "-n", "k8s.io", "images", "import", "-"]

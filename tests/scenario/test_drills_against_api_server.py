@@ -21,7 +21,7 @@ import pytest
 import yaml
 from nacl.secret import SecretBox
 
-from builders.control_plane import PROGRAMS, TOKEN, ControlPlane, control_plane
+from builders.control_plane import TOKEN, ControlPlane, control_plane
 from builders.drill_scene import drill_scene, snapshot_of
 from builders.real_etcd import DATA, real_snapshot, running_etcd
 from holdfast.engine.drills.listing import check_lists
@@ -31,6 +31,7 @@ from holdfast.etcd.format.source import BytesSource
 from holdfast.models.drill import DrillRecord
 from holdfast.objects.encryption import parse_encryption_config
 from holdfast.objects.well_formed import check_value
+from lab.release import TOOLS
 
 type Values = Mapping[str, bytes]
 
@@ -175,7 +176,8 @@ def drill(work: Path, prefix: str, changes: Values, *, with_api_server: bool) ->
     values = {f"{prefix}/{path}".encode(): value for path, value in {**intact(prefix), **changes}.items()}
     scene = drill_scene(work, snapshot_of(values))
     scene.add_bundle(config())
-    return scene.run(search_path=(*scene.runner.search_path, *[PROGRAMS] * with_api_server))
+    own_release = TOOLS / "kubernetes/bin"  # a drill takes no API server of another release than its data's
+    return scene.run(search_path=(*scene.runner.search_path, *[own_release] * with_api_server))
 
 
 def variants() -> Iterator[Any]:

@@ -43,6 +43,7 @@ GENERATED_KINDS = {
     "events",
     "events.events.k8s.io",
     "leases.coordination.k8s.io",
+    "podcertificaterequests.certificates.k8s.io",
 }
 # The differences that the docstring of planning/object_restore/manifest.py lists.
 NEW_AFTER_ANY_RESTORE = (

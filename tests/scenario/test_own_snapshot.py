@@ -136,5 +136,5 @@ def test_a_blank_machine_with_another_address_takes_the_place(site: OwnSnapshotS
     for worker in site.workers:
         worker.run("sh", "-c", command(output, "k='kubectl"))
     site.assert_serves()
-    site.node.run("kubeadm", "upgrade", "node", "--dry-run", timeout_s=300)
+    site.node.rehearse_upgrade()
     assert len(owner.typed) == 5

@@ -317,7 +317,7 @@ def test_new_machine_becomes_the_same_control_plane_and_kubeadm_can_upgrade_it(
     assert scene.config_maps() == {"kept"}
     scene.cluster.wait_until_ready()
     assert scene.files() == files
-    scene.node.run("kubeadm", "upgrade", "node", "--dry-run", timeout_s=300)
+    scene.node.rehearse_upgrade()
 
 
 @pytest.mark.exhaustive
@@ -376,4 +376,4 @@ def test_control_plane_moves_to_a_machine_with_another_name_and_address(scene: S
 
     assert scene.cluster.kubectl("get", "nodes", "--no-headers").split()[:-2] == ["m2", "Ready", "control-plane"]
     assert scene.config_maps() == {"kept"}
-    scene.node.run("kubeadm", "upgrade", "node", "--dry-run", timeout_s=300)
+    scene.node.rehearse_upgrade()

@@ -239,3 +239,9 @@ def test_survey_finds_the_unit_and_port_of_a_stopped_server(tmp_path: Path) -> N
     found = run_survey(tmp_path, 1, files)
     assert (server_unit("k3s", found), join_port("k3s", found.own)) == ("k3s-prod", "7443")
     assert DRIVER.controls(found).stop_etcd == "systemctl stop k3s-prod"
+
+
+def test_the_streams_script_has_the_functions_that_its_check_of_the_token_calls() -> None:
+    command = DRIVER.stream_snapshot(survey(datastore="etcd"))
+    assert command
+    assert all(f"{name}() {{" in command.script for name in ("check_token", "etcd_http", "output_of"))

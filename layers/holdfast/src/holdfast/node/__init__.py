@@ -150,4 +150,4 @@ def _for_terminals(text: str) -> str:
 @cache
 def stream_script(*functions: str) -> str:
     """Return stream.sh, preceded by `functions`. It is an argument, which sudo logs, so it has nothing to spare."""
-    return _without_unused_functions(_without_comments("".join(map(script, (*functions, "stream")))))
+    return _without_unused_functions(_without_comments("".join(map(script, ("processes", *functions, "stream")))))
