@@ -4,6 +4,7 @@ import json
 import os
 import ssl
 import subprocess
+import time
 from collections.abc import Callable, Iterator, Sequence
 from contextlib import ExitStack, closing, contextmanager
 from dataclasses import dataclass
@@ -81,6 +82,9 @@ class ControlPlane:
     def get(self, path: str) -> Object:
         """Return the object or list at an API path, or {} if there is none. This is much cheaper than kubectl."""
         response = self.api.request("GET", path)
+        if response.status == 429:  # from 1.37, while the cache of a new kind is filling
+            time.sleep(1)
+            return self.get(path)
         assert response.ok or response.status == 404, response.body
         return response.body if response.ok else {}
 

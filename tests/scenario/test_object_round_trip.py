@@ -273,7 +273,8 @@ def test_the_token_for_backups_can_only_list_and_restores_need_another(shop: Sho
     with closing(services.cluster_api(backup_access)) as api:
         review = {"spec": {"namespace": "shop"}}
         rules = api.request("POST", "/apis/authorization.k8s.io/v1/selfsubjectrulesreviews", review).body["status"]
-        granted = [each for each in rules["resourceRules"] if not each["resources"][0].startswith("selfsubject")]
+        everyones = ("selfsubject", "clustertrustbundles")
+        granted = [each for each in rules["resourceRules"] if not each["resources"][0].startswith(everyones)]
         assert granted == [{"apiGroups": ["*"], "resources": ["*"], "verbs": ["list"]}]
         assert api.request("GET", secrets).ok
         assert api.request("GET", f"{secrets}/vault-token-admin").status == 403
