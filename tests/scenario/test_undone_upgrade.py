@@ -53,6 +53,7 @@ def versions(cluster: MovingCluster) -> list[tuple[str, str]]:
     try:
         for node in cluster.nodes:
             own = ("--kubeconfig=/etc/kubernetes/admin.conf", f"--server=https://{node.ip}:6443")
+            node.run("kubectl", *own, "get", "--raw=/readyz")  # until then, it refuses even its administrator
             api = json.loads(node.run("kubectl", *own, "get", "--raw=/version"))["gitVersion"]
             (member,) = cluster.lab.etcdctl("endpoint", "status", node=node)
             found.append((api, f"{member['Status']['version']}-0"))
