@@ -28,7 +28,7 @@ from holdfast.models.cluster import ClusterSpec, NodeTransport, SshTransport
 from holdfast.models.command import Command, CommandResult
 from holdfast.models.restore import ChangeRequest, ChangeRun, ChangeState, ExecutionContext, RestorePlan
 from holdfast.models.run import Outcome
-from holdfast.planning.naming import initial_cluster_token
+from holdfast.planning.naming import initial_cluster_token, mixtures_prefix
 from holdfast.planning.restores.inspection.history import history_prefix
 from holdfast.state.memory import MemoryLeases
 from holdfast.storage.memory import MemoryBucket
@@ -180,7 +180,9 @@ class RestoreScene:
             .replace(initial_cluster_token(plan.run_id), initial_cluster_token(name))
         )
         self.services.runs.open(record_of(run, self.services.clusters.get(CLUSTER).model_dump_json()))
-        put_with_hash(self.services, run, PLAN, text.replace(plan.run_id, name).encode())
+        mixtures = mixtures_prefix(CLUSTER)  # the first run has written the mixture
+        text = text.replace(plan.run_id, name).replace(mixtures + name, mixtures + plan.run_id)
+        put_with_hash(self.services, run, PLAN, text.encode())
         execution_input = request.model_dump(mode="json", exclude_defaults=True)
         execution = ExecutionContext.model_validate(
             {"Name": name, "StartTime": run.started_at, "Input": execution_input}

@@ -8,7 +8,7 @@ from dataclasses import dataclass
 from pathlib import Path
 from typing import Any
 
-from doubles.rke1.state import STATE_SECRET_KEY, as_secret, rke_state
+from doubles.rke1.state import STATE_SECRET_KEY, as_secret, etcd_image, rke_state
 from holdfast.errors import HoldfastError
 from holdfast.local.machines.etcd_data import NewMember, restore_members
 from holdfast.local.machines.kubeadm import program
@@ -22,7 +22,7 @@ SSL = "/etc/kubernetes/ssl"
 DATA, CONTAINER_DATA = "/var/lib/etcd", "/var/lib/rancher/etcd"  # on the host, and in etcd's container
 _HERE = Path(__file__).parent
 _PROGRAMS = "/opt/rke"  # the containers' programs, except etcd
-_ETCD_IMAGE, _KUBERNETES_IMAGE = "rancher/mirrored-coreos-etcd:v3.5.1", "rancher/hyperkube:v1.26.8-rancher1"
+_KUBERNETES_IMAGE = "rancher/hyperkube:v1.26.8-rancher1"
 _ENCRYPTION = """kind: EncryptionConfiguration
 apiVersion: apiserver.config.k8s.io/v1
 resources:
@@ -48,7 +48,7 @@ for each in $(ldd /opt/etcd/etcd 2>/dev/null | grep -o '/[^ ]*'); do
 	mkdir -p "$new/etcd${{each%/*}}" && cp "$each" "$new/etcd$each"
 done
 for each in bin sbin lib lib64; do ln -s "usr/$each" "$new/kubernetes/$each"; done
-tar -C "$new/etcd" -c . | docker import - {_ETCD_IMAGE}
+tar -C "$new/etcd" -c . | docker import - "$etcd_image"
 tar -C "$new/kubernetes" -c . | docker import - {_KUBERNETES_IMAGE}
 rm -r "$new"
 """
@@ -99,7 +99,7 @@ class RkeNode(Machine):
     def run_containers(self, initial_cluster: str, etcd_servers: str) -> None:
         """Start the containers, as RKE1 does."""
         wait_for(self._docker_is_up, f"Docker on {self.name}", 30)
-        self.run("sh", text=_IMAGES)
+        self.run("sh", text=f"etcd_image={etcd_image()}\n{_IMAGES}")
         kubernetes = ("-v", "/etc/kubernetes:/etc/kubernetes")
         variables = {
             "ETCDCTL_API": "3",
@@ -117,7 +117,7 @@ class RkeNode(Machine):
         flags = ("--client-cert-auth", "--peer-client-cert-auth", *_arguments(_etcd_flags(self, initial_cluster)))
         env_flags = [word for name, value in variables.items() for word in ("-e", f"{name}={value}")]
         data = ("-v", f"{DATA}:{CONTAINER_DATA}")
-        self._run_container("etcd", *env_flags, *data, *kubernetes, _ETCD_IMAGE, "/usr/local/bin/etcd", *flags)
+        self._run_container("etcd", *env_flags, *data, *kubernetes, etcd_image(), "/usr/local/bin/etcd", *flags)
         shared = (*kubernetes, "-v", "/usr:/usr:ro", "-v", "/opt:/opt:ro", _KUBERNETES_IMAGE)
         server = ("kube-apiserver", *_arguments(_api_server_flags(self, etcd_servers)))
         self._run_container("kube-apiserver", *shared, f"{_PROGRAMS}/kube-apiserver", *server)

@@ -9,8 +9,13 @@ from cryptography.hazmat.primitives import serialization
 from cryptography.hazmat.primitives.asymmetric import ec
 
 from holdfast.local.pki import CertificateAuthority
+from holdfast.workstation.etcd_binaries import etcd_version
 
 STATE_SECRET_KEY = "/registry/secrets/kube-system/full-cluster-state"
+
+
+def etcd_image() -> str:
+    return f"rancher/mirrored-coreos-etcd:v{etcd_version()}"
 
 
 def rke_state(authority: CertificateAuthority, addresses: Sequence[str]) -> dict[str, Any]:
@@ -25,7 +30,7 @@ def rke_state(authority: CertificateAuthority, addresses: Sequence[str]) -> dict
     ]
     more = {"sshKeyPath": "~/.ssh/id_rsa", "labels": {"myTeam": "a"}, "taints": None}
     etcd = {
-        "image": "rancher/mirrored-coreos-etcd:v3.5.1",
+        "image": etcd_image(),
         "extraArgs": {"election-timeout": "5000", "myArg": "kept"},
         "backupConfig": {
             "enabled": False,
