@@ -152,6 +152,7 @@ class DatabaseScanner:
         with _archive_errors("tar"), tarfile.open(fileobj=source, mode="r|") as archive:  # type: ignore[call-overload]
             for entry in archive:
                 self._count_entry()
+                source.renew()
                 content = archive.extractfile(entry) if entry.isreg() else None
                 if content is None:
                     self.link_names += [_display_name(name, entry.name)] if entry.issym() or entry.islnk() else []
@@ -215,10 +216,13 @@ class _BoundedHeaders:
             raise tarfile.ReadError(f"the header of an entry is larger than {_MAX_METADATA_BYTES} bytes")
         return data
 
+    def renew(self) -> None:
+        self._remaining = _MAX_METADATA_BYTES
+
     def content(self, chunks: Iterator[bytes]) -> Iterator[bytes]:
         """Yield an entry's content. The size limit applies only to headers."""
         for chunk in chunks:
-            self._remaining = _MAX_METADATA_BYTES
+            self.renew()
             yield chunk
 
 

@@ -49,11 +49,12 @@ class NamedFiles:
         for entry in scanner.databases(file):
             inner = scanner.database_names[-1].removeprefix("./")
             name = "/".join(filter(None, (outer, inner)))
-            if looks_like_database(entry.peek(START_BYTES)):
+            is_database = looks_like_database(entry.peek(START_BYTES))
+            if is_database:
                 self.databases[name] = path
             elif not _DESKTOP_FILE.search(name):
                 self._add_entry(name, entry, path, depth)
-            for _ in chunks_of(entry) if inner else ():  # what is left unread would count against the archive's limit
+            for _ in chunks_of(entry) if inner and is_database else ():  # only other files count against the limit
                 continue
         for link in scanner.link_names:
             self.others["/".join(filter(None, (outer, link.removeprefix("./"))))] = None
