@@ -235,6 +235,10 @@ def test_continuous_backup_is_on_but_costs_nothing_until_a_scheduler_keeps_runni
             assert "holdfast scheduler" not in user.shell("holdfast cluster apply -f prod-1.yaml")
         finally:
             scheduler.kill()
+    cluster.writer().put(b"/registry/configmaps/default/precious", b"{}")
+    cluster.writer().delete_prefix(b"/registry/configmaps/default/precious")
+    shown = user.shell("holdfast timeline prod-1")  # which captures in its own process
+    assert ("precious" in shown, "unknown" in shown) == (True, False)
     cluster.writer().put(KEY.encode(), b"{}")
     user.shell("holdfast backup run prod-1 --wait")
     assert user.json("status")["clusters"][0]["log"]["proof"] == "proved"  # by a capture in the backup's own process
@@ -257,7 +261,9 @@ def test_the_scheduler_captures_beside_other_commands(cluster: KubeadmCluster, t
     user.shell("sed -i 's/^continuous: true/continuous: 10s/' prod-1.yaml && holdfast cluster apply -f prod-1.yaml")
 
     def newest_point() -> int:
-        return max((each["last_revision"] for each in user.json("timeline prod-1").get("ranges", ())), default=0)
+        return max(
+            (each["last_revision"] for each in user.json("timeline prod-1 --limit 0").get("ranges", ())), default=0
+        )
 
     with user.start("scheduler") as scheduler:
         try:

@@ -139,7 +139,7 @@ class Scene:
 
         def is_captured() -> bool:
             time.sleep(5)
-            ranges = json.loads(self.user.shell("holdfast timeline prod-1 -o json"))["ranges"]
+            ranges = json.loads(self.user.shell("holdfast timeline prod-1 --limit 0 -o json"))["ranges"]
             return any(each["last_revision"] >= revision for each in ranges)
 
         wait_for(is_captured, "the continuous log", _TIMEOUT_S)

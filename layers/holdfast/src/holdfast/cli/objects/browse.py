@@ -117,7 +117,7 @@ def get_object(
         ) as snapshot:
             found = [snapshot.get(*each, namespace) for each in objects]
     else:
-        from holdfast.engine.continuous.merged import await_capture
+        from holdfast.engine.continuous.catching_up import await_capture
         from holdfast.engine.continuous.points import find_point
 
         scope = ("-n", ",".join(namespace)) if namespace else ()

@@ -39,6 +39,7 @@ def history(
     allow: AllowUnsignedOption = None,
 ) -> None:
     """Show every version of an object in the log: when, by which manager, and which fields."""
+    from holdfast.engine.continuous.catching_up import catch_up_without_waiting
     from holdfast.engine.continuous.history import object_history
     from holdfast.engine.restore.source.wal_point import reads_wal
     from holdfast.planning.continuous.targets import split_object
@@ -54,6 +55,7 @@ def history(
         if reads_wal(session.services, cluster):
             result = _in_member_log(session, cluster, search, decrypt=decrypt, encryption_config=encryption_config)
         if result is None:
+            catch_up_without_waiting(session.services, cluster)
             with open_past_objects(
                 session, cluster, allow, decrypt=decrypt, encryption_config=encryption_config
             ) as past:

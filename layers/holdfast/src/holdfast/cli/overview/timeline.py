@@ -31,17 +31,22 @@ def timeline(
     ] = 20,
 ) -> None:
     """Show what was deleted or overwritten, and which points in time can be recovered."""
+    from holdfast.engine.continuous.catching_up import catch_up_without_waiting
     from holdfast.engine.continuous.timeline import report_timeline
     from holdfast.engine.overview.incidents import report_incidents
     from holdfast.models.timeline import IncidentReport
     from holdfast.planning.continuous.times import parse_time
 
     session = session_of(context)
-    start = parse_time(since, now=session.services.clock(), zone=None) if since else None
-    report, changes = report_timeline(session.services, resolve_cluster(session, cluster)), IncidentReport()
+    cluster, asked_at = resolve_cluster(session, cluster), session.services.clock()
+    start = parse_time(since, now=asked_at, zone=None) if since else None
+    if limit:
+        with spinner("capturing the newest changes"):
+            catch_up_without_waiting(session.services, cluster)
+    report, changes = report_timeline(session.services, cluster), IncidentReport()
     if limit:
         with spinner("searching the log"):
-            changes = report_incidents(session.services, report.cluster_id, session.sleep, limit=limit, since=start)
+            changes = report_incidents(session.services, cluster, session.sleep, asked_at, limit=limit, since=start)
     print_result(dict(report) | {"changes": changes}, lambda: _view(report, changes), as_json=session.as_json)
 
 

@@ -13,16 +13,10 @@ from holdfast.engine.backups.packed_database import PackedDatabase
 from holdfast.engine.backups.transfer import transfer_packed
 from holdfast.engine.catalogue.plans import read_backup_plan
 from holdfast.engine.catalogue.signing import load_signed
+from holdfast.engine.continuous.catching_up import CAPTURE_POLL_S, catch_up
 from holdfast.engine.continuous.damage import mark_damage_at, mark_damage_at_base, marking_damage
 from holdfast.engine.continuous.log import open_log
-from holdfast.engine.continuous.merged import (
-    CAPTURE_POLL_S,
-    backup_of_point,
-    is_capture_due,
-    is_rekeyed,
-    merging,
-    next_bundles,
-)
+from holdfast.engine.continuous.merged import backup_of_point, is_rekeyed, merging, next_bundles
 from holdfast.engine.continuous.points import SAME_COMMAND, resolve_point
 from holdfast.engine.leases import lease_cluster
 from holdfast.engine.objects.stored_backup import download_snapshot
@@ -53,7 +47,7 @@ def start_merge(
         raise InvalidInputError("input_invalid", "a merge needs a target")
     spec = services.clusters.get(request.cluster)
     services.pin_storage(spec)
-    if is_capture_due(services, spec.id, target, started_at):
+    if not catch_up(services, spec.id, target, started_at):
         return BackupState(run=run, pending=Pending(stage="capture", wait_s=CAPTURE_POLL_S, since=started_at))
     try:
         with marking_damage(services, spec.id):

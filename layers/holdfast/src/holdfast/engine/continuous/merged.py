@@ -7,8 +7,6 @@ Dry runs and `object list|diff|extract` store nothing. They need `ObjectReaderPo
 import errno
 from collections.abc import Callable, Collection, Iterator, Sequence
 from contextlib import contextmanager
-from datetime import datetime
-from functools import partial
 from pathlib import Path
 from tempfile import TemporaryFile, gettempdir
 from typing import TYPE_CHECKING, BinaryIO, NamedTuple
@@ -16,27 +14,25 @@ from typing import TYPE_CHECKING, BinaryIO, NamedTuple
 from holdfast.engine.backups.readback import database_in, require_disk_space
 from holdfast.engine.catalogue.catalog import find_backup, load_manifest, stored_backup_ids
 from holdfast.engine.catalogue.signing import load_signed
+from holdfast.engine.continuous.catching_up import await_capture
 from holdfast.engine.continuous.log import open_log, read_state
 from holdfast.engine.continuous.merging import has_key_change, pages_at
 from holdfast.engine.continuous.points import resolve_point
 from holdfast.engine.continuous.timeline import Trust, read_timeline
-from holdfast.engine.data_folder import capturing
 from holdfast.engine.objects.snapshot import Snapshot
 from holdfast.engine.objects.stored_backup import download_snapshot
 from holdfast.engine.services import Services
-from holdfast.errors import DamagedError, RefusedError, none_on
+from holdfast.errors import DamagedError, RefusedError
 from holdfast.etcd.format.writer import DatabasePages, write_pages
 from holdfast.models.backup import Manifest, SecretsBundle, SnapshotObject
 from holdfast.models.continuous import RecoveryPoint, RecoveryTarget
 from holdfast.models.replay import ReplayedPoint
-from holdfast.planning.continuous.merges import awaits_capture, has_other_keys, has_same_nodes, merged_ids
+from holdfast.planning.continuous.merges import has_other_keys, has_same_nodes, merged_ids
 from holdfast.planning.lifecycle.standing import is_verified
 from holdfast.storage.base import ObjectReader
 
 if TYPE_CHECKING:
     from holdfast.objects.encryption import Keyring
-
-CAPTURE_POLL_S = 3
 
 
 class PointBackup(NamedTuple):
@@ -44,17 +40,6 @@ class PointBackup(NamedTuple):
 
     backup_id: str
     exists: bool
-
-
-def is_capture_due(services: Services, cluster_id: str, target: RecoveryTarget, requested_at: datetime) -> bool:
-    """Return whether to wait for the next capture before resolving the target."""
-    spec = none_on("cluster_unknown", partial(services.clusters.get, cluster_id))
-    if spec is None or spec.continuous is None or spec.continuous.paused or capturing(services) == "idle":
-        return False
-    state, interval = read_state(services, cluster_id)[0], spec.continuous.interval
-    return state is not None and awaits_capture(
-        target, state, interval, requested_at=requested_at, now=services.clock()
-    )
 
 
 def await_point(
@@ -69,13 +54,6 @@ def await_point(
     """Resolve a target, after the next capture if it needs that. Raises the same errors as `resolve_point`."""
     await_capture(services, cluster_id, target, sleep)
     return resolve_point(services, cluster_id, target, allow=allow, command=command)
-
-
-def await_capture(services: Services, cluster_id: str, target: RecoveryTarget, sleep: Callable[[float], None]) -> None:
-    """Wait for the next capture, if the target needs it."""
-    requested_at = services.clock()
-    while is_capture_due(services, cluster_id, target, requested_at):
-        sleep(CAPTURE_POLL_S)
 
 
 def backup_of_point(reader: ObjectReader, point: RecoveryPoint, allowed: Sequence[str] = ()) -> PointBackup:

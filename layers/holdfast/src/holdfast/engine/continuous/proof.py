@@ -17,6 +17,7 @@ from pathlib import Path
 from holdfast.engine.backups.comparison import compare_members
 from holdfast.engine.backups.verification import load_report
 from holdfast.engine.catalogue.catalog import load_manifest
+from holdfast.engine.continuous.catching_up import capture_now
 from holdfast.engine.continuous.damage import mark_damage_after, mark_damage_at_base
 from holdfast.engine.continuous.log import open_log, read_listing
 from holdfast.engine.continuous.merging import has_key_change, read_after
@@ -27,13 +28,13 @@ from holdfast.engine.leases import expire_lease
 from holdfast.engine.objects.stored_backup import download_snapshot
 from holdfast.engine.run_spec import spec_of_run
 from holdfast.engine.services import Services
-from holdfast.errors import HoldfastError, PermanentError, RefusedError, none_on
+from holdfast.errors import PermanentError, RefusedError, none_on
 from holdfast.etcd.format.live_checksum import LiveChecksum, live_checksum
 from holdfast.etcd.format.merge import ForeignBaseError, merged_records
 from holdfast.models.backup import Manifest
 from holdfast.models.base import is_merged
 from holdfast.models.comparison import CompareState
-from holdfast.models.continuous import CaptureState, LogBase, LogFile, Timeline
+from holdfast.models.continuous import LogBase, LogFile, Timeline
 from holdfast.models.log_status import LogProof, ProofResult
 from holdfast.models.run import Pending
 from holdfast.planning.continuous.keys import log_key
@@ -76,7 +77,7 @@ def _poll(services: Services, state: CompareState, interval: timedelta, work_dir
     is_reached = has_reached(capture, manifest)
     wait_s = 0 if is_reached else wait_for_capture(capture, interval, since, now)
     if wait_s and capturing(services) == "local":
-        wait_s, is_reached = 0, has_reached(_capture_now(services, run.cluster_id), manifest)
+        wait_s, is_reached = 0, has_reached(capture_now(services, run.cluster_id), manifest)
     pending = Pending(stage=_STAGE, wait_s=max(wait_s, 1), since=since)
     if state.proof is None:
         # The proof can take minutes, and does not touch the cluster. A restore must not have to wait for it.
@@ -95,16 +96,6 @@ def _poll(services: Services, state: CompareState, interval: timedelta, work_dir
         return state.model_copy(update={"pending": pending})
     proof = _prove(services, state.proof, manifest, work_dir, is_reached=is_reached)
     return _record(services, state, proof, None)
-
-
-def _capture_now(services: Services, cluster_id: str) -> CaptureState | None:
-    """Return None if it fails. The log's state then has the error, which `holdfast status` shows."""
-    from holdfast.engine.continuous.capture import capture_once  # a function on AWS need not load it
-
-    try:
-        return capture_once(services, cluster_id, start_backup=False)
-    except HoldfastError:
-        return None
 
 
 def _record(services: Services, state: CompareState, proof: LogProof, pending: Pending | None) -> CompareState:

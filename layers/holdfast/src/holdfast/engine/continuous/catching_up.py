@@ -1,0 +1,51 @@
+"""Bring a cluster's log up to the present, for whatever reads its end.
+
+A data folder captures at once. On AWS, only the scheduled function may capture, so the caller has to wait for it.
+"""
+
+from collections.abc import Callable
+from datetime import datetime
+from functools import partial
+
+from holdfast.engine.continuous.log import read_state
+from holdfast.engine.data_folder import capturing
+from holdfast.engine.services import Services
+from holdfast.errors import HoldfastError, none_on
+from holdfast.models.continuous import CaptureState, RecoveryTarget
+from holdfast.planning.continuous.merges import awaits_capture
+
+CAPTURE_POLL_S = 3
+
+
+def catch_up(services: Services, cluster_id: str, target: RecoveryTarget, requested_at: datetime) -> bool:
+    """Capture if the target needs it, and return False if the caller should wait for the next capture instead."""
+    spec = none_on("cluster_unknown", partial(services.clusters.get, cluster_id))
+    if spec is None or spec.continuous is None or spec.continuous.paused or capturing(services) == "idle":
+        return True
+    state, interval = read_state(services, cluster_id)[0], spec.continuous.interval
+    if state is None or not awaits_capture(target, state, interval, requested_at=requested_at, now=services.clock()):
+        return True
+    if services.folder:
+        capture_now(services, cluster_id)
+        return True
+    return target.newest and bool(state.error_code)  # the restore of a dead cluster does not wait
+
+
+def catch_up_without_waiting(services: Services, cluster_id: str) -> None:
+    catch_up(services, cluster_id, RecoveryTarget(newest=True), services.clock())
+
+
+def await_capture(services: Services, cluster_id: str, target: RecoveryTarget, sleep: Callable[[float], None]) -> None:
+    requested_at = services.clock()
+    while not catch_up(services, cluster_id, target, requested_at):
+        sleep(CAPTURE_POLL_S)
+
+
+def capture_now(services: Services, cluster_id: str) -> CaptureState | None:
+    """Return None if it fails. The log's state then has the error, which `holdfast status` shows."""
+    from holdfast.engine.continuous.capture import capture_once  # a function on AWS need not load it
+
+    try:
+        return capture_once(services, cluster_id, start_backup=False)
+    except HoldfastError:
+        return None
