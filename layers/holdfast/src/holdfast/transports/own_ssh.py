@@ -35,6 +35,7 @@ from holdfast.models.command import STDERR_LIMIT, THIS_MACHINE, Command, Command
 from holdfast.models.text import sanitize
 from holdfast.system import socket_parent
 from holdfast.transports.base import Capability, Running
+from holdfast.transports.bounded_process import MAX_OUTPUT_BYTES, OutputLimitError, run_bounded
 from holdfast.transports.steps import assignments
 
 _SSH_FAILED = 255
@@ -197,6 +198,10 @@ class OwnSsh:
         except subprocess.TimeoutExpired:
             message = f"{target}: timed out after {timeout_s} s"
             raise PermanentError("node_step_timeout", message, hint="Check the node's load and disk.") from None
+        except OutputLimitError:
+            message = f"{target}: the login printed more than {MAX_OUTPUT_BYTES >> 20} MiB"
+            hint = f"Find the login script that keeps printing: {shlex.join(('ssh', *self._options, target, 'true'))}"
+            raise PermanentError("node_command_failed", message, hint=hint) from None
 
     def _login_error(self, target: str, result: CommandResult) -> PermanentError:
         errors = result.stderr
@@ -253,20 +258,12 @@ def _run(
     # A pipe would stay open for as long as the shared connection.
     with tempfile.TemporaryFile() as log, _shown_while_waiting(log) if is_shown and os.name != "nt" else nullcontext():
         try:
-            process = subprocess.run(  # noqa: S603 - the host is a single argument, after --
-                arguments,
-                input=text.encode(),
-                stdout=subprocess.PIPE,
-                stderr=log,
-                timeout=timeout_s,
-                start_new_session=not has_terminal,
-                check=False,
-            )
+            exit_code, output = run_bounded(arguments, text.encode(), log, timeout_s, new_session=not has_terminal)
         except FileNotFoundError:
             raise PermanentError("ssh_missing", "ssh is not installed", hint="Install OpenSSH's client.") from None
         log.seek(0)
         errors = log.read()[-STDERR_LIMIT:].decode(errors="replace")
-    return CommandResult(process.returncode, process.stdout.decode(errors="replace"), errors)
+    return CommandResult(exit_code, output.decode(errors="replace"), errors)
 
 
 @contextmanager
