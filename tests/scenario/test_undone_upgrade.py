@@ -40,9 +40,9 @@ def upgrade(cluster: MovingCluster, node: KubernetesNode) -> None:
         settings = json.loads(cluster.kubectl("get", *config, "-o=jsonpath={.data}"))
         newer = {name: text.replace(PREVIOUS.etcd_tag, RELEASE.etcd_tag) for name, text in settings.items()}
         cluster.kubectl("patch", *config, "-p", json.dumps({"data": newer}))
-        words = ("apply", RELEASE.version, "--yes")
+        words = ["apply", RELEASE.version, "--yes"]
     else:
-        words = ("node",)
+        words = ["node"]
     node.run("kubeadm", "upgrade", *words, "--skip-phases=preflight,addon", timeout_s=_TIMEOUT_S)
     install(node, RELEASE)
 
@@ -53,13 +53,21 @@ def versions(cluster: MovingCluster) -> list[tuple[str, str]]:
     try:
         for node in cluster.nodes:
             own = ("--kubeconfig=/etc/kubernetes/admin.conf", f"--server=https://{node.ip}:6443")
-            node.run("kubectl", *own, "get", "--raw=/readyz")  # until then, it refuses even its administrator
+            node.run("kubectl", *own, "get", "--raw=/readyz")
             api = json.loads(node.run("kubectl", *own, "get", "--raw=/version"))["gitVersion"]
             (member,) = cluster.lab.etcdctl("endpoint", "status", node=node)
             found.append((api, f"{member['Status']['version']}-0"))
     except HoldfastError:
         return []
     return found
+
+
+def lacks_newer_secret(cluster: MovingCluster) -> bool:
+    """Another release of the kubelet may restart an API server, which at first refuses its administrator."""
+    try:
+        return cluster.kubectl("get", "secret", "since", "--ignore-not-found") == ""
+    except HoldfastError:
+        return False
 
 
 def test_an_upgrade_is_undone_when_it_is_half_done_and_when_it_has_finished(tmp_path: Path) -> None:
@@ -83,5 +91,5 @@ def test_an_upgrade_is_undone_when_it_is_half_done_and_when_it_has_finished(tmp_
 
             wait_for_versions(cluster, [old] * 3)
             cluster.wait_for_members()
-            assert cluster.kubectl("get", "secret", "since", "--ignore-not-found") == ""
+            wait_for(lambda: lacks_newer_secret(cluster), "the backup's Secrets", 120)
             cluster.assert_works()

@@ -355,7 +355,7 @@ def test_verify_shows_its_result_to_a_caller_who_may_not_store_it() -> None:
     def denied(key: str, *_: object, **__: object) -> None:
         raise PermanentError("storage_access_denied", key)
 
-    services.bucket.put = denied  # type: ignore[method-assign,assignment]
+    services.bucket.put = denied  # type: ignore[method-assign]
     result = holdfast("backup", "verify", "prod-1", backup, services=services)
     assert (result.code, "the result is not stored" in result.stderr) == (0, True)
 
