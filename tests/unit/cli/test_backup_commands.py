@@ -267,6 +267,23 @@ def refused() -> Outcome:
     return failed(status="refused", error=error)
 
 
+def test_run_wait_takes_its_own_backup_after_one_that_is_in_progress() -> None:
+    services = services_with()
+    services.executions.start("scheduled", "{}")
+    services.runs.open(run_record("scheduled"))
+
+    def end() -> None:
+        *earlier, run = services.executions.payloads
+        if earlier:
+            services.runs.open(run_record(run))
+        services.runs.close(succeeded().model_copy(update={"run_id": run}))
+        services.executions.finish(run)
+
+    result = holdfast("backup", "run", "prod-1", "--wait", services=services, while_waiting=(end, end))
+    assert (result.code, len(services.executions.payloads)) == (0, 2)
+    assert "waiting for the backup that is in progress: scheduled" in result.stderr
+
+
 @pytest.mark.parametrize(("outcome", "code"), [(succeeded, 0), (failed, 1), (refused, 3)])
 def test_run_wait_shows_the_phases_and_exits_with_the_runs_result(outcome: Callable[[], Outcome], code: int) -> None:
     services = services_with()

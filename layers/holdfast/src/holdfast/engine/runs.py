@@ -24,6 +24,7 @@ MAX_POLLS_UNTIL_VISIBLE = 60
 MAX_POLLS_UNTIL_OUTCOME = 120
 # How many consecutive transient errors to tolerate.
 MAX_FAILED_POLLS = 10
+_RECENT_RUNS = 10
 
 
 @dataclass(frozen=True)
@@ -127,6 +128,14 @@ def is_change(services: Services, cluster_id: str, run_id: str) -> bool:
     if record is not None:
         return record.job != "backup"
     return none_if_run_unknown(lambda: services.restore_executions.view(run_id)) is not None
+
+
+def running_backup(services: Services, cluster_id: str) -> str | None:
+    """Return the id of a backup run that is in progress."""
+    for record in services.runs.list(cluster_id, _RECENT_RUNS):
+        if record.job == "backup" and not record.outcome and observe(services, cluster_id, record.run_id).is_running:
+            return record.run_id
+    return None
 
 
 def public_record(record: RunRecord) -> dict[str, Any]:

@@ -66,7 +66,7 @@ def run_backup(
     """Start a backup of one or more clusters.
 
     With --group, --at-once defaults to 1, so the backups run one at a time. With --wait, the exit code is 1
-    if a backup failed, and 3 if one was refused.
+    if a backup failed, and 3 if one was refused. The backup of a single cluster then waits for one that is in progress.
 
     With a data folder, the command ends when its backups have, and Ctrl-C stops them. On AWS, it does not: stop the
     Step Functions execution that is named after the run. To stop scheduled backups, set schedule.paused in the cluster
@@ -86,11 +86,13 @@ def run_backup(
             context.fail(f"{'--force' if force else '--name'} takes a single cluster")
         _run_many(session, cluster_ids, at_once or (1 if group else None), wait=wait)
         return
-    cluster = cluster_ids[0]
+    cluster, follows = cluster_ids[0], wait or session.always_follows
+    if follows:
+        _await_other_backups(session, cluster)
     started = start_manual(
         session.services, cluster, secrets.token_hex(8), force=force, requester=caller(session.services), name=name
     )
-    if wait or session.always_follows:
+    if follows:
         watch_backup(session, cluster, started.run_id, just_started=True)
         return
     print_result(
@@ -98,6 +100,17 @@ def run_backup(
         lambda: [f"run {started.run_id} has started; to follow it: holdfast run watch {started.run_id}"],
         as_json=session.as_json,
     )
+
+
+def _await_other_backups(session: Session, cluster: str) -> None:
+    from holdfast.engine.runs import POLL_S, running_backup
+
+    announced = None
+    while run := running_backup(session.services, cluster):
+        if run != announced:
+            print_note(f"waiting for the backup that is in progress: {run}")
+        announced = run
+        session.sleep(POLL_S)
 
 
 @app.command("all", epilog=GLOBAL_OPTIONS_HELP)
