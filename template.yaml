@@ -2574,6 +2574,7 @@ Resources:
                   - !Sub ${SnapshotsBucket.Arn}/*/runs/*/plan.sig
                   - !Sub ${SnapshotsBucket.Arn}/*/runs/*/planned/*.json
                   - !Sub ${SnapshotsBucket.Arn}/*/runs/*/approval.json
+                  - !Sub ${SnapshotsBucket.Arn}/*/runs/*/comparison.json
                   - !Sub ${SnapshotsBucket.Arn}/*/runs/*/emergency.json
                   - !Sub ${SnapshotsBucket.Arn}/*/runs/*/report.json
                   - !Sub ${SnapshotsBucket.Arn}/*/runs/*/steps/*
@@ -2600,12 +2601,18 @@ Resources:
               - Effect: Allow
                 Action: [states:DescribeExecution, states:GetExecutionHistory]
                 Resource: !Sub arn:${AWS::Partition}:states:${AWS::Region}:${AWS::AccountId}:execution:${StateMachine.Name}:*
-              # To mark a backup whose snapshot does not match its manifest.
+              # To mark a backup whose snapshot does not match its manifest, and the members that differ.
               - Effect: Allow
                 Action: s3:PutObject
                 Resource:
                   - !Sub ${SnapshotsBucket.Arn}/*/damaged.json
+                  - !Sub ${SnapshotsBucket.Arn}/*/members.json
+                  - !Sub ${SnapshotsBucket.Arn}/*/outvoted.json
+                  - !Sub ${SnapshotsBucket.Arn}/*/disputed.json
                   - !Sub ${SnapshotsBucket.Arn}/*/catalog/*.d.*
+                  - !Sub ${SnapshotsBucket.Arn}/*/catalog/*.v.members-differ
+                  - !Sub ${SnapshotsBucket.Arn}/*/catalog/*.v.outvoted
+                  - !Sub ${SnapshotsBucket.Arn}/*/catalog/*.v.disputed
               # The emergency backup is taken, uploaded and sealed like any other.
               - Effect: Allow
                 Action: s3:PutObject
@@ -3208,6 +3215,16 @@ Resources:
                 Resource:
                   - !Sub ${SnapshotsBucket.Arn}/*/*.json
                   - !Sub ${SnapshotsBucket.Arn}/*/manifest.sig
+              # To record the members that differ.
+              - Effect: Allow
+                Action: s3:PutObject
+                Resource:
+                  - !Sub ${SnapshotsBucket.Arn}/*/members.json
+                  - !Sub ${SnapshotsBucket.Arn}/*/outvoted.json
+                  - !Sub ${SnapshotsBucket.Arn}/*/disputed.json
+                  - !Sub ${SnapshotsBucket.Arn}/*/catalog/*.v.members-differ
+                  - !Sub ${SnapshotsBucket.Arn}/*/catalog/*.v.outvoted
+                  - !Sub ${SnapshotsBucket.Arn}/*/catalog/*.v.disputed
 
   CopyLogFunction:
     Type: AWS::Serverless::Function

@@ -77,6 +77,71 @@ def test_the_printed_cure_replaces_an_outvoted_member_that_still_runs(tmp_path: 
 
 
 @pytest.mark.skipif(bool(why_no_nodes()), reason=why_no_nodes())
+def test_a_restore_avoids_the_member_that_only_a_diagnosis_has_outvoted(tmp_path: Path) -> None:
+    with kubeadm_cluster(tmp_path / "nodes", 3, api=True) as cluster:
+        shorten_sleeps(cluster.nodes)
+        (node, *others), user = cluster.nodes, FolderUser(tmp_path / "laptop", cluster.nodes)
+        user.register()
+        cluster.writer().put(b"/registry/configmaps/default/account", SOUND.encode())
+        user.shell("holdfast backup run prod-1 --wait")
+        database = node.path("/var/lib/etcd/member/snap/db")
+        node.stop_etcd()
+        database.write_bytes(database.read_bytes().replace(SOUND.encode(), FLIPPED.encode()))
+        node.start_etcd()
+        cluster.wait_until_healthy()
+        assert "holdfast member replace prod-1 n1" in user.shell("holdfast member status prod-1")
+        assert "members_unequal" in user.shell("! holdfast status 2>&1")
+        for other in others:
+            other.stop_etcd()
+            other.run("rm", "-rf", "/var/lib/etcd/member")
+
+        user.shell("holdfast restore run prod-1 && holdfast restore approve latest --confirm prod-1 --wait")
+
+        assert (SOUND.encode() in database.read_bytes(), FLIPPED.encode() in database.read_bytes()) == (True, False)
+        assert "members_unequal" not in user.shell("holdfast status 2>&1 || true")
+
+
+@pytest.mark.skipif(bool(why_no_nodes()), reason=why_no_nodes())
+@pytest.mark.parametrize("finder", ["backup run prod-1 --wait", "member status prod-1"])
+def test_a_majority_that_lost_backed_up_writes_does_not_outvote_the_member_that_has_them(
+    tmp_path: Path, finder: str
+) -> None:
+    """etcd's issue 13766: a member saves its consistent index, but not the writes before it."""
+    with kubeadm_cluster(tmp_path / "nodes", 3, api=True) as cluster:
+        shorten_sleeps(cluster.nodes)
+        user, older = FolderUser(tmp_path / "laptop", cluster.nodes), {}
+        user.register()
+        for node in cluster.nodes[:2]:
+            node.stop_etcd()
+            older[node] = node.path("/var/lib/etcd/member/snap/db").read_bytes()
+            node.start_etcd()
+            cluster.wait_until_healthy()
+        for number in range(200):
+            cluster.writer().put(f"/registry/configmaps/orders/{number}".encode(), b"paid")
+        user.shell("holdfast backup run prod-1 --wait")
+        index = b"consistent_index" + cluster.client().facts().statuses[0].raft_applied_index.to_bytes(8)
+        for node, database in older.items():
+            node.stop_etcd()
+            skipped = index.join(re.split(rb"consistent_index\0{4}.{4}", database, flags=re.DOTALL))
+            node.path("/var/lib/etcd/member/snap/db").write_bytes(skipped)
+        for node in older:
+            node.start_etcd()
+        cluster.wait_until_healthy()
+
+        user.shell(f"holdfast {finder}")
+        assert "n1 and n2" in user.shell("! holdfast status 2>&1")
+        advice = user.shell("holdfast member status prod-1")
+        stops = re.findall(r"^On (n\d), as root:\n(.*)", advice, re.MULTILINE)
+        assert [name for name, _ in stops] == ["n1", "n2"], advice
+        for name, command in stops:
+            cluster.node(name).run("sh", "-c", command)
+        user.shell("holdfast restore run prod-1 && holdfast restore approve latest --confirm prod-1 --wait")
+
+        counts = {cluster.client().key_count(node.endpoint, "/registry/configmaps/orders/") for node in cluster.nodes}
+        assert counts == {200}
+
+
+@pytest.mark.skipif(bool(why_no_nodes()), reason=why_no_nodes())
 def test_an_empty_majority_is_stopped_rather_than_the_member_with_the_data(tmp_path: Path) -> None:
     with kubeadm_cluster(tmp_path / "nodes", 3, api=True) as cluster:
         user = FolderUser(tmp_path / "laptop", cluster.nodes)

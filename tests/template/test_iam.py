@@ -309,7 +309,7 @@ GRANTED["CopyLogRole"] = {
     "s3:ListMultipartUploadParts",
     "s3:PutObject",
 }
-GRANTED["DiagnoseRole"] = {"dynamodb:GetItem", "dynamodb:Query", "s3:GetObject", "s3:ListBucket"}
+GRANTED["DiagnoseRole"] = {"dynamodb:GetItem", "dynamodb:Query", "s3:GetObject", "s3:ListBucket", "s3:PutObject"}
 GRANTED["ApiReachRole"] = {
     "dynamodb:GetItem",
     "dynamodb:Query",
@@ -1027,7 +1027,10 @@ def test_restore_writes_only_run_files_markers_and_its_emergency_backup() -> Non
     }
     runs = "${SnapshotsBucket.Arn}/*/runs/*/"
     sealing = {"${SnapshotsBucket.Arn}/*/manifest.json", SIGNATURE, names("s")}
-    assert putting.pop("RestoreStartedRole") - {*sealing, *SNAPSHOTS} == {
+    files = ("members.json", "outvoted.json", "disputed.json")
+    markers = (f"catalog/*.v.{name}" for name in ("members-differ", "outvoted", "disputed"))
+    member_doubts = {f"${{SnapshotsBucket.Arn}}/*/{name}" for name in (*files, *markers)}
+    assert putting.pop("RestoreStartedRole") - {*sealing, *SNAPSHOTS, *member_doubts} == {
         *(runs + name for name in ("plan.json", "plan.sig", "runbook.md", "surveys.json", "planned/*.json")),
         *(runs + name for name in ("emergency.json", "upload.txt")),
     }

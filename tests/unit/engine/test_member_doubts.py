@@ -137,7 +137,7 @@ def test_a_member_that_joins_an_outvoted_one_gives_it_no_majority() -> None:
     site.back_up()
     site.nodes.infected = "n2"
     site.back_up()
-    assert "a majority contradicts n1 and n2" in site.alarm()
+    assert "a comparison contradicts n1 and n2" in site.alarm()
     assert site.back_up().source.node == "n3"
     verdict = holdfast("member", "status", CLUSTER, "-o", "json", services=site.services).value["members"]["verdict"]
     assert "restore the data on n3" in verdict["advice"]

@@ -224,6 +224,7 @@ class BackupState(Model):
     member_ids: dict[str, str] = Field(default_factory=dict, exclude_if=lambda value: not value)
     listed_members: tuple[str, ...] = Field(default=(), exclude_if=lambda value: not value)
     behind: tuple[str, ...] = Field(default=(), exclude_if=lambda value: not value)  # as in `members_behind`
+    gone_back: tuple[str, ...] = Field(default=(), exclude_if=lambda value: not value)  # as in `members_gone_back`
     has_member_doubts: bool = Field(default=False, exclude_if=lambda value: not value)
     member: MemberChoice | None = Field(default=None, exclude_if=lambda value: value is None)
     not_streamed: str = Field(default="", exclude_if=lambda value: not value)  # as in Manifest

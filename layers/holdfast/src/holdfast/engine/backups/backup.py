@@ -42,10 +42,11 @@ from holdfast.models.database import DatabaseHead
 from holdfast.models.plan import BackupPlan
 from holdfast.models.run import BackupRequest, BackupRun, BackupState, Pending, RunRecord
 from holdfast.planning.backups.backup_plan import LEASE_DURATION, apply_force, plan_backup, raise_if_refused
-from holdfast.planning.backups.corruption import members_behind
+from holdfast.planning.backups.corruption import diverged_members, members_behind, members_gone_back
 from holdfast.planning.backups.own_snapshots import require_same_cluster
 from holdfast.planning.backups.preflight import cluster_warnings
 from holdfast.planning.backups.version_watch import reported_release
+from holdfast.planning.lifecycle.rewinds import backed_up_revision
 from holdfast.planning.lifecycle.standing import with_open_member_doubts
 from holdfast.planning.naming import (
     MANIFEST,
@@ -147,6 +148,11 @@ def plan_and_save(
         with suppress(HoldfastError):  # the comparison finds a corrupt member again
             entries = all_entries(services.reader, spec.id)
             observed = replace(observed, doubts=read_member_doubts(services.reader, entries))
+    gone_back = members_gone_back(observed.etcd, backed_up_revision(entries))
+    if gone_back and diverged_members(observed.etcd) - gone_back:  # they have outvoted a member that has the writes
+        findings = tuple(finding for finding in observed.findings if finding.code != "corrupt_alarm")
+        etcd = observed.etcd.model_copy(update={"outvoted": tuple(sorted(gone_back))})
+        observed = replace(observed, etcd=etcd, findings=findings)
     member = observed.choose()
     log_choice(f"{spec.id}: member for the snapshot", [member.reason])
     plan = plan_backup(
@@ -174,6 +180,7 @@ def plan_and_save(
         for_comparison |= {
             "member_ids": ids,
             "behind": tuple(name for name, member_id in ids.items() if member_id in members_behind(etcd)),
+            "gone_back": tuple(name for name, member_id in ids.items() if member_id in gone_back),
             "listed_members": tuple(each.member_id for each in etcd.members),
             "has_member_doubts": has_doubts,
         }

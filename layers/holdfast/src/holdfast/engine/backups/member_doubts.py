@@ -7,6 +7,7 @@ from pydantic import ValidationError
 from holdfast.engine.catalogue.catalog import UNUSABLE_MANIFEST, load_manifest, read_or_none
 from holdfast.engine.catalogue.evidence import read_member_doubts, record_evidence, withdraw_evidence
 from holdfast.engine.catalogue.standing import all_entries
+from holdfast.engine.choices import log_choice
 from holdfast.engine.services import Services
 from holdfast.errors import HoldfastError
 from holdfast.models.backup import BackupEntry, Contradiction, Manifest, MemberDoubt, MemberDoubts
@@ -17,6 +18,7 @@ from holdfast.planning.backups.member_doubts import (
     is_vouched_for,
     snapshot_contradiction,
     source_doubt,
+    with_doubt,
     without_replaced,
 )
 from holdfast.planning.lifecycle.standing import is_verified, with_open_member_doubts
@@ -35,11 +37,36 @@ def record_member_doubts(services: Services, state: BackupState, comparison: Com
     before = read_member_doubts(reader, entries)
     doubts = without_replaced(before, state.member_ids, state.listed_members)
     if comparison:
+        if comparison.result == "different":
+            gone_back = {member: state.member_ids[member] for member in state.gone_back}
+            doubts = with_doubt(doubts, gone_back, "outvoted", comparison.snapshot.revision)
         doubts = doubts_after(comparison, doubts, state.member_ids)
         source = load_manifest(reader, cluster_id, backup)[0].source
         _mark(services, cluster_id, backup, snapshot_contradiction(comparison, doubts, source))
     earlier = [entry for entry in entries if entry.backup_id < backup]
     _reach_back(services, earlier, [doubt for doubt in doubts if doubt not in before])
+    _store(services, cluster_id, entries, doubts, backup)
+
+
+def record_diagnosed_doubts(
+    services: Services, entries: Sequence[BackupEntry], before: Sequence[MemberDoubt], doubts: Sequence[MemberDoubt]
+) -> None:
+    """Store what a diagnosis or a plan has found, with the newest backup. A caller who may not write still gets it."""
+    current = (entry for entry in entries if is_verified(entry.state) and not (entry.next_restore or entry.undone))
+    newest = max(current, key=lambda entry: entry.backup_id, default=None)
+    added = [doubt for doubt in doubts if doubt not in before]
+    if newest is None or not added:
+        return
+    try:
+        _store(services, newest.cluster_id, entries, tuple(doubts), newest.backup_id)
+        _reach_back(services, entries, added)
+    except HoldfastError as error:
+        log_choice(f"{newest.cluster_id}: the members' difference was not stored", [error.code])
+
+
+def _store(
+    services: Services, cluster_id: str, entries: Sequence[BackupEntry], doubts: tuple[MemberDoubt, ...], backup: str
+) -> None:
     recorded = with_open_member_doubts(entries)
     # One record stays in use, because each one leaves a marker that every listing has to check.
     holder = next((entry.backup_id for entry in recorded if is_verified(entry.state)), backup) if doubts else None

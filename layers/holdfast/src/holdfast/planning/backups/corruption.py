@@ -79,6 +79,12 @@ def has_unequal_members(facts: EtcdFacts | None, *, without: str = "") -> bool:
     return facts is not None and _any_disagree(facts, _staying(facts, without))
 
 
+def disputed_members(facts: EtcdFacts) -> frozenset[str]:
+    """Return the ids of the members that differ from another, where neither is known to be corrupt."""
+    pairs = (pair for pair in combinations(_staying(facts, ""), 2) if _disagree(facts, *pair))
+    return frozenset(status.member_id for pair in pairs for status in pair)
+
+
 def has_uncompared_members(facts: EtcdFacts | None, *, without: str = "") -> bool:
     """Return whether the hashes of the same members were requested, but some are missing or not comparable."""
     if facts is None or not facts.digests:
@@ -99,6 +105,17 @@ def members_behind(facts: EtcdFacts) -> frozenset[str]:
         if one.leader_id == other.leader_id
         if other.revision - one.revision > max(0, other.raft_applied_index - one.raft_applied_index)
     )
+
+
+def members_gone_back(facts: EtcdFacts, backed_up: int) -> frozenset[str]:
+    """Return the ids of the members that are behind both another member and a backup with the revision `backed_up`.
+
+    These have lost writes, however many they are, unless a comparison finds that the members agree.
+    """
+    revisions = {each.member_id: each.revision for each in _comparable(facts)}
+    if max(revisions.values(), default=0) < backed_up:
+        return frozenset()
+    return frozenset(member for member in members_behind(facts) if revisions[member] < backed_up)
 
 
 def compared_revision(facts: EtcdFacts | None) -> int:

@@ -2,10 +2,12 @@
 
 A member is `outvoted` if a majority agrees on other data, and `disputed` if members differ and no majority decides.
 A member that has the data of an outvoted one, as after joining it, shares its doubt and gives it no majority.
+Members that have lost writes which a backup and another member have are outvoted, even if they are the majority.
 The doubt ends when the member compares as equal, is replaced, or is restored.
 """
 
 from collections.abc import Collection, Iterable, Mapping, Sequence
+from typing import Literal
 
 from holdfast.models.backup import Contradiction, MemberDoubt, SnapshotSource
 from holdfast.models.comparison import Comparison
@@ -35,6 +37,19 @@ def without_replaced(
         return ids.get(doubt.member, doubt.member_id) != doubt.member_id
 
     return tuple(doubt for doubt in doubts if not has_left(doubt))
+
+
+def with_doubt(
+    doubts: Iterable[MemberDoubt], ids: Mapping[str, str], contradiction: Literal["outvoted", "disputed"], revision: int
+) -> tuple[MemberDoubt, ...]:
+    """Add the members in `ids`, by node or endpoint, unless they have that doubt already, or a worse one."""
+    found = {doubt.member: doubt for doubt in doubts}
+    for member, member_id in ids.items():
+        if doubt_of(found.values(), member, member_id) not in (contradiction, "outvoted"):
+            found[member] = MemberDoubt(
+                member=member, member_id=member_id, contradiction=contradiction, revision=revision
+            )
+    return tuple(found[member] for member in sorted(found))
 
 
 def doubts_after(
@@ -110,7 +125,8 @@ def members_differ_finding(cluster_id: str, doubts: Sequence[MemberDoubt]) -> Fi
     """Return the finding that lasts while members differ. `doubts` is empty if their record is unreadable."""
     text = "etcd's members hold different data"
     if outvoted := [doubt.member for doubt in doubts if doubt.contradiction == "outvoted"]:
-        text += f": a majority contradicts {join_all(outvoted)}"
+        witness = "a majority" if len(outvoted) == 1 else "a comparison"  # several may be the majority themselves
+        text += f": {witness} contradicts {join_all(outvoted)}"
     elif doubts:
         text += f": {join_all([doubt.member for doubt in doubts])} differ, and no majority decides"
     return refuse(MEMBERS_UNEQUAL, text, f"Get the command that fixes it: holdfast member status {cluster_id}")

@@ -1,12 +1,13 @@
 """The first half of the Started state: collect facts about the nodes, their etcd members and the backup."""
 
-from collections.abc import Callable, Iterable, Mapping, Sequence
+from collections.abc import Callable, Collection, Iterable, Mapping, Sequence
 from contextlib import closing
 from dataclasses import replace
 from datetime import datetime
 
 from holdfast.distributions import distribution_of
 from holdfast.distributions.base import Distribution
+from holdfast.engine.backups.member_doubts import record_diagnosed_doubts
 from holdfast.engine.catalogue.evidence import read_member_doubts
 from holdfast.engine.catalogue.plans import describe_backup
 from holdfast.engine.catalogue.signing import load_signed
@@ -23,15 +24,24 @@ from holdfast.engine.restore.inspection.silence import silence_error
 from holdfast.engine.services import Services
 from holdfast.errors import HoldfastError, PermanentError, TransientError
 from holdfast.facts.program_logs import read_logs
+from holdfast.models.backup import BackupEntry
 from holdfast.models.cluster import ClusterSpec, SshTransport, SsmTransport
 from holdfast.models.command import Command
 from holdfast.models.etcd import EndpointFailure
 from holdfast.models.node import NodeSurvey
 from holdfast.models.restore import NodeAnswers, RestoreFacts, StartedPoll
 from holdfast.models.run import Pending
-from holdfast.planning.backups.corruption import with_doubts
+from holdfast.planning.backups.corruption import (
+    disputed_members,
+    diverged_members,
+    members_gone_back,
+    revision_to_compare,
+    with_doubts,
+)
+from holdfast.planning.backups.member_doubts import with_doubt
 from holdfast.planning.edits.named_files import paths_to_find
 from holdfast.planning.lifecycle.falls import candidate_findings
+from holdfast.planning.lifecycle.rewinds import backed_up_revision
 from holdfast.planning.lifecycle.standing import Standing
 from holdfast.planning.node_facts import main_etcd, stray_failures
 from holdfast.planning.outages.controls import is_loopback, peer_variables, probe_variables
@@ -308,9 +318,7 @@ def with_diagnosis(
     now = services.clock()
     if ranked is None:
         ranked = read_standings(services.reader, spec.id, now)
-    if doubts := read_member_doubts(services.reader, (each.entry for each in ranked)):
-        etcd, doubts = with_doubts(observed.etcd, doubts) if observed.etcd else (None, doubts)
-        observed = replace(observed, etcd=etcd, doubts=doubts)
+    observed = _with_member_doubts(services, observed, [each.entry for each in ranked])
     loss = diagnose_cluster(services.reader, spec, ranked, live_sample(observed, now), services=services)
     regular = (each.entry for each in ranked if is_own_history(each) and not each.entry.emergency)
     observed = replace(observed, backed_up_at=max((each.taken_at for each in regular), default=None))
@@ -320,6 +328,30 @@ def with_diagnosis(
         ranked, now, lambda: None if loss else log_end(services, spec), is_healthy=is_healthy
     )
     return replace(observed, lost_data=loss, candidates=candidates)
+
+
+def _with_member_doubts(
+    services: Services, observed: ObservedCluster, entries: Sequence[BackupEntry]
+) -> ObservedCluster:
+    """Add what is known against the members, and store what is new: the witnesses may be gone by the next time."""
+    stored, etcd = read_member_doubts(services.reader, entries), observed.etcd
+    if etcd is None:
+        return replace(observed, doubts=stored)
+    revision = revision_to_compare(etcd.statuses)
+
+    def named(ids: Collection[str]) -> dict[str, str]:
+        statuses = (each for each in etcd.statuses if each.member_id in ids)
+        return {observed.nodes.get(each.member_id, each.endpoint): each.member_id for each in statuses}
+
+    doubts = stored
+    if diverged_members(etcd) or disputed_members(etcd):
+        doubts = with_doubt(doubts, named(members_gone_back(etcd, backed_up_revision(entries))), "outvoted", revision)
+    judged, remaining = with_doubts(etcd, doubts) if doubts else (etcd, doubts)
+    doubts = with_doubt(doubts, named(diverged_members(judged)), "outvoted", revision)
+    if not any(doubt.contradiction == "outvoted" for doubt in doubts):  # to differ from such a member is no evidence
+        doubts = with_doubt(doubts, named(disputed_members(judged)), "disputed", revision)
+    record_diagnosed_doubts(services, entries, stored, doubts)
+    return replace(observed, etcd=judged, doubts=remaining)
 
 
 def load_chosen_backup(services: Services, cluster_id: str, backup_id: str) -> ChosenBackup:
