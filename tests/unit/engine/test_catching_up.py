@@ -17,6 +17,15 @@ def test_the_timeline_says_from_when_on_incidents_are_unknown() -> None:
     assert "are unknown until the next capture" in shown
 
 
+def test_the_history_says_so_too_although_it_finds_no_object() -> None:
+    objects = logged_objects()
+    objects.cluster.capture()
+    objects.wait(20)
+    objects.put("configmaps/shop/new", "ConfigMap")
+    result = holdfast("object", "history", CLUSTER, "configmap/new", services=objects.cluster.services)
+    assert "are unknown until the next capture" in " ".join(result.stderr.split())
+
+
 @pytest.mark.parametrize(
     ("target", "error", "waits"),
     [

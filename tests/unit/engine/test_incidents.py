@@ -169,7 +169,7 @@ def test_the_timeline_leads_to_an_accident_before_its_default_window(log: Logged
     pause(log)
     log.wait(8 * 3600)
     assert incidents(log) == []
-    (note,) = holdfast("timeline", CLUSTER, "-o", "json", services=log.cluster.services).value["changes"]["notes"]
+    note, _unseen = holdfast("timeline", CLUSTER, "-o", "json", services=log.cluster.services).value["changes"]["notes"]
     assert [each["summary"] for each in incidents(log, *shlex.split(note)[-2:])] == ["secret/login in shop"]
 
 
@@ -179,7 +179,7 @@ def test_the_timeline_notes_an_edit_that_the_undo_of_a_deletion_loses(log: Logge
     log.put("configmaps/shop/prices", "ConfigMap", data={"key": "wanted"})
     log.delete("configmaps/shop/prices")
     pause(log)
-    (note,) = holdfast("timeline", CLUSTER, "-o", "json", services=log.cluster.services).value["changes"]["notes"]
+    note, _unseen = holdfast("timeline", CLUSTER, "-o", "json", services=log.cluster.services).value["changes"]["notes"]
     assert "loses edits made during that incident to configmap/prices" in note
 
 

@@ -117,15 +117,19 @@ def get_object(
         ) as snapshot:
             found = [snapshot.get(*each, namespace) for each in objects]
     else:
-        from holdfast.engine.continuous.catching_up import await_capture
+        from holdfast.engine.continuous.catching_up import await_capture, unseen_notes
         from holdfast.engine.continuous.points import find_point
 
         scope = ("-n", ",".join(namespace)) if namespace else ()
         command = shlex.join(("holdfast", "object", "get", cluster, *names, *scope))
         with open_past_objects(session, cluster, allow, decrypt=decrypt, encryption_config=encryption_config) as past:
             with spinner("finding the point in the log"):
+                asked_at = session.services.clock()
                 await_capture(session.services, cluster, source, session.sleep)
                 point = find_point(past, source, command)
+            if source.newest:
+                unseen = unseen_notes(session.services, cluster, asked_at, "Changes")
+                point = point.model_copy(update={"notes": (*point.notes, *unseen)})
             for line in point_lines(point.model_copy(update={"next_changes": ()})):
                 echo(console(stderr=True), line)
             found = [past.get(point, *each, namespace) for each in objects]

@@ -18,7 +18,7 @@ from holdfast.cli.objects.options import (
     open_past_objects,
 )
 from holdfast.cli.objects.views import describe_fields
-from holdfast.cli.output.render import print_result, spinner, table
+from holdfast.cli.output.render import print_note, print_result, spinner, table
 from holdfast.cli.target_options import AllowUnsignedOption
 
 if TYPE_CHECKING:
@@ -39,7 +39,7 @@ def history(
     allow: AllowUnsignedOption = None,
 ) -> None:
     """Show every version of an object in the log: when, by which manager, and which fields."""
-    from holdfast.engine.continuous.catching_up import catch_up_without_waiting
+    from holdfast.engine.continuous.catching_up import catch_up_without_waiting, unseen_notes
     from holdfast.engine.continuous.history import object_history
     from holdfast.engine.restore.source.wal_point import reads_wal
     from holdfast.planning.continuous.targets import split_object
@@ -55,7 +55,10 @@ def history(
         if reads_wal(session.services, cluster):
             result = _in_member_log(session, cluster, search, decrypt=decrypt, encryption_config=encryption_config)
         if result is None:
+            asked_at = session.services.clock()
             catch_up_without_waiting(session.services, cluster)
+            for note in unseen_notes(session.services, cluster, asked_at, "Changes"):
+                print_note(f"note: {note}")  # also if the object is not found
             with open_past_objects(
                 session, cluster, allow, decrypt=decrypt, encryption_config=encryption_config
             ) as past:

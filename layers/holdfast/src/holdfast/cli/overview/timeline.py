@@ -62,7 +62,9 @@ def _view(report: "TimelineReport", changes: "IncidentReport") -> "Iterator[Rend
         backups = f"holdfast backup list {report.cluster_id}"
         yield f"no point in time can be recovered from a continuous log; to list the backups: {backups}"
     if report.captured_until:
-        yield f"Last capture: {format_time(report.captured_until, None)}, {age(report.lag_s)} ago"
+        is_misdated = any(finding.code == "clock_suspect" for finding in report.findings)
+        since = "" if is_misdated else f", {age(report.lag_s)} ago"
+        yield f"Last capture: {format_time(report.captured_until, None)}{since}"
     if report.ranges:
         yield f"To plan a restore: holdfast restore plan {report.cluster_id} --at TIME"
     for finding in report.findings:

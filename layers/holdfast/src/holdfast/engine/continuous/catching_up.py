@@ -4,7 +4,7 @@ A data folder captures at once. On AWS, only the scheduled function may capture,
 """
 
 from collections.abc import Callable
-from datetime import datetime
+from datetime import UTC, datetime
 from functools import partial
 
 from holdfast.engine.continuous.log import read_state
@@ -13,6 +13,7 @@ from holdfast.engine.services import Services
 from holdfast.errors import HoldfastError, none_on
 from holdfast.models.continuous import CaptureState, RecoveryTarget
 from holdfast.planning.continuous.merges import awaits_capture
+from holdfast.planning.continuous.times import format_time
 
 CAPTURE_POLL_S = 3
 
@@ -33,6 +34,14 @@ def catch_up(services: Services, cluster_id: str, target: RecoveryTarget, reques
 
 def catch_up_without_waiting(services: Services, cluster_id: str) -> None:
     catch_up(services, cluster_id, RecoveryTarget(newest=True), services.clock())
+
+
+def unseen_notes(services: Services, cluster_id: str, asked_at: datetime, subject: str) -> tuple[str, ...]:
+    """Return a note if the log ends before the time at which the user asked."""
+    state = read_state(services, cluster_id)[0]
+    if state is None or state.until >= asked_at:
+        return ()
+    return (f"{subject} after {format_time(state.until, UTC)} are unknown until the next capture.",)
 
 
 def await_capture(services: Services, cluster_id: str, target: RecoveryTarget, sleep: Callable[[float], None]) -> None:

@@ -4,9 +4,9 @@ from collections.abc import Callable
 from datetime import UTC, datetime, timedelta
 from functools import partial
 
+from holdfast.engine.continuous.catching_up import unseen_notes
 from holdfast.engine.continuous.cluster_log import ClusterLog
 from holdfast.engine.continuous.incidents import history_incidents, range_incidents
-from holdfast.engine.continuous.log import read_state
 from holdfast.engine.continuous.past_objects import PastObjects
 from holdfast.engine.data_folder import permission_hint
 from holdfast.engine.restore.inspection.observe import load_chosen_backup
@@ -37,7 +37,8 @@ def report_incidents(
     """Return the newest incidents. If no log can be read, nothing is `searched`, and a note says why."""
     stored = _searched(services, partial(_in_continuous_log, services, cluster_id, limit, since))
     if not reads_wal(services, cluster_id):
-        return _with_unseen_time(services, cluster_id, stored, asked_at)
+        unseen = unseen_notes(services, cluster_id, asked_at, "Incidents") if stored.searched else ()
+        return stored.model_copy(update={"notes": (*stored.notes, *unseen)})
     in_member_log = _searched(services, partial(_in_member_log, services, cluster_id, sleep, limit, since))
     if not stored.searched:
         return in_member_log
@@ -45,16 +46,6 @@ def report_incidents(
         reason = " ".join(in_member_log.notes).replace(_UNKNOWN, "Incidents after the last capture are unknown", 1)
         return stored.model_copy(update={"notes": (*stored.notes, reason)})
     return _joined(in_member_log, stored, limit)
-
-
-def _with_unseen_time(
-    services: Services, cluster_id: str, report: IncidentReport, asked_at: datetime
-) -> IncidentReport:
-    state = read_state(services, cluster_id)[0] if report.searched else None
-    if state is None or state.until >= asked_at:
-        return report
-    note = f"Incidents after {format_time(state.until, UTC)} are unknown until the next capture."
-    return report.model_copy(update={"notes": (note, *report.notes)})
 
 
 def _searched(services: Services, search: Callable[[], IncidentReport]) -> IncidentReport:
