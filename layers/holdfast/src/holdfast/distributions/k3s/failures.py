@@ -28,8 +28,8 @@ FAILURES = failures_by_code(
             "snapshot_token_unfit": "Choose another backup: holdfast backup list. Resuming this run will not help.",
             "server_token_missing": "Choose a backup that includes the server token.",
             "server_token_unfit": (
-                "If you ran `token rotate`, restart the servers. A new machine cannot read the snapshot without the "
-                "matching token."
+                "After a `token rotate`, restart the servers. A backup from before it has the old token in its secrets "
+                "bundle; with that token, a restore needs --allow no_emergency_snapshot."
             ),
         },
     }

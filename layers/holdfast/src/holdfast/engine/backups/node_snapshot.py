@@ -87,6 +87,9 @@ def poll_node_snapshot(
     try:
         report = _report(node, polled)
     except HoldfastError as error:
+        if plan.adopted and error.code in ("node_snapshot_damaged", "openshift_archive_damaged"):
+            hint = f"Adopt another one by its name. To list them: holdfast backup adopt {plan.cluster_id} --list"
+            raise DamagedError(error.code, error.message, hint=hint) from error
         has_untried_member = pending.steps[0].attempt <= len(state.standbys)
         may_move = has_untried_member and (is_emergency or error.code in _ROUTE_ERRORS)
         if not (isinstance(error, TransientError) or may_move):

@@ -18,8 +18,8 @@ RUNS_TO_COMPARE = 20
 RUNS_OF_A_FAULT = 100
 # Longer than the longest interval between freshness checks.
 _MAX_MESSAGE_LENGTH = 200
-# These refusals only mean that another run was in progress.
-_HARMLESS_CODES = frozenset(("lease_held", "cluster_being_changed"))
+# These refusals only mean that another run was in progress, or has already done the work.
+_HARMLESS_CODES = frozenset(("lease_held", "cluster_being_changed", "own_snapshot_known"))
 
 
 def last_failures(records: Iterable[RunRecord]) -> tuple[Finding, ...]:

@@ -46,8 +46,8 @@ elif [ -f "$keep/snapshot.db" ]; then
 		token_matches_snapshot "$(brought_token)" "$keep/snapshot.db" || give_up snapshot_token_unfit \
 			"the snapshot is not encrypted with the server token in the secrets bundle (hash $brought)"
 		give_up server_token_unfit "$data/server/token has the hash $(token_hash "$(server_token)"), but the snapshot needs $brought, \
-the hash of the token before it was rotated. Configure the old token on all servers, \
-write it to this file, and start a new run"
+the hash of the token before it was rotated. Take a backup first, because none works until the restore has ended. \
+Then configure the old token on all servers, write it to this file, and start a new run"
 	fi
 fi
 result '{"ready":true}'
