@@ -71,7 +71,7 @@ CASES = [
     ),
     *(
         pytest.param(etcd_facts(status(1, version=version), members=(member(1),)), [], id=f"no flaw {version}")
-        for version in ("3.4.38", "3.5.23", "3.6.17", "3.7.1", "4.0", "main")
+        for version in ("3.4.38", "3.5.23", "3.6.17", "3.7.5", "4.0", "main")
     ),
     pytest.param(
         etcd_facts(status(1), status(2, version="3.6.17"), members=(member(1), member(2))),

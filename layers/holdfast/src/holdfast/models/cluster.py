@@ -145,6 +145,10 @@ class _Transport(Model):
         return ()
 
     @property
+    def ssh_nodes(self) -> "tuple[SshNode, ...]":
+        return ()
+
+    @property
     def listed_workers(self) -> "tuple[SshNode, ...]":
         """The machines that it contacts only to give them a new address of the API."""
         return ()
@@ -335,6 +339,10 @@ class SshTransport(_Transport):
         if self.own_ssh and self.jump:
             raise ValueError("with own_ssh, the jump host belongs in your SSH configuration, as ProxyJump")
         return self
+
+    @property
+    def ssh_nodes(self) -> tuple[SshNode, ...]:
+        return self.nodes
 
     @property
     def listed_workers(self) -> tuple[SshNode, ...]:

@@ -4,7 +4,7 @@ from collections.abc import Iterator
 from dataclasses import dataclass
 from datetime import datetime
 
-from holdfast.models.cluster import ClusterSpec, SshTransport
+from holdfast.models.cluster import ClusterSpec
 from holdfast.models.etcd import Member
 from holdfast.models.node import NodeSurvey
 from holdfast.models.plan import Finding, info, refuse, warn
@@ -165,9 +165,9 @@ def _unreachable_nodes(spec: ClusterSpec, observed: ObservedCluster, node: str) 
 def _other_machines(spec: ClusterSpec, node: str) -> list[str]:
     """Return the other nodes and the workers, as `cluster init` takes them."""
     transport = spec.transport
-    if isinstance(transport, SshTransport):
-        others = (each for each in (*transport.nodes, *transport.workers) if each.name != node)
-        return [each.alias or ssh_target(transport.user, each.host, each.port) for each in others]
+    if transport.ssh_nodes:
+        others = (each for each in (*transport.ssh_nodes, *transport.listed_workers) if each.name != node)
+        return [each.alias or ssh_target(transport.ssh_user, each.host, each.port) for each in others]
     return [instance for name, instance in transport.instances.items() if name != node]
 
 
