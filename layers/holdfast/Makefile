@@ -13,5 +13,5 @@ build-HoldfastLayer:
 	mkdir -p "$(ARTIFACTS_DIR)/python"
 	cp -R src/holdfast "$(ARTIFACTS_DIR)/python/"
 	PYTHONPATH=src $(RUN_PYTHON) -B -c 'from holdfast.version import build_id; print(build_id())' >"$(ARTIFACTS_DIR)/python/holdfast/build-id"
-	cd "$(ARTIFACTS_DIR)/python/holdfast" && rm -rf __main__.py cli deployment local standalone workstation wiring/folder.py wiring/without_stack.py $(DOUBLES) && find . -depth -type d -name __pycache__ -exec rm -rf {} +
+	cd "$(ARTIFACTS_DIR)/python/holdfast" && rm -rf __main__.py cli deployment local standalone workstation storage/encrypted.py wiring/folder.py wiring/without_stack.py $(DOUBLES) && find . -depth -type d -name __pycache__ -exec rm -rf {} +
 	$(COMPILE) "$(ARTIFACTS_DIR)/python"

@@ -361,7 +361,7 @@ def test_data_that_etcd_rejects_fails(scene: DrillScene, work: Path, step: str, 
 
 def test_missing_etcd_version_names_the_command_that_adds_it(work: Path) -> None:
     record = drill_scene(work, version="3.9.4-vendor1").run()
-    assert verdict(record) == ("inconclusive", "stored", "drill_tool_missing")
+    assert verdict(record) == ("inconclusive", "verified", "drill_tool_missing")
     assert record.error is not None
     assert record.error.hint.endswith("holdfast drill tools add etcd 3.9.4")
 

@@ -68,6 +68,7 @@ class Life:
         self.copied: set[str] = set()
         self.harmed_in_folder: set[str] = set()
         self.harmed_in_copy: set[str] = set()
+        self.ever_flipped: set[str] = set()  # the copy reports these as damaged
         self.unreadable: set[Path] = set()
 
     def _choose(self, backups: set[str]) -> str | None:
@@ -79,7 +80,9 @@ class Life:
         return self.copied - self.harmed_in_folder - self.harmed_in_copy
 
     def back_up(self) -> None:
-        backup = self.folder.add_backup()
+        self._want(self.folder.add_backup())
+
+    def _want(self, backup: str) -> None:
         self.backups[backup] = {name: body for name, body in _objects(self.folder.root).items() if backup in name}
         self.written |= self.backups[backup].items()
 
@@ -142,17 +145,20 @@ class Life:
             self.update()
 
     def rehearse_and_take_back(self) -> None:
-        """The rehearsal's backup is not among those that the user wants."""
+        """The other folder may have been a real successor, so its backup is kept."""
         self.repair()
         self.verify()
         rehearsal = self.folder.recovered(f"rehearsal-{self.random.random()}")
-        rehearsal.add_backup()
+        theirs = rehearsal.add_backup()
         rehearsal.start_user_run()
         rehearsal.succeed("copy --now")
         self.back_up()
         assert self.folder.run("copy --now -o json").error["code"] == "folder_copy_taken"
         before = contents(self.folder.root)
-        assert (self.folder.recover().code, contents(self.folder.root)) == (0, before)
+        assert self.folder.recover().code == 0
+        assert before.items() <= contents(self.folder.root).items()
+        self._want(theirs)
+        assert {item for item in _objects(rehearsal.root).items() if theirs in item[0]} <= self.backups[theirs].items()
         self.folder.start_user_run()
         self.update()
         assert self.folder.problems() == {}
@@ -161,6 +167,7 @@ class Life:
         if backup := self._choose(self._sound):
             flip_byte(self.folder.snapshot(backup), keeps_time=self.random.random() < 0.5)
             self.harmed_in_folder.add(backup)
+            self.ever_flipped.add(backup)
 
     def lose_from_folder(self) -> None:
         """Retention then takes the rest for leftovers."""
@@ -209,7 +216,10 @@ class Life:
         assert result.stdout, result.stderr
         found, reported = _objects(probe.root), str(result.value["findings"])
         shutil.rmtree(probe.root)
-        assert found.items() <= self.written, "rule 1"
+        for name, _ in found.items() - self.written:
+            is_damage_record = name.endswith("/damaged.json") or ("/catalog/" in name and ".d." in name)
+            assert is_damage_record, f"rule 1: {name}"
+            assert any(backup in name for backup in self.ever_flipped), f"rule 1: {name}"
         sealed = {name.split("/")[2] for name in found if name.endswith("manifest.json")}
         for backup in self.copied | (sealed & self.backups.keys()):
             is_whole = self.backups[backup].items() <= found.items()

@@ -76,6 +76,7 @@ def test_layer_has_the_whole_package_except_its_doubles(unpacked: Path) -> None:
     doubles = {path for path in ours if path.name in {"doubles.py", "memory.py", "memory_grants.py", "faulty.py"}}
     assert ours - {path.relative_to(layer) for path in layer.rglob("*.py")} == {
         *doubles,
+        Path("storage/encrypted.py"),
         Path("wiring/folder.py"),
         Path("wiring/without_stack.py"),
     }

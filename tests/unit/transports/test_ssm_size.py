@@ -23,8 +23,9 @@ GROUPS = {file.stem: [file.stem] for file in sorted(PACKAGE.glob("node/*.sh"))} 
     for folder in sorted(PACKAGE.glob("distributions/*/scripts"))
 }
 
-# K3s has two backups, which do not use each other's functions.
-K3S_LIBRARIES = {
+# The scripts of a distribution that do not use each other's functions.
+OWN_LIBRARIES = {
+    "openshift/openshift_backup": ["openshift/functions/openshift"],
     "k3s/k3s_backup": ["k3s/functions/k3s", "k3s/k3s_token"],
     "k3s/k3s_sqlite_backup": ["k3s/functions/k3s", "k3s/k3s_sqlite", "k3s/k3s_token"],
 }
@@ -74,7 +75,7 @@ def test_restore_step_fits(name: str) -> None:
 @pytest.mark.parametrize("name", BACKUPS)
 def test_backup_fits_with_every_function_that_it_could_use(name: str) -> None:
     group = GROUPS[name.partition("/")[0]]
-    libraries = K3S_LIBRARIES.get(name, [other for other in group if other != name and not other.endswith("_survey")])
+    libraries = OWN_LIBRARIES.get(name, [other for other in group if other != name and not other.endswith("_survey")])
     assert size_with_large_values(node.program(name, "sending", "certificates", "kept", *libraries)) <= BUDGET
 
 

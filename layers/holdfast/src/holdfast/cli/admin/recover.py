@@ -123,6 +123,8 @@ def recover(
             if names and recovery_keys:
                 context.fail(_ONLY_WHOLE)
             refuse_copy_without_key(snapshots, names)
+        else:
+            session.services.clusters.readable()  # report a missing stack before any fault of the source
         if not (is_of_stack := source.has_audit_trail()):
             unlocking = StoreUnlocking.of(source, recovery_keys or ())
             source = unlocking.decrypting(source)

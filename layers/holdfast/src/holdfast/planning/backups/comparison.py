@@ -23,17 +23,17 @@ from holdfast.facts.sections import sections
 from holdfast.models.command import Command, CommandResult
 from holdfast.models.comparison import Comparison, HashProgress, MemberHash
 from holdfast.models.etcd import HashKV
+from holdfast.planning.backups.conflicts import conflict_in, snapshot_conflict
 from holdfast.planning.backups.hash_queries import conflicting_hashes, deciding_hashes, why_not_asked
 from holdfast.planning.etcdctl import FORMAT
 
 HASH_TIMEOUT_S = 120
-SNAPSHOT = "this backup"
 _FUTURE_REVISION = "future revision"  # in etcd's error
 
 
 def compare_hashes(snapshot: HashKV, members: Iterable[MemberHash]) -> Comparison:
     members = tuple(sorted(members, key=lambda each: each.member))
-    if _conflict(snapshot, members):
+    if snapshot_conflict(snapshot, members):
         return Comparison(result="different", snapshot=snapshot, members=members)
     equal = bool(members) and all(each.hash_kv == snapshot for each in members)
     return Comparison(result="equal" if equal else "incomplete", snapshot=snapshot, members=members)
@@ -83,25 +83,6 @@ def difference_warnings(cluster_id: str, comparison: Comparison) -> tuple[str, .
         f" is corrupt. HashKV values: {hashes}. For next steps: holdfast explain member-comparison"
     )
     return (warning,)
-
-
-def conflict_in(comparison: Comparison) -> dict[int, list[str]]:
-    """Group the members, and the `SNAPSHOT` if it is comparable, by hash. Returns {} unless they differ.
-
-    A member that has skipped writes has no hash. It is a group of its own, with a negative key.
-    """
-    snapshot, members = comparison.snapshot, comparison.members
-    groups = _conflict(snapshot, members)
-    skipped = {-number: [each.member] for number, each in enumerate(members, 1) if each.has_skipped_writes}
-    if skipped and not groups:
-        hashes = {SNAPSHOT: snapshot} | {each.member: each.hash_kv for each in members if each.hash_kv}
-        common = max(hashes.values(), key=list(hashes.values()).count)  # a compaction may have come between them
-        groups = {common.hash: [member for member, hashed in hashes.items() if hashed == common]}
-    return groups | skipped
-
-
-def _conflict(snapshot: HashKV, members: Iterable[MemberHash]) -> dict[int, list[str]]:
-    return conflicting_hashes((MemberHash(member=SNAPSHOT, hash_kv=snapshot), *members))
 
 
 def hash_command(etcd_facts: Command, revision: int) -> Command:

@@ -12,7 +12,7 @@ from typing import Literal
 from holdfast.models.backup import Contradiction, MemberDoubt, SnapshotSource
 from holdfast.models.comparison import Comparison
 from holdfast.models.plan import Finding, refuse
-from holdfast.planning.backups.comparison import SNAPSHOT, conflict_in
+from holdfast.planning.backups.conflicts import SNAPSHOT, conflict_in
 from holdfast.planning.text.name_lists import join_all
 
 MEMBERS_UNEQUAL = "members_unequal"

@@ -12,7 +12,7 @@
 : "${cluster_backup:=/usr/local/bin/cluster-backup.sh}" "${force:=}" "${keep_at:=}" "${adopted:=}"
 SAVED="snapshot db and kube resources are successfully saved to"
 DIRTY=__POSSIBLY_DIRTY__
-pair=$PWD/work/pair vendor="" dirty="" kept=${keep_at:-$PWD/kept}
+pair=$PWD/work/pair vendor="" dirty="" outdated="" kept=${keep_at:-$PWD/kept}
 
 clean() {
 	trap '' TERM INT HUP
@@ -124,7 +124,7 @@ link_pair() { # link or copy the adopted files, as the operator may delete them 
 	mkdir "$pair"
 	for each in "$adopted" "${adopted%/*}/static_kuberesources_${stamp%.db}.tar.gz"; do
 		[ -s "$each" ] || give_up own_snapshot_gone "$each is missing or empty"
-		ln -- "$each" "$pair" 2>/dev/null || cp -- "$each" "$pair" 2>work/tool || failed $? work/tool node_disk_full "copying $each"
+		{ ln "$each" "$pair" || cp "$each" "$pair"; } 2>work/tool || failed $? work/tool node_disk_full "copying $each"
 	done
 }
 
@@ -132,9 +132,8 @@ images() { # print the images in the manifest on standard input
 	grep -oE '"?image"?: *"?[^", ]+' | sed 's/^[^:]*: *"\{0,1\}//' | sort -u
 }
 
-is_of_this_release() { # ARCHIVE: each release has its own images for the API server's pod
-	name=$(grep -E '/kube-apiserver-pod-[0-9]+/kube-apiserver-pod\.yaml$' work/names | head -n 1)
-	archived=$(tar -xzOf "$1" "$name" 2>/dev/null | images)
+is_current() { # whether the archive is of this release: each has its own images for the API server's pod
+	archived=$(tar -xzOf "$pair/$archive" "$(grep -m1 '[0-9]/kube-apiserver-pod.yaml$' work/names)" 2>/dev/null | images)
 	[ -n "$archived" ] && [ "$archived" = "$(images 2>/dev/null <"$manifests/kube-apiserver-pod.yaml")" ]
 }
 
@@ -179,7 +178,7 @@ keep_archive() {
 trap clean EXIT
 trap 'exit 143' TERM INT HUP
 printf '%s\n' "$kept" >leftovers || give_up node_disk_full "cannot write to $PWD"
-need curl sha256sum awk sed od df dd tail head mkfifo mv tar gzip grep ln cp sort
+need curl sha256sum awk sed od df dd tail head mkfifo mv tar gzip grep
 prepare_work_dir
 enough_space
 fetch_plan
@@ -193,8 +192,7 @@ else
 fi
 find_pair
 check_archive "$pair/$archive"
-outdated=""
-[ -z "$adopted" ] || is_of_this_release "$pair/$archive" || outdated=1
+[ -z "$adopted" ] || is_current || outdated=1
 mv -- "$pair/$database" work/snapshot.db
 send_snapshot
 keep_archive
