@@ -73,6 +73,9 @@ def _folder(variable: str, default: str) -> Path:
     return Path(os.environ.get(variable) or TOOLS / default).absolute()
 
 
-RELEASE = Release(_folder("HOLDFAST_LOCAL_KUBERNETES", "kubernetes/bin"), _folder("HOLDFAST_LOCAL_ETCD", "etcd"))
+RELEASE = Release(TOOLS / "kubernetes/bin", TOOLS / "etcd")
+# The variable for etcd alone does not count: the tests set it to a release that is too old for Kubernetes.
+if other := os.environ.get("HOLDFAST_LOCAL_KUBERNETES"):
+    RELEASE = Release(Path(other).absolute(), _folder("HOLDFAST_LOCAL_ETCD", "etcd"))
 # The minor release before it, for the test of an upgrade. One folder has Kubernetes and etcd.
 PREVIOUS = Release(*[_folder("HOLDFAST_PREVIOUS_RELEASE", "previous")] * 2)
