@@ -256,6 +256,13 @@ def test_continuous_backup_is_on_but_costs_nothing_until_a_scheduler_keeps_runni
 
 
 @pytest.mark.exhaustive
+def test_backups_that_are_started_together_take_turns(cluster: KubeadmCluster, tmp_path: Path) -> None:
+    user = backed_up(cluster, tmp_path)
+    user.shell("seq 3 | xargs -P 3 -I N holdfast backup run prod-1 --wait")
+    assert sum(run["status"] == "succeeded" for run in user.json("run list prod-1")["runs"]) == 4
+
+
+@pytest.mark.exhaustive
 def test_the_scheduler_captures_beside_other_commands(cluster: KubeadmCluster, tmp_path: Path) -> None:
     user = backed_up(cluster, tmp_path)
     user.shell("sed -i 's/^continuous: true/continuous: 10s/' prod-1.yaml && holdfast cluster apply -f prod-1.yaml")

@@ -19,7 +19,7 @@ from holdfast.planning.text.figures import human_bytes, human_seconds
 from holdfast.planning.text.listing import describe_gaps
 
 if TYPE_CHECKING:
-    from collections.abc import Iterator, Sequence
+    from collections.abc import Callable, Iterator, Sequence
 
     from rich.console import RenderableType
 
@@ -27,6 +27,7 @@ if TYPE_CHECKING:
     from holdfast.engine.catalogue.details import UncheckedParts
     from holdfast.engine.catalogue.signing import SignedManifest
     from holdfast.models.backup import Manifest, VerificationReport
+    from holdfast.models.run import StartedRun
 
 app = typer.Typer(help="Take, list, verify and download backups.", no_args_is_help=True)
 
@@ -72,7 +73,6 @@ def run_backup(
     Step Functions execution that is named after the run. To stop scheduled backups, set schedule.paused in the cluster
     file.
     """
-    from holdfast.cli.backups.run_commands import watch_backup
     from holdfast.engine.backups.start_backup import start_manual
     from holdfast.engine.evidence.recording import caller
     from holdfast.engine.overview.fleet import clusters_in_group
@@ -86,15 +86,17 @@ def run_backup(
             context.fail(f"{'--force' if force else '--name'} takes a single cluster")
         _run_many(session, cluster_ids, at_once or (1 if group else None), wait=wait)
         return
-    cluster, follows = cluster_ids[0], wait or session.always_follows
-    if follows:
-        _await_other_backups(session, cluster)
-    started = start_manual(
-        session.services, cluster, secrets.token_hex(8), force=force, requester=caller(session.services), name=name
-    )
-    if follows:
-        watch_backup(session, cluster, started.run_id, just_started=True)
+    cluster, requester = cluster_ids[0], caller(session.services)
+
+    def start() -> "StartedRun":
+        return start_manual(
+            session.services, cluster, secrets.token_hex(8), force=force, requester=requester, name=name
+        )
+
+    if wait or session.always_follows:
+        _back_up_in_turn(session, cluster, start)
         return
+    started = start()
     print_result(
         {"started": started},
         lambda: [f"run {started.run_id} has started; to follow it: holdfast run watch {started.run_id}"],
@@ -102,15 +104,21 @@ def run_backup(
     )
 
 
-def _await_other_backups(session: Session, cluster: str) -> None:
+def _back_up_in_turn(session: Session, cluster: str, start: "Callable[[], StartedRun]") -> None:
+    """Wait for other backups, also for one that starts at the same moment and gets the lease."""
+    from holdfast.cli.backups.run_commands import exit_with_result, follow_backup
     from holdfast.engine.runs import POLL_S, running_backup
 
-    announced = None
-    while run := running_backup(session.services, cluster):
-        if run != announced:
-            print_note(f"waiting for the backup that is in progress: {run}")
-        announced = run
-        session.sleep(POLL_S)
+    while True:
+        if other := running_backup(session.services, cluster):
+            print_note(f"waiting for the backup that is in progress: {other}")
+            while running_backup(session.services, cluster):
+                session.sleep(POLL_S)
+        record = follow_backup(session, cluster, start().run_id, just_started=True)
+        error = record.outcome.error if record.outcome else None
+        if not (error and error.code == "lease_held" and running_backup(session.services, cluster)):
+            break
+    exit_with_result(session, record)
 
 
 @app.command("all", epilog=GLOBAL_OPTIONS_HELP)

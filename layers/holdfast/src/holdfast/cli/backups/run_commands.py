@@ -1,6 +1,6 @@
 """`holdfast run`: list, show and follow runs."""
 
-from typing import Annotated
+from typing import TYPE_CHECKING, Annotated
 
 import typer
 
@@ -12,6 +12,9 @@ from holdfast.cli.output.render import (
     console,
     print_result,
 )
+
+if TYPE_CHECKING:
+    from holdfast.models.run import RunRecord
 
 app = typer.Typer(help="List and follow backups and restores.", no_args_is_help=True)
 
@@ -91,8 +94,12 @@ def watch(context: typer.Context, run: RunArgument, cluster: ClusterOption = Non
 
 def watch_backup(session: Session, cluster: str, run: str, *, just_started: bool = False) -> None:
     """Follow a backup run and exit with its result."""
+    exit_with_result(session, follow_backup(session, cluster, run, just_started=just_started))
+
+
+def follow_backup(session: Session, cluster: str, run: str, *, just_started: bool) -> "RunRecord":
     from holdfast.cli.backups.live import show_run
-    from holdfast.engine.runs import follow, public_record
+    from holdfast.engine.runs import follow
 
     session.has_followed_run = True
     observations = follow(session.services, cluster, run, sleep=session.sleep, just_started=just_started)
@@ -101,7 +108,15 @@ def watch_backup(session: Session, cluster: str, run: str, *, just_started: bool
     except KeyboardInterrupt:
         session.note_detached(f"the run continues; to follow it again: holdfast run watch {run}")
         raise
-    if record is None or record.outcome is None:
+    if record is None:
+        raise ValueError("the run ended without a record")
+    return record
+
+
+def exit_with_result(session: Session, record: "RunRecord") -> None:
+    from holdfast.engine.runs import public_record
+
+    if record.outcome is None:
         raise ValueError("the run ended without an outcome")
     # The error itself goes to standard error, below.
     print_result({"run": public_record(record)}, lambda: run_details(record, with_error=False), as_json=session.as_json)
