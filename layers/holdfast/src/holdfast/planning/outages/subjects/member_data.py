@@ -170,7 +170,9 @@ def describe_revisions(observed: ObservedCluster) -> str:
         for each in observed.etcds
     ]
     if revision := compared_revision(observed.etcd):
-        parts.append(f"their hashes were compared at revision {revision}")
+        digests = observed.etcd.digests.values() if observed.etcd else ()
+        result = "differ" if len({each.hash for each in digests if each.revision == revision}) > 1 else "were compared"
+        parts.append(f"their hashes {result} at revision {revision}")
     else:
         parts += (f"a backup found {each.member} to differ at revision {each.revision}" for each in observed.doubts)
     return "; ".join(parts)
