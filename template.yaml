@@ -1738,6 +1738,7 @@ Resources:
                 Resource:
                   - !Sub ${SnapshotsBucket.Arn}/*/manifest.json
                   - !Sub ${SnapshotsBucket.Arn}/*/members.json
+                  - !Sub ${SnapshotsBucket.Arn}/*/runs/*/comparison.json
               # To find a point in the continuous log, and to plan its merge.
               - Effect: Allow
                 Action: s3:GetObject

@@ -142,6 +142,32 @@ def test_a_majority_that_lost_backed_up_writes_does_not_outvote_the_member_that_
 
 
 @pytest.mark.skipif(bool(why_no_nodes()), reason=why_no_nodes())
+def test_an_uncompared_backup_does_not_let_its_member_outvote_the_majority(tmp_path: Path) -> None:
+    """etcd's pull request 14685: after a crash, a member applies entries again, and so is ahead."""
+    with kubeadm_cluster(tmp_path / "nodes", 3, api=True) as cluster:
+        (node, *others), user = cluster.nodes, FolderUser(tmp_path / "laptop", cluster.nodes)
+        user.register()
+        index = b"consistent_index" + cluster.client().facts().statuses[0].raft_applied_index.to_bytes(8)
+        for number in range(200):
+            cluster.writer().put(f"/registry/configmaps/orders/{number}".encode(), b"paid")
+        node.stop_etcd()
+        database = node.path("/var/lib/etcd/member/snap/db")
+        database.write_bytes(
+            index.join(re.split(rb"consistent_index\0{4}.{4}", database.read_bytes(), flags=re.DOTALL))
+        )
+        node.start_etcd()
+        cluster.wait_until_healthy()
+        for other in others:
+            other.stop_etcd()
+        user.shell("holdfast backup run prod-1 --wait")
+        for other in others:
+            other.start_etcd()
+        cluster.wait_until_healthy()
+
+        assert "holdfast member replace prod-1 n1" in user.shell("holdfast member status prod-1")
+
+
+@pytest.mark.skipif(bool(why_no_nodes()), reason=why_no_nodes())
 def test_an_empty_majority_is_stopped_rather_than_the_member_with_the_data(tmp_path: Path) -> None:
     with kubeadm_cluster(tmp_path / "nodes", 3, api=True) as cluster:
         user = FolderUser(tmp_path / "laptop", cluster.nodes)

@@ -12,6 +12,7 @@ from datetime import datetime
 from pydantic import ValidationError
 
 from holdfast.distributions import distribution_of
+from holdfast.engine.backups.member_doubts import find_members_gone_back
 from holdfast.engine.backups.node_snapshot import poll_node_snapshot
 from holdfast.engine.backups.own_snapshots import fetch_own_snapshot
 from holdfast.engine.backups.secrets import bundle_secrets, nodes_with_secrets
@@ -42,11 +43,10 @@ from holdfast.models.database import DatabaseHead
 from holdfast.models.plan import BackupPlan
 from holdfast.models.run import BackupRequest, BackupRun, BackupState, Pending, RunRecord
 from holdfast.planning.backups.backup_plan import LEASE_DURATION, apply_force, plan_backup, raise_if_refused
-from holdfast.planning.backups.corruption import diverged_members, members_behind, members_gone_back
+from holdfast.planning.backups.corruption import diverged_members, members_behind
 from holdfast.planning.backups.own_snapshots import require_same_cluster
 from holdfast.planning.backups.preflight import cluster_warnings
 from holdfast.planning.backups.version_watch import reported_release
-from holdfast.planning.lifecycle.rewinds import backed_up_revision
 from holdfast.planning.lifecycle.standing import with_open_member_doubts
 from holdfast.planning.naming import (
     MANIFEST,
@@ -144,11 +144,12 @@ def plan_and_save(
 ) -> BackupState:
     """Plan the backup, store the plan, and return the state for the next phases."""
     entries: Sequence[BackupEntry] = ()
+    gone_back = frozenset[str]()
     if observed.etcd.statuses and not observed.etcd.is_sqlite:
         with suppress(HoldfastError):  # the comparison finds a corrupt member again
             entries = all_entries(services.reader, spec.id)
             observed = replace(observed, doubts=read_member_doubts(services.reader, entries))
-    gone_back = members_gone_back(observed.etcd, backed_up_revision(entries))
+            gone_back = find_members_gone_back(services.reader, observed.etcd, entries)
     if gone_back and diverged_members(observed.etcd) - gone_back:  # they have outvoted a member that has the writes
         findings = tuple(finding for finding in observed.findings if finding.code != "corrupt_alarm")
         etcd = observed.etcd.model_copy(update={"outvoted": tuple(sorted(gone_back))})

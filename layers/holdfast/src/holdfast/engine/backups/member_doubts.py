@@ -12,7 +12,9 @@ from holdfast.engine.services import Services
 from holdfast.errors import HoldfastError
 from holdfast.models.backup import BackupEntry, Contradiction, Manifest, MemberDoubt, MemberDoubts
 from holdfast.models.comparison import Comparison
+from holdfast.models.etcd import EtcdFacts
 from holdfast.models.run import BackupState
+from holdfast.planning.backups.corruption import members_gone_back
 from holdfast.planning.backups.member_doubts import (
     doubts_after,
     is_vouched_for,
@@ -21,6 +23,7 @@ from holdfast.planning.backups.member_doubts import (
     with_doubt,
     without_replaced,
 )
+from holdfast.planning.lifecycle.rewinds import newest_undisputed
 from holdfast.planning.lifecycle.standing import is_verified, with_open_member_doubts
 from holdfast.planning.naming import DISPUTED, MEMBER_DOUBTS, OUTVOTED, run_key
 from holdfast.storage.base import ObjectReader
@@ -62,6 +65,18 @@ def record_diagnosed_doubts(
         _reach_back(services, entries, added)
     except HoldfastError as error:
         log_choice(f"{newest.cluster_id}: the members' difference was not stored", [error.code])
+
+
+def find_members_gone_back(reader: ObjectReader, etcd: EtcdFacts, entries: Sequence[BackupEntry]) -> frozenset[str]:
+    """Return the ids of the members that have lost writes. An uncompared backup only repeats its own member's claim."""
+    newest = newest_undisputed(entries)
+    if newest is None or not members_gone_back(etcd, newest.revision):
+        return frozenset()
+    manifest = _own_manifest(reader, newest)
+    comparison = _stored_comparison(reader, manifest) if manifest else None
+    if comparison is None or comparison.result != "equal" or len(comparison.members) < len(etcd.members):
+        return frozenset()
+    return members_gone_back(etcd, comparison.compared_revision or comparison.snapshot.revision)
 
 
 def _store(

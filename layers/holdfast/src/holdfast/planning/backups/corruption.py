@@ -107,15 +107,15 @@ def members_behind(facts: EtcdFacts) -> frozenset[str]:
     )
 
 
-def members_gone_back(facts: EtcdFacts, backed_up: int) -> frozenset[str]:
-    """Return the ids of the members that are behind both another member and a backup with the revision `backed_up`.
+def members_gone_back(facts: EtcdFacts, agreed: int) -> frozenset[str]:
+    """Return the ids of the members that are behind both another member and a revision at which all once `agreed`.
 
     These have lost writes, however many they are, unless a comparison finds that the members agree.
     """
     revisions = {each.member_id: each.revision for each in _comparable(facts)}
-    if max(revisions.values(), default=0) < backed_up:
+    if max(revisions.values(), default=0) < agreed:
         return frozenset()
-    return frozenset(member for member in members_behind(facts) if revisions[member] < backed_up)
+    return frozenset(member for member in members_behind(facts) if revisions[member] < agreed)
 
 
 def compared_revision(facts: EtcdFacts | None) -> int:

@@ -2,7 +2,7 @@
 
 A member is `outvoted` if a majority agrees on other data, and `disputed` if members differ and no majority decides.
 A member that has the data of an outvoted one, as after joining it, shares its doubt and gives it no majority.
-Members that have lost writes which a backup and another member have are outvoted, even if they are the majority.
+Members that have lost writes which all once had, and another still has, are outvoted, even if they are the majority.
 The doubt ends when the member compares as equal, is replaced, or is restored.
 """
 
@@ -125,7 +125,7 @@ def members_differ_finding(cluster_id: str, doubts: Sequence[MemberDoubt]) -> Fi
     """Return the finding that lasts while members differ. `doubts` is empty if their record is unreadable."""
     text = "etcd's members hold different data"
     if outvoted := [doubt.member for doubt in doubts if doubt.contradiction == "outvoted"]:
-        witness = "a majority" if len(outvoted) == 1 else "a comparison"  # several may be the majority themselves
+        witness = "a majority" if len(doubts) == 1 else "a comparison"  # several may leave no majority
         text += f": {witness} contradicts {join_all(outvoted)}"
     elif doubts:
         text += f": {join_all([doubt.member for doubt in doubts])} differ, and no majority decides"

@@ -74,12 +74,11 @@ def _ahead_of(entry: BackupEntry, earlier: Sequence[BackupEntry]) -> tuple[Backu
     return ()
 
 
-def backed_up_revision(entries: Sequence[BackupEntry]) -> int:
-    """Return the revision of the newest undisputed backup since the last restore, or 0."""
+def newest_undisputed(entries: Sequence[BackupEntry]) -> BackupEntry | None:
+    """Return the cluster's newest own backup since the last restore that no member has contradicted."""
     own = (each for each in verified_entries(entries) if each.is_witness and not (each.imported_at or each.is_foreign))
     sound = (each for each in own if not (each.contradiction or each.undone or each.next_restore))
-    newest = max(sound, key=lambda each: each.backup_id, default=None)
-    return newest.revision if newest else 0
+    return max(sound, key=lambda each: each.backup_id, default=None)
 
 
 def predecessors_of(backup: str, identity: str, entries: Sequence[BackupEntry]) -> list[BackupEntry]:

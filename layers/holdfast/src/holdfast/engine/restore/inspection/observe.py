@@ -7,7 +7,7 @@ from datetime import datetime
 
 from holdfast.distributions import distribution_of
 from holdfast.distributions.base import Distribution
-from holdfast.engine.backups.member_doubts import record_diagnosed_doubts
+from holdfast.engine.backups.member_doubts import find_members_gone_back, record_diagnosed_doubts
 from holdfast.engine.catalogue.evidence import read_member_doubts
 from holdfast.engine.catalogue.plans import describe_backup
 from holdfast.engine.catalogue.signing import load_signed
@@ -34,14 +34,12 @@ from holdfast.models.run import Pending
 from holdfast.planning.backups.corruption import (
     disputed_members,
     diverged_members,
-    members_gone_back,
     revision_to_compare,
     with_doubts,
 )
 from holdfast.planning.backups.member_doubts import with_doubt
 from holdfast.planning.edits.named_files import paths_to_find
 from holdfast.planning.lifecycle.falls import candidate_findings
-from holdfast.planning.lifecycle.rewinds import backed_up_revision
 from holdfast.planning.lifecycle.standing import Standing
 from holdfast.planning.node_facts import main_etcd, stray_failures
 from holdfast.planning.outages.controls import is_loopback, peer_variables, probe_variables
@@ -345,7 +343,7 @@ def _with_member_doubts(
 
     doubts = stored
     if diverged_members(etcd) or disputed_members(etcd):
-        doubts = with_doubt(doubts, named(members_gone_back(etcd, backed_up_revision(entries))), "outvoted", revision)
+        doubts = with_doubt(doubts, named(find_members_gone_back(services.reader, etcd, entries)), "outvoted", revision)
     judged, remaining = with_doubts(etcd, doubts) if doubts else (etcd, doubts)
     doubts = with_doubt(doubts, named(diverged_members(judged)), "outvoted", revision)
     if not any(doubt.contradiction == "outvoted" for doubt in doubts):  # to differ from such a member is no evidence

@@ -174,7 +174,7 @@ def describe_revisions(observed: ObservedCluster) -> str:
         result = "differ" if len({each.hash for each in digests if each.revision == revision}) > 1 else "were compared"
         parts.append(f"their hashes {result} at revision {revision}")
     else:
-        parts += (f"a backup found {each.member} to differ at revision {each.revision}" for each in observed.doubts)
+        parts += (f"a comparison found {each.member} to differ at revision {each.revision}" for each in observed.doubts)
     return "; ".join(parts)
 
 
