@@ -1028,8 +1028,8 @@ def test_restore_writes_only_run_files_markers_and_its_emergency_backup() -> Non
     runs = "${SnapshotsBucket.Arn}/*/runs/*/"
     sealing = {"${SnapshotsBucket.Arn}/*/manifest.json", SIGNATURE, names("s")}
     files = ("members.json", "outvoted.json", "disputed.json")
-    markers = (f"catalog/*.v.{name}" for name in ("members-differ", "outvoted", "disputed"))
-    member_doubts = {f"${{SnapshotsBucket.Arn}}/*/{name}" for name in (*files, *markers)}
+    indexed = (f"catalog/*.v.{name}" for name in ("members-differ", "outvoted", "disputed"))
+    member_doubts = {f"${{SnapshotsBucket.Arn}}/*/{name}" for name in (*files, *indexed)}
     assert putting.pop("RestoreStartedRole") - {*sealing, *SNAPSHOTS, *member_doubts} == {
         *(runs + name for name in ("plan.json", "plan.sig", "runbook.md", "surveys.json", "planned/*.json")),
         *(runs + name for name in ("emergency.json", "upload.txt")),

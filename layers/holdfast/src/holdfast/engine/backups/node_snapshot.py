@@ -87,7 +87,7 @@ def poll_node_snapshot(
     try:
         report = _report(node, polled)
     except HoldfastError as error:
-        if plan.adopted and error.code in ("node_snapshot_damaged", "openshift_archive_damaged"):
+        if plan.adopted and isinstance(error, DamagedError):
             hint = f"Adopt another one by its name. To list them: holdfast backup adopt {plan.cluster_id} --list"
             raise DamagedError(error.code, error.message, hint=hint) from error
         has_untried_member = pending.steps[0].attempt <= len(state.standbys)
