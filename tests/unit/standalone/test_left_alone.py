@@ -146,6 +146,8 @@ def test_a_scheduler_makes_way_for_a_new_process_after_its_share_of_runs(root: P
         def next_year(_seconds: float) -> None:
             folder.runner.wait()
             clock.advance(366 * 24 * 60)
+            # Executions have the real time, so a cleanup would expire one before its end is logged.
+            folder.database.put_note("cleanup", folder.services.clock().isoformat())
 
         Scheduler(folder, lines.append, max_runs=2).run_forever(next_year)
     assert sum("failed: error[secret_not_found]" in each for each in lines) >= 2  # no node is contacted
