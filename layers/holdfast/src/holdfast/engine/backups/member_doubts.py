@@ -16,11 +16,11 @@ from holdfast.models.etcd import EtcdFacts
 from holdfast.models.run import BackupState
 from holdfast.planning.backups.corruption import members_gone_back
 from holdfast.planning.backups.member_doubts import (
+    add_doubt,
     doubts_after,
     is_vouched_for,
     snapshot_contradiction,
     source_doubt,
-    with_doubt,
     without_replaced,
 )
 from holdfast.planning.lifecycle.rewinds import newest_undisputed
@@ -42,7 +42,7 @@ def record_member_doubts(services: Services, state: BackupState, comparison: Com
     if comparison:
         if comparison.result == "different":
             gone_back = {member: state.member_ids[member] for member in state.gone_back}
-            doubts = with_doubt(doubts, gone_back, "outvoted", comparison.snapshot.revision)
+            doubts = add_doubt(doubts, gone_back, "outvoted", comparison.snapshot.revision)
         doubts = doubts_after(comparison, doubts, state.member_ids)
         source = load_manifest(reader, cluster_id, backup)[0].source
         _mark(services, cluster_id, backup, snapshot_contradiction(comparison, doubts, source))

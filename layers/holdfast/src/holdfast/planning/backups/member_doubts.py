@@ -39,7 +39,7 @@ def without_replaced(
     return tuple(doubt for doubt in doubts if not has_left(doubt))
 
 
-def with_doubt(
+def add_doubt(
     doubts: Iterable[MemberDoubt], ids: Mapping[str, str], contradiction: Literal["outvoted", "disputed"], revision: int
 ) -> tuple[MemberDoubt, ...]:
     """Add the members in `ids`, by node or endpoint, unless they have that doubt already, or a worse one."""
@@ -59,13 +59,11 @@ def doubts_after(
     revision = comparison.compared_revision or comparison.snapshot.revision
     vouched = _vouched_members(comparison, before)
     # A stored hash from before the difference was found may not cover it.
-    doubts = {each.member: each for each in before if each.member not in vouched or revision < each.revision}
+    doubts = tuple(each for each in before if each.member not in vouched or revision < each.revision)
     for member, contradiction in _contradictions(comparison, before).items():
-        if member != SNAPSHOT and doubt_of(doubts.values(), member) not in (contradiction, "outvoted"):
-            doubts[member] = MemberDoubt(
-                member=member, member_id=ids.get(member, ""), contradiction=contradiction, revision=revision
-            )
-    return tuple(doubts[member] for member in sorted(doubts))
+        if member != SNAPSHOT and contradiction:
+            doubts = add_doubt(doubts, {member: ids.get(member, "")}, contradiction, revision)
+    return doubts
 
 
 def snapshot_contradiction(

@@ -124,7 +124,7 @@ link_pair() { # link or copy the adopted files, as the operator may delete them 
 	mkdir "$pair"
 	for each in "$adopted" "${adopted%/*}/static_kuberesources_${stamp%.db}.tar.gz"; do
 		[ -s "$each" ] || give_up own_snapshot_gone "$each is missing or empty"
-		{ ln "$each" "$pair" || cp "$each" "$pair"; } 2>work/tool || failed $? work/tool node_disk_full "copying $each"
+		{ ln -- "$each" "$pair" || cp -- "$each" "$pair"; } 2>work/tool || failed $? work/tool node_disk_full "copying $each"
 	done
 }
 
@@ -133,7 +133,8 @@ images() { # print the images in the manifest on standard input
 }
 
 is_current() { # whether the archive is of this release: each has its own images for the API server's pod
-	archived=$(tar -xzOf "$pair/$archive" "$(grep -m1 '[0-9]/kube-apiserver-pod.yaml$' work/names)" 2>/dev/null | images)
+	name=$(grep -m1 -E '/kube-apiserver-pod-[0-9]+/kube-apiserver-pod\.yaml$' work/names)
+	archived=$(tar -xzOf "$pair/$archive" -- "$name" 2>/dev/null | images)
 	[ -n "$archived" ] && [ "$archived" = "$(images 2>/dev/null <"$manifests/kube-apiserver-pod.yaml")" ]
 }
 
@@ -178,7 +179,7 @@ keep_archive() {
 trap clean EXIT
 trap 'exit 143' TERM INT HUP
 printf '%s\n' "$kept" >leftovers || give_up node_disk_full "cannot write to $PWD"
-need curl sha256sum awk sed od df dd tail head mkfifo mv tar gzip grep
+need curl sha256sum awk sed od df dd tail head mkfifo mv tar gzip grep ln cp sort
 prepare_work_dir
 enough_space
 fetch_plan

@@ -37,7 +37,7 @@ from holdfast.planning.backups.corruption import (
     revision_to_compare,
     with_doubts,
 )
-from holdfast.planning.backups.member_doubts import with_doubt
+from holdfast.planning.backups.member_doubts import add_doubt
 from holdfast.planning.edits.named_files import paths_to_find
 from holdfast.planning.lifecycle.falls import candidate_findings
 from holdfast.planning.lifecycle.standing import Standing
@@ -343,11 +343,11 @@ def _with_member_doubts(
 
     doubts = stored
     if diverged_members(etcd) or disputed_members(etcd):
-        doubts = with_doubt(doubts, named(find_members_gone_back(services.reader, etcd, entries)), "outvoted", revision)
+        doubts = add_doubt(doubts, named(find_members_gone_back(services.reader, etcd, entries)), "outvoted", revision)
     judged, remaining = with_doubts(etcd, doubts) if doubts else (etcd, doubts)
-    doubts = with_doubt(doubts, named(diverged_members(judged)), "outvoted", revision)
+    doubts = add_doubt(doubts, named(diverged_members(judged)), "outvoted", revision)
     if not any(doubt.contradiction == "outvoted" for doubt in doubts):  # to differ from such a member is no evidence
-        doubts = with_doubt(doubts, named(disputed_members(judged)), "disputed", revision)
+        doubts = add_doubt(doubts, named(disputed_members(judged)), "disputed", revision)
     record_diagnosed_doubts(services, entries, stored, doubts)
     return replace(observed, etcd=judged, doubts=remaining)
 
