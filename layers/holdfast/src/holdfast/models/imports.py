@@ -15,6 +15,8 @@ class Upload(Model):
     file: SnapshotName
     raw_size: int = Field(gt=0, le=1 << 40)
     sha256: Sha256Hex  # of the database, as in `SnapshotObject`
+    # Of the uploaded object, once it is stored. The run then copies its frames as they are.
+    object_sha256: Sha256Hex | None = Field(default=None, exclude_if=lambda value: value is None)
     taken_at: Utc
     dated_by: SafeText  # the evidence for `taken_at`
     companion_sha256: Sha256Hex | None = None  # of the gzipped tar that becomes the secrets bundle

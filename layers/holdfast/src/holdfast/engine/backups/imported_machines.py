@@ -36,7 +36,8 @@ def imported_machines(
                 yield StoredObject(each.key, each.revision, keyring.decrypt(each.key, each.value))
 
     samples = _encrypted_samples(source) if configs else []
-    imported = ImportedFiles(objects, given, loose, configs, NewKeys(), now, new_keys, is_encrypted=bool(samples))
+    key_maker = NewKeys(are_kept=bool(given) or new_keys)
+    imported = ImportedFiles(objects, given, loose, configs, key_maker, now, new_keys, is_encrypted=bool(samples))
     machines = driver.imported_machines(imported)
     named = (each.apiserver.encryption_config for each in machines.surveys if each.apiserver and machines.bundles)
     for name in configs.keys() & {*named, *machines.used}:

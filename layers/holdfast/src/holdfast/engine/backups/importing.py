@@ -350,7 +350,9 @@ def start_import(
     blobs = chain(_chunks(file.source), [bytes.fromhex(upload.sha256)])
     try:
         part_bytes = part_size(upload.raw_size)
-        transfer_snapshot(blobs, services.writer, key, part_bytes=part_bytes, clock=services.clock, progress=progress)
+        stored = transfer_snapshot(
+            blobs, services.writer, key, part_bytes=part_bytes, clock=services.clock, progress=progress
+        )
     except PermanentError as error:
         if error.code != "storage_access_denied":
             raise
@@ -358,6 +360,7 @@ def start_import(
         raise PermanentError(error.code, error.message, hint=hint) from error
     if file.companion:
         services.secrets_writer.put(key, file.companion, content_type="application/x-tar")
+    upload = upload.model_copy(update={"object_sha256": stored.object_sha256})
     request = BackupRequest(cluster=file.cluster_id, kind="manual", adopt=True, upload=upload, name=file.name)
     return StartedRun(run_id=run, new=services.executions.start(run, request.model_dump_json(exclude_unset=True)))
 

@@ -48,8 +48,8 @@ class _Authority:
         return names is None or _name_of(leaf.hosts[0]) in list(names.value)
 
     def issue(self, leaf: Leaf, now: datetime) -> Pair:
-        key = (
-            ec.generate_private_key(self.key.curve) if isinstance(self.key, ec.EllipticCurvePrivateKey) else _new_key()
+        key: _Key = (
+            _new_rsa_key() if isinstance(self.key, rsa.RSAPrivateKey) else ec.generate_private_key(self.key.curve)
         )
         usages = [ExtendedKeyUsageOID.SERVER_AUTH] if leaf.hosts else []
         usages += [ExtendedKeyUsageOID.CLIENT_AUTH] if leaf.is_client else []
@@ -65,24 +65,33 @@ class _Authority:
         return Pair(builder.sign(self.key, hashes.SHA256()).public_bytes(_PEM), _private_pem(key))
 
 
+@dataclass(frozen=True)
 class NewKeys:
-    """The `KeyMaker` of distributions/imports.py."""
+    """The `KeyMaker` of distributions/imports.py.
+
+    Keys that are not kept only complete a machine's description. They are elliptic, because RSA keys take seconds.
+    """
+
+    are_kept: bool = True
 
     def signer(self, authority: Pair) -> _Authority | None:
         return _Authority.read(authority)
 
     def new_authority(self, name: str, now: datetime) -> Pair:
-        key, subject = _new_key(), _subject(name)
+        key, subject = self._new_key(), _subject(name)
         builder = _builder(subject, key, now, now + 10 * _YEAR, is_ca=True).issuer_name(subject)
         builder = builder.add_extension(x509.SubjectKeyIdentifier.from_public_key(key.public_key()), False)
         return Pair(builder.sign(key, hashes.SHA256()).public_bytes(_PEM), _private_pem(key))
 
     def new_signing_key(self) -> bytes:
-        return _private_pem(_new_key())
+        return _private_pem(self._new_key())
 
     def public_key_of(self, private: bytes) -> bytes | None:
         key = _read_key(private)
         return key.public_key().public_bytes(_PEM, serialization.PublicFormat.SubjectPublicKeyInfo) if key else None
+
+    def _new_key(self) -> _Key:
+        return _new_rsa_key() if self.are_kept else ec.generate_private_key(ec.SECP256R1())
 
 
 def _read_key(pem: bytes) -> _Key | None:
@@ -93,7 +102,7 @@ def _read_key(pem: bytes) -> _Key | None:
     return key if isinstance(key, rsa.RSAPrivateKey | ec.EllipticCurvePrivateKey) else None
 
 
-def _new_key() -> rsa.RSAPrivateKey:
+def _new_rsa_key() -> rsa.RSAPrivateKey:
     return rsa.generate_private_key(65537, 2048)
 
 

@@ -15,7 +15,7 @@ from itertools import islice, takewhile
 from holdfast.distributions import distribution_of
 from holdfast.engine.backups.contents import DatabaseScanner
 from holdfast.engine.backups.object_file import ObjectFile
-from holdfast.engine.backups.transfer import transfer_snapshot
+from holdfast.engine.backups.transfer import transfer_frames, transfer_snapshot
 from holdfast.engine.backups.unpacking import chunks_of
 from holdfast.engine.nodes.node_facts import inspect_nodes
 from holdfast.engine.nodes.observe import etcd_of, node_transport
@@ -26,6 +26,7 @@ from holdfast.facts.own_snapshots import has_timestamp, own_snapshot
 from holdfast.models.backup import SnapshotObject
 from holdfast.models.cluster import ClusterSpec
 from holdfast.models.etcd import EtcdFacts
+from holdfast.models.imports import Upload
 from holdfast.models.node import NodeSurvey, OwnSnapshot
 from holdfast.models.plan import BackupPlan, Finding, warn
 from holdfast.models.run import BackupRun, Pending
@@ -154,6 +155,8 @@ def fetch_own_snapshot(services: Services, spec: ClusterSpec, plan: BackupPlan, 
     services.writer.abort_uploads(backup_prefix(run.cluster_id, run.backup_id))
     reader = services.own_snapshots(source) if source and not plan.upload else services.reader
     progress = ProgressReporter(services, run, "Snapshot", plan.expected_bytes)
+    if plan.upload and plan.upload.object_sha256:
+        return _copy_upload(services, plan, plan.upload, adopted.path, progress.report)
     scanner = DatabaseScanner()
     stored = ObjectFile(reader, adopted.path, reader.head(adopted.path).size)
     with io.BufferedReader(stored, _READ_BYTES) as file, closing(scanner.databases(file)) as databases:
@@ -174,4 +177,26 @@ def fetch_own_snapshot(services: Services, spec: ClusterSpec, plan: BackupPlan, 
         )
     if plan.upload and snapshot.sha256 != plan.upload.sha256:
         raise changed_upload_error(adopted.path)
+    return snapshot
+
+
+def _copy_upload(
+    services: Services, plan: BackupPlan, upload: Upload, key: str, progress: Callable[[int], None]
+) -> SnapshotObject:
+    """The command line has checked what it compressed, and the Verify state reads all of it again."""
+    try:
+        snapshot = transfer_frames(
+            lambda start, end: services.reader.read(key, start=start, end=end),
+            services.reader.head(key).size,
+            upload.sha256,
+            services.writer,
+            backup_key(plan.cluster_id, plan.backup_id, SNAPSHOT),
+            part_bytes=plan.part_bytes,
+            clock=services.clock,
+            progress=progress,
+        )
+    except DamagedError as error:
+        raise changed_upload_error(key) from error
+    if snapshot.object_sha256 != upload.object_sha256:
+        raise changed_upload_error(key)
     return snapshot

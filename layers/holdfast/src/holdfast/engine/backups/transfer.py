@@ -11,7 +11,7 @@ from holdfast.engine.backups.frames import FramePacker, PackedFrame
 from holdfast.engine.backups.packed_database import PackedDatabase
 from holdfast.engine.backups.part_sender import PartSender
 from holdfast.errors import HoldfastError
-from holdfast.etcd.format.seekable import SeekTable
+from holdfast.etcd.format.seekable import ReadRange, SeekTable
 from holdfast.etcd.format.trailer import TrailerHash
 from holdfast.models.backup import Compression, SnapshotObject
 from holdfast.storage.base import ObjectWriter, Upload
@@ -68,6 +68,35 @@ def transfer_packed(
         return database.sha256, database.raw_size
 
     return _store(database.frames(), finish, writer, key, part_bytes=part_bytes, clock=clock, progress=progress)
+
+
+def transfer_frames(
+    read_range: ReadRange,
+    size: int,
+    sha256: str,
+    writer: ObjectWriter,
+    key: str,
+    *,
+    part_bytes: int,
+    clock: Callable[[], datetime],
+    progress: Callable[[int], None],
+) -> SnapshotObject:
+    """Copy an object of `size` bytes that `transfer_snapshot` has stored with zstd, without unpacking it.
+
+    `sha256` is the database's, and is not checked: the caller compares the result's `object_sha256`.
+    """
+    table = SeekTable.from_tail(read_range, size)
+
+    def frames() -> Generator[PackedFrame]:
+        start = 0
+        for length, raw_size in table.frames:
+            yield PackedFrame(read_range(start, start + length), raw_size)
+            start += length
+
+    def finish() -> tuple[str, int]:
+        return sha256, table.raw_size
+
+    return _store(frames(), finish, writer, key, part_bytes=part_bytes, clock=clock, progress=progress)
 
 
 def _store(
