@@ -19,13 +19,19 @@ from holdfast.objects.kinds import built_in_kind
 from holdfast.objects.messages import Messages, messages_of
 from holdfast.objects.wire import BYTES, FIXED32, FIXED64, VARINT, damaged, fields, read_varint
 
-# What to do with the content of each valid tag: check it as a message, pass it to a function, or (True) nothing.
-type _Layout = dict[int, _Layout | Callable[[bytes], None] | bool]
-
 _PROTOBUF = b"k8s\0"
 _FIXED_BYTES = {FIXED64: 8, FIXED32: 4}
 _QUANTITY = re.compile(rb"(?=.)[+-]?\d*\.?\d*(?:[numkMGTPE]|[KMGTPE]i|[eE][+-]?\d+)?")
+# Objects from one template share most of their messages, so those of these sizes are checked only once.
+_MIN_SHARED_BYTES, _MAX_SHARED_BYTES, _MAX_SHARED_MESSAGES = 24, 8192, 8192
 _API_VERSION = re.compile(r"v1|[a-z0-9.-]+/v\d+(?:(?:alpha|beta)\d+)?")
+
+
+class _Layout:
+    """What to do with each valid tag's content: check it as a message, pass it to a function, or (True) nothing."""
+
+    def __init__(self, tags: "dict[int, _Layout | Callable[[bytes], None] | bool]") -> None:
+        self.tags = tags
 
 
 class CheckedValue(NamedTuple):
@@ -52,7 +58,7 @@ def check_value(resource: str, value: bytes) -> CheckedValue:
         raise damaged("invalid object envelope")
     layout, checked = _layout_of_type(resource, type_meta)
     try:
-        _check_message(raw, 0, len(raw), layout, 0)
+        _check_message(raw, layout, 0)
     except IndexError:
         raise damaged("the last field is truncated") from None
     return checked
@@ -88,7 +94,7 @@ def _layout_of_type(resource: str, type_meta: bytes) -> tuple[_Layout, CheckedVa
 def _layout(messages: Messages, name: str, built: dict[str, _Layout]) -> _Layout:
     if name in built:
         return built[name]
-    layout = built[name] = {}
+    layout = built[name] = _Layout({})
     for number, field in (messages.get(name) or {}).items():
         if field.type in ("int", "bool"):
             content: _Layout | bool = True
@@ -96,24 +102,25 @@ def _layout(messages: Messages, name: str, built: dict[str, _Layout]) -> _Layout
         else:
             content, wire_types = _SCALARS.get(field.type) or _layout(messages, field.type, built), (BYTES,)
         if field.collection == "{}":
-            content, wire_types = {_tag(1): True, _tag(2, wire_types[0]): content}, (BYTES,)
+            content, wire_types = _Layout({_tag(1): True, _tag(2, wire_types[0]): content}), (BYTES,)
         if field.is_wrapped:
-            content, wire_types = {_tag(1, each): content for each in wire_types}, (BYTES,)
-        layout |= {_tag(number, each): content for each in wire_types}
+            content, wire_types = _Layout({_tag(1, each): content for each in wire_types}), (BYTES,)
+        layout.tags |= {_tag(number, each): content for each in wire_types}
     return layout
 
 
-def _check_message(data: bytes, offset: int, end: int, layout: _Layout, depth: int) -> None:
-    """Check `data[offset:end]`. This runs for every field of a database, so one-byte varints are read inline."""
+def _check_message(data: bytes, layout: _Layout, depth: int) -> None:
+    """Check a message. This runs for every field of a database, so one-byte varints are read inline."""
     if depth > MAX_DEPTH:
         raise damaged(f"messages are nested more than {MAX_DEPTH} levels deep")
+    offset, end, tags = 0, len(data), layout.tags
     while offset < end:
         tag = data[offset]
         if tag > 0x7F:
             tag, offset = read_varint(data, offset)
         else:
             offset += 1
-        content = layout.get(tag)
+        content = tags.get(tag)
         if content is None:
             _check_unknown_tag(tag, layout)
             if tag & 7 in _FIXED_BYTES:
@@ -128,19 +135,23 @@ def _check_message(data: bytes, offset: int, end: int, layout: _Layout, depth: i
             start, offset = offset, offset + number
             if content is True or offset > end:
                 continue
-            if isinstance(content, dict):
-                _check_message(data, start, offset, content, depth + 1)
+            if isinstance(content, _Layout):
+                check = _check_once if _MIN_SHARED_BYTES <= number <= _MAX_SHARED_BYTES else _check_message
+                check(data[start:offset], content, depth + 1)
             elif content:
                 content(data[start:offset])
     if offset > end:
         raise damaged("a field is longer than its message")
 
 
+_check_once = lru_cache(_MAX_SHARED_MESSAGES)(_check_message)
+
+
 def _check_unknown_tag(tag: int, layout: _Layout) -> None:
     number = tag >> 3
     if number == 0 or tag & 7 not in (VARINT, BYTES, *_FIXED_BYTES):
         raise damaged("a field has an invalid tag")
-    if _tag(number) in layout or _tag(number, VARINT) in layout:
+    if _tag(number) in layout.tags or _tag(number, VARINT) in layout.tags:
         raise damaged(f"field {number} has the wrong wire type")
 
 
@@ -170,14 +181,14 @@ def _read_json(data: bytes) -> Any:
 
 
 _JSON = json.JSONDecoder(parse_constant=_reject_constant)
-_TIME: _Layout = {_tag(1, VARINT): True, _tag(2, VARINT): True}
+_TIME = _Layout({_tag(1, VARINT): True, _tag(2, VARINT): True})
 _SCALARS: dict[str, _Layout | bool] = {
     "string": True,
     "bytes": True,
-    "strings": {_tag(1): True},
+    "strings": _Layout({_tag(1): True}),
     "time": _TIME,
     "microtime": _TIME,
-    "intstr": _TIME | {_tag(3): True},
-    "quantity": {_tag(1): _check_quantity},
-    "json": {_tag(1): _check_embedded_json},
+    "intstr": _Layout(_TIME.tags | {_tag(3): True}),
+    "quantity": _Layout({_tag(1): _check_quantity}),
+    "json": _Layout({_tag(1): _check_embedded_json}),
 }

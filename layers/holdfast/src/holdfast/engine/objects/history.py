@@ -44,6 +44,7 @@ _BASE = 11
 # it may be the end of an --etcd-prefix.
 _CREDENTIALS = re.compile(r"(secrets|routes|builds|buildconfigs|template(s|instances))(\..+)?|oauth\w+|.+\.cattle\.io")
 _HASH = re.compile(rb",[0-9a-f]{12}(?= |$)")
+_CACHED_FOLDERS = 50_000
 _MAX_DELETIONS, _MAX_EXAMPLES = 5, 3
 # Resources that controllers delete routinely, so their deletions are not reported.
 _SHORT_LIVED_RESOURCES = frozenset(
@@ -263,9 +264,10 @@ def _joiner(backups_by_file: Sequence[Sequence[str]]) -> TimelineJoiner:
 
 
 def _index_rows(index: SortedFile, number: int, normalize: KeyNormalizer) -> Iterator[_Row]:
+    is_recorded = lru_cache(_CACHED_FOLDERS)(lambda folder: not is_volatile(normalize(folder)))
     for line in index.lines():
         head, version, _ = line.rsplit(b"\t", 2)
-        if not is_volatile(normalize(head.partition(b"\t")[2])):
+        if is_recorded(head.partition(b"\t")[2]):
             yield head, number, _without_secret_hash(head, version)
 
 
@@ -280,10 +282,15 @@ def _timeline(head: bytes, text: bytes) -> list[Point]:
 
 
 def _without_secret_hash(head: bytes, text: bytes) -> bytes:
-    return _HASH.sub(b",", text) if _CREDENTIALS.fullmatch(_resource(head.partition(b"\t")[2])) else text
+    return _HASH.sub(b",", text) if _holds_credentials(head.partition(b"\t")[2]) else text
 
 
-@lru_cache(maxsize=50_000)
+@lru_cache(_CACHED_FOLDERS)
+def _holds_credentials(folder: bytes) -> bool:
+    return _CREDENTIALS.fullmatch(_resource(folder)) is not None
+
+
+@lru_cache(_CACHED_FOLDERS)
 def _resource(folder: bytes) -> str:
     parsed = parse_etcd_key(unquote_to_bytes(folder))
     return parsed.resource if parsed else ""

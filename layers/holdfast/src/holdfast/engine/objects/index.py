@@ -9,6 +9,7 @@ import hashlib
 import re
 from collections.abc import Callable, Iterable, Iterator, Sequence
 from functools import lru_cache
+from itertools import compress
 from pathlib import Path
 from typing import NamedTuple, Self
 from urllib.parse import unquote_to_bytes
@@ -108,8 +109,8 @@ def read_entries(
     containing = [b"/%s/\t" % escape(each.encode(errors="replace")) for each in folders if each]
     is_wanted_head = lru_cache(_CACHED_FOLDERS)(lambda head: is_wanted(unquote_to_bytes(head)))
     try:
-        for line in index.lines(prefix, containing):
-            if is_wanted_head(line.split(b"\t", 2)[1]):
-                yield Entry.from_line(line)
+        for lines in index.batches(prefix, containing):
+            heads = [line.split(b"\t", 2)[1] for line in lines]
+            yield from map(Entry.from_line, compress(lines, map(is_wanted_head, heads)))
     except (ValueError, IndexError) as error:
         raise index.invalid("a line is malformed") from error

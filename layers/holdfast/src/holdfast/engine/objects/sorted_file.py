@@ -132,13 +132,19 @@ class SortedFile:
 
         Blocks in which every line sorts before `start` are skipped.
         """
+        return chain.from_iterable(self.batches(prefix, containing, start))
+
+    def batches(
+        self, prefix: bytes = b"", containing: bytes | Sequence[bytes] = b"", start: bytes = b""
+    ) -> Iterator[list[bytes]]:
+        """Yield the same lines as `lines`, a block at a time."""
         needles = [each for each in ([containing] if isinstance(containing, bytes) else containing) if each]
         short_prefix = prefix[:_FIRST_LINE_BYTES]
         first = max(bisect_left(self._first_lines, max(short_prefix, start[:_FIRST_LINE_BYTES])) - 1, 0)
         end = bisect_left(self._first_lines, True, key=lambda line: line[: len(short_prefix)] > short_prefix)
         for block in self._decompressed(first, end):
-            lines = _lines_containing(block, needles) if needles else BytesIO(block)
-            yield from (line for line in lines if line.startswith(prefix)) if prefix else lines
+            lines = _lines_containing(block, needles) if needles else BytesIO(block).readlines()
+            yield [line for line in lines if line.startswith(prefix)] if prefix else lines
 
     def check(self) -> None:
         """Read every block, so that damage raises an error."""

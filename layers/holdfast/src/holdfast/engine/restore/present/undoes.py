@@ -176,6 +176,8 @@ def add_undoes(
         found = Assessment("Not compared: the nodes' own data is the newest state that is known.", nodes=nodes)
     elif plan.backup_id is None:
         found = Assessment("Not compared: Holdfast cannot read Rancher's snapshots.")
+    elif any(finding.level == "refuse" for finding in plan.findings):
+        found = Assessment("Not compared: a check blocks this restore.")
     elif not reads_snapshots:
         found = Assessment("Not compared: this preview may not read backups. A run compares them.")
     elif plan.unmerged and plan.point and plan.point.node:

@@ -33,7 +33,9 @@ def _stand_in(job: Job, target: RecoveryTarget, dry_run: DryRun) -> ChosenBackup
 
     if not dry_run.reads_snapshots and needs_wal(job.services, job.request):
         raise dry_run_error(job.spec.id)
-    backup = preview_point(job.services, job.request, target, sleep, reads_wal=dry_run.reads_snapshots)
+    backup = preview_point(
+        job.services, job.request, target, sleep, reads_wal=dry_run.reads_snapshots, is_down=job.is_down
+    )
     return with_log_facts(job.services, job.spec, backup, new_hosts=job.request.mode == "new-hosts")
 
 

@@ -1,8 +1,9 @@
 """Store and sign the plan, and release the lease, so that backups can run while the plan awaits approval."""
 
 from holdfast.distributions import distribution_of
+from holdfast.engine.backups.backup_runbook import put_runbook
 from holdfast.engine.restore.records.plan_signature import sign_plan
-from holdfast.engine.restore.records.run_state import PLAN, RUNBOOK, put_with_hash
+from holdfast.engine.restore.records.run_state import PLAN, put_with_hash
 from holdfast.engine.restore.stages.base import Job, Stage, Waiting
 from holdfast.planning.naming import run_key
 from holdfast.planning.runbooks.runbook import runbook
@@ -16,8 +17,8 @@ def _store(job: Job, _: Waiting | None) -> None:
     if not plan.objects:
         sign_plan(services, run.cluster_id, run.run_id, body)
     if not (plan.objects or plan.rancher):
-        text = runbook(plan, distribution_of(plan.driver).runbook, services.buckets(run.cluster_id)).encode()
-        services.writer.put(run_key(run.cluster_id, run.run_id, RUNBOOK), text, content_type="text/markdown")
+        rendered = runbook(plan, distribution_of(plan.driver).runbook, services.buckets(run.cluster_id))
+        put_runbook(services.writer, run_key(run.cluster_id, run.run_id, ""), rendered)
     services.leases.release(run.cluster_id, run.run_id)
 
 
