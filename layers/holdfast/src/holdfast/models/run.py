@@ -62,7 +62,7 @@ class BackupRequest(ExecutionInput):
     upload: Upload | None = Field(default=None, exclude_if=lambda value: value is None)
     # Verify this backup again instead of taking a new one.
     verify: BackupReference | None = None
-    # With `verify`: a restore is waiting for the result, so verify no other backups.
+    # A restore is waiting for the result. With `verify`, verify no other backups; with `target`, await no capture.
     urgent: bool = Field(default=False, exclude_if=lambda value: not value)
     # Merge this point of the continuous log into a backup, without contacting the cluster.
     target: RecoveryTarget | None = Field(default=None, exclude_if=lambda value: value is None)

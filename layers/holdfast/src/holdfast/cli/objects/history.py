@@ -20,6 +20,7 @@ from holdfast.cli.objects.options import (
 from holdfast.cli.objects.views import describe_fields
 from holdfast.cli.output.render import print_note, print_result, spinner, table
 from holdfast.cli.target_options import AllowUnsignedOption
+from holdfast.errors import HoldfastError
 
 if TYPE_CHECKING:
     from rich.console import RenderableType
@@ -57,12 +58,17 @@ def history(
         if result is None:
             asked_at = session.services.clock()
             catch_up_without_waiting(session.services, cluster)
-            for note in unseen_notes(session.services, cluster, asked_at, "Changes"):
-                print_note(f"note: {note}")  # also if the object is not found
+            unseen = unseen_notes(session.services, cluster, asked_at, "Changes")
             with open_past_objects(
                 session, cluster, allow, decrypt=decrypt, encryption_config=encryption_config
             ) as past:
-                result, _ = search(past)
+                try:
+                    result, _ = search(past)
+                except HoldfastError:  # such as an object that is newer than the log's end
+                    for note in unseen:
+                        print_note(f"note: {note}")
+                    raise
+            result = result.model_copy(update={"notes": (*result.notes, *unseen)})
     print_result(dict(result), lambda: _view(cluster, result), as_json=session.as_json)
 
 
@@ -78,7 +84,6 @@ def _in_member_log(
     from holdfast.engine.continuous.history_points import history_objects
     from holdfast.engine.continuous.timeline import read_timeline
     from holdfast.engine.restore.source.wal_reading import open_member_history
-    from holdfast.errors import HoldfastError
 
     try:
         with (

@@ -12,7 +12,7 @@ from holdfast.engine.data_folder import capturing
 from holdfast.engine.services import Services
 from holdfast.errors import HoldfastError, none_on
 from holdfast.models.continuous import CaptureState, RecoveryTarget
-from holdfast.planning.continuous.merges import awaits_capture
+from holdfast.planning.continuous.merges import is_capture_overdue, needs_capture
 from holdfast.planning.continuous.times import format_time
 
 CAPTURE_POLL_S = 3
@@ -23,13 +23,15 @@ def catch_up(services: Services, cluster_id: str, target: RecoveryTarget, reques
     spec = none_on("cluster_unknown", partial(services.clusters.get, cluster_id))
     if spec is None or spec.continuous is None or spec.continuous.paused or capturing(services) == "idle":
         return True
-    state, interval = read_state(services, cluster_id)[0], spec.continuous.interval
-    if state is None or not awaits_capture(target, state, interval, requested_at=requested_at, now=services.clock()):
+    state = read_state(services, cluster_id)[0]
+    if state is None or not needs_capture(target, state, requested_at):
         return True
+    is_overdue = is_capture_overdue(state, spec.continuous.interval, services.clock())
     if services.folder:
-        capture_now(services, cluster_id)
+        if not (is_overdue and state.error_code):  # a dead cluster would only time out again
+            capture_now(services, cluster_id)
         return True
-    return target.newest and bool(state.error_code)  # the restore of a dead cluster does not wait
+    return is_overdue or (target.newest and bool(state.error_code))
 
 
 def catch_up_without_waiting(services: Services, cluster_id: str) -> None:

@@ -47,7 +47,7 @@ def start_merge(
         raise InvalidInputError("input_invalid", "a merge needs a target")
     spec = services.clusters.get(request.cluster)
     services.pin_storage(spec)
-    if not catch_up(services, spec.id, target, started_at):
+    if not request.urgent and not catch_up(services, spec.id, target, started_at):
         return BackupState(run=run, pending=Pending(stage="capture", wait_s=CAPTURE_POLL_S, since=started_at))
     try:
         with marking_damage(services, spec.id):

@@ -20,11 +20,21 @@ def merge_run_id(cluster_id: str, moment: datetime, seed: str) -> str:
 
 
 def request_merge(
-    services: Services, cluster_id: str, target: RecoveryTarget, name: str, allow: Sequence[str] = ()
+    services: Services,
+    cluster_id: str,
+    target: RecoveryTarget,
+    name: str,
+    allow: Sequence[str] = (),
+    *,
+    urgent: bool = False,
 ) -> StartedRun:
-    """Start the run `name`, unless it exists. Raises `cluster_unknown` or `idempotency_key_reused`."""
+    """Start the run `name`, unless it exists. An `urgent` one takes the log as it is.
+
+    Raises `cluster_unknown` or `idempotency_key_reused`.
+    """
     spec = services.clusters.get(cluster_id)
-    request = BackupRequest.model_validate({"cluster": spec.id, "target": target, "allow": merge_overrides(allow)})
+    fields = {"cluster": spec.id, "target": target, "allow": merge_overrides(allow), "urgent": urgent}
+    request = BackupRequest.model_validate(fields)
     return start_once(services.executions, name, request.model_dump_json(exclude_defaults=True))
 
 

@@ -39,16 +39,18 @@ def merged_ids(point: RecoveryPoint, allowed: Sequence[str]) -> Iterator[str]:
         yield merged_backup_id(point.at, " ".join((point.timeline, str(point.revision), str(attempt), *allowed)))
 
 
-def awaits_capture(
-    target: RecoveryTarget, state: CaptureState, interval: timedelta, *, requested_at: datetime, now: datetime
-) -> bool:
-    """Return whether the target may lie after the last capture, and the next capture can still be expected.
+def needs_capture(target: RecoveryTarget, state: CaptureState, requested_at: datetime) -> bool:
+    """Return whether the target may lie after the last capture.
 
-    A deletion always waits for a capture after the request, or an earlier deletion of that name could be chosen.
+    A deletion always needs a capture after the request, or an earlier deletion of that name could be chosen.
     """
     if target.revision is not None and target.revision <= state.revision:
         return False
-    return state.until < min(target.at or requested_at, requested_at) and now < state.until + interval + _CAPTURE_DELAY
+    return state.until < min(target.at or requested_at, requested_at)
+
+
+def is_capture_overdue(state: CaptureState, interval: timedelta, now: datetime) -> bool:
+    return now >= state.until + interval + _CAPTURE_DELAY
 
 
 def require_mergeable_size(base: Manifest) -> None:

@@ -3,10 +3,11 @@
 from collections.abc import Callable, Iterator
 from dataclasses import replace
 
+from holdfast.engine.continuous.catching_up import await_capture
 from holdfast.engine.continuous.log import list_log
 from holdfast.engine.continuous.merge_runs import merge_result, merge_run_id, request_merge
-from holdfast.engine.continuous.merged import await_point, backup_of_point
-from holdfast.engine.continuous.points import SAME_COMMAND, timeline_to_latest
+from holdfast.engine.continuous.merged import backup_of_point
+from holdfast.engine.continuous.points import SAME_COMMAND, resolve_point, timeline_to_latest
 from holdfast.engine.continuous.timeline import unsigned_end
 from holdfast.engine.data_folder import permission_hint
 from holdfast.engine.drills.history import failed_drill_of
@@ -32,15 +33,24 @@ _VISIBLE_WITHIN_S = 30
 
 
 def poll_merge(
-    services: Services, request: ChangeRequest, target: RecoveryTarget, run: ChangeRun, poll: StartedPoll | None
+    services: Services,
+    request: ChangeRequest,
+    target: RecoveryTarget,
+    run: ChangeRun,
+    poll: StartedPoll | None,
+    *,
+    is_down: bool = False,
 ) -> MergedPoint | StartedPoll:
-    """Start the merge of the run's target, or poll it. The merge needs the lease, so the run does not hold it yet."""
+    """Start the merge of the run's target, or poll it. The merge needs the lease, so the run does not hold it yet.
+
+    A cluster that `is_down` is not waited for, because no capture can add to its log.
+    """
     source = _source_of(request)
     name = merge_run_id(source, run.started_at, run.run_id)
     if poll is None:
         services.runs.open(record_of(run))
         require_ownership(services, run)
-        request_merge(services, source, target, name, request.allow)
+        request_merge(services, source, target, name, request.allow, urgent=is_down)
         services.runs.progress(run.cluster_id, run.run_id, Progress(phase="Started", step=MERGING))
     since = poll.since if poll else services.clock()
     elapsed_s = (services.clock() - since).total_seconds()
@@ -58,6 +68,7 @@ def preview_point(
     sleep: Callable[[float], None],
     *,
     reads_wal: bool = False,
+    is_down: bool = False,
 ) -> ChosenBackup:
     """Return the point's backup for a dry run. If the point is not merged yet, its base stands in for it."""
     source, allowed = _source_of(request), merge_overrides(request.allow)
@@ -70,7 +81,9 @@ def preview_point(
             )
 
             replayed = find_wal_point(services, source, target, sleep, allowed)
-        point = replayed or await_point(services, source, target, sleep=sleep, allow=allowed, command=command)
+        if not (replayed or is_down):
+            await_capture(services, source, target, sleep)
+        point = replayed or resolve_point(services, source, target, allow=allowed, command=command)
     except PermanentError as error:
         if error.code != "storage_access_denied":
             raise

@@ -89,6 +89,11 @@ class Job:
         return self.known_run is not None
 
     @property
+    def is_down(self) -> bool:
+        """Whether the search for a source has found that the cluster takes no writes."""
+        return self.answers is not None
+
+    @property
     def reads_snapshots(self) -> bool:
         return self.dry_run is None or self.dry_run.reads_snapshots
 

@@ -4,6 +4,7 @@ from dataclasses import dataclass
 
 from holdfast.engine.restore.source.point import poll_merge
 from holdfast.engine.restore.stages.base import Job, Stage, Waiting
+from holdfast.models.continuous import MergedPoint
 from holdfast.models.restore import StartedPoll
 
 
@@ -16,7 +17,9 @@ class Merging(Waiting):
 def _merge(job: Job, _: Merging | None) -> Merging | None:
     """With a later stage's poll, this only reads the merge's result."""
     target = job.request.target
-    merged = job.replayed or (target and poll_merge(job.services, job.request, target, job.run, job.poll))
+    merged: MergedPoint | StartedPoll | None = job.replayed
+    if target and not merged:
+        merged = poll_merge(job.services, job.request, target, job.run, job.poll, is_down=job.is_down)
     if isinstance(merged, StartedPoll):
         return Merging.load(merged)
     if merged:
