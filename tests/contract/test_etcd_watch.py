@@ -16,10 +16,10 @@ from typing import Any
 
 import pytest
 
+from builders.leaks import assert_leaks_nothing
 from builders.machine import BackupMachine
 from builders.services import MemoryServices, services_with
 from builders.specs import cluster_spec
-from builders.waiting import wait_for
 from holdfast.engine.continuous.capture import capture_once
 from holdfast.engine.continuous.log import Log, list_log
 from holdfast.engine.continuous.merging import merge_log
@@ -94,17 +94,14 @@ def etcd(tmp_path_factory: pytest.TempPathFactory) -> Iterator[LocalEtcd]:
 
 
 def test_captures_leave_no_connection_open(etcd: LocalEtcd) -> None:
-    def open_files() -> int:
-        return len(list(Path("/proc/self/fd").iterdir()))
-
     scene = scene_of(etcd)
-    scene.capture()
-    before = open_files()
-    for number in range(30):
-        etcd.writer().put(b"/leak", b"%d" % number)
+
+    def capture() -> None:
+        etcd.writer().put(b"/leak", b"x")
         scene.services.clock.advance(timedelta(minutes=1))
         scene.capture()
-    wait_for(lambda: open_files() <= before + 5, "the connections to close")
+
+    assert_leaks_nothing(capture, 30)
 
 
 def test_the_double_polls_like_etcd(etcd: LocalEtcd) -> None:

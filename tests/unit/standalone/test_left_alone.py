@@ -23,6 +23,7 @@ from holdfast.models.credentials import Webhook
 from holdfast.models.run import Outcome
 from holdfast.planning.naming import SNAPSHOT, backup_id, backup_key, run_id, run_key
 from holdfast.standalone import scheduler
+from holdfast.standalone.capture_pace import CapturePace
 from holdfast.standalone.scheduler import Scheduler
 
 WEBHOOK = "credentials/holdfast-notify%2Fwebhook"
@@ -139,19 +140,18 @@ def test_a_made_up_backup_that_fails_is_tried_four_times(root: Path, clock: Cloc
     assert started == [1, 1, 2, 2, 3, 4, 4]
 
 
-def test_a_scheduler_makes_way_for_a_new_process_after_its_share_of_runs(root: Path, clock: Clock) -> None:
-    lines: list[str] = []
+@pytest.mark.parametrize(("late", "total", "is_behind"), [(3, 5, True), (2, 2, False), (4, 8, False)])
+def test_status_fails_while_most_captures_are_late(
+    root: Path, clock: Clock, late: int, total: int, is_behind: bool
+) -> None:
+    on(root, "scheduler --once")
     with data_folder(root) as folder:
-
-        def next_year(_seconds: float) -> None:
-            folder.runner.wait()
-            clock.advance(366 * 24 * 60)
-            # Executions have the real time, so a cleanup would expire one before its end is logged.
-            folder.database.put_note("cleanup", folder.services.clock().isoformat())
-
-        Scheduler(folder, lines.append, max_runs=2).run_forever(next_year)
-    assert sum("failed: error[secret_not_found]" in each for each in lines) >= 2  # no node is contacted
-    assert any("restarting" in each for each in lines)
+        pace = CapturePace(folder.database)
+        for number in reversed(range(total)):
+            pace.record(f"cluster-{number}", clock.now, is_late=number < late)
+    assert folder_problems(root) == ({"log_lagging": "refuse"} if is_behind else {})
+    clock.advance(11)
+    assert "log_lagging" not in folder_problems(root)
 
 
 def test_dropped_notifications_fail_status_until_the_file_is_corrected(root: Path) -> None:

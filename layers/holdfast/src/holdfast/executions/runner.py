@@ -26,9 +26,11 @@ from holdfast.executions.base import ExecutionView, Status
 from holdfast.executions.failures import question_closed
 from holdfast.executions.processes import Processes
 from holdfast.executions.sqlite import Execution, ExecutionTable, view_of
+from holdfast.executions.turns import BackupTurns
 from holdfast.planning.text.failure import error_of
 
 INTERRUPTED = "Holdfast.Interrupted"
+_QUEUED = "Queued"  # recorded like a state
 _POLL_S = 0.25
 _RETRY_S = 30
 _REMEMBERED = 1000
@@ -59,6 +61,7 @@ class Runner:
     ) -> None:
         self.table, self.program = ExecutionTable(database), program
         self.closing = threading.Event()
+        self.turns = BackupTurns()
         self.on_end: Callable[[Execution], None] = lambda _: None
         self._database, self._processes, self._on_interrupted = database, processes, on_interrupted
         self.started: deque[Execution] = deque(maxlen=_REMEMBERED)  # by a request or an answer, the newest last
@@ -86,6 +89,9 @@ class Runner:
             self._database.reserve()
         if new := self.table.add(execution, payload, self._processes.own_name()):
             self.started.append(execution)
+            if self.turns.enqueue(execution, payload):
+                with suppress(HoldfastError):  # on a full disk, it only counts as begun
+                    self.table.enter(execution, _QUEUED)
             self._spawn(execution, partial(self._run, execution))
         return new
 
@@ -167,12 +173,17 @@ class Runner:
         else:
             self.table.succeed(execution, json.dumps(output))
             return
+        finally:
+            self.turns.leave(execution)
         if self.table.fail(execution, status, name, cause, self._processes.own_name()):
             self._report(execution)
 
     def _report(self, execution: Execution) -> None:
         row = self.table.get(execution)
         if not row["reports_left"]:
+            return
+        if row["error"] == INTERRUPTED and view_of(row).phases == (_QUEUED,):  # it has left nothing to clean up
+            self.table.note_report(execution, done=True)
             return
         detail = {field: row[field] for field in ("name", "status", "input", "error", "cause")}
         if row["error"] == INTERRUPTED:
@@ -239,6 +250,7 @@ class _Run(Interpreter):
         data, started_at = json.loads(row["input"]), datetime.fromtimestamp(row["started_at"], UTC)
         context = new_execution(*self._execution, started_at, data)
         if row["checkpoint"] is None:
+            self._runner.turns.begin(self._execution, self._check)
             return self.interpret(self._definition, context, data)
         self._is_answered = True
         state, data = json.loads(row["checkpoint"])
@@ -255,6 +267,7 @@ class _Run(Interpreter):
 
     def _enter(self, state: str, _data: Any) -> None:
         self._check()
+        self._runner.turns.enter(self._execution, state, self._check)
         self._state = state
         if not self._is_nested and not self._is_answered and state in self._definition["States"]:
             with suppress(HoldfastError):  # on a full disk, the run must still reach the state that cleans up

@@ -10,6 +10,7 @@ from holdfast.models.plan import Finding, refuse, warn
 from holdfast.notify.receiver_faults import read_fault
 from holdfast.planning.text.figures import minute
 from holdfast.schedules.attendance import read_scheduler_record
+from holdfast.standalone.capture_pace import pace_findings
 from holdfast.standalone.scheduler import is_neglected
 from holdfast.standalone.store_health import key_findings, owner_findings
 from holdfast.wiring.folder import SLACK_SECRET, WEBHOOK_SECRET
@@ -28,6 +29,7 @@ def folder_findings(folder: "DataFolder") -> tuple[Finding, ...]:
         *owner_findings(folder.services),
         *key_findings(folder),
         *_scheduler_findings(folder),
+        *pace_findings(folder.database, folder.services.clock()),
         *_receiver_findings(folder),
     )
 

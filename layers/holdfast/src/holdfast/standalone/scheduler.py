@@ -2,8 +2,8 @@
 
 The jobs, and when each runs:
 
-- backups, each followed by retention: as the cluster file says, four clusters at a time. However many were missed, one
-  is made up, and repeated if it fails.
+- backups, each followed by retention: as the cluster file says, in turn (executions/turns.py). However many were
+  missed, one is made up, and repeated if it fails.
 - continuous capture: as the cluster file says, if the scheduler runs often enough (schedules/attendance.py).
 - drills: every 15 minutes, those that are due, one at a time. One that lacked a tool waits until a tool is added.
 - the freshness check: every 15 minutes.
@@ -14,6 +14,7 @@ The jobs, and when each runs:
 import gc
 import os
 import threading
+import time
 from collections.abc import Callable
 from contextlib import suppress
 from datetime import datetime, timedelta
@@ -28,6 +29,7 @@ from holdfast.planning.schedules.due import due_firing
 from holdfast.planning.text.failure import AWS_ERRORS
 from holdfast.planning.text.name_lists import summarize
 from holdfast.schedules.attendance import read_scheduler_record
+from holdfast.standalone.capture_pace import CapturePace
 from holdfast.standalone.copy.health import has_copy
 from holdfast.standalone.copy.keeping_up import announce, is_requested, update_copy
 from holdfast.standalone.updates import installed_stamp
@@ -39,8 +41,6 @@ if TYPE_CHECKING:
     from holdfast.schedules.sqlite import StoredSchedule
     from holdfast.standalone.folder import DataFolder
 
-# Each backup needs its own memory, and all share one disk.
-_BACKUPS_AT_ONCE = 4
 # A backup that starts later than this is named after its start, not after the time at which it was due.
 _ON_TIME = timedelta(minutes=5)
 # A laptop's network returns later than its programs, so a made-up backup that fails is repeated after these pauses.
@@ -49,8 +49,8 @@ _TIMEOUT_S = 900
 # A longer wait is logged.
 _QUIET_WAIT_S = 5.0
 _DELIVERY_LIMIT_S = 24 * 3600
-# A process grows by about 25 kB with each run (bench.long_life), so it is replaced after so many.
-_RUNS_PER_PROCESS = 1000
+# One capture hands over to the next. Any more would pile up on a cluster that hangs, or on a folder that is behind.
+_CAPTURES_AT_ONCE = 2
 _COPY, _COPY_PAUSE = "encrypted copy", timedelta(seconds=15)
 _COPY_WATCH = timedelta(minutes=5)
 
@@ -78,9 +78,9 @@ class _MadeUpBackup(NamedTuple):
 class Scheduler:
     """`failures` counts the jobs and runs that have failed."""
 
-    def __init__(self, folder: "DataFolder", log: Callable[[str], None], max_runs: int = _RUNS_PER_PROCESS) -> None:
+    def __init__(self, folder: "DataFolder", log: Callable[[str], None]) -> None:
         self._folder, self._services, self._log = folder, folder.services, log
-        self._runs_left = max_runs
+        self._pace = CapturePace(folder.database)
         self._jobs: dict[threading.Thread, str] = {}
         self._file, self._installed = folder.database.path.stat(), installed_stamp()
         self.failures = 0
@@ -91,7 +91,7 @@ class Scheduler:
         folder.runner.on_end = self._log_end
 
     def run_forever(self, sleep: Callable[[float], None]) -> None:
-        """Return, with the current work done, once the package has been updated or `max_runs` runs have ended.
+        """Return, with the current work done, once the package has been updated.
 
         Raises OSError if the SQLite file is removed or replaced, because only a new process can rebuild it.
         """
@@ -102,7 +102,7 @@ class Scheduler:
             raise
 
     def _serve(self, sleep: Callable[[float], None]) -> None:
-        while not (reason := self._reason_to_restart()):
+        while not self._is_outdated():
             if not os.path.samestat(self._folder.database.path.stat(), self._file):
                 raise OSError(0, "the file was replaced; restart the scheduler", str(self._folder.database.path))
             pause = 1
@@ -116,14 +116,8 @@ class Scheduler:
                 self._fail("checking the schedules", error)
                 pause = 60
             sleep(pause)
-        self._log(f"{reason}: finishing the current work, then restarting")
+        self._log("Holdfast was updated: finishing the current work, then restarting")
         self._wait(leaving=_COPY)  # it may take hours, and the next process continues it
-
-    def _reason_to_restart(self) -> str:
-        if self._is_outdated():
-            return "Holdfast was updated"
-        # Nothing new starts during the wait, so a restart that is not urgent avoids a long run.
-        return "time to free memory" if self._runs_left <= 0 and not self._folder.runner.active else ""
 
     def _is_outdated(self) -> bool:
         return installed_stamp() != self._installed
@@ -167,8 +161,8 @@ class Scheduler:
             firing = due_firing(*schedule, self._services.clock()) or self._firing_to_repeat(schedule, now)
             if firing is None or (schedule.fired_at and now.replace(microsecond=0) <= schedule.fired_at < firing):
                 continue
-            backups = sum(each.machine == "backup" for each in self._folder.runner.active)
-            if schedule.request.purpose not in CONTINUOUS_PURPOSES and backups >= _BACKUPS_AT_ONCE:
+            # A backup is named when it fires, so it does not fire until it can begin.
+            if schedule.request.purpose not in CONTINUOUS_PURPOSES and self._folder.runner.turns.is_full:
                 is_waiting = True
             elif self._services.schedules.move(schedule.request, schedule.fired_at, firing):
                 self._fire(schedule, firing)
@@ -193,9 +187,9 @@ class Scheduler:
         at = firing if is_on_time and not self._was_overtaken(schedule, firing) else now
         event: dict[str, Any] = {"cluster": request.cluster_id, "scheduled_time": at.isoformat()}
         if request.purpose in CONTINUOUS_PURPOSES:
-            self._spawn(
-                f"{request.purpose} of {request.cluster_id}", partial(self._continue_log, request.purpose, event)
-            )
+            name = f"{request.purpose} of {request.cluster_id}"
+            if list(self._jobs.copy().values()).count(name) < _CAPTURES_AT_ONCE:
+                self._spawn(name, partial(self._continue_log, request.purpose, event))
             return
         event |= {"adopt": request.adopt, "group": request.group}
         if request.purpose == "version-watch":
@@ -211,11 +205,21 @@ class Scheduler:
         self._log(f"{started['run_id']} started" + ("" if at == firing else f", due since {firing:%Y-%m-%d %H:%M} UTC"))
 
     def _continue_log(self, function: str, event: dict[str, Any]) -> None:
+        started = time.monotonic()  # stands still while the machine sleeps
         try:
             take_over_for_schedule(self._services, event["cluster"])
             self._call(function, event)
         finally:
             self._has_news = True
+        if function == "capture":
+            self._record_pace(event["cluster"], timedelta(seconds=time.monotonic() - started))
+
+    def _record_pace(self, cluster_id: str, duration: timedelta) -> None:
+        from holdfast.engine.continuous.scheduled_capture import longest_invocation
+
+        if continuous := self._services.clusters.get(cluster_id).continuous:
+            is_late = duration > longest_invocation(continuous.interval)
+            self._pace.record(cluster_id, self._services.clock(), is_late=is_late)
 
     def _was_overtaken(self, schedule: "StoredSchedule", firing: datetime) -> bool:
         """Backups are ordered by their names, so one must not be named before a run that has started in between."""
@@ -354,7 +358,6 @@ class Scheduler:
         self._log(f"{name}: error[{error.code}]: {error.message}. {error.hint}".rstrip())
 
     def _log_end(self, execution: "Execution") -> None:
-        self._runs_left -= 1
         self._folder.note_backup(execution)
         self._has_news = True
         row = self._folder.runner.table.get(execution)

@@ -50,7 +50,7 @@ def watch_change(
     objects = {"objects": list(results_of(records).values())} if records else {}
     print_result(
         {"run": public_record(ended.record), **objects},
-        lambda: (*change_outcome(ended.outcome), *restored_objects(records)),
+        lambda: (*change_outcome(ended.outcome), *restored_objects(records, follows_plan=prompt is not None)),
         as_json=session.as_json,
     )
     raise typer.Exit(report_outcome(ended.outcome, as_json=session.as_json))

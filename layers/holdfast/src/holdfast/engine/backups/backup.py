@@ -47,6 +47,7 @@ from holdfast.planning.backups.corruption import diverged_members, members_behin
 from holdfast.planning.backups.own_snapshots import require_same_cluster
 from holdfast.planning.backups.preflight import cluster_warnings
 from holdfast.planning.backups.version_watch import reported_release
+from holdfast.planning.continuous.capturing import is_overtaken
 from holdfast.planning.lifecycle.standing import with_open_member_doubts
 from holdfast.planning.naming import (
     MANIFEST,
@@ -77,6 +78,12 @@ def start(
     preflight finding that blocks the backup.
     """
     run = run_of_request(request, run_id, started_at)
+    if (
+        pending is None
+        and services.folder
+        and is_overtaken(run, services.runs.list(run.cluster_id, 1), services.clock())
+    ):
+        return BackupState(run=run, skipped="another backup was taken while this one waited for its turn")
     if pending is None:
         spec = lease_cluster(services, request.cluster, run_id, LEASE_DURATION)
         if request.force:

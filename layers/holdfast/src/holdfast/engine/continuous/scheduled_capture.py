@@ -26,6 +26,11 @@ _HANDOVER_CHECK = timedelta(seconds=5)
 _MAX_SOURCES = 200
 
 
+def longest_invocation(interval: timedelta) -> timedelta:
+    """Return how long an invocation may last without delaying a capture by more than a minute."""
+    return _MINUTE + _LONGEST_STAY if interval < _MINUTE else _MINUTE
+
+
 class ScheduledCaptures:
     """Outlives an invocation, so that a cluster's secrets are not read again every minute."""
 

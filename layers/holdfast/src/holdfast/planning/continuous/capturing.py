@@ -16,7 +16,7 @@ from datetime import datetime, timedelta
 from holdfast.models.base import is_merged
 from holdfast.models.continuous import CaptureState, DueBackup, Overlap, TimelineReason
 from holdfast.models.etcd import EtcdHead
-from holdfast.models.run import RunRecord
+from holdfast.models.run import BackupRun, RunRecord
 from holdfast.planning.etcd_versions import is_newer
 from holdfast.planning.naming import parse_backup_id, scheduled_run_id
 from holdfast.planning.restores.execution.restore_plan import MIN_REVISION_BUMP
@@ -116,6 +116,15 @@ def _may_hold_lease(run: RunRecord, now: datetime) -> bool:
 
 def due_run_id(cluster_id: str, tried_at: datetime) -> str:
     return scheduled_run_id(cluster_id, tried_at.replace(microsecond=0), "continuous")
+
+
+def is_overtaken(run: BackupRun, others: Sequence[RunRecord], now: datetime) -> bool:
+    """Return whether a capture has started this run, and a later one has succeeded before it could begin.
+
+    Backups are ordered by their names, so this one would pass newer data off as older.
+    """
+    is_due = run.run_id == due_run_id(run.cluster_id, parse_backup_id(run.backup_id)[0])
+    return is_due and any(other.status == "succeeded" and run.started_at < other.started_at <= now for other in others)
 
 
 def _pause(doublings: int) -> timedelta:

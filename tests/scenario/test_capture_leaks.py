@@ -1,0 +1,60 @@
+"""A scheduler captures for years, so no transport may leave a file or a thread behind."""
+
+from collections.abc import Iterator
+from contextlib import ExitStack
+from datetime import timedelta
+from itertools import product
+from pathlib import Path
+
+import pytest
+
+from builders.captures import assert_captures_writes
+from builders.leaks import assert_leaks_nothing
+from builders.node_services import CLUSTER, Scene, scene
+from builders.pod_services import services_by_pod
+from builders.run_command import over_ssm
+from builders.services import services_with
+from builders.specs import cluster_spec
+from holdfast.engine.continuous.capture import capture_once
+from holdfast.engine.services import Services
+
+pytestmark = pytest.mark.exhaustive
+CAPTURES = 200
+
+
+@pytest.fixture(scope="module")
+def one(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Scene]:
+    with scene(tmp_path_factory.mktemp("node"), 1) as made:
+        yield made
+
+
+@pytest.mark.parametrize("way", ["ssh", "ssh with a script", "ssm", "pod", "pod with a script"])
+def test_captures_through_a_node_leak_nothing(one: Scene, tmp_path: Path, way: str) -> None:
+    with ExitStack() as stack:
+        services = one.services()
+        if way == "ssm":
+            services.transport = stack.enter_context(over_ssm(tmp_path, one.cluster.nodes[0])).transport()
+        elif way.startswith("pod"):
+            services = by_pod = stack.enter_context(services_by_pod(one.url, one.cluster.nodes, "kubeadm"))
+            if way != "pod":
+                verbs, resources = ("get", "list", "create", "delete"), ("nodes", "pods", "pods/exec")
+                by_pod.server.permissions = {*product(verbs, resources)}
+        route = assert_captures_writes(services, one.cluster.writer(), by_script=way == "ssh with a script")
+        assert route.by_script is (way not in ("ssh", "pod"))
+        assert_leaks_nothing(lambda: _capture(services), CAPTURES)
+
+
+def test_captures_from_etcds_api_leak_nothing(one: Scene) -> None:
+    services = services_with(cluster_spec(continuous=True))
+    services.member = one.cluster.client()  # type: ignore[assignment]
+
+    def capture() -> None:
+        services.clock.advance(timedelta(minutes=1))
+        _capture(services)
+
+    assert_leaks_nothing(capture, CAPTURES)
+
+
+def _capture(services: Services) -> None:
+    before = services.captures.get(CLUSTER)
+    assert capture_once(services, CLUSTER, start_backup=False) != before
