@@ -172,6 +172,7 @@ class RestoredObject(ObjectEntry):
     result: ObjectResult
     ready: bool | None = _omitted(None)  # None unless this is a claim or workload that was checked
     not_ready: SafeText = _omitted("")  # why, according to Kubernetes
+    was_unready: bool = _omitted(default=False)  # in the backup too, so it does not count against the restore
     waits_for: SafeText = _omitted("")  # why the object, or its owners and field managers, are postponed
     linked: bool = _omitted(default=False)  # it was done when it was written, so no later step has to amend it
     # What another attempt could add, such as "owners". Earlier releases had this and the next only in `reason`.

@@ -96,11 +96,14 @@ def planned_objects(plan: "ObjectPlan", *, verbose: bool = False) -> "Renderable
     return _ObjectTable("ACTION", sections, summary, brief=not verbose)
 
 
-def restored_objects(records: "Iterable[StepRecord]") -> "Iterator[RenderableType]":
+def restored_objects(records: "Iterable[StepRecord]", *, follows_plan: bool = False) -> "Iterator[RenderableType]":
+    """Show the results. If the plan has just listed the objects, only those with news are listed again."""
     if results := results_of(records).values():
         notable = [each for each in results if _is_notable(each)]
         counts: list[str] = []
-        if len(notable) > _MAX_ROWS:
+        if follows_plan:
+            notable = [each for each in notable if _is_problem(each) or (each.reason and each.written)]
+        elif len(notable) > _MAX_ROWS:
             counts = [*_by_namespace("restored", [each for each in notable if _is_plain(each)])]
             notable = [each for each in notable if not _is_plain(each)]
         rows = [_result_row(each) for each in sorted(notable, key=lambda each: not _is_problem(each))]

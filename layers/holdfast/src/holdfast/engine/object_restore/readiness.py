@@ -40,9 +40,12 @@ class ReadinessCheck:
         has_cause = problem not in ("", AWAITS_CONSUMER) and not problem.startswith(_UNREADABLE)
         if has_cause and (live := self._read(item)):
             problem = "; ".join(filter(None, (problem, self._cause(live))))
-        if problem and not item.was_ready:
+        was_unready = bool(problem) and not item.was_ready
+        if was_unready:
             problem += "; it was not ready in the backup either"
-        return result.model_copy(update={"ready": not problem, "not_ready": sanitize(problem)})
+        return result.model_copy(
+            update={"ready": not problem, "not_ready": sanitize(problem), "was_unready": was_unready}
+        )
 
     def unready_back_ends(self, namespace: str, service: str) -> Iterator[BackEnd]:
         """Yield the unready workloads behind a Service. If it has no selector, any in its namespace may be."""

@@ -67,7 +67,7 @@ def result_warnings(records: Iterable[StepRecord]) -> tuple[str, ...]:
             each for each in results if each.written and each.result != "rebound" and each.reason
         ],
         "not overwritten": [each for each in results if each.result == "kept" and each.reason],
-        "not ready": [_with_readiness_as_reason(each) for each in results if each.not_ready],
+        "not ready": [_with_readiness_as_reason(each) for each in results if each.not_ready and not each.was_unready],
     }
     return tuple(f"{title}: {format_reasons(entries)}" for title, entries in groups.items() if entries)
 
@@ -91,7 +91,7 @@ def conclusion(results: Collection[RestoredObject]) -> str:
     counts = {
         "failed": sum(each.result == "failed" for each in results),
         "waiting": sum(bool(each.waits_for) and each.result != "failed" for each in results),
-        "not ready": sum(each.ready is False for each in results),
+        "not ready": sum(each.ready is False and not each.was_unready for each in results),
         "without its data": sum(each.code in ("claim_recreated", "volume_empty") for each in results),
     }
     restored = f"restored {plural(sum(each.written for each in results), 'object')}"
@@ -100,6 +100,8 @@ def conclusion(results: Collection[RestoredObject]) -> str:
     ]:
         return f"{restored}, but the application is not complete: {', '.join(problems)}"
     ready = sum(bool(each.ready) for each in results)
+    if unready := sum(each.was_unready for each in results):
+        return f"{restored}; all claims and workloads are ready, except {unready} that the backup has as not ready"
     return f"{restored}; all claims and workloads are ready ({ready} checked)" if ready else restored
 
 
