@@ -92,6 +92,7 @@ def test_a_backup_during_an_outage_does_not_hide_what_has_changed(tmp_path: Path
         wait_for(lambda: not node.runs("kube-scheduler"), "the scheduler to stop", 30)
         scene.back_up()
         assert "typo" in verdict(scene, "image_missing").notes[0]
+        assert_cured(scene, "image_missing")
 
 
 @pytest.mark.parametrize("driver", ["kubeadm", "k3s"])

@@ -33,6 +33,7 @@ class Change:
     component: str = ""
     flag: str = ""
     is_new: bool = False  # the file
+    image: tuple[str, str] | None = None  # the former one and the present one
 
 
 def changes_since(before: NodeSurvey, now: NodeSurvey, absent: Collection[str]) -> tuple[Change, ...] | None:
@@ -78,7 +79,8 @@ def _pods(old: Inventory, new: Inventory) -> Iterator[Change]:
     for name in sorted(old.manifests.keys() & new.manifests.keys()):
         path = new.manifests[name]
         if old.images[name] != new.images[name]:
-            yield Change(f"{name}'s image is {new.images[name]} (was {old.images[name]})", path, name)
+            former, present = old.images[name], new.images[name]
+            yield Change(f"{name}'s image is {present} (was {former})", path, name, image=(former, present))
         before, now = _flags(old.flags[name]), _flags(new.flags[name])
         for flag in sorted(before | now):
             if flag not in now:

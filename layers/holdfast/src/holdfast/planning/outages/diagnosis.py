@@ -36,7 +36,8 @@ The causes in the order of their precedence, each with its meaning and its cure:
 - `process_frozen`: A signal has suspended a program. Cure: `kill -CONT`.
 - `service_down`: kubelet, the container runtime, or the service of K3s, RKE2 or etcd is not running. Cure: Start it.
 - `manifest_broken`: A manifest is invalid, or a pod that is down has two. Cure: Correct it, or move the copy away.
-- `image_missing`: A pod is down, and the node lacks its image or the sandbox image. Cure: Pull or import it.
+- `image_missing`: A pod is down, and the node lacks its image or the sandbox image. Cure: Pull or import it, or else
+  put the former image back.
 - `data_owner`: etcd cannot read its own data. Cure: `chown`.
 - `etcd_down`: etcd rejects its settings, or kubelet cannot create its container. Cure: Fix what etcd or kubelet
   reports. If etcd's authentication rejects the control plane, turn it off.

@@ -1,5 +1,6 @@
 """The runtime, the services and the control plane's programs: why one does not run, and how to start it."""
 
+import re
 import shlex
 from collections.abc import Iterator, Sequence
 
@@ -132,13 +133,29 @@ def _resume(nodes: Sequence[DataFacts]) -> Repair:
 
 
 def _pull_images(nodes: Sequence[DataFacts]) -> Repair:
+    """An image that has changed since the last healthy backup is set back, unless it can be pulled."""
+
     def lines(node: DataFacts) -> Iterator[str]:
         pull = "crictl pull" if node.probe.client == "crictl" else "ctr -n k8s.io images pull"
-        yield from (f"{pull} {shlex.quote(image)}" for image in node.probe.missing_images)
+        rollbacks = _image_rollbacks(node)
+        for image in node.probe.missing_images:
+            yield " || ".join(filter(None, (f"{pull} {shlex.quote(image)}", rollbacks.get(image))))
         yield start_stopped(node)
 
     advice = "Correct the image's name if it is wrong. Otherwise pull it, or import it from a node that has it."
+    if any(map(_image_rollbacks, nodes)):
+        advice = "Pull the image. If that fails, the same line puts the image of the last healthy backup back."
     return Repair(advice, on_nodes(nodes, lines))
+
+
+def _image_rollbacks(node: DataFacts) -> dict[str, str]:
+    """Map each missing image that has changed to the command that puts the former one into its manifest."""
+    rollbacks = {}
+    for change in node.changes or ():
+        if change.image and change.image[1] in node.probe.missing_images:
+            former, present = (re.sub(r"[.\\#&*[]", r"\\\g<0>", image) for image in change.image)
+            rollbacks[change.image[1]] = shlex.join(("sed", "-i", f"/image:/s#{present}#{former}#", change.path))
+    return rollbacks
 
 
 def fix_program(nodes: Sequence[DataFacts]) -> Repair:
