@@ -4,7 +4,8 @@ import argparse
 import json
 import os
 import platform
-from collections.abc import Callable
+from collections.abc import Callable, Sequence
+from statistics import median
 
 from rich.console import Console
 from rich.table import Table
@@ -40,6 +41,11 @@ def run_benchmark(description: str, measure: Measurement) -> int:
 def describe_machine() -> str:
     """Describe the machine and its current load average, which includes the benchmark's own load."""
     return f"{platform.machine()}, {os.cpu_count()} CPUs, load {os.getloadavg()[0]:.1f}"
+
+
+def spread(values: Sequence[float]) -> str:
+    """Return the median of the rounds and their range, such as `2.10 (1.95 to 2.31)`."""
+    return f"{median(values):.2f} ({min(values):.2f} to {max(values):.2f})"
 
 
 def _table(figures: dict[str, object]) -> Table:

@@ -61,7 +61,7 @@ def run(backups: int, console: Console) -> list[dict[str, float]]:
             clock.move(timedelta(days=1))
 
         with clock.in_this_process(), data_folder(user.data) as folder, suppress(_DoneError):
-            scheduler = Scheduler(folder, lines.append, max_runs=backups + 1)  # measure it without its restarts
+            scheduler = Scheduler(folder, lines.append)
             scheduler.run_forever(_when_idle(next_day, folder.runner.wait))
         return samples
 

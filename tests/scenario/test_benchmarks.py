@@ -15,8 +15,10 @@ from bench import (
     api_backup,
     backup,
     busy_cluster,
+    captures,
     catalogue,
     chat,
+    commands,
     continuous,
     drill,
     folder_copy,
@@ -77,6 +79,18 @@ def test_a_backup_to_a_data_folder_is_compared_with_ssh() -> None:
 @pytest.mark.skipif(bool(why_no_nodes()), reason=why_no_nodes())
 def test_a_schedulers_long_life_is_measured() -> None:
     assert [each["kept_backups"] for each in long_life.run(3, QUIET)] == [1, 2, 3]
+
+
+@pytest.mark.skipif(bool(why_no_nodes()), reason=why_no_nodes())
+def test_every_everyday_command_is_timed() -> None:
+    figures = commands.run(MB, 1, QUIET)
+    assert all(float(each["seconds"].split()[0]) > 0 for each in figures.values())
+    assert "ratio" in figures[commands.BACKUP]
+
+
+@pytest.mark.skipif(bool(why_no_nodes()), reason=why_no_nodes())
+def test_a_folders_capacity_for_captures_is_estimated() -> None:
+    assert all(each["clusters"] > 1 for each in captures.run(2).values())
 
 
 @pytest.mark.skipif(bool(folder_copy.why_not()), reason=folder_copy.why_not())
