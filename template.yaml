@@ -2175,6 +2175,7 @@ Resources:
                   - !Sub ${SnapshotsBucket.Arn}/*/members.json
                   - !Sub ${SnapshotsBucket.Arn}/*/bundle-damaged.json
                   - !Sub ${SnapshotsBucket.Arn}/*/runbook.md
+                  - !Sub ${SnapshotsBucket.Arn}/*/functions.sh
                   - !Sub ${SnapshotsBucket.Arn}/*/objects.index
                   - !Sub ${SnapshotsBucket.Arn}/*/objects.history
                   - !Sub ${SnapshotsBucket.Arn}/*/snapshot.db.zst
@@ -2218,6 +2219,7 @@ Resources:
                   - !Sub ${SnapshotsBucket.Arn}/*/members.json
                   - !Sub ${SnapshotsBucket.Arn}/*/bundle-damaged.json
                   - !Sub ${SnapshotsBucket.Arn}/*/runbook.md
+                  - !Sub ${SnapshotsBucket.Arn}/*/functions.sh
                   - !Sub ${SnapshotsBucket.Arn}/*/objects.index
                   - !Sub ${SnapshotsBucket.Arn}/*/objects.history
                   - !Sub ${SnapshotsBucket.Arn}/*/snapshot.db.zst
@@ -2381,6 +2383,7 @@ Resources:
                 Resource:
                   - !Sub ${SnapshotsBucket.Arn}/*/runs/*/report.json
                   - !Sub ${SnapshotsBucket.Arn}/*/runbook.md
+                  - !Sub ${SnapshotsBucket.Arn}/*/functions.sh
 
   BackupFailedFunction:
     Type: AWS::Serverless::Function
@@ -2593,6 +2596,7 @@ Resources:
                   - !Sub ${SnapshotsBucket.Arn}/*/runs/*/plan.sig
                   - !Sub ${SnapshotsBucket.Arn}/*/runs/*/planned/*.json
                   - !Sub ${SnapshotsBucket.Arn}/*/runs/*/runbook.md
+                  - !Sub ${SnapshotsBucket.Arn}/*/runs/*/functions.sh
                   - !Sub ${SnapshotsBucket.Arn}/*/runs/*/emergency.json
                   - !Sub ${SnapshotsBucket.Arn}/*/runs/*/surveys.json
               # A point of the continuous log is merged by a run of the backup state machine.
@@ -4750,6 +4754,7 @@ Resources:
               - !Sub ${SnapshotsBucket.Arn}/*/*.json
               - !Sub ${SnapshotsBucket.Arn}/*/manifest.sig
               - !Sub ${SnapshotsBucket.Arn}/*/runbook.md
+              - !Sub ${SnapshotsBucket.Arn}/*/functions.sh
               - !Sub ${SnapshotsBucket.Arn}/*/objects.history
               - !Sub ${SnapshotsBucket.Arn}/*/catalog/*.hold
               - !Sub ${SnapshotsBucket.Arn}/_evidence/reports/*.html

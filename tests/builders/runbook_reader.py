@@ -1,5 +1,6 @@
 """Follows a runbook literally: runs each block unchanged, in order, on the nodes that it names."""
 
+import hashlib
 import json
 import os
 import re
@@ -10,6 +11,8 @@ from concurrent.futures import ThreadPoolExecutor
 from dataclasses import dataclass
 from pathlib import Path
 from typing import Any
+
+from holdfast.planning.runbooks.runbook import Runbook
 
 _BLOCK = re.compile(r"^```sh\n(.*?)^```$", re.DOTALL | re.MULTILINE)
 _NODES_HEADER = re.compile(r"# on (?:each of )?(?P<nodes>.+), as root\n")
@@ -50,7 +53,6 @@ class RunbookReader:
         for name, text in {"ssh": _SSH, "scp": _SCP}.items():
             (programs / name).write_text(text.format(ssh=ssh))
             (programs / name).chmod(0o755)
-        (self.folder / "runbook.md").write_text(self.page)
         blocks = _BLOCK.findall(self.text_between("## Prepare", "## Shutdown"))
         path = f"{programs}:{Path(sys.executable).parent}:{os.environ['PATH']}"
         home = {"HOME": str(self.folder), "PATH": path}
@@ -83,6 +85,17 @@ class RunbookReader:
     @property
     def _ssh(self) -> tuple[str, ...]:
         return ("/usr/bin/ssh", "-F", str(self.ssh_config))
+
+
+def assert_calls_only_stored_functions(runbook: Runbook) -> None:
+    """Check that the page has the hash of its functions, that every shell reads them, and that no step is missing."""
+    assert hashlib.sha256(runbook.functions.encode()).hexdigest() in runbook.page
+    called = sorted(set(re.findall(r"^step_\w+$", runbook.page, re.MULTILINE)))
+    assert called
+    script = runbook.functions + "".join(f"command -v {name}\n" for name in called)
+    for shell in (["dash"], ["bash"], ["busybox", "sh"]):
+        result = subprocess.run(shell, input=script, capture_output=True, text=True, timeout=20, check=False)
+        assert (result.stdout.split(), result.stderr) == (called, "")
 
 
 def _nodes(block: str) -> list[str]:

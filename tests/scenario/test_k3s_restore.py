@@ -23,7 +23,7 @@ from holdfast.engine.catalogue.catalog import load_manifest
 from holdfast.engine.restore.records.run_state import load_plan, run_of
 from holdfast.local.demo.k3s import K3sScene
 from holdfast.local.pki import issue_ca
-from holdfast.planning.naming import RUNBOOK, backup_key
+from holdfast.planning.naming import RUNBOOK, RUNBOOK_FUNCTIONS, backup_key
 
 pytestmark = pytest.mark.exhaustive
 
@@ -165,9 +165,8 @@ def test_manual_rke2_restore_stops_pods_that_outlive_the_service(rke2: ServerSce
     manifest, _ = load_manifest(reader, CLUSTER, rke2.backup)
     page = reader.read(backup_key(CLUSTER, rke2.backup, RUNBOOK)).decode()
     files = {"snapshot.db": reader.read(manifest.snapshot.key), "bundle.tar": secrets.read(manifest.bundles[0].key)}
-    server.write(
-        "/root/holdfast/functions.sh", page.partition("# functions: begin\n")[2].partition("# functions: end")[0]
-    )
+    functions = reader.read(backup_key(CLUSTER, rke2.backup, RUNBOOK_FUNCTIONS)).decode()
+    server.write("/root/holdfast/functions.sh", functions)
     for name, packed in files.items():
         unpacked = zstandard.ZstdDecompressor().stream_reader(packed, read_across_frames=True).read()
         server.path(f"/root/holdfast/{name}").write_bytes(unpacked)

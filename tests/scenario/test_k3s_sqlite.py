@@ -36,7 +36,7 @@ from holdfast.local.machines.kine import KeyValue
 from holdfast.models.continuous_spec import ContinuousSpec
 from holdfast.models.drill import DrillRecord, DrillRequest
 from holdfast.planning.drills.record_key import new_drill_id
-from holdfast.planning.naming import RUNBOOK, backup_key
+from holdfast.planning.naming import RUNBOOK, RUNBOOK_FUNCTIONS, backup_key
 from holdfast.workstation.etcd_binaries import etcd_binary
 
 
@@ -158,7 +158,7 @@ def runbook_reader(k3s: SqliteScene, folder: Path) -> ServerRunbookReader:
     bundle = zstandard.ZstdDecompressor().stream_reader(
         k3s.services.secrets_reader.read(signed.manifest.bundles[0].key)
     )
-    functions = page.partition("# functions: begin\n")[2].partition("# functions: end")[0]
+    functions = k3s.services.reader.read(backup_key(CLUSTER, k3s.backup, RUNBOOK_FUNCTIONS)).decode()
     copies = k3s.cluster.write("/root/holdfast/functions.sh", functions).parent
     (copies / "snapshot.db").write_bytes(path.read_bytes())
     (copies / "bundle.tar").write_bytes(bundle.read())

@@ -88,7 +88,6 @@ def test_a_mac_backs_up_captures_drills_diagnoses_and_restores(
     assert cluster.client().key_count(cluster.endpoints[0], "/registry/configmaps/default/new") == 1
 
     runbook = max(user.data.glob("snapshots/prod-1/2*/runbook.md")).read_text()
-    (user.folder / "runbook.md").write_text(runbook)
     user.shell("mkdir holdfast-restore && holdfast backup signing-key >holdfast-restore/public-key.pem")
     blocks = re.findall(r"^```sh\n(.*?)^```$", runbook.partition("\n## Prepare\n")[2], re.DOTALL | re.MULTILINE)
     on_workstation = blocks[: next(number for number, block in enumerate(blocks) if "# on " in block)]

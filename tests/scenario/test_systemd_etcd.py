@@ -22,7 +22,7 @@ from holdfast.engine.catalogue.catalog import load_manifest
 from holdfast.engine.registry.etcd_client import certificate_script
 from holdfast.etcd.client import GrpcEtcdCluster
 from holdfast.models.restore import ChangeRequest
-from holdfast.planning.naming import RUNBOOK, backup_key
+from holdfast.planning.naming import RUNBOOK, RUNBOOK_FUNCTIONS, backup_key
 
 pytestmark = pytest.mark.exhaustive
 KUBESPRAY_FILES = (
@@ -146,7 +146,7 @@ def test_stored_runbook_restores_dead_members(kubespray: RestoreScene, tmp_path:
     cluster, reader = cluster_of(kubespray), kubespray.services.reader
     kubespray.change()
     page = reader.read(backup_key(CLUSTER, kubespray.backup, RUNBOOK)).decode()
-    functions = page[page.rindex("# functions: begin") : page.rindex("# functions: end")]
+    functions = reader.read(backup_key(CLUSTER, kubespray.backup, RUNBOOK_FUNCTIONS)).decode()
     packed = reader.read(load_manifest(reader, CLUSTER, kubespray.backup)[0].snapshot.key)
     snapshot = zstandard.ZstdDecompressor().stream_reader(packed, read_across_frames=True).read()
     for node in cluster.machines:

@@ -1014,6 +1014,7 @@ def test_auditor_cannot_read_snapshots_or_presigned_urls() -> None:
         "${SnapshotsBucket.Arn}/*/*.json",
         "${SnapshotsBucket.Arn}/*/manifest.sig",
         "${SnapshotsBucket.Arn}/*/runbook.md",
+        "${SnapshotsBucket.Arn}/*/functions.sh",
         "${SnapshotsBucket.Arn}/*/objects.history",
         "${SnapshotsBucket.Arn}/*/catalog/*.hold",
         "${SnapshotsBucket.Arn}/_evidence/reports/*.html",
@@ -1031,7 +1032,8 @@ def test_restore_writes_only_run_files_markers_and_its_emergency_backup() -> Non
     indexed = (f"catalog/*.v.{name}" for name in ("members-differ", "outvoted", "disputed"))
     member_doubts = {f"${{SnapshotsBucket.Arn}}/*/{name}" for name in (*files, *indexed)}
     assert putting.pop("RestoreStartedRole") - {*sealing, *SNAPSHOTS, *member_doubts} == {
-        *(runs + name for name in ("plan.json", "plan.sig", "runbook.md", "surveys.json", "planned/*.json")),
+        *(runs + name for name in ("plan.json", "plan.sig", "surveys.json", "planned/*.json")),
+        *(runs + name for name in ("runbook.md", "functions.sh")),
         *(runs + name for name in ("emergency.json", "upload.txt")),
     }
     assert putting.pop("RestorePhaseRole") - {*sealing, *SNAPSHOTS} == {

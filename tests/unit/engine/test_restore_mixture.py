@@ -383,6 +383,6 @@ def test_retention_removes_the_snapshot_after_three_days(scene: UndoScene) -> No
 def test_the_runbook_of_an_exact_restore_with_a_raised_revision_promises_no_pods(scene: UndoScene) -> None:
     plan, services = scene.plan(exact=True), scene.services
     plan = with_raised_snapshot(services, plan, Moment.of_backup(scene.backup), services.clock() + TIME_LIMIT)
-    text = runbook(plan, distribution_of(plan.driver).runbook, services.buckets(CLUSTER))
+    text = runbook(plan, distribution_of(plan.driver).runbook, services.buckets(CLUSTER)).page
     assert "pods that were running" not in text
     assert "the backup, with a raised revision" in text

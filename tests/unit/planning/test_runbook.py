@@ -11,6 +11,7 @@ import pytest
 
 from builders.messages import mentions
 from builders.restore_shapes import KUBEADM, NOW, Shape, backup, observed_cluster, one_down, replacement, request, spec
+from builders.runbook_reader import assert_calls_only_stored_functions
 from holdfast.engine.backups.backup_runbook import runbook_of_backup
 from holdfast.etcd.format.trailer import TRAILER_BYTES
 from holdfast.models.plan import Finding
@@ -49,18 +50,18 @@ def replaced() -> RestorePlan:
 
 
 def stored_runbook() -> str:
-    page = runbook_of_backup(spec(Shape()), backup(Shape()), NOW, BUCKETS)
-    assert page is not None
-    return page
+    rendered = runbook_of_backup(spec(Shape()), backup(Shape()), NOW, BUCKETS)
+    assert rendered is not None
+    return rendered.page
 
 
 PAGES = {
-    "etcd": runbook(planned(Shape(), "etcd"), KUBEADM.runbook, BUCKETS),
-    "full": runbook(planned(Shape(), "full"), KUBEADM.runbook, BUCKETS),
-    "one-first": runbook(planned(Shape(), "one-first"), KUBEADM.runbook, BUCKETS),
-    "one node": runbook(planned(Shape(members=1), "etcd"), KUBEADM.runbook),
-    "external": runbook(planned(Shape(external=True, workers=1), "etcd"), KUBEADM.runbook, BUCKETS),
-    "replacement": runbook(replaced(), KUBEADM.runbook, BUCKETS),
+    "etcd": runbook(planned(Shape(), "etcd"), KUBEADM.runbook, BUCKETS).page,
+    "full": runbook(planned(Shape(), "full"), KUBEADM.runbook, BUCKETS).page,
+    "one-first": runbook(planned(Shape(), "one-first"), KUBEADM.runbook, BUCKETS).page,
+    "one node": runbook(planned(Shape(members=1), "etcd"), KUBEADM.runbook).page,
+    "external": runbook(planned(Shape(external=True, workers=1), "etcd"), KUBEADM.runbook, BUCKETS).page,
+    "replacement": runbook(replaced(), KUBEADM.runbook, BUCKETS).page,
     "beside a backup": stored_runbook(),
 }
 every_page = pytest.mark.parametrize("page", PAGES.values(), ids=PAGES.keys())
@@ -91,7 +92,7 @@ def test_a_block_can_be_pasted(page: str) -> None:
         assert "\t" not in block
         lines = [line for line in block.splitlines() if not line.startswith("#")]
         is_setting = len(lines) == 1 and re.fullmatch(r"[A-Z]+=\S+", lines[0])
-        assert is_setting or (lines[0], lines[-1]) in (("(", ")"), ("{", "}")) or block.startswith("# functions: begin")
+        assert is_setting or (lines[0], lines[-1]) in (("(", ")"), ("{", "}"))
 
 
 @every_page
@@ -125,7 +126,7 @@ def test_undos_come_in_reverse_order(mode: RestoreMode) -> None:
 def test_untrusted_text_is_escaped() -> None:
     found = Finding(level="warn", code="node_silent", text="n1 says <script>\n## Restore\n```sh", hint="[x](y)")
     plan = planned(Shape(), "etcd").model_copy(update={"findings": (found,), "counts": {"a|b": 1}})
-    page = runbook(plan, KUBEADM.runbook, BUCKETS)
+    page = runbook(plan, KUBEADM.runbook, BUCKETS).page
     assert r"- `node_silent`: n1 says \<script\> ## Restore \`\`\`sh. \[x\](y)" in page
     assert r"| a\|b | 1 |" in page
     assert page.count("\n## Restore\n") == 1
@@ -135,7 +136,7 @@ def test_untrusted_text_is_escaped() -> None:
 def test_a_second_manual_restore_raises_the_revision_above_the_first_whatever_the_clock_says(days: int) -> None:
     plan, now = planned(Shape(), "etcd"), NOW + timedelta(days=days)
     block = revision_bump_block(plan)
-    assert block in runbook(plan, KUBEADM.runbook)
+    assert block in runbook(plan, KUBEADM.runbook).page
     script = "\n".join((f"date() {{ echo {now.timestamp():.0f}; }}", *block.splitlines()[1:-1]))
     printed = subprocess.run(["/bin/sh", "-c", script], capture_output=True, text=True, check=True).stdout
     assert int(printed) == revision_bump(plan.revision, now, restored_revision(plan))
@@ -164,7 +165,7 @@ def test_success_criteria_have_literal_values() -> None:
             now=NOW,
         ),
         KUBEADM.runbook,
-    )
+    ).page
     assert re.search(r"`hash` must be the same on every node.* 4242\b", page)
     assert "`bumped` must be 0 on each" in page
     assert "| pods | 7 |" in page
@@ -186,7 +187,17 @@ def test_stored_runbook_covers_nodes_that_lost_their_files() -> None:
     assert "after step `stop-etcd` and before step `swap`" in page
     assert "Skip `stop" not in page, "an etcd that systemd runs has no manifest, but must stop"
     bare = backup(Shape(), bundles=[])
-    assert "## Nodes that lost" not in (runbook_of_backup(spec(Shape()), bare, NOW) or "")
+    rendered = runbook_of_backup(spec(Shape()), bare, NOW)
+    assert rendered
+    assert "## Nodes that lost" not in rendered.page
+
+
+def test_the_page_of_one_node_is_short_because_its_blocks_call_stored_functions() -> None:
+    one = Shape(members=1)
+    rendered = runbook_of_backup(spec(one), backup(one), NOW, BUCKETS)
+    assert rendered
+    assert len(rendered.page.splitlines()) <= 550
+    assert_calls_only_stored_functions(rendered)
 
 
 def test_replacement_runbook_has_the_expected_count_and_no_section_on_restoring_again() -> None:
@@ -234,15 +245,11 @@ def test_runbook_works_up_to_the_swap_and_can_be_rolled_back(snapshot: Path, tmp
     data = tmp_path / "etcd"
     (data / "member" / "wal").mkdir(parents=True)
     (data / "member" / "old").write_text("old")
-    page = runbook(plan, KUBEADM.runbook, BUCKETS)
+    page, functions = runbook(plan, KUBEADM.runbook, BUCKETS)
     tools = tmp_path / "bin"
     tools.mkdir()
     (tools / "etcdutl").symlink_to(etcd_binary("etcdutl"))
-    (tmp_path / "runbook.md").write_text(page)
-    prepare = next(block for block in blocks(page) if "functions.sh" in block)
-    home = {"PATH": "/usr/bin:/bin", "HOME": str(tmp_path)}
-    subprocess.run([shell, "-c", prepare], cwd=tmp_path, env=home, check=True, timeout=20)
-    shutil.copy(tmp_path / "holdfast-restore" / "functions.sh", snapshot.parent)
+    (snapshot.parent / "functions.sh").write_text(functions)
 
     def follow(heading: str) -> str:
         part = page[page.index(heading) :]

@@ -16,6 +16,7 @@ from builders.frames import captured_output, framed_output
 from builders.golden import golden_text
 from builders.messages import mentions
 from builders.restore_shapes import NOW, Shape
+from builders.runbook_reader import assert_calls_only_stored_functions
 from builders.specs import cluster_spec
 from holdfast.cli.output.render import console, echo
 from holdfast.cli.restores.plan_view import plan_view
@@ -290,8 +291,10 @@ def test_failed_step_is_rolled_back_or_resumed(at: str, node: str, way: FailureM
 
 
 def test_runbook_restores_with_kubectl() -> None:
-    page = runbook_of_backup(spec(), backup(), NOW)
-    assert page
+    rendered = runbook_of_backup(spec(), backup(), NOW)
+    assert rendered
+    assert_calls_only_stored_functions(rendered)
+    page = rendered.page + rendered.functions
     for part in (
         "kube() {",
         "holdfast-MEMBER",

@@ -15,7 +15,6 @@ from builders.changes import RUN
 from builders.k3s_sqlite import DATA, kine_file
 from builders.shell import Shell, toolbox
 from builders.specs import cluster_spec
-from holdfast import node
 from holdfast.distributions import planner_of
 from holdfast.distributions.k3s.runbook import K3sRunbookText
 from holdfast.distributions.k3s.sqlite import sqlite_layout
@@ -23,6 +22,7 @@ from holdfast.local.machines.kine import Kine
 from holdfast.models.database import SqliteDatabase
 from holdfast.models.restore import ChangeRequest, RestorePlan
 from holdfast.planning.restores.inspection.observed_cluster import ObservedCluster
+from holdfast.planning.runbooks.runbook import runbook
 from holdfast.planning.runbooks.runbook_blocks import MANUAL_DIR, blocks_of
 
 # Moves the files that precede $STOP_AT and then fails, as if the machine had lost power.
@@ -60,7 +60,7 @@ class Server:
         self.folder, self.plan, self.db = folder, sqlite_plan(), folder / "server/db"
         stubs = {"mv": INTERRUPTED_MV, "systemctl": "", "sync": "", "touch": "", "ls": ""}
         self.path = toolbox(folder / "bin", shell, stubs=stubs)
-        (folder / "functions.sh").write_text(node.runbook_functions("k3s"))
+        (folder / "functions.sh").write_text(runbook(self.plan, K3sRunbookText()).functions)
         self.snapshot = kine_file(folder / "backup.db", {b"/state": b"backed up"}).read_bytes() + bytes(32)
         with closing(Kine(kine_file(folder / "live/state.db", {b"/state": b"stale"}))) as kine:
             kine.put("/state", b"changed")

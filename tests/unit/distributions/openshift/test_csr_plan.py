@@ -97,7 +97,7 @@ def test_plan_and_runbook_give_manual_steps_and_promise_no_backup() -> None:
     plan = planner_of("openshift").plan(
         spec, observed, None, REQUEST, run_id="prod-1-x", emergency=None, findings=found, now=openshift_observations.NOW
     )
-    page = runbook(plan, distribution_of("openshift").runbook)
+    page = runbook(plan, distribution_of("openshift").runbook).page
     assert "# Approve kubelet certificate requests of prod-1 manually" in page
     assert page.count("oc adm certificate approve NAME") == 2
     assert "Rolling back" not in page

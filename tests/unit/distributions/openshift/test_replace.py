@@ -143,7 +143,7 @@ def _scripts(step: RestoreStep) -> list[str]:
 
 @pytest.mark.parametrize("case", CASES)
 def test_plan_has_a_runbook(case: str) -> None:
-    page = runbook(plan(CASES[case]), distribution_of("openshift").runbook)
+    page = runbook(plan(CASES[case]), distribution_of("openshift").runbook).page
     assert "Point of no return" in page
     assert page.count("```sh") >= len(plan(CASES[case]).steps) - 1
 

@@ -10,10 +10,11 @@ from builders import openshift_shapes as shapes
 from builders.messages import mentions
 from builders.openshift_shapes import NEWEST, OLDEST, SINGLE, ClusterRelease
 from builders.restore_shapes import BACKUP, NOW, RUN
+from builders.runbook_reader import assert_calls_only_stored_functions
 from holdfast.distributions import distribution_of, planner_of
 from holdfast.engine.backups.backup_runbook import runbook_of_backup
 from holdfast.models.restore import ChangeRequest, RestorePlan
-from holdfast.planning.runbooks.runbook import Buckets, runbook
+from holdfast.planning.runbooks.runbook import Buckets, Runbook, runbook
 
 BUCKETS = Buckets(snapshots="our-snapshots", secrets="our-secrets")
 
@@ -32,19 +33,20 @@ def planned(era: ClusterRelease, request: ChangeRequest | None = None) -> Restor
     )
 
 
-def stored_runbook(era: ClusterRelease) -> str:
-    page = runbook_of_backup(shapes.spec(era), shapes.backup(era), NOW, BUCKETS)
-    assert page is not None
-    return page
+def stored_runbook(era: ClusterRelease) -> Runbook:
+    rendered = runbook_of_backup(shapes.spec(era), shapes.backup(era), NOW, BUCKETS)
+    assert rendered is not None
+    return rendered
 
 
-RUNBOOKS = {
+RENDERED = {
     "4.4": runbook(planned(OLDEST), distribution_of("openshift").runbook, BUCKETS),
     "4.18": runbook(planned(NEWEST), distribution_of("openshift").runbook, BUCKETS),
     "single": runbook(planned(SINGLE), distribution_of("openshift").runbook, BUCKETS),
     "quorum": runbook(planned(NEWEST, shapes.quorum_request()), distribution_of("openshift").runbook, BUCKETS),
     "stored with a backup": stored_runbook(NEWEST),
 }
+RUNBOOKS = {name: rendered.page for name, rendered in RENDERED.items()}
 for_every_runbook = pytest.mark.parametrize("page", RUNBOOKS.values(), ids=RUNBOOKS.keys())
 
 
@@ -80,11 +82,11 @@ def test_vendor_script_is_the_point_of_no_return_with_a_rollback_before_it(page:
     assert ".holdfast-*" not in page
 
 
-@for_every_runbook
-def test_runbook_defines_the_functions_that_its_blocks_need(page: str) -> None:
-    functions = next(block for block in blocks(page) if block.startswith("# functions: begin"))
+@pytest.mark.parametrize("rendered", RENDERED.values(), ids=RENDERED.keys())
+def test_runbook_defines_the_functions_that_its_blocks_need(rendered: Runbook) -> None:
+    assert_calls_only_stored_functions(rendered)
     for name in ("run_vendor()", "need_one_pair()", "set_guard()", "ask_oc()"):
-        assert name in functions
+        assert name in rendered.functions
 
 
 def test_snapshot_and_archive_are_fetched_under_the_vendor_names() -> None:

@@ -10,6 +10,7 @@ from builders.broken_steps import FaultInjector, plan_restore, run_all_phases
 from builders.golden import golden_text
 from builders.messages import mentions
 from builders.restore_shapes import NOW, Shape
+from builders.runbook_reader import assert_calls_only_stored_functions
 from builders.specs import cluster_spec
 from holdfast.cli.output.render import console, echo
 from holdfast.cli.restores.plan_view import plan_view
@@ -182,16 +183,19 @@ def test_operation_left_to_rke_is_refused_with_a_link_to_the_docs(change: dict[s
 
 
 def test_runbook_restores_with_docker() -> None:
-    page = runbook_of_backup(SPEC, backup(), NOW)
-    assert page
-    assert "disable_restart() {" in page
+    rendered = runbook_of_backup(SPEC, backup(), NOW)
+    assert rendered
+    assert_calls_only_stored_functions(rendered)
+    page, functions = rendered
+    assert "disable_restart() {" in functions
     assert page.count("### ") > len([step for step in RESTORE.plan.steps if step.commands])
     assert "9 (start-api)" in page.partition("Start everything")[2]
 
 
 def test_a_data_folders_runbook_copies_the_state_file_without_aws() -> None:
-    page = runbook_of_backup(SPEC, backup(), NOW, Buckets("/my data/snapshots", "/my data/secrets"))
-    assert page
+    rendered = runbook_of_backup(SPEC, backup(), NOW, Buckets("/my data/snapshots", "/my data/secrets"))
+    assert rendered
+    page = rendered.page
     assert "cp '/my data/secrets'/prod-1/" in page
     assert "aws " not in page
 

@@ -7,6 +7,7 @@ found under their former names.
 
 import re
 from collections import Counter
+from collections.abc import Iterable
 from functools import cache
 from importlib import resources
 from typing import Literal
@@ -115,6 +116,17 @@ def _without_unused_functions(text: str) -> str:
 def runbook_functions(distribution: str = "") -> str:
     """Return the functions that all of a runbook's scripts share."""
     return _for_terminals(script("by_hand") + _functions(distribution))
+
+
+def runbook_file(distribution: str, steps: Iterable[str]) -> str:
+    """Return the file that a runbook's blocks load: the shared functions, and one for each of the steps' scripts."""
+    definitions = (f"\n{runbook_call(name)}() {{\n{runbook_script(name)}}}\n" for name in steps)
+    return runbook_functions(distribution) + "".join(definitions)
+
+
+def runbook_call(name: str) -> str:
+    """Return the name of a step's function in `runbook_file`."""
+    return f"step_{name.replace('/', '_')}"
 
 
 @cache

@@ -30,13 +30,16 @@ MEMBER_DOUBTS = "members.json"
 BUNDLE_DAMAGED = "bundle-damaged.json"
 # What was found out or decided about a backup after it was sealed. The catalogue's markers only index these files.
 EVIDENCE_FILES = (ACCEPTED, HELD, FOREIGN, OUTVOTED, DISPUTED, MEMBER_DOUBTS, BUNDLE_DAMAGED)
-RUNBOOK = "runbook.md"
+RUNBOOK, RUNBOOK_FUNCTIONS = "runbook.md", "functions.sh"
 OBJECT_INDEX = "objects.index"
 OBJECT_HISTORY = "objects.history"
 # These files can be rebuilt from the snapshot, so they are never locked or held.
 INDEX_FILES = (OBJECT_INDEX, OBJECT_HISTORY)
 # A backup's files in removal order. The manifest goes first, because a backup exists only while it has one.
-FILES = (MANIFEST, SIGNATURE, VERIFIED, DAMAGED, *EVIDENCE_FILES, RUNBOOK, *INDEX_FILES, SNAPSHOT, GZIPPED_SNAPSHOT)
+FILES = (
+    *(MANIFEST, SIGNATURE, VERIFIED, DAMAGED, *EVIDENCE_FILES),
+    *(RUNBOOK, RUNBOOK_FUNCTIONS, *INDEX_FILES, SNAPSHOT, GZIPPED_SNAPSHOT),
+)
 # In a run's folder. A restore stores the plan of its emergency backup beside its own.
 RUN_PLAN, EMERGENCY_PLAN = "plan.json", "emergency.json"
 _NODE_FILES = ("bundle.tar", "certificates.pem")

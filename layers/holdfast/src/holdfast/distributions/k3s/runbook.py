@@ -8,6 +8,7 @@ from holdfast.models.restore import ChangePhase, RestorePlan
 from holdfast.planning.runbooks.runbook import RunbookText
 from holdfast.planning.runbooks.runbook_blocks import blocks
 
+_PUT_FILES = "k3s/put_files"
 # Keep the new data too: the operator may still need either copy.
 _SWAP_ETCD_BACK = """keep_dir
 if [ -d "$keep/old" ]; then
@@ -82,11 +83,12 @@ def _new_machine(plan: RestorePlan) -> Iterable[str]:
     )
     if plan.mode != "new-hosts":
         yield "Between the steps put-aside and install-db, also install the configuration and the service files:"
-        yield from blocks(plan.step("put-aside").commands, node.runbook_script("k3s/put_files"))
+        yield from blocks(plan.step("put-aside").commands, node.runbook_call(_PUT_FILES))
 
 
 class K3sRunbookText(RunbookText):
     old_data = "`*.holdfast-*` under `server` and `server/db`"
+    extra_scripts = (_PUT_FILES,)
 
     def opening(self, plan: RestorePlan) -> Iterable[str]:
         if plan.driver == "rke2":

@@ -15,10 +15,11 @@ from holdfast.models.cluster import ClusterSpec
 from holdfast.models.restore import ChangeRequest, RestorePlan
 from holdfast.models.restore_options import RestoreMode
 from holdfast.models.run import BackupRun
-from holdfast.planning.naming import RUNBOOK, backup_key, manual_run_id
+from holdfast.planning.naming import RUNBOOK, RUNBOOK_FUNCTIONS, backup_prefix, manual_run_id
 from holdfast.planning.restores.inspection.observed_cluster import ChosenBackup, cluster_from_backup
 from holdfast.planning.runbooks.objects_runbook import objects_runbook
-from holdfast.planning.runbooks.runbook import Buckets, runbook
+from holdfast.planning.runbooks.runbook import Buckets, Runbook, runbook
+from holdfast.storage.base import ObjectWriter
 
 
 def store_runbook(services: Services, run: BackupRun) -> tuple[str, ...]:
@@ -26,25 +27,30 @@ def store_runbook(services: Services, run: BackupRun) -> tuple[str, ...]:
     try:
         spec = spec_of_run(services, run)
         backup = describe_unchecked(services.reader, run.cluster_id, run.backup_id)
-        page = runbook_of_backup(spec, backup, backup.manifest.sealed_at, services.buckets(spec.id))
-        if page is not None:
-            key = backup_key(spec.id, run.backup_id, RUNBOOK)
-            services.writer.put(key, page.encode(), content_type="text/markdown")
+        if rendered := runbook_of_backup(spec, backup, backup.manifest.sealed_at, services.buckets(spec.id)):
+            put_runbook(services.writer, backup_prefix(spec.id, run.backup_id), rendered)
     except HoldfastError as error:
         return (f"the runbook was not stored: {error}",)
     return ()
 
 
+def put_runbook(writer: ObjectWriter, prefix: str, rendered: Runbook) -> None:
+    """Store the page last, so that it never lacks its functions."""
+    if rendered.functions:
+        writer.put(prefix + RUNBOOK_FUNCTIONS, rendered.functions.encode(), content_type="text/plain")
+    writer.put(prefix + RUNBOOK, rendered.page.encode(), content_type="text/markdown")
+
+
 def runbook_of_backup(
     spec: ClusterSpec, backup: ChosenBackup, now: datetime, buckets: Buckets | None = None
-) -> str | None:
+) -> Runbook | None:
     """Return the runbook for restoring the database, with a section for nodes that lost their files.
 
     Returns None if the backup has no information about the nodes, or if the distribution does not support mode `etcd`.
     Raises RefusedError `driver_unsupported`.
     """
     if backup.manifest.listing:
-        return objects_runbook(backup.manifest, buckets)
+        return Runbook(objects_runbook(backup.manifest, buckets))
     if backup.plan is None or not any(survey.etcd for survey in backup.plan.surveys):
         return None
     distribution = distribution_of(spec.driver)
@@ -53,7 +59,8 @@ def runbook_of_backup(
     plan = _plan(distribution, spec, backup, "etcd", now)
     with_files = "full" in distribution.planner.modes and backup.manifest.bundles
     full_plan = _plan(distribution, spec, backup, "full", now) if with_files else None
-    return runbook(plan, distribution.runbook, buckets, lost_files_plan=full_plan)
+    prefix = backup_prefix(spec.id, backup.manifest.backup_id)
+    return runbook(plan, distribution.runbook, buckets, lost_files_plan=full_plan, prefix=prefix)
 
 
 def _plan(

@@ -6,13 +6,15 @@ the backup was restored before.
 
 from collections.abc import Iterable, Iterator
 from dataclasses import dataclass
+from typing import NamedTuple
 
 from holdfast import node
 from holdfast.models.restore import CHANGE_PHASES, ChangePhase, RestorePlan, RestoreStep
 from holdfast.models.storage import StorageSpec
+from holdfast.planning.naming import RUNBOOK_FUNCTIONS, run_key
 from holdfast.planning.runbooks.markdown import escape_markdown
-from holdfast.planning.runbooks.runbook_blocks import MANUAL_DIR, blocks_of, is_in_folder, shell_code_block
-from holdfast.planning.runbooks.runbook_prepare import prepare, prepare_bundles
+from holdfast.planning.runbooks.runbook_blocks import MANUAL_DIR, blocks_of, is_in_folder
+from holdfast.planning.runbooks.runbook_prepare import StoredFunctions, prepare, prepare_bundles
 from holdfast.planning.runbooks.runbook_rollback import after_no_return, before_no_return, restoring_again
 from holdfast.planning.runbooks.runbook_store import decryption_lines, store_lines
 from holdfast.planning.undoes.section import to_do_list
@@ -41,9 +43,11 @@ class RunbookText:
     """The parts of a runbook that differ between distributions.
 
     The defaults suit members that are restored individually. `old_data` says where the old data is kept.
+    `extra_scripts` are those that the text calls, besides the plan's.
     """
 
     old_data: str = "`*.holdfast-*` next to etcd's data directory, or `.holdfast-*` inside it if it is a mount point"
+    extra_scripts: tuple[str, ...] = ()
 
     def opening(self, plan: RestorePlan) -> Iterable[str]:
         """Return what the operator must know before starting."""
@@ -103,18 +107,33 @@ def buckets_of(spec: StorageSpec, default_snapshots: str, default_secrets: str, 
     return Buckets(snapshots, secrets, (*store_lines(spec), *decryption), is_encrypted=bool(decryption))
 
 
+class Runbook(NamedTuple):
+    """`page` is Markdown. Its blocks call the shell `functions`, which are stored beside it."""
+
+    page: str
+    functions: str = ""
+
+
 def runbook(
-    plan: RestorePlan, text: RunbookText, buckets: Buckets | None = None, *, lost_files_plan: RestorePlan | None = None
-) -> str:
+    plan: RestorePlan,
+    text: RunbookText,
+    buckets: Buckets | None = None,
+    *,
+    lost_files_plan: RestorePlan | None = None,
+    prefix: str = "",
+) -> Runbook:
     """Render the runbook as Markdown, with literal values and POSIX sh blocks.
 
     `text` is the distribution-specific text. `lost_files_plan` is a plan for the same restore that also restores node
-    files; its extra steps get their own section.
+    files; its extra steps get their own section. `prefix` is where the runbook is stored (default: with the run).
     """
     names = buckets or Buckets()
+    steps = (*plan.steps, *(_lost_file_steps(lost_files_plan) if lost_files_plan else ()))
+    functions = node.runbook_file(_script_distribution(plan), sorted({*_scripts_of(steps), *text.extra_scripts}))
+    stored = StoredFunctions((prefix or run_key(plan.cluster_id, plan.run_id, "")) + RUNBOOK_FUNCTIONS, functions)
     parts = [
         *_introduction(plan, text, names),
-        *prepare(plan, names.snapshots, names.secrets, names.store, is_encrypted=names.is_encrypted),
+        *prepare(plan, stored, names.snapshots, names.secrets, names.store, is_encrypted=names.is_encrypted),
         *_steps(plan, text),
         *_dangers(plan),
         *(_lost_files(lost_files_plan, names) if lost_files_plan else ()),
@@ -122,11 +141,16 @@ def runbook(
         *text.after_no_return(plan),
         *(_ONLY_ONCE if plan.mixture else text.restoring_again(plan)),
         *_counts(plan),
-        "## Functions",
-        "All blocks share these shell functions. The *Prepare* section extracts them from this file.",
-        shell_code_block(f"# functions: begin\n{node.runbook_functions(_script_distribution(plan))}# functions: end"),
     ]
-    return "\n\n".join(parts) + "\n"
+    return Runbook("\n\n".join(parts) + "\n", functions)
+
+
+def _scripts_of(steps: Iterable[RestoreStep]) -> Iterator[str]:
+    for step in (step for step in steps if step.commands):
+        if not step.by_hand:
+            yield step.script
+        if step.undo:
+            yield step.undo
 
 
 def _introduction(plan: RestorePlan, text: RunbookText, buckets: Buckets) -> Iterator[str]:
@@ -151,10 +175,10 @@ def _introduction(plan: RestorePlan, text: RunbookText, buckets: Buckets) -> Ite
         "You do not need Holdfast or Python."
     )
     yield (
-        "Work from top to bottom. Paste each block unchanged into a root shell on every node listed above it (sh, dash "
-        "or bash; from any other shell, run `sh` first). A block prints one line of JSON on success and `STOP: ...` "
-        "on failure. After `STOP`, fix the problem and run the block again: blocks are always safe to repeat. Old "
-        "data is never deleted, only moved aside on the same disk."
+        "Work from top to bottom. Paste each block unchanged into a root shell on every node in its first line (sh, "
+        "dash or bash; from any other shell, run `sh` first). A block prints one line of JSON on success and "
+        "`STOP: ...` on failure. After `STOP`, fix the problem and run the block again: blocks are always safe to "
+        "repeat. Old data is never deleted, only moved aside on the same disk."
     )
     yield from text.opening_for(plan, buckets)
     if plan.job == "restore":
@@ -225,13 +249,14 @@ def _step(number: int, step: RestoreStep, plan: RestorePlan) -> Iterator[str]:
     )
 
 
+def _lost_file_steps(plan: RestorePlan) -> list[RestoreStep]:
+    names = ("fetch-bundle", "edit-files", "swap-files", "start-kubelet", "enable-units")
+    return [step for step in plan.steps if step.name in names]
+
+
 def _lost_files(plan: RestorePlan, buckets: Buckets) -> Iterator[str]:
     """Render the extra steps for nodes that lost their files."""
-    steps = [
-        step
-        for step in plan.steps
-        if step.name in ("fetch-bundle", "edit-files", "swap-files", "start-kubelet", "enable-units")
-    ]
+    steps = _lost_file_steps(plan)
     if not steps:
         return
     yield "## Nodes that lost their files"

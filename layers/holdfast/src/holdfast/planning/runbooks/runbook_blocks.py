@@ -42,28 +42,27 @@ def command_group(lines: Iterable[str]) -> str:
 def block(values: dict[str, str], where: str, body: str) -> str:
     """Return a block that loads the shared functions, sets the variables and runs the script."""
     lines = "".join(f"{name}={shlex.quote(value)}\n" for name, value in values.items())
-    return shell_code_block(f"# on {where}, as root\n(\n. {MANUAL_DIR}/functions.sh\n{lines}\n{body.rstrip()}\n)")
+    return shell_code_block(f"# on {where}, as root\n(\n. {MANUAL_DIR}/functions.sh\n{lines}{body.rstrip()}\n)")
 
 
 def blocks(commands: Iterable[NodeCommand], body: str) -> Iterator[str]:
-    """Yield blocks labelled with their nodes. Nodes with identical variables share one."""
+    """Yield blocks whose first line names their nodes. Nodes with identical variables share one."""
     shared: dict[tuple[tuple[str, str], ...], list[NodeCommand]] = {}
     for command in commands:
         shared.setdefault(tuple(command.values.items()), []).append(command)
     for values, group in shared.items():
         names = [command.node for command in group]
-        yield f"**{', '.join(names)}**"
         yield block(dict(values), names[0] if len(names) == 1 else f"each of {', '.join(names)}", body)
 
 
 def blocks_of(step: RestoreStep) -> Iterator[str]:
     if changes := [f"{command.node}: {line}" for command in step.commands for line in command.changes]:
         yield fenced("\n".join(changes), "text")
-    yield from blocks(step.commands, step.by_hand or node.runbook_script(step.script))
+    yield from blocks(step.commands, step.by_hand or node.runbook_call(step.script))
 
 
 def undo_blocks_of(step: RestoreStep) -> Iterator[str]:
-    yield from blocks(step.commands, node.runbook_script(step.undo))
+    yield from blocks(step.commands, node.runbook_call(step.undo))
 
 
 def is_in_folder(bucket: str) -> bool:

@@ -1,7 +1,9 @@
 """The runbook's first section: download the backup, verify it, and copy it to the nodes."""
 
+import hashlib
 import shlex
 from collections.abc import Iterator
+from typing import NamedTuple
 
 from holdfast.models.restore import NodeCommand, RestorePlan
 from holdfast.planning.naming import MANIFEST, RUN_PLAN, SIGNATURE, run_key
@@ -18,30 +20,36 @@ _PORTABLE_SHELL = (
 )
 
 
+class StoredFunctions(NamedTuple):
+    """The shell functions that the blocks call, and their key in the snapshots bucket."""
+
+    key: str
+    text: str
+
+
 def prepare(
-    plan: RestorePlan, snapshots: str, secrets: str, store: tuple[str, ...] = (), *, is_encrypted: bool = False
+    plan: RestorePlan,
+    functions: StoredFunctions,
+    snapshots: str,
+    secrets: str,
+    store: tuple[str, ...] = (),
+    *,
+    is_encrypted: bool = False,
 ) -> Iterator[str]:
     yield "## Prepare"
     source = "the data folder" if is_in_folder(snapshots) else "`aws`"
     yield (
-        f"Save this page as `runbook.md` on the machine with {source}, and use one terminal throughout. The downloads "
-        "contain every Secret of the cluster, so keep them private."
+        f"Use one terminal throughout, on the machine with {source}. The downloads contain every Secret of the "
+        "cluster, so keep them private."
     )
-    lines = [
-        *_PORTABLE_SHELL,
-        "umask 077",
-        f'mkdir -p "{_WORK_DIR}"',
-        f'cp runbook.md "{_WORK_DIR}"',
-        f'cd "{_WORK_DIR}"',
-    ]
-    lines += ["sed -n '/^# functions: begin/,/^# functions: end/p' runbook.md >functions.sh", "sh -n functions.sh"]
-    yield command_group(lines)
+    yield command_group([*_PORTABLE_SHELL, "umask 077", f'mkdir -p "{_WORK_DIR}"', f'cd "{_WORK_DIR}"'])
     fetch_commands = _commands(plan, "fetch")
     if is_encrypted:
         yield DECRYPTION_NOTE
     if store:
         yield "Point `aws` at the store that has the backups. The settings last for this terminal session:"
         yield shell_code_block("\n".join(store))
+    yield from _functions(functions, snapshots)
     if fetch_commands:
         yield from _snapshot(plan, fetch_commands[0], snapshots)
     nodes = tuple(dict.fromkeys(command.node for step in plan.steps for command in step.commands))
@@ -103,6 +111,14 @@ def _bucket(name: str, variable: str, description: str) -> Iterator[str]:
     yield shell_code_block(f"{variable}={shlex.quote(name) if name else 'BUCKET'}")
 
 
+def _functions(functions: StoredFunctions, bucket: str) -> Iterator[str]:
+    yield from _bucket(bucket, "SNAPSHOTS", "the snapshots bucket")
+    yield "Download the shell functions that the blocks call, and continue when they are reported as `OK`:"
+    sha256 = hashlib.sha256(functions.text.encode()).hexdigest()
+    copy = f"{_copy_from(bucket, 'SNAPSHOTS')}{shlex.quote(functions.key)} functions.sh &&"
+    yield command_group([copy, f"echo '{sha256}  functions.sh' | sha256sum -c -"])
+
+
 def _snapshot(plan: RestorePlan, command: NodeCommand, bucket: str) -> Iterator[str]:
     compressed = shlex.quote(plan.snapshot_key.rpartition("/")[2])
     if plan.mixture:
@@ -114,7 +130,6 @@ def _snapshot(plan: RestorePlan, command: NodeCommand, bucket: str) -> Iterator[
         )
     copy = _copy_from(bucket, "SNAPSHOTS")
     yield "Download the snapshot:"
-    yield from _bucket(bucket, "SNAPSHOTS", "the snapshots bucket")
     yield command_group(
         [
             f"{copy}{shlex.quote(plan.snapshot_key)} {compressed} &&",
