@@ -27,12 +27,12 @@ fail() {
 }
 
 within() { # SECONDS COMMAND...: retry until the command succeeds
-	tries=$1
+	tries=$(($1 * 4))
 	shift
 	until "$@"; do
 		tries=$((tries - 1))
 		[ $tries -gt 0 ] || return 1
-		sleep 1
+		sleep 0.25
 	done
 }
 
@@ -90,6 +90,12 @@ stop_at_once() { # PODS
 start() { # PODS
 	for pod in "$@"; do mv "$aside/$pod.yaml" "$manifests/"; done
 	within 300 runs "$@" || fail "not all of these pods started: $*"
+}
+
+# Members that start at the same moment each wait 7 s for the others to answer their initial check for corruption.
+start_etcd() {
+	sleep "$(printf '%s\n' "$CLUSTER" | tr , '\n' | awk -F = -v node="$NODE" '$1 == node { print (NR - 1) * 0.7 }')"
+	start etcd
 }
 
 fetch() {
@@ -265,7 +271,7 @@ on_all_nodes fetch fetch
 on_all_nodes rebuild rebuild
 common_output "$first_node" >/dev/null
 on_all_nodes swap swap
-on_all_nodes start-etcd start etcd
+on_all_nodes start-etcd start_etcd
 on_all_nodes etcd-ready etcd_ready
 case $(common_output "$first_node") in *" $HASH") ;; *) fail "HashKV is not $HASH" ;; esac
 [ "$(on "$first_node" count_keys)" -eq "$KEYS" ] || fail "the key count is not $KEYS"

@@ -197,7 +197,7 @@ def measure_whole(
     crashing_s: int,
     baseline: Path | None,
 ) -> dict[str, Figures]:
-    """Return each case's medians.
+    """Return each case's medians, and the range of its times until the first write.
 
     `ratio` is that of its time until the first write to the script's, and `ratio_to_baseline` to that of the baseline.
     A data folder needs a baseline of 0.8.0 or later.
@@ -218,6 +218,9 @@ def measure_whole(
         baseline_case = case.replace("holdfast,", "baseline,")
         if baseline_case != case and "first_write_s" in results.get(baseline_case, {}):
             figures["ratio_to_baseline"] = round(figures["first_write_s"] / results[baseline_case]["first_write_s"], 2)
+    for case, figures in results.items():
+        if times := [each["first_write_s"] for each in measured[case] if "first_write_s" in each]:
+            figures |= {"fastest_s": round(min(times), 1), "slowest_s": round(max(times), 1)}
     return results
 
 
