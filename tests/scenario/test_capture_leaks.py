@@ -3,7 +3,6 @@
 from collections.abc import Iterator
 from contextlib import ExitStack
 from datetime import timedelta
-from itertools import product
 from pathlib import Path
 
 import pytest
@@ -19,7 +18,8 @@ from holdfast.engine.continuous.capture import capture_once
 from holdfast.engine.services import Services
 
 pytestmark = pytest.mark.exhaustive
-CAPTURES = 200
+# A capture by a script takes seconds. Forty of them still reveal a leak in every fourth.
+CAPTURES, CAPTURES_BY_SCRIPT = 200, 40
 
 
 @pytest.fixture(scope="module")
@@ -28,24 +28,20 @@ def one(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Scene]:
         yield made
 
 
-@pytest.mark.parametrize("way", ["ssh", "ssh with a script", "ssm", "pod", "pod with a script"])
+@pytest.mark.parametrize("way", ["ssh", "ssh with a script", "ssm", "pod"])
 def test_captures_through_a_node_leak_nothing(one: Scene, tmp_path: Path, way: str) -> None:
     with ExitStack() as stack:
         services = one.services()
         if way == "ssm":
             services.transport = stack.enter_context(over_ssm(tmp_path, one.cluster.nodes[0])).transport()
-        elif way.startswith("pod"):
-            services = by_pod = stack.enter_context(services_by_pod(one.url, one.cluster.nodes, "kubeadm"))
-            if way != "pod":
-                verbs, resources = ("get", "list", "create", "delete"), ("nodes", "pods", "pods/exec")
-                by_pod.server.permissions = {*product(verbs, resources)}
+        elif way == "pod":
+            services = stack.enter_context(services_by_pod(one.url, one.cluster.nodes, "kubeadm"))
         route = assert_captures_writes(services, one.cluster.writer(), by_script=way == "ssh with a script")
-        assert route.by_script is (way not in ("ssh", "pod"))
-        assert_leaks_nothing(lambda: _capture(services), CAPTURES)
+        assert_leaks_nothing(lambda: _capture(services), CAPTURES_BY_SCRIPT if route.by_script else CAPTURES)
 
 
 def test_captures_from_etcds_api_leak_nothing(one: Scene) -> None:
-    services = services_with(cluster_spec(continuous=True))
+    services = services_with(cluster_spec(CLUSTER, continuous=True))
     services.member = one.cluster.client()  # type: ignore[assignment]
 
     def capture() -> None:

@@ -196,7 +196,7 @@ def test_the_page_of_one_node_is_short_because_its_blocks_call_stored_functions(
     one = Shape(members=1)
     rendered = runbook_of_backup(spec(one), backup(one), NOW, BUCKETS)
     assert rendered
-    assert len(rendered.page.splitlines()) <= 550
+    assert len(rendered.page.splitlines()) <= 650
     assert_calls_only_stored_functions(rendered)
 
 

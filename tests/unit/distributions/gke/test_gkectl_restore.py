@@ -146,7 +146,7 @@ def test_plan_matches_golden_file(capsys: pytest.CaptureFixture[str]) -> None:
 
 
 def test_runbook_fetches_the_archive_and_runs_gkectl() -> None:
-    page = runbook(planned(), distribution_of("gke-onprem-advanced").runbook).page
+    page = "".join(runbook(planned(), distribution_of("gke-onprem-advanced").runbook))
     for part in (
         "bundle-n1.packed",
         "gzip -c /root/holdfast/bundle.tar",
