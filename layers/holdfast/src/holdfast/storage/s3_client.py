@@ -59,7 +59,8 @@ def s3_config(spec: StoreAddress, *, custom_endpoint: bool = False) -> Config:
         response_checksum_validation=checksum_mode,
         signature_version="s3v4",
         proxies={"http": spec.proxy, "https": spec.proxy} if spec.proxy else None,
-        s3={"addressing_style": style},
+        # Interface endpoints do not serve the global host.
+        s3={"addressing_style": style, "us_east_1_regional_endpoint": "regional"},
     )
 
 

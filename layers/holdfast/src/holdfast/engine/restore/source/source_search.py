@@ -64,6 +64,7 @@ from holdfast.planning.restores.source.source_choice import (
     without_own_data,
 )
 from holdfast.planning.restores.source.wal_points import if_emptied_in_place, log_to_copy
+from holdfast.planning.text.name_lists import join_by_cause
 from holdfast.planning.waiting import wait_in_restore
 
 # The steps in a run's progress meanwhile.
@@ -270,9 +271,10 @@ def _rejected(search: SourceSearch) -> tuple[str, ...]:
 
 def _newer_data_error(search: SourceSearch, best: NodeCopy | None) -> RefusedError:
     chosen = f"the copy from {best.node}" if best else "any backup"
+    nodes = {each.node for each in (*search.copies, *search.logs)}
     return RefusedError(
         "no_emergency_snapshot",
-        f"the nodes may have newer data than {chosen}: {'; '.join(_rejected(search))}",
+        f"the nodes may have newer data than {chosen}: {join_by_cause(_rejected(search), nodes)}",
         hint="Fix the cause and start the restore again, or copy the members' data directories and run holdfast "
         "snapshot salvage on them. To give that data up: --allow no_emergency_snapshot.",
     )
