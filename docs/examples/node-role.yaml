@@ -1,4 +1,5 @@
-# Deploy this in each account whose machines a Holdfast stack backs up (docs/reference/transports.md).
+# Deploy this in each account and region whose machines a Holdfast stack backs up, as a stack or as a StackSet
+# (docs/reference/transports.md).
 AWSTemplateFormatVersion: "2010-09-09"
 Description: Lets a Holdfast stack run commands on this account's tagged machines
 
@@ -10,6 +11,7 @@ Parameters:
   HoldfastStack:
     Type: String
     Default: holdfast
+    MaxLength: 42
     Description: The stack's name. Roles in that account whose names start with it and a hyphen may assume this role
   OperatorArns:
     Type: CommaDelimitedList
@@ -29,6 +31,8 @@ Resources:
   Role:
     Type: AWS::IAM::Role
     Properties:
+      # A role belongs to the whole account, but this one reaches only the machines of one region.
+      RoleName: !Sub ${HoldfastStack}-nodes-${AWS::Region}
       AssumeRolePolicyDocument:
         Version: "2012-10-17"
         Statement:

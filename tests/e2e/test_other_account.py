@@ -33,7 +33,7 @@ def site(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Site]:
     with kubeadm_cluster(folder, 1, api=True) as cluster:
         (node,), tags = cluster.nodes, {"holdfast": "node", "cluster": CLUSTER}
         nodes.register(home, f"i-{1:017x}", node.enter(), tags=tags, hostname=node.name, place=f"{REGION}:{OTHER}")
-        parameters = {"NodeRoleArns": f"arn:aws:iam::{OTHER}:role/allowed-*"}
+        parameters = {"NodeRoleArns": f"arn:aws:iam::{OTHER}:role/holdfast-nodes-*"}
         info = stack.up(home, lambda _line: None, iam="enforce", parameters=parameters)
         try:
             services = AwsServices(Settings.from_outputs(info.outputs), session_of(info), info.endpoint)
@@ -42,13 +42,18 @@ def site(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Site]:
             stack.down(home)
 
 
-def deploy_role(site: Site, name: str, trusted_account: str = ACCOUNT) -> dict[str, str]:
-    client = new_session(OTHER, "test", region=REGION).client("cloudformation", endpoint_url=site.info.endpoint)
+def deploy_role(
+    site: Site, trusted_account: str = ACCOUNT, name: str = "holdfast", region: str = REGION
+) -> dict[str, str]:
+    client = new_session(OTHER, "test", region=region).client("cloudformation", endpoint_url=site.info.endpoint)
     client.create_stack(
         StackName=name,
         TemplateBody=(embedded.PROJECT / "docs/examples/node-role.yaml").read_text(),
-        Parameters=[{"ParameterKey": "HoldfastAccount", "ParameterValue": trusted_account}],
-        Capabilities=["CAPABILITY_IAM"],
+        Parameters=[
+            {"ParameterKey": "HoldfastAccount", "ParameterValue": trusted_account},
+            {"ParameterKey": "HoldfastStack", "ParameterValue": name},
+        ],
+        Capabilities=["CAPABILITY_NAMED_IAM"],
     )
     client.get_waiter("stack_create_complete").wait(StackName=name, WaiterConfig={"Delay": 1})
     return {"arn": client.describe_stacks(StackName=name)["Stacks"][0]["Outputs"][0]["OutputValue"]}
@@ -61,11 +66,11 @@ def register(site: Site, **route: Any) -> ClusterSpec:
     return spec
 
 
-@pytest.mark.parametrize(("name", "trusted_account"), [("unlisted", ACCOUNT), ("allowed-for-others", "444455556666")])
+@pytest.mark.parametrize(("name", "trusted_account"), [("unlisted", ACCOUNT), ("holdfast", "444455556666")])
 def test_a_role_that_is_not_allowed_or_does_not_trust_the_stack_is_named(
     site: Site, name: str, trusted_account: str
 ) -> None:
-    role = deploy_role(site, name, trusted_account)
+    role = deploy_role(site, trusted_account, name, "eu-north-1")
     (finding,) = role_findings(site.services, [register(site, region=REGION, role=role)])
     assert (finding.level, role["arn"] in finding.text, "NodeRoleArns" in finding.hint) == ("refuse", True, True)
 
@@ -77,7 +82,7 @@ def test_without_the_role_the_machine_is_not_found(site: Site) -> None:
 
 def test_the_cluster_is_backed_up_diagnosed_and_restored(site: Site) -> None:
     services = site.services
-    register(site, region=REGION, role=deploy_role(site, "allowed"))
+    register(site, region=REGION, role=deploy_role(site))
     backup = site.wait_for_execution(site.start("StateMachineArn", {"cluster": CLUSTER}), 600)
     assert backup["status"] == "SUCCEEDED", backup.get("cause")
     verdict = diagnose_in_stack(services, CLUSTER).verdict
