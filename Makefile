@@ -62,7 +62,7 @@ once = $(if $(filter-out 1,$(PART)),,$1)
 # The unit tests, except those that run shells, nodes and stacks.
 QUICK = $(filter-out tests/unit/node tests/unit/transports tests/unit/local %__pycache__,$(wildcard tests/unit/*))
 
-.PHONY: help setup system tools platform requirements proto iam-page openapi cluster-schema commands-page parts golden lint lint-quick lint-types lint-template check format test test-rest test-all test-release suite slow-checks before-tests before-rest compile-tests programs packages optional-axe page-test newest-etcd simulate e2e demo demo-aws recording samples picture local bench build clean
+.PHONY: help setup system tools platform requirements proto iam-page openapi cluster-schema commands-page parts golden lint lint-quick lint-types lint-template check format test test-rest test-all test-release suite slow-checks before-tests before-rest compile-tests programs packages optional-axe page-test newest-etcd simulate e2e demo demo-aws recording samples picture local bench build package clean
 
 help: ## list the targets
 	@awk -F ':.*## ' '/^[a-z0-9-]+:.*## / {printf "  make %-14s %s\n", $$1, $$2}' Makefile
@@ -281,6 +281,9 @@ bench: setup ## benchmark a 400 MB backup
 # Put uv first on PATH, because the layers are built with it.
 build: $(SAM) ## run sam build without a container
 	PATH="$(CURDIR)/.tools/uv/bin:$$PATH" SAM_CLI_TELEMETRY=0 AWS_DEFAULT_REGION=eu-west-1 $(SAM) build --template template.yaml
+
+package: setup ## write a release's template and zip files to dist/, for deploying without Holdfast's tools
+	$(BIN)/python -m holdfast.deployment.release dist
 
 clean: ## stop the embedded stack, and remove its state, the environments and the builds
 	@.ci/clean.sh

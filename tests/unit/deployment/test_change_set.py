@@ -11,7 +11,7 @@ from builders.messages import mentions
 from builders.moto_aws import SESSION
 from holdfast.deployment.change_set import ChangeSet, change_set
 from holdfast.deployment.target import Target
-from holdfast.errors import PermanentError
+from holdfast.errors import PermanentError, TransientError
 
 STACK = "arn:aws:cloudformation:eu-central-1:123456789012:stack/holdfast/11111111-2222-3333-4444-555555555555"
 SET_ARN = "arn:aws:cloudformation:eu-central-1:123456789012:changeSet/holdfast-1/11111111-2222-3333-4444-555555555555"
@@ -123,7 +123,7 @@ def execute(stubber: Stubber, rounds: list[list[dict[str, Any]]], status: str) -
     """Execute a change set. `rounds` holds the new events for each poll, newest first."""
     old = [event(0, "holdfast", "REVIEW_IN_PROGRESS")]
     stubber.add_response("describe_stack_events", {"StackEvents": old}, {"StackName": STACK})
-    stubber.add_response("execute_change_set", {}, SET_IDS)
+    stubber.add_response("execute_change_set", {}, {**SET_IDS, "ClientRequestToken": ANY})
     for events in rounds:
         stubber.add_response("describe_stack_events", {"StackEvents": [*events, *old]}, {"StackName": STACK})
     stubber.add_response("describe_stacks", stack(status), {"StackName": STACK})
@@ -158,5 +158,34 @@ def test_ctrl_c_before_execution_deletes_the_change_set(stubber: Stubber) -> Non
     stubber.add_response("describe_change_set", {"Status": "CREATE_COMPLETE", "Changes": []}, SET_IDS)
     stubber.add_response("delete_change_set", {}, SET_IDS)
     stubber.add_response("delete_stack", {}, {"StackName": STACK})
-    with pytest.raises(KeyboardInterrupt), change_set(TARGET, "CREATE", "https://example.com/t.json", []):
+    stubber.add_response("describe_stacks", stack("DELETE_IN_PROGRESS"), {"StackName": STACK})
+    stubber.add_response("describe_stacks", stack("DELETE_COMPLETE"), {"StackName": STACK})
+    with pytest.raises(KeyboardInterrupt), change_set(TARGET, "CREATE", "https://t.example", [], sleep=lambda _: None):
         raise KeyboardInterrupt
+
+
+def test_a_wait_outlasts_throttling_and_requests_no_page_that_it_has_read(stubber: Stubber) -> None:
+    begun = [event(2, "Topic", "CREATE_COMPLETE"), event(1, "holdfast", "CREATE_IN_PROGRESS")]
+    stubber.add_response("describe_stack_events", {"StackEvents": []})
+    stubber.add_client_error("execute_change_set", "Throttling")
+    stubber.add_client_error("execute_change_set", "TokenAlreadyExistsException")
+    stubber.add_response("describe_stack_events", {"StackEvents": begun})
+    for _ in range(10):
+        stubber.add_client_error("describe_stack_events", "Throttling")
+    ended = [event(3, "holdfast", "CREATE_COMPLETE"), begun[0]]
+    stubber.add_response("describe_stack_events", {"StackEvents": ended, "NextToken": "older"})
+    stubber.add_client_error("describe_stacks", "ServiceUnavailable", http_status_code=503)
+    stubber.add_response("describe_stacks", stack("CREATE_COMPLETE"))
+    assert ChangeSet(TARGET, "CREATE", SET_ARN, STACK, sleep=lambda _: None).execute(lambda _: None) == {}
+
+
+def test_giving_up_takes_ten_minutes_and_says_that_the_stack_continues(stubber: Stubber) -> None:
+    stubber.add_response("describe_stack_events", {"StackEvents": []})
+    stubber.add_response("execute_change_set", {})
+    for _ in range(25):
+        stubber.add_client_error("describe_stack_events", "Throttling")
+    pauses: list[float] = []
+    with pytest.raises(TransientError) as caught:
+        ChangeSet(TARGET, "CREATE", SET_ARN, STACK, sleep=pauses.append).execute(lambda _: None)
+    assert sum(pauses) > 600
+    assert mentions(caught.value.hint, "stack continues", "holdfast doctor")

@@ -14,6 +14,7 @@ from holdfast.deployment.decisions import (
     parameters_for,
     read_parameters,
     read_tags,
+    refuse_downgrade,
 )
 from holdfast.errors import InvalidInputError, RefusedError
 from template.stack import resources
@@ -171,3 +172,15 @@ def test_tag_keys_must_differ_in_more_than_case() -> None:
     with pytest.raises(InvalidInputError, match="team and Team differ only in case"):
         read_tags(["Team=ops"], {"team": "ops"})
     assert read_tags(["Team=ops", "team="], {"team": "ops"}) == {"Team": "ops"}
+
+
+@pytest.mark.parametrize("deployed", ["", "0.9.0", "0.10.0", "0.10.0+ffff"])
+def test_an_older_stack_and_another_build_are_updated(deployed: str) -> None:
+    assert refuse_downgrade("holdfast", deployed, "0.10.0+aaaa") is None  # type: ignore[func-returns-value]
+
+
+@pytest.mark.parametrize("deployed", ["0.10.1", "0.11.0+aaaa", "1.0.0"])
+def test_a_newer_stack_is_not_downgraded(deployed: str) -> None:
+    with pytest.raises(RefusedError) as refused:
+        refuse_downgrade("holdfast", deployed, "0.10.0+aaaa")
+    assert (refused.value.code, deployed in refused.value.message) == ("release_differs", True)

@@ -1,12 +1,13 @@
 """Reading a template, and replacing only its local paths with the uploaded locations."""
 
+import json
 from pathlib import Path
 
 import pytest
 
 from builders.embedded import PROBE_TEMPLATE, PROJECT
 from holdfast.errors import InvalidInputError
-from holdfast.workstation.template import LocalPath, local_paths, read, with_locations
+from holdfast.workstation.template import LocalPath, local_paths, packaged, read
 
 TEMPLATE = """
 Transform: AWS::Serverless-2016-10-31
@@ -56,11 +57,15 @@ def test_a_date_stays_text(path: Path) -> None:
 
 def test_only_local_paths_are_replaced_and_nothing_else(path: Path) -> None:
     before = read(path)
-    after = with_locations(before, {"F": "s3://b/f.zip", "L": "s3://b/l.zip", "M": "s3://b/m.json"})
+    after, bucket = (
+        json.loads(packaged(before, {"F": "f.zip", "L": "l.zip", "M": "m.json"})),
+        {"Ref": "ArtifactsBucket"},
+    )
 
-    assert after["Resources"]["F"]["Properties"].pop("CodeUri") == "s3://b/f.zip"
-    assert after["Resources"]["L"]["Properties"].pop("ContentUri") == "s3://b/l.zip"
-    assert after["Resources"]["M"]["Properties"].pop("DefinitionUri") == {"Bucket": "b", "Key": "m.json"}
+    assert after["Resources"]["F"]["Properties"].pop("CodeUri") == {"Bucket": bucket, "Key": "f.zip"}
+    assert after["Resources"]["L"]["Properties"].pop("ContentUri") == {"Bucket": bucket, "Key": "l.zip"}
+    assert after["Resources"]["M"]["Properties"].pop("DefinitionUri") == {"Bucket": bucket, "Key": "m.json"}
+    assert list(after.pop("Parameters")) == ["ArtifactsBucket"]
     original = read(path)
     for logical_id, name in {"F": "CodeUri", "L": "ContentUri", "M": "DefinitionUri"}.items():
         del original["Resources"][logical_id]["Properties"][name]

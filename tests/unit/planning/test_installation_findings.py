@@ -135,7 +135,7 @@ def test_outputs_and_release_are_compared_with_the_cli() -> None:
     (missing,) = findings_for(stack=stack_state(outputs=fewer))
     assert (missing.level, missing.code) == ("refuse", "outputs_missing")
     assert "FourEyes, RestoreMachineArn" in missing.text
-    for release, fix in (("1.2.4", "install CLI 1.2.4"), ("", "Deploy 1.2.3.")):
+    for release, fix in (("1.2.4", "Install CLI 1.2.4"), ("", "Deploy 1.2.3.")):
         (other,) = findings_for(stack=stack_state(outputs=outputs(Release=release)))
         assert (other.level, other.code) == ("warn", "release_differs")
         assert fix in other.hint

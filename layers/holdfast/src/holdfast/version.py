@@ -20,6 +20,15 @@ def release() -> str:
     return f"{__version__}+{build_id()}"
 
 
+def is_newer(release: str, than: str) -> bool:
+    """Compare two releases by their numbers. Builds of one version have no order, and "" is older than any."""
+
+    def numbers(text: str) -> list[int]:
+        return [int(part) for part in text.partition("+")[0].split(".") if part.isdecimal()]
+
+    return numbers(release) > numbers(than)
+
+
 def build_id(package: "Path | None" = None) -> str:
     """Return the id of the source in `package` (default: this package). A clone, its wheel and its layer share it."""
     import hashlib

@@ -3,20 +3,22 @@
 import time
 import uuid
 from collections.abc import Callable, Iterator, Mapping, Sequence
-from contextlib import contextmanager
+from contextlib import contextmanager, suppress
 from dataclasses import dataclass, field
+from functools import partial
+from itertools import takewhile
 from typing import Any
 
-from botocore.exceptions import ClientError, WaiterError
+from botocore.exceptions import ClientError
 
-from holdfast.aws import error_code, outputs_of, tag_list
+from holdfast.aws import error_code, find_stack, outputs_of, tag_list
 from holdfast.deployment.decisions import ChangeKind
 from holdfast.deployment.target import ERRORS, Target
-from holdfast.errors import PermanentError
+from holdfast.deployment.waiting import POLL_S, patiently
+from holdfast.errors import HoldfastError, PermanentError
 from holdfast.planning.text.figures import plural
 from holdfast.workstation.stack_build import CAPABILITIES, failure_reasons
 
-POLL_S = 2.0
 # CloudFormation's messages for an empty change set.
 _NO_CHANGES = ("didn't contain changes", "No updates are to be performed")
 _DONE = ("CREATE_COMPLETE", "UPDATE_COMPLETE")
@@ -55,14 +57,18 @@ class ChangeSet:
         Raises PermanentError `deploy_failed` with the failed resources and reasons, after CloudFormation has rolled
         back.
         """
-        client = self.target.client("cloudformation")
-        last_event_id = _newest_event_id(client, self.stack_id)
-        with ERRORS.translate(f"change the stack {self.target.stack}"):
-            client.execute_change_set(ChangeSetName=self.name, StackName=self.stack_id)
-        self.executed = True
-        events = self._follow(client, last_event_id, progress)
-        with ERRORS.translate(f"describe the stack {self.target.stack}"):
-            stack = client.describe_stacks(StackName=self.stack_id)["Stacks"][0]
+        client, name = self.target.client("cloudformation"), self.target.stack
+        earlier = self.call("read the stack's events", client.describe_stack_events)["StackEvents"]
+        try:
+            self._start(client)
+            events = self._follow(client, str(earlier[0]["EventId"]) if earlier else "", progress)
+            stack = self.call(f"describe the stack {name}", client.describe_stacks)["Stacks"][0]
+        except HoldfastError as error:
+            if self.executed:
+                option = "" if name == "holdfast" else f" --stack {name}"
+                check = f"The stack continues without this command. To check it later: holdfast doctor{option}"
+                error.hint = "\n".join(filter(None, (check, error.hint)))
+            raise
         if stack["StackStatus"] not in _DONE:
             raise PermanentError(
                 "deploy_failed",
@@ -73,12 +79,32 @@ class ChangeSet:
             )
         return outputs_of(stack)
 
+    def call(self, action: str, operation: Callable[..., Any], **arguments: str) -> Any:
+        """Call an operation on the stack, and outlast transient errors."""
+        return patiently(action, partial(operation, StackName=self.stack_id, **arguments), self.sleep)
+
+    def _start(self, client: Any) -> None:
+        """A request whose response is lost may have arrived. The token tells CloudFormation that it is repeated."""
+
+        def start(**arguments: str) -> None:
+            with suppress(client.exceptions.TokenAlreadyExistsException):
+                client.execute_change_set(**arguments)
+
+        token = f"holdfast-{uuid.uuid4().hex}"
+        self.executed = True
+        try:
+            self.call(f"change the stack {self.target.stack}", start, ChangeSetName=self.name, ClientRequestToken=token)
+        except PermanentError:
+            self.executed = False
+            raise
+
     def _follow(self, client: Any, last_event_id: str, progress: Callable[[str], None]) -> list[Mapping[str, Any]]:
         """Wait until the stack reaches a final state. Return its events after `last_event_id`, newest first."""
         reported: set[str] = set()
+        events: list[Mapping[str, Any]] = []
         while True:
-            with ERRORS.translate(f"read the events of the stack {self.target.stack}"):
-                events = list(_events_since(client, self.stack_id, last_event_id))
+            read = partial(_events_since, client, self.stack_id, events[0]["EventId"] if events else last_event_id)
+            events[:0] = patiently(f"read the events of the stack {self.target.stack}", read, self.sleep)
             states = {each["LogicalResourceId"]: each["ResourceStatus"] for each in reversed(events)}
             stack_status = next(
                 (each["ResourceStatus"] for each in events if each.get("PhysicalResourceId") == self.stack_id), ""
@@ -94,10 +120,9 @@ class ChangeSet:
     def discard(self, *, is_new_stack: bool) -> None:
         """Discard the change set. With `is_new_stack`, also delete the empty stack that was created for it."""
         client = self.target.client("cloudformation")
-        with ERRORS.translate("delete the change set"):
-            client.delete_change_set(ChangeSetName=self.name, StackName=self.stack_id)
-            if is_new_stack:
-                client.delete_stack(StackName=self.stack_id)
+        self.call("delete the change set", client.delete_change_set, ChangeSetName=self.name)
+        if is_new_stack:
+            _delete(client, self.stack_id, self.sleep)
 
 
 @contextmanager
@@ -139,26 +164,24 @@ def change_set(
 
 def _load_changes(client: Any, pending: ChangeSet) -> None:
     """Wait for the change set and record its changes in `pending`."""
-    change_set_id = {"ChangeSetName": pending.name, "StackName": pending.stack_id}
-    with ERRORS.translate("read the change set"):
-        while (response := client.describe_change_set(**change_set_id))["Status"] in (
-            "CREATE_PENDING",
-            "CREATE_IN_PROGRESS",
-        ):
-            pending.sleep(POLL_S)
-        if response["Status"] != "CREATE_COMPLETE":
-            reason = str(response.get("StatusReason", response["Status"]))
-            if any(marker in reason for marker in _NO_CHANGES):
-                pending.needs_update = False
-                return
-            raise PermanentError(
-                "deploy_refused",
-                "\n  ".join([f"CloudFormation rejected the change: {reason}", *_validation_errors(client, pending)]),
-                hint="fix the cause and deploy again; if a deleted stack left a bucket of that name, choose another",
-            )
-        pages = [response]
-        while "NextToken" in pages[-1]:
-            pages.append(client.describe_change_set(**change_set_id, NextToken=pages[-1]["NextToken"]))
+    describe = partial(pending.call, "read the change set", client.describe_change_set, ChangeSetName=pending.name)
+    while (response := describe())["Status"] in ("CREATE_PENDING", "CREATE_IN_PROGRESS"):
+        pending.sleep(POLL_S)
+    if response["Status"] != "CREATE_COMPLETE":
+        reason = str(response.get("StatusReason", response["Status"]))
+        if any(marker in reason for marker in _NO_CHANGES):
+            pending.needs_update = False
+            return
+        with ERRORS.translate("read the change set's events"):
+            details = _validation_errors(client, pending)
+        raise PermanentError(
+            "deploy_refused",
+            "\n  ".join([f"CloudFormation rejected the change: {reason}", *details]),
+            hint="fix the cause and deploy again; if a deleted stack left a bucket of that name, choose another",
+        )
+    pages = [response]
+    while "NextToken" in pages[-1]:
+        pages.append(describe(NextToken=pages[-1]["NextToken"]))
     pending.changes = tuple(_change(each["ResourceChange"]) for page in pages for each in page["Changes"])
 
 
@@ -182,34 +205,29 @@ def _change(change: Mapping[str, Any]) -> Change:
     return Change(change["Action"], change["LogicalResourceId"], change["ResourceType"], replaced)
 
 
-def _newest_event_id(client: Any, stack_id: str) -> str:
-    with ERRORS.translate("read the stack's events"):
-        events = client.describe_stack_events(StackName=stack_id)["StackEvents"]
-    return str(events[0]["EventId"]) if events else ""
-
-
-def _events_since(client: Any, stack_id: str, event_id: str) -> Iterator[Mapping[str, Any]]:
-    for page in client.get_paginator("describe_stack_events").paginate(StackName=stack_id):
-        for event in page["StackEvents"]:
-            if event["EventId"] == event_id:
-                return
-            yield event
+def _events_since(client: Any, stack_id: str, event_id: str) -> list[Mapping[str, Any]]:
+    """Return the later events, newest first. Older pages are not requested."""
+    pages = client.get_paginator("describe_stack_events").paginate(StackName=stack_id)
+    events = (event for page in pages for event in page["StackEvents"])
+    return [*takewhile(lambda event: event["EventId"] != event_id, events)]
 
 
 def delete_stack(target: Target, progress: Callable[[str], None]) -> None:
     """Delete a failed stack. Raises PermanentError `deploy_failed` if a resource cannot be deleted."""
-    client = target.client("cloudformation")
-    stack = target.find_stack()
-    if stack is None:
-        return
-    progress(f"deleting the stack {target.stack}, which is {stack['StackStatus']}")
-    with ERRORS.translate(f"delete the stack {target.stack}"):
-        client.delete_stack(StackName=stack["StackId"])
-        try:
-            # Detaching functions from a VPC takes up to half an hour.
-            waiter_config = {"Delay": 5, "MaxAttempts": 720}
-            client.get_waiter("stack_delete_complete").wait(StackName=stack["StackId"], WaiterConfig=waiter_config)
-        except WaiterError as error:
-            events = client.describe_stack_events(StackName=stack["StackId"])["StackEvents"]
-            reasons = failure_reasons(stack, events)
-            raise PermanentError("deploy_failed", f"the stack {target.stack} cannot be deleted:\n{reasons}") from error
+    if stack := target.find_stack():
+        progress(f"deleting the stack {target.stack}, which is {stack['StackStatus']}")
+        _delete(target.client("cloudformation"), stack["StackId"], time.sleep)
+
+
+def _delete(client: Any, stack_id: str, sleep: Callable[[float], None]) -> None:
+    """Wait until the stack is gone. Detaching functions from a VPC takes up to half an hour."""
+    patiently("delete the stack", partial(client.delete_stack, StackName=stack_id), sleep)
+    describe = partial(
+        patiently, "wait for the stack's deletion, which continues", partial(find_stack, client, stack_id)
+    )
+    while (stack := describe(sleep)) and stack["StackStatus"] == "DELETE_IN_PROGRESS":
+        sleep(POLL_S)
+    if stack and stack["StackStatus"] != "DELETE_COMPLETE":
+        events = patiently("read the stack's events", partial(client.describe_stack_events, StackName=stack_id), sleep)
+        reasons = failure_reasons(stack, events["StackEvents"])
+        raise PermanentError("deploy_failed", f"the stack {stack['StackName']} cannot be deleted:\n{reasons}")

@@ -10,6 +10,7 @@ from typing import Any, Literal
 from holdfast.errors import InvalidInputError, RefusedError
 from holdfast.settings import Settings
 from holdfast.signing.public_keys import read_trusted
+from holdfast.version import is_newer
 
 type ChangeKind = Literal["CREATE", "UPDATE"]
 
@@ -61,8 +62,9 @@ def kind_of_change(name: str, stack: Mapping[str, Any] | None) -> ChangeKind:
     """
     if stack is None or stack["StackStatus"] == "REVIEW_IN_PROGRESS":  # a change set that was never executed
         return "CREATE"
-    require_holdfast_stack(name, stack)
     status = str(stack["StackStatus"])
+    if status != "DELETE_IN_PROGRESS":  # the empty stack of a dry run has no parameters
+        require_holdfast_stack(name, stack)
     if status.endswith("_IN_PROGRESS"):
         raise RefusedError(
             "stack_in_progress",
@@ -83,6 +85,16 @@ def kind_of_change(name: str, stack: Mapping[str, Any] | None) -> ChangeKind:
             f"aws cloudformation continue-update-rollback --stack-name {name}",
         )
     return "UPDATE"
+
+
+def refuse_downgrade(name: str, deployed: str, own: str) -> None:
+    """Raise RefusedError `release_differs` if the stack has a newer release, whose data this one may not read."""
+    if is_newer(deployed, than=own):
+        raise RefusedError(
+            "release_differs",
+            f"the stack {name} has release {deployed}, so deploying {own} would downgrade it",
+            hint="update this command line first. To go back on purpose: docs/update.md#go-back-to-an-earlier-release",
+        )
 
 
 def read_parameters(texts: Iterable[str], declared: Mapping[str, Mapping[str, Any]]) -> dict[str, str]:

@@ -1,12 +1,11 @@
 """Validate a deployment, build and upload the artifacts, and create the change set."""
 
-import json
 from collections.abc import Callable, Iterator, Mapping, Sequence
 from contextlib import contextmanager
 from dataclasses import dataclass
 from typing import Any
 
-from holdfast.aws import tags_of
+from holdfast.aws import outputs_of, tags_of
 from holdfast.deployment.change_set import ChangeSet, change_set, delete_stack
 from holdfast.deployment.decisions import (
     FAILED_STATES,
@@ -18,6 +17,7 @@ from holdfast.deployment.decisions import (
     parameters_for,
     read_parameters,
     read_tags,
+    refuse_downgrade,
     require_holdfast_stack,
 )
 from holdfast.deployment.target import Target
@@ -60,9 +60,14 @@ def plan_deployment(
     check_name(target.stack)
     check_partition(target.caller, target.region)
     project.ensure_copied(home.root)
-    declared = template.read(home.template)["Parameters"]
+    source = template.with_build_id(template.read(home.template), home.template.parent)
+    declared = source["Parameters"]
     overrides = read_parameters(request.parameters, declared)
     stack = target.find_stack()
+    deployed, own = outputs_of(stack or {}).get("Release", ""), template.release_of(source)
+    refuse_downgrade(target.stack, deployed, own)
+    if own:
+        progress(f"release {own}" + (f"; the stack has {deployed}" if deployed else ""))
     previous = {each["ParameterKey"]: each["ParameterValue"] for each in (stack or {}).get("Parameters", ())}
     check_combination(overrides, previous, target.region)
     tags = read_tags(request.tags, tags_of(stack or {}))
@@ -80,12 +85,14 @@ def plan_deployment(
     content, files = stack_build.build(home.template, home.builds, progress)
     uploads = Uploads(target, request.bucket)
     uploads.prepare(tags)
-    locations = uploads.urls(files) if request.dry_run else uploads.send(files, progress)
-    body = json.dumps(template.with_locations(content, locations)).encode()
+    keys = stack_build.artifact_keys(files)
+    if not request.dry_run:
+        uploads.send(files, keys, progress)
+    body = template.packaged(content, keys)
     try:
         url = uploads.send_template(body)
         progress("creating the CloudFormation change set")
-        parameters = parameters_for(overrides, declared, stack)
+        parameters = parameters_for(overrides | {template.BUCKET_PARAMETER: uploads.bucket}, declared, stack)
         role = overrides.get(ROLE_PARAMETER, "")
         with change_set(
             target, kind, url, parameters, role=role, tags=tags if tags or request.tags else None
@@ -98,7 +105,7 @@ def plan_deployment(
 
 def _require_no_stranded_run(target: Target, stack: Mapping[str, Any], progress: Callable[[str], None]) -> None:
     """A table that cannot be read does not block the deployment, which may be its repair."""
-    outputs = {output["OutputKey"]: output["OutputValue"] for output in stack.get("Outputs", ())}
+    outputs = outputs_of(stack)
     try:
         require_safe_update(AwsServices(Settings.from_outputs(outputs), target.session, target.endpoint_url))
     except HoldfastError as error:

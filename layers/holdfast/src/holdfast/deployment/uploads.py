@@ -51,23 +51,17 @@ class Uploads:
             hint=f"pass --bucket with a bucket in account {self._target.account} and region {self._target.region}",
         )
 
-    def urls(self, files: Mapping[str, Path]) -> dict[str, str]:
-        """Return the URLs that `send` would return, without uploading anything."""
-        return {name: f"s3://{self.bucket}/{_key(name, path)}" for name, path in files.items()}
-
-    def send(self, files: Mapping[str, Path], progress: Callable[[str], None]) -> dict[str, str]:
-        """Upload the files and return the `s3://bucket/key` URL of each."""
+    def send(self, files: Mapping[str, Path], keys: Mapping[str, str], progress: Callable[[str], None]) -> None:
+        """Upload the files that the bucket lacks. Both mappings are by logical id."""
         with ThreadPoolExecutor(max_workers=4) as pool:
-            return dict(zip(files, pool.map(lambda name: self._send(name, files[name], progress), files), strict=True))
+            list(pool.map(lambda name: self._send(name, files[name], keys[name], progress), files))
 
-    def _send(self, name: str, path: Path, progress: Callable[[str], None]) -> str:
-        key = _key(name, path)
+    def _send(self, name: str, path: Path, key: str, progress: Callable[[str], None]) -> None:
         if not self._exists(key):
             if path.stat().st_size > MIN_PROGRESS_BYTES:
                 progress(f"uploading {name}, {path.stat().st_size / 1e6:.0f} MB")
             with path.open("rb") as content, ERRORS.translate(f"upload {name} to {self.bucket}"):
                 self._s3.upload_fileobj(content, self.bucket, key, ExtraArgs=self._owner)
-        return f"s3://{self.bucket}/{key}"
 
     def send_template(self, body: bytes) -> str:
         """Upload the template and return its URL. CloudFormation limits inline templates to 51,200 bytes."""
@@ -95,11 +89,6 @@ class Uploads:
     @property
     def _owner(self) -> dict[str, Any]:
         return {"ExpectedBucketOwner": self._target.account}
-
-
-def _key(name: str, path: Path) -> str:
-    with path.open("rb") as content:
-        return f"{name}/{hashlib.file_digest(content, 'sha256').hexdigest()}{path.suffix}"
 
 
 def _template_key(body: bytes) -> str:

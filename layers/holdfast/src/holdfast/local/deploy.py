@@ -3,7 +3,6 @@
 Always creates a new stack, because LocalStack 4.14.0 silently ignores updates to a role's policies.
 """
 
-import json
 import time
 from collections.abc import Callable, Mapping, Sequence
 from concurrent.futures import ThreadPoolExecutor
@@ -16,7 +15,7 @@ from botocore.config import Config
 from holdfast.aws import outputs_of
 from holdfast.errors import PermanentError
 from holdfast.workstation import template
-from holdfast.workstation.stack_build import CAPABILITIES, failure_reasons
+from holdfast.workstation.stack_build import CAPABILITIES, artifact_keys, failure_reasons
 
 REGION = "eu-west-1"
 ARTIFACTS_BUCKET = "holdfast-artifacts"
@@ -49,17 +48,12 @@ def deploy(
     s3.create_bucket(Bucket=ARTIFACTS_BUCKET, CreateBucketConfiguration={"LocationConstraint": REGION})
     progress(f"uploading {len(files)} artifacts")
 
-    def upload(logical_id: str) -> tuple[str, str]:
-        path = files[logical_id]
-        key = f"{logical_id}/{path.name}"
-        s3.upload_file(str(path), ARTIFACTS_BUCKET, key)
-        return logical_id, f"s3://{ARTIFACTS_BUCKET}/{key}"
-
+    keys = artifact_keys(files)
     with ThreadPoolExecutor(max_workers=4) as pool:
-        uris = dict(pool.map(upload, files))
-    body = json.dumps(template.with_locations(content, uris))
+        list(pool.map(lambda name: s3.upload_file(str(files[name]), ARTIFACTS_BUCKET, keys[name]), files))
+    parameters = {**parameters, template.BUCKET_PARAMETER: ARTIFACTS_BUCKET}
     # Go through S3, as `sam deploy` does: inline templates are limited to 51,200 bytes.
-    s3.put_object(Bucket=ARTIFACTS_BUCKET, Key="template.json", Body=body.encode())
+    s3.put_object(Bucket=ARTIFACTS_BUCKET, Key="template.json", Body=template.packaged(content, keys))
     cloudformation = client("cloudformation", endpoint)
     cloudformation.create_stack(
         StackName=STACK,

@@ -1,5 +1,6 @@
 """What every deployment needs, on AWS or on the embedded stack: the built template, and the reasons for a failure."""
 
+import hashlib
 import re
 import textwrap
 from collections.abc import Callable, Mapping, Sequence
@@ -26,6 +27,16 @@ def build(path: Path, builds: Path, progress: Callable[[str], None]) -> tuple[di
         with locks.acquire(builds / "lock"):  # stacks that start at the same time share one build
             files[local.logical_id] = artifacts.archive(source, builds, progress).path
     return content, files
+
+
+def artifact_keys(files: Mapping[str, Path]) -> dict[str, str]:
+    """Return each file's key in the artifact bucket. It has the content's hash, so only changed code is updated."""
+
+    def key(logical_id: str, path: Path) -> str:
+        with path.open("rb") as content:
+            return f"{logical_id}/{hashlib.file_digest(content, 'sha256').hexdigest()}{path.suffix}"
+
+    return {logical_id: key(logical_id, path) for logical_id, path in files.items()}
 
 
 def failure_reasons(stack: Mapping[str, Any], events: Sequence[Mapping[str, Any]]) -> str:

@@ -1,5 +1,6 @@
 """Read template.yaml and replace its local paths with uploaded artifacts, as `sam package` does."""
 
+import json
 from collections.abc import Iterator, Mapping
 from dataclasses import dataclass
 from pathlib import Path
@@ -11,6 +12,13 @@ from holdfast.errors import InvalidInputError
 from holdfast.version import build_id
 from holdfast.workstation.project import SOURCE
 
+BUCKET_PARAMETER = "ArtifactsBucket"
+_BUCKET_DECLARATION = {
+    "Type": "String",
+    "AllowedPattern": "[a-z0-9][a-z0-9.-]{1,61}[a-z0-9]",
+    "Description": "Name of a bucket in this region that has the release's folders at its top.",
+}
+_INTERFACE = "AWS::CloudFormation::Interface"
 PATH_PROPERTIES = {
     "AWS::Serverless::Function": "CodeUri",
     "AWS::Serverless::LayerVersion": "ContentUri",
@@ -85,14 +93,20 @@ def with_build_id(template: Mapping[str, Any], folder: Path) -> dict[str, Any]:
     return {**template, "Outputs": outputs | {"Release": release}}
 
 
-def with_locations(template: Mapping[str, Any], uris: Mapping[str, str]) -> dict[str, Any]:
-    """Return a copy of the template with `uris` (logical id to `s3://bucket/key`) instead of local paths."""
+def release_of(template: Mapping[str, Any]) -> str:
+    return str(template.get("Outputs", {}).get("Release", {}).get("Value", ""))
+
+
+def packaged(template: Mapping[str, Any], keys: Mapping[str, str]) -> bytes:
+    """Return the template as JSON, with `keys` (by logical id) in a parameter's bucket instead of local paths."""
     resources = dict(template["Resources"])
-    for logical_id, uri in uris.items():
+    for logical_id, key in keys.items():
         resource = resources[logical_id]
-        name = PATH_PROPERTIES[resource["Type"]]
-        bucket, _, key = uri.removeprefix("s3://").partition("/")
-        is_definition = name == "DefinitionUri"
-        location = {"Bucket": bucket, "Key": key} if is_definition else uri
-        resources[logical_id] = {**resource, "Properties": {**resource["Properties"], name: location}}
-    return {**template, "Resources": resources}
+        location = {PATH_PROPERTIES[resource["Type"]]: {"Bucket": {"Ref": BUCKET_PARAMETER}, "Key": key}}
+        resources[logical_id] = {**resource, "Properties": resource["Properties"] | location}
+    parameters = {BUCKET_PARAMETER: _BUCKET_DECLARATION, **template.get("Parameters", {})}
+    result = {**template, "Parameters": parameters, "Resources": resources}
+    if interface := template.get("Metadata", {}).get(_INTERFACE):
+        groups = [{"Label": {"default": "Required"}, "Parameters": [BUCKET_PARAMETER]}, *interface["ParameterGroups"]]
+        result["Metadata"] = template["Metadata"] | {_INTERFACE: interface | {"ParameterGroups": groups}}
+    return json.dumps(result).encode()

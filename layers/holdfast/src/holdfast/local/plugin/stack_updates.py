@@ -17,6 +17,7 @@ from typing import Any
 def install() -> None:
     from localstack.services.apigateway.resource_providers.aws_apigateway_restapi import ApiGatewayRestApiProvider
     from localstack.services.apigateway.resource_providers.aws_apigateway_stage import ApiGatewayStageProvider
+    from localstack.services.cloudformation.engine.v2.change_set_model_describer import ChangeSetModelDescriber
     from localstack.services.cloudformation.engine.v2.change_set_model_executor import ChangeSetModelExecutor
     from localstack.services.iam.resource_providers.aws_iam_managedpolicy import IAMManagedPolicyProvider
     from localstack.services.iam.resource_providers.aws_iam_role import IAMRoleProvider
@@ -26,27 +27,36 @@ def install() -> None:
     )
 
     update_definition = StepFunctionsStateMachineProvider.update
-    execute_change = ChangeSetModelExecutor._execute_resource_change
 
     def update_state_machine(provider: Any, request: Any) -> Any:
         update_definition(provider, request)
         return _success(request)
 
-    def replace_only_if_needed(executor: Any, name: str, before: Any, after: Any) -> None:
-        if before and after and after.requires_replacement:
-            provider = executor.resource_provider_executor.try_load_resource_provider(after.resource_type)
-            immutable = [each.removeprefix("/properties/") for each in provider.SCHEMA["createOnlyProperties"]]
-            old, new = before.properties.properties, after.properties.properties
-            after.requires_replacement = any(old.get(each) != new.get(each) for each in immutable)
-        execute_change(executor, name, before, after)
-
-    ChangeSetModelExecutor._execute_resource_change = replace_only_if_needed
+    ChangeSetModelExecutor._execute_resource_change = _replacing_rarely(ChangeSetModelExecutor._execute_resource_change)
+    ChangeSetModelDescriber._describe_resource_change = _replacing_rarely(
+        ChangeSetModelDescriber._describe_resource_change
+    )
     StepFunctionsStateMachineProvider.update = update_state_machine
     IAMRoleProvider.update = _update_role
     IAMManagedPolicyProvider.update = _update_managed_policy
     S3BucketPolicyProvider.update = _update_bucket_policy
     ApiGatewayRestApiProvider.update = _update_rest_api
     ApiGatewayStageProvider.update = _update_stage
+
+
+def _replacing_rarely(handle_change: Any) -> Any:
+    """Let a change replace its resource only if an immutable property gets another value."""
+    from localstack.services.cloudformation.resource_provider import ResourceProviderExecutor
+
+    def handle(visitor: Any, name: str, before: Any, after: Any) -> None:
+        if before and after and after.requires_replacement:
+            provider = ResourceProviderExecutor.try_load_resource_provider(after.resource_type)
+            immutable = [each.removeprefix("/properties/") for each in provider.SCHEMA["createOnlyProperties"]]
+            old, new = before.properties.properties, after.properties.properties
+            after.requires_replacement = any(old.get(each) != new.get(each) for each in immutable)
+        handle_change(visitor, name, before, after)
+
+    return handle
 
 
 def _update_role(_provider: Any, request: Any) -> Any:

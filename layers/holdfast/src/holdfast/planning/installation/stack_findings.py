@@ -6,6 +6,7 @@ from collections.abc import Iterator
 from holdfast.models.installation import InstallationFacts, StackState
 from holdfast.models.plan import Finding, info, refuse, warn
 from holdfast.planning.text.name_lists import summarize
+from holdfast.version import is_newer
 
 # The outputs that every stack must have: the template's unconditional ones, except those added in later releases.
 REQUIRED_OUTPUTS = frozenset(
@@ -108,5 +109,7 @@ def _outputs(stack: StackState, release: str) -> Iterator[Finding]:
         yield warn(
             "release_differs",
             f"the stack is release {deployed or '(unknown)'}, but this CLI is {release}",
-            f"Deploy {release}" + (f", or install CLI {deployed}." if deployed else "."),
+            f"Install CLI {deployed}."
+            if is_newer(deployed, than=release)
+            else f"Deploy {release}" + (f", or install CLI {deployed}." if deployed else "."),
         )
