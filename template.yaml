@@ -9,7 +9,7 @@ Description: Holdfast - backup and restore of Kubernetes control planes, from ou
 Metadata:
   AWS::CloudFormation::Interface:
     ParameterGroups:
-      - Label: {default: Start here (all parameters are optional)}
+      - Label: {default: Start here (these and all below are optional)}
         Parameters: [NotificationEmail, FourEyes, PermissionsBoundary]
       - Label: {default: Network (not needed with Systems Manager)}
         Parameters: [SubnetIds, SecurityGroupIds, StoreInVpc, NodeRoleArns]
@@ -949,6 +949,7 @@ Resources:
                   - !GetAtt RestorePhaseRole.Arn
                   - !GetAtt DrillRole.Arn
                   - !GetAtt BreakGlassRole.Arn
+                  - !If [CopiesSecrets, !GetAtt SecretsReplicationRole.Arn, !Ref AWS::NoValue]
 
   # ---------------------------------------------------------------- replication: a separate role for each bucket
   SnapshotsReplicationRole:
@@ -1944,6 +1945,7 @@ Resources:
         - !Ref TelemetryPolicy
         - !Ref SnapshotsKeyUsePolicy
         - !If [Signs, !Ref SignPolicy, !Ref AWS::NoValue]
+        - !If [Signs, !Ref CheckSignaturesPolicy, !Ref AWS::NoValue]
         - !If [HasStoreInVpc, !Ref VpcPolicy, !Ref AWS::NoValue]
         - !If [HasStoreCredentials, !Ref StoreCredentialsPolicy, !Ref AWS::NoValue]
         - !If [HasStoreRoles, !Ref StoreRolesPolicy, !Ref AWS::NoValue]
@@ -1971,6 +1973,8 @@ Resources:
                 Action: s3:PutObject
                 Resource:
                   - !Sub ${SnapshotsBucket.Arn}/*/manifest.sig
+                  - !Sub ${SnapshotsBucket.Arn}/*/recovery/cluster.json
+                  - !Sub ${SnapshotsBucket.Arn}/*/recovery/keys/*.pem
                   - !Sub ${SnapshotsBucket.Arn}/*/catalog/*.s.*
 
   BackupVerifyFunction:
@@ -3067,6 +3071,9 @@ Resources:
           HOLDFAST_STACK_NAME: !Ref AWS::StackName
           HOLDFAST_COPY_BUCKET: !If [CopiesSnapshots, !Select [5, !Split [":", !Ref ReplicaSnapshotsBucketArn]], ""]
           HOLDFAST_COPY_REGION: !If [CopiesSnapshots, !Select [3, !Split [":", !Ref ReplicaSnapshotsKeyArn]], ""]
+          HOLDFAST_SECRETS_COPY_BUCKET:
+            !If [CopiesSecrets, !Select [5, !Split [":", !Ref ReplicaSecretsBucketArn]], ""]
+          HOLDFAST_SECRETS_COPY_REGION: !If [CopiesSecrets, !Select [3, !Split [":", !Ref ReplicaSecretsKeyArn]], ""]
           HOLDFAST_SECRETS_BUCKET: !Ref SecretsBucket
           HOLDFAST_TOPIC_ARN: !Ref Topic
           HOLDFAST_SENDS_MAIL: !If [FiltersEmail, "yes", "no"]
@@ -3136,6 +3143,12 @@ Resources:
                 - Effect: Allow
                   Action: s3:ListBucket
                   Resource: !Ref ReplicaSnapshotsBucketArn
+                - !Ref AWS::NoValue
+              - !If
+                - CopiesSecrets
+                - Effect: Allow
+                  Action: s3:ListBucket
+                  Resource: !Ref ReplicaSecretsBucketArn
                 - !Ref AWS::NoValue
               - Effect: Allow
                 Action: s3:GetObject
@@ -4761,6 +4774,14 @@ Resources:
           - Effect: Allow
             Action: lambda:InvokeFunction
             Resource: !GetAtt EvidenceFunction.Arn
+          - !If
+            - CopiesSnapshots
+            - {Effect: Allow, Action: s3:ListBucket, Resource: !Ref ReplicaSnapshotsBucketArn}
+            - !Ref AWS::NoValue
+          - !If
+            - CopiesSecrets
+            - {Effect: Allow, Action: s3:ListBucket, Resource: !Ref ReplicaSecretsBucketArn}
+            - !Ref AWS::NoValue
           # The names, holds and locks of secrets bundles, but not their contents.
           - Effect: Allow
             Action: s3:ListBucket
@@ -5729,6 +5750,12 @@ Outputs:
   CopyRegion:
     Condition: CopiesSnapshots
     Value: !Select [3, !Split [":", !Ref ReplicaSnapshotsKeyArn]]
+  SecretsCopyBucket:
+    Condition: CopiesSecrets
+    Value: !Select [5, !Split [":", !Ref ReplicaSecretsBucketArn]]
+  SecretsCopyRegion:
+    Condition: CopiesSecrets
+    Value: !Select [3, !Split [":", !Ref ReplicaSecretsKeyArn]]
   SigningKeyArn:
     Condition: Signs
     Value: !If [MakesSigningKey, !GetAtt SigningKey.Arn, !Ref SigningKeyArn]

@@ -159,6 +159,10 @@ class BenchServices:
         return lambda _: None
 
     @property
+    def secrets_copies(self) -> Callable[[str], S3Bucket | None]:
+        return self.copies
+
+    @property
     def cluster_api(self) -> Callable[[KubernetesAccess], DirectApi]:
         raise BenchError("no benchmark calls the Kubernetes API")
 

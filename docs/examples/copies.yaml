@@ -1,7 +1,7 @@
 # Deploy this in the account that keeps the copies of a Holdfast stack's backups (docs/reference/copies.md).
 #
-# The policies match the stack's roles by name, so the roles need not exist yet. The stack's account may add versions,
-# but may not read or delete any. Each version is locked until it expires, even if a newer one replaces it.
+# The policies match the stack's roles by name, so the roles need not exist yet. The stack's account may add versions
+# and list the objects, but not read or delete any. Each version is locked until it expires, even if it is replaced.
 AWSTemplateFormatVersion: "2010-09-09"
 Description: Keeps copies of a Holdfast stack's backups, which that stack's account cannot delete
 
@@ -106,14 +106,12 @@ Resources:
             Condition:
               ArnLike:
                 aws:PrincipalArn: !Sub arn:${AWS::Partition}:iam::${HoldfastAccount}:role/${HoldfastStack}-SnapshotsReplicationRole-*
-          # The freshness check and evidence reports look for each backup's copy.
+          # The freshness check, evidence reports and `holdfast backup show` look for each backup's copy.
           - Sid: Monitoring
             Effect: Allow
             Principal: {AWS: !Sub "arn:${AWS::Partition}:iam::${HoldfastAccount}:root"}
             Action: s3:ListBucket
             Resource: !GetAtt SnapshotsBucket.Arn
-            Condition:
-              ArnLike: {aws:PrincipalArn: !Sub "arn:${AWS::Partition}:iam::${HoldfastAccount}:role/${HoldfastStack}-*"}
 
   SecretsKey:
     Type: AWS::KMS::Key
@@ -195,6 +193,11 @@ Resources:
             Condition:
               ArnLike:
                 aws:PrincipalArn: !Sub arn:${AWS::Partition}:iam::${HoldfastAccount}:role/${HoldfastStack}-SecretsReplicationRole-*
+          - Sid: Monitoring
+            Effect: Allow
+            Principal: {AWS: !Sub "arn:${AWS::Partition}:iam::${HoldfastAccount}:root"}
+            Action: s3:ListBucket
+            Resource: !GetAtt SecretsBucket.Arn
 
 Outputs:
   DeployCommand:
@@ -209,7 +212,7 @@ Outputs:
         --parameter ReplicaSecretsKeyArn=${SecretsKey.Arn}
       - Owner: !If [IsInSameAccount, "", !Ref AWS::AccountId]
   RecoverCommand:
-    Description: If that stack is lost, deploy a new one in this account, and run this with its saved public key
+    Description: If that stack is lost, deploy a new one in this account, and run this
     Value: !Sub >-
       holdfast recover --from ${SnapshotsBucket} --from-secrets ${SecretsBucket} --from-region ${AWS::Region}
-      --trust-key old.pem --newest 1
+      --newest 1

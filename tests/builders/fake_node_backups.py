@@ -64,6 +64,8 @@ def leftovers(services: MemoryServices) -> list[str]:
                 leftovers += [key] if not {entry.backup_id for entry in listed} <= known else []
             elif backup == "runs":
                 leftovers += [key] if key.endswith("upload.txt") and stored.body else []
+            elif backup == "recovery":
+                continue
             elif (entry := find_backup(services.bucket, cluster, backup)) is None or entry.state == "unsealed":
                 leftovers.append(f"{bucket.name}: {key}")
     return leftovers

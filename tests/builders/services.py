@@ -140,6 +140,7 @@ class MemoryServices:
 
     audit_trail: MemoryBucket = field(default_factory=MemoryBucket)
     copy_bucket: MemoryBucket | None = None
+    secrets_copy_bucket: MemoryBucket | None = None
     own_bucket: MemoryBucket = field(default_factory=lambda: MemoryBucket("own-snapshots"))
     signing: Signing = field(default_factory=lambda: Signing(MemorySigningKey()))
     store_probe: MemoryProbe = field(default_factory=MemoryProbe)
@@ -167,6 +168,10 @@ class MemoryServices:
     @property
     def copies(self) -> Callable[[str], MemoryBucket | None]:
         return lambda _: self.copy_bucket
+
+    @property
+    def secrets_copies(self) -> Callable[[str], MemoryBucket | None]:
+        return lambda _: self.secrets_copy_bucket
 
     @property
     def own_snapshots(self) -> Callable[[OwnSnapshotsSpec], MemoryBucket]:

@@ -103,11 +103,10 @@ def test_nobody_in_the_first_account_may_delete_or_read_a_copy(role: str, side: 
     assert [action for action in actions if is_allowed(role, EVERYTHING, side, action)] == []
 
 
-def test_only_its_own_role_writes_to_each_bucket_and_the_stack_lists_only_snapshots() -> None:
+def test_only_its_own_role_writes_to_each_bucket_and_an_administrator_lists_both() -> None:
     assert not is_allowed("admin", EVERYTHING, "Snapshots", "s3:ReplicateObject")
     assert not is_allowed(replication_role("Snapshots"), EVERYTHING, "Secrets", "s3:ReplicateObject")
-    assert is_allowed("holdfast-CheckFreshnessRole-1", EVERYTHING, "Snapshots", "s3:ListBucket")
-    assert not is_allowed("holdfast-CheckFreshnessRole-1", EVERYTHING, "Secrets", "s3:ListBucket")
+    assert all(is_allowed("admin", EVERYTHING, side, "s3:ListBucket") for side in SIDES)
 
 
 def test_every_role_that_looks_for_copies_may_list_them() -> None:

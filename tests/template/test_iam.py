@@ -847,6 +847,7 @@ def test_verifiers_can_only_read_the_public_key() -> None:
         "ApiReachRole",
         "DiagnoseRole",
         "BackupCompareRole",
+        "BackupSealRole",
         "BackupSnapshotRole",
         "BackupStartedRole",
         "BackupVerifyRole",
@@ -1164,7 +1165,7 @@ EXEMPT: dict[str, set[str]] = {
     "OnlyBreakGlassGetsAroundLocks": {"BreakGlassRole"},
     "OnlyLockSetsLocks": {"BackupLockRole", "BreakGlassRole"},
     "OnlyBreakGlassReleasesHolds": {"BreakGlassRole"},
-    "NoOtherReader": {"DrillRole", "BackupSecretsRole", "RestorePhaseRole", "BreakGlassRole"},
+    "NoOtherReader": {"DrillRole", "BackupSecretsRole", "RestorePhaseRole", "BreakGlassRole", "SecretsReplicationRole"},
 }
 
 
@@ -1205,7 +1206,9 @@ def _exempt(statement: Statement) -> set[str]:
 
 def _named(principal: dict[str, Any]) -> str:
     if "Fn::If" in principal:
-        return str(principal["Fn::If"][1]["Ref"])
+        return _named(principal["Fn::If"][1])
+    if "Ref" in principal:
+        return str(principal["Ref"])
     return str(principal["Fn::GetAtt"][0])
 
 

@@ -384,7 +384,7 @@ def test_denied_access_to_the_copy_hides_nothing_else() -> None:
     def denied(key: str, **_: int) -> bytes:
         raise PermanentError("storage_access_denied", key)
 
-    services.copy_bucket.read = denied  # type: ignore[method-assign,assignment]
+    services.copy_bucket.list = denied  # type: ignore[method-assign,assignment]
     result = holdfast("backup", "show", "prod-1", backup, services=services)
     assert result.code == 0
     assert "could not be checked: storage_access_denied" in result.stdout

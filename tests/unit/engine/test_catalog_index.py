@@ -63,8 +63,8 @@ def test_seal_updates_the_catalogue_before_verification() -> None:
 
 def test_a_rebuild_adds_a_backup_whose_seal_failed_after_writing_the_manifest() -> None:
     services = services_with()
-    # The first put writes the plan, the second the signature, and the third the catalogue key.
-    services.store = FaultyBucket(services.bucket, [Fault("put", access_denied, call=3)])
+    # The puts write the plan, the two files for a recovery, the signature, and then the catalogue key.
+    services.store = FaultyBucket(services.bucket, [Fault("put", access_denied, call=5)])
     assert BackupMachine(services).execute(CLUSTER, START).status == "failed"
     assert list_backups(services.bucket, CLUSTER) == []
     (stored,) = scan_objects(services.bucket, CLUSTER)

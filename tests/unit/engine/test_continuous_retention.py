@@ -24,6 +24,7 @@ from holdfast.models.evidence import InstallationFacts
 from holdfast.models.retention import RetentionSpec
 from holdfast.models.schedule import CONTINUOUS_PURPOSES
 from holdfast.planning.naming import MANIFEST, backup_key
+from holdfast.signing.memory import MemorySigningKey
 
 
 def configure(cluster: LoggedCluster, **changes: object) -> LoggedCluster:
@@ -163,7 +164,7 @@ def test_recover_brings_the_log_of_the_copied_backups_and_signs_only_what_was_si
     assert not plan_recovery(new, source, newest=2).has_work
 
     new.bucket.remove([info.key for info in new.bucket.list(f"{CLUSTER}/log/")])
-    untrusted = replace(source, trusted=())
+    untrusted = replace(source, trusted=(MemorySigningKey().public_key(),))
     findings = recover(new, plan_recovery(new, untrusted, newest=2), untrusted)
     assert [finding.code for finding in findings] == ["log_damaged"]
     assert {file.kind for file in list_log(new.reader, CLUSTER)} == {"segment"}

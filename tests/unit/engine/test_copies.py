@@ -73,12 +73,20 @@ def test_an_object_with_the_same_size_but_different_bytes_differs(copied: Memory
     assert state(copied) == "differs"
 
 
-def test_denied_access_is_not_mistaken_for_a_missing_replica(copied: MemoryServices) -> None:
-    def denied(_: str) -> ObjectInfo:
-        raise PermanentError("storage_access_denied", "no")
+def denied(_: str) -> ObjectInfo:
+    raise PermanentError("storage_access_denied", "no")
 
+
+def test_a_caller_who_may_only_list_confirms_the_sizes(copied: MemoryServices) -> None:
     assert copied.copy_bucket
-    copied.copy_bucket.head = denied  # type: ignore[method-assign,assignment]
+    copied.copy_bucket.head = copied.copy_bucket.read = denied  # type: ignore[method-assign,assignment]
+    found = copy_state(copied, CLUSTER, only_backup(copied))
+    assert (found.kind, found.compared) == ("there", False)
+
+
+def test_denied_access_is_not_mistaken_for_a_missing_replica(copied: MemoryServices) -> None:
+    assert copied.copy_bucket
+    copied.copy_bucket.list = denied  # type: ignore[method-assign,assignment]
     with pytest.raises(PermanentError) as caught:
         state(copied)
     assert caught.value.code == "storage_access_denied"

@@ -113,7 +113,6 @@ def test_copies_that_lack_the_access_file_say_so() -> None:
     old = account(30)
     services = old.cluster.services
     record_configuration(services, "_installation", WITH_COPIES)
-    record_configuration(services, CLUSTER, services.clusters.get(CLUSTER))
     old.cluster.proved_backup()
     new, codes = old.lose()
     assert ("access_unknown" in codes, new.access.get()) == (True, None)

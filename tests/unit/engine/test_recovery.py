@@ -117,8 +117,10 @@ def test_the_plan_changes_nothing_and_lists_the_missing_secrets() -> None:
 
 
 @pytest.mark.parametrize("trusted", [(), (MemorySigningKey().public_key(),)])
-def test_the_old_key_is_trusted_only_if_it_is_passed(trusted: tuple[bytes, ...]) -> None:
+def test_a_key_that_is_neither_passed_nor_offered_is_not_trusted(trusted: tuple[bytes, ...]) -> None:
     (old, backups), new = old_installation(), MemoryServices()
+    if not trusted:  # a key that is passed replaces the stored ones
+        old.bucket.remove([info.key for info in old.bucket.list(f"{CLUSTER}/recovery/keys/")])
     assert run_recovery(new, replace(source_of(old), trusted=trusted)) == ["manifest_signature_invalid"]
     assert (backups_of(new), new.secrets.objects) == ([], {})
     assert (run_recovery(new, source_of(old)), backups_of(new)) == ([], backups)

@@ -49,6 +49,8 @@ class Settings(Model):
     copy_bucket: str = ""
     copy_region: str = ""
     copy_account: str = ""
+    secrets_copy_bucket: str = ""
+    secrets_copy_region: str = ""
     snapshots_key_arn: str = ""
     secrets_key_arn: str = ""
     trusted_keys: str = ""

@@ -220,6 +220,10 @@ class Services(Protocol):
         """The replica of a cluster's snapshots, or None if it has none."""
 
     @property
+    def secrets_copies(self) -> Callable[[str], ObjectReader | None]:
+        """The replica of a cluster's bundles, or None. It can only be listed."""
+
+    @property
     def own_snapshots(self) -> Callable[[OwnSnapshotsSpec], ObjectReader]:
         """The bucket to which a cluster uploads its own snapshots."""
 

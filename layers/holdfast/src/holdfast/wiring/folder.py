@@ -523,5 +523,9 @@ class FolderServices(AwsServices):
         return lambda _: None
 
     @property
+    def secrets_copies(self) -> Callable[[str], ObjectReader | None]:
+        return self.copies
+
+    @property
     def own_snapshots(self) -> Callable[[OwnSnapshotsSpec], ObjectReader]:
         return self._s3_stores.open_unmanaged

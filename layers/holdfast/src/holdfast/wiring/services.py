@@ -281,7 +281,11 @@ class AwsServices:
 
     @cached_property
     def copies(self) -> Callable[[str], ObjectReader | None]:
-        return self._stores.copies()
+        return self._stores.copies(self._settings.copy_bucket, self._settings.copy_region)
+
+    @cached_property
+    def secrets_copies(self) -> Callable[[str], ObjectReader | None]:
+        return self._stores.copies(self._settings.secrets_copy_bucket, self._settings.secrets_copy_region)
 
     @property
     def own_snapshots(self) -> Callable[[OwnSnapshotsSpec], ObjectReader]:

@@ -120,7 +120,7 @@ class WiredStores:
     def own_snapshots(self, spec: OwnSnapshotsSpec) -> ObjectReader:
         return self._s3_stores.open_unmanaged(spec)
 
-    def copies(self) -> Callable[[str], ObjectReader | None]:
+    def copies(self, name: str, region: str) -> Callable[[str], ObjectReader | None]:
         """Return a function that finds a cluster's replica bucket.
 
         That function returns None if the stack has no replica bucket, or if the cluster uses a bucket of its own.
@@ -129,10 +129,9 @@ class WiredStores:
         from holdfast.storage.s3 import S3Bucket
         from holdfast.storage.s3_client import s3_client
 
-        name, region = self._settings.copy_bucket, self._settings.copy_region or None
         if not name:
             return lambda _: None
-        client = s3_client(self._session, endpoint_url=self._endpoint_url, region=region)
+        client = s3_client(self._session, endpoint_url=self._endpoint_url, region=region or None)
         bucket = S3Bucket(client, name, checksums=self._settings.storage.checksums)
 
         def copy_of(cluster_id: str) -> ObjectReader | None:

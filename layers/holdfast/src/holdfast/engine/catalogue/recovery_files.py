@@ -1,51 +1,66 @@
-"""What a data folder keeps in a cluster's own store, so that the store alone is enough once the folder is lost.
+"""What is kept beside a cluster's backups, so that a store or its copy is enough once the installation is lost.
 
     <cluster>/recovery/cluster.json         the cluster file as of the last backup, as a record of the audit trail
     <cluster>/recovery/keys/<sha256>.pem    the public half of each key that has signed backups there
 
-Neither is signed, so `holdfast recover` shows both before it uses them. A key is never overwritten: a new folder that
-backs up into the same store must not hide the key of the older backups. No credential is stored.
-standalone/keyring.py adds what opens the encrypted secrets.
+Neither is signed, so `holdfast recover` shows both before it uses them. Each key has a file of its own: a new folder
+that backs up into the same store must not hide the key of the older backups.
+No credential is stored. standalone/keyring.py adds what opens the encrypted secrets.
 """
 
 import hashlib
 import logging
+from typing import Any
 
-from pydantic import ValidationError
+from pydantic import BaseModel, ValidationError
 
 from holdfast.engine.catalogue.catalog import read_or_none
 from holdfast.engine.services import Services
 from holdfast.errors import HoldfastError, none_on
 from holdfast.models.audit import Configuration
+from holdfast.models.cluster import ClusterSpec
 from holdfast.planning.lifecycle.catalog_key import own_key, takeover_key
 from holdfast.planning.naming import cluster_prefix
 from holdfast.signing.public_keys import pem, read_trusted
 from holdfast.storage.base import ObjectReader
 
 _LOG = logging.getLogger(__name__)
-_MAX_KEY_BYTES = 1024
+MAX_KEY_BYTES = 1024
 
 
 def keep_recovery_files(services: Services, cluster_id: str) -> None:
-    """Bring the files up to date, if this is a data folder and the cluster has a store. A failure fails no backup."""
-    if services.folder is None:
-        return
+    """Bring the files up to date, unless the backups stay in a data folder. A failure fails no backup.
+
+    A stack writes them each time, because S3 replicates only new writes, and the copies expire.
+    """
     try:
-        spec, key = services.clusters.get(cluster_id), services.signing.key
-        if not (key and spec.storage and spec.storage.bucket):
-            return
-        services.folder.keep_identities(cluster_id)
-        name = f"{_keys_prefix(cluster_id)}{hashlib.sha256(key.public_key()).hexdigest()}.pem"
-        if read_or_none(services.reader, name) is None:
-            services.writer.put(name, pem(key.public_key()).encode(), content_type="application/x-pem-file")
-        settings = spec.model_dump(mode="json", exclude_defaults=True)
-        if not _has_settings(services.reader, cluster_id, settings):
+        spec, key, folder = services.clusters.get(cluster_id), services.signing.key, services.folder
+        if folder:
+            if not (key and spec.storage and spec.storage.bucket):
+                return
+            folder.keep_identities(cluster_id)
+        if key:
+            name = f"{keys_prefix(cluster_id)}{hashlib.sha256(key.public_key()).hexdigest()}.pem"
+            if not folder or read_or_none(services.reader, name) is None:
+                services.writer.put(name, pem(key.public_key()).encode(), content_type="application/x-pem-file")
+        settings = recorded_settings(spec)
+        if not folder or not _has_settings(services.reader, cluster_id, settings):
             record = Configuration(subject=cluster_id, at=services.clock(), settings=settings)
-            services.writer.put(_file_key(cluster_id), record.model_dump_json(indent=2).encode())
+            services.writer.put(file_key(cluster_id), record.model_dump_json(indent=2).encode())
     except HoldfastError as error:
         if error.code == "store_owned":  # this is a plan's backup, and its approval stores the files
             return
         _LOG.warning("warning: the store of %s lacks what `holdfast recover` needs: %s", cluster_id, error.message)
+
+
+def recorded_settings(spec: BaseModel) -> dict[str, Any]:
+    """Return a cluster file or an access file as a record of the audit trail has it."""
+    settings = spec.model_dump(mode="json", exclude_defaults=True)
+    schedule = spec.schedule if isinstance(spec, ClusterSpec) else None
+    # A window of 0 is the field's default, but a schedule that is read without one may get a wider window.
+    if schedule and type(schedule).model_validate(settings["schedule"]).flexible_minutes != schedule.flexible_minutes:
+        settings["schedule"]["flexible_minutes"] = schedule.flexible_minutes
+    return settings
 
 
 def mark_own(services: Services, cluster_id: str, backup: str) -> None:
@@ -64,23 +79,23 @@ def _has_settings(reader: ObjectReader, cluster_id: str, settings: dict[str, obj
 
 def stored_configuration(reader: ObjectReader, cluster_id: str) -> Configuration | None:
     """Raises ValidationError if this version cannot read it."""
-    body = read_or_none(reader, _file_key(cluster_id))
+    body = read_or_none(reader, file_key(cluster_id))
     return None if body is None else Configuration.model_validate_json(body)
 
 
 def stored_keys(reader: ObjectReader, cluster_id: str) -> tuple[bytes, ...]:
     """Return the public keys in DER. Other files are ignored."""
-    small = (each.key for each in reader.list(_keys_prefix(cluster_id)) if each.size <= _MAX_KEY_BYTES)
-    return tuple(key for name in small for key in _keys_in(reader.read(name)))
+    small = (each.key for each in reader.list(keys_prefix(cluster_id)) if each.size <= MAX_KEY_BYTES)
+    return tuple(key for name in small for key in keys_in(reader.read(name)))
 
 
-def _keys_in(body: bytes) -> tuple[bytes, ...]:
-    return none_on("trusted_keys_invalid", lambda: read_trusted(body.decode(errors="replace"))) or ()
+def keys_in(body: bytes) -> tuple[bytes, ...]:
+    return none_on("trustedkeys_invalid", lambda: read_trusted(body.decode(errors="replace"))) or ()
 
 
-def _file_key(cluster_id: str) -> str:
+def file_key(cluster_id: str) -> str:
     return f"{cluster_prefix(cluster_id)}recovery/cluster.json"
 
 
-def _keys_prefix(cluster_id: str) -> str:
+def keys_prefix(cluster_id: str) -> str:
     return f"{cluster_prefix(cluster_id)}recovery/keys/"

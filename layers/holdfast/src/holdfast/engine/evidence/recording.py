@@ -5,8 +5,9 @@ Failing to write a record never fails the action that it describes. The error is
 For the audit trail to record that you ran `cluster apply`, `cluster remove` or `access apply`, you need `s3:PutObject`
 on `_evidence/configuration/*`, and `kms:GenerateDataKey` on the snapshots key. `RegistrarPolicy` has both.
 
-S3 replicates only what is written after the copies were set up, and their expiry rule removes it again. So a stack with
-copies writes the newest record of each file again every hour. The key and the content stay, so the trail does not grow.
+S3 replicates only what is written after the copies were set up, and their expiry rule removes it again. Each backup
+writes its cluster's file. A stack with copies writes the newest record of every other file again each hour: the access
+file, and a cluster that has no recent backup at the top of this bucket. The keys stay, so the trail does not grow.
 """
 
 import hashlib
@@ -18,11 +19,11 @@ from typing import Any
 
 from pydantic import BaseModel
 
+from holdfast.engine.catalogue.recovery_files import file_key, recorded_settings
 from holdfast.engine.evidence.trail import ROOT, TrailEntry, append, entries
 from holdfast.engine.services import Services
 from holdfast.errors import HoldfastError
 from holdfast.models.audit import ACCESS, INSTALLATION, Alert, AuditRecord, Configuration, ManualRun
-from holdfast.models.cluster import ClusterSpec
 
 _LOG = logging.getLogger(__name__)
 # The label of a record that says that its subject vanished. Other configuration records are labelled with a digest.
@@ -122,8 +123,14 @@ def _refresh_for_copies(services: Services) -> None:
             in_effect.pop(entry.subject, None)
     if not expected_subjects(services, ACCESS):
         trail.put(NO_ACCESS_FILE, b"{}")
+    recent = services.clock() - timedelta(days=1)
+
+    def refresh(subject: str, key: str) -> None:
+        if not any(info.modified > recent for info in trail.list(file_key(subject))):
+            trail.put(key, trail.read(key))
+
     with ThreadPoolExecutor(max_workers=_THREADS) as pool:
-        list(pool.map(lambda key: trail.put(key, trail.read(key)), in_effect.values()))
+        list(pool.map(refresh, in_effect, in_effect.values()))
 
 
 def record_missing(services: Services, subject: str) -> None:
@@ -156,14 +163,7 @@ def has_settings(entry: TrailEntry) -> bool:
 
 
 def _settings(spec: BaseModel | None) -> dict[str, Any] | None:
-    if spec is None:
-        return None
-    settings = spec.model_dump(mode="json", exclude_defaults=True)
-    schedule = spec.schedule if isinstance(spec, ClusterSpec) else None
-    # A window of 0 is the field's default, but a schedule that is read without one may get a wider window.
-    if schedule and type(schedule).model_validate(settings["schedule"]).flexible_minutes != schedule.flexible_minutes:
-        settings["schedule"]["flexible_minutes"] = schedule.flexible_minutes
-    return settings
+    return None if spec is None else recorded_settings(spec)
 
 
 def _digest(settings: dict[str, Any] | None) -> str:

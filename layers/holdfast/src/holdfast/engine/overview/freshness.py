@@ -22,6 +22,7 @@ from holdfast.engine.catalogue.standing_facts import describe_omitted, find_futu
 from holdfast.engine.catalogue.suspicion import find_suspicions
 from holdfast.engine.drills.history import drill_results, with_causes
 from holdfast.engine.overview.bundles import with_lost_bundles
+from holdfast.engine.overview.replicas import ReplicaReaderFactory, replica_findings
 from holdfast.engine.recovery.losses import lost_clusters
 from holdfast.engine.services import Services
 from holdfast.errors import HoldfastError, PermanentError, none_on
@@ -39,7 +40,7 @@ from holdfast.planning.lifecycle.falls import latest_findings
 from holdfast.planning.lifecycle.rewinds import find_rewinds, rewind_findings
 from holdfast.planning.lifecycle.standing import Standing, own_or_imported, verified_entries, with_open_member_doubts
 from holdfast.planning.lifecycle.wrong_dates import overtaken_backups
-from holdfast.planning.naming import GZIPPED_SNAPSHOT, MANIFEST, SNAPSHOT, backup_prefix
+from holdfast.planning.naming import GZIPPED_SNAPSHOT, SNAPSHOT, backup_prefix
 from holdfast.planning.schedules.freshness import (
     CLOCK_SKEW,
     ObservedBackup,
@@ -48,17 +49,14 @@ from holdfast.planning.schedules.freshness import (
 )
 from holdfast.planning.schedules.groups import place_in_queue, with_effective_schedules
 from holdfast.planning.text.figures import minute, plural
-from holdfast.storage.base import ObjectInfo, ObjectReader
+from holdfast.storage.base import ObjectReader
 
 THREADS = 16
 # If this many backups in a row have lost their objects, the search assumes that the bucket was emptied, and stops.
 MAX_BACKUPS_CHECKED = 20
-# S3 replicates most objects within minutes, but guarantees nothing without Replication Time Control.
-COPY_GRACE = timedelta(hours=6)
 # A round must end within this time for every backup to be checked weekly.
 _MAX_ROUND_DURATION = timedelta(days=6)
 
-type ReplicaReaderFactory = Callable[[str], ObjectReader | None]
 # Returns the registered clusters.
 type Fleet = Callable[[], Sequence[ClusterSpec]]
 type LogCheck = Callable[[ClusterSpec, Sequence[BackupEntry]], tuple[LogStatus | None, list[Finding]]]
@@ -172,7 +170,7 @@ def _check_cluster(
         findings += _check_older(recorder, spec.id, entries, defects)
     present = [entry for entry in entries if entry.backup_id not in defects]
     findings += _damage_findings(reader, spec, entries, defects, complete, omitted=omitted)
-    findings += _replica_findings(copies_of, present, now)
+    findings += replica_findings(copies_of, present, now, services)
     findings += _bundle_findings(present, complete)
     if with_open_member_doubts(entries):
         findings.append(members_differ_finding(spec.id, read_member_doubts(reader, entries)))
@@ -213,7 +211,7 @@ def _check_cluster(
         loss = diagnose_cluster(reader, spec, ranked, services=services)
         last_good = _last_good(reader, ranked, now)
         needed = [each for each in present if last_good and each.backup_id == last_good.backup_id]
-        found = tuple(dict.fromkeys((*result.findings, *_replica_findings(copies_of, needed, now))))
+        found = tuple(dict.fromkeys((*result.findings, *replica_findings(copies_of, needed, now, services))))
         found += latest_findings(ranked, now)
         result = with_diagnosis_first(result.model_copy(update={"findings": found, "last_good": last_good}), loss)
     return result.model_copy(
@@ -394,35 +392,6 @@ def _missing_findings(cluster_id: str, defects: dict[str, str]) -> list[Finding]
         f"To see what is left: holdfast backup list {cluster_id} --objects"
     )
     return [refuse("backup_object_gone", f"{newest}: {defect}{more}", hint)]
-
-
-def _replica_findings(copies_of: ReplicaReaderFactory, present: Sequence[BackupEntry], now: datetime) -> list[Finding]:
-    """Check the replica of the newest verified backup that S3 has had time to replicate."""
-    verified = own_or_imported(verified_entries(present))
-    due = [entry for entry in verified if (entry.imported_at or entry.taken_at) <= now - COPY_GRACE]
-    if not due:
-        return []
-    entry = due[0]
-    prefix = backup_prefix(entry.cluster_id, entry.backup_id)
-    hint = f"Inspect it: holdfast backup show {entry.cluster_id} {entry.backup_id}"
-    try:
-        copies = copies_of(entry.cluster_id)
-        files = {info.key.removeprefix(prefix): info for info in copies.list(prefix)} if copies else None
-    except HoldfastError as error:
-        return [warn("copy_unknown", f"{error.code}: {error.message}", error.hint)]
-    if files is None:
-        return []
-    defect = _replica_defect(entry, files)
-    return [refuse("copy_missing", f"{entry.backup_id}: {defect}", hint)] if defect else []
-
-
-def _replica_defect(entry: BackupEntry, files: dict[str, ObjectInfo]) -> str:
-    snapshot = files.get(SNAPSHOT) or files.get(GZIPPED_SNAPSHOT)
-    if snapshot is None or MANIFEST not in files:
-        return f"there is no copy of its {'snapshot' if snapshot is None else 'manifest'}"
-    return (
-        "" if snapshot.size == entry.size else f"the copy of its snapshot has {snapshot.size} bytes, not {entry.size}"
-    )
 
 
 def report_changes(services: Services, report: FreshnessReport) -> bool:

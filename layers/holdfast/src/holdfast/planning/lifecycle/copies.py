@@ -14,12 +14,12 @@ _PENDING = "PENDING"
 
 @dataclass(frozen=True)
 class ExpectedObject:
-    """An object that the replica must have. `replication` is the source object's replication status."""
+    """An object that the replica must have. `replication` is the source object's status, if that is known."""
 
     name: str
     size: int
     checksum: str
-    replication: str
+    replication: str | None
 
 
 @dataclass(frozen=True)
@@ -30,20 +30,25 @@ class ReplicaObject:
     checksum: str
 
 
-def compare_copies(pairs: tuple[tuple[ExpectedObject, ReplicaObject | None], ...]) -> CopyState:
+type Pairs = tuple[tuple[ExpectedObject, ReplicaObject | None], ...]
+
+
+def compare_copies(files: Pairs, bundles: Pairs = ()) -> CopyState:
     """Return the worst state of any object, in the order: `differs`, `missing`, `pending`, `there`."""
+    pairs = (*files, *bundles)
     for expected, actual in pairs:
         if actual is not None and (difference := _difference(expected, actual)):
             return CopyState(kind="differs", reason=f"the copy of {expected.name} {difference}")
     absent = [expected for expected, actual in pairs if actual is None]
+    is_pending = any(expected.replication == _PENDING for expected, _ in files)
     for expected in absent:
-        if expected.replication != _PENDING:
+        if expected.replication != _PENDING and not (is_pending and expected.replication is None):
             return CopyState(
                 kind="missing", reason=f"there is no copy of {expected.name}, {_missing_reason(expected.replication)}"
             )
     if absent:
         return CopyState(kind="pending", reason=f"{_names_with_verb(absent)} not copied yet")
-    compared = all(actual is not None and _comparable(expected.checksum, actual.checksum) for expected, actual in pairs)
+    compared = all(actual is not None and _comparable(expected.checksum, actual.checksum) for expected, actual in files)
     subject = "size and checksum match" if compared else "the size matches"
     return CopyState(kind="there", reason=f"{subject} the manifest", compared=compared)
 
@@ -65,7 +70,9 @@ def _comparable(expected: str, actual: str) -> bool:
     return bool(expected) and algorithm != "etag" and algorithm == actual.partition(":")[0]
 
 
-def _missing_reason(replication: str) -> str:
+def _missing_reason(replication: str | None) -> str:
+    if replication is None:
+        return "because it is older than the replication rule, or S3 has not copied it"
     if replication == "FAILED":
         return (
             "because S3 could not copy it (ReplicationStatus FAILED): check the role, the bucket's policy and both "

@@ -165,7 +165,8 @@ def approve(
 
         on_checks_passed()
         take_over(services, cluster_id)
-        keep_recovery_files(services, cluster_id)  # the key that has signed the plan
+        if services.folder:
+            keep_recovery_files(services, cluster_id)  # the key that has signed the plan
         services.restore_executions.answer(question.token, approval.model_dump_json())
     return approval
 
