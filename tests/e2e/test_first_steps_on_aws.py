@@ -1,4 +1,4 @@
-"""The README's lines for AWS, and the loss of the account, typed by an administrator who has assumed a role.
+"""The README's lines for AWS, and the theft of the account, typed by an administrator who has assumed a role.
 
 IAM is enforced, so the buckets' policies bind that role. The embedded stack's S3 does not replicate; `replicate` does.
 """
@@ -22,11 +22,14 @@ from builders.moving_cluster import MovingCluster
 from builders.product import DEADLINE_S
 from builders.sessions import new_session
 from builders.stack_roles import make_role
+from builders.stolen_account import next_second
 from builders.stranger import PROGRAMS
 from builders.terminal_user import TerminalUser, commands_in
 from builders.waiting import wait_for
+from holdfast.deployment.release import package
 from holdfast.local import nodes
 from holdfast.local.deploy import REGION
+from holdfast.version import __version__
 from holdfast.workstation.home import Home
 from lab.cluster import Site, why_no_kubernetes
 
@@ -36,6 +39,7 @@ LINES = re.findall(r"^    (holdfast .*)$", README.partition("**On AWS,**")[2].pa
 INSTANCES = re.findall(r"i-[0-9a-f]{17}", "\n".join(LINES))
 # `deploy` builds the layers from the packages that `make packages` has downloaded, with this Python.
 OFFLINE_BUILD = {"UV_OFFLINE": "1", "UV_CACHE_DIR": str(Path.home() / ".cache/uv"), "UV_PYTHON": sys.executable}
+AWS = embedded.PROJECT / ".tools/awscli/bin/aws"
 FIRST, SECOND = "000000000000", "444455556666"
 
 
@@ -114,28 +118,34 @@ def test_the_printed_commands_restore_the_last_capture_onto_an_instance_in_anoth
         old.type("holdfast deploy", approves="yes")
         old.type(f"holdfast cluster init prod-1 --ssm {INSTANCES[0]} && echo 'continuous: true' >>prod-1.yaml")
         old.type("holdfast cluster apply -f prod-1.yaml")
-        old.type(f"holdfast backup signing-key >{new.folder}/old.pem")
         wait_for(lambda: has_log(old), "the first backup and its log", DEADLINE_S, max_poll_s=5)
 
         copies = deploy_copies(cloud)
-        old.type(copies["DeployCommand"], approves="yes")
+        assert "loses access" not in old.type(copies["DeployCommand"], approves="yes")
         since = datetime.now(UTC).replace(microsecond=0)  # all that is older has expired, or was never copied
-        cloud.client("lambda").invoke(FunctionName="holdfast-evidence", Payload=b'{"period": null}')
         old.type("holdfast backup run prod-1 --wait")
         last = cluster.kubectl("create", "configmap", "last", "-o=jsonpath={.metadata.resourceVersion}")
         wait_for(lambda: has_log(old, int(last)), "the capture of the last write", DEADLINE_S, max_poll_s=5)
         outputs = value_of(old, "outputs")["outputs"]
         replicas = re.findall(r"--from(?:-secrets)? (\S+)", copies["RecoverCommand"])
-        for name, replica in zip(("SnapshotsBucket", "SecretsBucket"), replicas, strict=True):
-            cloud.replicate(outputs[name], replica, since)
         cloud.client("scheduler").delete_schedule_group(Name=outputs["ScheduleGroup"])
+        buckets = dict(zip((outputs["SnapshotsBucket"], outputs["SecretsBucket"]), replicas, strict=True))
+        for bucket, replica in buckets.items():
+            cloud.replicate(bucket, replica, since)
+        next_second()
+        stolen_at = datetime.now(UTC).replace(microsecond=0)
+        for bucket, replica in buckets.items():
+            for key in {version["Key"] for version in cloud.versions(bucket)}:
+                cloud.client("s3").put_object(Bucket=bucket, Key=key, Body=b"pay up")
+            cloud.replicate(bucket, replica, stolen_at)
         nodes.deregister(cloud.home, INSTANCES[0])
         site.lose(lost)
         cluster.nodes = (blank,)
 
         nodes.register(cloud.home, INSTANCES[1], blank.enter())
         new.type("holdfast deploy", approves="yes")
-        recovered = new.type(copies["RecoverCommand"], approves="yes")
+        (way_back,) = commands_in(new.shell(f"{copies['RecoverCommand']} 2>&1 || true"))
+        recovered = new.type(way_back, approves="yes")
         init, apply, _signed_only, restore, resume = commands_in(recovered.partition("If the machines are lost")[2])
         for line in (init.replace("NEW", INSTANCES[1]), apply, restore, resume):
             new.type(line, approves="prod-1")
@@ -143,7 +153,26 @@ def test_the_printed_commands_restore_the_last_capture_onto_an_instance_in_anoth
         cluster.assert_works()
         assert cluster.kubectl("get", "configmap", "last", "-o=name") == "configmap/last\n"
         assert value_of(new, "cluster show prod-1")["schedule"]["enabled"]
-        assert "access_unknown" not in recovered
+
+
+@pytest.mark.skipif(not AWS.exists(), reason="run `make test-all` once")
+def test_the_aws_cli_and_a_releases_files_deploy_a_stack_that_holdfast_can_update(cloud: Cloud, tmp_path: Path) -> None:
+    user = cloud.administrator(tmp_path / "user")
+    package(embedded.home(tmp_path / "release", embedded.PROJECT / "template.yaml"), user.folder, lambda _: None)
+    section = (embedded.PROJECT / "docs/install.md").read_text().partition("### Without Holdfast's tools")[2]
+    script = re.findall(r"\n\n(    .*?)\n\n", section, re.DOTALL)[0].replace("VERSION", __version__)
+    user.shell(f"export PATH={AWS.parent}:/usr/bin:/bin; set -e\naws s3 mb s3://my-artifacts\n{script}")
+
+    with kubeadm_cluster(tmp_path, 1, api=True) as cluster:
+        nodes.register(cloud.home, INSTANCES[0], cluster.nodes[0].enter())
+        user.type(f"holdfast cluster init prod-1 --ssm {INSTANCES[0]} && holdfast cluster apply -f prod-1.yaml")
+        user.type("holdfast backup run prod-1 --wait")
+
+    assert [each["state"] for each in value_of(user, "backup list prod-1")["backups"]] == ["verified"]
+    stored = {version["Key"] for version in cloud.versions("my-artifacts")}
+    assert value_of(user, "deploy --bucket my-artifacts --yes")["changes"] == []
+    added = {version["Key"] for version in cloud.versions("my-artifacts")} - stored
+    assert [key.partition("/")[0] for key in added] == ["template"]
 
 
 def has_log(user: TerminalUser, revision: int = 0) -> bool:

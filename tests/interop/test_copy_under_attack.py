@@ -1,4 +1,4 @@
-"""The encrypted copy in a real MinIO with Object Lock. The manual's recipe sets the bucket up, and is the way back."""
+"""The encrypted copy in a real MinIO with Object Lock. The manual's recipe sets the bucket up."""
 
 import json
 import os
@@ -6,49 +6,62 @@ import re
 import shutil
 import subprocess
 import sys
-import time
-from datetime import UTC, datetime, timedelta
+from collections.abc import Sequence
+from datetime import timedelta
 from pathlib import Path
+from typing import Any
 
 import pytest
 from botocore.exceptions import ClientError
 
 from builders import shifted_clock
+from builders.command_line import holdfast
 from builders.embedded import PROJECT
 from builders.folder_copies import CopiedFolder, contents
 from builders.minio import CLIENT, minio_site, minio_user, why_no_minio
 from builders.s3_server import new_bucket
-from builders.s3_servers import why_no_server
 from builders.sites import REGION, Site
-from builders.store_users import store_scene
+from builders.stolen_account import printed_command
+from builders.store_users import WITH_KEY, store_scene
 
 pytestmark = pytest.mark.skipif(bool(why_no_minio()), reason=why_no_minio())
 _AWS = PROJECT / ".tools/awscli/bin/aws"
-_WHY_NO_RECIPE = why_no_server("rclone") or ("" if CLIENT.exists() and _AWS.exists() else "run `make test-all` once")
+_WHY_NO_RECIPE = "" if CLIENT.exists() and _AWS.exists() else "run `make test-all` once"
 _PERMISSIONS = ["s3:ListBucket", "s3:GetObject", "s3:PutObject", "s3:DeleteObject"]
 
 
-def _follow_recipe(first_word: str, site: Site, home: Path, moment: str = "") -> str:
-    """Run the block of the manual that starts with this word, as the administrator."""
+def _follow_recipe(site: Site, home: Path) -> None:
+    """Create the bucket as the manual says, as the administrator."""
     section = (PROJECT / "docs/how-to/without-aws.md").read_text().partition("### Survive ransomware")[2]
-    script = re.findall(rf"\n\n(    {first_word} .*?)\n\n", section, re.DOTALL)[0]
-    script = script.replace("https://s3.example", site.url).replace("2027-01-31T12:00:00Z", moment)
-    keys, tools = json.loads(site.keys), (_AWS.parent, PROJECT / ".tools/rclone/bin", Path(sys.executable).parent)
+    script = re.findall(r"\n\n(    export .*?)\n\n", section, re.DOTALL)[0]
+    script = script.replace("https://s3.example", site.url)
+    keys, tools = json.loads(site.keys), (_AWS.parent, Path(sys.executable).parent)
     variables = {
         "PATH": ":".join((*map(str, tools), os.defpath)),
         "HOME": str(home),
-        "HOLDFAST_DATA": str(home / "new"),
         "AWS_ACCESS_KEY_ID": keys["access_key"],
         "AWS_SECRET_ACCESS_KEY": keys["secret_key"],
         "AWS_DEFAULT_REGION": REGION,
         "AWS_EC2_METADATA_DISABLED": "true",
+        "AWS_CA_BUNDLE": str(site.ca_file),
     }
-    variables |= {"AWS_CA_BUNDLE" if first_word == "export" else "SSL_CERT_FILE": str(site.ca_file)}
     result = subprocess.run(
         ["/bin/sh", "-ec", script], cwd=home, env=variables, capture_output=True, text=True, check=False
     )
     assert result.returncode == 0, result.stdout + result.stderr
-    return result.stdout + result.stderr
+
+
+def _use_keys(site: Site, monkeypatch: pytest.MonkeyPatch) -> None:
+    keys = json.loads(site.keys)
+    monkeypatch.setenv("AWS_ACCESS_KEY_ID", keys["access_key"])
+    monkeypatch.setenv("AWS_SECRET_ACCESS_KEY", keys["secret_key"])
+
+
+def _wreck(client: Any, bucket: str, keys: Sequence[str]) -> None:
+    for key in keys[::2]:
+        client.delete_object(Bucket=bucket, Key=key)
+    for key in keys[1::2]:
+        client.put_object(Bucket=bucket, Key=key, Body=b"pay up", ContentMD5="Dvy1NJSocUHKUV0B1xqclA==")
 
 
 @pytest.mark.exhaustive
@@ -61,11 +74,9 @@ def test_after_a_month_the_folders_keys_wreck_the_bucket_and_the_recipe_ends_in_
     clock = shifted_clock.ShiftedClock(tmp_path / "clock")
     clock.move(-timedelta(days=30))
     with minio_site(tmp_path / "minio") as admin, store_scene(admin, tmp_path) as scene:
-        _follow_recipe("export", admin, tmp_path)
+        _follow_recipe(admin, tmp_path)
         user = minio_user(admin, tmp_path, _PERMISSIONS)
-        keys = json.loads(user.keys)
-        monkeypatch.setenv("AWS_ACCESS_KEY_ID", keys["access_key"])
-        monkeypatch.setenv("AWS_SECRET_ACCESS_KEY", keys["secret_key"])
+        _use_keys(user, monkeypatch)
         scene.must("old", "cluster init prod-1 -F config --ssh n1")
         with clock.in_this_process():
             scene.edit("old", continuous=False, drill=False, retention={"keep_last": 5})
@@ -81,30 +92,51 @@ def test_after_a_month_the_folders_keys_wreck_the_bucket_and_the_recipe_ends_in_
         stored = [item["Key"] for page in pages for item in page["Contents"]]
         assert sum("/snapshot.db" in key for key in stored) == len(list(Path("old").rglob("snapshot.db*"))) < 10
 
-        time.sleep(1.1)
-        before_attack = f"{datetime.now(UTC):%Y-%m-%dT%H:%M:%SZ}"
-        time.sleep(1.1)
         version = client.head_object(Bucket="backups", Key=stored[0])["VersionId"]
         with pytest.raises(ClientError):
             client.delete_object(Bucket="backups", Key=stored[0], VersionId=version)
-        for key in stored[::2]:
-            client.delete_object(Bucket="backups", Key=key)
-        for key in stored[1::2]:
-            client.put_object(Bucket="backups", Key=key, Body=b"pay up", ContentMD5="Dvy1NJSocUHKUV0B1xqclA==")
+        _wreck(client, "backups", stored)
         shutil.rmtree("old")
         source = f"--from s3://backups --from-endpoint {admin.url} --recovery-key holdfast-recovery-key.txt"
-        assert "#survive-ransomware" in scene.run("new", f"recover {source} -o json").error["hint"]
-
-        assert "the encrypted copy stays in s3://backups" in _follow_recipe("rclone", admin, tmp_path, before_attack)
-        download = contents(tmp_path / "download")
+        _use_keys(admin, monkeypatch)
+        recovered = holdfast(*printed_command(scene.run("new", f"recover {source}")))
+        assert recovered.code == 0, recovered.stdout + recovered.stderr
+        admin_secret = json.loads(admin.keys)["secret_key"].encode()
+        assert not any(admin_secret in content for content, _ in contents(Path("new")).values())
         plan = scene.must("new", "restore plan prod-1 latest --allow cluster_healthy -o json").value["plan"]
         assert plan["revision"] >= revision
         scene.must("new", "restore run prod-1 latest --allow cluster_healthy --exact --wait", "prod-1")
 
-        assert contents(tmp_path / "download") == download
         assert scene.must("new", "copy -o json").value["copy"]["findings"] == []
         scene.must("third", f"recover {source}")
         scene.must("third", "backup verify prod-1 latest")
+
+
+@pytest.mark.exhaustive
+def test_a_wrecked_store_is_copied_as_it_was_into_a_new_folder_which_restores_the_cluster(tmp_path: Path) -> None:
+    with minio_site(tmp_path / "minio") as site, store_scene(site, tmp_path) as scene:
+        client = site.client()
+        client.put_bucket_versioning(Bucket=scene.bucket, VersioningConfiguration={"Status": "Enabled"})
+        scene.register("old", continuous=False)
+        revision = scene.write("kept")
+        backup = scene.back_up("old")
+        _wreck(client, scene.bucket, [*scene.objects()])
+        Path("prod-1.yaml").unlink()
+        wrecked = scene.objects()
+        line = f"recover --from {scene.bucket} --from-endpoint {site.url} --yes {WITH_KEY}"
+        assert "Recover into a new data folder" in scene.run("old", f"{line} --as-of now").stderr
+
+        recovered = holdfast(*printed_command(scene.run("new", line)))
+
+        assert recovered.code == 0, recovered.stdout + recovered.stderr
+        assert "bundle_missing" not in recovered.stdout
+        scene.must("new", f"backup verify prod-1 {backup}")
+        scene.must("new", "cluster init prod-1 --update -F config --ssh n1")
+        scene.must("new", "cluster apply -f prod-1.yaml")
+        plan = scene.must("new", "restore plan prod-1 latest --allow cluster_healthy -o json").value["plan"]
+        assert plan["revision"] >= revision
+        scene.must("new", "restore run prod-1 latest --allow cluster_healthy --exact --wait", "prod-1")
+        assert scene.objects() == wrecked
 
 
 def test_the_machines_ca_and_a_login_are_enough_and_old_versions_are_mentioned_once(

@@ -102,7 +102,7 @@ def test_a_folder_from_a_disk_image_hears_of_its_copys_newer_backup(folder: Copi
 
 def test_a_large_file_arrives_whole_in_a_bucket() -> None:
     bucket: Any = MemoryBucket()
-    destination, body = destinations._BucketFolder(bucket, lambda: bucket, ""), bytes(range(251)) * 70_000
+    destination, body = destinations.BucketFolder(bucket, lambda: bucket, ""), bytes(range(251)) * 70_000
     destinations.put(destination, "large", body)
     assert b"".join(destination.chunks("large", len(body))) == bucket.read("large") == body
 

@@ -61,7 +61,7 @@ class NeededSecret(Model):
 
 
 class KeyToTrust(Model):
-    """A public key that a data folder will trust from now on."""
+    """A public key that the recovery trusts. A data folder goes on trusting it."""
 
     public_key: str  # PEM
     sha256: Sha256Hex  # of its DER, as `holdfast backup signing-key -o json` shows it
@@ -70,6 +70,7 @@ class KeyToTrust(Model):
 
 class RecoveryPlan(Model):
     source: str  # "" for the installation's own bucket
+    as_of: Utc | None = Field(default=None, exclude_if=lambda value: not value)
     clusters: tuple[ClusterRecovery, ...]
     access: AccessSpec | None = None  # the access file, if it is to be stored
     access_recorded: Recorded | None = None

@@ -33,7 +33,7 @@ Checksums = Literal["sha256", "none"]
 # characters.
 MAX_CA_LENGTH = 16_384
 # Where the secrets bundles are if there is only one bucket. No cluster id starts with an underscore.
-_SECRETS_FOLDER = "_secrets"
+SECRETS_FOLDER = "_secrets"
 _NO_CUSTOMER_KEYS = (
     "customer keys (SSE-C) are not supported: losing the key would lose every backup, and each node's presigned "
     "request would have to carry it; use kind: kms, which never exposes the key"
@@ -302,7 +302,7 @@ class StorageSpec(StoreAddress):
     def folder_of(self, side: Side) -> str:
         """Return the prefix of the clusters' folders, without a trailing slash."""
         if side == "secrets" and self.bucket is not None and self.bucket_of(side) == self.bucket:
-            return f"{self.folder}/{_SECRETS_FOLDER}" if self.folder else _SECRETS_FOLDER
+            return f"{self.folder}/{SECRETS_FOLDER}" if self.folder else SECRETS_FOLDER
         return self.folder or ""
 
 

@@ -4,7 +4,7 @@ import random
 import time
 from collections.abc import Callable, Iterable, Iterator, Mapping
 from itertools import groupby
-from typing import Any
+from typing import TYPE_CHECKING, Any
 
 from botocore.exceptions import BotoCoreError, ClientError
 
@@ -17,6 +17,9 @@ from holdfast.storage.s3_features import is_aws, is_denied, lacks_feature
 from holdfast.storage.s3_removal import S3Remover
 from holdfast.storage.s3_unfinished import unfinished_uploads
 from holdfast.storage.s3_upload import S3Upload, version_of
+
+if TYPE_CHECKING:
+    from holdfast.storage.s3_versions import S3History
 
 # botocore's retries do not cover reading the response body.
 _BODY_ATTEMPTS = 3
@@ -120,8 +123,16 @@ class S3Bucket:
             return status_of(error) != 404
         return True
 
-    def read(self, key: str, *, start: int = 0, end: int | None = None) -> bytes:
+    @property
+    def history(self) -> "S3History":
+        from holdfast.storage.s3_versions import S3History  # only a recovery needs it
+
+        return S3History(self._client, self._bucket, self.read)
+
+    def read(self, key: str, *, start: int = 0, end: int | None = None, version_id: str | None = None) -> bytes:
         options = {} if start == 0 and end is None else {"Range": f"bytes={start}-{'' if end is None else end - 1}"}
+        if version_id:
+            options["VersionId"] = version_id
         with storage_errors(self._uri(key)):
             for attempt in range(1, _BODY_ATTEMPTS + 1):
                 if options:

@@ -14,7 +14,7 @@ if TYPE_CHECKING:
     from holdfast.installation.base import EksAccount, InstallationProbe
     from holdfast.models.eks import EksRoles
     from holdfast.models.storage import StoreKeys
-    from holdfast.storage.base import ObjectReader
+    from holdfast.storage.s3 import S3Bucket
 
 
 class Account:
@@ -57,7 +57,7 @@ class Account:
             raise PermanentError("stack_not_ready", text, hint="Update it to this release: holdfast deploy")
         return EksRoles(outputs["EksBackupRoleArn"], outputs["EksRestoreRoleArn"])
 
-    def bucket_reader(self, name: str) -> ObjectReader:
+    def bucket_reader(self, name: str) -> S3Bucket:
         """Return a reader for any bucket. It asks for no S3 checksums, which some stores reject."""
         from holdfast.models.storage import StoreAddress
         from holdfast.storage.s3 import S3Bucket

@@ -9,6 +9,7 @@ from typing import TYPE_CHECKING, Annotated
 
 import typer
 
+from holdfast.cli.admin import recover_earlier
 from holdfast.cli.admin.copy_address import is_path, refuse_copy_without_key
 from holdfast.cli.admin.recovery_keys import StoreUnlocking, ensure_recovery_key
 from holdfast.cli.context import Session, session_of
@@ -77,6 +78,12 @@ def recover(
             "--save-files", metavar="DIR", help="Write the cluster files here; use those that the source lacks."
         ),
     ] = None,
+    as_of: Annotated[
+        str | None,
+        typer.Option(
+            "--as-of", metavar="TIME", help="Read buckets with versioning as they were at this time (default: now)."
+        ),
+    ] = None,
     dry_run: Annotated[bool, typer.Option("--dry-run", help="Show the plan; change nothing.")] = False,
     yes: Annotated[bool, typer.Option("--yes", help="Do not ask for confirmation.")] = False,
 ) -> None:
@@ -90,22 +97,25 @@ def recover(
     from holdfast.cli.admin.recover_view import plan_view, result_view
     from holdfast.engine.recovery.plan import plan_recovery
 
-    session = session_of(context)
+    session, moment = session_of(context), recover_earlier.parse_moment(as_of)
     if recovery_keys:
-        from holdfast.cli.admin.recover_copy import is_store, recover_copy
+        from holdfast.cli.admin.recover_copy import CopyRequest, is_store, recover_copy
 
         store, is_partial = (endpoint, region, profile), bool(clusters or secrets or folder)
-        if snapshots is None or not (session.options.data or secrets):
+        if snapshots is None or not (session.options.data or secrets or moment):
             context.fail("--recovery-key needs --from, and a data folder: pass --data FOLDER or set HOLDFAST_DATA")
         if is_partial and (is_path(snapshots) or Path(snapshots).is_dir()):
             context.fail(_ONLY_WHOLE)
-        if not (is_partial or is_store(session, snapshots, store)):
+        if session.options.data and not (is_partial or is_store(session, snapshots, store)):
             signers = [key for path in keys or () for key in _read_keys(path)]
-            problems = recover_copy(session, snapshots, store, recovery_keys, signers, newest=newest, dry_run=dry_run)
+            request = CopyRequest(snapshots, store, recovery_keys, signers, newest, moment, dry_run)
+            problems = recover_copy(session, request, partial(recover_earlier.command_as_of, context))
             raise typer.Exit(FAILED if problems else 0)
     session.creates_folder = snapshots is not None  # even a plan needs the folder's signing key
-    if snapshots is None and any((secrets, profile, region, endpoint, keys, newest)):
-        context.fail("--from is missing: the other --from-… options, --trust-key and --newest apply to its bucket")
+    if snapshots is None and any((secrets, profile, region, endpoint, keys, newest, moment)):
+        context.fail(
+            "--from is missing: the other --from-… options, --trust-key, --newest and --as-of apply to its bucket"
+        )
     if endpoint and not (profile or session.options.data):
         context.fail("--from-endpoint needs --from-profile, so that the stack's credentials are not sent to that store")
     if profile and not session.options.data:
@@ -116,6 +126,8 @@ def recover(
     if snapshots is not None:
         trusted = tuple(key for path in keys or () for key in _read_keys(path))
         refuse_copy_without_key(snapshots)
+        if moment:
+            recover_earlier.refuse_store_in_use(session, _parse_location("--from", snapshots)[0])
         source = replace(_open_source(session, snapshots, secrets, profile, region, endpoint), trusted=trusted)
         if session.options.data:
             index = source.snapshots.list(f"{source.folder}/index/0".removeprefix("/"))
@@ -125,6 +137,8 @@ def recover(
             refuse_copy_without_key(snapshots, names)
         else:
             session.services.clusters.readable()  # report a missing stack before any fault of the source
+        with spinner("checking the buckets' versions"):
+            source = recover_earlier.sound_source(context, session, source, clusters or (), moment)
         if not (is_of_stack := source.has_audit_trail()):
             unlocking = StoreUnlocking.of(source, recovery_keys or ())
             source = unlocking.decrypting(source)
@@ -169,6 +183,8 @@ def recover(
         ),
         as_json=session.as_json,
     )
+    if source and not moment:
+        recover_earlier.mention_option((*plan.findings, *findings))
     if any(each.level == "refuse" for each in (*plan.findings, *findings)):
         raise typer.Exit(FAILED)
 
@@ -233,7 +249,7 @@ def _carry_out(
         for name in plan.store_secrets:
             session.secret_writer().put(name, source.access_keys, replace=False)
     findings = execution.recover(services, plan, source, on_progress=report)
-    if not plan.unlocks_backups:
+    if not (plan.unlocks_backups and services.folder and any(each.folder is None for each in plan.clusters)):
         return plan, findings
     # The backups can be read now. Cluster files that nobody has seen are not registered.
     rest = plan_recovery(services, source, clusters=clusters, newest=newest)
@@ -271,10 +287,14 @@ def _open_source(
     )
     # A profile may have no region. S3 then redirects to the bucket's, and most other stores accept this one.
     account = account_of(options, default_region="us-east-1")
+    reader = account.bucket_reader(bucket)
+    secrets_reader = account.bucket_reader(secrets_bucket) if secrets_bucket else None
     return Source(
         name=f"s3://{bucket}/{folder}".rstrip("/"),
-        snapshots=account.bucket_reader(bucket),
-        secrets=account.bucket_reader(secrets_bucket) if secrets_bucket else None,
+        snapshots=reader,
+        secrets=secrets_reader,
+        history=reader.history,
+        secrets_history=secrets_reader.history if secrets_reader else None,
         folder=folder,
         bucket=bucket,
         secrets_bucket=secrets_bucket,

@@ -2,6 +2,7 @@
 
 from collections.abc import Callable, Collection, Iterator, Sequence
 from contextlib import closing
+from dataclasses import dataclass
 from datetime import UTC, datetime
 from functools import partial
 from pathlib import Path
@@ -15,24 +16,26 @@ from holdfast.cli.output.render import print_note, print_result
 from holdfast.cli.overview.status import folder_lines
 from holdfast.database import Database
 from holdfast.engine.catalogue.evidence import mark_foreign
-from holdfast.errors import HoldfastError, RefusedError, none_on
+from holdfast.errors import HoldfastError, InvalidInputError, PermanentError, RefusedError, none_on
 from holdfast.models.folder_copy import CopiedFile, CopyAddress, CopySettings
 from holdfast.models.plan import Finding, refuse
 from holdfast.planning.lifecycle.folder_copy import added_backups, is_taken_along, own_backups
 from holdfast.planning.lifecycle.ownership import parse_claims
-from holdfast.planning.text.figures import human_bytes, minute, plural
+from holdfast.planning.text.figures import human_bytes, minute, moment, plural
 from holdfast.planning.text.name_lists import summarize
 from holdfast.standalone.copy import fetching, settings
-from holdfast.standalone.copy.destinations import OWNERS, open_destination
+from holdfast.standalone.copy.destinations import OWNERS, BucketFolder, Destination, open_destination
 from holdfast.standalone.copy.fetching import Fetcher, OpenCopy
 from holdfast.standalone.copy.health import recover_command
-from holdfast.standalone.copy.index import INDEX, REPAIR_HINT, fingerprint, with_earlier_state
+from holdfast.standalone.copy.index import INDEX, REPAIR_HINT, fingerprint
+from holdfast.standalone.copy.last_sound import find_last_sound
 from holdfast.standalone.copy.ledger import stored_files, stored_state
 from holdfast.standalone.copy.local_files import scan, start_recording
 from holdfast.standalone.copy.newest_state import files_that_can_wait
 from holdfast.standalone.copy.recovered import has_own_history, note_recovered, note_taken_back
 from holdfast.standalone.copy.recovery_key import read_recovery_keys
 from holdfast.storage.folder import FolderBucket
+from holdfast.storage.versions import History
 from holdfast.workstation.data_files import SIGNING_KEY
 from holdfast.workstation.folder_checks import STATE
 
@@ -43,30 +46,43 @@ if TYPE_CHECKING:
 # How often to start again from a newer index, if the copy's writer is still at work.
 _ATTEMPTS = 5
 _SHOWN_FAILURES = 10
+_MAY_BE_TAMPERING = ("bucket_not_found", "folder_copy_damaged", "recovery_key_invalid")
 # Older files of less than this are not worth a note.
 _LONG_WAIT_BYTES = 256 << 20
 
 
+@dataclass(frozen=True)
+class CopyRequest:
+    """`store` has the endpoint, the region and the profile. `trusted` has public keys in DER."""
+
+    location: str
+    store: tuple[str | None, str | None, str | None]
+    key_files: Sequence[Path]
+    trusted: Sequence[bytes]
+    newest: int | None
+    as_of: datetime | None
+    dry_run: bool
+
+
 def recover_copy(
-    session: Session,
-    location: str,
-    store: tuple[str | None, str | None, str | None],
-    key_files: Sequence[Path],
-    trusted: Sequence[bytes],
-    *,
-    newest: int | None,
-    dry_run: bool,
+    session: Session, request: CopyRequest, command_as_of: Callable[[datetime], str]
 ) -> tuple[Finding, ...]:
-    """Fill the folder, and print the result. `store` has the endpoint, the region and the profile."""
-    key = read_recovery_keys(key_files)
-    key = key._replace(signing_keys=key.signing_keys | set(map(fingerprint, trusted)))
-    root = session.folder_path
-    address, keys = parse_address(location, *store, prefix="--from")
-    destination = open_destination(address, lambda: keys or _identity(root, address, profile=store[2]))
-    copy = fetching.open_copy(address, destination, key)
+    """Fill the folder, and print the result."""
+    key = read_recovery_keys(request.key_files)
+    key = key._replace(signing_keys=key.signing_keys | set(map(fingerprint, request.trusted)))
+    root, newest, as_of, dry_run = session.folder_path, request.newest, request.as_of, request.dry_run
+    address, keys = parse_address(request.location, *request.store, prefix="--from")
+    current = open_destination(address, lambda: keys or _identity(root, address, profile=request.store[2]))
+    way_back = partial(_way_back, current, key.signing_keys, command_as_of)
+    try:
+        copy = fetching.open_copy(address, _as_of(current, address, as_of), key)
+    except HoldfastError as error:
+        if error.code in _MAY_BE_TAMPERING and key.signing_keys:
+            error.hint = way_back(error.hint)
+        raise
     fetching.check_key(copy)
     fetching.check_folder(root, copy)
-    if _was_replaced(root, copy):
+    if not as_of and _was_replaced(root, copy):
         return _allow_taking_back(session, copy, dry_run=dry_run)
     _refuse_own_history(root, copy)
     is_unused = fetching.is_unused(root)
@@ -78,9 +94,12 @@ def recover_copy(
     if dry_run:
         files, findings, left_out = fetching.needed(root, copy, damaged), tuple(_index_findings(copy)), 0
     else:
-        fetcher = _fetch(root, copy, damaged, newest, partial(_settle, session, address, keys, is_new=is_new))
+        settle = partial(_settle, session, address, keys, is_new=is_new and not as_of)
+        fetcher = _fetch(Fetcher(root, copy, as_of), root, damaged, newest, settle)
         copy, files, findings = fetcher.copy, fetcher.fetched, (*_index_findings(fetcher.copy), *_failures(fetcher))
         left_out = len(fetcher.failures)
+    if findings:
+        findings = (findings[0].model_copy(update={"hint": way_back(findings[0].hint)}), *findings[1:])
     size = sum(file.size for file in files)
 
     def view() -> Iterator[str]:
@@ -92,13 +111,37 @@ def recover_copy(
             return
         yield f"recovered {amount}" + (f"; {left_out} could not be recovered" if left_out else "")
         if newest and fetching.needed(root, copy, ()):
-            yield f"To fetch the older backups later: {recover_command(address, str(key_files[0]))}"
+            command = recover_command(address, str(request.key_files[0]), as_of=as_of)
+            yield f"To fetch the older backups later: {command}"
+        if as_of:  # the keys that read versions are too powerful to keep
+            yield f"After the restore, give the copy new keys and a new place: {settings.SETUP_COMMAND}"
         if is_new or was_interrupted:
             yield from _next_steps(session)
 
     summary = {"location": address.location, "copied_at": copy.head.at, "files": len(files), "size": size}
     print_result({"copy": summary, "applied": not dry_run, "findings": findings}, view, as_json=session.as_json)
     return findings
+
+
+def _as_of(destination: Destination, address: CopyAddress, as_of: datetime | None) -> Destination:
+    if as_of is None:
+        return destination
+    if not isinstance(destination, BucketFolder):
+        raise InvalidInputError("input_invalid", f"{address.location} is a directory", hint="Omit --as-of.")
+    return destination.as_of(as_of)
+
+
+def _way_back(
+    destination: Destination, signers: Collection[str], command_as_of: Callable[[datetime], str], hint: str
+) -> str:
+    """Return the advice for a copy that is empty, damaged or foreign. `hint` is for one without an earlier state."""
+    if not isinstance(destination, BucketFolder):
+        return hint
+    if sound := find_last_sound(destination, signers.__contains__):
+        return (
+            f"The copy was whole until {moment(sound.changed_at)}. To recover it as it was: {command_as_of(sound.at)}"
+        )
+    return f"{hint}\nIf the bucket has versioning, repeat this with keys that may list and read its versions."
 
 
 def is_store(session: Session, location: str, store: tuple[str | None, str | None, str | None]) -> bool:
@@ -109,7 +152,16 @@ def is_store(session: Session, location: str, store: tuple[str | None, str | Non
     destination = open_destination(address, lambda: keys or _identity(session.folder_path, address, profile=store[2]))
     if destination.sizes(INDEX):
         return False
-    return any(key.split("/")[1:2] == ["recovery"] for key in destination.sizes(""))
+    if any(key.split("/")[1:2] == ["recovery"] for key in destination.sizes("")):
+        return True
+    return isinstance(destination, BucketFolder) and _was_store(destination.history)
+
+
+def _was_store(history: History) -> bool:
+    try:
+        return any(any(history.versions(f"{folder}recovery/")) for folder in history.folders(""))
+    except PermanentError, InvalidInputError:  # these keys or this store cannot list versions
+        return False
 
 
 def _next_steps(session: Session) -> Iterator[str]:
@@ -230,10 +282,9 @@ def _damaged_files(root: Path) -> set[str]:
 
 
 def _fetch(
-    root: Path, copy: OpenCopy, damaged: Collection[str], newest: int | None, settle: Callable[[OpenCopy], None]
+    fetcher: Fetcher, root: Path, damaged: Collection[str], newest: int | None, settle: Callable[[OpenCopy], None]
 ) -> Fetcher:
     """Fetch the newest state, call `settle`, and fetch the rest unless `newest` limits the backups."""
-    fetcher = Fetcher(root, copy)
     for _ in range(_ATTEMPTS):
         can_wait = files_that_can_wait(fetcher.copy, newest or 1, datetime.now(UTC))
         files = fetching.needed(root, fetcher.copy, set(damaged) - {file.name for file in fetcher.fetched})
@@ -286,12 +337,10 @@ def _continue_copy(root: Path, copied: CopySettings, source: CopyAddress, keys: 
 def _index_findings(copy: OpenCopy) -> Iterator[Finding]:
     if copy.passed_over:
         text = "the copy has a newer index that is damaged, or that this folder has not signed; it was ignored"
-        yield refuse(
-            "folder_copy_damaged", text, with_earlier_state("Find out who can write to the destination.", copy.address)
-        )
+        yield refuse("folder_copy_damaged", text, "Find out who can write to the destination.")
     if copy.lacks_base:
         text = f"the copy's list of files, {copy.head.base}, is missing or damaged, so only newer files are recovered"
-        yield refuse("folder_copy_damaged", text, with_earlier_state(REPAIR_HINT, copy.address))
+        yield refuse("folder_copy_damaged", text, REPAIR_HINT)
 
 
 def _failures(fetcher: Fetcher) -> Iterator[Finding]:
@@ -300,9 +349,7 @@ def _failures(fetcher: Fetcher) -> Iterator[Finding]:
             return refuse(error.code, f"{name} was left out: {error.message}", "Add the earlier --recovery-key.")
         reason = "the copy has lost it" if error.code == "object_not_found" else error.message
         hint = "If the old folder still exists, repair the copy from there: holdfast copy --verify"
-        return refuse(
-            "folder_copy_damaged", f"{name} was left out: {reason}", with_earlier_state(hint, fetcher.copy.address)
-        )
+        return refuse("folder_copy_damaged", f"{name} was left out: {reason}", hint)
 
     failures = sorted(fetcher.failures.items())
     yield from (finding(name, error) for name, error in failures[:_SHOWN_FAILURES])

@@ -17,11 +17,12 @@ if TYPE_CHECKING:
 
 
 def plan_view(plan: RecoveryPlan) -> "Iterator[RenderableType]":
-    yield f"source: {plan.source or "this installation's own store"}"
+    when = f", as of {moment(plan.as_of)}" if plan.as_of else ""
+    yield f"source: {plan.source or "this installation's own store"}{when}"
     for cluster in plan.clusters:
         if cluster.spec or cluster.folder is not None or cluster.interrupted:
             yield ""
-            yield key_value_table(_cluster_rows(cluster))
+            yield key_value_table(_cluster_rows(cluster, offers_keys=bool(plan.keys)))
         if cluster.spec:
             # Every setting can do harm: retention removes backups, and an image runs as root.
             yield from (f"    {line}" for line in spec_text(cluster.spec).splitlines())
@@ -48,7 +49,7 @@ def plan_view(plan: RecoveryPlan) -> "Iterator[RenderableType]":
         yield "The files above are not signed: check them, especially addresses, retention and people."
 
 
-def _cluster_rows(cluster: ClusterRecovery) -> Iterator[tuple[str, str]]:
+def _cluster_rows(cluster: ClusterRecovery, *, offers_keys: bool) -> Iterator[tuple[str, str]]:
     spec = cluster.spec
     if spec and cluster.recorded:
         yield cluster.cluster_id, f"register, with schedules paused; {_recorded(cluster.recorded)}"
@@ -63,7 +64,8 @@ def _cluster_rows(cluster: ClusterRecovery) -> Iterator[tuple[str, str]]:
     if cluster.log_files:
         yield "  log", f"copy {plural(cluster.log_files, 'file')} ({human_bytes(cluster.log_size)})"
     if signed := sum(each.sign_again for each in cluster.copies):
-        yield "  signatures", f"sign {plural(signed, 'backup')} again, trusting the key that you passed"
+        signer = "the key below" if offers_keys else "the key that you passed"
+        yield "  signatures", f"sign {plural(signed, 'backup')} again, trusting {signer}"
     if cluster.holds:
         yield "  holds", ", ".join(cluster.holds)
     if run := cluster.interrupted:

@@ -51,7 +51,8 @@ def plan_backups(
     stored = [each for each in scan_objects(reader, cluster_id, merged=True) if _is_needed(each, cluster)]
     usable = [entry for entry in stored if is_restorable(entry.state)]
     own_bundles = _bundle_keys(services.secrets_reader, cluster_id)
-    bundles = _bundle_keys(Folder(source.secrets, reader.name), cluster_id) if source.secrets else set()
+    secrets = source.bundles(reader.name)
+    bundles = _bundle_keys(secrets, cluster_id) if secrets else set()
     own = scan_objects(services.reader, cluster_id, merged=True)
     present = _present(services, reader, cluster_id, own) - {backup_of_bundle_key(key) for key in bundles - own_bundles}
     ranked = read_standings(reader, cluster_id, services.clock(), scanned=stored)
@@ -82,7 +83,7 @@ def plan_backups(
         *in_place_findings(services, cluster_id, newest_present),
         *_damage_findings(cluster_id, own, recovered),
         *_bundle_findings([each.manifest for each in accepted], bundles | own_bundles),
-        *_state_findings(services, source, cluster_id, stored),
+        *_state_findings(source, cluster_id, stored),
         *_doubt_findings(cluster_id, [each for each in ranked if each.backup_id in recovered]),
     ]
     return cluster.model_copy(update=changes), findings
@@ -220,14 +221,9 @@ def _doubt_findings(cluster_id: str, recovered: Sequence[Standing]) -> Iterator[
     yield warn("backup_doubted", text + fallback, f"Compare them before you restore: holdfast backup list {cluster_id}")
 
 
-def _state_findings(
-    services: Services, source: Source, cluster_id: str, stored: Sequence[BackupEntry]
-) -> Iterator[Finding]:
+def _state_findings(source: Source, cluster_id: str, stored: Sequence[BackupEntry]) -> Iterator[Finding]:
     if held := [entry.backup_id for entry in stored if entry.held and entry.state in ("damaged", "unsealed")]:
         text = f"{cluster_id}: leaving out {join_first(held, 3)}: on hold, but damaged or incomplete"
         yield refuse("backup_damaged", text, "Keep the source bucket for as long as the hold applies.")
     if not any(is_verified(entry.state) for entry in stored):
-        hint = "If the old stack had the parameter Storage, deploy with the same value, or pass that store as --from."
-        if services.folder:
-            hint = "If its backups are in another store, pass that as --from."
-        yield warn("no_verified_backup", f"{source.name} has no verified backup of {cluster_id}", hint)
+        yield warn("no_verified_backup", f"{source.name} has no verified backup of {cluster_id}")

@@ -57,7 +57,7 @@ class ClusterCopier:
     def __init__(self, services: Services, source: Source, cluster_id: str, folder: str) -> None:
         self._services, self._cluster_id, self._trusted = services, cluster_id, source.trusted
         self._snapshots = Folder(source.snapshots, folder)
-        self._secrets = Folder(source.secrets, folder) if source.secrets else None
+        self._secrets = source.bundles(folder)
 
     def copy_backup(self, copy: BackupCopy) -> None:
         """Copy a backup. Raises DamagedError `object_sha256_mismatch` if it differs from the planned manifest."""

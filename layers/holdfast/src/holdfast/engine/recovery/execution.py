@@ -2,6 +2,7 @@
 
 from collections.abc import Callable, Iterator
 from concurrent.futures import ThreadPoolExecutor
+from dataclasses import replace
 from itertools import chain
 
 from holdfast.engine.evidence.recording import record_configuration, record_missing
@@ -41,8 +42,9 @@ def recover(
         on_progress("stored the access file")
     if plan.deny_access:
         record_missing(services, ACCESS)
-    if plan.keys and services.folder:
-        services.folder.trusted_keys_file.add(key for each in plan.keys for key in read_trusted(each.public_key))
+    keys = tuple(key for each in plan.keys for key in read_trusted(each.public_key))
+    if keys and services.folder:
+        services.folder.trusted_keys_file.add(keys)
         on_progress(f"trusted {plural(len(plan.keys), 'signing key')}")
     findings: list[Finding] = []
     clusters: list[ClusterRecovery] = []
@@ -58,6 +60,7 @@ def recover(
         else:
             clusters.append(cluster)
     if source is not None:
+        source = replace(source, trusted=(*source.trusted, *keys))
         findings += _copy(services, source, [each for each in clusters if each.folder is not None], on_progress)
     for cluster in clusters:
         if cluster.outdated_run:

@@ -78,18 +78,39 @@ class _Planner:
         access, recorded = self._access()
         if self._removed:
             self._findings += self._removed_findings()
+        self._advise_on_missing_backups(clusters)
         is_access_lost = access is None and ACCESS in self._subjects and self._services.access.get() is None
         return RecoveryPlan(
             source=source.name if source else "",
+            as_of=source.as_of if source else None,
             clusters=clusters,
             access=access,
             access_recorded=recorded,
             deny_access=is_access_lost and not expected_subjects(self._services, ACCESS),
             secrets=tuple(each for each in self._secrets if each.name not in self._store_secrets),
-            keys=tuple(self._keys.values()),
+            keys=tuple(self._keys.values()) if self._needs_keys(clusters) else (),
             store_secrets=tuple(dict.fromkeys(self._store_secrets)),
             findings=tuple(self._findings),
         )
+
+    def _needs_keys(self, clusters: Sequence[ClusterRecovery]) -> bool:
+        """A stack does not keep them, so it needs them only for what it copies."""
+        return self._services.folder is not None or any(each.copies or each.log_files for each in clusters)
+
+    def _advise_on_missing_backups(self, clusters: Sequence[ClusterRecovery]) -> None:
+        """Give one hint for all clusters without a backup. `Storage` can be the cause only if none has any."""
+        lacking = [index for index, finding in enumerate(self._findings) if finding.code == "no_verified_backup"]
+        if not lacking:
+            return
+        if len(lacking) < sum(cluster.folder is not None for cluster in clusters):
+            hint = "Copies have only the backups that were taken after their set-up, and have not expired."
+        elif self._services.folder:
+            hint = "If its backups are in another store, pass that as --from."
+        else:
+            hint = (
+                "If the old stack had the parameter Storage, deploy with the same value, or pass that store as --from."
+            )
+        self._findings[lacking[-1]] = self._findings[lacking[-1]].model_copy(update={"hint": hint})
 
     def _removed_findings(self) -> Iterator[Finding]:
         source = self._source
@@ -159,7 +180,12 @@ class _Planner:
                 problem += f". Its newest record is {keys[0]}; older ones have a file in `settings`"
         if old is not None and old.id != cluster_id:
             old, recorded = None, None
-        if old is not None and not registered and cluster_id not in self._subjects:
+        if old is not None and self._is_earlier_store(old):
+            old = old.model_copy(update={"storage": None})
+            if not registered:
+                text = f"{cluster_id}: its backups are copied here, and its file no longer names that store"
+                self._findings.append(warn("storage_moved", text, "To use a store again, choose a new bucket."))
+        elif old is not None and not registered and cluster_id not in self._subjects:
             old = self._at_source(old)
         spec = self._specs.get(cluster_id) or old
         if reason := self._why_another_cluster(cluster_id, old, spec):
@@ -181,7 +207,7 @@ class _Planner:
             registered=registered,
             folder=self._folder(old, spec),
         )
-        if spec and self._plan_unlocking(spec, is_in_place=cluster.folder is None):
+        if spec and self._plan_unlocking(spec, cluster.folder):
             return cluster
         cluster = self._inspected(cluster)
         if self._source is None or cluster.folder is None:
@@ -189,6 +215,13 @@ class _Planner:
         cluster, findings = plan_backups(self._services, self._with_new_keys(self._source), cluster, self._newest)
         self._findings += findings
         return self._with_log(cluster, spec, Folder(self._source.snapshots, cluster.folder or ""))
+
+    def _is_earlier_store(self, spec: ClusterSpec) -> bool:
+        """Return whether the source is an earlier state of the cluster's store, which nothing but a recovery reads."""
+        source, store = self._source, spec.storage
+        if not (source and source.as_of and store and store.bucket):
+            return False
+        return spec.id not in self._subjects or source.is_store(store)
 
     def _at_source(self, spec: ClusterSpec) -> ClusterSpec:
         """Point a cluster that was read from its own store to where that store is now."""
@@ -202,17 +235,20 @@ class _Planner:
         self._findings.append(warn("storage_moved", text, "If you keep a cluster file of your own, change it too."))
         return spec.model_copy(update={"storage": storage})
 
-    def _plan_unlocking(self, spec: ClusterSpec, *, is_in_place: bool) -> bool:
-        """Note the keys and secrets that a data folder lacks. Returns whether the backups can only then be checked."""
-        services, source = self._services, self._source
-        if source is None or services.folder is None:
+    def _plan_unlocking(self, spec: ClusterSpec, folder: str | None) -> bool:
+        """Note the keys and secrets that are lacking. Returns whether the backups can only then be checked.
+
+        A stack trusts a key only for the backups that it copies and signs again.
+        """
+        services, source, is_in_place = self._services, self._source, folder is None
+        if source is None or (services.folder is None and (is_in_place or services.signing.key is None)):
             return False
         signing = services.signing
         known = {*signing.trusted, signing.key.public_key() if signing.key else b""}
         # Copies are signed again, so they need no lasting trust in a key that the operator has passed.
         passed = source.trusted if is_in_place else ()
         # Anyone who can write to the store can put a key there, so the keys that the operator has passed replace those.
-        stored = () if source.trusted else stored_keys(Folder(source.snapshots, source.folder), spec.id)
+        stored = () if source.trusted else stored_keys(Folder(source.snapshots, folder or source.folder), spec.id)
         new = [key for key in (*passed, *stored) if key not in known]
         for key in new:
             digest, is_from_store = hashlib.sha256(key).hexdigest(), key not in source.trusted

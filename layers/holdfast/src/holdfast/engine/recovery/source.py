@@ -3,6 +3,7 @@
 from collections import defaultdict
 from collections.abc import Callable, Iterator
 from dataclasses import dataclass, replace
+from datetime import datetime
 
 from pydantic import SecretStr, TypeAdapter, ValidationError
 
@@ -10,8 +11,9 @@ from holdfast.engine.catalogue.catalog import stored_backup_ids
 from holdfast.engine.evidence.trail import ROOT, entries
 from holdfast.models.audit import ACCESS, Configuration
 from holdfast.models.base import ClusterId
-from holdfast.models.storage import StorageSpec, is_unencrypted
+from holdfast.models.storage import SECRETS_FOLDER, StorageSpec, is_unencrypted
 from holdfast.storage.base import ObjectInfo, ObjectReader
+from holdfast.storage.versions import BucketAsOf, History
 
 _CLUSTER_ID: TypeAdapter[str] = TypeAdapter(ClusterId)
 
@@ -47,7 +49,7 @@ class Source:
 
     `folder` holds the clusters in both buckets. `trusted` has the public keys (DER) that the operator passed.
     `access_keys` read `bucket` at `endpoint`, if they are permanent. `own_file` returns the operator's own file of a
-    cluster, for a source that has none.
+    cluster, for a source that has none. With `as_of`, the readers show the buckets as they were then.
     """
 
     name: str
@@ -61,6 +63,31 @@ class Source:
     own_file: Callable[[str], Configuration | None] = lambda _: None
     secrets_bucket: str = ""
     region: str | None = None  # only if the operator has named it
+    history: History | None = None
+    secrets_history: History | None = None
+    as_of: datetime | None = None
+    secrets_folder: str = ""  # where a store with one bucket has the bundles
+
+    def at(self, moment: datetime) -> "Source":
+        """Return the source as it was then."""
+        if self.history is None:
+            raise ValueError(f"{self.name} has no versions")
+        earlier = replace(self, as_of=moment, snapshots=BucketAsOf(self.history, moment))
+        if self.secrets_history:
+            return replace(earlier, secrets=BucketAsOf(self.secrets_history, moment))
+        folder = _secrets_folder(self.folder)
+        if any(self.history.within(folder).folders("")):
+            return replace(earlier, secrets=earlier.snapshots, secrets_folder=folder)
+        return earlier
+
+    def bundles(self, folder: str) -> ObjectReader | None:
+        """Return the secrets of the clusters in a folder."""
+        return Folder(self.secrets, self.secrets_folder or folder) if self.secrets else None
+
+    def bundle_history(self, folder: str) -> History | None:
+        if self.secrets_history:
+            return self.secrets_history.within(folder)
+        return self.history.within(_secrets_folder(folder)) if self.history else None
 
     def is_store(self, storage: StorageSpec) -> bool:
         return (storage.endpoint, storage.bucket) == (self.endpoint, self.bucket)
@@ -96,6 +123,10 @@ class Source:
         reader = Folder(self.snapshots, self.folder)
         names = (name.removesuffix("/") for name in reader.folders(""))
         return {name for name in names if is_cluster_id(name) and stored_backup_ids(reader, name)}
+
+
+def _secrets_folder(folder: str) -> str:
+    return f"{folder}/{SECRETS_FOLDER}".removeprefix("/")
 
 
 def is_cluster_id(name: str) -> bool:

@@ -61,6 +61,11 @@ def moment(value: datetime) -> str:
     return f"{value:%Y-%m-%d %H:%M:%SZ}"
 
 
+def exact_time(value: datetime) -> str:
+    """Return a time in UTC as one word for a command, with its milliseconds if it has any."""
+    return f"{value:%Y-%m-%dT%H:%M:%S.%f}"[:-3].removesuffix(".000") + "Z"
+
+
 def minute(value: datetime) -> str:
     """Format a time without seconds, for narrow screens."""
     return f"{value:%Y-%m-%d %H:%M} UTC"

@@ -7,9 +7,10 @@ from collections import deque
 from collections.abc import Callable, Iterable, Iterator
 from concurrent.futures import Future, ThreadPoolExecutor
 from contextlib import AbstractContextManager, contextmanager, suppress
+from datetime import datetime
 from functools import cache, partial
 from pathlib import Path
-from typing import TYPE_CHECKING, Protocol
+from typing import TYPE_CHECKING, NoReturn, Protocol
 
 from holdfast.errors import DamagedError, HoldfastError, PermanentError, TransientError
 from holdfast.models.folder_copy import CopyAddress
@@ -17,6 +18,7 @@ from holdfast.models.storage import StoreAddress, StoreKeys
 from holdfast.standalone.copy.mounts import call_on_mount, sync_if_supported
 from holdfast.storage.base import Upload
 from holdfast.storage.folder_files import FolderFiles, sync_folder
+from holdfast.storage.versions import BucketAsOf, History
 
 if TYPE_CHECKING:
     from holdfast.aws import AwsSession
@@ -87,7 +89,7 @@ def open_destination(address: CopyAddress, keys: "Callable[[], StoreKeys | AwsSe
             client = s3_client(session, store, endpoint_url=address.endpoint, ca_file=authority)
         return S3Bucket(client, name, checksums="none", plain_policy=True, predicts_etag=False)
 
-    return _BucketFolder(bucket(_CONNECT_S), partial(bucket, _UPLOAD_SILENCE_S), f"{folder}/" if folder else "")
+    return BucketFolder(bucket(_CONNECT_S), partial(bucket, _UPLOAD_SILENCE_S), f"{folder}/" if folder else "")
 
 
 def require_response(destination: Destination, address: CopyAddress) -> None:
@@ -136,12 +138,20 @@ def _serves_others(destination: Destination, read: Callable[[str, int, int], byt
     return False
 
 
-class _BucketFolder:
+class BucketFolder:
     """`uploads` returns the same bucket, with the patience for a slow link."""
 
     def __init__(self, bucket: "S3Bucket", uploads: "Callable[[], S3Bucket]", prefix: str) -> None:
         self._bucket, self._uploads, self._prefix = bucket, uploads, prefix
         self._has_versions = False
+
+    @property
+    def history(self) -> History:
+        return self._bucket.history.within(self._prefix.removesuffix("/"))
+
+    def as_of(self, moment: datetime) -> "BucketFolder":
+        """Return the copy as it was then, for reading."""
+        return _EarlierFolder(self._bucket, self._uploads, BucketAsOf(self.history, moment))
 
     def sizes(self, prefix: str) -> dict[str, int]:
         return {info.key.removeprefix(self._prefix): info.size for info in self._bucket.list(self._prefix + prefix)}
@@ -188,6 +198,24 @@ class _BucketFolder:
 
     def piles_up_versions(self) -> bool:
         return self._has_versions and not self._bucket.is_known_to_expire_versions(self._prefix)
+
+
+class _EarlierFolder(BucketFolder):
+    def __init__(self, bucket: "S3Bucket", uploads: "Callable[[], S3Bucket]", objects: BucketAsOf) -> None:
+        super().__init__(bucket, uploads, "")
+        self._objects = objects
+
+    def sizes(self, prefix: str) -> dict[str, int]:
+        return {info.key: info.size for info in self._objects.list(prefix)}
+
+    def _read(self, key: str, start: int, end: int) -> bytes:
+        return self._objects.read(key, start=start, end=end)
+
+    def writer(self, key: str, size: int) -> NoReturn:  # noqa: ARG002
+        raise TypeError("an earlier state cannot be changed")
+
+    def remove(self, keys: Iterable[str]) -> NoReturn:  # noqa: ARG002
+        raise TypeError("an earlier state cannot be changed")
 
 
 class _Parts:

@@ -7,6 +7,7 @@ from collections.abc import Callable, Collection, Iterable, Iterator, Mapping, S
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import contextmanager
 from dataclasses import dataclass, field
+from datetime import datetime
 from functools import partial
 from pathlib import Path
 
@@ -76,14 +77,7 @@ def open_copy(address: CopyAddress, destination: Destination, key: RecoveryKey) 
         earlier, sizes = sizes, destination.sizes(index.INDEX)
         if sizes == earlier:
             break
-    try:
-        return _open(address, destination, key, sizes)
-    except HoldfastError as error:
-        if error.code in ("bucket_not_found", "folder_copy_damaged") or (
-            key.signing_keys and error.code in _OF_ONE_FILE
-        ):
-            error.hint = index.with_earlier_state(error.hint, address)
-        raise
+    return _open(address, destination, key, sizes)
 
 
 def _open(address: CopyAddress, destination: Destination, key: RecoveryKey, sizes: Mapping[str, int]) -> OpenCopy:
@@ -176,8 +170,8 @@ def needed(root: Path, copy: OpenCopy, damaged: Collection[str]) -> list[CopiedF
 class Fetcher:
     """`failures` has the error for each file that is damaged or missing in the copy."""
 
-    def __init__(self, root: Path, copy: OpenCopy) -> None:
-        self.copy, self._files = copy, FolderFiles(root)
+    def __init__(self, root: Path, copy: OpenCopy, as_of: datetime | None = None) -> None:
+        self.copy, self._files, self._as_of = copy, FolderFiles(root), as_of
         self.failures: dict[str, HoldfastError] = {}
         self.fetched: list[CopiedFile] = []
         try:
@@ -202,7 +196,7 @@ class Fetcher:
                 self._fetch_all([key], count)
             if wanted and (self._files.root / SIGNING_KEY).exists():
                 with self._files.errors(UNFINISHED):
-                    (self._files.root / UNFINISHED).write_text(recover_command(self.copy.address))
+                    (self._files.root / UNFINISHED).write_text(recover_command(self.copy.address, as_of=self._as_of))
             for batch in rules.newest_first(wanted.values(), _BATCH_FILES):
                 self._fetch_all([file for file in batch if not rules.is_seal(file.name)], count)
                 self._fetch_all([file for file in batch if rules.is_seal(file.name)], count)

@@ -10,7 +10,7 @@ from holdfast.errors import HoldfastError, RefusedError
 from holdfast.models.folder_copy import CopyAddress, CopySettings, CopyState
 from holdfast.models.plan import Finding, refuse, warn
 from holdfast.planning.lifecycle import folder_copy as rules
-from holdfast.planning.text.figures import age, minute, plural
+from holdfast.planning.text.figures import age, exact_time, minute, plural
 from holdfast.schedules.attendance import read_scheduler_record
 from holdfast.standalone.copy.ledger import stored_files, stored_state
 from holdfast.standalone.copy.local_files import Changes, scan
@@ -83,8 +83,9 @@ def only_copy_note(folder: "DataFolder") -> str:
     return f"note: the data folder is the only copy of its backups. To keep an encrypted one elsewhere: {SETUP_COMMAND}"
 
 
-def recover_command(address: CopyAddress, key_file: str = "KEY-FILE") -> str:
+def recover_command(address: CopyAddress, key_file: str = "KEY-FILE", *, as_of: datetime | None = None) -> str:
     options = {"--from": address.location, "--from-endpoint": address.endpoint, "--from-region": address.region}
+    options["--as-of"] = exact_time(as_of) if as_of else None
     words = [word for name, value in options.items() if value for word in (name, value)]
     return shlex.join(("holdfast", "recover", *words, "--recovery-key", key_file))
 

@@ -17,7 +17,7 @@ import zstandard
 from pydantic import TypeAdapter
 
 from holdfast.errors import DamagedError, PermanentError
-from holdfast.models.folder_copy import CopiedFile, CopyAddress, IndexHead
+from holdfast.models.folder_copy import CopiedFile, IndexHead
 from holdfast.signing.base import SigningKey
 from holdfast.signing.public_keys import is_valid_signature
 from holdfast.standalone.copy.destinations import OF_ONE_OBJECT, Destination, put
@@ -31,15 +31,6 @@ _HEAD = re.compile(r"index/([0-9]{1,12})-([0-9]{1,12})\.head\.[12]")
 _FILES = TypeAdapter(list[CopiedFile])
 # Enough for two million files.
 _MAX_BYTES = 256 << 20
-
-
-def with_earlier_state(hint: str, address: CopyAddress) -> str:
-    """Add the way back to the hint for an empty or damaged copy, if it is in a bucket."""
-    if not address.is_bucket:
-        return hint
-    return (
-        f"If the bucket has versioning, recover an earlier state: docs/how-to/without-aws.md#survive-ransomware\n{hint}"
-    )
 
 
 def fingerprint(public_key: bytes) -> str:
