@@ -15,7 +15,7 @@ import pytest
 from botocore.exceptions import ClientError
 
 from builders import shifted_clock
-from builders.command_line import holdfast
+from builders.command_line import CliResult, holdfast
 from builders.embedded import PROJECT
 from builders.folder_copies import CopiedFolder, contents
 from builders.minio import CLIENT, minio_site, minio_user, why_no_minio
@@ -124,7 +124,7 @@ def test_a_wrecked_store_is_copied_as_it_was_into_a_new_folder_which_restores_th
         Path("prod-1.yaml").unlink()
         wrecked = scene.objects()
         line = f"recover --from {scene.bucket} --from-endpoint {site.url} --yes {WITH_KEY}"
-        assert "Recover into a new data folder" in scene.run("old", f"{line} --as-of now").stderr
+        assert "Recover into a new data folder" in scene.run("old", f"{line} --as-of 1m").stderr
 
         recovered = holdfast(*printed_command(scene.run("new", line)))
 
@@ -164,3 +164,61 @@ def test_the_machines_ca_and_a_login_are_enough_and_old_versions_are_mentioned_o
         monkeypatch.setenv("AWS_SECRET_ACCESS_KEY", login["SecretAccessKey"])
         monkeypatch.setenv("AWS_SESSION_TOKEN", login["SessionToken"])
         assert contents(folder.recovered().root).items() >= contents(folder.root).items()
+
+
+def test_lost_files_come_from_their_versions_and_a_rollback_is_noticed(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    with minio_site(tmp_path / "minio") as site:
+        _use_keys(site, monkeypatch)
+        monkeypatch.setenv("AWS_CA_BUNDLE", str(site.ca_file))
+        client = site.client()
+        bucket = new_bucket(client, versioned=True)
+        folder = CopiedFolder(tmp_path, place=f"s3://{bucket}/holdfast --to-endpoint {site.url}")
+
+        def stored() -> dict[str, bytes]:
+            keys = [entry["Key"] for entry in client.list_objects_v2(Bucket=bucket)["Contents"]]
+            return {key: client.get_object(Bucket=bucket, Key=key)["Body"].read() for key in keys}
+
+        def recover(name: str) -> CliResult:
+            line = f"recover --from s3://{bucket}/holdfast --from-endpoint {site.url} --recovery-key {folder.key}"
+            return folder.other(name).run(line)
+
+        folder.create(1)
+        mirror = stored()
+        newest = folder.add_backup()
+        folder.succeed("copy --now")
+        _wreck(client, bucket, [key for key in mirror if "/files/" in key])
+        result = recover("first")
+        assert (result.code, "came from earlier versions" in result.stderr) == (0, True), result.stdout
+        assert contents(folder.other("first").root).items() >= contents(folder.root).items()
+
+        for key in stored().keys() - mirror.keys():
+            client.delete_object(Bucket=bucket, Key=key)
+        for key, body in mirror.items():
+            client.put_object(Bucket=bucket, Key=key, Body=body)
+        result = holdfast(*printed_command(recover("second")))
+        assert (result.code, folder.other("second").latest()) == (0, newest), result.stdout
+
+
+@pytest.mark.exhaustive
+@pytest.mark.parametrize("first", [0, 1], ids=["deleted", "overwritten"])
+def test_the_last_capture_comes_back_if_only_the_log_was_hit(tmp_path: Path, first: int) -> None:
+    with minio_site(tmp_path / "minio") as site, store_scene(site, tmp_path) as scene:
+        site.client().put_bucket_versioning(Bucket=scene.bucket, VersioningConfiguration={"Status": "Enabled"})
+        scene.register("old")
+        scene.capture("old")
+        scene.back_up("old")
+        scene.write("last")
+        scene.capture("old")
+        line = f"recover --from {scene.bucket} --from-endpoint {site.url} --yes {WITH_KEY}"
+        scene.must("rehearsal", line)
+        newest = max(key for key in scene.objects() if key.endswith(".segment"))
+        captured = site.client().get_object(Bucket=scene.bucket, Key=newest)["Body"].read()
+        _wreck(site.client(), scene.bucket, ["absent", newest][1 - first :])
+
+        recovered = holdfast(*printed_command(scene.run("new", line)))
+        assert recovered.code == 0, recovered.stdout + recovered.stderr
+
+        assert "holdfast restore run prod-1 --new-hosts --allow log_unsigned" in recovered.stdout
+        assert Path("new/snapshots", newest).read_bytes() == captured

@@ -100,7 +100,43 @@ def test_a_change_of_ones_own_is_accepted_with_a_warning(old: CopiedStack) -> No
     old.overwrite(lambda key: first in key and key.endswith(".tar"))
     backup, new = old.back_up(), old.new_stack()
     result = old.recover(new, "--as-of", "now")
-    assert (result.code, "has been tampered with" in result.stderr) == (0, True)
+    assert (result.code, "may have been tampered with" in result.stderr) == (0, True)
+    assert_has(new, backup)
+
+
+def test_a_slow_renaming_is_dated_from_its_first_deletion(old: CopiedStack) -> None:
+    backup, bucket = old.back_up(), old.names[0]
+    keys = sorted((entry["Key"] for entry in old.client.list_objects_v2(Bucket=bucket)["Contents"]), reverse=True)
+    for number, key in enumerate(keys):
+        if number % 6 == 0:
+            next_second()
+        old.client.put_object(Bucket=bucket, Key=f"{key}.locked", Body=b"pay up")
+        old.client.delete_object(Bucket=bucket, Key=key)
+    assert_has(follow_advice(old), backup)
+
+
+@pytest.mark.parametrize("is_hit_again", [False, True])
+def test_a_second_command_adds_the_backups_that_followed(old: CopiedStack, *, is_hit_again: bool) -> None:
+    first = old.back_up()
+    old.overwrite(lambda key: first in key and "snapshot.db" in key)
+    next_second()
+    backup, new = old.back_up(), old.new_stack()
+    old.overwrite(lambda _: is_hit_again)
+    earlier = holdfast(*printed_command(old.recover(new)), services=new)
+    assert_has(new, first)
+    assert holdfast(*printed_command(earlier), services=new).code == 0
+    assert_has(new, backup)
+
+
+def test_a_new_key_raises_no_alarm_once_the_old_one_signs_nothing(old: CopiedStack) -> None:
+    first = old.back_up()
+    next_second()
+    old.services.signing = Signing(MemorySigningKey())
+    backup, new = old.back_up(), old.new_stack()
+    for version in old.client.list_object_versions(Bucket=old.names[0], Prefix=f"{CLUSTER}/{first}/")["Versions"]:
+        old.client.delete_object(Bucket=old.names[0], Key=version["Key"], VersionId=version["VersionId"])
+    old.client.put_object(Bucket=old.names[0], Key=f"{CLUSTER}/recovery/keys/.DS_Store", Body=b"no key")
+    assert old.recover(new).code == 0
     assert_has(new, backup)
 
 

@@ -32,9 +32,9 @@ class S3History:
         for page in self._pages(prefix, Delimiter="/"):
             yield from (entry["Prefix"].removeprefix(self.root) for entry in page.get("CommonPrefixes", ()))
 
-    def versions(self, prefix: str) -> Iterator[Versions]:
+    def versions(self, prefix: str, after: str = "") -> Iterator[Versions]:
         pending: dict[str, list[Mapping[str, Any]]] = defaultdict(list)
-        for page in self._pages(prefix):
+        for page in self._pages(prefix, **({"KeyMarker": self.root + after} if after else {})):
             # Both lists start with a key's newest entry. botocore has lost the order between the two.
             for entry in (*page.get("DeleteMarkers", ()), *page.get("Versions", ())):
                 pending[entry["Key"]].append(entry)

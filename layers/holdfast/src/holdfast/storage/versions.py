@@ -29,8 +29,8 @@ type Versions = tuple[Version, ...]  # of one key, oldest first
 
 
 class History(Protocol):
-    def versions(self, prefix: str) -> Iterator[Versions]:
-        """List the versions of each key under the prefix, in key order."""
+    def versions(self, prefix: str, after: str = "") -> Iterator[Versions]:
+        """List the versions of each key under the prefix, in key order, from the first that follows `after`."""
 
     def folders(self, prefix: str) -> Iterator[str]:
         """List the common prefixes that have any version, each with its trailing slash."""
@@ -50,9 +50,9 @@ def version_at(versions: Versions, moment: datetime) -> Version | None:
 class BucketAsOf:
     """An ObjectReader for the objects as they were at one moment. The past does not change, so answers are kept."""
 
-    def __init__(self, history: History, moment: datetime) -> None:
+    def __init__(self, history: History, moment: datetime, *known: Version) -> None:
         self._history, self._moment = history, moment
-        self._found: dict[str, Version | None] = {}
+        self._found: dict[str, Version | None] = {version.key: version for version in known}
         self._folders: dict[str, builtins.list[str]] = {}
 
     def _version(self, key: str) -> Version:

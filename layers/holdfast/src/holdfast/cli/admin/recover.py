@@ -97,22 +97,22 @@ def recover(
     from holdfast.cli.admin.recover_view import plan_view, result_view
     from holdfast.engine.recovery.plan import plan_recovery
 
-    session, moment = session_of(context), recover_earlier.parse_moment(as_of)
+    session, when = session_of(context), recover_earlier.AsOf.parse(as_of)
     if recovery_keys:
         from holdfast.cli.admin.recover_copy import CopyRequest, is_store, recover_copy
 
         store, is_partial = (endpoint, region, profile), bool(clusters or secrets or folder)
-        if snapshots is None or not (session.options.data or secrets or moment):
+        if snapshots is None or not (session.options.data or secrets or as_of):
             context.fail("--recovery-key needs --from, and a data folder: pass --data FOLDER or set HOLDFAST_DATA")
         if is_partial and (is_path(snapshots) or Path(snapshots).is_dir()):
             context.fail(_ONLY_WHOLE)
         if session.options.data and not (is_partial or is_store(session, snapshots, store)):
             signers = [key for path in keys or () for key in _read_keys(path)]
-            request = CopyRequest(snapshots, store, recovery_keys, signers, newest, moment, dry_run)
+            request = CopyRequest(snapshots, store, recovery_keys, signers, newest, when, dry_run)
             problems = recover_copy(session, request, partial(recover_earlier.command_as_of, context))
             raise typer.Exit(FAILED if problems else 0)
     session.creates_folder = snapshots is not None  # even a plan needs the folder's signing key
-    if snapshots is None and any((secrets, profile, region, endpoint, keys, newest, moment)):
+    if snapshots is None and any((secrets, profile, region, endpoint, keys, newest, as_of)):
         context.fail(
             "--from is missing: the other --from-… options, --trust-key, --newest and --as-of apply to its bucket"
         )
@@ -126,7 +126,7 @@ def recover(
     if snapshots is not None:
         trusted = tuple(key for path in keys or () for key in _read_keys(path))
         refuse_copy_without_key(snapshots)
-        if moment:
+        if when.moment:
             recover_earlier.refuse_store_in_use(session, _parse_location("--from", snapshots)[0])
         source = replace(_open_source(session, snapshots, secrets, profile, region, endpoint), trusted=trusted)
         if session.options.data:
@@ -138,7 +138,7 @@ def recover(
         else:
             session.services.clusters.readable()  # report a missing stack before any fault of the source
         with spinner("checking the buckets' versions"):
-            source = recover_earlier.sound_source(context, session, source, clusters or (), moment)
+            source = recover_earlier.sound_source(context, session, source, clusters or (), when)
         if not (is_of_stack := source.has_audit_trail()):
             unlocking = StoreUnlocking.of(source, recovery_keys or ())
             source = unlocking.decrypting(source)
@@ -183,7 +183,7 @@ def recover(
         ),
         as_json=session.as_json,
     )
-    if source and not moment:
+    if source and not as_of:
         recover_earlier.mention_option((*plan.findings, *findings))
     if any(each.level == "refuse" for each in (*plan.findings, *findings)):
         raise typer.Exit(FAILED)

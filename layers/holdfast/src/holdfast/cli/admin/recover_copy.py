@@ -10,6 +10,7 @@ from typing import TYPE_CHECKING
 
 from holdfast.cli.admin.copy import progress_bar, warn_of_same_disk
 from holdfast.cli.admin.copy_address import missing_keys, parse_address
+from holdfast.cli.admin.recover_earlier import AsOf
 from holdfast.cli.admin.recover_steps import restore_lines
 from holdfast.cli.context import Session
 from holdfast.cli.output.render import print_note, print_result
@@ -28,7 +29,7 @@ from holdfast.standalone.copy.destinations import OWNERS, BucketFolder, Destinat
 from holdfast.standalone.copy.fetching import Fetcher, OpenCopy
 from holdfast.standalone.copy.health import recover_command
 from holdfast.standalone.copy.index import INDEX, REPAIR_HINT, fingerprint
-from holdfast.standalone.copy.last_sound import find_last_sound
+from holdfast.standalone.copy.last_sound import SoundState, find_last_sound, was_rolled_back
 from holdfast.standalone.copy.ledger import stored_files, stored_state
 from holdfast.standalone.copy.local_files import scan, start_recording
 from holdfast.standalone.copy.newest_state import files_that_can_wait
@@ -60,7 +61,7 @@ class CopyRequest:
     key_files: Sequence[Path]
     trusted: Sequence[bytes]
     newest: int | None
-    as_of: datetime | None
+    as_of: AsOf
     dry_run: bool
 
 
@@ -70,7 +71,7 @@ def recover_copy(
     """Fill the folder, and print the result."""
     key = read_recovery_keys(request.key_files)
     key = key._replace(signing_keys=key.signing_keys | set(map(fingerprint, request.trusted)))
-    root, newest, as_of, dry_run = session.folder_path, request.newest, request.as_of, request.dry_run
+    root, newest, as_of, dry_run = session.folder_path, request.newest, request.as_of.moment, request.dry_run
     address, keys = parse_address(request.location, *request.store, prefix="--from")
     current = open_destination(address, lambda: keys or _identity(root, address, profile=request.store[2]))
     way_back = partial(_way_back, current, key.signing_keys, command_as_of)
@@ -80,6 +81,8 @@ def recover_copy(
         if error.code in _MAY_BE_TAMPERING and key.signing_keys:
             error.hint = way_back(error.hint)
         raise
+    if not request.as_of.is_given and (copy.passed_over or copy.lacks_base or was_rolled_back(current, copy.head)):
+        _refuse_if_once_sound(current, copy, command_as_of)
     fetching.check_key(copy)
     fetching.check_folder(root, copy)
     if not as_of and _was_replaced(root, copy):
@@ -98,7 +101,12 @@ def recover_copy(
         fetcher = _fetch(Fetcher(root, copy, as_of), root, damaged, newest, settle)
         copy, files, findings = fetcher.copy, fetcher.fetched, (*_index_findings(fetcher.copy), *_failures(fetcher))
         left_out = len(fetcher.failures)
-    if findings:
+        if fetcher.rescued:
+            print_note(
+                f"warning: the copy has lost {plural(len(fetcher.rescued), 'file')}, which came from earlier versions. "
+                "Find out who or which rule has changed them. After the next backup here: holdfast copy --verify"
+            )
+    if findings and not request.as_of.is_given:
         findings = (findings[0].model_copy(update={"hint": way_back(findings[0].hint)}), *findings[1:])
     size = sum(file.size for file in files)
 
@@ -131,6 +139,14 @@ def _as_of(destination: Destination, address: CopyAddress, as_of: datetime | Non
     return destination.as_of(as_of)
 
 
+def _refuse_if_once_sound(current: Destination, copy: OpenCopy, command_as_of: Callable[[datetime], str]) -> None:
+    """An older index that is still there would bring back less than the versions have."""
+    if sound := find_last_sound(current, copy.key.signing_keys.__contains__):
+        advice = _advice(sound, command_as_of)
+        text = f"the newest index of {copy.address.location} was deleted, overwritten or signed by another key"
+        raise RefusedError("recovery_source_changed", text, hint=f"{advice}\nIf that was you, pass --as-of now.")
+
+
 def _way_back(
     destination: Destination, signers: Collection[str], command_as_of: Callable[[datetime], str], hint: str
 ) -> str:
@@ -138,10 +154,12 @@ def _way_back(
     if not isinstance(destination, BucketFolder):
         return hint
     if sound := find_last_sound(destination, signers.__contains__):
-        return (
-            f"The copy was whole until {moment(sound.changed_at)}. To recover it as it was: {command_as_of(sound.at)}"
-        )
+        return _advice(sound, command_as_of)
     return f"{hint}\nIf the bucket has versioning, repeat this with keys that may list and read its versions."
+
+
+def _advice(sound: SoundState, command_as_of: Callable[[datetime], str]) -> str:
+    return f"The copy was whole until {moment(sound.changed_at)}. To recover it as it was: {command_as_of(sound.at)}"
 
 
 def is_store(session: Session, location: str, store: tuple[str | None, str | None, str | None]) -> bool:

@@ -2,8 +2,9 @@
 
 import shlex
 from collections.abc import Iterable, Iterator, Sequence
+from dataclasses import dataclass
 from datetime import UTC, datetime
-from typing import TYPE_CHECKING
+from typing import TYPE_CHECKING, Any
 
 import typer
 
@@ -13,6 +14,7 @@ from holdfast.errors import RefusedError
 
 if TYPE_CHECKING:
     from holdfast.engine.recovery.source import Source
+    from holdfast.engine.recovery.tampering import Tampering
     from holdfast.models.plan import Finding
 
 # What a file that was overwritten can cause, if the versions did not reveal it.
@@ -22,21 +24,31 @@ _DAMAGE = (
 )
 
 
-def parse_moment(text: str | None) -> datetime | None:
-    from holdfast.planning.continuous.times import parse_time
+@dataclass(frozen=True)
+class AsOf:
+    """The option. `--as-of now` has no moment: it accepts the current versions, so backups may stay in their store."""
 
-    return None if text is None else parse_time(text, now=datetime.now(UTC), zone=None)
+    is_given: bool = False
+    moment: datetime | None = None
+
+    @classmethod
+    def parse(cls, text: str | None) -> "AsOf":
+        from holdfast.planning.continuous.times import parse_time
+
+        if text is None or text.strip().lower() == "now":
+            return cls(is_given=text is not None)
+        return cls(is_given=True, moment=parse_time(text, now=datetime.now(UTC), zone=None))
 
 
-def command_as_of(context: typer.Context, moment: datetime) -> str:
-    """Return the command that the user has typed, for another time."""
+def command_as_of(context: typer.Context, moment: datetime | None) -> str:
+    """Return the command that the user has typed, for another time or for now."""
     from holdfast.planning.text.figures import exact_time
 
-    words = ("holdfast", "recover", *_typed(context), *_typed(context.find_root()), "--as-of", exact_time(moment))
-    return shlex.join(words)
+    time = exact_time(moment) if moment else "now"
+    return shlex.join(("holdfast", "recover", *_typed(context), *_typed(context.find_root()), "--as-of", time))
 
 
-def _typed(context: typer.Context) -> Iterator[str]:
+def _typed(context: Any) -> Iterator[str]:
     for parameter in context.command.params:
         name = parameter.name or ""
         source = context.get_parameter_source(name)
@@ -49,33 +61,44 @@ def _typed(context: typer.Context) -> Iterator[str]:
 
 
 def sound_source(
-    context: typer.Context, session: Session, source: "Source", clusters: Sequence[str], as_of: datetime | None
+    context: typer.Context, session: Session, source: "Source", clusters: Sequence[str], as_of: AsOf
 ) -> "Source":
     """Return the source as of that time. Without one, raise RefusedError `recovery_source_changed` after tampering.
 
     A recovery replaces nothing, so whatever it took from a tampered source would stay.
     """
     from holdfast.engine.recovery.tampering import find_tampering
-    from holdfast.planning.text.figures import moment
 
     signing = session.services.signing
     own_key = (signing.key.public_key(),) if signing.key else ()
-    found = find_tampering(source, clusters, (*signing.trusted, *own_key))
-    if found and (as_of is None or found.began <= as_of):
-        text = f"{source.name} has been tampered with since {moment(found.began)}, when {found.evidence}"
-        way_back = f"recover the last sound state: {command_as_of(context, found.last_sound)}"
-        if found.is_takeover:
-            since = f"at {moment(found.began)}, {found.evidence}"
-            print_note(f"warning: {since}. Unless a data folder of yours took the store over then, {way_back}")
-        elif as_of:
-            print_note(f"warning: {text}. Unless you know the cause, {way_back}")
-        else:
-            hint = (
-                f"Nothing was changed. To {way_back}\n"
-                "If the intruder came earlier, choose an earlier time. If the change was yours, pass --as-of now."
-            )
-            raise RefusedError("recovery_source_changed", text, hint=hint)
-    return source.at(as_of) if as_of else source
+    if found := find_tampering(source, clusters, (*signing.trusted, *own_key)):
+        _report(context, source.name, found, as_of)
+    if not as_of.is_given:
+        return source
+    return (source.at(as_of.moment) if as_of.moment else source).with_own_bundles()
+
+
+def _report(context: typer.Context, name: str, found: "Tampering", as_of: AsOf) -> None:
+    from holdfast.planning.text.figures import moment, plural
+
+    sign, way_back = found.sign, f"recover the last sound state: {command_as_of(context, found.last_sound)}"
+    event = f"at {moment(sign.at)}, {sign.evidence}"
+    if as_of.moment and as_of.moment < sign.at:
+        if found.later_backups:
+            later = f"{plural(found.later_backups, 'backup')} followed the tampering"
+            command = command_as_of(context, found.later_sound)
+            print_note(f"note: {later}. Unless the intruder made those, add what is intact afterwards: {command}")
+    elif sign.is_takeover:
+        print_note(f"warning: {event}. Unless a data folder of yours took the store over then, {way_back}")
+    elif as_of.is_given:
+        print_note(f"warning: {name} may have been tampered with: {event}.")
+    else:
+        cause = "that key is yours" if sign.is_of_key else "the change was yours"
+        hint = (
+            f"Nothing was changed. To {way_back}\n"
+            f"If an intruder came earlier, choose an earlier time. If {cause}, pass --as-of now."
+        )
+        raise RefusedError("recovery_source_changed", f"{name} may have been tampered with: {event}", hint=hint)
 
 
 def refuse_store_in_use(session: Session, bucket: str) -> None:

@@ -90,7 +90,7 @@ def stored_keys(reader: ObjectReader, cluster_id: str) -> tuple[bytes, ...]:
 
 
 def keys_in(body: bytes) -> tuple[bytes, ...]:
-    return none_on("trustedkeys_invalid", lambda: read_trusted(body.decode(errors="replace"))) or ()
+    return none_on("trusted_keys_invalid", lambda: read_trusted(body.decode(errors="replace"))) or ()
 
 
 def file_key(cluster_id: str) -> str:

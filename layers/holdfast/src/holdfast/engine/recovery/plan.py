@@ -24,6 +24,7 @@ from holdfast.models.cluster import ClusterSpec
 from holdfast.models.plan import Finding, info, refuse, warn
 from holdfast.models.recovery import ClusterRecovery, KeyToTrust, NeededSecret, Recorded, RecoveryPlan
 from holdfast.planning.naming import MANIFEST, backup_key, parse_backup_id, run_key
+from holdfast.planning.text.figures import moment
 from holdfast.planning.text.name_lists import summarize
 from holdfast.signing.public_keys import pem
 
@@ -64,6 +65,9 @@ class _Planner:
     def plan(self, selected: Sequence[str]) -> RecoveryPlan:
         source = self._source
         known = {*filter(is_cluster_id, self._subjects), *(source.cluster_ids() if source else self._specs)}
+        if source and source.as_of and not known:
+            text = f"{source.name} had no clusters and no backups at {moment(source.as_of)}"
+            raise InvalidInputError("recovery_source_empty", text, hint="Check the bucket, or pass a later --as-of.")
         if source and not known:
             raise InvalidInputError(
                 "recovery_source_empty",

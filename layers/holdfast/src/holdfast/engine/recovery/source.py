@@ -72,13 +72,15 @@ class Source:
         """Return the source as it was then."""
         if self.history is None:
             raise ValueError(f"{self.name} has no versions")
-        earlier = replace(self, as_of=moment, snapshots=BucketAsOf(self.history, moment))
-        if self.secrets_history:
-            return replace(earlier, secrets=BucketAsOf(self.secrets_history, moment))
+        secrets = BucketAsOf(self.secrets_history, moment) if self.secrets_history else None
+        return replace(self, as_of=moment, snapshots=BucketAsOf(self.history, moment), secrets=secrets)
+
+    def with_own_bundles(self) -> "Source":
+        """Return a store that has only one bucket, with the bundles in it."""
         folder = _secrets_folder(self.folder)
-        if any(self.history.within(folder).folders("")):
-            return replace(earlier, secrets=earlier.snapshots, secrets_folder=folder)
-        return earlier
+        if self.secrets is None and any(self.snapshots.folders(f"{folder}/")):
+            return replace(self, secrets=self.snapshots, secrets_folder=folder)
+        return self
 
     def bundles(self, folder: str) -> ObjectReader | None:
         """Return the secrets of the clusters in a folder."""

@@ -7,23 +7,24 @@ Someone who can sign with the installation's own key can add backups and records
 """
 
 import logging
-from collections.abc import Callable, Collection, Iterable, Iterator, Sequence
+from collections.abc import Collection, Iterator, Sequence
 from concurrent.futures import ThreadPoolExecutor
 from dataclasses import dataclass, field
 from datetime import datetime
 from functools import partial
-from itertools import takewhile
 
 from pydantic import ValidationError
 
 from holdfast.engine.catalogue import recovery_files
 from holdfast.engine.catalogue.signing import signature_state
 from holdfast.engine.evidence.trail import ROOT
+from holdfast.engine.recovery.overwrites import Rewritten, Sign, first_overwrite, has_same_format, rewritten
 from holdfast.engine.recovery.source import Folder, Source, is_cluster_id
-from holdfast.errors import HoldfastError, TransientError, none_on
+from holdfast.errors import HoldfastError, none_on
 from holdfast.models.audit import Configuration
 from holdfast.models.base import is_merged
-from holdfast.planning.lifecycle.deletions import Lifetime, first_harmful_deletion
+from holdfast.planning.continuous.keys import log_prefix, parse_log_key
+from holdfast.planning.lifecycle.deletions import Lifetime, first_harmful_deletion, start_of_sweep
 from holdfast.planning.naming import (
     GZIPPED_SNAPSHOT,
     MANIFEST,
@@ -36,45 +37,25 @@ from holdfast.planning.naming import (
     cluster_prefix,
 )
 from holdfast.signing.base import Signing
-from holdfast.storage.versions import History, Version, Versions, version_at
+from holdfast.storage.versions import History, Version, version_at
 
 _LOG = logging.getLogger(__name__)
 _THREADS = 16
 _SEALED_FILES = (MANIFEST, SIGNATURE, SNAPSHOT, GZIPPED_SNAPSHOT)
 # How deep to search a stack's bucket for the clusters that have a `storage.folder`.
 _FOLDER_DEPTH = 3
-_FIRST_PART_BYTES, _PART_BYTES = 1 << 16, 1 << 24
 _MAX_RECORD_BYTES = 1 << 20
+_RECORDS = f"{ROOT}/{Configuration.topic}/"
 
 
 @dataclass(frozen=True)
 class Tampering:
-    """`last_sound` is the time of the last new object before `began`. `is_takeover` if it may be a new data folder."""
+    """`later_backups` were sealed after `last_sound`. The newest of them is intact, or was so at `later_sound`."""
 
-    began: datetime
-    evidence: str
+    sign: Sign
     last_sound: datetime
-    is_takeover: bool = False
-
-
-@dataclass(frozen=True, order=True)
-class _Sign:
-    at: datetime
-    evidence: str
-    is_takeover: bool = False
-
-
-@dataclass(frozen=True)
-class _Rewritten:
-    """A file with later versions than its sound one."""
-
-    later: Versions
-    is_sound: Callable[[Version], bool]
-
-    def sign(self) -> _Sign | None:
-        """Return None if the current version is sound: a retry, the hourly job or a repair has written it."""
-        unsound = [*takewhile(lambda version: version.is_deletion or not self.is_sound(version), self.later[::-1])]
-        return _Sign(unsound[-1].modified, f"{unsound[-1].key} was overwritten") if unsound else None
+    later_backups: int = 0
+    later_sound: datetime | None = None
 
 
 @dataclass
@@ -82,8 +63,29 @@ class _Cluster:
     folder: str
     cluster_id: str
     backups: list[Lifetime] = field(default_factory=list)
-    rewritten: list[_Rewritten] = field(default_factory=list)
-    other_key: _Sign | None = None
+    rewritten: dict[str, list[Rewritten]] = field(default_factory=dict)  # by backup, and "" for all else
+    signs: list[Sign] = field(default_factory=list)
+
+    def add(self, backup: str, files: Iterator[Rewritten]) -> None:
+        self.rewritten.setdefault(backup, []).extend(files)
+
+    def remaining(self) -> list[Lifetime]:
+        """Return the backups that were not deleted, newest first."""
+        kept = (backup for backup in self.backups if backup.deleted_at is None)
+        return sorted(kept, key=lambda backup: (backup.sealed_at, backup.backup_id), reverse=True)
+
+
+@dataclass
+class _Activity:
+    """When Holdfast has created objects, and when somebody has deleted those that are gone."""
+
+    creations: list[datetime] = field(default_factory=list)
+    deletions: list[datetime] = field(default_factory=list)
+
+    def last_sound(self, sign_at: datetime) -> datetime | None:
+        """An attack may have begun with files that are not inspected. Only a new object shows Holdfast at work."""
+        began = start_of_sweep(sign_at, self.deletions)
+        return max((moment for moment in self.creations if moment < began), default=None)
 
 
 def find_tampering(source: Source, selected: Collection[str], known_keys: Sequence[bytes]) -> Tampering | None:
@@ -92,9 +94,9 @@ def find_tampering(source: Source, selected: Collection[str], known_keys: Sequen
         return None
     try:
         return _Inspection(source, source.history, known_keys).find(selected)
-    except TransientError:
-        raise
     except HoldfastError as error:
+        if error.code not in ("input_invalid", "storage_access_denied"):
+            raise
         _LOG.debug("not checking the versions in %s: %s", source.name, error.message)
         return None
 
@@ -110,20 +112,49 @@ class _Inspection:
         clusters = [cluster for cluster in found if not selected or cluster.cluster_id in selected]
         with ThreadPoolExecutor(_THREADS) as pool:
             list(pool.map(self._inspect, clusters))
-            signs = [cluster.other_key for cluster in clusters if cluster.other_key]
-            deleted = first_harmful_deletion([backup for cluster in clusters for backup in cluster.backups])
-            if deleted and deleted.deleted_at:
-                signs.append(_Sign(deleted.deleted_at, f"{deleted.cluster_id}/{deleted.backup_id} was deleted"))
-            rewritten = [*self._rewritten_records(), *(file for cluster in clusters for file in cluster.rewritten)]
-            signs += _first_overwrite(rewritten)
-            if not signs:
-                return None
-            first = min([sign for sign in signs if not sign.is_takeover] or signs)
-            places = [(place, cluster_prefix(each.cluster_id)) for each in clusters for place in self._places(each)]
-            places += [(self._trail, f"{ROOT}/{Configuration.topic}/")] if self._trail else []
-            times = pool.map(lambda place: _last_creation(place[0].versions(place[1]), first.at), places)
-            last_sound = max(filter(None, times), default=None)
-        return Tampering(first.at, first.evidence, last_sound, first.is_takeover) if last_sound else None
+        sign = self._first_sign(clusters)
+        if sign is None:
+            return None
+        activity = self._activity(clusters)
+        last_sound = activity.last_sound(sign.at)
+        if last_sound is None:
+            return None
+        later = [(backup, each) for each in clusters for backup in each.backups if backup.sealed_at > last_sound]
+        if not later or sign.is_of_key:
+            return Tampering(sign, last_sound)
+        newest, cluster = max(later, key=lambda pair: pair[0].sealed_at)
+        overwrite = first_overwrite(cluster.rewritten.get(newest.backup_id, ()))
+        harmed_at = min(filter(None, (newest.deleted_at, overwrite.at if overwrite else None)), default=None)
+        if harmed_at is None:
+            return Tampering(sign, last_sound, len(later))
+        later_sound = max((moment for moment in activity.creations if moment < harmed_at), default=last_sound)
+        return Tampering(sign, last_sound, sum(each.sealed_at <= later_sound for each, _ in later), later_sound)
+
+    def _first_sign(self, clusters: Sequence[_Cluster]) -> Sign | None:
+        signs = [sign for cluster in clusters for sign in cluster.signs]
+        deleted = first_harmful_deletion([backup for cluster in clusters for backup in cluster.backups])
+        if deleted and deleted.deleted_at:
+            signs.append(Sign(deleted.deleted_at, f"{deleted.cluster_id}/{deleted.backup_id} was deleted"))
+        files = [file for cluster in clusters for group in cluster.rewritten.values() for file in group]
+        files += rewritten(self._trail, self._trail.versions(_RECORDS)) if self._trail else ()
+        signs += filter(None, [first_overwrite(files)])
+        return min([sign for sign in signs if not sign.is_takeover] or signs, default=None)
+
+    def _activity(self, clusters: Sequence[_Cluster]) -> _Activity:
+        activity = _Activity()
+
+        def note(history: History, prefix: str) -> None:
+            for versions in history.versions(prefix):
+                if not versions[0].is_deletion and _is_own_name(versions[0].key):
+                    activity.creations.append(versions[0].modified)
+                if versions[-1].is_deletion:
+                    activity.deletions.append(versions[-1].modified)
+
+        places = [(place, cluster_prefix(each.cluster_id)) for each in clusters for place in self._places(each)]
+        places += [(self._trail, _RECORDS)] if self._trail else []
+        with ThreadPoolExecutor(_THREADS) as pool:
+            list(pool.map(lambda place: note(*place), places))
+        return activity
 
     def _clusters(self, folder: str, depth: int) -> Iterator[_Cluster]:
         history = self._history.within(folder)
@@ -139,66 +170,78 @@ class _Inspection:
         bundles = self._source.bundle_history(cluster.folder)
         return [self._history.within(cluster.folder), *([bundles] if bundles else [])]
 
-    def _rewritten_records(self) -> Iterator[_Rewritten]:
-        if self._trail:
-            yield from _rewritten(self._trail, self._trail.versions(f"{ROOT}/{Configuration.topic}/"))
-
     def _inspect(self, cluster: _Cluster) -> None:
         history, cluster_id = self._history.within(cluster.folder), cluster.cluster_id
-        prefix = backups_prefix(cluster_id)
+        self._inspect_backups(cluster)
+        self._inspect_log(cluster, history)
+        keys = [*history.versions(recovery_files.keys_prefix(cluster_id))]
+        cluster.add("", rewritten(history, keys))
+        cluster.add("", rewritten(history, history.versions(recovery_files.file_key(cluster_id)), _is_cluster_file))
+        self._inspect_signers(cluster, history, [versions[0] for versions in keys])
+
+    def _inspect_backups(self, cluster: _Cluster) -> None:
+        cluster_id, prefix = cluster.cluster_id, backups_prefix(cluster.cluster_id)
         files = [(place, versions) for place in self._places(cluster) for versions in place.versions(prefix)]
         manifests = (versions[0] for _, versions in files if _sealed_file(versions[0].key)[1] == MANIFEST)
         sealed = {_sealed_file(first.key)[0]: first.modified for first in manifests if not first.is_deletion}
         deleted: dict[str, datetime] = {}
         for place, versions in files:
-            backup = _sealed_file(versions[0].key)[0]
+            backup, name = _sealed_file(versions[0].key)
             if backup not in sealed:
                 continue
             if versions[-1].is_deletion:
                 deleted[backup] = min(versions[-1].modified, deleted.get(backup, versions[-1].modified))
-            else:  # a phase that is retried writes its file again, until the manifest exists
-                is_manifest = versions[0].key == backup_key(cluster_id, backup, MANIFEST)
-                original = versions[0] if is_manifest else version_at(versions, sealed[backup]) or versions[0]
-                cluster.rewritten += _rewritten(place, [versions[versions.index(original) :]])
+            elif not (name == SIGNATURE and versions[1:] and self._is_signed_again(cluster, backup)):
+                # A phase that is retried writes its file again, until the manifest exists.
+                original = versions[0] if name == MANIFEST else version_at(versions, sealed[backup]) or versions[0]
+                cluster.add(backup, rewritten(place, [versions[versions.index(original) :]]))
         cluster.backups = [Lifetime(cluster_id, backup, at, deleted.get(backup)) for backup, at in sealed.items()]
-        keys = [*history.versions(recovery_files.keys_prefix(cluster_id))]
-        cluster.rewritten += _rewritten(history, keys)
-        for versions in history.versions(recovery_files.file_key(cluster_id)):
-            if versions[1:] and not versions[-1].is_deletion:
-                cluster.rewritten.append(_Rewritten(versions[1:], partial(_is_cluster_file, history)))
-        cluster.other_key = self._other_key(cluster, [versions[0] for versions in keys])
 
-    def _other_key(self, cluster: _Cluster, key_files: Sequence[Version]) -> _Sign | None:
-        """Unless the operator has passed keys, the one that was stored first counts as the installation's."""
-        source, history = self._source, self._history.within(cluster.folder)
+    def _inspect_log(self, cluster: _Cluster, history: History) -> None:
+        """No expiry or clean-up deletes the files that follow the newest backup. A repeated roll-up may differ."""
+        listing = history.versions(log_prefix(cluster.cluster_id))
+        files = [versions for versions in listing if _is_log_file(versions[0].key)]
+        cluster.add("", rewritten(history, files, has_same_format))
+        for newest in cluster.remaining()[:1]:
+            needed = (versions[-1] for versions in files if versions[0].modified >= newest.sealed_at)
+            cluster.signs += (Sign(last.modified, f"{last.key} was deleted") for last in needed if last.is_deletion)
+
+    def _inspect_signers(self, cluster: _Cluster, history: History, key_files: Sequence[Version]) -> None:
+        """Unless the operator has passed keys, the first stored one that has signed a backup counts as genuine."""
+        passed, cluster_id = self._source.trusted, cluster.cluster_id
         stored = sorted((file.modified, key) for file in key_files for key in _keys_in(history, file))
-        first_keys = [key for at, key in stored if at == stored[0][0]]
-        trusted = source.trusted or first_keys
-        if not trusted:
-            return None
-        signing = Signing(trusted=(*trusted, *self._known_keys))
-        signs = [*self._foreign_backups(cluster, signing)][-1:]
-        if not source.trusted:
-            text = f"{cluster.cluster_id} got another signing key"
-            signs += [(at, text) for at, key in stored if key not in signing.trusted]
-        if not signs:
-            return None
-        has_owners = any(history.versions(f"{cluster_prefix(cluster.cluster_id)}recovery/owner/"))
-        return _Sign(*min(signs), is_takeover=has_owners and not (source.trusted or self._trail))
+        for keys in [passed] if passed else [(key,) for _, key in stored]:
+            foreign = self._foreign_backups(cluster, (*keys, *self._known_keys))
+            if foreign is not None:
+                break
+        else:
+            return
+        found = [(each.sealed_at, f"{cluster_id}/{each.backup_id} was signed with another key") for each in foreign]
+        if not passed:
+            since = min(at for at, key in stored if key in keys)
+            added = (at for at, key in stored if at > since and key not in self._known_keys)
+            found += ((at, f"{cluster_id} got another signing key") for at in added)
+        if found:
+            has_owners = any(history.versions(f"{cluster_prefix(cluster_id)}recovery/owner/"))
+            is_takeover = has_owners and not (passed or self._trail)
+            cluster.signs.append(Sign(*min(found), is_of_key=True, is_takeover=is_takeover))
 
-    def _foreign_backups(self, cluster: _Cluster, signing: Signing) -> list[tuple[datetime, str]]:
-        """Return the backups that follow the last one with a trusted signature, newest first."""
-        reader, cluster_id = Folder(self._source.snapshots, cluster.folder), cluster.cluster_id
-        foreign = []
-        for backup in sorted(cluster.backups, key=lambda each: (each.sealed_at, each.backup_id), reverse=True):
-            if backup.deleted_at:
-                continue
-            body = reader.read(backup_key(cluster_id, backup.backup_id, MANIFEST))
-            check = partial(signature_state, reader, signing, cluster_id, backup.backup_id, body)
-            if none_on("manifest_signature_invalid", check) == "valid":
-                return foreign
-            foreign.append((backup.sealed_at, f"{cluster_id}/{backup.backup_id} was not signed with the same key"))
-        return []
+    def _foreign_backups(self, cluster: _Cluster, keys: tuple[bytes, ...]) -> list[Lifetime] | None:
+        """Return the backups that follow the last one that these keys have signed, or None if they signed none."""
+        backups = cluster.remaining()
+        signed = (index for index, backup in enumerate(backups) if self._is_signed(cluster, backup.backup_id, keys))
+        last = next(signed, None)
+        return None if last is None else backups[:last]
+
+    def _is_signed_again(self, cluster: _Cluster, backup: str) -> bool:
+        """A recovered stack signs the backups again, and may replicate into the same copies."""
+        return self._is_signed(cluster, backup, (*self._source.trusted, *self._known_keys))
+
+    def _is_signed(self, cluster: _Cluster, backup: str, keys: tuple[bytes, ...]) -> bool:
+        reader = Folder(self._source.snapshots, cluster.folder)
+        body = none_on("object_not_found", partial(reader.read, backup_key(cluster.cluster_id, backup, MANIFEST)))
+        check = partial(signature_state, reader, Signing(trusted=keys), cluster.cluster_id, backup, body or b"")
+        return none_on("manifest_signature_invalid", check) == "valid"
 
 
 def _sealed_file(key: str) -> tuple[str, str]:
@@ -208,38 +251,17 @@ def _sealed_file(key: str) -> tuple[str, str]:
     return (backup, name) if is_backup and (name in _SEALED_FILES or backup_of_bundle_key(key)) else ("", "")
 
 
-def _rewritten(history: History, files: Iterable[Versions]) -> Iterator[_Rewritten]:
-    """Yield the files that exist, and that must still equal their first version."""
-    for first, *later in files:
-        if later and not (first.is_deletion or later[-1].is_deletion):
-            yield _Rewritten(tuple(later), partial(_has_same_bytes, history, first))
+def _is_log_file(key: str) -> bool:
+    file = parse_log_key(key, 0)
+    return file is not None and file.kind != "mismatch"
 
 
-def _first_overwrite(files: Sequence[_Rewritten]) -> list[_Sign]:
-    """Read only the files that could have been overwritten before the earliest that is known."""
-    signs: list[_Sign] = []
-    for file in sorted(files, key=lambda file: file.later[0].modified):
-        if signs and file.later[0].modified >= signs[0].at:
-            break
-        if sign := file.sign():
-            signs = [min((*signs, sign))]
-    return signs
+def _is_own_name(key: str) -> bool:
+    """Return false for a ransom note, or a file that was renamed."""
+    return key.endswith(".json") or _is_log_file(key) or bool(_sealed_file(key)[0])
 
 
-def _has_same_bytes(history: History, first: Version, other: Version) -> bool:
-    """With KMS, each write of the same bytes gets another ETag."""
-    if first.size != other.size:
-        return False
-    if first.etag and first.etag == other.etag:
-        return True
-    starts = [0, *range(_FIRST_PART_BYTES, first.size, _PART_BYTES)] if first.size else []
-    return all(
-        history.read(first, start=start, end=end) == history.read(other, start=start, end=end)
-        for start, end in zip(starts, (*starts[1:], first.size), strict=False)
-    )
-
-
-def _is_cluster_file(history: History, version: Version) -> bool:
+def _is_cluster_file(history: History, _first: Version, version: Version) -> bool:
     if version.size > _MAX_RECORD_BYTES:
         return False
     try:
@@ -252,9 +274,3 @@ def _is_cluster_file(history: History, version: Version) -> bool:
 def _keys_in(history: History, file: Version) -> tuple[bytes, ...]:
     is_readable = not file.is_deletion and file.size <= recovery_files.MAX_KEY_BYTES
     return recovery_files.keys_in(history.read(file)) if is_readable else ()
-
-
-def _last_creation(files: Iterable[Versions], before: datetime) -> datetime | None:
-    """An attack may have begun with files that are not inspected. Only a new object shows Holdfast at work."""
-    created = (versions[0] for versions in files if not versions[0].is_deletion)
-    return max((version.modified for version in created if version.modified < before), default=None)

@@ -1,6 +1,6 @@
 """Tell an attacker's deletions in a bucket with versioning from those of an expiry rule or a clean-up."""
 
-from collections.abc import Sequence
+from collections.abc import Iterable, Sequence
 from dataclasses import dataclass
 from datetime import datetime, timedelta
 
@@ -27,6 +27,15 @@ def first_harmful_deletion(backups: Sequence[Lifetime]) -> Lifetime | None:
     """Return the earliest deletion that left its cluster without a newer backup, and was not an expiry."""
     deletions = sorted((backup.deleted_at, index) for index, backup in enumerate(backups) if backup.deleted_at)
     return next((backups[index] for at, index in deletions if _is_harmful(backups[index], at, backups)), None)
+
+
+def start_of_sweep(moment: datetime, deletions: Iterable[datetime]) -> datetime:
+    """Return the first of the deletions that lead up to a moment without a long pause, or else that moment."""
+    for deletion in sorted((each for each in deletions if each < moment), reverse=True):
+        if moment - deletion > _SAME_SWEEP:
+            break
+        moment = deletion
+    return moment
 
 
 def _is_harmful(deleted: Lifetime, at: datetime, backups: Sequence[Lifetime]) -> bool:

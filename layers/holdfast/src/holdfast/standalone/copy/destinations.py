@@ -18,7 +18,7 @@ from holdfast.models.storage import StoreAddress, StoreKeys
 from holdfast.standalone.copy.mounts import call_on_mount, sync_if_supported
 from holdfast.storage.base import Upload
 from holdfast.storage.folder_files import FolderFiles, sync_folder
-from holdfast.storage.versions import BucketAsOf, History
+from holdfast.storage.versions import BucketAsOf, History, Version
 
 if TYPE_CHECKING:
     from holdfast.aws import AwsSession
@@ -151,7 +151,13 @@ class BucketFolder:
 
     def as_of(self, moment: datetime) -> "BucketFolder":
         """Return the copy as it was then, for reading."""
-        return _EarlierFolder(self._bucket, self._uploads, BucketAsOf(self.history, moment))
+        return _EarlierFolder(self._bucket, self._uploads, self._prefix, BucketAsOf(self.history, moment))
+
+    def with_version(self, version: Version) -> "BucketFolder":
+        """Return the copy as it was when this version was written, even if another followed in the same second."""
+        return _EarlierFolder(
+            self._bucket, self._uploads, self._prefix, BucketAsOf(self.history, version.modified, version)
+        )
 
     def sizes(self, prefix: str) -> dict[str, int]:
         return {info.key.removeprefix(self._prefix): info.size for info in self._bucket.list(self._prefix + prefix)}
@@ -201,8 +207,8 @@ class BucketFolder:
 
 
 class _EarlierFolder(BucketFolder):
-    def __init__(self, bucket: "S3Bucket", uploads: "Callable[[], S3Bucket]", objects: BucketAsOf) -> None:
-        super().__init__(bucket, uploads, "")
+    def __init__(self, bucket: "S3Bucket", uploads: "Callable[[], S3Bucket]", prefix: str, objects: BucketAsOf) -> None:
+        super().__init__(bucket, uploads, prefix)
         self._objects = objects
 
     def sizes(self, prefix: str) -> dict[str, int]:

@@ -6,7 +6,7 @@ import threading
 from collections.abc import Callable, Collection, Iterable, Iterator, Mapping, Sequence
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import contextmanager
-from dataclasses import dataclass, field
+from dataclasses import dataclass, field, replace
 from datetime import datetime
 from functools import partial
 from pathlib import Path
@@ -20,6 +20,7 @@ from holdfast.signing.trusted_file import TrustedKeysFile
 from holdfast.standalone.copy import index
 from holdfast.standalone.copy.destinations import OF_ONE_OBJECT, Destination
 from holdfast.standalone.copy.health import recover_command
+from holdfast.standalone.copy.last_sound import earlier_states
 from holdfast.standalone.copy.local_files import scan
 from holdfast.standalone.copy.recovery_key import RecoveryKey, signing_key_line
 from holdfast.standalone.copy.settings import UNFINISHED
@@ -174,6 +175,7 @@ class Fetcher:
         self.copy, self._files, self._as_of = copy, FolderFiles(root), as_of
         self.failures: dict[str, HoldfastError] = {}
         self.fetched: list[CopiedFile] = []
+        self.rescued: list[CopiedFile] = []  # from an earlier version
         try:
             create_folder(root)
             folder_checks.make_private(root)
@@ -242,9 +244,23 @@ class Fetcher:
                 raise
 
     def _fetch(self, on_bytes: Callable[[int], None], file: CopiedFile) -> None:
+        """The signed index has each object's hash, so an earlier version that matches it is as good as the current."""
+        error = self._store(self.copy, file, on_bytes)
+        for earlier in earlier_states(self.copy.destination, file) if error else ():
+            if self._store(replace(self.copy, destination=earlier), file, lambda _: None) is None:
+                error = None
+                self.rescued.append(file)
+                break
+        if error:
+            self.failures[file.name] = error
+        else:
+            self.fetched.append(file)
+
+    def _store(self, copy: OpenCopy, file: CopiedFile, on_bytes: Callable[[int], None]) -> HoldfastError | None:
+        """Return an error that concerns only this file."""
         try:
             with self._files.errors(file.name), self._files.stage() as staged:
-                self.copy.decrypt(file, staged.file.write, on_bytes)
+                copy.decrypt(file, staged.file.write, on_bytes)
                 staged.file.flush()
                 os.utime(staged.file.fileno(), ns=(file.modified_ns, file.modified_ns))
                 staged.sync()
@@ -253,6 +269,5 @@ class Fetcher:
         except PermanentError as error:
             if error.code not in _OF_ONE_FILE:
                 raise
-            self.failures[file.name] = error
-        else:
-            self.fetched.append(file)
+            return error
+        return None

@@ -1,4 +1,4 @@
-"""Find the last time at which a copy in a bucket with versioning was whole."""
+"""Use the versions of a copy in a bucket: find when it was last whole, and what a damaged file once held."""
 
 import hashlib
 import logging
@@ -6,8 +6,8 @@ from collections.abc import Callable, Mapping
 from dataclasses import dataclass
 from datetime import datetime
 
-from holdfast.errors import DamagedError, HoldfastError
-from holdfast.models.folder_copy import CopiedFile
+from holdfast.errors import DamagedError, HoldfastError, PermanentError
+from holdfast.models.folder_copy import CopiedFile, IndexHead
 from holdfast.standalone.copy import index
 from holdfast.standalone.copy.destinations import BucketFolder, Destination
 from holdfast.storage.versions import Versions, version_at
@@ -33,6 +33,31 @@ def find_last_sound(destination: Destination, is_trusted: Callable[[str], bool])
     except HoldfastError as error:
         _LOG.debug("not checking the copy's versions: %s", error.message)
         return None
+
+
+def was_rolled_back(destination: Destination, head: IndexHead) -> bool:
+    """Return whether later indexes were written, and have all been deleted. The copy's writer never does that."""
+    own = index.index_name(head.generation, head.serial, "head.2")
+    later = [each for each in _versions(destination, index.INDEX, own) if each[0].key > own]
+    heads = [versions for versions in later if index.position_of(versions[0].key)]
+    return bool(heads) and all(versions[-1].is_deletion for versions in heads)
+
+
+def earlier_states(destination: Destination, file: CopiedFile) -> list[Destination]:
+    """Return the states in which a file's object had an earlier version of the right size, newest first."""
+    if not isinstance(destination, BucketFolder):
+        return []
+    earlier = [version for versions in _versions(destination, file.key) for version in versions[:-1]]
+    fitting = (version for version in earlier[::-1] if (version.key, version.size) == (file.key, file.stored_size))
+    return [destination.with_version(version) for version in fitting]
+
+
+def _versions(destination: Destination, prefix: str, after: str = "") -> list[Versions]:
+    try:
+        return [*destination.history.versions(prefix, after)] if isinstance(destination, BucketFolder) else []
+    except PermanentError as error:
+        _LOG.debug("not checking the copy's versions: %s", error.message)
+        return []
 
 
 class _Search:
