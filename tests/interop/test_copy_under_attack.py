@@ -222,3 +222,23 @@ def test_the_last_capture_comes_back_if_only_the_log_was_hit(tmp_path: Path, fir
 
         assert "holdfast restore run prod-1 --new-hosts --allow log_unsigned" in recovered.stdout
         assert Path("new/snapshots", newest).read_bytes() == captured
+
+
+@pytest.mark.exhaustive
+def test_a_second_command_adds_the_captures_that_followed_an_overwrite(tmp_path: Path) -> None:
+    with minio_site(tmp_path / "minio") as site, store_scene(site, tmp_path) as scene:
+        site.client().put_bucket_versioning(Bucket=scene.bucket, VersioningConfiguration={"Status": "Enabled"})
+        scene.register("old")
+        scene.capture("old")
+        first = scene.back_up("old")
+        scene.back_up("old")
+        scene.capture("old")
+        _wreck(site.client(), scene.bucket, ["absent", f"prod-1/{first}/snapshot.db.zst"])
+        scene.write("last")
+        scene.capture("old")
+        newest = Path("new/snapshots", max(key for key in scene.objects() if key.endswith(".segment")))
+        line = f"recover --from {scene.bucket} --from-endpoint {site.url} --yes {WITH_KEY}"
+
+        earlier = holdfast(*printed_command(scene.run("new", line)))
+        assert (earlier.code, newest.exists()) == (0, False)
+        assert (holdfast(*printed_command(earlier)).code, newest.exists()) == (0, True)

@@ -122,7 +122,7 @@ def recover(
         from holdfast.cli.login import share_mfa_code
 
         share_mfa_code(session.options, profile)
-    source, unlocking, is_of_stack = None, StoreUnlocking(), False
+    source, unlocking, is_of_stack, later = None, StoreUnlocking(), False, list[str]()
     if snapshots is not None:
         trusted = tuple(key for path in keys or () for key in _read_keys(path))
         refuse_copy_without_key(snapshots)
@@ -138,7 +138,7 @@ def recover(
         else:
             session.services.clusters.readable()  # report a missing stack before any fault of the source
         with spinner("checking the buckets' versions"):
-            source = recover_earlier.sound_source(context, session, source, clusters or (), when)
+            source, later = recover_earlier.sound_source(context, session, source, clusters or (), when)
         if not (is_of_stack := source.has_audit_trail()):
             unlocking = StoreUnlocking.of(source, recovery_keys or ())
             source = unlocking.decrypting(source)
@@ -179,10 +179,13 @@ def recover(
         {"plan": plan, "applied": applied, "findings": findings},
         lambda: (
             *result_view(plan, findings, stack, applied=applied, has_steps=shows_steps),
+            *later,
             *(_next_steps(session, plan, folder) if shows_steps else ()),
         ),
         as_json=session.as_json,
     )
+    for advice in later if session.as_json else ():
+        echo(console(stderr=True), advice)
     if source and not as_of:
         recover_earlier.mention_option((*plan.findings, *findings))
     if any(each.level == "refuse" for each in (*plan.findings, *findings)):

@@ -40,55 +40,66 @@ class AsOf:
         return cls(is_given=True, moment=parse_time(text, now=datetime.now(UTC), zone=None))
 
 
-def command_as_of(context: typer.Context, moment: datetime | None) -> str:
-    """Return the command that the user has typed, for another time or for now."""
+def command_as_of(context: typer.Context, moment: datetime | None, clusters: Sequence[str] = ()) -> str:
+    """Return the command that the user has typed, for another time or for now, and perhaps for other clusters."""
     from holdfast.planning.text.figures import exact_time
 
     time = exact_time(moment) if moment else "now"
-    return shlex.join(("holdfast", "recover", *_typed(context), *_typed(context.find_root()), "--as-of", time))
+    ids, options = clusters or context.params["clusters"] or (), (*_typed(context), *_typed(context.find_root()))
+    return shlex.join(("holdfast", "recover", *ids, *options, "--as-of", time))
 
 
 def _typed(context: Any) -> Iterator[str]:
     for parameter in context.command.params:
         name = parameter.name or ""
         source = context.get_parameter_source(name)
-        if name == "as_of" or source is None or source.name != "COMMANDLINE":
+        if name in ("as_of", "clusters") or source is None or source.name != "COMMANDLINE":
             continue
         given = context.params[name]
-        option = [max(parameter.opts, key=len)] if parameter.param_type_name == "option" else []
+        option = [max(parameter.opts, key=len)]
         for value in given if isinstance(given, list | tuple) else [given]:
             yield from option if value is True else (*option, str(getattr(value, "value", value)))
 
 
 def sound_source(
     context: typer.Context, session: Session, source: "Source", clusters: Sequence[str], as_of: AsOf
-) -> "Source":
-    """Return the source as of that time. Without one, raise RefusedError `recovery_source_changed` after tampering.
+) -> "tuple[Source, list[str]]":
+    """Return the source as of that time, and the advice on what that time leaves out.
 
-    A recovery replaces nothing, so whatever it took from a tampered source would stay.
+    Without the option, raises RefusedError `recovery_source_changed` after tampering. A recovery replaces nothing, so
+    whatever it took from a tampered source would stay.
     """
     from holdfast.engine.recovery.tampering import find_tampering
 
     signing = session.services.signing
     own_key = (signing.key.public_key(),) if signing.key else ()
-    if found := find_tampering(source, clusters, (*signing.trusted, *own_key)):
+    found = find_tampering(source, clusters, (*signing.trusted, *own_key))
+    if found and (as_of.moment is None or found.sign.at <= as_of.moment):
         _report(context, source.name, found, as_of)
-    if not as_of.is_given:
-        return source
-    return (source.at(as_of.moment) if as_of.moment else source).with_own_bundles()
+    if as_of.moment is None:
+        return source.with_own_bundles() if as_of.is_given else source, []
+    advice = [*_later_commands(context, found, as_of.moment)] if found else []
+    return source.at(as_of.moment).with_own_bundles(), advice
+
+
+def _later_commands(context: typer.Context, found: "Tampering", as_of: datetime) -> Iterator[str]:
+    by_time: dict[datetime | None, list[str]] = {}
+    for cluster_id, moment in found.later.items():
+        if moment is None or moment > as_of:
+            by_time.setdefault(moment, []).append(cluster_id)
+    for moment, ids in by_time.items():
+        yield (
+            f"Newer backups or captures of {', '.join(ids)} followed the tampering. Unless the intruder made those, "
+            f"add them before you restore: {command_as_of(context, moment, ids)}"
+        )
 
 
 def _report(context: typer.Context, name: str, found: "Tampering", as_of: AsOf) -> None:
-    from holdfast.planning.text.figures import moment, plural
+    from holdfast.planning.text.figures import moment
 
     sign, way_back = found.sign, f"recover the last sound state: {command_as_of(context, found.last_sound)}"
     event = f"at {moment(sign.at)}, {sign.evidence}"
-    if as_of.moment and as_of.moment < sign.at:
-        if found.later_backups:
-            later = f"{plural(found.later_backups, 'backup')} followed the tampering"
-            command = command_as_of(context, found.later_sound)
-            print_note(f"note: {later}. Unless the intruder made those, add what is intact afterwards: {command}")
-    elif sign.is_takeover:
+    if sign.is_takeover:
         print_note(f"warning: {event}. Unless a data folder of yours took the store over then, {way_back}")
     elif as_of.is_given:
         print_note(f"warning: {name} may have been tampered with: {event}.")

@@ -7,7 +7,7 @@ Someone who can sign with the installation's own key can add backups and records
 """
 
 import logging
-from collections.abc import Collection, Iterator, Sequence
+from collections.abc import Collection, Iterator, Mapping, Sequence
 from concurrent.futures import ThreadPoolExecutor
 from dataclasses import dataclass, field
 from datetime import datetime
@@ -37,7 +37,7 @@ from holdfast.planning.naming import (
     cluster_prefix,
 )
 from holdfast.signing.base import Signing
-from holdfast.storage.versions import History, Version, version_at
+from holdfast.storage.versions import History, Version, Versions, version_at
 
 _LOG = logging.getLogger(__name__)
 _THREADS = 16
@@ -50,12 +50,14 @@ _RECORDS = f"{ROOT}/{Configuration.topic}/"
 
 @dataclass(frozen=True)
 class Tampering:
-    """`later_backups` were sealed after `last_sound`. The newest of them is intact, or was so at `later_sound`."""
+    """`later` has the clusters that were backed up or captured after `last_sound`, each with its own last sound time.
+
+    None stands for now.
+    """
 
     sign: Sign
     last_sound: datetime
-    later_backups: int = 0
-    later_sound: datetime | None = None
+    later: Mapping[str, datetime | None]
 
 
 @dataclass
@@ -64,7 +66,12 @@ class _Cluster:
     cluster_id: str
     backups: list[Lifetime] = field(default_factory=list)
     rewritten: dict[str, list[Rewritten]] = field(default_factory=dict)  # by backup, and "" for all else
+    log: list[Versions] = field(default_factory=list)
     signs: list[Sign] = field(default_factory=list)
+
+    def has_news_since(self, moment: datetime) -> bool:
+        written = (*(backup.sealed_at for backup in self.backups), *(versions[0].modified for versions in self.log))
+        return any(at > moment for at in written)
 
     def add(self, backup: str, files: Iterator[Rewritten]) -> None:
         self.rewritten.setdefault(backup, []).extend(files)
@@ -119,16 +126,23 @@ class _Inspection:
         last_sound = activity.last_sound(sign.at)
         if last_sound is None:
             return None
-        later = [(backup, each) for each in clusters for backup in each.backups if backup.sealed_at > last_sound]
-        if not later or sign.is_of_key:
-            return Tampering(sign, last_sound)
-        newest, cluster = max(later, key=lambda pair: pair[0].sealed_at)
-        overwrite = first_overwrite(cluster.rewritten.get(newest.backup_id, ()))
-        harmed_at = min(filter(None, (newest.deleted_at, overwrite.at if overwrite else None)), default=None)
-        if harmed_at is None:
-            return Tampering(sign, last_sound, len(later))
-        later_sound = max((moment for moment in activity.creations if moment < harmed_at), default=last_sound)
-        return Tampering(sign, last_sound, sum(each.sealed_at <= later_sound for each, _ in later), later_sound)
+        continued = [] if sign.is_of_key else [each for each in clusters if each.has_news_since(last_sound)]
+        later = {each.cluster_id: self._later_state(each, last_sound, activity) for each in continued}
+        return Tampering(sign, last_sound, later)
+
+    def _later_state(self, cluster: _Cluster, since: datetime, activity: _Activity) -> datetime | None:
+        """Return when the newest backup and the log after it were last intact, or None if they still are."""
+        newest = max(cluster.backups, key=lambda backup: backup.sealed_at, default=None)
+        files, harms = list[Rewritten](), list[datetime | None]()
+        if newest and newest.sealed_at > since:
+            since, files, harms = newest.sealed_at, [*cluster.rewritten.get(newest.backup_id, ())], [newest.deleted_at]
+        log = [versions for versions in cluster.log if versions[0].modified > since]
+        files += rewritten(self._history.within(cluster.folder), log, has_same_format)
+        harms += (versions[-1].modified for versions in log if versions[-1].is_deletion)
+        if overwrite := first_overwrite(files):
+            harms.append(overwrite.at)
+        harmed_at = min(filter(None, harms), default=None)
+        return harmed_at and max((moment for moment in activity.creations if moment < harmed_at), default=since)
 
     def _first_sign(self, clusters: Sequence[_Cluster]) -> Sign | None:
         signs = [sign for cluster in clusters for sign in cluster.signs]
@@ -200,7 +214,7 @@ class _Inspection:
     def _inspect_log(self, cluster: _Cluster, history: History) -> None:
         """No expiry or clean-up deletes the files that follow the newest backup. A repeated roll-up may differ."""
         listing = history.versions(log_prefix(cluster.cluster_id))
-        files = [versions for versions in listing if _is_log_file(versions[0].key)]
+        files = cluster.log = [versions for versions in listing if _is_log_file(versions[0].key)]
         cluster.add("", rewritten(history, files, has_same_format))
         for newest in cluster.remaining()[:1]:
             needed = (versions[-1] for versions in files if versions[0].modified >= newest.sealed_at)
