@@ -223,7 +223,7 @@ def test_a_recovery_that_fails_at_any_write_is_completed_by_the_next() -> None:
     for number in range(1, len(whole.bucket.objects) + 1):
         bucket = FailingBucket()
         bucket.puts_left = number
-        new = MemoryServices(bucket=bucket)
+        new = MemoryServices(bucket=bucket, signing=whole.signing)
         with pytest.raises(TransientError):
             run_recovery(new, source_of(old))
         assert (run_recovery(new, source_of(old)), bucket.objects.keys()) == ([], whole.bucket.objects.keys())
@@ -328,7 +328,7 @@ def test_backups_are_found_in_a_folder(*, with_trail: bool) -> None:
     with pytest.raises(HoldfastError, match="recovery_source_empty"):
         plan_recovery(new, source)
     codes = run_recovery(new, replace(source, folder="team/etcd"))
-    assert (codes, backups_of(new)) == ([] if with_trail else ["cluster_unreadable", "access_unknown"], backups)
+    assert (codes, backups_of(new)) == ([] if with_trail else ["access_unknown"], backups)
 
 
 @pytest.mark.parametrize(

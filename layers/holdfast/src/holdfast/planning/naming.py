@@ -144,6 +144,10 @@ def cluster_prefix(cluster_id: str) -> str:
     return f"{cluster_id}/"
 
 
+def cluster_file_key(cluster_id: str) -> str:
+    return f"{cluster_prefix(cluster_id)}recovery/cluster.json"
+
+
 def backups_prefix(cluster_id: str) -> str:
     """Return a key prefix that matches only backups. Their ids start with the year; no other name starts with "2"."""
     return f"{cluster_id}/2"

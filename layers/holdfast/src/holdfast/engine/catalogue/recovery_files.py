@@ -10,17 +10,16 @@ No credential is stored. standalone/keyring.py adds what opens the encrypted sec
 
 import hashlib
 import logging
-from typing import Any
 
-from pydantic import BaseModel, ValidationError
+from pydantic import ValidationError
 
 from holdfast.engine.catalogue.catalog import read_or_none
 from holdfast.engine.services import Services
 from holdfast.errors import HoldfastError, none_on
 from holdfast.models.audit import Configuration
-from holdfast.models.cluster import ClusterSpec
+from holdfast.planning.evidence.recorded_settings import recorded_settings
 from holdfast.planning.lifecycle.catalog_key import own_key, takeover_key
-from holdfast.planning.naming import cluster_prefix
+from holdfast.planning.naming import cluster_file_key, cluster_prefix
 from holdfast.signing.public_keys import pem, read_trusted
 from holdfast.storage.base import ObjectReader
 
@@ -29,38 +28,33 @@ MAX_KEY_BYTES = 1024
 
 
 def keep_recovery_files(services: Services, cluster_id: str) -> None:
-    """Bring the files up to date, unless the backups stay in a data folder. A failure fails no backup.
-
-    A stack writes them each time, because S3 replicates only new writes, and the copies expire.
-    """
+    """Like `store_recovery_files`, but a failure fails no backup."""
     try:
-        spec, key, folder = services.clusters.get(cluster_id), services.signing.key, services.folder
-        if folder:
-            if not (key and spec.storage and spec.storage.bucket):
-                return
-            folder.keep_identities(cluster_id)
-        if key:
-            name = f"{keys_prefix(cluster_id)}{hashlib.sha256(key.public_key()).hexdigest()}.pem"
-            if not folder or read_or_none(services.reader, name) is None:
-                services.writer.put(name, pem(key.public_key()).encode(), content_type="application/x-pem-file")
-        settings = recorded_settings(spec)
-        if not folder or not _has_settings(services.reader, cluster_id, settings):
-            record = Configuration(subject=cluster_id, at=services.clock(), settings=settings)
-            services.writer.put(file_key(cluster_id), record.model_dump_json(indent=2).encode())
+        store_recovery_files(services, cluster_id)
     except HoldfastError as error:
         if error.code == "store_owned":  # this is a plan's backup, and its approval stores the files
             return
         _LOG.warning("warning: the store of %s lacks what `holdfast recover` needs: %s", cluster_id, error.message)
 
 
-def recorded_settings(spec: BaseModel) -> dict[str, Any]:
-    """Return a cluster file or an access file as a record of the audit trail has it."""
-    settings = spec.model_dump(mode="json", exclude_defaults=True)
-    schedule = spec.schedule if isinstance(spec, ClusterSpec) else None
-    # A window of 0 is the field's default, but a schedule that is read without one may get a wider window.
-    if schedule and type(schedule).model_validate(settings["schedule"]).flexible_minutes != schedule.flexible_minutes:
-        settings["schedule"]["flexible_minutes"] = schedule.flexible_minutes
-    return settings
+def store_recovery_files(services: Services, cluster_id: str) -> None:
+    """Bring the files up to date, unless the backups stay in a data folder.
+
+    A stack writes them each time, because S3 replicates only new writes, and the copies expire.
+    """
+    spec, key, folder = services.clusters.get(cluster_id), services.signing.key, services.folder
+    if folder:
+        if not (key and spec.storage and spec.storage.bucket):
+            return
+        folder.keep_identities(cluster_id)
+    if key:
+        name = f"{keys_prefix(cluster_id)}{hashlib.sha256(key.public_key()).hexdigest()}.pem"
+        if not folder or read_or_none(services.reader, name) is None:
+            services.writer.put(name, pem(key.public_key()).encode(), content_type="application/x-pem-file")
+    settings = recorded_settings(spec)
+    if not folder or not _has_settings(services.reader, cluster_id, settings):
+        record = Configuration(subject=cluster_id, at=services.clock(), settings=settings)
+        services.writer.put(cluster_file_key(cluster_id), record.model_dump_json(indent=2).encode())
 
 
 def mark_own(services: Services, cluster_id: str, backup: str) -> None:
@@ -79,7 +73,7 @@ def _has_settings(reader: ObjectReader, cluster_id: str, settings: dict[str, obj
 
 def stored_configuration(reader: ObjectReader, cluster_id: str) -> Configuration | None:
     """Raises ValidationError if this version cannot read it."""
-    body = read_or_none(reader, file_key(cluster_id))
+    body = read_or_none(reader, cluster_file_key(cluster_id))
     return None if body is None else Configuration.model_validate_json(body)
 
 
@@ -91,10 +85,6 @@ def stored_keys(reader: ObjectReader, cluster_id: str) -> tuple[bytes, ...]:
 
 def keys_in(body: bytes) -> tuple[bytes, ...]:
     return none_on("trusted_keys_invalid", lambda: read_trusted(body.decode(errors="replace"))) or ()
-
-
-def file_key(cluster_id: str) -> str:
-    return f"{cluster_prefix(cluster_id)}recovery/cluster.json"
 
 
 def keys_prefix(cluster_id: str) -> str:

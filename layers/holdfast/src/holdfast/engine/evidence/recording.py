@@ -19,11 +19,12 @@ from typing import Any
 
 from pydantic import BaseModel
 
-from holdfast.engine.catalogue.recovery_files import file_key, recorded_settings
 from holdfast.engine.evidence.trail import ROOT, TrailEntry, append, entries
 from holdfast.engine.services import Services
 from holdfast.errors import HoldfastError
 from holdfast.models.audit import ACCESS, INSTALLATION, Alert, AuditRecord, Configuration, ManualRun
+from holdfast.planning.evidence.recorded_settings import recorded_settings
+from holdfast.planning.naming import cluster_file_key
 
 _LOG = logging.getLogger(__name__)
 # The label of a record that says that its subject vanished. Other configuration records are labelled with a digest.
@@ -126,7 +127,7 @@ def _refresh_for_copies(services: Services) -> None:
     recent = services.clock() - timedelta(days=1)
 
     def refresh(subject: str, key: str) -> None:
-        if not any(info.modified > recent for info in trail.list(file_key(subject))):
+        if not any(info.modified > recent for info in trail.list(cluster_file_key(subject))):
             trail.put(key, trail.read(key))
 
     with ThreadPoolExecutor(max_workers=_THREADS) as pool:

@@ -5,7 +5,7 @@ from concurrent.futures import ThreadPoolExecutor
 from dataclasses import replace
 from itertools import chain
 
-from holdfast.engine.catalogue.recovery_files import keep_recovery_files
+from holdfast.engine.catalogue.recovery_files import store_recovery_files
 from holdfast.engine.evidence.recording import record_configuration, record_missing
 from holdfast.engine.recovery.copying import ClusterCopier
 from holdfast.engine.recovery.interrupted import record_interrupted, record_success
@@ -64,8 +64,6 @@ def recover(
         source = replace(source, trusted=(*source.trusted, *keys))
         findings += _copy(services, source, [each for each in clusters if each.folder is not None], on_progress)
     for cluster in clusters:
-        if cluster.copies and services.folder is None:  # a paused cluster has no backup that would store them
-            keep_recovery_files(services, cluster.cluster_id)
         if cluster.outdated_run:
             record_success(services, cluster.cluster_id, cluster.outdated_run)
         if cluster.interrupted:
@@ -102,6 +100,9 @@ def _copy(
         return None
 
     for cluster in clusters:
+        has_file = cluster.spec is not None or cluster.registered
+        if has_file and cluster.copies and services.folder is None:  # while it is paused, no backup stores them
+            store_recovery_files(services, cluster.cluster_id)
         copiers[cluster.cluster_id].copy_drills({copy.backup_id for copy in cluster.copies})
         copiers[cluster.cluster_id].copy_restore_markers()
     # Every cluster has its latest backup before the copy of any other begins.

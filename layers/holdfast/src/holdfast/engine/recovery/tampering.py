@@ -34,6 +34,7 @@ from holdfast.planning.naming import (
     backup_of_bundle_key,
     backup_of_folder,
     backups_prefix,
+    cluster_file_key,
     cluster_prefix,
 )
 from holdfast.signing.base import Signing
@@ -190,7 +191,7 @@ class _Inspection:
         self._inspect_log(cluster, history)
         keys = [*history.versions(recovery_files.keys_prefix(cluster_id))]
         cluster.add("", rewritten(history, keys))
-        cluster.add("", rewritten(history, history.versions(recovery_files.file_key(cluster_id)), _is_cluster_file))
+        cluster.add("", rewritten(history, history.versions(cluster_file_key(cluster_id)), _is_cluster_file))
         self._inspect_signers(cluster, history, [versions[0] for versions in keys])
 
     def _inspect_backups(self, cluster: _Cluster) -> None:
