@@ -36,10 +36,13 @@ def find_last_sound(destination: Destination, is_trusted: Callable[[str], bool])
 
 
 def was_rolled_back(destination: Destination, head: IndexHead) -> bool:
-    """Return whether later indexes were written, and have all been deleted. The copy's writer never does that."""
+    """Return whether later indexes were written, and have all been deleted. The copy's writer never does that.
+
+    A folder that rebuilds a wrecked copy starts its numbers again, so a higher number alone proves nothing.
+    """
     own = index.index_name(head.generation, head.serial, "head.2")
     later = [each for each in _versions(destination, index.INDEX, own) if each[0].key > own]
-    heads = [versions for versions in later if index.position_of(versions[0].key)]
+    heads = [versions for versions in later if index.position_of(versions[0].key) and versions[0].modified > head.at]
     return bool(heads) and all(versions[-1].is_deletion for versions in heads)
 
 
