@@ -3,7 +3,7 @@
 from collections.abc import Callable, Sequence
 from datetime import datetime, timedelta
 
-from holdfast.engine.catalogue.catalog import load_manifest
+from holdfast.engine.catalogue.catalog import file_sizes, load_manifest
 from holdfast.engine.services import Services
 from holdfast.errors import HoldfastError
 from holdfast.models.backup import BackupEntry
@@ -47,8 +47,7 @@ def replica_findings(
 
 
 def _defect(copies: ObjectReader, entry: BackupEntry, services: Services | None) -> str:
-    prefix = backup_prefix(entry.cluster_id, entry.backup_id)
-    sizes = {info.key.removeprefix(prefix): info.size for info in copies.list(prefix)}
+    sizes = file_sizes(copies, entry.cluster_id, entry.backup_id)
     size = sizes.get(SNAPSHOT, sizes.get(GZIPPED_SNAPSHOT))
     if size is None or MANIFEST not in sizes:
         return f"there is no copy of its {'snapshot' if size is None else 'manifest'}"
