@@ -11,6 +11,7 @@ import argparse
 import json
 import os
 import re
+import sys
 import tempfile
 import threading
 import time
@@ -21,6 +22,9 @@ from itertools import count
 from pathlib import Path
 
 from rich.console import Console
+
+# These helpers come from the tests, which are not an installed package.
+sys.path.insert(0, str(Path(__file__).parents[1] / "tests"))
 
 from bench.problem import BenchError
 from builders.data_folders import data_folder
