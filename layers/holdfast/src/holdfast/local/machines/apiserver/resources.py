@@ -51,7 +51,11 @@ class Resources:
 
     def list(self, kind: Kind, namespace: str, selection: Selection) -> tuple[builtins.list[Object], int]:
         name = self._single_name(kind, namespace, selection)
-        items, revision = self._store.range(self._key(kind, namespace, name), prefix=not name)
+        key = self._key(kind, namespace, name)
+        if selection.name and not name:  # a real API server has a cache for this, and does not read every value
+            items, revision = self._store.find(key, selection.name)
+        else:
+            items, revision = self._store.range(key, prefix=not name)
         return [value for each in items if selection.matches(value := self._read(kind, each))], revision
 
     def create(self, kind: Kind, namespace: str, body: Object, user: User, *, dry_run: bool = False) -> Object:

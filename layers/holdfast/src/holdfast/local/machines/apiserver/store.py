@@ -53,6 +53,13 @@ class Store:
         response = self._call("/v3/kv/range", _range(key, prefix))
         return [_stored(each) for each in response.get("kvs", [])], int(response["header"]["revision"])
 
+    def find(self, prefix: str, name: str) -> tuple[list[KeyValue], int]:
+        """Like `range`, for the keys below `prefix` that end in `name`. The other values are not read."""
+        response = self._call("/v3/kv/range", _range(prefix, True) | {"keys_only": True})
+        keys = (_stored(pair).key for pair in response.get("kvs", []))
+        found = (self.get(key) for key in keys if key.endswith(f"/{name}"))
+        return list(filter(None, found)), int(response["header"]["revision"])
+
     def get(self, key: str) -> KeyValue | None:
         return next(iter(self.range(key)[0]), None)
 
