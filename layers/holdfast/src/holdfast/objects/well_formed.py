@@ -110,7 +110,7 @@ def _layout(messages: Messages, name: str, built: dict[str, _Layout]) -> _Layout
 
 
 def _check_message(data: bytes, layout: _Layout, depth: int) -> None:
-    """Check a message. This runs for every field of a database, so one-byte varints are read inline."""
+    """Check a message. This runs for every field of a database, so short varints are read inline."""
     if depth > MAX_DEPTH:
         raise damaged(f"messages are nested more than {MAX_DEPTH} levels deep")
     offset, end, tags = 0, len(data), layout.tags
@@ -127,10 +127,12 @@ def _check_message(data: bytes, layout: _Layout, depth: int) -> None:
                 offset += _FIXED_BYTES[tag & 7]
                 continue
         number = data[offset]
-        if number > 0x7F:
-            number, offset = read_varint(data, offset)
-        else:
+        if number <= 0x7F:
             offset += 1
+        elif data[offset + 1] <= 0x7F:
+            number, offset = number & 0x7F | data[offset + 1] << 7, offset + 2
+        else:
+            number, offset = read_varint(data, offset)
         if tag & 7 == BYTES:
             start, offset = offset, offset + number
             if content is True or offset > end:
