@@ -35,7 +35,7 @@ from builders.etcd_load import Compactor
 from builders.folder_user import FolderUser
 from builders.kubeadm_node import KubeadmCluster, kubeadm_cluster
 from builders.node import why_no_nodes
-from holdfast.workstation.etcd_binaries import etcd_binary
+from holdfast.workstation.etcd_binaries import ENV_VAR, etcd_binary
 
 THIS, OTHER, BASELINE = "this", "other", "baseline"
 BACKUP, IMPORT = "backup run", "backup import"
@@ -73,8 +73,9 @@ def _cost(work: Callable[[], object]) -> Cost:
 
 
 def _run(user: FolderUser, line: str) -> None:
-    """Run a line with the cluster's own release of etcd on the PATH."""
-    user.shell(f"PATH={shlex.quote(str(etcd_binary('etcd').parent))}:$PATH; {line}", _TIMEOUT_S)
+    """Run a line with the cluster's own release of etcd, in the baseline and in a drill."""
+    folder = shlex.quote(str(etcd_binary("etcd").parent))
+    user.shell(f"export PATH={folder}:$PATH {ENV_VAR}={folder}; {line}", _TIMEOUT_S)
 
 
 class Site:
