@@ -158,6 +158,7 @@ def test_ctrl_c_before_execution_deletes_the_change_set(stubber: Stubber) -> Non
     stubber.add_response("describe_change_set", {"Status": "CREATE_COMPLETE", "Changes": []}, SET_IDS)
     stubber.add_response("delete_change_set", {}, SET_IDS)
     stubber.add_response("delete_stack", {}, {"StackName": STACK})
+    stubber.add_response("describe_stacks", stack("ROLLBACK_COMPLETE"), {"StackName": STACK})  # not changed yet
     stubber.add_response("describe_stacks", stack("DELETE_IN_PROGRESS"), {"StackName": STACK})
     stubber.add_response("describe_stacks", stack("DELETE_COMPLETE"), {"StackName": STACK})
     with pytest.raises(KeyboardInterrupt), change_set(TARGET, "CREATE", "https://t.example", [], sleep=lambda _: None):

@@ -22,6 +22,7 @@ from holdfast.workstation.stack_build import CAPABILITIES, failure_reasons
 # CloudFormation's messages for an empty change set.
 _NO_CHANGES = ("didn't contain changes", "No updates are to be performed")
 _DONE = ("CREATE_COMPLETE", "UPDATE_COMPLETE")
+_DELETION_LIMIT_S = 3600
 
 
 @dataclass(frozen=True)
@@ -225,9 +226,16 @@ def _delete(client: Any, stack_id: str, sleep: Callable[[float], None]) -> None:
     describe = partial(
         patiently, "wait for the stack's deletion, which continues", partial(find_stack, client, stack_id)
     )
-    while (stack := describe(sleep)) and stack["StackStatus"] == "DELETE_IN_PROGRESS":
+    for _ in range(int(_DELETION_LIMIT_S / POLL_S)):
+        stack = describe(sleep)
+        if not stack or stack["StackStatus"] == "DELETE_COMPLETE":
+            return
+        if stack["StackStatus"] == "DELETE_FAILED":
+            read_events = partial(client.describe_stack_events, StackName=stack_id)
+            reasons = failure_reasons(stack, patiently("read the stack's events", read_events, sleep)["StackEvents"])
+            raise PermanentError("deploy_failed", f"the stack {stack['StackName']} cannot be deleted:\n{reasons}")
         sleep(POLL_S)
-    if stack and stack["StackStatus"] != "DELETE_COMPLETE":
-        events = patiently("read the stack's events", partial(client.describe_stack_events, StackName=stack_id), sleep)
-        reasons = failure_reasons(stack, events["StackEvents"])
-        raise PermanentError("deploy_failed", f"the stack {stack['StackName']} cannot be deleted:\n{reasons}")
+    text = f"the stack {stack_id} is not deleted after an hour"
+    raise PermanentError(
+        "deploy_failed", text, hint="Check its events in the CloudFormation console, and deploy again."
+    )
