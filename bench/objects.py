@@ -42,7 +42,7 @@ from holdfast.engine.objects.index import Entry, digest_of
 from holdfast.engine.objects.snapshot import Filter
 from holdfast.engine.objects.sorted_file import SortedFile, write_sorted
 from holdfast.engine.objects.stored_backup import open_backup
-from holdfast.engine.restore.present.undoes import Moment, add_undoes, assess
+from holdfast.engine.restore.present.undoes import Moment, add_undoes, limited_comparison
 from holdfast.engine.restore.records.run_state import load_plan
 from holdfast.engine.restore.started import start
 from holdfast.errors import HoldfastError
@@ -125,7 +125,8 @@ def _compare(backup: str, emergency: str, services: MemoryServices) -> None:
     moments = Moment.of_backup(backup), Moment.of_backup(emergency, is_emergency=True)
     now = services.clock()
     vars(services)["clock"] = lambda: now  # the test clock advances at each reading, and would reach the time limit
-    found = assess(services, services.clusters.get(CLUSTER), *moments, now)
+    with limited_comparison(services, services.clusters.get(CLUSTER), now) as comparison:
+        found = comparison.with_newest(*moments)
     if found.gaps or not found.is_compared:
         raise BenchError(" ".join((found.basis, *found.gaps)))
 

@@ -25,7 +25,7 @@ from builders.wal_writer import WalWriter, delete_request, put_request
 from holdfast.engine.backups.data_folders import salvage_folders
 from holdfast.engine.backups.download import write_database
 from holdfast.engine.backups.inspect import open_file
-from holdfast.engine.continuous.salvaged_points import salvage_incidents, salvage_point
+from holdfast.engine.continuous.salvaged_points import salvage_history, salvage_incidents
 from holdfast.etcd.format.bolt import BoltFile
 from holdfast.etcd.format.events import Event, put_event
 from holdfast.etcd.format.head import read_head
@@ -125,8 +125,8 @@ def _renewal(revision: int, first: int) -> Event:
 def _salvage_point(wal: Path, base: Path, revision: int) -> Figures:
     """Find the log's last deletion, and write the state before it."""
     started = time.process_time()
-    with salvage_point([wal], base, RecoveryTarget(before_deletion="configmap/deleted")) as (point, pages):
-        write_database(wal / "out.db", pages)
+    with salvage_history([wal], base, RecoveryTarget(before_deletion="configmap/deleted")) as (point, history):
+        write_database(wal / "out.db", history.pages(point.revision))
     if point.revision != revision - 1:
         raise BenchError(f"the point is not at revision {revision - 1}: {point}")
     return {"cpu_seconds": round(time.process_time() - started, 1), "peak_mb": peak_mb()}

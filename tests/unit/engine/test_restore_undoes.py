@@ -27,7 +27,7 @@ from holdfast.engine.chat.run_message import run_message
 from holdfast.engine.restore.approvals.approval import request_approval
 from holdfast.engine.restore.approvals.impact import estimate_impact
 from holdfast.engine.restore.outcomes.outcome import finish, stop_unreported
-from holdfast.engine.restore.present.undoes import Moment, add_undoes, assess, follow_up_tasks
+from holdfast.engine.restore.present.undoes import Moment, add_undoes, follow_up_tasks, limited_comparison
 from holdfast.engine.restore.records.run_state import run_of
 from holdfast.engine.restore.started import preview
 from holdfast.errors import PermanentError
@@ -254,7 +254,8 @@ def test_slow_store_ends_the_comparison(scene: UndoScene) -> None:
     scene.back_up()
     SlowBucket.install(scene.services)
     spec, now = scene.services.clusters.get(CLUSTER), scene.services.clock()
-    found = assess(scene.services, spec, Moment.of_backup(scene.backup), None, now)
+    with limited_comparison(scene.services, spec, now) as comparison:
+        found = comparison.with_newest(Moment.of_backup(scene.backup))
     assert (found.is_compared, "could not be read within 60 s" in found.basis) == (False, True)
 
 
@@ -293,7 +294,8 @@ def test_command_for_a_newer_value_can_be_followed(scene: UndoScene) -> None:
     plan, services = scene.plan(), scene.services
     spec = services.clusters.get(CLUSTER)
     moments = Moment.of_backup(scene.backup), Moment.of_backup(str(plan.emergency), is_emergency=True)
-    task = assess(services, spec, *moments, services.clock()).effects[-1].to_do
+    with limited_comparison(services, spec, services.clock()) as comparison:
+        task = comparison.with_newest(*moments).effects[-1].to_do
     services.clusters.put(services_with().clusters.get(CLUSTER), replace=True)
     namespaces = obj("Namespace", "kube-system", {"uid": "first"}), obj("Namespace", "shop")
     login = obj("Secret", "shop/login", {"uid": "1", "resourceVersion": "1"}, data={"password": PASSWORD})

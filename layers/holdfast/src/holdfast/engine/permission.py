@@ -2,7 +2,7 @@
 
 from collections.abc import Callable
 
-from holdfast.engine.recovery.losses import access_unless_lost
+from holdfast.engine.evidence.access_file import checked_access
 from holdfast.engine.services import Services
 from holdfast.errors import PermanentError, RefusedError, none_on
 from holdfast.models.access import AccessSpec, Action, Caller, Decision
@@ -72,7 +72,7 @@ def cluster_filter(services: Services, caller: Caller) -> Callable[[str], bool] 
 
 def _access(services: Services, caller: Caller) -> AccessSpec | None:
     # Without a file, chat callers are denied anyway.
-    return access_unless_lost(services) if caller.kind == "iam" else services.access.get()
+    return checked_access(services) if caller.kind == "iam" else services.access.get()
 
 
 def _group_of(services: Services, cluster: str) -> str:

@@ -80,11 +80,11 @@ def _warn_about_lost_access(session: "Session", spec: "AccessSpec", *, ask: bool
 @app.command(epilog=GLOBAL_OPTIONS_HELP)
 def show(context: typer.Context) -> None:
     """Show the stored access file."""
-    from holdfast.engine.recovery.losses import access_unless_lost
+    from holdfast.engine.evidence.access_file import checked_access
 
     session = session_of(context)
     session.require_aws(_SUBJECT)
-    spec = access_unless_lost(session.services)
+    spec = checked_access(session.services)
     print_result({"access": spec}, lambda: access_view(spec) if spec else (_NO_ACCESS_FILE,), as_json=session.as_json)
 
 

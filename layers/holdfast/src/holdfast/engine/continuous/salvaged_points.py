@@ -23,7 +23,6 @@ from holdfast.engine.continuous.incidents import history_incidents
 from holdfast.errors import InvalidInputError, RefusedError
 from holdfast.etcd.format.head import read_head
 from holdfast.etcd.format.source import PageSource
-from holdfast.etcd.format.writer import DatabasePages
 from holdfast.etcd.wal.alignment import UnprovenError
 from holdfast.etcd.wal.history import History, back_to_compaction, replayed_history
 from holdfast.etcd.wal.log import MemberLog
@@ -38,22 +37,13 @@ _HINT = (
 
 
 @contextmanager
-def salvage_point(
-    paths: Sequence[Path], base: Path | None, target: RecoveryTarget, work_dir: Path | None = None
-) -> Iterator[tuple[HistoryPoint, DatabasePages]]:
-    """Yield the point and its exact state. One file is a snapshot, and all others have logs.
-
-    Raises RefusedError `point_unrecoverable`, InvalidInputError `usage`, or as `salvage_folders`.
-    """
-    with salvage_history(paths, base, target, work_dir) as (point, history):
-        yield point, history.pages(point.revision)
-
-
-@contextmanager
 def salvage_history(
     paths: Sequence[Path], base: Path | None, target: RecoveryTarget, work_dir: Path | None = None
 ) -> Iterator[tuple[HistoryPoint, History]]:
-    """Like `salvage_point`, but yield all the states around the point."""
+    """Yield the point, and all the states around it. One file is a snapshot, and all others have logs.
+
+    Raises RefusedError `point_unrecoverable`, InvalidInputError `usage`, or as `salvage_folders`.
+    """
     with ExitStack() as stack:
         history = _open_history(paths, base, stack, work_dir)
         point = find_history_point(history, target, "cluster")

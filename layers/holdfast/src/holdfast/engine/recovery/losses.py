@@ -7,18 +7,11 @@ every cluster and access file that was stored, and every cluster that was remove
 import logging
 from collections.abc import Collection
 
-from holdfast.engine.evidence.access_file import checked_access
 from holdfast.engine.registry.lookup import cluster_lost, look_up_clusters
 from holdfast.engine.services import Services
 from holdfast.errors import HoldfastError, PermanentError
-from holdfast.models.access import AccessSpec
 
 _LOG = logging.getLogger(__name__)
-
-
-def access_unless_lost(services: Services) -> AccessSpec | None:
-    """Return the access file, or None if there never was one. Raises the same errors as `checked_access`."""
-    return checked_access(services)
 
 
 def lost_clusters(services: Services, registered: Collection[str]) -> dict[str, PermanentError]:

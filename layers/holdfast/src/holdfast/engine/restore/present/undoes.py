@@ -211,7 +211,7 @@ def _keep_and_compare(
     is_postponed = is_preview and emergency is not None  # to the run, whose emergency backup is current
     emergency = None if is_preview else emergency
     may_keep = not (kept.applications.exact_requested or kept.applications.exact_because)
-    with _limited_comparison(services, spec, plan.made_at, plan.allowed, timer) as comparison:
+    with limited_comparison(services, spec, plan.made_at, plan.allowed, timer) as comparison:
         newest = None
         if may_keep and not is_postponed:
             kept = MixResult(Applications(exact_because=comparison.unsigned_reason(restored) or NO_NEWER_STATE))
@@ -246,30 +246,18 @@ def _keep_and_compare(
     return kept, found
 
 
-def assess(
-    services: Services,
-    spec: ClusterSpec,
-    restored: Moment,
-    emergency: Moment | None,
-    now: datetime,
-    allow: Collection[str] = (),
-) -> Assessment:
-    """Compare within a plan's limits, without encryption keys, and without marking any backup as damaged."""
-    with _limited_comparison(services, spec, now, allow) as comparison:
-        return comparison.with_newest(restored, emergency)
-
-
 def _nodes_in(services: Services, spec: ClusterSpec, backup: str | None) -> KnownNodes:
     if backup is None:
         return KnownNodes()
-    with _limited_comparison(services, spec, services.clock(), ()) as comparison:
+    with limited_comparison(services, spec, services.clock()) as comparison:
         return comparison.known_nodes(Moment.of_backup(backup))
 
 
 @contextmanager
-def _limited_comparison(
-    services: Services, spec: ClusterSpec, now: datetime, allow: Collection[str], timer: _Timer | None = None
+def limited_comparison(
+    services: Services, spec: ClusterSpec, now: datetime, allow: Collection[str] = (), timer: _Timer | None = None
 ) -> Iterator["Comparison"]:
+    """Compare within a plan's limits, without encryption keys, and without marking any backup as damaged."""
     timer = timer or _Timer(services.clock)
     check = partial(timer.check, _TIME_LIMIT)
     with ExitStack() as stack:
