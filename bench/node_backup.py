@@ -15,8 +15,8 @@ from holdfast.models.backup import Manifest
 from holdfast.models.cluster import ClusterSpec, NodeTransport, SshTransport
 from holdfast.models.credentials import SshKey
 from holdfast.models.run import BackupRequest, BackupState, Pending
+from holdfast.models.storage import Buckets
 from holdfast.planning.naming import backup_id, run_id
-from holdfast.planning.runbooks.runbook import Buckets
 from holdfast.transports.base import Transport
 from holdfast.transports.ssh.transport import SshNodes
 

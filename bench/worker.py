@@ -30,11 +30,10 @@ from holdfast.models.credentials import EtcdTls, KubernetesAccess
 from holdfast.models.eks import EksCluster
 from holdfast.models.node import EtcdLayout
 from holdfast.models.run import BackupRequest
-from holdfast.models.storage import StorageSpec
+from holdfast.models.storage import Buckets, StorageSpec
 from holdfast.models.tags import TaggedInstance, Tags
 from holdfast.notify.memory import MemoryNotifier, MemoryWebhookSender
 from holdfast.planning.naming import backup_id, run_id
-from holdfast.planning.runbooks.runbook import Buckets
 from holdfast.rancher.base import Rancher
 from holdfast.schedules.memory import MemorySchedules
 from holdfast.signing.base import Signing

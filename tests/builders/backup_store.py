@@ -10,7 +10,8 @@ from builders.services import Clock, MemoryServices
 from holdfast.engine.catalogue.signing import put_signature
 from holdfast.models.backup import BackupEntry, Manifest, SnapshotObject, SnapshotSource
 from holdfast.models.cluster import ClusterSpec
-from holdfast.planning.backups.suspicion import ESSENTIAL, resources_digest
+from holdfast.models.database import ESSENTIAL
+from holdfast.planning.backups.suspicion import resources_digest
 from holdfast.planning.lifecycle.catalog_key import accept_key, catalog_key
 from holdfast.planning.naming import MANIFEST, SNAPSHOT, VERIFIED, backup_id, backup_key
 from holdfast.storage.memory import MemoryBucket

@@ -21,7 +21,8 @@ from holdfast.engine.restore.records.step_states import past_no_return
 from holdfast.errors import HoldfastError, RefusedError, TransientError
 from holdfast.models.cluster import ClusterSpec
 from holdfast.models.restore import CHANGE_PHASES, ChangeRequest, RestorePlan, RestoreStep
-from holdfast.planning.restores.inspection.observed_cluster import ChosenBackup, ObservedCluster
+from holdfast.planning.lifecycle.chosen_backup import ChosenBackup
+from holdfast.planning.restores.inspection.observed_cluster import ObservedCluster
 from holdfast.transports.memory import MemoryTransport
 
 type FailureMode = Literal["gives up", "is gone", "is gone for a moment"]

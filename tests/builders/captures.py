@@ -9,9 +9,9 @@ from holdfast.engine.continuous.capture import capture_once
 from holdfast.engine.continuous.log import open_log
 from holdfast.engine.continuous.node_watch import NodeCommands
 from holdfast.engine.continuous.source import script_route
-from holdfast.engine.nodes.observe import node_transport
 from holdfast.etcd.format.events import delete_event, put_event
 from holdfast.local.etcd_writer import EtcdWriter
+from holdfast.models.cluster import node_transport
 from holdfast.models.continuous import CaptureRoute
 
 

@@ -11,7 +11,8 @@ from holdfast.engine.restore.stages.node_plan import findings_of, plan_of
 from holdfast.models.cluster import ClusterSpec
 from holdfast.models.node import NodeSurvey
 from holdfast.models.restore import ChangeRequest, ChangeRun, RestorePlan
-from holdfast.planning.restores.inspection.observed_cluster import ChosenBackup, ObservedCluster
+from holdfast.planning.lifecycle.chosen_backup import ChosenBackup
+from holdfast.planning.restores.inspection.observed_cluster import ObservedCluster
 
 
 def blank(node: str, **changes: Any) -> NodeSurvey:

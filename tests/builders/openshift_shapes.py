@@ -17,7 +17,8 @@ from holdfast.models.etcd import EtcdFacts
 from holdfast.models.node import ApiServerLayout, EtcdLayout, NodeSurvey
 from holdfast.models.openshift import Generation, OpenShiftCluster, OpenShiftHost, OpenShiftView
 from holdfast.models.restore import ChangeRequest, RestoreFacts
-from holdfast.planning.restores.inspection.observed_cluster import ChosenBackup, ObservedCluster
+from holdfast.planning.lifecycle.chosen_backup import ChosenBackup
+from holdfast.planning.restores.inspection.observed_cluster import ObservedCluster
 
 CERTS = "/etc/kubernetes/static-pod-resources/etcd-certs"
 _BASE_SCRIPTS = ("cluster-backup.sh", "cluster-restore.sh")

@@ -21,7 +21,8 @@ from holdfast.models.node import ApiServerLayout, Certificate, EtcdLayout, NodeS
 from holdfast.models.plan import BackupPlan, MemberChoice
 from holdfast.models.restore import ChangeRequest, RestoreFacts
 from holdfast.models.restore_options import RestoreMode
-from holdfast.planning.restores.inspection.observed_cluster import ChosenBackup, ObservedCluster
+from holdfast.planning.lifecycle.chosen_backup import ChosenBackup
+from holdfast.planning.restores.inspection.observed_cluster import ObservedCluster
 
 KUBEADM = Kubeadm()
 NOW = datetime(2026, 11, 21, 15, 0, tzinfo=UTC)

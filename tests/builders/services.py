@@ -33,10 +33,9 @@ from holdfast.models.evidence import EvidenceEvent, InstallationFacts
 from holdfast.models.node import EtcdLayout
 from holdfast.models.own_snapshots import OwnSnapshotsSpec
 from holdfast.models.retain import RetainEvent
-from holdfast.models.storage import RoleSpec, StorageSpec
+from holdfast.models.storage import Buckets, RoleSpec, StorageSpec
 from holdfast.models.tags import TaggedInstance, Tags
 from holdfast.notify.memory import MemoryNotifier, MemoryWebhookSender
-from holdfast.planning.runbooks.runbook import Buckets
 from holdfast.rancher.base import Rancher
 from holdfast.schedules.memory import MemorySchedules
 from holdfast.signing.base import Signing

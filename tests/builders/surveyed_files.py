@@ -14,7 +14,7 @@ from holdfast.facts.sections import sections
 from holdfast.local.machines import kubeadm_files as files
 from holdfast.models.command import CommandResult
 from holdfast.models.node import NodeSurvey
-from holdfast.planning.restores.inspection.observed_cluster import ChosenBackup
+from holdfast.planning.lifecycle.chosen_backup import ChosenBackup
 
 ADDRESS = "192.0.2.11"
 ETCD = f"{files.MANIFESTS}/etcd.yaml"

@@ -17,7 +17,8 @@ from holdfast.models.differences import DifferenceKind
 from holdfast.models.node import NodeSurvey
 from holdfast.models.restore import ChangeRequest, ChangeRun, RestorePlan
 from holdfast.models.restore_options import RestoreMode
-from holdfast.planning.restores.inspection.observed_cluster import ChosenBackup, ObservedCluster
+from holdfast.planning.lifecycle.chosen_backup import ChosenBackup
+from holdfast.planning.restores.inspection.observed_cluster import ObservedCluster
 
 OLD, NEW = "10.0.0.3", "192.0.2.77"
 OWN_FILES = {"lost", "added", "entry", "name", "address"}

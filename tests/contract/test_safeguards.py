@@ -19,13 +19,9 @@ from holdfast.facts.settings_files import read_settings_file
 from holdfast.models.etcd import EndpointFailure
 from holdfast.models.restore_options import RestoreMode
 from holdfast.models.settings import NodeSettings
+from holdfast.planning.lifecycle.chosen_backup import ChosenBackup, KeyComparison
 from holdfast.planning.restores.checks.safeguards import SAFEGUARDS
-from holdfast.planning.restores.inspection.observed_cluster import (
-    ChosenBackup,
-    KeyComparison,
-    ObservedCluster,
-    Workers,
-)
+from holdfast.planning.restores.inspection.observed_cluster import ObservedCluster, Workers
 from unit.planning.test_named_files import machine, pod
 
 DRIVERS = sorted({*HANDLED, *FROM_A_WORKSTATION})

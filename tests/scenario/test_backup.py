@@ -14,8 +14,8 @@ from holdfast.engine.backups.verification import load_report
 from holdfast.engine.catalogue.catalog import list_backups, load_manifest, scan_objects
 from holdfast.errors import HoldfastError, PermanentError, TransientError
 from holdfast.etcd.memory import CutBeforeHash, EndsAfter, FailsAfter, FailsBefore, FlippedBit, SnapshotFault
-from holdfast.planning.backups.backup_plan import LEASE_DURATION
 from holdfast.planning.naming import SNAPSHOT
+from holdfast.planning.timeouts import LEASE_DURATION
 from holdfast.storage.faulty import (
     Fault,
     FaultyBucket,

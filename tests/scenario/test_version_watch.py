@@ -19,8 +19,8 @@ from holdfast.errors import HoldfastError, PermanentError, TransientError
 from holdfast.models.command import CommandResult
 from holdfast.models.plan import BackupPlan
 from holdfast.models.run import BackupRequest, BackupState
-from holdfast.planning.backups.backup_plan import LEASE_DURATION
 from holdfast.planning.naming import run_key, scheduled_run_id
+from holdfast.planning.timeouts import LEASE_DURATION
 
 NOW = START + timedelta(hours=6)
 RUN = scheduled_run_id(CLUSTER, NOW, "version-changed")

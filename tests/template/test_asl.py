@@ -9,7 +9,7 @@ import pytest
 
 from builders.messages import mentions
 from holdfast.models.run import PhaseName
-from holdfast.planning.backups.backup_plan import LEASE_DURATION
+from holdfast.planning.timeouts import LEASE_DURATION
 from holdfast.planning.waiting import next_wait
 from template.asl import problems
 from template.stack import ROOT, declared_machines, functions, machine

@@ -3,7 +3,7 @@
 from datetime import datetime, timedelta
 
 from holdfast.models.run import BackupRequest
-from holdfast.planning.continuous.capturing import due_run_id
+from holdfast.planning.naming import due_run_id
 from holdfast.state.failures import LeaseHeldError
 from simulation.model import SNAPSHOT, Backup, Restore
 from simulation.tables import Violations, rule

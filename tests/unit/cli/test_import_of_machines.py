@@ -39,10 +39,11 @@ from holdfast.local.machines.kubeadm_files import (
 )
 from holdfast.models.retention import RetentionSpec
 from holdfast.planning.edits.named_files import paths_to_find
+from holdfast.planning.lifecycle.chosen_backup import ChosenBackup
 from holdfast.planning.lifecycle.retention import decide
 from holdfast.planning.lifecycle.standing import newest_with_fallbacks
 from holdfast.planning.restores.checks.restore_backup_checks import check_bundles
-from holdfast.planning.restores.inspection.observed_cluster import ChosenBackup, ObservedCluster
+from holdfast.planning.restores.inspection.observed_cluster import ObservedCluster
 
 MARCH = datetime(2026, 3, 18, 22, 2, 18, tzinfo=UTC)
 N1, N2 = Member("n1", "192.0.2.1"), Member("n2", "192.0.2.2")

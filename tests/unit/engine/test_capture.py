@@ -24,7 +24,7 @@ from holdfast.models.continuous import CaptureEvent, CaptureState
 from holdfast.models.run import RunRecord
 from holdfast.planning.continuous.heads import head_of
 from holdfast.planning.continuous.keys import parse_timeline_id
-from holdfast.planning.restores.execution.restore_plan import MIN_REVISION_BUMP
+from holdfast.planning.etcd_versions import MIN_REVISION_BUMP
 from holdfast.planning.restores.inspection.abandoned import FinalRestore, final_keys
 from holdfast.planning.restores.inspection.history import PastRestore, history_key
 

@@ -40,16 +40,11 @@ from holdfast.models.continuous_spec import ContinuousSpec
 from holdfast.models.restore import ChangeRequest, RestorePlan
 from holdfast.models.retention import RetentionSpec
 from holdfast.notify.message import detail_type
-from holdfast.planning.continuous.merges import (
-    MAX_BASE_BYTES,
-    can_decrypt,
-    has_other_keys,
-    require_mergeable_size,
-    target_options,
-)
+from holdfast.planning.continuous.merges import MAX_BASE_BYTES, can_decrypt, has_other_keys, require_mergeable_size
 from holdfast.planning.continuous.targets import parse_target
+from holdfast.planning.continuous.times import target_options
+from holdfast.planning.etcd_versions import MIN_REVISION_BUMP
 from holdfast.planning.naming import SIGNATURE, backup_key
-from holdfast.planning.restores.execution.restore_plan import MIN_REVISION_BUMP
 from holdfast.planning.text.chat_command import parse_command
 from holdfast.planning.text.last_runs import last_failures
 from holdfast.storage.memory import MemoryBucket

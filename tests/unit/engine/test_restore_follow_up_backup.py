@@ -16,8 +16,8 @@ from holdfast.errors import PermanentError, TransientError
 from holdfast.executions.memory import MemoryExecutions
 from holdfast.models.run import BackupRequest, Outcome
 from holdfast.notify.message import body
-from holdfast.planning.backups.backup_plan import LEASE_DURATION
 from holdfast.planning.naming import backup_id_of_run, parse_backup_id
+from holdfast.planning.timeouts import LEASE_DURATION
 
 CLUSTER = "prod-1"
 

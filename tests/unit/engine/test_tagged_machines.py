@@ -25,7 +25,7 @@ from holdfast.models.run import Outcome
 from holdfast.models.storage import RoleSpec
 from holdfast.models.tags import TaggedInstance, Tags
 from holdfast.planning.installation.tagged_machines import KnownCluster, sort_machines
-from holdfast.planning.lifecycle.catalog_key import identity_digest
+from holdfast.planning.naming import identity_digest
 from holdfast.transports.base import Transport
 from holdfast.transports.memory import MemoryTransport
 

@@ -21,10 +21,11 @@ from builders.restore_shapes import (
 )
 from holdfast.errors import PermanentError
 from holdfast.models.restore import RestorePlan
+from holdfast.planning.lifecycle.chosen_backup import ChosenBackup
 from holdfast.planning.restores.execution.agreement import check_agreement
 from holdfast.planning.restores.execution.restore_plan import REVISIONS_PER_S, plan_restore
 from holdfast.planning.restores.execution.restored_hash import hash_after_restore
-from holdfast.planning.restores.inspection.observed_cluster import ChosenBackup, ObservedCluster
+from holdfast.planning.restores.inspection.observed_cluster import ObservedCluster
 from holdfast.planning.restores.plan.replace_plan import plan_replacement
 
 SHAPE = Shape(members=2)

@@ -9,9 +9,10 @@ from builders.restore_shapes import KUBEADM, NOW, Shape, request
 from holdfast.models.health import ClusterState, HealthProbe, NodeCondition
 from holdfast.models.node import Inventory, MemberContents, NodeSurvey
 from holdfast.models.restore import ChangeRequest
+from holdfast.planning.lifecycle.chosen_backup import ChosenBackup
 from holdfast.planning.restores.checks.key_findings import KEYS_DIFFER, check_cluster_keys
 from holdfast.planning.restores.inspection.cluster_keys import compare_keys
-from holdfast.planning.restores.inspection.observed_cluster import ChosenBackup, ObservedCluster
+from holdfast.planning.restores.inspection.observed_cluster import ObservedCluster
 from holdfast.planning.restores.plan.restore_scope import mode_for_keys
 
 ONE = Shape(members=1)

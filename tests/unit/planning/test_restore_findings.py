@@ -26,10 +26,11 @@ from builders.restore_shapes import (
 from holdfast.models.etcd import EndpointFailure
 from holdfast.models.node import Certificate
 from holdfast.models.restore_options import RestoreMode
+from holdfast.planning.lifecycle.chosen_backup import ChosenBackup
 from holdfast.planning.restores.checks.restore_findings import OVERRIDABLE, emergency_findings, restore_findings
 from holdfast.planning.restores.checks.restore_node_checks import WAL_BYTES, check_cluster_health
 from holdfast.planning.restores.execution.restore_quota import check_quota
-from holdfast.planning.restores.inspection.observed_cluster import ChosenBackup, ObservedCluster
+from holdfast.planning.restores.inspection.observed_cluster import ObservedCluster
 
 SHAPE = Shape()
 HEALTHY = etcd_facts(*(status(number, version=VERSION) for number in (1, 2, 3)))

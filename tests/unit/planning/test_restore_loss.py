@@ -7,7 +7,7 @@ import pytest
 from builders.etcd_facts import etcd_facts, status
 from builders.messages import mentions
 from builders.restore_shapes import Shape, backup, observed_cluster
-from holdfast.planning.restores.execution.restore_plan import MIN_REVISION_BUMP
+from holdfast.planning.etcd_versions import MIN_REVISION_BUMP
 from holdfast.planning.restores.source.restore_loss import written_since
 
 SHAPE = Shape()

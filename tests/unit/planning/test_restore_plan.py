@@ -26,9 +26,10 @@ from builders.restore_shapes import (
 from holdfast.models.restore import CHANGE_PHASES, RestorePlan
 from holdfast.models.restore_options import RestoreMode
 from holdfast.node import restore_script
-from holdfast.planning.restores.execution.restore_plan import MIN_REVISION_BUMP, REVISIONS_PER_S, plan_restore
+from holdfast.planning.etcd_versions import MIN_REVISION_BUMP
+from holdfast.planning.lifecycle.chosen_backup import ChosenBackup
+from holdfast.planning.restores.execution.restore_plan import REVISIONS_PER_S, plan_restore
 from holdfast.planning.restores.inspection.observed_cluster import (
-    ChosenBackup,
     ObservedCluster,
     cluster_from_backup,
     with_restored_layout,

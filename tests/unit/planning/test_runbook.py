@@ -17,10 +17,11 @@ from holdfast.etcd.format.trailer import TRAILER_BYTES
 from holdfast.models.plan import Finding
 from holdfast.models.restore import RestorePlan
 from holdfast.models.restore_options import RestoreMode
+from holdfast.models.storage import Buckets
 from holdfast.planning.restores.approvals.gate import restored_revision
 from holdfast.planning.restores.execution.restore_plan import plan_restore, revision_bump
 from holdfast.planning.restores.plan.replace_plan import plan_replacement
-from holdfast.planning.runbooks.runbook import Buckets, runbook
+from holdfast.planning.runbooks.runbook import runbook
 from holdfast.planning.runbooks.runbook_blocks import revision_bump_block
 from holdfast.workstation.etcd_binaries import etcd_binary, etcd_version
 

@@ -21,6 +21,7 @@ from holdfast.models.node import OwnSnapshot
 from holdfast.models.restore import ChangeRequest, RestoreFacts
 from holdfast.models.restore_source import OwnHistory, RestoreSource
 from holdfast.models.settings import NodeSettings
+from holdfast.models.storage import Buckets
 from holdfast.planning.node_facts import main_etcd
 from holdfast.planning.outages.diagnosis import OutageFacts, diagnose_outage
 from holdfast.planning.outages.node_health import InspectedNode
@@ -34,7 +35,6 @@ from holdfast.planning.restores.source.copy_snapshots import (
 )
 from holdfast.planning.restores.source.remainder import remainder_of
 from holdfast.planning.restores.source.restore_loss import describe_remainder
-from holdfast.planning.runbooks.runbook import Buckets
 
 
 @cache

@@ -9,10 +9,9 @@ from hypothesis import strategies as st
 from builders.real_etcd import DATA
 from holdfast.engine.backups.inspect import inspect_file
 from holdfast.models.backup import BackupEntry, State
-from holdfast.models.database import DatabaseHead, DatabaseSummary, ResourceCount
+from holdfast.models.database import ESSENTIAL, DatabaseHead, DatabaseSummary, ResourceCount
 from holdfast.planning.backups.suspicion import (
     BASELINE_SIZE,
-    ESSENTIAL,
     SHORT_LIVED,
     backups_to_compare,
     resources_digest,

@@ -16,7 +16,8 @@ from holdfast.executions.asl import Json
 from holdfast.executions.runner import LocalExecutions, Runner
 from holdfast.executions.turns import BACKUPS_AT_ONCE, BackupTurns
 from holdfast.models.run import BackupRun, RunRecord
-from holdfast.planning.continuous.capturing import due_run_id, is_overtaken
+from holdfast.planning.backups.backup_plan import is_overtaken
+from holdfast.planning.naming import due_run_id
 
 STATES = ("Started", "Snapshot", "Verify", "Retain")
 

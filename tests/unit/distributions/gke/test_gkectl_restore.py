@@ -17,8 +17,9 @@ from holdfast.distributions import distribution_of, planner_of
 from holdfast.models.cluster import ClusterSpec
 from holdfast.models.node import NodeSurvey
 from holdfast.models.restore import ChangeRequest, RestorePlan
+from holdfast.planning.lifecycle.chosen_backup import ChosenBackup
 from holdfast.planning.node_facts import merge_etcd_reports
-from holdfast.planning.restores.inspection.observed_cluster import ChosenBackup, ObservedCluster
+from holdfast.planning.restores.inspection.observed_cluster import ObservedCluster
 from holdfast.planning.runbooks.runbook import runbook
 
 ONE = Shape(1)

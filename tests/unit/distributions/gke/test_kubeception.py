@@ -30,7 +30,8 @@ from holdfast.facts.sections import sections
 from holdfast.models.cluster import ClusterSpec, GkectlSpec
 from holdfast.models.node import NodeSurvey
 from holdfast.models.restore import ChangeRequest, RestoreFacts
-from holdfast.planning.restores.inspection.observed_cluster import ChosenBackup, ObservedCluster
+from holdfast.planning.lifecycle.chosen_backup import ChosenBackup
+from holdfast.planning.restores.inspection.observed_cluster import ObservedCluster
 
 ONE, THREE = Shape(1), Shape(3)
 GOLDEN = Path(__file__).resolve().parents[3] / "data" / "golden" / "restore-plan-kubeception.txt"

@@ -30,9 +30,10 @@ from holdfast.models.cluster import ClusterSpec
 from holdfast.models.differences import ClusterComparison, Difference
 from holdfast.models.node import EtcdLayout, NodeSurvey
 from holdfast.models.restore import CHANGE_PHASES, ChangeRequest, RestorePlan
+from holdfast.planning.lifecycle.chosen_backup import ChosenBackup
 from holdfast.planning.naming import TOKEN_BUNDLE
 from holdfast.planning.restores.execution.restore_task import RestoreTask, TaskNode
-from holdfast.planning.restores.inspection.observed_cluster import ChosenBackup, ObservedCluster
+from holdfast.planning.restores.inspection.observed_cluster import ObservedCluster
 from holdfast.planning.restores.plan.members import member_report
 from holdfast.transports.memory import MemoryTransport
 

@@ -9,7 +9,7 @@ from builders import restore_shapes as shapes
 from holdfast.distributions.k3s.roles import Roles
 from holdfast.models.node import EtcdLayout, NodeSurvey
 from holdfast.models.restore import ChangeRequest
-from holdfast.planning.restores.inspection.observed_cluster import ChosenBackup
+from holdfast.planning.lifecycle.chosen_backup import ChosenBackup
 
 BACKUP = shapes.backup(shapes.Shape(3))
 

@@ -22,8 +22,9 @@ from holdfast.models.database import SqliteDatabase
 from holdfast.models.etcd import EndpointFailure, EtcdFacts
 from holdfast.models.node import NodeSurvey
 from holdfast.models.restore import CHANGE_PHASES, ChangeRequest, RestorePlan
+from holdfast.planning.lifecycle.chosen_backup import ChosenBackup
 from holdfast.planning.node_facts import merge_etcd_reports, without_stray_sqlite
-from holdfast.planning.restores.inspection.observed_cluster import ChosenBackup, ObservedCluster
+from holdfast.planning.restores.inspection.observed_cluster import ObservedCluster
 from holdfast.planning.restores.source.restore_loss import written_since
 from holdfast.transports.memory import MemoryTransport
 

@@ -16,7 +16,8 @@ from holdfast.facts.sections import sections
 from holdfast.models.node import EtcdUnit, NodeSurvey
 from holdfast.models.restore import RestorePlan
 from holdfast.models.restore_options import RestoreMode
-from holdfast.planning.restores.inspection.observed_cluster import ChosenBackup, ObservedCluster
+from holdfast.planning.lifecycle.chosen_backup import ChosenBackup
+from holdfast.planning.restores.inspection.observed_cluster import ObservedCluster
 
 DRIVER = Kubeadm()
 UNITS = "/etc/systemd/system"

@@ -17,7 +17,8 @@ from holdfast.errors import RefusedError
 from holdfast.models.cluster import SshTransport
 from holdfast.models.openshift import OpenShiftView
 from holdfast.models.restore import ChangeRequest, RestorePlan
-from holdfast.planning.restores.inspection.observed_cluster import ChosenBackup, ObservedCluster
+from holdfast.planning.lifecycle.chosen_backup import ChosenBackup
+from holdfast.planning.restores.inspection.observed_cluster import ObservedCluster
 
 GOLDEN = Path(__file__).resolve().parents[3] / "data" / "golden"
 

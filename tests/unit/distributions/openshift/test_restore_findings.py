@@ -12,7 +12,8 @@ from holdfast.distributions import planner_of
 from holdfast.models.openshift import OpenShiftView
 from holdfast.models.plan import Finding
 from holdfast.models.restore import ChangeRequest, RestoreFacts
-from holdfast.planning.restores.inspection.observed_cluster import ChosenBackup, ObservedCluster
+from holdfast.planning.lifecycle.chosen_backup import ChosenBackup
+from holdfast.planning.restores.inspection.observed_cluster import ObservedCluster
 
 
 def findings(

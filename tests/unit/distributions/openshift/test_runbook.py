@@ -14,7 +14,8 @@ from builders.runbook_reader import assert_calls_only_stored_functions
 from holdfast.distributions import distribution_of, planner_of
 from holdfast.engine.backups.backup_runbook import runbook_of_backup
 from holdfast.models.restore import ChangeRequest, RestorePlan
-from holdfast.planning.runbooks.runbook import Buckets, Runbook, runbook
+from holdfast.models.storage import Buckets
+from holdfast.planning.runbooks.runbook import Runbook, runbook
 
 BUCKETS = Buckets(snapshots="our-snapshots", secrets="our-secrets")
 

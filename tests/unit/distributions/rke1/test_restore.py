@@ -19,8 +19,9 @@ from holdfast.engine.backups.backup_runbook import runbook_of_backup
 from holdfast.errors import RefusedError
 from holdfast.models.node import ApiServerLayout, EtcdLayout, NodeSurvey
 from holdfast.models.restore import ChangeRequest, RestoreFacts
-from holdfast.planning.restores.inspection.observed_cluster import ChosenBackup, ObservedCluster
-from holdfast.planning.runbooks.runbook import Buckets
+from holdfast.models.storage import Buckets
+from holdfast.planning.lifecycle.chosen_backup import ChosenBackup
+from holdfast.planning.restores.inspection.observed_cluster import ObservedCluster
 
 THREE = Shape(3)
 SSL = "/etc/kubernetes/ssl"

@@ -1,22 +1,13 @@
-"""Text that stays literal in Slack, Microsoft Teams and Amazon Q.
-
-Amazon Q's escaping rules are undocumented, so characters that could start a mention, a link or a code span are replaced
-with lookalikes instead of being escaped.
-"""
+"""Turn a Slack message into plain text, for Microsoft Teams and Amazon Q."""
 
 import re
 from html import unescape
 
 from holdfast.chat.blocks import Message
+from holdfast.chat.lookalikes import neutralize
 
-_LOOKALIKES = str.maketrans({"<": "\u2039", ">": "\u203a", "`": "'"})
 # Matches bold text from a `format_markup` template.
 _BOLD = re.compile(r"(?<![\w*])\*([^*\n]+)\*(?![\w*])")
-
-
-def neutralize(text: str) -> str:
-    """Neutralize mentions such as `<!channel>` and Markdown links."""
-    return text.translate(_LOOKALIKES).replace("](", "] (")
 
 
 def as_text(message: Message) -> str:

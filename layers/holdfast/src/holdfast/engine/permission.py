@@ -1,6 +1,6 @@
 """Authorizing API callers and chat users against the stored access file."""
 
-from collections.abc import Callable
+from collections.abc import Callable, Iterable
 
 from holdfast.engine.evidence.access_file import checked_access
 from holdfast.engine.services import Services
@@ -37,8 +37,6 @@ def authorize_change(services: Services, caller: Caller, action: Action, cluster
     access = _access(services, caller)
     if decide(access, caller, action).allowed:
         return decision
-    from holdfast.engine.catalogue.last_plan import with_recorded_machines
-
     fleet = with_recorded_machines(services, services.clusters.readable()[0])
     specs = {each.id: _with_machines_of_runs(services, each) for each in fleet}
     for other in SharedNodes(specs.values()).others(specs[cluster]) if cluster in specs else ():
@@ -94,3 +92,10 @@ def _is_run_of(services: Services, cluster: str, run: str) -> bool:
 def _denied(decision: Decision) -> RefusedError:
     hint = "Ask an admin for access. To see who has which role: holdfast access show"
     return RefusedError("access_denied", decision.reason, hint=hint)
+
+
+def with_recorded_machines(services: Services, fleet: Iterable[ClusterSpec]) -> list[ClusterSpec]:
+    """Add the tagged machines that the table records, because another cluster's store may be unreachable."""
+    specs = list(fleet)
+    recorded = services.clusters.instances() if any(each.transport.open_tags for each in specs) else {}
+    return [each.with_instances(recorded.get(each.id, {})) for each in specs]

@@ -7,7 +7,7 @@ from holdfast.engine.run_spec import pin_run_storage
 from holdfast.engine.services import Services
 from holdfast.errors import HoldfastError
 from holdfast.models.run import BackupRun, PhaseName, Progress
-from holdfast.planning.backups.backup_plan import LEASE_DURATION
+from holdfast.planning.timeouts import LEASE_DURATION
 
 UPDATE_INTERVAL = timedelta(seconds=2)
 

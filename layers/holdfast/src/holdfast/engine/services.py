@@ -11,7 +11,6 @@ if TYPE_CHECKING:
 
     from holdfast.chat.base import Chat
     from holdfast.credentials.base import CredentialStore, DataKeys
-    from holdfast.engine.catalogue.store_owner import StoreOwner
     from holdfast.errors import RefusedError
     from holdfast.etcd.base import EtcdCluster
     from holdfast.executions.base import Executions, Function
@@ -21,10 +20,9 @@ if TYPE_CHECKING:
     from holdfast.models.eks import EksCluster
     from holdfast.models.node import EtcdLayout
     from holdfast.models.own_snapshots import OwnSnapshotsSpec
-    from holdfast.models.storage import RoleSpec, StorageSpec
+    from holdfast.models.storage import Buckets, RoleSpec, StorageSpec
     from holdfast.models.tags import TaggedInstance, Tags
     from holdfast.notify.base import Notifier, WebhookSender
-    from holdfast.planning.runbooks.runbook import Buckets
     from holdfast.rancher.base import Rancher
     from holdfast.schedules.attendance import Attendance
     from holdfast.schedules.base import Schedules
@@ -38,6 +36,22 @@ if TYPE_CHECKING:
     from holdfast.transports.cluster_api import DirectApi
 
 
+class StoreOwnership(Protocol):
+    """Which data folder may write to a cluster's store. engine/catalogue/store_owner.py implements it."""
+
+    def refusal(self, cluster_id: str) -> RefusedError | None: ...
+
+    def take_over(self, cluster_id: str) -> None: ...
+
+    def allow_drafts(self, cluster_id: str) -> None: ...
+
+    def discard_drafts(self, cluster_id: str) -> None: ...
+
+    def note_recovered(self, cluster_id: str, source: ObjectReader) -> None: ...
+
+    def schedule_key(self, cluster_id: str) -> str: ...
+
+
 class DataFolder(Protocol):
     """An installation without a stack, policies or log group. Its runs take place on the user's own machine."""
 
@@ -48,7 +62,7 @@ class DataFolder(Protocol):
         """When a scheduler has been running."""
 
     @property
-    def store_owner(self) -> StoreOwner:
+    def store_owner(self) -> StoreOwnership:
         """Keeps other data folders from writing to a cluster's store. On AWS, permissions do that."""
 
     @property

@@ -13,6 +13,7 @@ from holdfast.aws import AwsErrors, clock_skew_s, error_code, error_text, find_s
 from holdfast.errors import HoldfastError
 from holdfast.installation.vpc import describe_network
 from holdfast.models.installation import (
+    CLOCK_REFUSE_S,
     BucketState,
     FiringAlarm,
     InstallationFacts,
@@ -24,7 +25,6 @@ from holdfast.models.installation import (
     StackState,
     Subscription,
 )
-from holdfast.planning.installation.installation_findings import CLOCK_REFUSE_S
 
 # The start of the template's description, which identifies Holdfast stacks.
 DESCRIPTION_PREFIX = "Holdfast - "

@@ -11,6 +11,7 @@ from pydantic import ValidationInfo
 _MAX_NAME_LENGTH = 253
 _PLACEHOLDER = re.compile(r"[$<>{}]|%\w+%")
 _NAME = re.compile(r"[a-z0-9_](?:[a-z0-9_.-]*[a-z0-9_])?\.?")
+HOST_IN_URL = re.compile(r"(?<=://)(\[[^\]]*\]|[^:/]*)")
 
 
 def validate_host(host: str) -> str:
@@ -111,3 +112,8 @@ def ssh_host(text: str, info: ValidationInfo) -> str:
 def server_name(text: str, info: ValidationInfo) -> str:
     """Validate a TLS server name."""
     return text if info.mode == "json" else validate_host(text.strip())
+
+
+def host_of(url: str) -> str:
+    match = HOST_IN_URL.search(url)
+    return match[0].strip("[]") if match else ""

@@ -6,7 +6,7 @@ from collections.abc import Mapping
 from dataclasses import dataclass
 from datetime import timedelta
 from functools import cache
-from typing import Annotated, Literal, Self
+from typing import Annotated, Literal, Self, cast
 from zoneinfo import available_timezones
 
 from pydantic import (
@@ -802,3 +802,8 @@ class ClusterSpec(Model):
         if self.driver != "openshift" or not self.transport.runs_on_hosts:
             return None
         return self.version_watch or VersionWatchSpec()
+
+
+def node_transport(transport: Transport) -> NodeTransport | None:
+    """Return the transport if it runs commands on nodes, or None if it connects to etcd."""
+    return cast("NodeTransport", transport) if transport.runs_commands else None

@@ -5,6 +5,19 @@ from pydantic import Field
 from holdfast.models.base import Sha256Hex, StoredModel
 from holdfast.models.etcd import HashKV
 
+# Resources that exist in every cluster and that no controller recreates. Do not reorder them: an entry's position
+# determines its bit in a stored digest (see `resources_digest`). A new entry needs a new bit.
+ESSENTIAL = (
+    "secrets",
+    "configmaps",
+    "namespaces",
+    "serviceaccounts",
+    "services/specs",
+    "clusterroles",
+    "clusterrolebindings",
+    "apiextensions.k8s.io/customresourcedefinitions",
+)
+
 
 class ResourceCount(StoredModel):
     """The number of live keys of one Kubernetes resource, and the total size of their current values."""

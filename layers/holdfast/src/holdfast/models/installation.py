@@ -8,6 +8,9 @@ from typing import Any, Literal
 
 from holdfast.models.base import Model, Utc
 
+# AWS rejects signatures at a clock skew of five minutes.
+CLOCK_WARN_S, CLOCK_REFUSE_S = 60.0, 300.0
+
 
 class SkippedCheck(Model):
     """A check that could not run.

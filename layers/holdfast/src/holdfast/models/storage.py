@@ -9,6 +9,7 @@ Customer-provided keys (SSE-C) are refused, because nodes would need the key, an
 import ipaddress
 import re
 import ssl
+from dataclasses import dataclass
 from typing import Annotated, Any, Literal, Self
 from urllib.parse import urlsplit
 
@@ -324,3 +325,22 @@ class StoreKeys(Model):
             if value is not None and not re.fullmatch(r"[\x21-\x7e]+", value.get_secret_value()):
                 raise ValueError(f"{name} must be one line of printable characters without spaces")
         return self
+
+
+@dataclass(frozen=True)
+class Buckets:
+    """The two bucket names, each followed by the storage folder if there is one.
+
+    If a name is empty, the runbook asks the operator to fill it in. `store` has the shell lines that point `aws` at a
+    third-party store. If `is_encrypted`, they also define the filter `decrypt`.
+    """
+
+    snapshots: str = ""
+    secrets: str = ""
+    store: tuple[str, ...] = ()
+    is_encrypted: bool = False
+
+    @property
+    def to_plain(self) -> str:
+        """What to append to a command that prints a secrets bundle."""
+        return " | decrypt" if self.is_encrypted else ""

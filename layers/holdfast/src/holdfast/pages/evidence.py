@@ -12,8 +12,7 @@ from zoneinfo import ZoneInfo
 
 from holdfast.models.evidence import BackupEvidence, ClusterEvidence, EvidenceReport, ExpectedBackup, Facts, Period
 from holdfast.pages.markup import Markup, Part, element, fragment
-from holdfast.planning.drills.points import drill_subject
-from holdfast.planning.drills.results import decryption_caveat
+from holdfast.planning.drills.results import decryption_caveat, drill_subject
 from holdfast.planning.text.evidence import percent, summary
 from holdfast.planning.text.figures import age, human_bytes, human_seconds
 from holdfast.planning.text.log_text import GAP_CAUSES

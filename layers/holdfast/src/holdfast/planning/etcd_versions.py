@@ -15,6 +15,9 @@ _READABLE_BY: dict[Minor, tuple[Minor, ...]] = {
 }
 # For each minor version, the first patch release that can be upgraded to the next minor version.
 _UPGRADABLE_FROM: dict[Minor, int] = {(3, 5): 26, (3, 6): 11}
+# A restore raises the revision at least this far above the backup's revision and that of any running member. Watchers
+# that are ahead of the backup then get a "compacted" error and list again.
+MIN_REVISION_BUMP = 1_000_000_000
 
 
 class KnownBug(NamedTuple):

@@ -270,3 +270,12 @@ def initial_cluster_token(run: str) -> str:
 def is_named_after(run: str, cluster_id: str) -> bool:
     """Return whether Holdfast gave this id to a run of the cluster, with or without an idempotency key."""
     return cluster_of_run(run) == cluster_id or bool(re.fullmatch(rf"{re.escape(cluster_id)}-key-[0-9a-f]+", run))
+
+
+def identity_digest(cluster_uid: str) -> str:
+    """Summarize the UID of kube-system as eight hex digits, or "" if it is unknown."""
+    return hashlib.sha256(cluster_uid.encode()).hexdigest()[:8] if cluster_uid else ""
+
+
+def due_run_id(cluster_id: str, tried_at: datetime) -> str:
+    return scheduled_run_id(cluster_id, tried_at.replace(microsecond=0), "continuous")

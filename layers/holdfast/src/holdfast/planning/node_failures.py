@@ -6,6 +6,7 @@ The script supplies the message. The family decides whether the step is retried.
 from collections.abc import Mapping
 
 from holdfast.errors import DamagedError, HoldfastError, PermanentError, RefusedError, TransientError
+from holdfast.models.etcd import EndpointFailure
 
 FailureInfo = tuple[type[HoldfastError], str]
 
@@ -43,6 +44,8 @@ _PERMANENT: dict[str, str] = {
     "upload_too_large": "Run the backup again: the database has grown since the backup was planned.",
     "upload_untrusted": "Make the node trust the CA of the store, or of the proxy that intercepts TLS.",
 }
+# A node answers with these if it cannot store a step.
+DISK_CODES = ("node_disk_full", "node_work_dir")
 
 
 def failures_by_code(families: Mapping[type[HoldfastError], Mapping[str, str]]) -> dict[str, FailureInfo]:
@@ -53,3 +56,8 @@ def failures_by_code(families: Mapping[type[HoldfastError], Mapping[str, str]]) 
 FAILURES = failures_by_code(
     {TransientError: _TRANSIENT, RefusedError: _REFUSED, DamagedError: _DAMAGED, PermanentError: _PERMANENT}
 )
+
+
+def has_responded(failure: EndpointFailure) -> bool:
+    """Return whether a node that has sent no usable survey is nevertheless reachable."""
+    return failure.code in (*DISK_CODES, "node_output_unreadable")

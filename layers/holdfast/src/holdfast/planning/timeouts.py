@@ -1,4 +1,6 @@
-"""Timeouts for commands on nodes, in seconds."""
+"""Timeouts for commands on nodes, and other limits of time that several packages share."""
+
+from datetime import timedelta
 
 SURVEY_S = 60
 ETCD_FACTS_S = 60
@@ -16,6 +18,11 @@ NODE_READY_S = 600
 DRAIN_S = 1
 # Added to a step's timeout, so that the step's script reports its own timeout instead of being killed.
 TIMEOUT_MARGIN_S = 60
+# How long a run locks its cluster. It exceeds the state machine's TimeoutSeconds (a test compares the two), so that a
+# lease never expires during a run.
+LEASE_DURATION = timedelta(hours=2)
+# kube-apiserver keeps five minutes of history. A log that is further behind is about to lose writes.
+MAX_LAG = timedelta(minutes=5)
 
 
 def snapshot_timeout_s(size: int) -> int:

@@ -12,7 +12,7 @@ from itertools import pairwise
 
 from holdfast.database import Database
 from holdfast.models.base import Model
-from holdfast.planning.continuous.proof import MAX_LAG
+from holdfast.planning.timeouts import MAX_LAG
 
 _NOTE = "scheduler record"
 _MINUTE = timedelta(minutes=1)

@@ -20,6 +20,7 @@ from typing import Protocol
 
 from pydantic import SecretStr
 
+from holdfast.errors import none_on
 from holdfast.models.cluster import LockMode
 
 
@@ -188,3 +189,8 @@ class UploadGrants(Protocol):
 
     def url_use(self, key: str, /) -> UrlSettings:
         """Return the settings for this key's presigned URLs. Makes no request."""
+
+
+def read_or_none(reader: ObjectReader, key: str) -> bytes | None:
+    """Return an object's bytes, or None if it does not exist."""
+    return none_on("object_not_found", lambda: reader.read(key))

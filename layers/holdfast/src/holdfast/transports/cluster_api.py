@@ -5,6 +5,7 @@ from collections.abc import Iterator
 from contextlib import AbstractContextManager
 from dataclasses import dataclass, field
 from typing import Any, Literal, Protocol, Self
+from urllib.parse import quote
 
 from holdfast.errors import PermanentError
 
@@ -92,3 +93,26 @@ def content_type(method: Method, body: Body | None) -> str:
     if isinstance(body, bytes):
         return "application/vnd.kubernetes.protobuf"
     return "application/merge-patch+json" if method == "PATCH" else "application/json"
+
+
+@dataclass(frozen=True)
+class Resource:
+    """An API resource: one kind of object, in a version that the API server serves."""
+
+    api_version: str
+    kind: str
+    plural: str
+    namespaced: bool
+
+    @property
+    def group(self) -> str:
+        return self.api_version.rpartition("/")[0]
+
+    def path(self, namespace: str = "", name: str = "") -> str:
+        scope = ("namespaces", namespace) if namespace and self.namespaced else ()
+        segments = (quote(each, safe="") for each in (*scope, self.plural, name) if each)
+        return "/".join((api_root(self.api_version), *segments))
+
+
+def api_root(api_version: str) -> str:
+    return f"/{'apis' if '/' in api_version else 'api'}/{quote(api_version)}"

@@ -28,10 +28,9 @@ if TYPE_CHECKING:
     from holdfast.identity.base import Identity
     from holdfast.models.cluster import ClusterSpec, NodeTransport, SshTransport
     from holdfast.models.own_snapshots import OwnSnapshotsSpec
-    from holdfast.models.storage import Side, StorageSpec, StoreKeys
+    from holdfast.models.storage import Buckets, Side, StorageSpec, StoreKeys
     from holdfast.models.store import StoreFacts
     from holdfast.notify.outbox import Outbox
-    from holdfast.planning.runbooks.runbook import Buckets
     from holdfast.schedules.attendance import Attendance
     from holdfast.schedules.sqlite import SqliteSchedules
     from holdfast.signing.base import Signing, SigningKey

@@ -25,10 +25,9 @@ if TYPE_CHECKING:
     from holdfast.models.eks import EksCluster
     from holdfast.models.node import EtcdLayout
     from holdfast.models.own_snapshots import OwnSnapshotsSpec
-    from holdfast.models.storage import RoleSpec, StorageSpec
+    from holdfast.models.storage import Buckets, RoleSpec, StorageSpec
     from holdfast.models.tags import TaggedInstance, Tags
     from holdfast.notify.base import Notifier, WebhookSender
-    from holdfast.planning.runbooks.runbook import Buckets
     from holdfast.rancher.base import Rancher
     from holdfast.schedules.base import Schedules
     from holdfast.settings import Settings

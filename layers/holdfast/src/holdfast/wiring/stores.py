@@ -13,8 +13,7 @@ if TYPE_CHECKING:
     from holdfast.aws import AwsSession
     from holdfast.models.cluster import ClusterSpec
     from holdfast.models.own_snapshots import OwnSnapshotsSpec
-    from holdfast.models.storage import Side, StorageSpec, StoreKeys
-    from holdfast.planning.runbooks.runbook import Buckets
+    from holdfast.models.storage import Buckets, Side, StorageSpec, StoreKeys
     from holdfast.settings import Settings
     from holdfast.state.base import ClusterRegistry
     from holdfast.storage.base import Bucket, ObjectLocks, ObjectReader, UploadGrants

@@ -5,7 +5,7 @@ from contextlib import contextmanager
 from dataclasses import dataclass, field
 from datetime import UTC, datetime
 
-from holdfast.planning.runbooks.runbook import Buckets
+from holdfast.models.storage import Buckets
 from holdfast.storage.memory import MemoryBucket
 from holdfast.transports.own_ssh import OwnSsh, own_ssh
 

@@ -7,8 +7,7 @@ from rich.text import Text
 
 from holdfast.cli.output.render import key_value_table, table
 from holdfast.models.drill import DrillEntry, DrillLevel, DrillRecord
-from holdfast.planning.drills.points import drill_subject
-from holdfast.planning.drills.results import decryption_caveat
+from holdfast.planning.drills.results import decryption_caveat, drill_subject
 from holdfast.planning.text.figures import age, human_bytes, human_seconds, moment
 
 _STYLES = {"passed": "green", "failed": "bold red", "inconclusive": "yellow", "skipped": "yellow"}

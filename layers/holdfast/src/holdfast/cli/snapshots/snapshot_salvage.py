@@ -155,7 +155,7 @@ def _salvage_point(
 def _point_report(out: Path, point: "HistoryPoint", manifests: "Manifests") -> "Iterator[RenderableType]":
     from holdfast.cli.snapshots.salvage_manifests import manifest_lines
     from holdfast.planning.continuous.times import format_time
-    from holdfast.planning.restores.execution.restore_plan import MIN_REVISION_BUMP
+    from holdfast.planning.etcd_versions import MIN_REVISION_BUMP
     from holdfast.planning.text.safe_text import one_line
 
     yield f"wrote {out}, at revision {point.revision}" + (f" of {format_time(point.at, None)}" if point.at else "")
@@ -180,7 +180,7 @@ def _progress_printer() -> Callable[[str, float], None]:
 
 
 def _report(out: Path, report: "SalvageReport", *, best_effort: bool = False) -> "Iterator[RenderableType]":
-    from holdfast.planning.restores.execution.restore_plan import MIN_REVISION_BUMP
+    from holdfast.planning.etcd_versions import MIN_REVISION_BUMP
     from holdfast.planning.text.salvage import salvage_doubts, salvage_loss, salvage_source
 
     yield f"wrote {out}, at revision {report.revision}"

@@ -15,13 +15,14 @@ from holdfast.models.restore import ChangeRequest, RestoreFacts, RestorePlan
 from holdfast.planning.backups.member_choice import quorum_lost
 from holdfast.planning.backups.node_requirements import tools_problem
 from holdfast.planning.etcd_versions import can_bump_revision
+from holdfast.planning.lifecycle.chosen_backup import ChosenBackup
 from holdfast.planning.naming import initial_cluster_token
 from holdfast.planning.restores.checks import restore_backup_checks as backup_checks
 from holdfast.planning.restores.checks import restore_node_checks as node_checks
 from holdfast.planning.restores.checks import restore_version_checks as version_checks
 from holdfast.planning.restores.checks.safeguards import FROM_A_WORKSTATION
 from holdfast.planning.restores.execution.restore_plan import plan_restore
-from holdfast.planning.restores.inspection.observed_cluster import ChosenBackup, ObservedCluster
+from holdfast.planning.restores.inspection.observed_cluster import ObservedCluster
 from holdfast.planning.restores.plan.planner import RunDetails, no_plan_error
 from holdfast.planning.restores.plan.restore_only_planner import RestoreOnlyPlanner, describe_request
 from holdfast.planning.text.figures import human_bytes

@@ -17,11 +17,12 @@ from holdfast.models.cluster import ClusterSpec, GkectlSpec
 from holdfast.models.node import NodeSurvey
 from holdfast.models.plan import Finding, refuse, warn
 from holdfast.models.restore import ChangeRequest, NodeCommand, RestorePlan, RestoreStep
+from holdfast.planning.lifecycle.chosen_backup import ChosenBackup
 from holdfast.planning.naming import parse_backup_id
 from holdfast.planning.restores.checks.safeguards import FROM_A_WORKSTATION
 from holdfast.planning.restores.execution.restore_plan import plan_from_backup
 from holdfast.planning.restores.execution.restore_task import report_step
-from holdfast.planning.restores.inspection.observed_cluster import ChosenBackup, ObservedCluster
+from holdfast.planning.restores.inspection.observed_cluster import ObservedCluster
 from holdfast.planning.restores.plan.planner import RunDetails, no_plan_error, refusal_error
 from holdfast.planning.restores.plan.restore_only_planner import RestoreOnlyPlanner
 from holdfast.planning.timeouts import TIMEOUT_MARGIN_S, snapshot_timeout_s

@@ -11,6 +11,7 @@ from urllib.parse import urlsplit
 
 from holdfast.distributions.k3s.agents import reconnect_command
 from holdfast.distributions.k3s.survey import JOIN_URL, api_port
+from holdfast.models.addresses import host_of
 from holdfast.models.advice import Task, Urgency
 from holdfast.models.differences import DifferenceKind
 from holdfast.models.hosts import LOCAL_HOSTS, url_host
@@ -18,7 +19,6 @@ from holdfast.models.node import AGENT_URL, NodeSurvey
 from holdfast.models.plan import Finding, info, refuse, warn
 from holdfast.models.restore import RestorePlan
 from holdfast.planning.restores.hosts.differences import kubernetes_name
-from holdfast.planning.restores.hosts.host_identity import host_of
 from holdfast.planning.restores.hosts.host_pairs import HostPair, advertised_addresses, short_name
 
 STALE_JOIN_URL = "join_url_stale"

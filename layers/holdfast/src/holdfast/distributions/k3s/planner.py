@@ -33,6 +33,7 @@ from holdfast.models.restore import ChangeRequest, NodeCommand, RestorePlan
 from holdfast.models.restore_options import RestoreMode
 from holdfast.planning.backups.node_requirements import tools_problem
 from holdfast.planning.etcd_versions import is_newer, same_minor
+from holdfast.planning.lifecycle.chosen_backup import ChosenBackup
 from holdfast.planning.naming import TOKEN_BUNDLE
 from holdfast.planning.restores.checks.restore_findings import override_and_sort
 from holdfast.planning.restores.checks.safeguards import Scene
@@ -42,7 +43,6 @@ from holdfast.planning.restores.execution.restore_task import RestoreTask, TaskN
 from holdfast.planning.restores.hosts.differences import WITH_OWN_FILES
 from holdfast.planning.restores.hosts.host_pairs import HostPair, pair_hosts, with_current_names
 from holdfast.planning.restores.inspection.observed_cluster import (
-    ChosenBackup,
     ObservedCluster,
     node_names,
     survey_after_restore,

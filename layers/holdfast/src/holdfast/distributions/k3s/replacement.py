@@ -31,13 +31,14 @@ from holdfast.models.cluster import ClusterSpec
 from holdfast.models.node import NodeSurvey
 from holdfast.models.plan import Finding, info, refuse, warn
 from holdfast.models.restore import ChangeRequest, RestorePlan
+from holdfast.planning.lifecycle.chosen_backup import ChosenBackup
 from holdfast.planning.restores.checks import replace_findings as checks
 from holdfast.planning.restores.checks.restore_backup_checks import check_signature
 from holdfast.planning.restores.checks.restore_node_checks import check_root_access, check_unfinished_restores
 from holdfast.planning.restores.checks.safeguards import check_joined_workers, check_layout_problems, wal_problem
 from holdfast.planning.restores.execution.restore_task import RestoreTask, TaskNode, settings_of
 from holdfast.planning.restores.hosts.host_pairs import HostPair, short_name
-from holdfast.planning.restores.inspection.observed_cluster import ChosenBackup, ObservedCluster, node_names
+from holdfast.planning.restores.inspection.observed_cluster import ObservedCluster, node_names
 from holdfast.planning.restores.inspection.quorum import healthy_voters
 from holdfast.planning.restores.plan.planner import RunDetails, no_plan_error
 

@@ -18,6 +18,7 @@ from holdfast.facts.redacted import RedactedFile, embedded_yaml
 from holdfast.facts.sections import sections
 from holdfast.facts.settings_files import kubeconfig_settings
 from holdfast.facts.yaml_places import Document, child, elements, scalar
+from holdfast.models.addresses import host_of
 from holdfast.models.advice import Task, Urgency
 from holdfast.models.command import CommandResult
 from holdfast.models.hosts import LOCAL_HOSTS
@@ -25,7 +26,6 @@ from holdfast.models.restore_reports import ConfigMapsReport
 from holdfast.models.settings import Setting, SettingsFile
 from holdfast.planning.edits.splices import FileEdit, edits_variable, written
 from holdfast.planning.restores.execution.rounds import Round
-from holdfast.planning.restores.hosts.host_identity import host_of
 from holdfast.planning.restores.outcomes.tasks import stored_sentences
 
 _CLUSTER_INFO, _KUBEADM = "kube-public/cluster-info", "kube-system/kubeadm-config"

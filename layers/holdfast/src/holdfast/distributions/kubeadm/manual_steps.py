@@ -6,6 +6,7 @@ from collections.abc import Callable, Iterable, Iterator
 from holdfast.models.health import CureCommand, Effects
 from holdfast.planning.edits.members import joining, member_files
 from holdfast.planning.edits.splices import combined, edit_command
+from holdfast.planning.etcd_versions import MIN_REVISION_BUMP
 from holdfast.planning.outages.manual_steps import ManualSteps
 from holdfast.planning.outages.node_health import InspectedNode
 from holdfast.planning.outages.repairs import Nodes
@@ -13,7 +14,6 @@ from holdfast.planning.outages.restarts import quietly, stop_containers
 from holdfast.planning.outages.safety import kept_nodes
 from holdfast.planning.outages.subjects.repair import Repair, on_nodes, with_effects
 from holdfast.planning.outages.subjects.reported_node import COMPONENTS, ETCD
-from holdfast.planning.restores.execution.restore_plan import MIN_REVISION_BUMP
 
 _IMAGE = "/var/lib/etcd-image"
 

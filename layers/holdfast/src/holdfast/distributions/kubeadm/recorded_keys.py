@@ -11,8 +11,8 @@ from holdfast.distributions.imports import Leaf
 from holdfast.distributions.kubeadm.recorded_machines import RecordedCluster, RecordedMachine, mounted_files
 from holdfast.distributions.kubeadm.values import API
 from holdfast.facts.yaml_text import items, text_of
+from holdfast.models.addresses import host_of
 from holdfast.planning.object_restore.manifest import dig
-from holdfast.planning.restores.hosts.host_identity import host_of
 
 # The common name of each certificate authority, by its file name in the PKI folder.
 AUTHORITIES = {"ca": "kubernetes", "front-proxy-ca": "front-proxy-ca", "etcd/ca": "etcd-ca"}

@@ -19,8 +19,9 @@ from holdfast.models.node import NodeSurvey
 from holdfast.models.plan import Finding, refuse
 from holdfast.planning.backups.node_requirements import tools_problem
 from holdfast.planning.backups.version_watch import reported_release
+from holdfast.planning.lifecycle.chosen_backup import ChosenBackup
 from holdfast.planning.restores.checks.restore_node_checks import DISK_SPACE_FACTOR, WAL_BYTES
-from holdfast.planning.restores.inspection.observed_cluster import ChosenBackup, ObservedCluster
+from holdfast.planning.restores.inspection.observed_cluster import ObservedCluster
 from holdfast.planning.text.figures import human_bytes
 
 # Expected entries in the data directory (revision.json from 4.18 on). Any others make the vendor's script fail.

@@ -17,8 +17,9 @@ from holdfast.models.etcd import MemberStatus
 from holdfast.models.node import NodeSurvey
 from holdfast.models.openshift import ClusterNode, EtcdPod, Generation, Machine, OpenShiftCluster, OpenShiftHost
 from holdfast.planning.backups.corruption import corrupt_members
+from holdfast.planning.lifecycle.chosen_backup import ChosenBackup
 from holdfast.planning.restores.execution.restore_task import TaskNode
-from holdfast.planning.restores.inspection.observed_cluster import ChosenBackup, ObservedCluster
+from holdfast.planning.restores.inspection.observed_cluster import ObservedCluster
 from holdfast.planning.restores.inspection.quorum import healthy_voters, tally
 
 QUORUM_RESTORE = "quorum-restore.sh"

@@ -39,10 +39,11 @@ from holdfast.models.openshift import Generation, OpenShiftCluster
 from holdfast.models.plan import Finding
 from holdfast.models.restore import ChangeRequest, RestorePlan
 from holdfast.models.restore_options import RestoreMode
+from holdfast.planning.lifecycle.chosen_backup import ChosenBackup
 from holdfast.planning.naming import parse_backup_id
 from holdfast.planning.restores.execution.restore_plan import plan_from_backup
 from holdfast.planning.restores.hosts.differences import host_differences
-from holdfast.planning.restores.inspection.observed_cluster import ChosenBackup, ObservedCluster
+from holdfast.planning.restores.inspection.observed_cluster import ObservedCluster
 from holdfast.planning.restores.plan.planner import Cause, Planner, RunDetails, no_plan_error, refusal_error
 
 _UNSUPPORTED_TOPOLOGY_CODES = ("topology_unsupported", "openshift_topology_unsupported")

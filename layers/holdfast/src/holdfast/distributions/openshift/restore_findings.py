@@ -17,10 +17,11 @@ from holdfast.models.plan import Finding, info, refuse
 from holdfast.models.restore import ChangeRequest
 from holdfast.objects.key_names import missing_keys
 from holdfast.planning.backups.encryption_keys import bundled_keys, needed_keys
+from holdfast.planning.lifecycle.chosen_backup import ChosenBackup
 from holdfast.planning.restores.checks import restore_node_checks as node_checks
 from holdfast.planning.restores.checks.restore_findings import override_and_sort
 from holdfast.planning.restores.checks.safeguards import Scene, with_safeguards
-from holdfast.planning.restores.inspection.observed_cluster import ChosenBackup, ObservedCluster
+from holdfast.planning.restores.inspection.observed_cluster import ObservedCluster
 
 EXEMPTIONS: Mapping[str, str] = {
     "workers": "the vendor's script runs only where a control plane is, and Holdfast installs none",

@@ -16,12 +16,13 @@ from holdfast.models.node import NodeSurvey
 from holdfast.models.plan import Finding, refuse, warn
 from holdfast.models.restore import ChangeRequest, RestorePlan
 from holdfast.models.restore_options import RestoreMode
+from holdfast.planning.lifecycle.chosen_backup import ChosenBackup
 from holdfast.planning.naming import initial_cluster_token
 from holdfast.planning.restores.checks.safeguards import Scene
 from holdfast.planning.restores.execution.restore_plan import plan_restore
 from holdfast.planning.restores.execution.restore_task import MemberRestorer
 from holdfast.planning.restores.hosts.differences import WITH_OWN_FILES
-from holdfast.planning.restores.inspection.observed_cluster import ChosenBackup, ObservedCluster
+from holdfast.planning.restores.inspection.observed_cluster import ObservedCluster
 from holdfast.planning.restores.plan.planner import RunDetails, refusal_error
 from holdfast.planning.restores.plan.restore_only_planner import RestoreOnlyPlanner, describe_request
 

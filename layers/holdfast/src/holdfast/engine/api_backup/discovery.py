@@ -5,8 +5,8 @@ from http import HTTPStatus
 from typing import Any
 
 from holdfast.engine.api_backup.client import PacedClient, RejectedError
-from holdfast.engine.live.cluster import Resource
 from holdfast.objects.listed import UNNAMED_GROUPS, resource_name
+from holdfast.transports.cluster_api import Resource
 
 DEFINITIONS = Resource("apiextensions.k8s.io/v1", "CustomResourceDefinition", "customresourcedefinitions", False)
 API_SERVICES = Resource("apiregistration.k8s.io/v1", "APIService", "apiservices", False)

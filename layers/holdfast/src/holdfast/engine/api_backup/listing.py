@@ -25,12 +25,12 @@ from urllib.parse import urlencode
 from holdfast.engine.api_backup.client import PacedClient, RejectedError
 from holdfast.engine.api_backup.discovery import API_SERVICES, DEFINITIONS, Discovery, name_of
 from holdfast.engine.api_backup.spool import Mark, Spool
-from holdfast.engine.live.cluster import Resource
 from holdfast.errors import PermanentError
 from holdfast.models.listing import ApiListing
 from holdfast.models.text import sanitize
 from holdfast.objects.list_body import ListBody
 from holdfast.objects.listed import storage_folder
+from holdfast.transports.cluster_api import Resource
 
 # kubectl's page size. The API server builds a page in memory, so pages of large objects are made shorter.
 _PAGE_OBJECTS, _PAGE_BYTES = 500, 16 << 20

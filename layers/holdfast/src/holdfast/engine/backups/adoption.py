@@ -35,7 +35,6 @@ from holdfast.models.cluster import ClusterSpec
 from holdfast.models.imports import Upload
 from holdfast.models.node import OwnSnapshot
 from holdfast.models.run import BackupRequest, BackupRun, BackupState, Pending
-from holdfast.planning.backups.backup_plan import LEASE_DURATION
 from holdfast.planning.backups.imports import imported_backup_id, plan_import, require_etcd
 from holdfast.planning.backups.own_snapshots import (
     backup_id_of_snapshot,
@@ -45,6 +44,7 @@ from holdfast.planning.backups.own_snapshots import (
     require_known_location,
 )
 from holdfast.planning.backups.snapshot_time import time_findings, time_of_adoption
+from holdfast.planning.timeouts import LEASE_DURATION
 
 
 def start_adoption(

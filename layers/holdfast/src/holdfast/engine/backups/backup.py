@@ -20,7 +20,7 @@ from holdfast.engine.backups.server_token import bundle_token
 from holdfast.engine.backups.stored_head import read_stored_head
 from holdfast.engine.backups.streamed_snapshot import try_streaming
 from holdfast.engine.backups.transfer import transfer_snapshot
-from holdfast.engine.catalogue.catalog import find_backup, read_or_none
+from holdfast.engine.catalogue.catalog import find_backup
 from holdfast.engine.catalogue.catalog_index import mark_sealed
 from holdfast.engine.catalogue.evidence import read_member_doubts
 from holdfast.engine.catalogue.last_plan import last_plan, with_known_machines
@@ -30,7 +30,7 @@ from holdfast.engine.catalogue.standing import all_entries
 from holdfast.engine.choices import log_choice
 from holdfast.engine.leases import lease_cluster
 from holdfast.engine.nodes.machines import FOR_BACKUP
-from holdfast.engine.nodes.observe import ClusterObservation, etcd_of, node_transport
+from holdfast.engine.nodes.observe import ClusterObservation, etcd_of
 from holdfast.engine.nodes.rehearsal import observe_and_rehearse
 from holdfast.engine.nodes.snapshot_stream import can_stream
 from holdfast.engine.progress import ProgressReporter, enter_phase
@@ -38,16 +38,15 @@ from holdfast.engine.run_spec import keep_spec, spec_of_run
 from holdfast.engine.services import Services
 from holdfast.errors import HoldfastError, PermanentError, RefusedError
 from holdfast.models.backup import BackupEntry, Manifest, SnapshotObject, SnapshotSource
-from holdfast.models.cluster import ClusterSpec, NodeTransport
+from holdfast.models.cluster import ClusterSpec, NodeTransport, node_transport
 from holdfast.models.database import DatabaseHead
 from holdfast.models.plan import BackupPlan
 from holdfast.models.run import BackupRequest, BackupRun, BackupState, Pending, RunRecord
-from holdfast.planning.backups.backup_plan import LEASE_DURATION, apply_force, plan_backup, raise_if_refused
+from holdfast.planning.backups.backup_plan import apply_force, is_overtaken, plan_backup, raise_if_refused
 from holdfast.planning.backups.corruption import diverged_members, members_behind
 from holdfast.planning.backups.own_snapshots import require_same_cluster
 from holdfast.planning.backups.preflight import cluster_warnings
 from holdfast.planning.backups.version_watch import reported_release
-from holdfast.planning.continuous.capturing import is_overtaken
 from holdfast.planning.lifecycle.standing import with_open_member_doubts
 from holdfast.planning.naming import (
     MANIFEST,
@@ -60,6 +59,8 @@ from holdfast.planning.naming import (
     merged_backup_id,
     run_key,
 )
+from holdfast.planning.timeouts import LEASE_DURATION
+from holdfast.storage.base import read_or_none
 from holdfast.version import release
 
 PLAN = RUN_PLAN

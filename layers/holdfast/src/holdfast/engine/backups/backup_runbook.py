@@ -15,10 +15,12 @@ from holdfast.models.cluster import ClusterSpec
 from holdfast.models.restore import ChangeRequest, RestorePlan
 from holdfast.models.restore_options import RestoreMode
 from holdfast.models.run import BackupRun
+from holdfast.models.storage import Buckets
+from holdfast.planning.lifecycle.chosen_backup import ChosenBackup
 from holdfast.planning.naming import RUNBOOK, RUNBOOK_FUNCTIONS, backup_prefix, manual_run_id
-from holdfast.planning.restores.inspection.observed_cluster import ChosenBackup, cluster_from_backup
+from holdfast.planning.restores.inspection.observed_cluster import cluster_from_backup
 from holdfast.planning.runbooks.objects_runbook import objects_runbook
-from holdfast.planning.runbooks.runbook import Buckets, Runbook, runbook
+from holdfast.planning.runbooks.runbook import Runbook, runbook
 from holdfast.storage.base import ObjectWriter
 
 

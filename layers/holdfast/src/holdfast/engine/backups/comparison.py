@@ -18,12 +18,12 @@ from holdfast.engine.backups.member_doubts import COMPARISON, record_member_doub
 from holdfast.engine.backups.verification import load_report
 from holdfast.engine.choices import log_choice
 from holdfast.engine.nodes.member_hashes import NodeQueries, query_endpoints, query_members
-from holdfast.engine.nodes.observe import etcd_of, node_transport
+from holdfast.engine.nodes.observe import etcd_of
 from holdfast.engine.run_spec import spec_of_run
 from holdfast.engine.services import Services
 from holdfast.errors import HoldfastError
 from holdfast.etcd.base import EtcdCluster
-from holdfast.models.cluster import ClusterSpec
+from holdfast.models.cluster import ClusterSpec, node_transport
 from holdfast.models.command import Command
 from holdfast.models.comparison import CompareState, Comparison, HashProgress, MemberHash
 from holdfast.models.etcd import HashKV

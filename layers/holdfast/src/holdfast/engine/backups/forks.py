@@ -16,9 +16,9 @@ from holdfast.etcd.format.source import PageSource
 from holdfast.etcd.format.writer import Record
 from holdfast.models.backup import BackupEntry, DamageFinder, Manifest, SnapshotObject
 from holdfast.models.salvage import SalvageReport
-from holdfast.planning.lifecycle.catalog_key import identity_digest
 from holdfast.planning.lifecycle.rewinds import predecessors_of
 from holdfast.planning.lifecycle.standing import is_bumped
+from holdfast.planning.naming import identity_digest
 from holdfast.planning.restores.inspection.history import history_prefix, last_serial, parse_history
 from holdfast.storage.base import ObjectReader
 

@@ -4,7 +4,7 @@ from collections.abc import Sequence
 
 from pydantic import ValidationError
 
-from holdfast.engine.catalogue.catalog import UNUSABLE_MANIFEST, load_manifest, read_or_none
+from holdfast.engine.catalogue.catalog import UNUSABLE_MANIFEST, load_manifest
 from holdfast.engine.catalogue.evidence import read_member_doubts, record_evidence, withdraw_evidence
 from holdfast.engine.catalogue.standing import all_entries
 from holdfast.engine.choices import log_choice
@@ -26,7 +26,7 @@ from holdfast.planning.backups.member_doubts import (
 from holdfast.planning.lifecycle.rewinds import newest_undisputed
 from holdfast.planning.lifecycle.standing import is_verified, with_open_member_doubts
 from holdfast.planning.naming import DISPUTED, MEMBER_DOUBTS, OUTVOTED, run_key
-from holdfast.storage.base import ObjectReader
+from holdfast.storage.base import ObjectReader, read_or_none
 
 COMPARISON = "comparison.json"
 

@@ -18,13 +18,13 @@ from holdfast.engine.backups.object_file import ObjectFile
 from holdfast.engine.backups.transfer import transfer_frames, transfer_snapshot
 from holdfast.engine.backups.unpacking import chunks_of
 from holdfast.engine.nodes.node_facts import inspect_nodes
-from holdfast.engine.nodes.observe import etcd_of, node_transport
+from holdfast.engine.nodes.observe import etcd_of
 from holdfast.engine.progress import ProgressReporter
 from holdfast.engine.services import Services
 from holdfast.errors import DamagedError, HoldfastError, InvalidInputError, PermanentError, RefusedError
 from holdfast.facts.own_snapshots import has_timestamp, own_snapshot
 from holdfast.models.backup import SnapshotObject
-from holdfast.models.cluster import ClusterSpec
+from holdfast.models.cluster import ClusterSpec, node_transport
 from holdfast.models.etcd import EtcdFacts
 from holdfast.models.imports import Upload
 from holdfast.models.node import NodeSurvey, OwnSnapshot

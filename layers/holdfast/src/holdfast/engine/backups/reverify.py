@@ -9,7 +9,7 @@ from holdfast.engine.services import Services
 from holdfast.engine.short_ids import resolve_backup_id
 from holdfast.errors import PermanentError
 from holdfast.models.run import BackupRequest, BackupState, Pending
-from holdfast.planning.backups.backup_plan import LEASE_DURATION
+from holdfast.planning.timeouts import LEASE_DURATION
 
 
 def start_verification(

@@ -19,9 +19,10 @@ from holdfast.engine.services import Services
 from holdfast.errors import HoldfastError, RefusedError
 from holdfast.models.plan import info
 from holdfast.models.run import BackupRequest, BackupRun, BackupState, Pending
-from holdfast.planning.backups.backup_plan import LEASE_DURATION, raise_if_refused
+from holdfast.planning.backups.backup_plan import raise_if_refused
 from holdfast.planning.backups.version_watch import LastBackup, check_version
 from holdfast.planning.lifecycle.standing import is_restorable
+from holdfast.planning.timeouts import LEASE_DURATION
 
 # The maximum number of possibly dirty (forced) backups to skip when searching for the last clean one.
 MAX_DIRTY_SKIPPED = 10

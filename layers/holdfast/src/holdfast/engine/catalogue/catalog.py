@@ -12,7 +12,7 @@ from datetime import datetime
 
 from pydantic import ValidationError
 
-from holdfast.errors import DamagedError, PermanentError, RefusedError, none_on
+from holdfast.errors import DamagedError, PermanentError, RefusedError
 from holdfast.models.backup import BackupEntry, Manifest, State, VerificationReport
 from holdfast.models.base import is_merged
 from holdfast.planning.lifecycle.catalog_key import (
@@ -43,7 +43,7 @@ from holdfast.planning.naming import (
     split_backup_key,
 )
 from holdfast.planning.schedules.freshness import CLOCK_SKEW
-from holdfast.storage.base import ObjectInfo, ObjectReader
+from holdfast.storage.base import ObjectInfo, ObjectReader, read_or_none
 
 # A backup has one of these files; its manifest says which one.
 _SNAPSHOTS = (SNAPSHOT, GZIPPED_SNAPSHOT)
@@ -283,8 +283,3 @@ def _parse_manifest(body: bytes, cluster_id: str, backup: str) -> Manifest:
     if identity != (cluster_id, backup, backup_key(cluster_id, backup, snapshot_name(manifest.snapshot.compression))):
         raise DamagedError("manifest_invalid", f"{key} describes another backup: {' '.join(identity)}", hint=hint)
     return manifest
-
-
-def read_or_none(reader: ObjectReader, key: str) -> bytes | None:
-    """Return an object's bytes, or None if it does not exist."""
-    return none_on("object_not_found", lambda: reader.read(key))

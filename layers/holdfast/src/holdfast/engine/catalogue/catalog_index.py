@@ -4,14 +4,7 @@ from collections.abc import Collection, Iterable, Iterator
 from contextlib import suppress
 from dataclasses import dataclass
 
-from holdfast.engine.catalogue.catalog import (
-    current_entry,
-    find_backup,
-    load_manifest,
-    parse_report,
-    read_or_none,
-    scan_objects,
-)
+from holdfast.engine.catalogue.catalog import current_entry, find_backup, load_manifest, parse_report, scan_objects
 from holdfast.engine.catalogue.evidence import index_evidence
 from holdfast.engine.services import Services
 from holdfast.errors import DamagedError, PermanentError
@@ -25,14 +18,13 @@ from holdfast.planning.lifecycle.catalog_key import (
     entry_keys,
     gaps_digest,
     hold_key,
-    identity_digest,
     is_evidence_key,
     own_key,
     parse_catalog_keys,
 )
 from holdfast.planning.lifecycle.standing import is_verified
-from holdfast.planning.naming import VERIFIED, backup_key, parse_backup_id
-from holdfast.storage.base import ObjectReader, ObjectWriter
+from holdfast.planning.naming import VERIFIED, backup_key, identity_digest, parse_backup_id
+from holdfast.storage.base import ObjectReader, ObjectWriter, read_or_none
 
 # Entries are empty objects; the key holds the data. An unconditional put is idempotent and needs no read permission.
 _EMPTY = b""

@@ -18,14 +18,14 @@ from contextlib import contextmanager
 
 from pydantic import ValidationError
 
-from holdfast.engine.catalogue.catalog import list_backups, read_or_none
+from holdfast.engine.catalogue.catalog import list_backups
 from holdfast.engine.catalogue.catalog_index import mark_damaged
 from holdfast.engine.catalogue.evidence import record_evidence
 from holdfast.engine.services import Services
 from holdfast.errors import DamagedError, HoldfastError, PermanentError
 from holdfast.models.backup import BackupEntry, DamageFinder, DamageReport
 from holdfast.planning.naming import BUNDLE_DAMAGED, DAMAGED, MANIFEST, VERIFIED, backup_key
-from holdfast.storage.base import ObjectReader
+from holdfast.storage.base import ObjectReader, read_or_none
 
 OBJECT_GONE = "backup_object_gone"
 _READER_VERSION = 2  # the version of the database reader in etcd/format

@@ -8,7 +8,7 @@ from collections.abc import Collection, Iterable, Sequence
 
 from pydantic import ValidationError
 
-from holdfast.engine.catalogue.catalog import MAX_SPOT_CHECKS, read_or_none
+from holdfast.engine.catalogue.catalog import MAX_SPOT_CHECKS
 from holdfast.engine.services import Services
 from holdfast.models.backup import Acceptance, BackupEntry, MemberDoubt, MemberDoubts
 from holdfast.models.base import StoredModel
@@ -24,7 +24,7 @@ from holdfast.planning.naming import (
     backup_prefix,
     backups_prefix,
 )
-from holdfast.storage.base import ObjectReader, ObjectWriter
+from holdfast.storage.base import ObjectReader, ObjectWriter, read_or_none
 
 # The content of a file whose existence says it all.
 _NO_DETAILS = b"{}"

@@ -9,7 +9,7 @@ from dataclasses import dataclass, replace
 from functools import partial
 from typing import Literal
 
-from holdfast.engine.catalogue.catalog import find_backup, read_or_none
+from holdfast.engine.catalogue.catalog import find_backup
 from holdfast.engine.catalogue.evidence import record_evidence
 from holdfast.engine.services import Services
 from holdfast.errors import PermanentError
@@ -25,7 +25,7 @@ from holdfast.planning.naming import (
     backup_prefix,
     parse_backup_id,
 )
-from holdfast.storage.base import LockState, ObjectLocks
+from holdfast.storage.base import LockState, ObjectLocks, read_or_none
 
 Bucket = Literal["snapshots", "secrets"]
 

@@ -7,6 +7,7 @@ from itertools import islice
 from holdfast.engine.catalogue.catalog import UNUSABLE_MANIFEST, list_backups, load_manifest
 from holdfast.engine.catalogue.plans import read_backup_plan
 from holdfast.engine.catalogue.standing import standings_of
+from holdfast.engine.permission import with_recorded_machines
 from holdfast.engine.services import Services
 from holdfast.errors import HoldfastError
 from holdfast.models.backup import BackupEntry
@@ -42,13 +43,6 @@ def with_known_machines(services: Services, spec: ClusterSpec) -> ClusterSpec:
 
 def shared_nodes(services: Services, fleet: Iterable[ClusterSpec]) -> SharedNodes:
     return SharedNodes(with_recorded_machines(services, fleet))
-
-
-def with_recorded_machines(services: Services, fleet: Iterable[ClusterSpec]) -> list[ClusterSpec]:
-    """Like `with_known_machines`, but from the table, because another cluster's store may be unreachable."""
-    specs = list(fleet)
-    recorded = services.clusters.instances() if any(each.transport.open_tags for each in specs) else {}
-    return [each.with_instances(recorded.get(each.id, {})) for each in specs]
 
 
 def _witnesses(services: Services, cluster_id: str) -> list[BackupEntry]:

@@ -3,14 +3,14 @@
 import hashlib
 import json
 
-from holdfast.engine.catalogue.catalog import find_backup, load_manifest, read_or_none, read_report
+from holdfast.engine.catalogue.catalog import find_backup, load_manifest, read_report
 from holdfast.engine.catalogue.signing import SignedManifest
 from holdfast.errors import PermanentError, RefusedError, none_on
 from holdfast.models.backup import Manifest
 from holdfast.models.plan import BackupPlan
+from holdfast.planning.lifecycle.chosen_backup import ChosenBackup
 from holdfast.planning.naming import EMERGENCY_PLAN, RUN_PLAN, bundle_owner, run_key
-from holdfast.planning.restores.inspection.observed_cluster import ChosenBackup
-from holdfast.storage.base import ObjectReader
+from holdfast.storage.base import ObjectReader, read_or_none
 
 
 def describe_backup(reader: ObjectReader, signed: SignedManifest) -> ChosenBackup:

@@ -18,7 +18,7 @@ from datetime import datetime, timedelta
 
 from pydantic import ValidationError
 
-from holdfast.engine.catalogue.catalog import list_backups, read_or_none
+from holdfast.engine.catalogue.catalog import list_backups
 from holdfast.engine.catalogue.damage import OBJECT_GONE, report_damage
 from holdfast.engine.services import Services
 from holdfast.errors import DamagedError
@@ -27,7 +27,7 @@ from holdfast.models.base import StoredModel, Utc
 from holdfast.planning.lifecycle.batches import Batch, batches
 from holdfast.planning.lifecycle.standing import is_verified
 from holdfast.planning.naming import DAMAGED, GZIPPED_SNAPSHOT, MANIFEST, SNAPSHOT, VERIFIED, split_backup_key
-from holdfast.storage.base import ObjectInfo, ObjectReader
+from holdfast.storage.base import ObjectInfo, ObjectReader, read_or_none
 
 # The most LIST calls that one check makes for a cluster's held backups, and as many again for its other backups.
 BATCHES_PER_CHECK = 4

@@ -13,7 +13,6 @@ import logging
 
 from pydantic import ValidationError
 
-from holdfast.engine.catalogue.catalog import read_or_none
 from holdfast.engine.services import Services
 from holdfast.errors import HoldfastError, none_on
 from holdfast.models.audit import Configuration
@@ -21,7 +20,7 @@ from holdfast.planning.evidence.recorded_settings import recorded_settings
 from holdfast.planning.lifecycle.catalog_key import own_key, takeover_key
 from holdfast.planning.naming import cluster_file_key, cluster_prefix
 from holdfast.signing.public_keys import pem, read_trusted
-from holdfast.storage.base import ObjectReader
+from holdfast.storage.base import ObjectReader, read_or_none
 
 _LOG = logging.getLogger(__name__)
 MAX_KEY_BYTES = 1024

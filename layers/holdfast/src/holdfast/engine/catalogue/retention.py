@@ -60,7 +60,6 @@ from holdfast.models.retain import Applied, RetentionRequest, Spared
 from holdfast.models.retention import RetentionPlan, Verdict
 from holdfast.models.run import BackupRun
 from holdfast.models.timeline_record import LogTrim
-from holdfast.planning.backups.backup_plan import LEASE_DURATION
 from holdfast.planning.backups.suspicion import baseline_start, entries_dated, suspicions
 from holdfast.planning.drills.results import DrillResults, backup_to_keep, failure_finding
 from holdfast.planning.lifecycle.retention import decide, floor
@@ -68,6 +67,7 @@ from holdfast.planning.lifecycle.rewinds import find_rewinds, rewind_findings
 from holdfast.planning.lifecycle.standing import is_restorable, is_verified
 from holdfast.planning.naming import backup_prefix, retention_owner
 from holdfast.planning.text.figures import plural
+from holdfast.planning.timeouts import LEASE_DURATION
 from holdfast.storage.base import ObjectReader
 
 # The maximum number of backups that one run removes. The Lambda function times out after five minutes, and removing a

@@ -16,7 +16,7 @@ from dataclasses import dataclass, field
 from datetime import datetime
 from typing import Protocol
 
-from holdfast.engine.catalogue.catalog import read_or_none, stored_backup_ids
+from holdfast.engine.catalogue.catalog import stored_backup_ids
 from holdfast.errors import RefusedError
 from holdfast.models.ownership import OwnerClaim
 from holdfast.models.storage import StorageSpec
@@ -31,7 +31,7 @@ from holdfast.planning.lifecycle.ownership import (
     parse_claims,
 )
 from holdfast.planning.naming import cluster_prefix, reveals_prefix
-from holdfast.storage.base import Bucket, ObjectReader
+from holdfast.storage.base import Bucket, ObjectReader, read_or_none
 
 # A backup writes dozens of objects, so the owner does not list the claims before each one. It does before a removal.
 _TRUSTED_FOR_S = 2.0

@@ -12,8 +12,7 @@ from holdfast.engine.drills.records import list_drills
 from holdfast.engine.services import Services
 from holdfast.errors import TransientError
 from holdfast.models.drill import DrillEntry, DrillRecord, DrillResult
-from holdfast.planning.drills.points import drill_subject
-from holdfast.planning.drills.results import decryption_caveat, show_command
+from holdfast.planning.drills.results import decryption_caveat, drill_subject, show_command
 from holdfast.planning.text.figures import human_seconds, minute
 
 _MAX_DRILLS = 10

@@ -37,8 +37,8 @@ from holdfast.models.chat import ChatEvent, ChatRequest
 from holdfast.models.restore import ChangeRequest
 from holdfast.models.run import StartedRun
 from holdfast.planning.access import format_caller, person_of
-from holdfast.planning.continuous.merges import target_options
 from holdfast.planning.continuous.targets import parse_target
+from holdfast.planning.continuous.times import target_options
 from holdfast.planning.naming import parse_backup_id
 from holdfast.planning.object_restore.summary import cli_arguments
 from holdfast.planning.object_restore.undelete import deleted_name

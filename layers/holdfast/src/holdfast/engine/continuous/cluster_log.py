@@ -16,10 +16,10 @@ from holdfast.engine.services import Services
 from holdfast.errors import PermanentError, RefusedError
 from holdfast.etcd.format.events import Event
 from holdfast.models.continuous import CaptureState, LogBase, LogFile, LogRange, Timeline
-from holdfast.planning.continuous.proof import MAX_LAG
 from holdfast.planning.continuous.ranges import Span, covering_files, log_spans
 from holdfast.planning.continuous.recoverable import Recoverable, StoredLog, find_recoverable
 from holdfast.planning.continuous.timeline_text import ranges_with
+from holdfast.planning.timeouts import MAX_LAG
 
 UNREADABLE = ("log_damaged", "log_unsigned")
 _SEGMENTS_PER_BATCH = 10

@@ -3,8 +3,9 @@
 from holdfast.engine.services import Services
 from holdfast.models.continuous import CaptureState, DueBackup
 from holdfast.models.run import BackupRequest
-from holdfast.planning.continuous.capturing import due_run_id, next_backup
+from holdfast.planning.continuous.capturing import next_backup
 from holdfast.planning.continuous.volume import is_too_large, settle_volume
+from holdfast.planning.naming import due_run_id
 from holdfast.planning.schedules.freshness import CLOCK_SKEW
 
 _RECENT_RUNS = 10

@@ -28,10 +28,10 @@ from holdfast.models.backup import Manifest, MergeOrigin
 from holdfast.models.continuous import MergedPoint
 from holdfast.models.plan import BackupPlan, MemberChoice, MergePlan
 from holdfast.models.run import BackupRequest, BackupRun, BackupState, ErrorInfo, Pending
-from holdfast.planning.backups.backup_plan import LEASE_DURATION
 from holdfast.planning.backups.parts import part_size
 from holdfast.planning.continuous.merges import choose_bundles, merge_overrides, require_mergeable_size
 from holdfast.planning.naming import SNAPSHOT, backup_key, backup_prefix
+from holdfast.planning.timeouts import LEASE_DURATION
 
 
 def start_merge(

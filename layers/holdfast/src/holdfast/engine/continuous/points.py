@@ -19,7 +19,6 @@ from holdfast.engine.services import Services
 from holdfast.errors import PermanentError, RefusedError
 from holdfast.models.base import is_merged
 from holdfast.models.continuous import DeletedObjects, LogRange, NextChange, RecoveryPoint, RecoveryTarget, Timeline
-from holdfast.planning.continuous.merges import target_options
 from holdfast.planning.continuous.newest import NewestPoint, history_changes, newest_good_point
 from holdfast.planning.continuous.recoverable import find_recoverable
 from holdfast.planning.continuous.targets import split_object
@@ -30,7 +29,7 @@ from holdfast.planning.continuous.timeline_text import (
     time_outside,
     unsigned_point,
 )
-from holdfast.planning.continuous.times import format_time
+from holdfast.planning.continuous.times import format_time, target_options
 from holdfast.planning.lifecycle.standing import Standing
 
 # Takes the place of a command in hints, where several commands share the code.

@@ -7,13 +7,12 @@ from collections.abc import Sequence
 
 from pydantic import ValidationError
 
-from holdfast.engine.catalogue.catalog import read_or_none
 from holdfast.errors import DamagedError
 from holdfast.models.timeline_record import LogTrim, TimelineRecord, TimelineRecords
 from holdfast.planning.continuous.keys import parse_timeline_id, records_key, trim_key
 from holdfast.signing.base import Signing
 from holdfast.signing.public_keys import is_trusted
-from holdfast.storage.base import ObjectReader, ObjectWriter
+from holdfast.storage.base import ObjectReader, ObjectWriter, read_or_none
 
 
 def load_records(reader: ObjectReader, signing: Signing, cluster_id: str) -> TimelineRecords | None:

@@ -17,11 +17,11 @@ from datetime import datetime, timedelta
 from holdfast.distributions import distribution_of
 from holdfast.engine.continuous.node_watch import NodeCommands, NodeWatch
 from holdfast.engine.nodes.abandoned import refuse_abandoned
-from holdfast.engine.nodes.observe import etcd_of, node_transport
+from holdfast.engine.nodes.observe import etcd_of
 from holdfast.engine.services import Services
 from holdfast.errors import HoldfastError, PermanentError, combine_errors
 from holdfast.etcd.base import Changes, EtcdCluster, Watch
-from holdfast.models.cluster import ClusterSpec, NodeTransport
+from holdfast.models.cluster import ClusterSpec, NodeTransport, node_transport
 from holdfast.models.continuous import CaptureRoute
 from holdfast.models.etcd import EtcdHead
 from holdfast.models.node import NodeSurvey

@@ -12,7 +12,6 @@ from collections.abc import Callable
 from dataclasses import dataclass
 from datetime import UTC
 
-from holdfast.engine.catalogue.catalog import read_or_none
 from holdfast.errors import HoldfastError, none_on
 from holdfast.models.base import StoredModel
 from holdfast.models.continuous import CaptureState
@@ -20,7 +19,7 @@ from holdfast.planning.naming import cluster_prefix
 from holdfast.signing.base import Signing
 from holdfast.signing.public_keys import is_trusted
 from holdfast.state.base import Captures
-from holdfast.storage.base import Bucket
+from holdfast.storage.base import Bucket, read_or_none
 
 _LOG = logging.getLogger(__name__)
 # Keeps the signature from passing for that of another document.

@@ -11,12 +11,7 @@ from datetime import datetime
 
 from pydantic import ValidationError
 
-from holdfast.engine.catalogue.catalog import (
-    UNUSABLE_MANIFEST,
-    load_manifest,
-    read_or_none,
-    scan_uploads,
-)
+from holdfast.engine.catalogue.catalog import UNUSABLE_MANIFEST, load_manifest, scan_uploads
 from holdfast.engine.catalogue.data_loss import find_data_loss
 from holdfast.engine.catalogue.standing_facts import describe_omitted
 from holdfast.engine.continuous.log import read_listing, read_state
@@ -46,7 +41,7 @@ from holdfast.planning.continuous.unsigned_end import UnsignedEnd, find_unsigned
 from holdfast.planning.lifecycle.standing import Standing, standings
 from holdfast.planning.naming import SIGNATURE, backup_key
 from holdfast.signing.base import Signing
-from holdfast.storage.base import ObjectReader
+from holdfast.storage.base import ObjectReader, read_or_none
 
 
 @dataclass(frozen=True)

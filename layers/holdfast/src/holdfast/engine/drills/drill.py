@@ -16,7 +16,6 @@ from holdfast.engine.backups.stored_head import check_size
 from holdfast.engine.backups.verification import compare as compare_with_manifest
 from holdfast.engine.backups.verification import find_report
 from holdfast.engine.catalogue.bundle_checks import check_bundles
-from holdfast.engine.catalogue.catalog import read_or_none
 from holdfast.engine.catalogue.damage import reporting_damage
 from holdfast.engine.catalogue.signing import SignedManifest, load_signed
 from holdfast.engine.catalogue.standing import read_standings
@@ -51,6 +50,7 @@ from holdfast.planning.naming import MANIFEST, backup_key, initial_cluster_token
 from holdfast.planning.restores.execution.restore_plan import revision_bump
 from holdfast.planning.text.figures import human_bytes
 from holdfast.planning.text.listing import describe_gaps
+from holdfast.storage.base import read_or_none
 from holdfast.testbed.base import RestoredEtcd, Testbed
 
 # Space for etcd's write-ahead log and kube-apiserver, in addition to two copies of the database.

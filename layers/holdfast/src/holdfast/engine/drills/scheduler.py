@@ -19,8 +19,8 @@ from holdfast.models.cluster import ClusterSpec
 from holdfast.models.drill import DrillEntry, DrillRecord, DrillRequest
 from holdfast.models.drill_schedule import ScheduledDrills
 from holdfast.planning.drills.record_key import new_drill_id
+from holdfast.planning.drills.results import SCHEDULER
 from holdfast.planning.drills.schedule import (
-    SCHEDULER,
     WEEK,
     choose_older,
     choose_point,

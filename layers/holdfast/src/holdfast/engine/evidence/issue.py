@@ -10,7 +10,6 @@ bytes.
 import hashlib
 from typing import Literal
 
-from holdfast.engine.catalogue.catalog import read_or_none
 from holdfast.engine.evidence.recording import reconcile
 from holdfast.engine.evidence.report import build_report
 from holdfast.engine.evidence.trail import ROOT, append, entries
@@ -21,6 +20,7 @@ from holdfast.models.evidence import EvidenceEvent, EvidenceReport, Installation
 from holdfast.pages.evidence import evidence_page
 from holdfast.signing.base import SigningKey
 from holdfast.signing.documents import sign_html, sign_json, verify_document
+from holdfast.storage.base import read_or_none
 
 _REPORTS_PREFIX = f"{ROOT}/reports/"
 

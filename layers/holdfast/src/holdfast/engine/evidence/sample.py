@@ -4,13 +4,13 @@ import io
 from collections.abc import Iterator, Sequence
 from zipfile import ZIP_DEFLATED, ZipFile, ZipInfo
 
-from holdfast.engine.catalogue.catalog import read_or_none
 from holdfast.engine.evidence.trail import entries
 from holdfast.engine.services import Services
 from holdfast.models.audit import Removal
 from holdfast.models.evidence import ClusterEvidence, ExpectedBackup
 from holdfast.planning.evidence.sample import Sampled
 from holdfast.planning.naming import DAMAGED, MANIFEST, SIGNATURE, VERIFIED, backup_key, run_key
+from holdfast.storage.base import read_or_none
 
 
 def sample_archive(services: Services, sample: Sequence[Sampled]) -> bytes:

@@ -19,9 +19,8 @@ from datetime import datetime
 
 from pydantic import TypeAdapter, ValidationError
 
-from holdfast.engine.catalogue.catalog import read_or_none
 from holdfast.models.audit import AuditRecord
-from holdfast.storage.base import ObjectReader, ObjectWriter
+from holdfast.storage.base import ObjectReader, ObjectWriter, read_or_none
 
 ROOT = "_evidence"
 _KEY = re.compile(rf"{ROOT}/[^/]+/([^/]+)/([0-9]{{8}}T[0-9]{{6}}\.[0-9]{{6}}Z)\.([\w-]+)\.json")

@@ -1,41 +1,21 @@
 """The objects of a running cluster: discovery, reads and writes."""
 
 from collections.abc import Iterator, Mapping
-from dataclasses import dataclass
 from http import HTTPStatus
 from typing import Any
-from urllib.parse import quote, urlencode
+from urllib.parse import urlencode
 
 from holdfast.errors import HoldfastError, PermanentError, TransientError, none_on
 from holdfast.facts.api_errors import shows_undecodable_value
 from holdfast.models.text import sanitize
 from holdfast.planning.object_restore.identity import IDENTITY_NAMESPACE
 from holdfast.planning.object_restore.rejections import awaited_in, known_phrase
-from holdfast.transports.cluster_api import ApiResponse, Body, ClusterApi, Method
+from holdfast.transports.cluster_api import ApiResponse, Body, ClusterApi, Method, Resource, api_root
 
 type Object = dict[str, Any]
 
 # An object can be up to 1.5 MB, and a page must fit in a Lambda function's memory.
 _PAGE_SIZE = 50
-
-
-@dataclass(frozen=True)
-class Resource:
-    """An API resource: one kind of object, in a version that the API server serves."""
-
-    api_version: str
-    kind: str
-    plural: str
-    namespaced: bool
-
-    @property
-    def group(self) -> str:
-        return self.api_version.rpartition("/")[0]
-
-    def path(self, namespace: str = "", name: str = "") -> str:
-        scope = ("namespaces", namespace) if namespace and self.namespaced else ()
-        segments = (quote(each, safe="") for each in (*scope, self.plural, name) if each)
-        return "/".join((_root(self.api_version), *segments))
 
 
 class LiveCluster:
@@ -124,11 +104,11 @@ class LiveCluster:
 
     def _discover(self, api_version: str) -> tuple[Resource, ...]:
         if api_version not in self._served:
-            response = self._api.request("GET", _root(api_version))
+            response = self._api.request("GET", api_root(api_version))
             if response.status == HTTPStatus.SERVICE_UNAVAILABLE and api_version != "v1":
                 self.unavailable.add(api_version)
             elif not response.ok and response.status != HTTPStatus.NOT_FOUND:
-                raise _error("GET", _root(api_version), response)
+                raise _error("GET", api_root(api_version), response)
             self._served[api_version] = tuple(
                 Resource(api_version, each["kind"], each["name"], each["namespaced"])
                 for each in response.body.get("resources") or ()
@@ -143,10 +123,6 @@ class LiveCluster:
         if not response.ok:
             raise _error("GET", path, response)
         return response.body
-
-
-def _root(api_version: str) -> str:
-    return f"/{'apis' if '/' in api_version else 'api'}/{quote(api_version)}"
 
 
 def _is_temporary(response: ApiResponse) -> bool:

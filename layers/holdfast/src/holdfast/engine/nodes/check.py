@@ -8,7 +8,7 @@ from holdfast.engine.api_backup.preflight import gap_findings
 from holdfast.engine.backups.own_snapshots import list_bucket_snapshots
 from holdfast.engine.catalogue.signing import signing_findings
 from holdfast.engine.nodes.machines import find_machines
-from holdfast.engine.nodes.observe import ClusterObservation, etcd_of, node_transport
+from holdfast.engine.nodes.observe import ClusterObservation, etcd_of
 from holdfast.engine.nodes.rehearsal import observe_and_rehearse
 from holdfast.engine.nodes.roles import reach_finding
 from holdfast.engine.nodes.snapshot_stream import StreamError, can_stream, snapshot_stream
@@ -16,7 +16,7 @@ from holdfast.engine.nodes.store_route import route_findings
 from holdfast.engine.services import Services
 from holdfast.errors import HoldfastError, RefusedError
 from holdfast.models.base import Model
-from holdfast.models.cluster import ClusterSpec, NodeTransport
+from holdfast.models.cluster import ClusterSpec, NodeTransport, node_transport
 from holdfast.models.etcd import EndpointFailure, MemberStatus
 from holdfast.models.node import NodeSurvey
 from holdfast.models.plan import Finding, MemberChoice, info, refuse, warn

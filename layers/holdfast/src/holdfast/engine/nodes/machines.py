@@ -34,7 +34,7 @@ from holdfast.planning.installation.tagged_machines import (
     without_retired,
 )
 from holdfast.planning.node_facts import ETCD_CLUSTERS_DIFFER
-from holdfast.planning.outages.subjects.reported_node import has_responded
+from holdfast.planning.node_failures import has_responded
 from holdfast.planning.restores.inspection.restore_transport import require_restore_transport
 from holdfast.transports.base import expedite
 

@@ -17,7 +17,12 @@ from holdfast.engine.nodes.snapshot_stream import can_stream
 from holdfast.engine.services import Services
 from holdfast.etcd.base import EtcdCluster
 from holdfast.models.backup import MemberDoubt
-from holdfast.models.cluster import ClusterSpec, EtcdTransport, KubernetesTransport, NodeTransport, Transport
+from holdfast.models.cluster import (
+    ClusterSpec,
+    EtcdTransport,
+    KubernetesTransport,
+    node_transport,
+)
 from holdfast.models.credentials import EtcdTls
 from holdfast.models.etcd import EtcdFacts
 from holdfast.models.node import NodeSurvey
@@ -158,11 +163,6 @@ def _observe_for_vendor_tool(
         reports=reports,
         tool_host=usable[0] if usable else "",
     )
-
-
-def node_transport(transport: Transport) -> NodeTransport | None:
-    """Return the transport if it runs commands on nodes, or None if it connects to etcd."""
-    return cast("NodeTransport", transport) if transport.runs_commands else None
 
 
 def etcd_of(services: Services, spec: ClusterSpec) -> EtcdCluster:

@@ -19,7 +19,6 @@ from holdfast.models.restore import RestoreFacts
 from holdfast.models.run import Pending
 from holdfast.planning.backups.backup_plan import plan_backup
 from holdfast.planning.naming import backup_id, run_id
-from holdfast.planning.restores.inspection.observed_cluster import ObservedCluster
 from holdfast.planning.restores.inspection.restore_transport import require_restore_transport
 from holdfast.planning.restores.rehearsal import rehearse
 from holdfast.planning.waiting import next_wait
@@ -102,5 +101,4 @@ def _obstacles(
         now=now,
         saves_pair=driver.snapshot_includes_bundle,
     )
-    cluster = ObservedCluster(observed.surveys, facts, etcd, etcd.members, etcd.failures, observed.nodes)
-    return tuple(rehearse(driver.planner, spec, cluster, plan, now))
+    return tuple(rehearse(driver.planner, spec, plan, observed.surveys, facts, etcd, observed.nodes, now))

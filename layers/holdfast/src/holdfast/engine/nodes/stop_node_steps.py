@@ -3,10 +3,10 @@
 from contextlib import closing
 from datetime import timedelta
 
-from holdfast.engine.nodes.observe import node_transport
 from holdfast.engine.run_spec import spec_of_run
 from holdfast.engine.services import Services
 from holdfast.errors import HoldfastError
+from holdfast.models.cluster import node_transport
 from holdfast.planning.naming import step_key_prefix
 from holdfast.transports.base import Transport
 

@@ -6,11 +6,12 @@ from collections.abc import Callable, Iterable
 from itertools import islice
 from threading import Lock
 
-from holdfast.engine.live.cluster import LiveCluster, Object, Resource
+from holdfast.engine.live.cluster import LiveCluster, Object
 from holdfast.errors import TransientError, none_on
 from holdfast.planning.object_restore.candidates import Candidate
 from holdfast.planning.object_restore.stored_version import converts_by_name, hidden_fields, storage_version
 from holdfast.planning.object_restore.versions import is_custom, writable_versions
+from holdfast.transports.cluster_api import Resource
 
 # If at least this many objects of one kind are needed from a namespace, one list call replaces the individual reads.
 _LIST_THRESHOLD = 10

@@ -38,6 +38,7 @@ from holdfast.objects.etcd_key import ParsedKey
 from holdfast.objects.masking import holds_secrets
 from holdfast.planning.backups.backup_plan import raise_if_refused
 from holdfast.planning.backups.encryption_keys import bundled_keys
+from holdfast.planning.lifecycle.chosen_backup import ChosenBackup
 from holdfast.planning.object_restore.candidates import Candidate
 from holdfast.planning.object_restore.decisions import decide
 from holdfast.planning.object_restore.helm_history import HelmHistories
@@ -62,7 +63,6 @@ from holdfast.planning.object_restore.undelete import (
 )
 from holdfast.planning.restores.checks.restore_backup_checks import check_backup_state, check_signature
 from holdfast.planning.restores.checks.restore_findings import override_and_sort
-from holdfast.planning.restores.inspection.observed_cluster import ChosenBackup
 
 # Dry runs that would start after this time are marked as deferred, so that an invocation ends in time.
 _MAX_PLANNING_TIME = timedelta(seconds=180)

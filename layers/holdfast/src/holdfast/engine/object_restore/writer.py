@@ -5,7 +5,7 @@ from collections.abc import Callable, Sequence
 from functools import cache, partial
 from http import HTTPStatus
 
-from holdfast.engine.live.cluster import LiveCluster, Object, Resource
+from holdfast.engine.live.cluster import LiveCluster, Object
 from holdfast.engine.object_restore.lookup import LiveLookup
 from holdfast.errors import TransientError
 from holdfast.models.object_restore import ObjectResult, PlannedObject, RestoredObject
@@ -45,7 +45,7 @@ from holdfast.planning.object_restore.safeguards import SafeWrite, safeguard, un
 from holdfast.planning.object_restore.versions import convert
 from holdfast.planning.object_restore.workloads import STATEFUL_SET, entries, held_back_ordinals
 from holdfast.planning.text.name_lists import join_first
-from holdfast.transports.cluster_api import ApiResponse
+from holdfast.transports.cluster_api import ApiResponse, Resource
 
 # A patch conflicts when a controller updates the object between the read and the write.
 _PATCH_ATTEMPTS = 6

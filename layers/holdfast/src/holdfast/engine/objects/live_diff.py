@@ -7,7 +7,7 @@ from dataclasses import replace
 from tempfile import SpooledTemporaryFile
 from typing import IO, Any, NamedTuple
 
-from holdfast.engine.live.cluster import LiveCluster, Resource
+from holdfast.engine.live.cluster import LiveCluster
 from holdfast.engine.objects.diff import SPOOL_BYTES, Change, Comparison, change_between, is_bookkeeping, is_ignored
 from holdfast.engine.objects.index import Entry
 from holdfast.engine.objects.listing import UnreadableObject, describe, unlisted_resources
@@ -19,6 +19,7 @@ from holdfast.objects.etcd_key import ParsedKey
 from holdfast.objects.kinds import KnownKind, is_built_in
 from holdfast.objects.listed import resource_name
 from holdfast.objects.stored import ListingEntry
+from holdfast.transports.cluster_api import Resource
 
 # API groups that only provide another view of objects stored under a different group.
 _ALIAS_GROUPS = ("events.k8s.io", "extensions")

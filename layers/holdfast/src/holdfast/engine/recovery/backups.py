@@ -6,7 +6,7 @@ from concurrent.futures import ThreadPoolExecutor
 from itertools import filterfalse
 from typing import NamedTuple
 
-from holdfast.engine.catalogue.catalog import list_backups, load_manifest, read_or_none, scan_objects
+from holdfast.engine.catalogue.catalog import list_backups, load_manifest, scan_objects
 from holdfast.engine.catalogue.merged_retention import bundles_used_by
 from holdfast.engine.catalogue.signing import load_signed, signature_state
 from holdfast.engine.catalogue.standing import read_standings
@@ -31,7 +31,7 @@ from holdfast.planning.naming import backup_of_bundle_key, backups_prefix, run_k
 from holdfast.planning.text.figures import plural
 from holdfast.planning.text.name_lists import join_first
 from holdfast.signing.base import Signing
-from holdfast.storage.base import ObjectReader
+from holdfast.storage.base import ObjectReader, read_or_none
 
 _THREADS = 16
 _UNTRUSTED = "manifest_signature_invalid"

@@ -24,7 +24,7 @@ from collections.abc import Collection, Iterable
 from contextlib import suppress
 from functools import partial
 
-from holdfast.engine.catalogue.catalog import load_manifest, read_or_none, stored_backup_ids
+from holdfast.engine.catalogue.catalog import load_manifest, stored_backup_ids
 from holdfast.engine.catalogue.holds import hold, hold_of
 from holdfast.engine.catalogue.signing import put_signature
 from holdfast.engine.continuous.log import Log
@@ -47,7 +47,7 @@ from holdfast.planning.lifecycle.catalog_key import backup_keys_prefix, catalog_
 from holdfast.planning.naming import MANIFEST, backup_key, backup_of_bundle_key, backup_prefix, run_key
 from holdfast.planning.restores.inspection.history import history_prefix
 from holdfast.signing.base import Signing
-from holdfast.storage.base import ObjectInfo, ObjectReader, ObjectWriter
+from holdfast.storage.base import ObjectInfo, ObjectReader, ObjectWriter, read_or_none
 
 _PART_BYTES = 16 * 1024**2
 _CONTENT_TYPES = {"json": "application/json", "md": "text/markdown"}

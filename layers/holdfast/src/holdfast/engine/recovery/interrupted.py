@@ -6,7 +6,6 @@ resume or abort the run, repeating `holdfast recover` copies the steps that have
 
 from pydantic import ValidationError
 
-from holdfast.engine.catalogue.catalog import read_or_none
 from holdfast.engine.restore.records.gate_facts import later_backup
 from holdfast.engine.restore.records.journal import Journal
 from holdfast.engine.restore.records.lost_record import reported_success
@@ -18,7 +17,7 @@ from holdfast.models.recovery import InterruptedRun
 from holdfast.models.restore import ChangeRun, RestorePlan
 from holdfast.models.run import ErrorInfo, Outcome
 from holdfast.planning.naming import cluster_prefix, run_key
-from holdfast.storage.base import ObjectReader
+from holdfast.storage.base import ObjectReader, read_or_none
 
 
 def find_interrupted(services: Services, reader: ObjectReader, cluster_id: str) -> InterruptedRun | None:

@@ -12,12 +12,11 @@ from holdfast.distributions.base import DiscoveredCluster, Distribution
 from holdfast.engine.data_folder import store_secret_command
 from holdfast.engine.nodes.host_query import query_host
 from holdfast.engine.nodes.machines import find_machines
-from holdfast.engine.nodes.observe import node_transport
 from holdfast.engine.registry.clusters import apply_cluster
 from holdfast.engine.services import Services
 from holdfast.errors import HoldfastError, RefusedError
 from holdfast.models.base import Model
-from holdfast.models.cluster import ClusterSpec, ScheduleSpec
+from holdfast.models.cluster import ClusterSpec, ScheduleSpec, node_transport
 from holdfast.models.run import Pending
 from holdfast.planning.schedules.groups import is_group_leader
 from holdfast.rancher.addresses import slug

@@ -22,6 +22,7 @@ from holdfast.models.plan import Finding, refuse
 from holdfast.models.restore import ChangeRequest, NodeAnswers
 from holdfast.models.restore_source import RestoreSource
 from holdfast.models.run import Pending
+from holdfast.planning.lifecycle.chosen_backup import ChosenBackup
 from holdfast.planning.outages.accepted_restore import (
     alternatives,
     is_about_the_data,
@@ -37,7 +38,7 @@ from holdfast.planning.restores.hosts.workers import (
     recorded_workers,
     unlisted_workers,
 )
-from holdfast.planning.restores.inspection.observed_cluster import ChosenBackup, ObservedCluster
+from holdfast.planning.restores.inspection.observed_cluster import ObservedCluster
 
 
 def diagnose_hosts(

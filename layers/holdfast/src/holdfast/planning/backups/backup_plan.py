@@ -1,6 +1,7 @@
 """Build the plan of a backup: the member, the sizes and the findings."""
 
-from datetime import datetime, timedelta
+from collections.abc import Sequence
+from datetime import datetime
 
 from holdfast.errors import RefusedError, TransientError
 from holdfast.models.backup import Kind
@@ -8,11 +9,10 @@ from holdfast.models.cluster import ClusterSpec
 from holdfast.models.etcd import EtcdFacts
 from holdfast.models.node import NodeSurvey
 from holdfast.models.plan import BackupPlan, Finding, MemberChoice
+from holdfast.models.run import BackupRun, RunRecord
 from holdfast.planning.backups.parts import node_part_size, part_size
+from holdfast.planning.naming import due_run_id, parse_backup_id
 
-# How long a run locks its cluster. It exceeds the state machine's TimeoutSeconds (a test compares the two), so that a
-# lease never expires during a run.
-LEASE_DURATION = timedelta(hours=2)
 # The size assumed if no member reports one. Few databases are larger.
 ASSUMED_DATABASE_BYTES = 2 << 30
 
@@ -74,3 +74,12 @@ def raise_if_refused(findings: tuple[Finding, ...]) -> None:
     for finding in sorted(refused, key=lambda each: each.passes):
         family = TransientError if finding.passes else RefusedError
         raise family(finding.code, finding.text, hint=finding.hint)
+
+
+def is_overtaken(run: BackupRun, others: Sequence[RunRecord], now: datetime) -> bool:
+    """Return whether a capture has started this run, and a later one has succeeded before it could begin.
+
+    Backups are ordered by their names, so this one would pass newer data off as older.
+    """
+    is_due = run.run_id == due_run_id(run.cluster_id, parse_backup_id(run.backup_id)[0])
+    return is_due and any(other.status == "succeeded" and run.started_at < other.started_at <= now for other in others)

@@ -23,8 +23,7 @@ from holdfast.models.plan import BackupPlan, Finding, MemberChoice, refuse, warn
 from holdfast.models.run import BackupRun
 from holdfast.planning.backups.parts import part_size
 from holdfast.planning.backups.snapshot_time import TOLERANCE
-from holdfast.planning.lifecycle.catalog_key import identity_digest
-from holdfast.planning.naming import backup_id, upload_key
+from holdfast.planning.naming import backup_id, identity_digest, upload_key
 
 
 def require_etcd(spec: ClusterSpec) -> None:

@@ -3,13 +3,13 @@
 import shlex
 from collections.abc import Iterable, Iterator
 
+from holdfast.models.addresses import host_of
 from holdfast.models.cluster import ClusterSpec, SshTransport
 from holdfast.models.etcd import EtcdFacts
 from holdfast.models.hosts import url_host
 from holdfast.models.node import NodeSurvey
 from holdfast.models.plan import Finding, warn
 from holdfast.planning.backups.node_findings import unlisted_voters
-from holdfast.planning.restores.hosts.host_identity import host_of
 
 
 def with_update_advice(

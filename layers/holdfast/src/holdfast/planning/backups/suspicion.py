@@ -41,7 +41,7 @@ from statistics import median
 from typing import Literal, NamedTuple
 
 from holdfast.models.backup import BackupEntry
-from holdfast.models.database import DatabaseSummary
+from holdfast.models.database import ESSENTIAL, DatabaseSummary
 from holdfast.models.plan import Finding
 from holdfast.planning.text.figures import human_bytes
 
@@ -58,18 +58,6 @@ KEYS_KEPT_RATIO = 0.9
 # A fall repeats an accepted one if, relative to that one, it leaves at least and removes at most this many keys.
 _MIN_LEFT_RATIO, _MAX_LOST_RATIO = 0.75, 1.5
 
-# Resources that exist in every cluster and that no controller recreates. Do not reorder them: an entry's position
-# determines its bit in a stored digest (see `resources_digest`). A new entry needs a new bit.
-ESSENTIAL = (
-    "secrets",
-    "configmaps",
-    "namespaces",
-    "serviceaccounts",
-    "services/specs",
-    "clusterroles",
-    "clusterrolebindings",
-    "apiextensions.k8s.io/customresourcedefinitions",
-)
 # Short-lived resources, whose absence means nothing.
 SHORT_LIVED = {
     "events": "kept for an hour",

@@ -16,10 +16,9 @@ from datetime import datetime, timedelta
 from holdfast.models.base import is_merged
 from holdfast.models.continuous import CaptureState, DueBackup, Overlap, TimelineReason
 from holdfast.models.etcd import EtcdHead
-from holdfast.models.run import BackupRun, RunRecord
-from holdfast.planning.etcd_versions import is_newer
-from holdfast.planning.naming import parse_backup_id, scheduled_run_id
-from holdfast.planning.restores.execution.restore_plan import MIN_REVISION_BUMP
+from holdfast.models.run import RunRecord
+from holdfast.planning.etcd_versions import MIN_REVISION_BUMP, is_newer
+from holdfast.planning.naming import due_run_id, parse_backup_id
 
 _FIRST_RETRY, _MAX_DOUBLINGS = timedelta(minutes=2), 7
 # How many backups in a day start without a pause.
@@ -112,19 +111,6 @@ def next_backup(due: DueBackup, runs: Sequence[RunRecord], now: datetime) -> Due
 def _may_hold_lease(run: RunRecord, now: datetime) -> bool:
     """A plan that waits for approval holds none."""
     return run.status == "running" and run.question is None and now - run.started_at < _RUNS_LAST_AT_MOST
-
-
-def due_run_id(cluster_id: str, tried_at: datetime) -> str:
-    return scheduled_run_id(cluster_id, tried_at.replace(microsecond=0), "continuous")
-
-
-def is_overtaken(run: BackupRun, others: Sequence[RunRecord], now: datetime) -> bool:
-    """Return whether a capture has started this run, and a later one has succeeded before it could begin.
-
-    Backups are ordered by their names, so this one would pass newer data off as older.
-    """
-    is_due = run.run_id == due_run_id(run.cluster_id, parse_backup_id(run.backup_id)[0])
-    return is_due and any(other.status == "succeeded" and run.started_at < other.started_at <= now for other in others)
 
 
 def _pause(doublings: int) -> timedelta:

@@ -21,10 +21,11 @@ from holdfast.models.plan import Finding, refuse, warn
 from holdfast.models.text import sanitize
 from holdfast.planning.continuous.heads import head_of
 from holdfast.planning.continuous.keys import parse_timeline_id
-from holdfast.planning.continuous.proof import MAX_LAG, describe_proof
+from holdfast.planning.continuous.proof import describe_proof
 from holdfast.planning.continuous.timeline_text import future_findings, gap_text, gaps_to_report, idle_finding
 from holdfast.planning.text.figures import age, minute, moment
 from holdfast.planning.text.log_query import log_query
+from holdfast.planning.timeouts import MAX_LAG
 
 # The time that a backup has to get its proof, and that a new log has to get its first backup.
 _GRACE = timedelta(hours=1)

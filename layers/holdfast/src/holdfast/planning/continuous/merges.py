@@ -16,6 +16,7 @@ from holdfast.models.backup import Manifest, SecretsBundle
 from holdfast.models.continuous import CaptureState, RecoveryPoint, RecoveryTarget
 from holdfast.models.replay import ReplayBase
 from holdfast.objects.key_names import key_name, missing_keys
+from holdfast.planning.continuous.times import target_options
 from holdfast.planning.naming import merged_backup_id
 from holdfast.planning.text.figures import human_bytes
 
@@ -110,13 +111,3 @@ def can_decrypt(bundles: Sequence[SecretsBundle], labels: Collection[str]) -> bo
     needed = {key_name(label) for label in labels}
     listed = [each.encryption_keys for each in bundles if each.encryption_keys]
     return not any(missing_keys(needed, keys) for keys in listed or [()])
-
-
-def target_options(target: RecoveryTarget) -> str:
-    """Return the command-line options that name a target."""
-    if target.before_deletion:
-        kind, _, name = target.before_deletion.partition("/")
-        return f"--before-deletion {'/'.join(filter(None, (kind, target.namespace, name)))}"
-    if target.at:
-        return f"--at {target.at.isoformat().replace('+00:00', 'Z')}"
-    return "--at latest" if target.newest else f"--revision {target.revision}"

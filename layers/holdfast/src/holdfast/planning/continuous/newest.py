@@ -13,9 +13,8 @@ from typing import NamedTuple
 from holdfast.models.continuous import LogBase, LogRange, RecoveryPoint, RecoveryTarget, Timeline
 from holdfast.models.timeline_record import TimelineRecord
 from holdfast.planning.continuous.keys import parse_timeline_id
-from holdfast.planning.continuous.merges import target_options
 from holdfast.planning.continuous.timeline_text import gap_text
-from holdfast.planning.continuous.times import format_time
+from holdfast.planning.continuous.times import format_time, target_options
 from holdfast.planning.lifecycle.standing import Standing
 
 

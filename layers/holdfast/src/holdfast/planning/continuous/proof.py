@@ -7,9 +7,8 @@ from math import ceil
 from holdfast.models.backup import Manifest
 from holdfast.models.continuous import CaptureState, LogBase, LogFile, Timeline
 from holdfast.models.log_status import LogProof, LogSurvey, RecoverablePeriod
+from holdfast.planning.timeouts import MAX_LAG
 
-# kube-apiserver keeps five minutes of history. A log that is further behind is about to lose writes.
-MAX_LAG = timedelta(minutes=5)
 # The time that a capture may take, including the scheduler's delay.
 _CAPTURE_TIME = timedelta(seconds=10)
 

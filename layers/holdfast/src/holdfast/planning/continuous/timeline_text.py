@@ -9,10 +9,10 @@ from holdfast.models.continuous_spec import ContinuousSpec
 from holdfast.models.log_status import LogProof
 from holdfast.models.plan import Finding, info, refuse, warn
 from holdfast.models.timeline import TimelineReport
-from holdfast.planning.continuous.proof import MAX_LAG
 from holdfast.planning.continuous.times import format_time
 from holdfast.planning.text.figures import age, plural
 from holdfast.planning.text.name_lists import join_first
+from holdfast.planning.timeouts import MAX_LAG
 
 GAP_REASONS: dict[GapReason, str] = {
     "start": "capture started afresh",

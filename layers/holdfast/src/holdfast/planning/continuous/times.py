@@ -12,6 +12,7 @@ from functools import cache
 from zoneinfo import ZoneInfo, available_timezones
 
 from holdfast.errors import InvalidInputError
+from holdfast.models.continuous import RecoveryTarget
 from holdfast.models.durations import parse_duration
 
 _MAX_LENGTH = 100
@@ -341,3 +342,13 @@ def _instants(wall: datetime, zone: tzinfo | None) -> Iterator[datetime]:
         instant = wall.replace(tzinfo=zone, fold=fold).astimezone(UTC).astimezone(zone)
         if instant.replace(tzinfo=None) == wall:
             yield instant
+
+
+def target_options(target: RecoveryTarget) -> str:
+    """Return the command-line options that name a target."""
+    if target.before_deletion:
+        kind, _, name = target.before_deletion.partition("/")
+        return f"--before-deletion {'/'.join(filter(None, (kind, target.namespace, name)))}"
+    if target.at:
+        return f"--at {target.at.isoformat().replace('+00:00', 'Z')}"
+    return "--at latest" if target.newest else f"--revision {target.revision}"

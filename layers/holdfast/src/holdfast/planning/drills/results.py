@@ -21,11 +21,10 @@ from holdfast.models.drill import DrillEntry, DrillRecord
 from holdfast.models.freshness import RestoredBackup
 from holdfast.models.plan import Finding, refuse, warn
 from holdfast.models.text import sanitize
-from holdfast.planning.drills.points import drill_subject
-from holdfast.planning.drills.schedule import SCHEDULER, is_nightly
+from holdfast.planning.continuous.times import target_options
 from holdfast.planning.lifecycle.standing import is_verified
 from holdfast.planning.naming import parse_backup_id
-from holdfast.planning.text.figures import human_seconds, minute
+from holdfast.planning.text.figures import human_seconds, minute, moment
 from holdfast.planning.text.log_query import log_query
 
 OVERDUE_AFTER = timedelta(days=2)
@@ -34,6 +33,8 @@ POINT_RESULT_LASTS = timedelta(days=8)
 # If drills stop, retention must not keep the last restored backup forever.
 KEEP_RESTORED_FOR = timedelta(days=30)
 _MAX_CAUSE_LENGTH = 300
+# The `started_by` of scheduled drills.
+SCHEDULER = "schedule"
 
 
 @dataclass(frozen=True)
@@ -201,3 +202,19 @@ def _explain(drill: DrillEntry, outcome: str) -> tuple[str, str]:
 def _taken_at(drill: DrillEntry) -> datetime:
     """Return when the drill's backup was taken, capped at the drill's time in case the backup is future-dated."""
     return min(parse_backup_id(drill.backup_id)[0], drill.requested_at) if drill.backup_id else drill.requested_at
+
+
+def drill_subject(drill: DrillEntry) -> str:
+    """Return the backup's id or a description of the point; "" if the drill found no backup."""
+    if not drill.is_of_point:
+        return drill.backup_id or ""
+    if isinstance(drill, DrillRecord) and drill.point:
+        return f"revision {drill.point.revision} ({moment(drill.point.at)})"
+    if isinstance(drill, DrillRecord) and drill.target:
+        return f"the point {target_options(drill.target)}"
+    return "a point in time"
+
+
+def is_nightly(spec: ClusterSpec) -> bool:
+    """Return whether a drill is expected every night."""
+    return not spec.drill.paused and not (spec.schedule and spec.schedule.paused)

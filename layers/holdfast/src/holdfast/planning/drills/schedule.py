@@ -26,10 +26,9 @@ from holdfast.models.backup import SnapshotSource
 from holdfast.models.cluster import ClusterSpec
 from holdfast.models.continuous import LogRange, RecoveryTarget
 from holdfast.models.drill import DrillEntry, DrillReason, DrillRecord
+from holdfast.planning.drills.results import is_nightly
 
 TICK_MINUTES = 5
-# The `started_by` of scheduled drills.
-SCHEDULER = "schedule"
 WEEK = timedelta(days=7)
 
 
@@ -40,11 +39,6 @@ def slot_minute(cluster_id: str) -> int:
 
 def is_in_slot(cluster_id: str, now: datetime) -> bool:
     return 0 <= now.minute - slot_minute(cluster_id) < TICK_MINUTES
-
-
-def is_nightly(spec: ClusterSpec) -> bool:
-    """Return whether a drill is expected every night."""
-    return not spec.drill.paused and not (spec.schedule and spec.schedule.paused)
 
 
 def due_reason(spec: ClusterSpec, newest: str, last_week: Sequence[DrillEntry], now: datetime) -> DrillReason | None:

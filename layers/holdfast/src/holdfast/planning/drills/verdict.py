@@ -9,7 +9,7 @@ from holdfast.errors import DamagedError
 from holdfast.models.continuous import RecoveryTarget
 from holdfast.models.drill import DrillCheck, DrillResult
 from holdfast.models.run import ErrorInfo
-from holdfast.planning.continuous.merges import target_options
+from holdfast.planning.continuous.times import target_options
 from holdfast.planning.text.name_lists import join_first
 
 # These errors do not mean that the data is damaged. The drill still counts as failed, because a real restore would

@@ -3,10 +3,10 @@
 import re
 from collections.abc import Iterator, Mapping
 
+from holdfast.models.addresses import host_of
 from holdfast.models.hosts import LOCAL_HOSTS, url_host
 from holdfast.models.settings import NodeSettings
 from holdfast.planning.edits.splices import FileEdit
-from holdfast.planning.restores.hosts.host_identity import host_of
 
 # A word that ends with "=" is the name of a member, and not a host.
 _HOST = re.compile(r"\[[0-9a-fA-F:]+\]|[\w.-]+=?")

@@ -11,13 +11,14 @@ from dataclasses import dataclass
 from functools import cached_property
 
 from holdfast.facts.settings_files import INITIAL_CLUSTER, OWN_HOSTS, PEER_URLS
+from holdfast.models.addresses import host_of
 from holdfast.models.hosts import LOCAL_HOSTS
 from holdfast.models.settings import HIDDEN, NodeSettings, Setting, SettingsFile
 from holdfast.planning.edits.addresses import current_server, with_hosts
 from holdfast.planning.edits.members import Files, member_files
 from holdfast.planning.edits.splices import FileEdit, combined
 from holdfast.planning.restores.hosts.differences import kubernetes_name
-from holdfast.planning.restores.hosts.host_identity import HostMove, host_of, url_hosts
+from holdfast.planning.restores.hosts.host_identity import HostMove, url_hosts
 from holdfast.planning.restores.hosts.host_moves import Relocation
 
 _KUBELET = "kubelet.conf"

@@ -12,7 +12,7 @@ from datetime import datetime
 
 from holdfast.models.evidence import LogEvidence, Period, UnrecoverablePeriod
 from holdfast.models.log_status import LogProof, LogSurvey
-from holdfast.planning.continuous.proof import MAX_LAG
+from holdfast.planning.timeouts import MAX_LAG
 
 type _Interval = tuple[datetime, datetime]
 

@@ -8,7 +8,7 @@ from collections.abc import Collection, Iterator, Sequence
 from datetime import datetime
 
 from holdfast.models.cluster import ClusterSpec
-from holdfast.models.installation import InstallationFacts
+from holdfast.models.installation import CLOCK_REFUSE_S, CLOCK_WARN_S, InstallationFacts
 from holdfast.models.plan import Finding, info, warn
 from holdfast.planning.backups.node_findings import sort_findings
 from holdfast.planning.installation.resource_findings import resource_findings
@@ -16,9 +16,6 @@ from holdfast.planning.installation.secret_keys import restore_token_findings, s
 from holdfast.planning.installation.stack_findings import stack_findings
 from holdfast.planning.schedules.schedule_findings import schedule_findings
 from holdfast.planning.text.name_lists import summarize
-
-# AWS rejects signatures at a clock skew of five minutes.
-CLOCK_WARN_S, CLOCK_REFUSE_S = 60.0, 300.0
 
 
 def installation_findings(

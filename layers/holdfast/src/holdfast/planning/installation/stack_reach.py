@@ -4,10 +4,10 @@ from collections.abc import Iterable, Iterator
 from ipaddress import ip_address
 
 from holdfast.errors import HoldfastError
+from holdfast.models.addresses import host_of
 from holdfast.models.cluster import ClusterSpec, EtcdTransport, SshTransport
 from holdfast.models.members import MemberReport
 from holdfast.models.plan import Finding, info, refuse, warn
-from holdfast.planning.restores.hosts.host_identity import host_of
 from holdfast.planning.text.name_lists import join_all
 
 # The errors of a connection that was never established, and those of several nodes that fail in different ways.

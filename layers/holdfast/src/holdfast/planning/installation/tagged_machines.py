@@ -31,13 +31,14 @@ from collections.abc import Collection, Iterator, Mapping, Sequence
 from dataclasses import dataclass, field
 from datetime import datetime, timedelta
 
+from holdfast.models.addresses import host_of
 from holdfast.models.etcd import Member
 from holdfast.models.hosts import LOCAL_HOSTS
 from holdfast.models.node import NodeEtcd, NodeSurvey
 from holdfast.models.plan import Finding, warn
 from holdfast.models.tags import MAX_MACHINES, TaggedInstance
-from holdfast.planning.lifecycle.catalog_key import identity_digest
-from holdfast.planning.restores.hosts.host_identity import host_of, is_blank
+from holdfast.planning.naming import identity_digest
+from holdfast.planning.node_facts import is_blank
 
 _RETIRED_AFTER = timedelta(days=7)
 _LABEL = re.compile(r"[a-z0-9](?:[a-z0-9-]{0,61}[a-z0-9])?")

@@ -271,11 +271,6 @@ def entry_keys(entry: BackupEntry) -> tuple[str, ...]:
     return (*(f"{prefix}{marker}" for marker in markers if marker), catalog_key(entry))
 
 
-def identity_digest(cluster_uid: str) -> str:
-    """Summarize the UID of kube-system as eight hex digits, or "" if it is unknown."""
-    return hashlib.sha256(cluster_uid.encode()).hexdigest()[:8] if cluster_uid else ""
-
-
 def parse_catalog_keys(cluster_id: str, keys: Iterable[str]) -> Catalog:
     """Parse catalogue keys. They may be in any order, and may include keys that Holdfast did not write."""
     best: dict[str, tuple[int, str, BackupEntry]] = {}

@@ -26,7 +26,7 @@ from holdfast.models.backup import BackupEntry
 from holdfast.models.continuous import RecoveryTarget
 from holdfast.models.plan import Finding, info
 from holdfast.planning.backups.suspicion import MIN_KEYS_RATIO
-from holdfast.planning.continuous.merges import target_options
+from holdfast.planning.continuous.times import target_options
 from holdfast.planning.lifecycle.rewinds import KEPT_DAYS
 from holdfast.planning.lifecycle.standing import FALL_HOLD, Standing, choose_latest
 from holdfast.planning.text.figures import age, minute

@@ -27,10 +27,10 @@ from holdfast.planning.continuous.changes import helm_record
 from holdfast.planning.continuous.incident_text import name_objects, selection_options
 from holdfast.planning.continuous.incidents import home_of, is_generated_name
 from holdfast.planning.continuous.times import format_time
+from holdfast.planning.lifecycle.chosen_backup import ChosenBackup
 from holdfast.planning.object_restore.generated import ROUTINE_RESOURCES
 from holdfast.planning.object_restore.key_patterns import matches_key
 from holdfast.planning.object_restore.summary import format_names
-from holdfast.planning.restores.inspection.observed_cluster import ChosenBackup
 
 
 def deleted_name(target: RecoveryTarget) -> str:

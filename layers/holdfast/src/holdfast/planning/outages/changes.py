@@ -18,7 +18,7 @@ from dataclasses import dataclass
 
 from holdfast.models.node import Inventory, NodeSurvey
 from holdfast.planning.backups.cluster_findings import DEGRADED_CODES
-from holdfast.planning.restores.inspection.observed_cluster import ChosenBackup
+from holdfast.planning.lifecycle.chosen_backup import ChosenBackup
 
 # Earlier releases did not record these.
 _NETWORK_FILES = ("/etc/resolv.conf", "/etc/cni/net.d")

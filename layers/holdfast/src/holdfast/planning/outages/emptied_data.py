@@ -14,9 +14,9 @@ from datetime import UTC, datetime, timedelta
 from holdfast.models.data_copy import DataCopy
 from holdfast.models.data_loss import LossOnNodes
 from holdfast.models.node import NodeEtcd
+from holdfast.planning.etcd_versions import MIN_REVISION_BUMP
 from holdfast.planning.lifecycle.standing import Standing
 from holdfast.planning.restores.checks.advised_restore import advised_restore
-from holdfast.planning.restores.execution.restore_plan import MIN_REVISION_BUMP
 from holdfast.planning.restores.inspection.observed_cluster import ObservedCluster
 from holdfast.planning.restores.source.other_folders import folder_copies
 from holdfast.planning.text.figures import age

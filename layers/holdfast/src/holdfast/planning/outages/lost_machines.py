@@ -14,6 +14,7 @@ from holdfast.models.health import CureCommand, Diagnosis
 from holdfast.models.tags import describe_tags
 from holdfast.planning.continuous.unsigned_end import UnsignedEnd
 from holdfast.planning.installation.managed_nodes import ACCESS_TAG
+from holdfast.planning.lifecycle.chosen_backup import ChosenBackup
 from holdfast.planning.naming import parse_backup_id
 from holdfast.planning.restores.checks.advised_restore import advised_restore
 from holdfast.planning.restores.hosts.workers import (
@@ -22,7 +23,6 @@ from holdfast.planning.restores.hosts.workers import (
     unlisted_workers,
     update_commands,
 )
-from holdfast.planning.restores.inspection.observed_cluster import ChosenBackup
 from holdfast.planning.restores.plan.planner import Planner
 from holdfast.planning.text.figures import age, minute
 from holdfast.planning.text.name_lists import join_all, join_first

@@ -6,8 +6,8 @@ from dataclasses import replace
 
 from holdfast.models.backup import BackupEntry
 from holdfast.models.health import CureCommand
-from holdfast.planning.lifecycle.catalog_key import identity_digest
 from holdfast.planning.lifecycle.standing import Standing
+from holdfast.planning.naming import identity_digest
 from holdfast.planning.outages import workloads
 from holdfast.planning.outages.outage_facts import OutageFacts
 from holdfast.planning.outages.subjects.readiness import kubectl_query

@@ -8,6 +8,7 @@ from holdfast.models.backup import BackupEntry
 from holdfast.models.cluster import ClusterSpec
 from holdfast.models.health import Cause, DataState
 from holdfast.models.restore_source import RestoreSource
+from holdfast.models.storage import Buckets
 from holdfast.planning.backups.corruption import diverged_members, has_unattributed_corruption, has_unequal_members
 from holdfast.planning.outages.evidence import names
 from holdfast.planning.outages.newest_writes import NewestWrites
@@ -19,7 +20,6 @@ from holdfast.planning.outages.unseen import (
 from holdfast.planning.restores.inspection.observed_cluster import ObservedCluster
 from holdfast.planning.restores.inspection.quorum import Tally, quorum_of
 from holdfast.planning.restores.source.other_folders import chosen_folders
-from holdfast.planning.runbooks.runbook import Buckets
 from holdfast.planning.text.name_lists import join_all
 
 

@@ -13,11 +13,11 @@ from collections.abc import Iterator, Sequence
 from holdfast.models.health import Diagnosis, Fault, NodeHealth
 from holdfast.models.plan import Finding, info, refuse, warn
 from holdfast.models.restore import ChangeRequest
+from holdfast.planning.node_facts import is_blank
 from holdfast.planning.outages.latent_faults import latent_faults
 from holdfast.planning.restores.checks.advised_restore import advised_restore
 from holdfast.planning.restores.checks.replace_findings import check_staying_members
 from holdfast.planning.restores.execution.restore_nodes import FILE_RESTORING_MODES
-from holdfast.planning.restores.hosts.host_identity import is_blank
 from holdfast.planning.restores.inspection.observed_cluster import ObservedCluster
 from holdfast.planning.restores.source.source_choice import NEWER_ON_NODES
 from holdfast.planning.text.name_lists import join_all

@@ -10,10 +10,10 @@ from collections.abc import Sequence
 
 from holdfast.models.cluster import ClusterSpec
 from holdfast.models.health import Cause
+from holdfast.models.storage import Buckets
 from holdfast.planning.outages.node_health import InspectedNode
 from holdfast.planning.outages.subjects import certificates, disk, files, network, processes, readiness
 from holdfast.planning.outages.subjects.repair import Repair, RepairTable
-from holdfast.planning.runbooks.runbook import Buckets
 
 type Nodes = Sequence[InspectedNode]
 

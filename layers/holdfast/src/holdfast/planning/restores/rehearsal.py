@@ -14,21 +14,23 @@ on the disaster, such as `node_unreachable` and `hosts_differ`, cannot be forese
 all, `status` lists the cluster under "Database only".
 """
 
-from collections.abc import Iterator
+from collections.abc import Iterator, Mapping
 from datetime import datetime
 from itertools import count
 
 from holdfast.models.backup import Manifest, SecretsBundle, SnapshotObject
 from holdfast.models.cluster import ClusterSpec
 from holdfast.models.database import DatabaseHead
+from holdfast.models.etcd import EtcdFacts
 from holdfast.models.node import NodeSurvey
 from holdfast.models.plan import BackupPlan, Finding, info, warn
 from holdfast.models.restore import ChangeRequest, RestoreFacts
 from holdfast.models.restore_options import RestoreMode
 from holdfast.planning.backups.cluster_findings import RESTORE_BLOCKED, RESTORE_LIMITED
 from holdfast.planning.edits.findings import rehearse_edits
+from holdfast.planning.lifecycle.chosen_backup import ChosenBackup
 from holdfast.planning.outages.plan_findings import check_repairs
-from holdfast.planning.restores.inspection.observed_cluster import ChosenBackup, ObservedCluster
+from holdfast.planning.restores.inspection.observed_cluster import ObservedCluster
 from holdfast.planning.restores.plan.member_planner import MemberPlanner
 from holdfast.planning.restores.plan.planner import Planner
 
@@ -49,12 +51,20 @@ _NO_HASH = "0" * 64
 
 
 def rehearse(
-    planner: Planner, spec: ClusterSpec, observed: ObservedCluster, plan: BackupPlan, now: datetime
+    planner: Planner,
+    spec: ClusterSpec,
+    plan: BackupPlan,
+    surveys: tuple[NodeSurvey, ...],
+    facts: Mapping[str, RestoreFacts],
+    etcd: EtcdFacts,
+    nodes: Mapping[str, str],
+    now: datetime,
 ) -> Iterator[Finding]:
     """Yield each lasting obstacle once: for these machines, for blank ones, and for blank ones at other addresses."""
+    observed = ObservedCluster(surveys, facts, etcd, etcd.members, etcd.failures, nodes)
     backup = _expected_backup(plan, observed)
     passing = {*DEPENDS_ON_DISASTER, *planner.disaster_codes}
-    if observed.etcd and len({each.version for each in observed.etcd.statuses}) > 1:
+    if len({each.version for each in etcd.statuses}) > 1:
         passing.add("version_differs")  # an upgrade is under way
     if any(observed.survey_of(each.endpoint) is None for each in observed.failures):
         passing |= {"bundle_missing", "server_joins"}

@@ -3,8 +3,8 @@
 from shlex import quote
 
 from holdfast.models.backup import Manifest
+from holdfast.models.storage import Buckets
 from holdfast.planning.runbooks.markdown import escape_markdown, fenced
-from holdfast.planning.runbooks.runbook import Buckets
 from holdfast.planning.runbooks.runbook_blocks import is_in_folder
 from holdfast.planning.runbooks.runbook_store import DECRYPTION_NOTE
 from holdfast.planning.text.listing import listing_warnings

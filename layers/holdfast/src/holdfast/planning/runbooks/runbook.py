@@ -5,12 +5,11 @@ the backup was restored before.
 """
 
 from collections.abc import Iterable, Iterator
-from dataclasses import dataclass
 from typing import NamedTuple
 
 from holdfast import node
 from holdfast.models.restore import CHANGE_PHASES, ChangePhase, RestorePlan, RestoreStep
-from holdfast.models.storage import StorageSpec
+from holdfast.models.storage import Buckets, StorageSpec
 from holdfast.planning.naming import RUNBOOK_FUNCTIONS, run_key
 from holdfast.planning.runbooks.markdown import escape_markdown
 from holdfast.planning.runbooks.runbook_blocks import MANUAL_DIR, blocks_of, is_in_folder
@@ -78,25 +77,6 @@ class RunbookText:
     def restoring_again(self, plan: RestorePlan) -> Iterable[str]:
         """Return what to do first if the cluster was restored after the runbook was written."""
         return restoring_again(plan)
-
-
-@dataclass(frozen=True)
-class Buckets:
-    """The two bucket names, each followed by the storage folder if there is one.
-
-    If a name is empty, the runbook asks the operator to fill it in. `store` has the shell lines that point `aws` at a
-    third-party store. If `is_encrypted`, they also define the filter `decrypt`.
-    """
-
-    snapshots: str = ""
-    secrets: str = ""
-    store: tuple[str, ...] = ()
-    is_encrypted: bool = False
-
-    @property
-    def to_plain(self) -> str:
-        """What to append to a command that prints a secrets bundle."""
-        return " | decrypt" if self.is_encrypted else ""
 
 
 def buckets_of(spec: StorageSpec, default_snapshots: str, default_secrets: str, identity_file: str = "") -> Buckets:

@@ -5,8 +5,9 @@ from collections.abc import Iterable, Iterator
 
 from holdfast import node
 from holdfast.models.restore import NodeCommand, RestorePlan, RestoreStep
+from holdfast.planning.etcd_versions import MIN_REVISION_BUMP
 from holdfast.planning.restores.approvals.gate import restored_revision
-from holdfast.planning.restores.execution.restore_plan import MIN_REVISION_BUMP, REVISIONS_PER_S
+from holdfast.planning.restores.execution.restore_plan import REVISIONS_PER_S
 from holdfast.planning.restores.inspection.history import history_prefix
 from holdfast.planning.runbooks.markdown import fenced
 

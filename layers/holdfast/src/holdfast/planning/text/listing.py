@@ -3,9 +3,9 @@
 from collections.abc import Collection, Mapping, Sequence
 
 from holdfast.errors import RefusedError
+from holdfast.models.database import ESSENTIAL
 from holdfast.models.listing import ApiListing
 from holdfast.models.plan import Finding, warn
-from holdfast.planning.backups.suspicion import ESSENTIAL
 from holdfast.planning.text.name_lists import join_first, summarize
 
 GAPS_HINT = "Grant the missing permission, or fix the API service or webhook: see docs/distributions/managed.md."

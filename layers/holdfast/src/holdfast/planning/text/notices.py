@@ -7,7 +7,7 @@ from typing import Any
 
 from pydantic import ValidationError
 
-from holdfast.chat.plain_text import neutralize
+from holdfast.chat.lookalikes import neutralize
 from holdfast.models.notice import Alarm, Notice, SnsMessage
 from holdfast.models.run import Outcome
 from holdfast.planning.text.last_runs import is_routine_outcome

@@ -5,8 +5,8 @@ from datetime import datetime
 from typing import NamedTuple
 
 from holdfast.models.restore import RestorePlan
+from holdfast.planning.etcd_versions import MIN_REVISION_BUMP
 from holdfast.planning.naming import parse_backup_id
-from holdfast.planning.restores.execution.restore_plan import MIN_REVISION_BUMP
 from holdfast.planning.restores.inspection.history import PastRestore
 from holdfast.planning.undoes.changes import ObjectChange
 

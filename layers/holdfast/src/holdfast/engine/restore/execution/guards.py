@@ -10,12 +10,12 @@ from dataclasses import replace
 from holdfast import distributions
 from holdfast.distributions.base import guards_left_off
 from holdfast.engine.nodes.node_steps import new_step, parse_step_report
-from holdfast.engine.nodes.observe import node_transport
 from holdfast.engine.restore.execution.steps import step_command
 from holdfast.engine.restore.records.journal import ALL_NODES, REVERTED, Journal, Status
 from holdfast.engine.run_spec import spec_of_run
 from holdfast.engine.services import Services
 from holdfast.errors import HoldfastError, TransientError
+from holdfast.models.cluster import node_transport
 from holdfast.models.command import CommandResult
 from holdfast.models.restore import ChangeRun, RestorePlan, RestoreStep, StepRecord
 from holdfast.transports.base import Transport

@@ -10,7 +10,6 @@ finishes Shutdown or Restore runs ahead into the following phases. Their executi
 from contextlib import closing, nullcontext, suppress
 from functools import partial
 
-from holdfast.engine.nodes.observe import node_transport
 from holdfast.engine.object_restore.steps import ObjectSteps
 from holdfast.engine.restore.approvals.approval import accept_approval, require_new_approval
 from holdfast.engine.restore.execution.final_check import has_final_check, poll_final_check
@@ -36,7 +35,7 @@ from holdfast.engine.restore.records.step_states import past_no_return
 from holdfast.engine.run_spec import spec_of_run
 from holdfast.engine.services import Services
 from holdfast.errors import HoldfastError, PermanentError
-from holdfast.models.cluster import ClusterSpec, NodeTransport
+from holdfast.models.cluster import ClusterSpec, NodeTransport, node_transport
 from holdfast.models.gate import GatePoll
 from holdfast.models.restore import (
     CONTROL_PLANE_PHASES,

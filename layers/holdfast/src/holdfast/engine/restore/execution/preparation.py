@@ -9,12 +9,12 @@ from contextlib import closing
 from datetime import timedelta
 
 from holdfast.engine.nodes.node_steps import new_step
-from holdfast.engine.nodes.observe import node_transport
 from holdfast.engine.restore.execution.steps import step_command
 from holdfast.engine.restore.records.run_state import is_ended_or_superseded, load_plan
 from holdfast.engine.run_spec import spec_of_run
 from holdfast.engine.services import Services
 from holdfast.errors import HoldfastError
+from holdfast.models.cluster import node_transport
 from holdfast.models.node import NodeStep
 from holdfast.models.restore import ChangeRun, RestorePlan, StartedPoll
 from holdfast.transports.base import Running, connect_in_parallel

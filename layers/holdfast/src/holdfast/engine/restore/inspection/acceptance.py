@@ -14,8 +14,8 @@ from holdfast.models.cluster import ClusterSpec
 from holdfast.models.restore import ChangeRequest
 from holdfast.models.run import ErrorInfo
 from holdfast.planning.backups.backup_plan import raise_if_refused
+from holdfast.planning.lifecycle.chosen_backup import ChosenBackup
 from holdfast.planning.restores.checks.restore_backup_checks import check_backup_state, check_signature
-from holdfast.planning.restores.inspection.observed_cluster import ChosenBackup
 from holdfast.planning.restores.source.source_choice import needs_source
 from holdfast.planning.text.listing import objects_only_error
 

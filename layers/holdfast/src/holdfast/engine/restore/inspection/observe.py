@@ -39,16 +39,17 @@ from holdfast.planning.backups.corruption import (
 )
 from holdfast.planning.backups.member_doubts import add_doubt
 from holdfast.planning.edits.named_files import paths_to_find
+from holdfast.planning.lifecycle.chosen_backup import ChosenBackup
 from holdfast.planning.lifecycle.falls import candidate_findings
 from holdfast.planning.lifecycle.standing import Standing
 from holdfast.planning.node_facts import main_etcd, stray_failures
+from holdfast.planning.node_failures import has_responded
 from holdfast.planning.outages.controls import is_loopback, peer_variables, probe_variables
 from holdfast.planning.outages.emptied_data import YOUNG, is_restored_manually, loss_on_nodes
-from holdfast.planning.outages.subjects.reported_node import has_responded
 from holdfast.planning.restores.checks.lost_data import live_sample
 from holdfast.planning.restores.hosts.host_moves import map_hosts
 from holdfast.planning.restores.inspection.membership import digests_in, listed_by_peers, peers_in
-from holdfast.planning.restores.inspection.observed_cluster import ChosenBackup, ObservedCluster
+from holdfast.planning.restores.inspection.observed_cluster import ObservedCluster
 from holdfast.planning.restores.inspection.restore_transport import require_restore_transport
 from holdfast.planning.restores.source.copy_list import is_own_history
 from holdfast.planning.waiting import next_wait

@@ -24,6 +24,7 @@ from holdfast.models.cluster import ClusterSpec
 from holdfast.models.restore import StartedPoll
 from holdfast.models.restore_source import OwnHistory
 from holdfast.models.run import Pending
+from holdfast.planning.lifecycle.chosen_backup import ChosenBackup
 from holdfast.planning.lifecycle.falls import backup_before_fall
 from holdfast.planning.lifecycle.standing import Standing
 from holdfast.planning.outages.changes import was_healthy
@@ -37,7 +38,7 @@ from holdfast.planning.outages.other_cluster import import_of_predecessor
 from holdfast.planning.restores.checks.lost_data import live_sample
 from holdfast.planning.restores.hosts.differences import kubernetes_name
 from holdfast.planning.restores.inspection.history import last_serial
-from holdfast.planning.restores.inspection.observed_cluster import ChosenBackup, ObservedCluster, node_names
+from holdfast.planning.restores.inspection.observed_cluster import ObservedCluster, node_names
 from holdfast.planning.restores.plan.members import nodes_without_files
 from holdfast.planning.restores.source.other_folders import explain_folders
 from holdfast.planning.restores.source.source_choice import newest_of_own_history, predict_source

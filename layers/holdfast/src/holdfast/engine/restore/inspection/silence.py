@@ -11,8 +11,8 @@ from holdfast.engine.services import Services
 from holdfast.errors import HoldfastError
 from holdfast.models.cluster import ClusterSpec
 from holdfast.planning.continuous.unsigned_end import UnsignedEnd
+from holdfast.planning.lifecycle.chosen_backup import ChosenBackup
 from holdfast.planning.outages.lost_machines import LostCluster, with_way_back
-from holdfast.planning.restores.inspection.observed_cluster import ChosenBackup
 from holdfast.planning.restores.plan.restore_scope import is_gone
 from holdfast.planning.restores.source.copy_choice import choose_copy
 

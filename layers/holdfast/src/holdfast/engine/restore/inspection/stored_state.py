@@ -20,9 +20,10 @@ from holdfast.models.node import NodeSurvey
 from holdfast.models.restore_source import OwnHistory, RestoreSource
 from holdfast.objects.key_names import missing_keys
 from holdfast.planning.backups.encryption_keys import bundled_keys, needed_keys
+from holdfast.planning.etcd_versions import MIN_REVISION_BUMP
+from holdfast.planning.lifecycle.chosen_backup import ChosenBackup
 from holdfast.planning.lifecycle.standing import Standing
-from holdfast.planning.restores.execution.restore_plan import MIN_REVISION_BUMP
-from holdfast.planning.restores.inspection.observed_cluster import ChosenBackup, ObservedCluster
+from holdfast.planning.restores.inspection.observed_cluster import ObservedCluster
 from holdfast.planning.restores.source.copy_choice import choose_copy, explain_choice
 from holdfast.planning.restores.source.source_choice import newest_of_own_history, stored_alternative
 

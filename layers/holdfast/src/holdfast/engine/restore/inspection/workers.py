@@ -15,8 +15,9 @@ from holdfast.models.command import Command
 from holdfast.models.etcd import EndpointFailure
 from holdfast.models.restore import ChangeRequest
 from holdfast.models.restore_reports import WorkerApiReport
+from holdfast.planning.lifecycle.chosen_backup import ChosenBackup
 from holdfast.planning.restores.hosts.workers import have_servers_moved, is_api_on_a_machine, recorded_workers
-from holdfast.planning.restores.inspection.observed_cluster import ChosenBackup, ObservedCluster, Workers
+from holdfast.planning.restores.inspection.observed_cluster import ObservedCluster, Workers
 from holdfast.planning.timeouts import TIMEOUT_MARGIN_S
 from holdfast.transports.base import expedite
 

@@ -30,9 +30,10 @@ from holdfast.models.plan import BackupPlan
 from holdfast.models.restore import ChangeRequest, ChangeRun, StartedPoll
 from holdfast.models.restore_source import RestoreSource
 from holdfast.models.run import Pending
+from holdfast.planning.lifecycle.chosen_backup import ChosenBackup, KeyComparison
 from holdfast.planning.restores.execution.restore_nodes import FILE_RESTORING_MODES
 from holdfast.planning.restores.inspection.cluster_keys import compare_keys
-from holdfast.planning.restores.inspection.observed_cluster import ChosenBackup, KeyComparison, ObservedCluster
+from holdfast.planning.restores.inspection.observed_cluster import ObservedCluster
 from holdfast.planning.restores.plan.restore_scope import (
     choose_mode,
     mode_for_keys,

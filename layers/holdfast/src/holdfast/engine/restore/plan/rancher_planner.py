@@ -6,14 +6,13 @@ from datetime import datetime
 
 from holdfast.distributions import distribution_of
 from holdfast.engine.nodes.node_facts import NodeReports
-from holdfast.engine.nodes.observe import node_transport
 from holdfast.engine.rancher.rancher_cluster import find_cluster, rancher_access_of
 from holdfast.engine.rancher.rancher_restore import choose_restore
 from holdfast.engine.restore.present import emergency
 from holdfast.engine.restore.records.gate_facts import API_ENDPOINT, inspect_unless_down, one_cluster
 from holdfast.engine.restore.records.history import with_history
 from holdfast.engine.services import Services
-from holdfast.models.cluster import ClusterSpec
+from holdfast.models.cluster import ClusterSpec, node_transport
 from holdfast.models.etcd import EndpointFailure
 from holdfast.models.plan import BackupPlan, Finding, info
 from holdfast.models.rancher_restore import RancherPlan, RancherRequest

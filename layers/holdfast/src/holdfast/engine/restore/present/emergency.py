@@ -30,7 +30,6 @@ from holdfast.engine.catalogue.catalog import find_backup
 from holdfast.engine.catalogue.evidence import read_member_doubts
 from holdfast.engine.catalogue.standing import all_entries
 from holdfast.engine.choices import log_choice
-from holdfast.engine.nodes.observe import node_transport
 from holdfast.engine.restore.inspection.observe import transport_of
 from holdfast.engine.restore.records.history import backup_revision
 from holdfast.engine.restore.records.run_state import (
@@ -43,7 +42,7 @@ from holdfast.engine.restore.records.run_state import (
 from holdfast.engine.services import Services
 from holdfast.errors import DamagedError, HoldfastError, PermanentError, RefusedError
 from holdfast.models.base import Model
-from holdfast.models.cluster import ClusterSpec
+from holdfast.models.cluster import ClusterSpec, node_transport
 from holdfast.models.data_copy import DataCopy
 from holdfast.models.etcd import EndpointFailure
 from holdfast.models.plan import BackupPlan

@@ -8,7 +8,6 @@ import hashlib
 
 from pydantic import ValidationError
 
-from holdfast.engine.catalogue.catalog import read_or_none
 from holdfast.engine.restore.records.gate_facts import later_backup
 from holdfast.engine.restore.records.journal import Journal
 from holdfast.engine.restore.records.outlived import refuse_outlived
@@ -28,7 +27,7 @@ from holdfast.models.restore import ChangeReport, ChangeRequest, ChangeRun, Exec
 from holdfast.models.run import Outcome, Recovery, RunRecord
 from holdfast.planning.naming import run_key
 from holdfast.planning.restores.outcomes.restore_advice import rerun_command
-from holdfast.storage.base import ObjectReader
+from holdfast.storage.base import ObjectReader, read_or_none
 
 _RUNBOOK_HINT = "To finish the restore manually: holdfast explain restore-by-hand"
 

@@ -5,7 +5,6 @@ from datetime import datetime, timedelta
 
 from pydantic import ValidationError
 
-from holdfast.engine.catalogue.catalog import read_or_none
 from holdfast.engine.restore.records.history import read_history
 from holdfast.engine.restore.records.journal import Journal
 from holdfast.engine.restore.records.lost_record import reported_success
@@ -17,6 +16,7 @@ from holdfast.models.run import Outcome
 from holdfast.planning.lifecycle.catalog_key import catalog_prefix, is_restore_key, restore_key
 from holdfast.planning.naming import run_key
 from holdfast.planning.restores.execution.rancher_plan import requested_at, snapshot_as_backup_id
+from holdfast.storage.base import read_or_none
 
 
 def rancher_marker(plan: RancherPlan, records: Sequence[StepRecord]) -> tuple[str | None, datetime | None]:

@@ -7,14 +7,13 @@ that neither kind of signature can pass for the other.
 import hashlib
 import logging
 
-from holdfast.engine.catalogue.catalog import read_or_none
 from holdfast.engine.services import Services
 from holdfast.errors import HoldfastError
 from holdfast.models.signature import SignatureState
 from holdfast.planning.naming import run_key
 from holdfast.signing.base import Signing
 from holdfast.signing.public_keys import is_trusted
-from holdfast.storage.base import ObjectReader
+from holdfast.storage.base import ObjectReader, read_or_none
 
 _SIGNATURE = "plan.sig"
 _LOG = logging.getLogger(__name__)

@@ -13,7 +13,6 @@ from typing import Any
 
 from pydantic import ValidationError
 
-from holdfast.engine.catalogue.catalog import read_or_none
 from holdfast.engine.leases import take_lease
 from holdfast.engine.restore.records.journal import Journal
 from holdfast.engine.restore.records.rollback import refuse_rolled_back
@@ -28,7 +27,7 @@ from holdfast.models.restore import ChangeRequest, ChangeRun, ChangeState, Resto
 from holdfast.models.run import Progress, RunRecord
 from holdfast.planning.naming import EMERGENCY_PLAN, RUN_PLAN, cluster_of_run, run_key
 from holdfast.planning.restores.outcomes.restore_advice import start_command
-from holdfast.storage.base import ObjectReader
+from holdfast.storage.base import ObjectReader, read_or_none
 
 # Includes the phases of the emergency backup.
 BEFORE_APPROVAL = ("Started", "Snapshot", "Secrets", "Seal", "Approval")

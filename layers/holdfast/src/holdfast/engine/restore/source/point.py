@@ -23,7 +23,7 @@ from holdfast.models.plan import Finding, info, warn
 from holdfast.models.restore import ChangeRequest, ChangeRun, StartedPoll
 from holdfast.models.run import Progress
 from holdfast.planning.continuous.merges import merge_overrides
-from holdfast.planning.restores.inspection.observed_cluster import ChosenBackup
+from holdfast.planning.lifecycle.chosen_backup import ChosenBackup
 from holdfast.planning.restores.source.restore_loss import NEWER_IN_LOG, newer_in_log
 from holdfast.planning.waiting import wait_in_restore
 

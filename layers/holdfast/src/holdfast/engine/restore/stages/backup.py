@@ -8,7 +8,7 @@ from holdfast.engine.restore.source.wal_point import dry_run_error, needs_wal
 from holdfast.engine.restore.stages.base import DryRun, Job, Stage, Waiting
 from holdfast.models.continuous import RecoveryTarget
 from holdfast.models.restore import StartedPoll
-from holdfast.planning.restores.inspection.observed_cluster import ChosenBackup
+from holdfast.planning.lifecycle.chosen_backup import ChosenBackup
 
 
 def _load(job: Job, _: Waiting | None) -> None:

@@ -14,7 +14,8 @@ from holdfast.models.restore import ChangeRequest, ChangeRun, NodeAnswers, Resto
 from holdfast.models.restore_source import RestoreSource
 from holdfast.models.run import Pending
 from holdfast.planning.backups.backup_plan import raise_if_refused
-from holdfast.planning.restores.inspection.observed_cluster import ChosenBackup, ObservedCluster
+from holdfast.planning.lifecycle.chosen_backup import ChosenBackup
+from holdfast.planning.restores.inspection.observed_cluster import ObservedCluster
 from holdfast.planning.restores.source.source_choice import request_for
 
 

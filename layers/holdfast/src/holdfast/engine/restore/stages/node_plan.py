@@ -22,6 +22,7 @@ from holdfast.models.differences import ClusterComparison
 from holdfast.models.etcd import EndpointFailure
 from holdfast.models.plan import BackupPlan, Finding
 from holdfast.models.restore import ChangeRequest, ChangeRun, RestorePlan
+from holdfast.planning.lifecycle.chosen_backup import ChosenBackup
 from holdfast.planning.outages.plan_findings import check_repairs, with_outage_cause
 from holdfast.planning.restores.approvals.gate import assumptions_of
 from holdfast.planning.restores.approvals.preparation import with_preparation
@@ -34,7 +35,7 @@ from holdfast.planning.restores.execution.restore_nodes import FILE_RESTORING_MO
 from holdfast.planning.restores.execution.restore_quota import check_quota
 from holdfast.planning.restores.hosts.differences import check_comparison
 from holdfast.planning.restores.hosts.member_move import new_machine_for
-from holdfast.planning.restores.inspection.observed_cluster import ChosenBackup, ObservedCluster, node_names
+from holdfast.planning.restores.inspection.observed_cluster import ObservedCluster, node_names
 from holdfast.planning.restores.outcomes.restore_advice import PLAN_OUTDATED
 from holdfast.planning.restores.plan.restore_scope import (
     left_out_findings,

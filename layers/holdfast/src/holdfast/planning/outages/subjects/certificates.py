@@ -8,6 +8,7 @@ from pathlib import PurePosixPath
 
 from holdfast.models.cluster import ClusterSpec
 from holdfast.models.health import CureCommand, Fault
+from holdfast.models.storage import Buckets
 from holdfast.planning.naming import parse_backup_id
 from holdfast.planning.outages.controls import PEER_CERTIFICATE
 from holdfast.planning.outages.lines import chained
@@ -17,7 +18,6 @@ from holdfast.planning.outages.subjects.member_data import DataFacts
 from holdfast.planning.outages.subjects.network import NetworkFacts
 from holdfast.planning.outages.subjects.repair import Repair, RepairTable, in_turn, on_nodes
 from holdfast.planning.outages.subjects.reported_node import COMPONENTS, ETCD
-from holdfast.planning.runbooks.runbook import Buckets
 from holdfast.planning.text.figures import minute
 from holdfast.planning.text.name_lists import join_all, join_first
 

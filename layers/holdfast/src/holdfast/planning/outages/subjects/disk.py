@@ -8,12 +8,13 @@ from holdfast.facts.etcd_log import (
     shows_full_disk,
 )
 from holdfast.models.health import Fault
+from holdfast.planning.node_failures import DISK_CODES
 from holdfast.planning.outages.lines import chained
 from holdfast.planning.outages.restarts import restart, start_stopped
 from holdfast.planning.outages.subjects.log_quotes import quote, quote_etcd
 from holdfast.planning.outages.subjects.member_data import DataFacts
 from holdfast.planning.outages.subjects.repair import Repair, RepairTable, on_nodes
-from holdfast.planning.outages.subjects.reported_node import API, COMPONENTS, DISK_CODES, ETCD
+from holdfast.planning.outages.subjects.reported_node import API, COMPONENTS, ETCD
 from holdfast.planning.restores.checks.advised_restore import advised_restore
 from holdfast.planning.restores.checks.restore_node_checks import WAL_BYTES
 from holdfast.planning.restores.source.other_folders import folder_name

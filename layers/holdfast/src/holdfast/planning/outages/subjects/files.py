@@ -9,6 +9,8 @@ from pathlib import PurePosixPath
 from holdfast.models.cluster import ClusterSpec
 from holdfast.models.health import CureCommand, Fault
 from holdfast.models.node import NodeSurvey
+from holdfast.models.storage import Buckets
+from holdfast.planning.lifecycle.chosen_backup import ChosenBackup
 from holdfast.planning.naming import parse_backup_id
 from holdfast.planning.outages.changes import is_within
 from holdfast.planning.outages.controls import is_loopback
@@ -18,9 +20,7 @@ from holdfast.planning.outages.subjects.log_quotes import quote_program
 from holdfast.planning.outages.subjects.repair import ONE_AT_A_TIME, Repair, RepairTable, first_in_turn, on_nodes
 from holdfast.planning.outages.subjects.reported_node import COMPONENTS, ETCD, is_read_by_kubelet
 from holdfast.planning.outages.subjects.running import ProcessFacts
-from holdfast.planning.restores.inspection.observed_cluster import ChosenBackup
 from holdfast.planning.restores.plan.restore_scope import has_lost_files
-from holdfast.planning.runbooks.runbook import Buckets
 from holdfast.planning.runbooks.runbook_blocks import is_in_folder
 from holdfast.planning.text.figures import minute
 from holdfast.planning.text.name_lists import join_first

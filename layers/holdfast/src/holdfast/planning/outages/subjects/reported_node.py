@@ -13,24 +13,19 @@ from holdfast.models.health import Cause, Fault, HealthProbe
 from holdfast.models.node import EtcdLayout, NodeSurvey
 from holdfast.models.restore import RestoreFacts
 from holdfast.models.restore_source import OwnHistory
+from holdfast.planning.lifecycle.chosen_backup import ChosenBackup
+from holdfast.planning.node_facts import is_blank
+from holdfast.planning.node_failures import has_responded
 from holdfast.planning.outages.changes import Change, changes_since, is_network_file
 from holdfast.planning.outages.controls import NodeControls
 from holdfast.planning.restores.checks.replace_findings import forecast_quorum
-from holdfast.planning.restores.hosts.host_identity import is_blank
 from holdfast.planning.restores.inspection.membership import UnseenMember, host_of
-from holdfast.planning.restores.inspection.observed_cluster import ChosenBackup, ObservedCluster
+from holdfast.planning.restores.inspection.observed_cluster import ObservedCluster
 
 ETCD, API = "etcd", "kube-apiserver"
 CONTROLLERS = ("kube-controller-manager", "kube-scheduler")
 COMPONENTS = (ETCD, API, *CONTROLLERS)
 CONDITIONS = ("DiskPressure", "MemoryPressure", "PIDPressure", "NetworkUnavailable")
-# A node answers with these if it cannot store a step.
-DISK_CODES = ("node_disk_full", "node_work_dir")
-
-
-def has_responded(failure: EndpointFailure) -> bool:
-    """Return whether a node that has sent no usable survey is nevertheless reachable."""
-    return failure.code in (*DISK_CODES, "node_output_unreadable")
 
 
 def is_read_by_kubelet(path: str) -> bool:

@@ -46,11 +46,12 @@ from holdfast.models.node import NodeSurvey
 from holdfast.models.restore import RestoreFacts, RestorePlan
 from holdfast.objects.key_names import missing_keys
 from holdfast.planning.backups.encryption_keys import needed_keys
+from holdfast.planning.etcd_versions import MIN_REVISION_BUMP
+from holdfast.planning.lifecycle.chosen_backup import ChosenBackup
 from holdfast.planning.lifecycle.data_loss import CLUSTER_LOST_DATA
 from holdfast.planning.restores.execution.restore_nodes import FILE_RESTORING_MODES
-from holdfast.planning.restores.execution.restore_plan import MIN_REVISION_BUMP
 from holdfast.planning.restores.inspection.history import PastRestore
-from holdfast.planning.restores.inspection.observed_cluster import ChosenBackup, ObservedCluster
+from holdfast.planning.restores.inspection.observed_cluster import ObservedCluster
 from holdfast.planning.restores.inspection.quorum import healthy_voters, quorum_of
 from holdfast.planning.restores.source.remainder import unplanned_losses
 from holdfast.planning.restores.source.restore_loss import copy_name

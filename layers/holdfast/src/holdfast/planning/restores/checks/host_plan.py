@@ -5,12 +5,13 @@ from collections.abc import Iterator
 from holdfast.models.advice import Task, Urgency
 from holdfast.models.hosts import HostPlan, PlannedHost
 from holdfast.models.node import NodeSurvey
+from holdfast.planning.lifecycle.chosen_backup import ChosenBackup
 from holdfast.planning.restores.checks.move_findings import holds_other_cluster
 from holdfast.planning.restores.hosts.differences import kubernetes_name
 from holdfast.planning.restores.hosts.host_identity import former_hosts, url_hosts
 from holdfast.planning.restores.hosts.host_moves import Relocation
 from holdfast.planning.restores.hosts.workers import workers_to_reconnect
-from holdfast.planning.restores.inspection.observed_cluster import ChosenBackup, ObservedCluster
+from holdfast.planning.restores.inspection.observed_cluster import ObservedCluster
 from holdfast.planning.text.name_lists import join_all, join_first
 
 _MAX_NAMES = 10

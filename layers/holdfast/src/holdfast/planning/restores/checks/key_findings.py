@@ -4,9 +4,10 @@ from collections.abc import Iterator
 
 from holdfast.models.plan import Finding, info, refuse, warn
 from holdfast.models.restore import ChangeRequest
+from holdfast.planning.lifecycle.chosen_backup import ChosenBackup, KeyComparison
 from holdfast.planning.restores.execution.restore_nodes import FILE_RESTORING_MODES
 from holdfast.planning.restores.inspection.cluster_keys import compare_keys
-from holdfast.planning.restores.inspection.observed_cluster import ChosenBackup, KeyComparison, ObservedCluster
+from holdfast.planning.restores.inspection.observed_cluster import ObservedCluster
 from holdfast.planning.text.name_lists import join_all
 
 # A plan that has this finding restores the cluster under keys that the workers do not trust.

@@ -8,10 +8,11 @@ from holdfast.models.data_loss import LostData
 from holdfast.models.etcd import MemberStatus
 from holdfast.models.plan import Finding, refuse, warn
 from holdfast.models.restore import ChangeRequest
+from holdfast.planning.lifecycle.chosen_backup import ChosenBackup
 from holdfast.planning.lifecycle.data_loss import Sample, loss_finding
 from holdfast.planning.naming import parse_backup_id
 from holdfast.planning.restores.checks.backup_doubts import PASSED_OVER
-from holdfast.planning.restores.inspection.observed_cluster import ChosenBackup, ObservedCluster
+from holdfast.planning.restores.inspection.observed_cluster import ObservedCluster
 
 _CLUSTER_HEALTHY = "cluster_healthy"
 

@@ -16,17 +16,19 @@ import re
 from collections import defaultdict
 from collections.abc import Iterator
 
+from holdfast.models.addresses import host_of
 from holdfast.models.node import NodeSurvey
 from holdfast.models.plan import Finding, info, refuse, warn
 from holdfast.objects.key_names import missing_keys
+from holdfast.planning.lifecycle.chosen_backup import ChosenBackup
 from holdfast.planning.restores.execution.restore_failures import FAILURES
 from holdfast.planning.restores.hosts.cloud_names import substituted_name
 from holdfast.planning.restores.hosts.differences import kubernetes_name
-from holdfast.planning.restores.hosts.host_identity import HostMove, authorities_of, host_of, missing_ca_keys, url_hosts
+from holdfast.planning.restores.hosts.host_identity import HostMove, authorities_of, missing_ca_keys, url_hosts
 from holdfast.planning.restores.hosts.host_moves import Relocation
 from holdfast.planning.restores.hosts.host_pairs import HostPair
 from holdfast.planning.restores.hosts.workers import new_endpoint
-from holdfast.planning.restores.inspection.observed_cluster import ChosenBackup, ObservedCluster
+from holdfast.planning.restores.inspection.observed_cluster import ObservedCluster
 from holdfast.planning.text.name_lists import join_all
 
 HOSTS_REPLACED = "hosts_replaced"

@@ -17,6 +17,8 @@ from holdfast.planning.backups.corruption import (
 from holdfast.planning.backups.node_findings import check_api_permissions
 from holdfast.planning.backups.stale_file import ssh_target
 from holdfast.planning.edits.named_files import check_named_files
+from holdfast.planning.lifecycle.chosen_backup import ChosenBackup
+from holdfast.planning.node_facts import is_blank
 from holdfast.planning.restores.checks.advised_restore import advised_restore
 from holdfast.planning.restores.checks.restore_backup_checks import (
     check_bundled_certificates,
@@ -34,14 +36,8 @@ from holdfast.planning.restores.checks.restore_node_checks import (
 )
 from holdfast.planning.restores.checks.safeguards import check_joined_workers, wal_problem
 from holdfast.planning.restores.execution.restore_task import RestoreDriver, settings_of
-from holdfast.planning.restores.hosts.host_identity import is_blank
 from holdfast.planning.restores.hosts.workers import update_commands
-from holdfast.planning.restores.inspection.observed_cluster import (
-    ChosenBackup,
-    ObservedCluster,
-    node_names,
-    with_restored_layout,
-)
+from holdfast.planning.restores.inspection.observed_cluster import ObservedCluster, node_names, with_restored_layout
 from holdfast.planning.restores.inspection.quorum import Tally, healthy_voters, tally
 from holdfast.planning.text.figures import human_bytes
 

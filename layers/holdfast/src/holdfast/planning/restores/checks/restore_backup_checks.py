@@ -10,18 +10,14 @@ from holdfast.models.restore import ChangeRequest
 from holdfast.objects.key_names import missing_keys
 from holdfast.planning.backups.encryption_keys import bundled_keys, needed_keys, unconfirmed_keys
 from holdfast.planning.etcd_versions import same_minor
+from holdfast.planning.lifecycle.chosen_backup import ChosenBackup
 from holdfast.planning.lifecycle.standing import is_verified
 from holdfast.planning.restores.checks.key_findings import import_with_keys
 from holdfast.planning.restores.execution.renewal import MIN_CERTIFICATE_VALIDITY, check_renewals, renewal_for
 from holdfast.planning.restores.execution.restore_nodes import FILE_RESTORING_MODES
 from holdfast.planning.restores.execution.restore_task import MemberRestorer, RestoreDriver
 from holdfast.planning.restores.hosts.host_pairs import pair_hosts
-from holdfast.planning.restores.inspection.observed_cluster import (
-    ChosenBackup,
-    ObservedCluster,
-    node_names,
-    survey_after_restore,
-)
+from holdfast.planning.restores.inspection.observed_cluster import ObservedCluster, node_names, survey_after_restore
 from holdfast.planning.text.figures import plural
 from holdfast.planning.text.listing import gap_warnings
 

@@ -18,6 +18,7 @@ from holdfast.models.plan import Finding, info, refuse
 from holdfast.models.restore import ChangeRequest
 from holdfast.models.restore_options import Allowance
 from holdfast.planning.backups.node_findings import sort_findings
+from holdfast.planning.lifecycle.chosen_backup import ChosenBackup
 from holdfast.planning.restores.checks import restore_backup_checks as backup_checks
 from holdfast.planning.restores.checks import restore_node_checks as node_checks
 from holdfast.planning.restores.checks import restore_version_checks as version_checks
@@ -25,7 +26,7 @@ from holdfast.planning.restores.checks.safeguards import Scene, with_safeguards
 from holdfast.planning.restores.checks.worker_findings import ApiMove
 from holdfast.planning.restores.execution.restore_nodes import FILE_RESTORING_MODES
 from holdfast.planning.restores.execution.restore_task import RestoreDriver
-from holdfast.planning.restores.inspection.observed_cluster import ChosenBackup, ObservedCluster
+from holdfast.planning.restores.inspection.observed_cluster import ObservedCluster
 
 OVERRIDABLE: frozenset[str] = frozenset(get_args(Allowance))
 

@@ -8,14 +8,10 @@ from holdfast.models.plan import Finding, info, refuse, warn
 from holdfast.models.restore import ChangeRequest, RestoreFacts
 from holdfast.planning.backups import node_findings
 from holdfast.planning.backups.node_requirements import tools_problem
+from holdfast.planning.lifecycle.chosen_backup import ChosenBackup
 from holdfast.planning.naming import parse_manual_run_id
 from holdfast.planning.restores.execution.restore_nodes import FILE_RESTORING_MODES
-from holdfast.planning.restores.inspection.observed_cluster import (
-    ChosenBackup,
-    ObservedCluster,
-    node_names,
-    survey_after_restore,
-)
+from holdfast.planning.restores.inspection.observed_cluster import ObservedCluster, node_names, survey_after_restore
 from holdfast.planning.text.figures import human_bytes
 
 # The old data, the new data and the downloaded snapshot are on disk at the same time.

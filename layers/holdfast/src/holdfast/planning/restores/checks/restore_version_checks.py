@@ -6,8 +6,9 @@ from collections.abc import Iterator
 from holdfast.models.plan import Finding, info, refuse, warn
 from holdfast.models.restore import ChangeRequest
 from holdfast.planning.etcd_versions import can_read_data, data_version, refuses_experimental, same_minor
+from holdfast.planning.lifecycle.chosen_backup import ChosenBackup
 from holdfast.planning.restores.execution.restore_nodes import FILE_RESTORING_MODES
-from holdfast.planning.restores.inspection.observed_cluster import ChosenBackup, ObservedCluster, survey_after_restore
+from holdfast.planning.restores.inspection.observed_cluster import ObservedCluster, survey_after_restore
 
 # Matches "registry.k8s.io/etcd:3.5.21-0", with or without a digest.
 _TAG = re.compile(r":v?(\d+\.\d+\.\d+)")

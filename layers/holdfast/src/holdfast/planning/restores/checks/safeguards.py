@@ -14,6 +14,7 @@ from holdfast.models.plan import Finding, info, refuse, warn
 from holdfast.models.restore import ChangeRequest, RestoreFacts
 from holdfast.planning.backups.node_findings import check_api_permissions
 from holdfast.planning.edits.named_files import check_named_files
+from holdfast.planning.lifecycle.chosen_backup import ChosenBackup
 from holdfast.planning.outages.latent_faults import pinned_data
 from holdfast.planning.restores.checks import restore_backup_checks as backup_checks
 from holdfast.planning.restores.checks import restore_node_checks as node_checks
@@ -24,7 +25,7 @@ from holdfast.planning.restores.execution.restore_nodes import restore_nodes
 from holdfast.planning.restores.execution.restore_task import MemberRestorer, have_settings
 from holdfast.planning.restores.hosts.differences import kubernetes_name
 from holdfast.planning.restores.hosts.joined import is_joined_worker
-from holdfast.planning.restores.inspection.observed_cluster import ChosenBackup, ObservedCluster, survey_after_restore
+from holdfast.planning.restores.inspection.observed_cluster import ObservedCluster, survey_after_restore
 from holdfast.planning.text.name_lists import join_all
 
 NODES_UNUSED = "nodes_unused"

@@ -4,12 +4,13 @@ from collections.abc import Iterator, Mapping
 from dataclasses import dataclass, field
 from ipaddress import ip_address
 
+from holdfast.models.addresses import host_of
 from holdfast.models.cluster import ClusterSpec
 from holdfast.models.hosts import LOCAL_HOSTS
 from holdfast.models.node import NodeSurvey
 from holdfast.models.plan import Finding, refuse, warn
 from holdfast.planning.restores.hosts.differences import kubernetes_name
-from holdfast.planning.restores.hosts.host_identity import host_of, hosts_of
+from holdfast.planning.restores.hosts.host_identity import hosts_of
 from holdfast.planning.restores.hosts.host_moves import Relocation
 from holdfast.planning.restores.hosts.workers import (
     kubelet_server,

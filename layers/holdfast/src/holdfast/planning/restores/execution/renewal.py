@@ -11,9 +11,9 @@ from holdfast.models.backup import SecretsBundle
 from holdfast.models.plan import Finding, refuse, warn
 from holdfast.models.restore import ChangePhase, RestoreFacts, RestoreStep
 from holdfast.planning.backups.preflight import CONTROL_PLANE_WARNING_PERIOD
+from holdfast.planning.lifecycle.chosen_backup import ChosenBackup
 from holdfast.planning.restores.execution.data_steps import Nodes, data_paths, node_command, unless_empty
 from holdfast.planning.restores.execution.restore_task import MemberRestorer, Renewal
-from holdfast.planning.restores.inspection.observed_cluster import ChosenBackup
 from holdfast.planning.timeouts import TIMEOUT_MARGIN_S
 
 # Certificates that expire within this time would take the restored control plane down again.

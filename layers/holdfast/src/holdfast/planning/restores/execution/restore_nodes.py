@@ -6,10 +6,11 @@ from holdfast.models.backup import SecretsBundle
 from holdfast.models.node import NodeSurvey
 from holdfast.models.restore import PodFile, RestoreFacts
 from holdfast.models.restore_options import RestoreMode
+from holdfast.planning.lifecycle.chosen_backup import ChosenBackup
 from holdfast.planning.restores.execution.restore_task import MemberRestorer, TaskNode, settings_of
 from holdfast.planning.restores.hosts.host_moves import Relocation
 from holdfast.planning.restores.hosts.workers import workers_to_reconnect
-from holdfast.planning.restores.inspection.observed_cluster import ChosenBackup, ObservedCluster, survey_after_restore
+from holdfast.planning.restores.inspection.observed_cluster import ObservedCluster, survey_after_restore
 
 # The data directory assumed for a node without an etcd member. The node's downloads are stored next to this directory.
 DATA_DIR = "/var/lib/etcd"

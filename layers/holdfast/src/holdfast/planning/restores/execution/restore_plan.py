@@ -10,18 +10,17 @@ from holdfast.models.database import DatabaseSummary
 from holdfast.models.plan import Finding
 from holdfast.models.restore import ChangeRequest, RestorePlan, RestoreStep
 from holdfast.objects.etcd_key import DEFAULT_PREFIXES
+from holdfast.planning.etcd_versions import MIN_REVISION_BUMP
+from holdfast.planning.lifecycle.chosen_backup import ChosenBackup
 from holdfast.planning.restores.execution.renewal import renewal_for
 from holdfast.planning.restores.execution.restore_nodes import restore_nodes, worker_nodes
 from holdfast.planning.restores.execution.restore_quota import needs_space, quota_after_restore
 from holdfast.planning.restores.execution.restore_task import MemberRestorer, RestoreTask, TaskNode
 from holdfast.planning.restores.execution.restored_hash import hash_after_restore
 from holdfast.planning.restores.hosts.host_moves import Relocation
-from holdfast.planning.restores.inspection.observed_cluster import ChosenBackup, ObservedCluster
+from holdfast.planning.restores.inspection.observed_cluster import ObservedCluster
 from holdfast.planning.restores.inspection.quorum import healthy_voters
 
-# A restore raises the revision at least this far above the backup's revision and that of any running member. Watchers
-# that are ahead of the backup then get a "compacted" error and list again.
-MIN_REVISION_BUMP = 1_000_000_000
 # More writes per second than any etcd can handle. A restore raises the revision to at least this rate multiplied by the
 # current Unix time, which covers revisions that Holdfast never saw. Restores in quick succession get ahead of the
 # clock, and a clock can be wrong, so the restore history records each bump too.

@@ -12,8 +12,9 @@ from collections.abc import Iterator
 from holdfast.models.plan import Finding, refuse, warn
 from holdfast.models.restore_options import RestoreMode
 from holdfast.planning.backups.preflight import NEAR_QUOTA
+from holdfast.planning.lifecycle.chosen_backup import ChosenBackup
 from holdfast.planning.restores.execution.restore_nodes import FILE_RESTORING_MODES
-from holdfast.planning.restores.inspection.observed_cluster import ChosenBackup, ObservedCluster, survey_after_restore
+from holdfast.planning.restores.inspection.observed_cluster import ObservedCluster, survey_after_restore
 from holdfast.planning.text.figures import human_bytes
 
 # At worst, bbolt needs about twice the size of the keys and values, because its pages are only partly filled.

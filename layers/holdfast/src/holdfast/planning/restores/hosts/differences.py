@@ -12,8 +12,9 @@ from holdfast.models.node import NodeSurvey
 from holdfast.models.plan import Finding, refuse, warn
 from holdfast.models.restore_options import RestoreMode
 from holdfast.planning.etcd_versions import is_newer, same_minor
+from holdfast.planning.lifecycle.chosen_backup import ChosenBackup
 from holdfast.planning.restores.hosts.host_pairs import HostPair, advertised_addresses, pair_hosts, short_name
-from holdfast.planning.restores.inspection.observed_cluster import ChosenBackup, ObservedCluster, node_names
+from holdfast.planning.restores.inspection.observed_cluster import ObservedCluster, node_names
 
 # What a restore does if it replaces only the database, and takes the member list from the nodes' own configuration.
 WITH_OWN_FILES: Mapping[DifferenceKind, str] = {

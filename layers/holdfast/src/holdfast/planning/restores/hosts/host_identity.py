@@ -12,19 +12,16 @@ Where each part of a new machine's identity comes from:
 - pod CIDR, provider id: the cluster's controllers, or a `--provider-id` that kubelet already has on the new machine.
 """
 
-import re
 from collections.abc import Collection, Iterable, Mapping
 from dataclasses import dataclass, field
 from ipaddress import ip_address
 
+from holdfast.models.addresses import HOST_IN_URL, host_of
 from holdfast.models.hosts import LOCAL_HOSTS, url_host
 from holdfast.models.node import NodeSurvey
 from holdfast.planning.restores.hosts.cloud_names import is_private_dns_name, substituted_name
 from holdfast.planning.restores.hosts.differences import kubernetes_name
 from holdfast.planning.restores.hosts.host_pairs import HostPair, advertised_addresses, short_name, successor_address
-from holdfast.planning.restores.hosts.joined import has_joined
-
-_HOST = re.compile(r"(?<=://)(\[[^\]]*\]|[^:/]*)")
 
 
 @dataclass(frozen=True)
@@ -50,11 +47,6 @@ class HostMove:
     @property
     def is_moved(self) -> bool:
         return bool(self.replacements)
-
-
-def is_blank(survey: NodeSurvey) -> bool:
-    """Return whether a machine has neither a control plane nor a kubelet that has joined a cluster."""
-    return survey.topology == "none" and not has_joined(survey)
 
 
 def is_other_machine(pair: HostPair) -> bool:
@@ -116,7 +108,7 @@ def with_identity(survey: NodeSurvey, name: str, member: str, hosts: Mapping[str
     """Return the layout with another node name, member name, and hosts in its URLs."""
 
     def moved(urls: tuple[str, ...]) -> tuple[str, ...]:
-        return tuple(_HOST.sub(url_host(hosts.get(host_of(url)) or host_of(url)), url, count=1) for url in urls)
+        return tuple(HOST_IN_URL.sub(url_host(hosts.get(host_of(url)) or host_of(url)), url, count=1) for url in urls)
 
     etcd, server = survey.etcd, survey.apiserver
     if etcd:
@@ -158,11 +150,6 @@ def _is_address(host: str) -> bool:
     except ValueError:
         return False
     return True
-
-
-def host_of(url: str) -> str:
-    match = _HOST.search(url)
-    return match[0].strip("[]") if match else ""
 
 
 def service_urls(survey: NodeSurvey) -> tuple[str, ...]:

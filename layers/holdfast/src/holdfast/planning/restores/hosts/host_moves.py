@@ -10,11 +10,12 @@ from collections.abc import Collection, Iterable, Mapping, Sequence
 from dataclasses import dataclass, replace
 from functools import cached_property
 
+from holdfast.models.addresses import host_of
 from holdfast.models.node import NodeSurvey
+from holdfast.planning.lifecycle.chosen_backup import ChosenBackup
 from holdfast.planning.restores.hosts.host_identity import (
     HostMove,
     former_hosts,
-    host_of,
     hosts_of,
     is_other_machine,
     missing_ca_keys,
@@ -24,7 +25,7 @@ from holdfast.planning.restores.hosts.host_identity import (
 )
 from holdfast.planning.restores.hosts.host_pairs import HostPair, in_listed_order, pair_hosts
 from holdfast.planning.restores.hosts.joined import is_joined_worker
-from holdfast.planning.restores.inspection.observed_cluster import ChosenBackup, ObservedCluster, with_restored_layout
+from holdfast.planning.restores.inspection.observed_cluster import ObservedCluster, with_restored_layout
 
 
 @dataclass(frozen=True)

@@ -1,16 +1,8 @@
 """Whether a machine has joined a cluster as a worker. No plan gives such a machine a part of the control plane."""
 
-import re
-
 from holdfast.models.node import AGENT_URL, NodeSurvey
-from holdfast.planning.restores.inspection.observed_cluster import ChosenBackup
-
-_KUBECONFIG = re.compile(r"/etc/kubernetes/[^/]+\.conf")
-
-
-def has_joined(survey: NodeSurvey) -> bool:
-    """Return whether the machine's kubelet has a cluster's credentials."""
-    return bool(survey.node_name or survey.kubelet_files or any(map(_KUBECONFIG.fullmatch, survey.bundle_paths)))
+from holdfast.planning.lifecycle.chosen_backup import ChosenBackup
+from holdfast.planning.node_facts import has_joined
 
 
 def is_joined_worker(now: NodeSurvey, backup: ChosenBackup | None = None) -> bool:

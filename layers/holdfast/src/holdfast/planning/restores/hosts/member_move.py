@@ -2,11 +2,14 @@
 
 from collections.abc import Collection
 
+from holdfast.models.addresses import host_of
 from holdfast.models.etcd import Member
 from holdfast.models.node import NodeSurvey
-from holdfast.planning.restores.hosts.host_identity import host_of, hosts_of, is_blank, url_hosts, with_identity
+from holdfast.planning.lifecycle.chosen_backup import ChosenBackup
+from holdfast.planning.node_facts import is_blank
+from holdfast.planning.restores.hosts.host_identity import hosts_of, url_hosts, with_identity
 from holdfast.planning.restores.hosts.host_moves import Relocation, plan_move
-from holdfast.planning.restores.inspection.observed_cluster import ChosenBackup, ObservedCluster
+from holdfast.planning.restores.inspection.observed_cluster import ObservedCluster
 from holdfast.planning.restores.inspection.quorum import healthy_voters
 
 

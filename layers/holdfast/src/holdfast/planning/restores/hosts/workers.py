@@ -7,14 +7,16 @@ import posixpath
 import shlex
 from collections.abc import Iterable, Mapping, Sequence
 
+from holdfast.models.addresses import host_of
 from holdfast.models.cluster import MAX_WORKERS, ClusterSpec
 from holdfast.models.node import NodeSurvey
 from holdfast.planning.edits.addresses import current_server
+from holdfast.planning.lifecycle.chosen_backup import ChosenBackup
 from holdfast.planning.restores.hosts.differences import kubernetes_name
-from holdfast.planning.restores.hosts.host_identity import host_of, hosts_of
+from holdfast.planning.restores.hosts.host_identity import hosts_of
 from holdfast.planning.restores.hosts.host_moves import Relocation
 from holdfast.planning.restores.hosts.host_pairs import pair_hosts
-from holdfast.planning.restores.inspection.observed_cluster import ChosenBackup, ObservedCluster
+from holdfast.planning.restores.inspection.observed_cluster import ObservedCluster
 
 
 def client_endpoint(surveys: Iterable[NodeSurvey]) -> str:

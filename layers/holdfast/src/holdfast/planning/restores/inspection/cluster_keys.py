@@ -5,7 +5,8 @@ from dataclasses import dataclass
 from pathlib import PurePosixPath
 
 from holdfast.models.node import NodeSurvey
-from holdfast.planning.restores.inspection.observed_cluster import ChosenBackup, KeyComparison, ObservedCluster
+from holdfast.planning.lifecycle.chosen_backup import ChosenBackup, KeyComparison
+from holdfast.planning.restores.inspection.observed_cluster import ObservedCluster
 
 
 @dataclass(frozen=True)

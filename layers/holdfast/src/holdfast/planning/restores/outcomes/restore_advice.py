@@ -6,7 +6,7 @@ import shlex
 from holdfast.models.restore import Change, RestorePlan
 from holdfast.models.restore_options import RestoreMode
 from holdfast.models.run import CaughtError, ErrorInfo, Job
-from holdfast.planning.continuous.merges import target_options
+from holdfast.planning.continuous.times import target_options
 from holdfast.planning.object_restore.summary import cli_arguments
 from holdfast.planning.restores.execution.rancher_plan import RANCHER_FAILED, rancher_arguments
 from holdfast.planning.text.failure import AWS_ERRORS, error_of, phase_of

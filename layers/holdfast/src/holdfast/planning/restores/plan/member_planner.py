@@ -14,6 +14,7 @@ from holdfast.models.plan import Finding
 from holdfast.models.restore import ChangeRequest, RestorePlan
 from holdfast.models.restore_options import RestoreMode
 from holdfast.planning.edits.findings import check_joins, check_moved_files
+from holdfast.planning.lifecycle.chosen_backup import ChosenBackup
 from holdfast.planning.naming import initial_cluster_token
 from holdfast.planning.restores.checks.host_plan import hosts_after_move, hosts_as_they_are, replaced_hosts
 from holdfast.planning.restores.checks.key_findings import check_joining_keys
@@ -29,7 +30,7 @@ from holdfast.planning.restores.hosts.differences import WITH_OWN_FILES, host_di
 from holdfast.planning.restores.hosts.host_moves import Relocation, map_hosts
 from holdfast.planning.restores.hosts.host_pairs import HostPair, short_name
 from holdfast.planning.restores.hosts.member_move import map_member
-from holdfast.planning.restores.inspection.observed_cluster import ChosenBackup, ObservedCluster, node_names
+from holdfast.planning.restores.inspection.observed_cluster import ObservedCluster, node_names
 from holdfast.planning.restores.plan.planner import Planner, RunDetails
 from holdfast.planning.restores.plan.replace_plan import plan_replacement, replacement_findings
 

@@ -9,8 +9,9 @@ from holdfast.models.health import CureCommand, Diagnosis
 from holdfast.models.members import Health, MemberReport, MemberRow, Replacement
 from holdfast.models.restore import ChangeRequest
 from holdfast.planning.backups.corruption import corrupt_members
+from holdfast.planning.lifecycle.chosen_backup import ChosenBackup
 from holdfast.planning.restores.checks.replace_findings import QuorumForecast, forecast_quorum
-from holdfast.planning.restores.inspection.observed_cluster import ChosenBackup, ObservedCluster, node_names
+from holdfast.planning.restores.inspection.observed_cluster import ObservedCluster, node_names
 from holdfast.planning.restores.inspection.quorum import healthy_voters
 from holdfast.planning.restores.plan.planner import Planner
 

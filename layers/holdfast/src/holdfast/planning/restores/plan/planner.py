@@ -16,8 +16,9 @@ from holdfast.models.differences import ClusterComparison, Difference
 from holdfast.models.plan import Finding, refuse
 from holdfast.models.restore import ChangeRequest, NodeCommand, RestorePlan
 from holdfast.models.restore_options import RestoreMode
+from holdfast.planning.lifecycle.chosen_backup import ChosenBackup
 from holdfast.planning.restores.hosts.differences import compare_releases, host_differences
-from holdfast.planning.restores.inspection.observed_cluster import ChosenBackup, ObservedCluster
+from holdfast.planning.restores.inspection.observed_cluster import ObservedCluster
 
 
 @dataclass(frozen=True)

@@ -7,6 +7,7 @@ from holdfast.models.cluster import ClusterSpec
 from holdfast.models.etcd import EtcdFacts, Member
 from holdfast.models.plan import Finding
 from holdfast.models.restore import ChangeRequest, RestoreFacts, RestorePlan
+from holdfast.planning.lifecycle.chosen_backup import ChosenBackup
 from holdfast.planning.restores.checks.replace_findings import (
     QuorumForecast,
     forecast_quorum,
@@ -17,7 +18,7 @@ from holdfast.planning.restores.execution.renewal import renewal_for
 from holdfast.planning.restores.execution.restore_nodes import node_with_files, task_node, worker_nodes
 from holdfast.planning.restores.execution.restore_task import ReplaceTask, RestoreDriver, TaskNode
 from holdfast.planning.restores.hosts.host_moves import Relocation
-from holdfast.planning.restores.inspection.observed_cluster import ChosenBackup, ObservedCluster
+from holdfast.planning.restores.inspection.observed_cluster import ObservedCluster
 from holdfast.planning.restores.inspection.quorum import healthy_voters
 from holdfast.planning.restores.plan.planner import no_plan_error
 

@@ -8,9 +8,10 @@ from typing import Unpack
 from holdfast.models.cluster import ClusterSpec
 from holdfast.models.plan import Finding
 from holdfast.models.restore import ChangeRequest, RestorePlan
+from holdfast.planning.lifecycle.chosen_backup import ChosenBackup
 from holdfast.planning.restores.checks.restore_findings import override_and_sort
 from holdfast.planning.restores.checks.safeguards import Scene, with_safeguards
-from holdfast.planning.restores.inspection.observed_cluster import ChosenBackup, ObservedCluster
+from holdfast.planning.restores.inspection.observed_cluster import ObservedCluster
 from holdfast.planning.restores.plan.planner import Planner, RunDetails, refusal_error
 
 

@@ -23,13 +23,14 @@ from holdfast.models.plan import Finding, warn
 from holdfast.models.restore import ChangeRequest
 from holdfast.models.restore_options import RestoreMode
 from holdfast.models.restore_source import RestoreSource
+from holdfast.planning.lifecycle.chosen_backup import ChosenBackup, KeyComparison
 from holdfast.planning.restores.checks.backup_doubts import LACKS_BUNDLE
 from holdfast.planning.restores.checks.key_findings import KEYS_DIFFER
 from holdfast.planning.restores.checks.restore_backup_checks import check_encryption_keys
 from holdfast.planning.restores.execution.restore_nodes import FILE_RESTORING_MODES
 from holdfast.planning.restores.hosts.host_identity import is_other_machine
 from holdfast.planning.restores.hosts.host_pairs import HostPair
-from holdfast.planning.restores.inspection.observed_cluster import ChosenBackup, KeyComparison, ObservedCluster
+from holdfast.planning.restores.inspection.observed_cluster import ObservedCluster
 from holdfast.planning.restores.inspection.restore_transport import require_restore_transport
 from holdfast.planning.restores.plan.planner import Planner
 

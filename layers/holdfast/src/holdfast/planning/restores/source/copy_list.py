@@ -12,9 +12,10 @@ from holdfast.models.etcd import MemberStatus
 from holdfast.models.restore import RestoreFacts, RestorePlan
 from holdfast.models.restore_source import NodeCopy, SourceSearch
 from holdfast.planning.backups.corruption import corrupt_members, has_unequal_members
-from holdfast.planning.lifecycle.catalog_key import identity_digest
+from holdfast.planning.lifecycle.chosen_backup import ChosenBackup
 from holdfast.planning.lifecycle.standing import Standing, choose_latest, is_bumped, is_verified
-from holdfast.planning.restores.inspection.observed_cluster import ChosenBackup, ObservedCluster
+from holdfast.planning.naming import identity_digest
+from holdfast.planning.restores.inspection.observed_cluster import ObservedCluster
 from holdfast.planning.restores.source.other_folders import chosen_folders, folder_copies, needs_other_data
 
 

@@ -12,8 +12,9 @@ from datetime import datetime
 from holdfast.models.data_copy import DataCopy
 from holdfast.models.node import OwnSnapshot
 from holdfast.models.plan import Finding, warn
+from holdfast.planning.lifecycle.chosen_backup import ChosenBackup
 from holdfast.planning.naming import parse_backup_id
-from holdfast.planning.restores.inspection.observed_cluster import ChosenBackup, ObservedCluster
+from holdfast.planning.restores.inspection.observed_cluster import ObservedCluster
 from holdfast.planning.text.figures import minute
 
 

@@ -6,7 +6,8 @@ from holdfast.errors import RefusedError
 from holdfast.models.data_copy import DataCopy, Remainder
 from holdfast.models.restore import ChangeRequest, RestorePlan
 from holdfast.models.restore_source import RestoreSource
-from holdfast.planning.restores.inspection.observed_cluster import ChosenBackup, ObservedCluster
+from holdfast.planning.lifecycle.chosen_backup import ChosenBackup
+from holdfast.planning.restores.inspection.observed_cluster import ObservedCluster
 from holdfast.planning.restores.plan.planner import Planner
 from holdfast.planning.restores.source.copy_choice import beyond_running_cluster, choose_copy, undecided_import
 from holdfast.planning.restores.source.copy_list import named_copy, planned_source, refined, reported_copies

@@ -8,11 +8,12 @@ from holdfast.models.data_copy import Condition, CopyKind, DataCopy, Remainder
 from holdfast.models.data_loss import LostData
 from holdfast.models.plan import Finding, info
 from holdfast.models.restore_source import RestoreSource
+from holdfast.planning.etcd_versions import MIN_REVISION_BUMP
+from holdfast.planning.lifecycle.chosen_backup import ChosenBackup
 from holdfast.planning.lifecycle.data_loss import reaches_beyond
 from holdfast.planning.node_facts import stray_failures
 from holdfast.planning.restores.checks.lost_data import predates_loss
-from holdfast.planning.restores.execution.restore_plan import MIN_REVISION_BUMP
-from holdfast.planning.restores.inspection.observed_cluster import ChosenBackup, ObservedCluster
+from holdfast.planning.restores.inspection.observed_cluster import ObservedCluster
 from holdfast.planning.restores.source.copy_choice import beyond_running_cluster, choose_copy
 from holdfast.planning.restores.source.copy_list import named_copy, reported_copies
 from holdfast.planning.restores.source.other_folders import folder_details, folder_name

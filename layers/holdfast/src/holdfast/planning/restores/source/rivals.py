@@ -26,7 +26,7 @@ from holdfast.models.data_copy import DataCopy
 from holdfast.models.plan import Finding, warn
 from holdfast.models.restore_source import NodeCopy, RestoreSource, SourceSearch
 from holdfast.planning.continuous.keys import parse_timeline_id
-from holdfast.planning.continuous.merges import target_options
+from holdfast.planning.continuous.times import target_options
 from holdfast.planning.lifecycle.rewinds import find_rewinds
 from holdfast.planning.lifecycle.standing import Standing, is_restorable, is_verified, standings
 from holdfast.planning.restores.source.copy_list import backup_copies, log_copy, uploaded_copy

@@ -23,12 +23,13 @@ from holdfast.models.restore_source import NodeCopy, OwnHistory, RestoreSource, 
 from holdfast.models.salvage import SalvageReport
 from holdfast.planning.backups.corruption import corrupt_members, has_unequal_members
 from holdfast.planning.backups.node_findings import sort_findings
-from holdfast.planning.continuous.merges import target_options
+from holdfast.planning.continuous.times import target_options
+from holdfast.planning.lifecycle.chosen_backup import ChosenBackup
 from holdfast.planning.lifecycle.standing import Standing
 from holdfast.planning.naming import parse_backup_id
 from holdfast.planning.restores.checks.advised_restore import advised_restore
 from holdfast.planning.restores.checks.backup_doubts import PASSED_OVER
-from holdfast.planning.restores.inspection.observed_cluster import ChosenBackup, ObservedCluster
+from holdfast.planning.restores.inspection.observed_cluster import ObservedCluster
 from holdfast.planning.restores.plan.planner import Planner
 from holdfast.planning.restores.source.copy_choice import choose_copy
 from holdfast.planning.restores.source.copy_list import (
