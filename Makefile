@@ -117,7 +117,7 @@ requirements: $(UV) ## pin the newest versions that requirements/*.in allow (nee
 		--overrides embedded-overrides.in embedded.in -o embedded.txt
 
 proto: setup ## regenerate the etcd messages (a test compares them with rpc.proto)
-	$(BIN)/python -m grpc_tools.protoc -I layers/holdfast/src --python_out=layers/holdfast/src --pyi_out=layers/holdfast/src holdfast/etcd/rpc.proto
+	$(BIN)/python -m grpc_tools.protoc -I layers/holdfast/src --python_out=layers/holdfast/src --pyi_out=layers/holdfast/src holdfast/adapters/etcd/rpc.proto
 
 iam-page: setup ## regenerate docs/reference/iam.md from the template (a test compares them)
 	PYTHONPATH=tests $(BIN)/python -m template.iam_page
@@ -283,7 +283,7 @@ build: $(SAM) ## run sam build without a container
 	PATH="$(CURDIR)/.tools/uv/bin:$$PATH" SAM_CLI_TELEMETRY=0 AWS_DEFAULT_REGION=eu-west-1 $(SAM) build --template template.yaml
 
 package: setup ## write a release's template and zip files to dist/, for deploying without Holdfast's tools
-	$(BIN)/python -m holdfast.deployment.release dist
+	$(BIN)/python -m holdfast.runtime.deploy.release dist
 
 clean: ## stop the embedded stack, and remove its state, the environments and the builds
 	@.ci/clean.sh

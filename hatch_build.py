@@ -1,7 +1,7 @@
 """Add project files to the wheel for `holdfast deploy`, `local up`, `demo` and `explain`.
 
-They keep their paths, under `holdfast/project`. holdfast/workstation/project.py recreates the checkout's layout from
-them. An editable installation uses the checkout instead.
+They keep their paths, under `holdfast/project`. holdfast/runtime/workstation/project.py recreates the checkout's layout
+from them. An editable installation uses the checkout instead.
 """
 
 from typing import Any

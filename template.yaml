@@ -1066,7 +1066,7 @@ Resources:
             Resource: !Ref ReplicaSecretsKeyArn
             Condition: {StringLike: {kms:ViaService: s3.*.amazonaws.com}}
 
-  # ---------------------------------------------------------------- table: specs, leases, runs (see state/items.py)
+  # ---------------------------------------------------------------- table: specs, leases, runs (see adapters/state/items.py)
   # Retain, not RetainExceptOnCreate as for buckets and keys: CloudFormation cannot delete a protected table, so rolling
   # back a failed first deployment would fail too. The leftover empty table has a generated name and blocks nothing.
   Table:
@@ -3883,7 +3883,7 @@ Resources:
           Type: SNS
           Properties: {Topic: !Ref Topic}
 
-  # Acts for everyone in the access file, so it has their combined permissions. engine/permission.py checks each
+  # Acts for everyone in the access file, so it has their combined permissions. runs/permission.py checks each
   # request.
   ChatWorkerRole:
     Type: AWS::IAM::Role
@@ -4086,7 +4086,7 @@ Resources:
         CommandText: !Sub >-
           lambda invoke --function-name ${AmazonQAnswerFunction} --region ${AWS::Region}
           --payload '{"ask":"run $run"}'
-      # A button below each message that is about a run (planning/text/notices.py).
+      # A button below each message that is about a run (fleet/status/rules/notices.py).
       Attachments:
         - NotificationType: Custom
           ButtonText: Where is it?
@@ -4518,7 +4518,7 @@ Resources:
         Variables:
           HOLDFAST_DRILL_MACHINE_ARN: !Ref DrillStateMachine
       Events:
-        # Each tick checks a twelfth of the fleet (planning/drills/schedule.py).
+        # Each tick checks a twelfth of the fleet (fleet/drills/rules/schedule.py).
         Tick:
           Type: Schedule
           Properties: {Schedule: "cron(0/5 * * * ? *)"}

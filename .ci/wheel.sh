@@ -11,7 +11,7 @@ make setup
 uv=$PWD/.tools/uv/bin/uv python=$PWD/.venv/bin/python snapshot=$PWD/tests/data/kubeadm-a.db.zst
 "$uv" build --quiet --wheel --python "$python" --no-build-isolation --no-create-gitignore --out-dir "$folder"
 cp requirements/development.txt "$folder/constraints.txt"
-"$python" -m holdfast.deployment.release "$folder"
+"$python" -m holdfast.runtime.deploy.release "$folder"
 
 cd "$folder"
 wheel=holdfast-$version-py3-none-any.whl

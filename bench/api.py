@@ -19,11 +19,11 @@ from rich.console import Console
 from rich.table import Table
 
 from bench.command import describe_machine
+from doubles.memory_state import MemoryAccess, MemoryClusters
+from holdfast.adapters.storage.memory import MemoryBucket
 from holdfast.api.app import respond
-from holdfast.engine.services import Services
 from holdfast.models.cluster import ClusterSpec
-from holdfast.state.memory import MemoryAccess, MemoryClusters
-from holdfast.storage.memory import MemoryBucket
+from holdfast.runs.services import Services
 
 CLUSTERS = 50
 EVENT: dict[str, Any] = {

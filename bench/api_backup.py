@@ -24,19 +24,17 @@ from pathlib import Path
 from typing import Any, NamedTuple
 
 sys.path.insert(0, str(Path(__file__).parents[1]))
-sys.path.insert(0, str(Path(__file__).parents[1] / "tests"))
-
 from bench.api_backup_peer import compare_with_peer
 from bench.command import describe_machine
 from bench.problem import BenchError
 from bench.velero import PLUGIN_VARIABLE, PROGRAM_VARIABLE
 from builders.control_plane import PROGRAMS, TOKEN, ControlPlane, control_plane
 from builders.real_etcd import DATA, real_snapshot, restore
-from holdfast.etcd.format.events import put_event
-from holdfast.etcd.format.live import live_keys
-from holdfast.etcd.format.source import BytesSource
-from holdfast.etcd.format.writer import Record, write_snapshot
-from holdfast.objects.encryption import parse_encryption_config
+from holdfast.formats.kubernetes.encryption import parse_encryption_config
+from holdfast.formats.snapshot.events import put_event
+from holdfast.formats.snapshot.live import live_keys
+from holdfast.formats.snapshot.source import BytesSource
+from holdfast.formats.snapshot.writer import Record, write_snapshot
 
 # Of every ten objects.
 _MIX = ("pods", "pods", "pods", "replicasets", "deployments", "configmaps", "configmaps", "secrets", "secrets", "roles")

@@ -18,16 +18,16 @@ from builders.machine import BackupMachine
 from builders.restore_machine import ChangeMachine
 from builders.services import Clock, MemoryServices
 from builders.specs import cluster_spec
-from holdfast.engine.object_restore.source_access import record_source_access
+from holdfast.adapters.storage.memory import MemoryBucket
+from holdfast.adapters.storage.s3 import S3Bucket
+from holdfast.adapters.storage.s3_client import s3_client
+from holdfast.adapters.transports.cluster_api import DirectApi
+from holdfast.adapters.transports.kubernetes.client import KubernetesApi
 from holdfast.models.credentials import KubernetesAccess
 from holdfast.models.object_restore import ObjectRequest
 from holdfast.models.restore import ChangeRequest
 from holdfast.models.run import Outcome
-from holdfast.storage.memory import MemoryBucket
-from holdfast.storage.s3 import S3Bucket
-from holdfast.storage.s3_client import s3_client
-from holdfast.transports.cluster_api import DirectApi
-from holdfast.transports.kubernetes.client import KubernetesApi
+from holdfast.restore.objects.source_access import record_source_access
 
 _SOURCE, _EMPTY = "source", "empty"
 

@@ -10,10 +10,10 @@ from typing import cast
 from builders.listed_cluster import listed_services
 from builders.services import Clock
 from builders.single_backup import CLUSTER
-from holdfast.engine.backups import backup
+from holdfast.adapters.transports.kubernetes.client import KubernetesApi
+from holdfast.backup import backup
 from holdfast.models.credentials import KubernetesAccess
 from holdfast.models.run import BackupRequest
-from holdfast.transports.kubernetes.client import KubernetesApi
 
 
 def main() -> None:

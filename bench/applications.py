@@ -13,7 +13,7 @@ from functools import partial
 
 from bench.problem import BenchError
 from builders.control_plane import ControlPlane, Object
-from holdfast.transports.cluster_api import Resource
+from holdfast.adapters.transports.cluster_api import Resource
 
 type Contents = dict[tuple[str, str, str], dict[str, object]]
 

@@ -25,7 +25,7 @@ from bench.peers import etcdctl_save, require_peers, save_compress_copy
 from bench.problem import BenchError
 from bench.stores import Target, store
 from bench.worker import Job, Result, make_job
-from holdfast.local.etcd_cluster import LocalEtcd
+from holdfast_emulator.etcd_cluster import LocalEtcd
 
 QUOTA_BYTES = 8 * 1024**3
 

@@ -26,21 +26,17 @@ from rich.console import Console
 
 from bench.command import describe_machine, run_benchmark
 from bench.fill import MB, fill
-from bench.node_path import MEMBERS, raise_quota
-from bench.problem import BenchError
-from holdfast.etcd import methods
-from holdfast.etcd.connection import open_channel
-from holdfast.etcd.rpc_pb2 import PutRequest
-
-# These helpers come from the tests, which are not an installed package.
-sys.path.insert(0, str(Path(__file__).parents[1] / "tests"))
-
 from bench.node_folder import time_manual_backup
+from bench.node_path import MEMBERS, raise_quota
 from bench.node_watch import etcd_memory
+from bench.problem import BenchError
 from builders.etcd_load import Compactor, full_scans
 from builders.folder_user import FolderUser
 from builders.kubeadm_node import KubeadmCluster, kubeadm_cluster
 from builders.node import why_no_nodes
+from holdfast.adapters.etcd import methods
+from holdfast.adapters.etcd.connection import open_channel
+from holdfast.adapters.etcd.rpc_pb2 import PutRequest
 
 SCRIPT = "etcdctl and zstd"
 _INTERVAL_S = 0.05
@@ -52,8 +48,8 @@ _CAPTURE = """
 import sys
 from contextlib import closing
 from pathlib import Path
-from holdfast.engine.continuous.capture import capture_once
-from holdfast.standalone.folder import DataFolder
+from holdfast.continuous.capture import capture_once
+from holdfast.runtime.data_folder.folder import DataFolder
 
 with closing(DataFolder(Path(sys.argv[1]), print)) as folder:
     capture_once(folder.services, "prod-1", start_backup=False)

@@ -9,15 +9,11 @@ CPU time of a capture. Backups, drills and the encrypted copy need their share t
 
 import argparse
 import json
-import sys
 import tempfile
 import time
 from datetime import UTC, datetime
 from itertools import islice
 from pathlib import Path
-
-# These helpers come from the tests, which are not an installed package.
-sys.path.insert(0, str(Path(__file__).parents[1] / "tests"))
 
 from bench.command import describe_machine
 from bench.values import objects

@@ -31,21 +31,21 @@ from bench.problem import BenchError
 from bench.stores import Target, store, with_bucket
 from builders.services import services_with
 from builders.specs import cluster_spec
-from holdfast.engine.catalogue.catalog import scan_objects
-from holdfast.engine.catalogue.listing import backups_of
-from holdfast.engine.catalogue.retention import plan_retention
-from holdfast.engine.overview.freshness import check_freshness
-from holdfast.engine.services import Services
+from doubles.memory_state import MemoryClusters
+from holdfast.adapters.storage.memory import MemoryBucket
+from holdfast.adapters.storage.s3 import S3Bucket
+from holdfast.catalogue.catalog import scan_objects
+from holdfast.catalogue.listing import backups_of
+from holdfast.catalogue.retention import plan_retention
+from holdfast.catalogue.rules.catalog_key import catalog_key
+from holdfast.catalogue.rules.retention import decide
+from holdfast.catalogue.rules.suspicion import suspicions
+from holdfast.common.naming import MANIFEST, SNAPSHOT, VERIFIED, backup_id, backup_key
+from holdfast.fleet.status.freshness import check_freshness
 from holdfast.models.backup import BackupEntry
 from holdfast.models.cluster import ClusterSpec
 from holdfast.models.retention import RetentionSpec
-from holdfast.planning.backups.suspicion import suspicions
-from holdfast.planning.lifecycle.catalog_key import catalog_key
-from holdfast.planning.lifecycle.retention import decide
-from holdfast.planning.naming import MANIFEST, SNAPSHOT, VERIFIED, backup_id, backup_key
-from holdfast.state.memory import MemoryClusters
-from holdfast.storage.memory import MemoryBucket
-from holdfast.storage.s3 import S3Bucket
+from holdfast.runs.services import Services
 
 LARGE_CLUSTER = "bench-many"
 # A rule with every kind of period, so that planning has to evaluate all of them.

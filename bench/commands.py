@@ -23,9 +23,6 @@ from typing import NamedTuple
 
 from rich.console import Console
 
-# These helpers come from the tests, which are not an installed package.
-sys.path.insert(0, str(Path(__file__).parents[1] / "tests"))
-
 from bench.command import describe_machine, spread
 from bench.fill import fill
 from bench.inspection import user_of
@@ -35,7 +32,7 @@ from builders.etcd_load import Compactor
 from builders.folder_user import FolderUser
 from builders.kubeadm_node import KubeadmCluster, kubeadm_cluster
 from builders.node import why_no_nodes
-from holdfast.workstation.etcd_binaries import ENV_VAR, etcd_binary
+from holdfast.runtime.workstation.etcd_binaries import ENV_VAR, etcd_binary
 
 THIS, OTHER, BASELINE = "this", "other", "baseline"
 BACKUP, IMPORT = "backup run", "backup import"

@@ -29,7 +29,7 @@ from bench.continuous_merge import BUSY_EVENTS_PER_MINUTE, Figures, measure_merg
 from bench.continuous_peer import compare_with_peer
 from bench.etcdbrctl import PROGRAM_VARIABLE
 from bench.problem import BenchError
-from holdfast.local.etcd_cluster import LocalEtcd
+from holdfast_emulator.etcd_cluster import LocalEtcd
 
 
 def measure(megabytes: int, hours: float, console: Console, *, scale: float = 1) -> dict[str, Figures]:

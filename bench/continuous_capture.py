@@ -17,15 +17,15 @@ from bench.fleet_machine import functions
 from bench.problem import BenchError
 from builders.continuous_log import CLUSTER, logged_cluster
 from builders.services import MemoryServices
-from holdfast.engine.continuous.capture import capture_once
-from holdfast.engine.continuous.log import list_log
-from holdfast.engine.continuous.rollup import roll_up
-from holdfast.engine.continuous.scheduled_capture import ScheduledCaptures
-from holdfast.local.etcd_cluster import LocalEtcd
+from holdfast.adapters.storage.memory import MemoryBucket
+from holdfast.continuous.capture import capture_once
+from holdfast.continuous.log import list_log
+from holdfast.continuous.rollup import roll_up
+from holdfast.continuous.rules.cost import Usage, base_reads, expected_usage, monthly_dollars
+from holdfast.continuous.scheduled_capture import ScheduledCaptures
 from holdfast.models.continuous import CaptureEvent
 from holdfast.models.continuous_spec import ContinuousSpec
-from holdfast.planning.continuous.cost import Usage, base_reads, expected_usage, monthly_dollars
-from holdfast.storage.memory import MemoryBucket
+from holdfast_emulator.etcd_cluster import LocalEtcd
 
 _MINUTES_PER_MONTH, _HOURS_PER_MONTH = 30 * 24 * 60, 30 * 24
 # Assumed, because the stores are in memory here: one request to AWS, and the start of a new environment.

@@ -13,19 +13,19 @@ from pathlib import Path
 from bench.database import write_snapshot
 from bench.problem import BenchError
 from bench.values import objects
-from holdfast.engine.continuous.log import Log, list_log
-from holdfast.engine.continuous.merging import merge_log
-from holdfast.etcd import methods
-from holdfast.etcd import rpc_pb2 as rpc
-from holdfast.etcd.connection import open_channel
-from holdfast.etcd.format.events import Event, delete_event, put_event
-from holdfast.etcd.format.head import read_head
-from holdfast.etcd.format.log_file import encode_log_file, first_link
-from holdfast.etcd.format.source import FileSource
-from holdfast.local.etcd_cluster import LocalEtcd
+from holdfast.adapters.etcd import methods
+from holdfast.adapters.etcd import rpc_pb2 as rpc
+from holdfast.adapters.etcd.connection import open_channel
+from holdfast.adapters.storage.base import ObjectInfo
+from holdfast.common.log_keys import log_key, timeline_id
+from holdfast.continuous.log import Log, list_log
+from holdfast.continuous.merging import merge_log
+from holdfast.formats.snapshot.events import Event, delete_event, put_event
+from holdfast.formats.snapshot.head import read_head
+from holdfast.formats.snapshot.log_file import encode_log_file, first_link
+from holdfast.formats.snapshot.source import FileSource
 from holdfast.models.continuous import LogHeader
-from holdfast.planning.continuous.keys import log_key, timeline_id
-from holdfast.storage.base import ObjectInfo
+from holdfast_emulator.etcd_cluster import LocalEtcd
 
 CLUSTER = "bench"
 # A cluster of 100 nodes with constant rollouts. Half of its events renew Leases.

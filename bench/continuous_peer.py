@@ -24,17 +24,17 @@ from bench.problem import BenchError
 from bench.stores import Target, store, with_bucket
 from bench.worker import CLUSTER, BenchServices, Job, make_job
 from builders.machine import BackupMachine, fail_compare
-from holdfast.engine.backups.download import download
-from holdfast.engine.continuous.capture import capture_once
-from holdfast.engine.continuous.rollup import roll_up
-from holdfast.etcd import methods
-from holdfast.etcd import rpc_pb2 as rpc
-from holdfast.etcd.connection import open_channel
-from holdfast.local.etcd_cluster import MAX_QUOTA_BYTES, LocalEtcd
-from holdfast.local.etcd_member import LocalMember, free_port
+from holdfast.adapters.etcd import methods
+from holdfast.adapters.etcd import rpc_pb2 as rpc
+from holdfast.adapters.etcd.connection import open_channel
+from holdfast.backup.download import download
+from holdfast.continuous.capture import capture_once
+from holdfast.continuous.rollup import roll_up
 from holdfast.models.continuous import RecoveryTarget
 from holdfast.models.continuous_spec import ContinuousSpec
-from holdfast.workstation.etcd_binaries import etcd_binary, etcd_version
+from holdfast.runtime.workstation.etcd_binaries import etcd_binary, etcd_version
+from holdfast_emulator.etcd_cluster import MAX_QUOTA_BYTES, LocalEtcd
+from holdfast_emulator.etcd_member import LocalMember, free_port
 
 _LAST_KEY = b"/bench/last-write"
 # Kept between the calls to Holdfast's process, because its table and signing key are in memory.

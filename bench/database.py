@@ -2,20 +2,15 @@
 
 import hashlib
 import struct
-import sys
 from collections.abc import Iterator
 from itertools import batched, cycle, islice
 from pathlib import Path
 from typing import BinaryIO
 
 from bench.values import objects
-
-# The page writer comes from the tests, which are not an installed package.
-sys.path.insert(0, str(Path(__file__).parents[1] / "tests"))
-
 from builders import bolt_writer as bolt
 from builders.stored_objects import live_objects
-from holdfast.objects.etcd_key import parse_etcd_key
+from holdfast.formats.kubernetes.etcd_key import parse_etcd_key
 
 # Values repeat after tens of megabytes. This does not improve compression, because each 4 MiB frame is independent.
 DISTINCT_VALUES = 10_000

@@ -16,9 +16,9 @@ from pathlib import Path
 from typing import Any
 
 from holdfast.errors import DamagedError
-from holdfast.objects.decoder import Decoder
-from holdfast.objects.messages import messages_of
-from holdfast.objects.stored import read_envelope
+from holdfast.formats.kubernetes.decoder import Decoder
+from holdfast.formats.kubernetes.messages import messages_of
+from holdfast.formats.kubernetes.stored import read_envelope
 
 # Kinds that have metadata, but only serve requests and responses.
 _NEVER_STORED = re.compile(

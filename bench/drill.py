@@ -28,8 +28,8 @@ from bench.drill_fleet import DrillNight
 from bench.drill_worker import make_backup, measure_baseline, measure_drill
 from bench.fleet_limits import DEFAULT_CONCURRENCY, NEW_ACCOUNT_CONCURRENCY
 from bench.problem import BenchError
-from holdfast.planning.text.figures import human_bytes
-from holdfast.workstation.etcd_binaries import etcd_version
+from holdfast.common.text.figures import human_bytes
+from holdfast.runtime.workstation.etcd_binaries import etcd_version
 
 MB = 1_000_000
 # Disk space for the generated file, its compressed copy, the drill's download and the restored data directory.

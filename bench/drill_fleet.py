@@ -16,8 +16,8 @@ from bench.fleet_night import (
     THROTTLED,
     VARIATION,
 )
-from holdfast.planning.continuous.cost import Usage, monthly_dollars
-from holdfast.planning.drills.schedule import TICK_MINUTES, slot_minute
+from holdfast.continuous.rules.cost import Usage, monthly_dollars
+from holdfast.fleet.drills.rules.schedule import TICK_MINUTES, slot_minute
 
 # Assumptions about what bench.drill does not measure: the download from S3, and fetching and unpacking etcd.
 COMPRESSION_RATIO, DOWNLOAD_MB_S, TOOLS_S = 0.124, 75, 2.0

@@ -18,16 +18,16 @@ from bench.problem import BenchError
 from builders.etcd_facts import etcd_facts, status
 from builders.machine import BackupMachine
 from builders.services import START, Clock, MemoryServices, services_with
-from holdfast.engine.drills.drill import Runner, run_drill
-from holdfast.etcd.memory import FakeEtcdCluster
+from doubles.memory_etcd import FakeEtcdCluster
+from doubles.memory_signing import MemorySigningKey
+from holdfast.adapters.drill_sandbox.local import LocalTestbed
+from holdfast.adapters.signing.base import Signing
+from holdfast.adapters.storage.memory import StoredObject
+from holdfast.catalogue.rules.drill_record_key import new_drill_id
+from holdfast.common.naming import SNAPSHOT
+from holdfast.fleet.drills.drill import Runner, run_drill
 from holdfast.models.drill import DrillRequest
-from holdfast.planning.drills.record_key import new_drill_id
-from holdfast.planning.naming import SNAPSHOT
-from holdfast.signing.base import Signing
-from holdfast.signing.memory import MemorySigningKey
-from holdfast.storage.memory import StoredObject
-from holdfast.testbed.local import LocalTestbed
-from holdfast.workstation.etcd_binaries import etcd_binary, etcd_version
+from holdfast.runtime.workstation.etcd_binaries import etcd_binary, etcd_version
 
 CLUSTER = "prod-1"
 _RAW_SNAPSHOT = "snapshot.db"

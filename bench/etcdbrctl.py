@@ -11,8 +11,8 @@ from pathlib import Path
 
 from bench.problem import BenchError
 from bench.stores import REGION, Target
-from holdfast.local.etcd_cluster import LocalEtcd
-from holdfast.testbed.child import kill_with_parent_argv
+from holdfast.adapters.drill_sandbox.child import kill_with_parent_argv
+from holdfast_emulator.etcd_cluster import LocalEtcd
 
 PROGRAM_VARIABLE = "HOLDFAST_BENCH_ETCDBRCTL"
 # Everything else has its default. No second snapshot or defragmentation may fall into the run. The program reads every

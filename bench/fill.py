@@ -3,8 +3,8 @@
 from typing import Protocol
 
 from bench.values import objects
-from holdfast.etcd.client import GrpcEtcdCluster
-from holdfast.local.etcd_writer import EtcdWriter
+from holdfast.adapters.etcd.client import GrpcEtcdCluster
+from holdfast_emulator.etcd_writer import EtcdWriter
 
 MB = 1_000_000
 MAX_BATCH_BYTES = 16 * MB

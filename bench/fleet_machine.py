@@ -15,14 +15,14 @@ from typing import Any, cast
 from pydantic import ValidationError
 
 from bench.problem import BenchError
-from holdfast.aws import client_config
-from holdfast.engine.backups.start_backup import start_scheduled
-from holdfast.engine.services import Services
-from holdfast.executions.stepfunctions import StepFunctionsExecutions
+from holdfast.adapters.aws import client_config
+from holdfast.adapters.executions.stepfunctions import StepFunctionsExecutions
+from holdfast.backup.start_backup import start_scheduled
+from holdfast.common.schedules.schedule import schedule_request
 from holdfast.models.cluster import ClusterSpec
 from holdfast.models.run import ScheduleEvent
-from holdfast.planning.schedules.schedule import schedule_request
-from holdfast.workstation import template
+from holdfast.runs.services import Services
+from holdfast.runtime.workstation import template
 
 ROOT = Path(__file__).parents[1]
 # The execution data of a backup that connects to etcd directly. Such a backup occupies a function for the whole

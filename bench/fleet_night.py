@@ -8,10 +8,10 @@ from random import Random
 from bench import fleet_limits as limits
 from bench import fleet_machine as machines
 from bench.fleet_account import Clock, Lambda, Process, TokenBucket
-from holdfast.planning.continuous.cost import monthly_dollars
-from holdfast.planning.installation.demand import cluster_demand
-from holdfast.planning.schedules.freshness import GRACE
-from holdfast.planning.waiting import next_wait
+from holdfast.common.schedules.freshness import GRACE
+from holdfast.continuous.rules.cost import monthly_dollars
+from holdfast.fleet.registry.rules.demand import cluster_demand
+from holdfast.runs.rules.waiting import next_wait
 
 THROTTLED = "Lambda.TooManyRequestsException"
 

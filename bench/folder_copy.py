@@ -28,10 +28,6 @@ from rich.console import Console
 from bench.command import describe_machine
 from bench.fill import MB
 from bench.problem import BenchError
-
-# These helpers come from the tests, which are not an installed package.
-sys.path.insert(0, str(Path(__file__).parents[1] / "tests"))
-
 from builders.embedded import PROJECT
 from builders.folder_copies import CLUSTER, CopiedFolder
 from builders.s3_server import new_bucket

@@ -19,13 +19,10 @@ from statistics import median
 
 from rich.console import Console
 
-# These helpers come from the tests, which are not an installed package.
-sys.path.insert(0, str(Path(__file__).parents[1] / "tests"))
-
 from bench.command import describe_machine
 from builders.folder_user import FolderUser
 from builders.release import last_release
-from holdfast.local.machines.machine import Machine
+from holdfast_emulator.machines.machine import Machine
 from lab.cluster import kubernetes_cluster, why_no_kubernetes
 
 _COMMANDS = {"diagnosis": "holdfast member status prod-1", "backup": "holdfast backup run prod-1 --wait"}

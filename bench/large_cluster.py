@@ -8,10 +8,10 @@ from pathlib import Path
 from uuid import UUID
 
 from builders.stored_objects import SNAPSHOT, live_objects
-from holdfast.engine.backups.inspect import open_file
-from holdfast.etcd.format.events import put_event
-from holdfast.etcd.format.writer import write_snapshot
-from holdfast.objects.editing import Edits, edit_value
+from holdfast.backup.inspect import open_file
+from holdfast.formats.kubernetes.editing import Edits, edit_value
+from holdfast.formats.snapshot.events import put_event
+from holdfast.formats.snapshot.writer import write_snapshot
 
 PODS_PER_NODE, _REPLICAS, _NAMESPACES = 30, 10, 200
 _SLICE_MANAGER = {"endpointslice.kubernetes.io/managed-by": "endpointslice-controller.k8s.io"}

@@ -11,7 +11,6 @@ import argparse
 import json
 import os
 import re
-import sys
 import tempfile
 import threading
 import time
@@ -23,15 +22,12 @@ from pathlib import Path
 
 from rich.console import Console
 
-# These helpers come from the tests, which are not an installed package.
-sys.path.insert(0, str(Path(__file__).parents[1] / "tests"))
-
 from bench.problem import BenchError
 from builders.data_folders import data_folder
 from builders.folder_user import FolderUser
 from builders.kubeadm_node import kubeadm_cluster
 from builders.shifted_clock import ShiftedClock
-from holdfast.standalone.scheduler import Scheduler
+from holdfast.runtime.data_folder.scheduler import Scheduler
 
 _SAMPLES = 10
 # The names of the scheduler's threads.

@@ -10,15 +10,15 @@ from functools import partial
 
 from bench.stores import Target
 from bench.worker import CLUSTER, BenchServices, Job, bucket_of, grants_of
-from holdfast.engine.backups import backup
+from holdfast.adapters.transports.base import Transport
+from holdfast.adapters.transports.ssh.transport import SshNodes
+from holdfast.backup import backup
+from holdfast.common.naming import backup_id, run_id
 from holdfast.models.backup import Manifest
 from holdfast.models.cluster import ClusterSpec, NodeTransport, SshTransport
 from holdfast.models.credentials import SshKey
 from holdfast.models.run import BackupRequest, BackupState, Pending
 from holdfast.models.storage import Buckets
-from holdfast.planning.naming import backup_id, run_id
-from holdfast.transports.base import Transport
-from holdfast.transports.ssh.transport import SshNodes
 
 
 class NodeServices(BenchServices):

@@ -24,11 +24,11 @@ from bench.node_watch import written_bytes
 from bench.problem import BenchError
 from builders.folder_user import FolderUser
 from builders.kubeadm_node import DATA, KubeadmCluster, KubeadmNode
-from holdfast.etcd import methods
-from holdfast.etcd.connection import open_channel
-from holdfast.etcd.rpc_pb2 import PutRequest
-from holdfast.local.machines.kubeadm_files import PKI
+from holdfast.adapters.etcd import methods
+from holdfast.adapters.etcd.connection import open_channel
+from holdfast.adapters.etcd.rpc_pb2 import PutRequest
 from holdfast.models.backup import Manifest
+from holdfast_emulator.machines.kubeadm_files import PKI
 
 _WRITE_INTERVAL_S = 0.1
 

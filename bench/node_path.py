@@ -32,20 +32,16 @@ from bench.backup import empty_bucket, run_worker
 from bench.command import describe_machine, run_benchmark
 from bench.fill import MB, fill
 from bench.node_backup import HandlerTimer, NodeServices, back_up
+from bench.node_folder import measure_folder, save_argv
+from bench.node_watch import MemoryMonitor, newest_step, step_seconds
 from bench.problem import BenchError
 from bench.stores import Target, store, with_bucket
 from bench.worker import Result, make_job
-from holdfast.models.backup import Manifest
-from holdfast.models.cluster import SshNode, SshTransport
-
-# These helpers come from the tests, which are not an installed package.
-sys.path.insert(0, str(Path(__file__).parents[1] / "tests"))
-
-from bench.node_folder import measure_folder, save_argv
-from bench.node_watch import MemoryMonitor, newest_step, step_seconds
 from builders.kubeadm_node import DATA, KubeadmCluster, KubeadmNode, kubeadm_cluster
 from builders.node import USER, why_no_nodes
 from builders.ssh_keys import client_key
+from holdfast.models.backup import Manifest
+from holdfast.models.cluster import SshNode, SshTransport
 
 MEMBERS = 3
 # A larger database exceeds etcd's default quota, and gets only one member to save time and disk space.

@@ -7,8 +7,8 @@ from pathlib import Path
 from types import TracebackType
 from typing import Self
 
-from holdfast.local.machines.machine import Machine
-from holdfast.transports.steps import STEPS_DIR
+from holdfast.adapters.transports.steps import STEPS_DIR
+from holdfast_emulator.machines.machine import Machine
 
 SAMPLE_INTERVAL_S = 0.05
 

@@ -13,11 +13,11 @@ from bench.catalogue import generate_backups
 from bench.database import write_snapshot
 from bench.problem import BenchError
 from builders.services import START
-from holdfast.engine.objects.history import newest_history, write_history
-from holdfast.engine.objects.index import Entry, digest_of
-from holdfast.engine.objects.sorted_file import SortedFile, write_sorted
-from holdfast.planning.naming import OBJECT_HISTORY, backup_key
-from holdfast.storage.memory import MemoryBucket
+from holdfast.adapters.storage.memory import MemoryBucket
+from holdfast.adapters.storage.sorted_file import SortedFile, write_sorted
+from holdfast.common.naming import OBJECT_HISTORY, backup_key
+from holdfast.objects.history import newest_history, write_history
+from holdfast.objects.index import Entry, digest_of
 
 CLUSTER = "prod-1"
 CHANGING_OBJECTS, DIFF_OBJECTS, BYTES_PER_OBJECT = 2000, 100_000, 3040

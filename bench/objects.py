@@ -36,23 +36,23 @@ from builders.object_search import find_objects
 from builders.services import START, MemoryServices, services_with
 from builders.stored_objects import api_objects
 from builders.undoes import undo_scene
-from holdfast.engine.backups.verification import load_report, verify_and_record, verify_backup
-from holdfast.engine.objects.history import newest_history, write_history
-from holdfast.engine.objects.index import Entry, digest_of
-from holdfast.engine.objects.snapshot import Filter
-from holdfast.engine.objects.sorted_file import SortedFile, write_sorted
-from holdfast.engine.objects.stored_backup import open_backup
-from holdfast.engine.restore.present.undoes import Moment, add_undoes, limited_comparison
-from holdfast.engine.restore.records.run_state import load_plan
-from holdfast.engine.restore.started import start
+from holdfast.adapters.signing.base import Signing
+from holdfast.adapters.storage.memory import MemoryBucket
+from holdfast.adapters.storage.s3 import S3Bucket
+from holdfast.adapters.storage.sorted_file import SortedFile, write_sorted
+from holdfast.backup.verification import load_report, verify_and_record, verify_backup
+from holdfast.catalogue.rules.catalog_key import catalog_key
+from holdfast.common.naming import INDEX_FILES, backup_key, mixtures_prefix
 from holdfast.errors import HoldfastError
 from holdfast.models.object_restore import ObjectRequest
 from holdfast.models.restore import ChangeRequest
-from holdfast.planning.lifecycle.catalog_key import catalog_key
-from holdfast.planning.naming import INDEX_FILES, backup_key, mixtures_prefix
-from holdfast.signing.base import Signing
-from holdfast.storage.memory import MemoryBucket
-from holdfast.storage.s3 import S3Bucket
+from holdfast.objects.history import newest_history, write_history
+from holdfast.objects.index import Entry, digest_of
+from holdfast.objects.snapshot import Filter
+from holdfast.objects.stored_backup import open_backup
+from holdfast.restore.impact.undoes import Moment, add_undoes, limited_comparison
+from holdfast.restore.records.run_state import load_plan
+from holdfast.restore.started import start
 
 CLUSTER = "prod-1"
 # The number of objects in each searched backup, and how many of them change from one backup to the next.

@@ -12,8 +12,8 @@ from cryptography.hazmat.primitives import hashes, serialization
 from cryptography.hazmat.primitives.asymmetric.rsa import RSAPrivateKey
 
 from bench.outage_lab import TIMEOUT_S, WRITES, OutageLab
-from holdfast.local.machines.kubeadm_files import ENCRYPTION, PKI
 from holdfast.models.health import Cause
+from holdfast_emulator.machines.kubeadm_files import ENCRYPTION, PKI
 from lab.node import KubernetesNode
 
 type Action = Callable[[OutageLab], object]

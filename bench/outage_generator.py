@@ -9,7 +9,7 @@ import yaml
 
 from bench.outage_site import SETTINGS, Site
 from bench.outage_trials import Trial
-from holdfast.local.machines.kubeadm_files import MANIFESTS
+from holdfast_emulator.machines.kubeadm_files import MANIFESTS
 
 
 def possible_faults(site: Site) -> list[list[Trial]]:

@@ -23,10 +23,10 @@ from builders.node_services import spec_over_ssh
 from builders.product import client_on
 from builders.real_cluster import RealCluster
 from holdfast.errors import HoldfastError
-from holdfast.local.demo.shell import shell_environment
-from holdfast.local.machines.kubeadm_files import ENCRYPTION, MANIFESTS, encryption_config
-from holdfast.local.machines.waiting import wait_for
-from holdfast.local.stack import StackInfo
+from holdfast_emulator.demo.shell import shell_environment
+from holdfast_emulator.machines.kubeadm_files import ENCRYPTION, MANIFESTS, encryption_config
+from holdfast_emulator.machines.waiting import wait_for
+from holdfast_emulator.stack import StackInfo
 from lab.cluster import KubernetesCluster, kubernetes_cluster
 from lab.node import KubernetesNode
 from lab.release import TOOLS

@@ -12,7 +12,7 @@ from bench.outage_generator import edit_file
 from bench.outage_lab import WRITES
 from bench.outage_site import DATA, DISK, WEBHOOKS, Site, eventually, signal_containers
 from bench.outage_trials import Trial
-from holdfast.local.machines.kubeadm_files import ENCRYPTION, KUBELET_CLIENT, MANIFESTS, encryption_config
+from holdfast_emulator.machines.kubeadm_files import ENCRYPTION, KUBELET_CLIENT, MANIFESTS, encryption_config
 from lab.network import SUBNET
 
 _API = f"{MANIFESTS}/kube-apiserver.yaml"

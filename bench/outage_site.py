@@ -23,12 +23,12 @@ from builders.node_services import CLUSTER, NodeServices, spec_over_ssh
 from builders.real_cluster import RealCluster
 from builders.restore_machine import ChangeMachine, approve_plan
 from builders.s3_server import s3_server
-from holdfast.engine.restore.inspection.observe import load_chosen_backup
-from holdfast.engine.restore.inspection.outage import inspect_hosts
-from holdfast.local.machines.kubeadm_files import ENCRYPTION, MANIFESTS, encryption_config
 from holdfast.models.health import CureCommand
 from holdfast.models.restore import ChangeRequest
-from holdfast.planning.restores.inspection.observed_cluster import ObservedCluster
+from holdfast.restore.diagnosis.outage import inspect_hosts
+from holdfast.restore.inspection.observe import load_chosen_backup
+from holdfast.restore.inspection.rules.observed_cluster import ObservedCluster
+from holdfast_emulator.machines.kubeadm_files import ENCRYPTION, MANIFESTS, encryption_config
 from lab.cluster import KubernetesCluster, kubernetes_cluster
 from lab.node import REGISTRY, KubernetesNode
 from lab.release import SHELL

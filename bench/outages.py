@@ -28,23 +28,19 @@ from rich.console import Console
 from rich.table import Table
 
 from bench.command import describe_machine
-from bench.problem import BenchError
-from holdfast.errors import HoldfastError
-
-# These helpers come from the tests, which are not an installed package.
-sys.path.insert(0, str(Path(__file__).parents[1] / "tests"))
-
 from bench.outage_cases import OUTAGES, Outage
 from bench.outage_generator import generate, possible_faults
 from bench.outage_lab import TIMEOUT_S, OutageLab, outage_lab
 from bench.outage_reported import HARMLESS, REPORTED
 from bench.outage_site import outage_site
 from bench.outage_trials import Score, run_trial
+from bench.problem import BenchError
 from builders import embedded
 from builders.product import TEMPLATE
-from holdfast.local import stack
-from holdfast.local.machines.waiting import wait_for
+from holdfast.errors import HoldfastError
 from holdfast.models.health import Diagnosis
+from holdfast_emulator import stack
+from holdfast_emulator.machines.waiting import wait_for
 from lab.cluster import why_no_kubernetes
 
 # The time until the operator starts to investigate.

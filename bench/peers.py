@@ -9,7 +9,7 @@ from pathlib import Path
 
 from bench.problem import BenchError
 from bench.stores import Target
-from holdfast.local.etcd_cluster import LocalEtcd
+from holdfast_emulator.etcd_cluster import LocalEtcd
 
 
 def require_peers() -> None:

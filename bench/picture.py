@@ -5,8 +5,8 @@ from pathlib import Path
 
 from builders.browser import chromium
 from builders.fleet_history import NOW, fleet
-from holdfast.engine.overview.report import fleet_report
-from holdfast.pages.fleet import fleet_page
+from holdfast.fleet.pages.fleet import fleet_page
+from holdfast.fleet.status.report import fleet_report
 
 TARGET = Path(__file__).resolve().parents[1] / "docs" / "fleet.png"
 WIDTH, MARGIN = 1350, 16  # pixels

@@ -63,11 +63,6 @@ from rich.table import Table
 from bench.command import describe_machine
 from bench.fill import MB
 from bench.problem import BenchError
-from holdfast.errors import HoldfastError
-
-# These helpers come from the tests, which are not an installed package.
-sys.path.insert(0, str(Path(__file__).parents[1] / "tests"))
-
 from bench.restore_lab import Backup, Lab, grow_database, start_lab
 from bench.restore_move import measure_move
 from bench.restore_serving import measure_serving
@@ -75,6 +70,7 @@ from bench.restore_ways import Case, Timing, restore_with_holdfast, restore_with
 from bench.restore_whole import SOURCES, TRANSPORTS, measure_whole
 from builders.real_cluster import RealCluster
 from builders.real_restore import OPT_IN_VARIABLE
+from holdfast.errors import HoldfastError
 
 # A control plane stays busy for a while after it recovers.
 _SETTLE_S = 30

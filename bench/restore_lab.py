@@ -20,18 +20,18 @@ from builders import embedded
 from builders.product import TEMPLATE, session_of
 from builders.real_cluster import RealCluster
 from builders.real_restore import RestoreDriver
-from holdfast.engine.backups.verification import load_report
-from holdfast.engine.catalogue.catalog import load_manifest
-from holdfast.engine.registry.clusters import apply_cluster
-from holdfast.engine.services import Services
-from holdfast.etcd.client import GrpcEtcdCluster
-from holdfast.local import stack
-from holdfast.local.etcd_member import free_port
-from holdfast.local.etcd_writer import EtcdWriter
+from holdfast.adapters.etcd.client import GrpcEtcdCluster
+from holdfast.backup.verification import load_report
+from holdfast.catalogue.catalog import load_manifest
+from holdfast.fleet.registry.clusters import apply_cluster
 from holdfast.models.cluster import ClusterSpec
 from holdfast.models.credentials import EtcdTls
-from holdfast.settings import Settings
-from holdfast.wiring import AwsServices
+from holdfast.runs.services import Services
+from holdfast.runtime.settings import Settings
+from holdfast.runtime.wiring import AwsServices
+from holdfast_emulator import stack
+from holdfast_emulator.etcd_member import free_port
+from holdfast_emulator.etcd_writer import EtcdWriter
 
 CLUSTER, KEY = "bench", "holdfast/bench/ssh"
 _URL_EXPIRY_S = 3600

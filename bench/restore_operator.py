@@ -21,12 +21,12 @@ from bench.restore_lab import CLUSTER, KEY
 from builders.node_services import spec_over_ssh
 from builders.product import client_on
 from builders.ssh_keys import CLIENT
-from holdfast.local import nodes, stack
-from holdfast.local.demo.shell import shell_environment
-from holdfast.local.etcd_member import free_port
-from holdfast.local.machines.waiting import wait_for
-from holdfast.standalone.folder import DataFolder
-from holdfast.workstation import home
+from holdfast.runtime.data_folder.folder import DataFolder
+from holdfast.runtime.workstation import home
+from holdfast_emulator import nodes, stack
+from holdfast_emulator.demo.shell import shell_environment
+from holdfast_emulator.etcd_member import free_port
+from holdfast_emulator.machines.waiting import wait_for
 from lab.cluster import KubernetesCluster
 
 _PROMPT = b"Type the cluster id to approve"

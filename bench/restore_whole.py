@@ -23,9 +23,9 @@ from bench.restore_lab import CLUSTER, KEY, describe_backup, grow_database
 from bench.restore_operator import FolderOperator, Operator, operator_of
 from builders.product import client_on, session_of
 from builders.real_cluster import RealCluster
-from holdfast.local.machines.waiting import wait_for
-from holdfast.settings import Settings
-from holdfast.wiring import AwsServices
+from holdfast.runtime.settings import Settings
+from holdfast.runtime.wiring import AwsServices
+from holdfast_emulator.machines.waiting import wait_for
 from lab.cluster import KubernetesCluster, kubernetes_cluster, why_no_kubernetes
 
 type Figures = dict[str, float]

@@ -22,16 +22,16 @@ from bench.command import describe_machine
 from bench.continuous_merge import BUSY_EVENTS_PER_MINUTE, Figures, busy_events, peak_mb
 from bench.problem import BenchError
 from builders.wal_writer import WalWriter, delete_request, put_request
-from holdfast.engine.backups.data_folders import salvage_folders
-from holdfast.engine.backups.download import write_database
-from holdfast.engine.backups.inspect import open_file
-from holdfast.engine.continuous.salvaged_points import salvage_history, salvage_incidents
-from holdfast.etcd.format.bolt import BoltFile
-from holdfast.etcd.format.events import Event, put_event
-from holdfast.etcd.format.head import read_head
-from holdfast.etcd.format.writer import write_snapshot
+from holdfast.backup.data_folders import salvage_folders
+from holdfast.backup.download import write_database
+from holdfast.backup.inspect import open_file
+from holdfast.continuous.rules.incident_text import salvage_command
+from holdfast.continuous.salvaged_points import salvage_history, salvage_incidents
+from holdfast.formats.snapshot.bolt import BoltFile
+from holdfast.formats.snapshot.events import Event, put_event
+from holdfast.formats.snapshot.head import read_head
+from holdfast.formats.snapshot.writer import write_snapshot
 from holdfast.models.continuous import RecoveryTarget
-from holdfast.planning.continuous.incident_text import salvage_command
 
 FILES = 5
 _OVERLAP = 8  # the log starts with the base's last revisions

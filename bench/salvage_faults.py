@@ -28,13 +28,13 @@ from builders.disk_faults import DATABASE_FAULTS, LOG_FAULTS, damage_database, d
 from builders.killed_etcd import Json, Member, encoded, restore_member, running
 from builders.real_etcd import restore
 from builders.waiting import wait_for
-from holdfast.engine.backups.data_folders import salvage_folders
-from holdfast.engine.backups.download import write_database
-from holdfast.engine.backups.inspect import inspect_file
+from holdfast.backup.data_folders import salvage_folders
+from holdfast.backup.download import write_database
+from holdfast.backup.inspect import inspect_file
 from holdfast.errors import PermanentError
-from holdfast.etcd.wal.salvage import NOTHING_EXACT
+from holdfast.formats.wal.salvage import NOTHING_EXACT
 from holdfast.models.salvage import SalvageReport
-from holdfast.workstation.etcd_binaries import etcd_binary
+from holdfast.runtime.workstation.etcd_binaries import etcd_binary
 
 type Keys = dict[str, Json]
 

@@ -22,7 +22,7 @@ from rich.console import Console
 from rich.table import Table
 
 from bench.command import describe_machine
-from holdfast.workstation import artifacts, template
+from holdfast.runtime.workstation import artifacts, template
 
 ROOT = Path(__file__).resolve().parents[1]
 # -S ignores this environment's packages, and -B writes no bytecode for the next round.

@@ -12,14 +12,10 @@ from typing import Any
 import boto3
 
 from bench.problem import BenchError
-from holdfast.models.storage import StorageSpec
-from holdfast.storage.s3_client import Checksums, s3_client
-
-# These helpers come from the tests, which are not an installed package.
-sys.path.insert(0, str(Path(__file__).parents[1] / "tests"))
-
 from builders.ceph import CephError, CephGateway, ceph_gateway
 from builders.embedded import bare_localstack
+from holdfast.adapters.storage.s3_client import Checksums, s3_client
+from holdfast.models.storage import StorageSpec
 
 REGION = "eu-central-1"
 

@@ -14,10 +14,10 @@ from pathlib import Path
 import zstandard
 
 from holdfast.errors import DamagedError
-from holdfast.etcd.format.bolt import BoltFile
-from holdfast.etcd.format.record import read_key_value
-from holdfast.etcd.format.source import BytesSource
-from holdfast.objects.wire import BYTES, VARINT, read_varint
+from holdfast.formats.kubernetes.wire import BYTES, VARINT, read_varint
+from holdfast.formats.snapshot.bolt import BoltFile
+from holdfast.formats.snapshot.record import read_key_value
+from holdfast.formats.snapshot.source import BytesSource
 
 REAL_SNAPSHOT = Path(__file__).parents[1] / "tests" / "data" / "kubeadm-a.db.zst"
 # Each resource's share of the objects in an active cluster, by count rather than size.

@@ -19,7 +19,7 @@ from bench.continuous_merge import peak_mb
 from bench.problem import BenchError
 from builders.control_plane import ControlPlane, Object
 from builders.sites import REGION, Site
-from holdfast.testbed.child import kill_with_parent_argv
+from holdfast.adapters.drill_sandbox.child import kill_with_parent_argv
 
 PROGRAM_VARIABLE, PLUGIN_VARIABLE = "HOLDFAST_BENCH_VELERO", "HOLDFAST_BENCH_VELERO_PLUGIN"
 # Holdfast does not limit the rate of a restore, so Velero's limits (100 per second) are out of reach too. It backs up

@@ -17,28 +17,13 @@ from typing import Protocol
 
 from bench.problem import BenchError
 from bench.stores import Target
-from holdfast.chat.base import Chat
-from holdfast.credentials.memory import MemoryCredentials, MemoryDataKeys
-from holdfast.engine.backups import backup
-from holdfast.engine.backups.verification import verify_backup
-from holdfast.etcd.base import EtcdCluster
-from holdfast.etcd.client import GrpcEtcdCluster
-from holdfast.executions.memory import MemoryExecutions, MemoryFunction
-from holdfast.identity.memory import MemoryIdentity
-from holdfast.models.cluster import ClusterSpec, EtcdTransport, KubernetesTransport, NodeTransport
-from holdfast.models.credentials import EtcdTls, KubernetesAccess
-from holdfast.models.eks import EksCluster
-from holdfast.models.node import EtcdLayout
-from holdfast.models.run import BackupRequest
-from holdfast.models.storage import Buckets, StorageSpec
-from holdfast.models.tags import TaggedInstance, Tags
-from holdfast.notify.memory import MemoryNotifier, MemoryWebhookSender
-from holdfast.planning.naming import backup_id, run_id
-from holdfast.rancher.base import Rancher
-from holdfast.schedules.memory import MemorySchedules
-from holdfast.signing.base import Signing
-from holdfast.signing.memory import MemorySigningKey
-from holdfast.state.memory import (
+from doubles.memory_credentials import MemoryCredentials, MemoryDataKeys
+from doubles.memory_executions import MemoryExecutions, MemoryFunction
+from doubles.memory_identity import MemoryIdentity
+from doubles.memory_notify import MemoryNotifier, MemoryWebhookSender
+from doubles.memory_schedules import MemorySchedules
+from doubles.memory_signing import MemorySigningKey
+from doubles.memory_state import (
     MemoryAccess,
     MemoryCaptures,
     MemoryChatNotes,
@@ -47,14 +32,29 @@ from holdfast.state.memory import (
     MemoryLeases,
     MemoryRuns,
 )
-from holdfast.storage.memory import MemoryBucket
-from holdfast.storage.probing import MemoryProbe
-from holdfast.storage.s3 import S3Bucket
-from holdfast.storage.s3_grants import S3Grants
-from holdfast.storage.s3_locks import S3Locks
-from holdfast.testbed.local import LocalTestbed
-from holdfast.transports.base import Transport
-from holdfast.transports.cluster_api import DirectApi
+from holdfast.adapters.drill_sandbox.local import LocalTestbed
+from holdfast.adapters.etcd.base import EtcdCluster
+from holdfast.adapters.etcd.client import GrpcEtcdCluster
+from holdfast.adapters.rancher.base import Rancher
+from holdfast.adapters.signing.base import Signing
+from holdfast.adapters.slack.base import Chat
+from holdfast.adapters.storage.memory import MemoryBucket
+from holdfast.adapters.storage.probing import MemoryProbe
+from holdfast.adapters.storage.s3 import S3Bucket
+from holdfast.adapters.storage.s3_grants import S3Grants
+from holdfast.adapters.storage.s3_locks import S3Locks
+from holdfast.adapters.transports.base import Transport
+from holdfast.adapters.transports.cluster_api import DirectApi
+from holdfast.backup import backup
+from holdfast.backup.verification import verify_backup
+from holdfast.common.naming import backup_id, run_id
+from holdfast.models.cluster import ClusterSpec, EtcdTransport, KubernetesTransport, NodeTransport
+from holdfast.models.credentials import EtcdTls, KubernetesAccess
+from holdfast.models.eks import EksCluster
+from holdfast.models.node import EtcdLayout
+from holdfast.models.run import BackupRequest
+from holdfast.models.storage import Buckets, StorageSpec
+from holdfast.models.tags import TaggedInstance, Tags
 
 CLUSTER, SECRET = "bench", "holdfast/bench/etcd"
 

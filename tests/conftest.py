@@ -23,7 +23,7 @@ from builders.s3_server import client_of, new_bucket, s3_server
 from builders.skips import Skips
 from builders.slow_tests import is_slow
 from builders.strict_copies import reject_unknown_fields
-from holdfast.workstation.etcd_binaries import ENV_VAR, etcd_binary
+from holdfast.runtime.workstation.etcd_binaries import ENV_VAR, etcd_binary
 
 # Each test process has its own contexts. builders/__init__.py hides the developer's other settings.
 _CONFIG_HOME = TemporaryDirectory(prefix="holdfast-tests-", ignore_cleanup_errors=True)

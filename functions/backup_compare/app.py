@@ -1,10 +1,10 @@
 """Compare: check that the live members, and the continuous log if there is one, hold the same data as the backup."""
 
-from holdfast.engine.continuous.proof import compare_backup
-from holdfast.engine.services import Services
-from holdfast.handler import logger, settings, state, work_dir, write_metrics
+from holdfast.continuous.proof import compare_backup
+from holdfast.fleet.status.rules.metrics import comparison_metrics
 from holdfast.models.comparison import CompareEvent, CompareState
-from holdfast.planning.text.metrics import comparison_metrics
+from holdfast.runs.services import Services
+from holdfast.runtime.handler import logger, settings, state, work_dir, write_metrics
 
 
 @state("Compare", CompareEvent)

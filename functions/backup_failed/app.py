@@ -1,9 +1,9 @@
 """Failed: clean up after an error in any state, publish the outcome and release the lease."""
 
-from holdfast.engine import outcome
-from holdfast.engine.services import Services
-from holdfast.handler import state
+from holdfast.backup import outcome
 from holdfast.models.run import FailedEvent, Outcome
+from holdfast.runs.services import Services
+from holdfast.runtime.handler import state
 
 
 @state("Failed", FailedEvent)

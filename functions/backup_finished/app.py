@@ -1,10 +1,10 @@
 """Finished: store and publish the outcome, and release the lease."""
 
-from holdfast.engine import outcome
-from holdfast.engine.services import Services
-from holdfast.handler import settings, state, write_metrics
+from holdfast.backup import outcome
+from holdfast.fleet.status.rules.metrics import backup_metrics
 from holdfast.models.run import FinishedEvent, Outcome
-from holdfast.planning.text.metrics import backup_metrics
+from holdfast.runs.services import Services
+from holdfast.runtime.handler import settings, state, write_metrics
 
 
 @state("Finished", FinishedEvent)

@@ -1,9 +1,9 @@
 """Lock: apply Object Lock to a verified backup, if the cluster's spec enables it."""
 
-from holdfast.engine.catalogue import locks
-from holdfast.engine.services import Services
-from holdfast.handler import state
+from holdfast.catalogue import locks
 from holdfast.models.run import BackupState, StateEvent
+from holdfast.runs.services import Services
+from holdfast.runtime.handler import state
 
 
 @state("Lock", StateEvent)

@@ -1,9 +1,9 @@
 """Retain: apply the cluster's retention policy, after a backup or on an API request."""
 
-from holdfast.engine.catalogue.retention import apply_on_request, retain
-from holdfast.engine.services import Services
-from holdfast.handler import logger, state
+from holdfast.catalogue.retention import apply_on_request, retain
 from holdfast.models.retain import Applied, RetainEvent
+from holdfast.runs.services import Services
+from holdfast.runtime.handler import logger, state
 
 
 @state("Retain", RetainEvent)

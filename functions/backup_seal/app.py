@@ -1,9 +1,9 @@
 """Seal: check the stored objects and write the manifest. From this point on, the backup exists."""
 
-from holdfast.engine.backups import backup
-from holdfast.engine.services import Services
-from holdfast.handler import state
+from holdfast.backup import backup
 from holdfast.models.run import StateEvent
+from holdfast.runs.services import Services
+from holdfast.runtime.handler import state
 
 
 @state("Seal", StateEvent)

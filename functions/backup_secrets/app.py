@@ -1,9 +1,9 @@
 """Secrets: have the nodes upload their secrets bundles."""
 
-from holdfast.engine.backups import backup
-from holdfast.engine.services import Services
-from holdfast.handler import state
+from holdfast.backup import backup
 from holdfast.models.run import BackupState, StateEvent
+from holdfast.runs.services import Services
+from holdfast.runtime.handler import state
 
 
 @state("Secrets", StateEvent)

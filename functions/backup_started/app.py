@@ -4,13 +4,13 @@ The run takes a snapshot of a member, adopts an existing snapshot, merges a poin
 replays members' write-ahead logs, or verifies an existing backup again.
 """
 
-from holdfast.engine.backups import backup
-from holdfast.engine.backups.adoption import start_adoption
-from holdfast.engine.backups.reverify import start_verification
-from holdfast.engine.backups.version_watch import start_if_changed
-from holdfast.engine.services import Services
-from holdfast.handler import parse, state
+from holdfast.backup import backup
+from holdfast.backup.adoption import start_adoption
+from holdfast.backup.reverify import start_verification
+from holdfast.backup.version_watch import start_if_changed
 from holdfast.models.run import BackupRequest, BackupState, StartedEvent
+from holdfast.runs.services import Services
+from holdfast.runtime.handler import parse, state
 
 
 @state("Started", StartedEvent)
@@ -22,7 +22,7 @@ def handler(event: StartedEvent, services: Services) -> BackupState:
     if request.verify:
         begin = start_verification
     if request.target:
-        from holdfast.engine.continuous.merge_phases import start_merge  # other runs need not load the log's code
+        from holdfast.continuous.merge_phases import start_merge  # other runs need not load the log's code
 
         begin = start_merge
     return begin(services, request, event.run_id, event.started_at, event.pending)

@@ -3,10 +3,10 @@
 Such an execution never reaches the Failed state.
 """
 
-from holdfast.engine import outcome
-from holdfast.engine.services import Services
-from holdfast.handler import state
+from holdfast.backup import outcome
 from holdfast.models.run import Outcome, StatusChangeEvent
+from holdfast.runs.services import Services
+from holdfast.runtime.handler import state
 
 
 @state("Stopped", StatusChangeEvent)

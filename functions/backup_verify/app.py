@@ -1,9 +1,9 @@
 """Verify: read the whole backup back from the bucket and compare it with its manifest."""
 
-from holdfast.engine.backups.verification import verify
-from holdfast.engine.services import Services
-from holdfast.handler import state, work_dir
+from holdfast.backup.verification import verify
 from holdfast.models.run import PhaseEvent, Verification
+from holdfast.runs.services import Services
+from holdfast.runtime.handler import state, work_dir
 
 
 @state("Verify", PhaseEvent)

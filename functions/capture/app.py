@@ -1,9 +1,9 @@
 """Store the events of a cluster's etcd in its continuous log."""
 
-from holdfast.engine.continuous.scheduled_capture import ScheduledCaptures
-from holdfast.engine.services import Services
-from holdfast.handler import state
+from holdfast.continuous.scheduled_capture import ScheduledCaptures
 from holdfast.models.continuous import CaptureEvent, CaptureState
+from holdfast.runs.services import Services
+from holdfast.runtime.handler import state
 
 _CAPTURES = ScheduledCaptures()
 

@@ -3,7 +3,7 @@
 import os
 from typing import Any
 
-from holdfast.chat.endpoint import Endpoint
+from holdfast.adapters.slack.endpoint import Endpoint
 
 _endpoint = Endpoint(os.environ)
 

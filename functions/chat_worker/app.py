@@ -2,11 +2,11 @@
 
 import time
 
-from holdfast.engine.chat.origin import verify_origin
-from holdfast.engine.chat.requests import handle_event
-from holdfast.engine.services import Services
-from holdfast.handler import settings, state
+from holdfast.api.chat.origin import verify_origin
+from holdfast.api.chat.requests import handle_event
 from holdfast.models.chat import ChatEvent
+from holdfast.runs.services import Services
+from holdfast.runtime.handler import settings, state
 
 
 @state("ChatWorker", ChatEvent)

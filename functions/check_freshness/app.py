@@ -1,10 +1,10 @@
 """check_freshness: check every cluster's backups and report what changed since the last check."""
 
-from holdfast.engine.overview.freshness import check_freshness, report_changes, summary
-from holdfast.engine.services import Services
-from holdfast.handler import settings, state, write_metrics
+from holdfast.fleet.status.freshness import check_freshness, report_changes, summary
+from holdfast.fleet.status.rules.metrics import freshness_metrics
 from holdfast.models.freshness import FreshnessEvent, FreshnessSummary
-from holdfast.planning.text.metrics import freshness_metrics
+from holdfast.runs.services import Services
+from holdfast.runtime.handler import settings, state, write_metrics
 
 
 @state("CheckFreshness", FreshnessEvent)

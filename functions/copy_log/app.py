@@ -2,10 +2,10 @@
 
 import time
 
-from holdfast.engine.restore.source.wal_copy import copy_log
-from holdfast.engine.services import Services
-from holdfast.handler import state
 from holdfast.models.replay import CopiedLog, CopyLogEvent
+from holdfast.restore.source.wal_copy import copy_log
+from holdfast.runs.services import Services
+from holdfast.runtime.handler import state
 
 
 @state("CopyLog", CopyLogEvent)

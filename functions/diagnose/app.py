@@ -2,10 +2,10 @@
 
 import time
 
-from holdfast.engine.nodes.members import inspect_registered, limit_store_waits
-from holdfast.engine.services import Services
-from holdfast.handler import state
 from holdfast.models.members import DiagnoseEvent, MemberReport
+from holdfast.restore.diagnosis.members import inspect_registered, limit_store_waits
+from holdfast.runs.services import Services
+from holdfast.runtime.handler import state
 
 
 @state("Diagnose", DiagnoseEvent)

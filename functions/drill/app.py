@@ -4,10 +4,10 @@ import os
 import socket
 from pathlib import Path
 
-from holdfast.engine.drills.execution import handle_event
-from holdfast.engine.services import Services
-from holdfast.handler import is_in_process, parse, state, work_dir
+from holdfast.fleet.drills.execution import handle_event
 from holdfast.models.drill import DrillEvent, DrillRecord, DrillRequest
+from holdfast.runs.services import Services
+from holdfast.runtime.handler import is_in_process, parse, state, work_dir
 
 
 @state("Drill", DrillEvent)

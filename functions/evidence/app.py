@@ -1,9 +1,9 @@
 """Keep the audit trail up to date, and issue signed evidence reports."""
 
-from holdfast.engine.evidence.issue import handle_event
-from holdfast.engine.services import Services
-from holdfast.handler import settings, state
+from holdfast.fleet.evidence.issue import handle_event
 from holdfast.models.evidence import EvidenceEvent, InstallationFacts, IssuedReport
+from holdfast.runs.services import Services
+from holdfast.runtime.handler import settings, state
 
 
 @state("Evidence", EvidenceEvent)

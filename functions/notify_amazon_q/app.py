@@ -1,9 +1,9 @@
 """notify_amazon_q: reformat notifications from the stack's SNS topic and publish them to Amazon Q's topic."""
 
-from holdfast.engine.overview.notices import relay_to_amazon_q
-from holdfast.engine.services import Services
-from holdfast.handler import settings, state
+from holdfast.fleet.status.notices import relay_to_amazon_q
 from holdfast.models.notice import SnsEvent
+from holdfast.runs.services import Services
+from holdfast.runtime.handler import settings, state
 
 
 @state("NotifyAmazonQ", SnsEvent)

@@ -1,9 +1,9 @@
 """notify_slack: forward notifications from the stack's SNS topic to a Slack incoming webhook."""
 
-from holdfast.engine.overview.notices import relay_to_slack
-from holdfast.engine.services import Services
-from holdfast.handler import settings, state
+from holdfast.fleet.status.notices import relay_to_slack
 from holdfast.models.notice import SnsEvent
+from holdfast.runs.services import Services
+from holdfast.runtime.handler import settings, state
 
 
 @state("NotifySlack", SnsEvent)

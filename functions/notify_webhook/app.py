@@ -1,9 +1,9 @@
 """notify_webhook: forward notifications from the stack's SNS topic to a webhook, in a stable JSON format."""
 
-from holdfast.engine.overview.notices import relay_to_webhook
-from holdfast.engine.services import Services
-from holdfast.handler import settings, state
+from holdfast.fleet.status.notices import relay_to_webhook
 from holdfast.models.notice import SnsEvent
+from holdfast.runs.services import Services
+from holdfast.runtime.handler import settings, state
 
 
 @state("NotifyWebhook", SnsEvent)

@@ -1,9 +1,9 @@
 """Approval: record the waiting run's task token and notify the operators."""
 
-from holdfast.engine.restore.approvals import approval
-from holdfast.engine.services import Services
-from holdfast.handler import state
 from holdfast.models.restore import ApprovalEvent
+from holdfast.restore.approvals import approval
+from holdfast.runs.services import Services
+from holdfast.runtime.handler import state
 
 
 @state("Approval", ApprovalEvent)

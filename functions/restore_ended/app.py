@@ -1,10 +1,10 @@
 """Ended: publish the outcome, release the lease and fail the execution with the original error."""
 
-from holdfast.engine.restore.outcomes import outcome
-from holdfast.engine.services import Services
-from holdfast.handler import RunEnded, state
 from holdfast.models.restore import ChangeEndedEvent, ChangeState
 from holdfast.models.run import Outcome
+from holdfast.restore.outcomes import outcome
+from holdfast.runs.services import Services
+from holdfast.runtime.handler import RunEnded, state
 
 
 @state("Ended", ChangeEndedEvent)

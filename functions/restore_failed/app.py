@@ -1,9 +1,9 @@
 """Failed: stop the steps still running on nodes, and decide whether to roll back."""
 
-from holdfast.engine.restore.outcomes import outcome
-from holdfast.engine.services import Services
-from holdfast.handler import state
 from holdfast.models.restore import ChangeFailedEvent, Failure
+from holdfast.restore.outcomes import outcome
+from holdfast.runs.services import Services
+from holdfast.runtime.handler import state
 
 
 @state("Failed", ChangeFailedEvent)

@@ -1,9 +1,9 @@
 """Poll and advance the steps of a phase: Shutdown, Restore, RestartCluster, Finished or Rollback."""
 
-from holdfast.engine.restore.execution import phase
-from holdfast.engine.services import Services
-from holdfast.handler import state
 from holdfast.models.restore import PhaseEvent, PhaseState
+from holdfast.restore.execution import phase
+from holdfast.runs.services import Services
+from holdfast.runtime.handler import state
 
 
 @state("Phase", PhaseEvent)

@@ -1,10 +1,10 @@
 """Report: after the last step, store and publish the outcome and release the lease."""
 
-from holdfast.engine.restore.outcomes import outcome
-from holdfast.engine.services import Services
-from holdfast.handler import state
 from holdfast.models.restore import ReportEvent
 from holdfast.models.run import Outcome
+from holdfast.restore.outcomes import outcome
+from holdfast.runs.services import Services
+from holdfast.runtime.handler import state
 
 
 @state("Report", ReportEvent)

@@ -1,9 +1,9 @@
 """Started: check the nodes, etcd and the backup, then plan the restore and take an emergency backup."""
 
-from holdfast.engine.restore import started
-from holdfast.engine.services import Services
-from holdfast.handler import parse, state
 from holdfast.models.restore import ChangeRequest, ChangeStartedEvent, ChangeState
+from holdfast.restore import started
+from holdfast.runs.services import Services
+from holdfast.runtime.handler import parse, state
 
 
 @state("Started", ChangeStartedEvent)

@@ -1,9 +1,9 @@
 """restore_stopped: handle EventBridge's event for an execution that was aborted or timed out."""
 
-from holdfast.engine.restore.outcomes import outcome
-from holdfast.engine.services import Services
-from holdfast.handler import state
 from holdfast.models.run import Outcome, StatusChangeEvent
+from holdfast.restore.outcomes import outcome
+from holdfast.runs.services import Services
+from holdfast.runtime.handler import state
 
 
 @state("Stopped", StatusChangeEvent)

@@ -1,9 +1,9 @@
 """Replace the segments of a cluster's continuous log with signed roll-ups. The cluster's hourly schedule calls this."""
 
-from holdfast.engine.continuous.rollup import roll_up
-from holdfast.engine.services import Services
-from holdfast.handler import logger, state
+from holdfast.continuous.rollup import roll_up
 from holdfast.models.rollup import RolledUp, RollupEvent
+from holdfast.runs.services import Services
+from holdfast.runtime.handler import logger, state
 
 
 @state("Rollup", RollupEvent)

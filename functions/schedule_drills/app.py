@@ -1,9 +1,9 @@
 """schedule_drills: start the restore drills that are due. EventBridge invokes it every five minutes."""
 
-from holdfast.engine.drills.scheduler import schedule_drills
-from holdfast.engine.services import Services
-from holdfast.handler import state
+from holdfast.fleet.drills.scheduler import schedule_drills
 from holdfast.models.drill_schedule import DrillTick, ScheduledDrills
+from holdfast.runs.services import Services
+from holdfast.runtime.handler import state
 
 
 @state("ScheduleDrills", DrillTick)

@@ -1,9 +1,9 @@
 """start_backup: start the backup for a schedule's event. The execution is named after the scheduled time."""
 
-from holdfast.engine.backups.start_backup import start_scheduled
-from holdfast.engine.services import Services
-from holdfast.handler import state
+from holdfast.backup.start_backup import start_scheduled
 from holdfast.models.run import ScheduleEvent, StartedRun
+from holdfast.runs.services import Services
+from holdfast.runtime.handler import state
 
 
 @state("StartBackup", ScheduleEvent)

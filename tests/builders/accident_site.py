@@ -28,10 +28,10 @@ from builders.restore_scene import RestoreServices
 from builders.s3_server import s3_server
 from builders.ssh_keys import CLIENT
 from builders.waiting import wait_for
-from holdfast.local.machines.kubeadm import kubeadm_machines
-from holdfast.local.machines.kubeadm_files import ENCRYPTION, PKI
 from holdfast.models.restore import ChangeRequest
 from holdfast.models.run import Outcome
+from holdfast_emulator.machines.kubeadm import kubeadm_machines
+from holdfast_emulator.machines.kubeadm_files import ENCRYPTION, PKI
 
 _FILES = {
     "client-ca-file": "ca.crt",

@@ -9,8 +9,8 @@ from functools import cache
 from pathlib import Path
 from typing import Any
 
-from holdfast.executions import asl
-from holdfast.executions.asl import DefinitionError, Json, StatesError, checked, new_execution
+from holdfast.adapters.executions import asl
+from holdfast.adapters.executions.asl import DefinitionError, Json, StatesError, checked, new_execution
 
 __all__ = ["DefinitionError", "Interpreter", "Json", "StatesError", "checked", "definition", "new_execution"]
 

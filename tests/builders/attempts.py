@@ -8,8 +8,8 @@ from typing import Any
 from builders.iam_record import TRIAL
 from builders.product import Product
 from builders.stack_roles import make_role, physical_id, session_as
-from holdfast.local.deploy import REGION
-from holdfast.local.plugin.iam_gate import PLAIN_HTTP_HEADER
+from holdfast_emulator.deploy import REGION
+from holdfast_emulator.localstack_plugin.iam_gate import PLAIN_HTTP_HEADER
 
 CLUSTER = "roles"
 FOREIGN_ACCOUNT = "111111111111"

@@ -7,12 +7,12 @@ from builders.drills import drill_record
 from builders.machine import BackupMachine
 from builders.services import MemoryServices, services_with
 from builders.specs import cluster_spec
-from holdfast.engine.drills.records import write_record
-from holdfast.engine.evidence.recording import record_alert
-from holdfast.engine.registry.clusters import apply_cluster, remove_cluster
+from holdfast.adapters.storage.memory import MemoryBucket
+from holdfast.catalogue.drill_records import write_record
 from holdfast.errors import PermanentError
+from holdfast.fleet.registry.clusters import apply_cluster, remove_cluster
 from holdfast.models.run import Outcome
-from holdfast.storage.memory import MemoryBucket
+from holdfast.runs.audit.recording import record_alert
 
 NIGHTLY = {"cron": "0 2 * * *"}
 _PROD: dict[str, Any] = {"retention": {"keep_last": 3}, "drill": {"target_seconds": 25}}

@@ -7,14 +7,14 @@ from datetime import datetime, timedelta
 
 from builders.reports import database, verification
 from builders.services import Clock, MemoryServices
-from holdfast.engine.catalogue.signing import put_signature
+from holdfast.adapters.storage.memory import MemoryBucket
+from holdfast.catalogue.rules.catalog_key import accept_key, catalog_key
+from holdfast.catalogue.rules.suspicion import resources_digest
+from holdfast.catalogue.signing import put_signature
+from holdfast.common.naming import MANIFEST, SNAPSHOT, VERIFIED, backup_id, backup_key
 from holdfast.models.backup import BackupEntry, Manifest, SnapshotObject, SnapshotSource
 from holdfast.models.cluster import ClusterSpec
 from holdfast.models.database import ESSENTIAL
-from holdfast.planning.backups.suspicion import resources_digest
-from holdfast.planning.lifecycle.catalog_key import accept_key, catalog_key
-from holdfast.planning.naming import MANIFEST, SNAPSHOT, VERIFIED, backup_id, backup_key
-from holdfast.storage.memory import MemoryBucket
 
 RESOURCES = (*ESSENTIAL, "pods", "deployments")
 

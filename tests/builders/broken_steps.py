@@ -16,14 +16,14 @@ from builders.changes import RUN
 from builders.phases import PhaseScene, failing, phase_scene
 from builders.restore_shapes import NOW
 from builders.services import services_with
+from doubles.memory_transports import MemoryTransport
+from holdfast.catalogue.rules.chosen_backup import ChosenBackup
 from holdfast.distributions import planner_of
-from holdfast.engine.restore.records.step_states import past_no_return
 from holdfast.errors import HoldfastError, RefusedError, TransientError
 from holdfast.models.cluster import ClusterSpec
 from holdfast.models.restore import CHANGE_PHASES, ChangeRequest, RestorePlan, RestoreStep
-from holdfast.planning.lifecycle.chosen_backup import ChosenBackup
-from holdfast.planning.restores.inspection.observed_cluster import ObservedCluster
-from holdfast.transports.memory import MemoryTransport
+from holdfast.restore.inspection.rules.observed_cluster import ObservedCluster
+from holdfast.restore.records.step_states import past_no_return
 
 type FailureMode = Literal["gives up", "is gone", "is gone for a moment"]
 type Case = tuple[str, str]  # a step and a node

@@ -10,7 +10,7 @@ from pathlib import Path
 
 import pytest
 
-from holdfast.local.machines.machine import namespace_error
+from holdfast_emulator.machines.machine import namespace_error
 
 NOBODY = 65534
 

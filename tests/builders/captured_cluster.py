@@ -10,22 +10,22 @@ from typing import Any
 from builders.continuous_log import CLUSTER, LoggedCluster
 from builders.services import MemoryServices, services_with
 from builders.specs import cluster_spec
-from holdfast.engine.backups.readback import database_in
-from holdfast.engine.catalogue.catalog import load_manifest
-from holdfast.engine.continuous.capture import capture_once
-from holdfast.engine.continuous.log import list_log
-from holdfast.engine.continuous.merged import merged_file
-from holdfast.engine.continuous.points import resolve_point
-from holdfast.engine.continuous.rollup import roll_up
-from holdfast.engine.continuous.timeline import report_timeline
-from holdfast.engine.overview.freshness import check_freshness
+from holdfast.adapters.storage.memory import MemoryBucket
+from holdfast.backup.readback import database_in
+from holdfast.catalogue.catalog import load_manifest
+from holdfast.continuous.capture import capture_once
+from holdfast.continuous.log import list_log
+from holdfast.continuous.merged import merged_file
+from holdfast.continuous.points import resolve_point
+from holdfast.continuous.rollup import roll_up
+from holdfast.continuous.timeline import report_timeline
 from holdfast.errors import DamagedError
-from holdfast.etcd.format.events import Event
-from holdfast.etcd.format.merge import merged_records
+from holdfast.fleet.status.freshness import check_freshness
+from holdfast.fleet.status.rules.metrics import freshness_metrics
+from holdfast.formats.snapshot.events import Event
+from holdfast.formats.snapshot.merge import merged_records
 from holdfast.models.continuous import CaptureState, LogFile, RecoveryPoint, RecoveryTarget
 from holdfast.models.timeline import TimelineReport
-from holdfast.planning.text.metrics import freshness_metrics
-from holdfast.storage.memory import MemoryBucket
 
 MINUTE, HOUR = timedelta(minutes=1), timedelta(hours=1)
 

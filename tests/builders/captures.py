@@ -4,15 +4,15 @@ import time
 from contextlib import closing
 
 from builders.node_services import CLUSTER, NodeServices
+from holdfast.continuous.capture import capture_once
+from holdfast.continuous.log import open_log
+from holdfast.continuous.node_watch import NodeCommands
+from holdfast.continuous.source import script_route
 from holdfast.distributions import distribution_of
-from holdfast.engine.continuous.capture import capture_once
-from holdfast.engine.continuous.log import open_log
-from holdfast.engine.continuous.node_watch import NodeCommands
-from holdfast.engine.continuous.source import script_route
-from holdfast.etcd.format.events import delete_event, put_event
-from holdfast.local.etcd_writer import EtcdWriter
+from holdfast.formats.snapshot.events import delete_event, put_event
 from holdfast.models.cluster import node_transport
 from holdfast.models.continuous import CaptureRoute
+from holdfast_emulator.etcd_writer import EtcdWriter
 
 
 def assert_captures_writes(services: NodeServices, etcd: EtcdWriter, *, by_script: bool = False) -> CaptureRoute:

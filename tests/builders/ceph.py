@@ -17,9 +17,9 @@ from dataclasses import dataclass, field
 from pathlib import Path
 from typing import Any
 
-from holdfast.local.etcd_member import free_port
-from holdfast.local.pki import CertificateAuthority, issue_ca
-from holdfast.testbed.child import kill_with_parent_argv
+from holdfast.adapters.drill_sandbox.child import kill_with_parent_argv
+from holdfast_emulator.etcd_member import free_port
+from holdfast_emulator.pki import CertificateAuthority, issue_ca
 
 PACKAGES = "ceph-mon ceph-osd radosgw ceph-common"
 PROGRAMS = ("ceph-mon", "ceph-osd", "radosgw", "radosgw-admin", "ceph-authtool", "monmaptool", "osdmaptool")

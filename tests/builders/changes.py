@@ -5,13 +5,13 @@ from typing import Any
 
 from builders.runs import NOON, run_record
 from builders.services import MemoryServices
-from holdfast.engine.restore.approvals.approval import request_approval
-from holdfast.engine.restore.records.journal import Journal
-from holdfast.engine.restore.records.run_state import APPROVAL, PLAN, put_with_hash, run_of
 from holdfast.models.approval import Approval
 from holdfast.models.plan import Finding
 from holdfast.models.restore import ChangeRun, NodeCommand, RestorePlan, RestoreStep, StepRecord
 from holdfast.models.run import ErrorInfo, Outcome, Progress
+from holdfast.restore.approvals.approval import request_approval
+from holdfast.restore.records.journal import Journal
+from holdfast.restore.records.run_state import APPROVAL, PLAN, put_with_hash, run_of
 
 BACKUP = "20261120T120000Z-r-1a2b3c"
 RUN = "prod-1-20261120T130000Z-m-4d5e6f"

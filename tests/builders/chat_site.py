@@ -15,10 +15,10 @@ from doubles.aws_calls import KEYS, REGION, AwsEndpoint, aws_endpoint
 from doubles.slack import Person, RequestBuilder, Slack, slack
 from doubles.slack.people import SIGNING_SECRET
 from doubles.slack.server import TOKEN
-from holdfast.chat.endpoint import Endpoint
-from holdfast.chat.slack import SlackApi
-from holdfast.engine.chat.origin import verify_origin
-from holdfast.engine.chat.requests import handle_event
+from holdfast.adapters.slack.endpoint import Endpoint
+from holdfast.adapters.slack.slack import SlackApi
+from holdfast.api.chat.origin import verify_origin
+from holdfast.api.chat.requests import handle_event
 from holdfast.models.access import AccessSpec
 from holdfast.models.chat import ChatEvent
 from holdfast.models.run import Outcome

@@ -2,7 +2,7 @@
 
 from pathlib import Path
 
-from holdfast.workstation.project import SOURCE, TEMPLATE
+from holdfast.runtime.workstation.project import SOURCE, TEMPLATE
 
 
 def clone_in(folder: Path, template: str = "Resources: {}\n") -> Path:

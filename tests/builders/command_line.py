@@ -13,7 +13,7 @@ from unittest.mock import patch
 from holdfast.cli.context import Session
 from holdfast.cli.main import main
 from holdfast.cli.options import GlobalOptions
-from holdfast.engine.services import Services
+from holdfast.runs.services import Services
 
 
 @dataclass(frozen=True)

@@ -1,11 +1,11 @@
 """Runs the Compare state for a finished backup."""
 
 from builders.waiting import wait_for
-from holdfast.engine.backups.comparison import compare_members
-from holdfast.engine.catalogue.catalog import load_manifest
-from holdfast.engine.services import Services
+from holdfast.backup.comparison import compare_members
+from holdfast.catalogue.catalog import load_manifest
 from holdfast.models.comparison import CompareState
 from holdfast.models.run import BackupRun, Outcome
+from holdfast.runs.services import Services
 
 
 def run_comparison(services: Services, outcome: Outcome) -> CompareState:

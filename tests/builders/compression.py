@@ -4,10 +4,10 @@ import zlib
 
 import zstandard
 
-from holdfast.etcd.format.seekable import SeekTable
+from holdfast.formats.snapshot.seekable import SeekTable
 from holdfast.models.backup import Compression
 
-# The empty gzip member that carries the table, as specified in etcd/format/gzip_members.py.
+# The empty gzip member that carries the table, as specified in formats/snapshot/gzip_members.py.
 TABLE_START = bytes.fromhex("1f8b 0804 00000000 00ff")
 TABLE_END = bytes.fromhex("0300 00000000 00000000")
 

@@ -8,15 +8,15 @@ from datetime import timedelta
 from builders.machine import BackupMachine, fail_compare
 from builders.services import MemoryServices, services_with
 from builders.specs import cluster_spec
-from holdfast.engine.continuous.log import store_segment
-from holdfast.etcd.format.events import Event, delete_event, put_event
-from holdfast.etcd.format.log_file import first_link
-from holdfast.etcd.format.writer import write_snapshot
+from holdfast.adapters.storage.memory import MemoryBucket
+from holdfast.common.log_keys import timeline_id
+from holdfast.continuous.log import store_segment
+from holdfast.continuous.rules.heads import next_state
+from holdfast.formats.snapshot.events import Event, delete_event, put_event
+from holdfast.formats.snapshot.log_file import first_link
+from holdfast.formats.snapshot.writer import write_snapshot
 from holdfast.models.continuous import LogHeader, Poll, TimelineReason
 from holdfast.models.continuous_spec import ContinuousSpec
-from holdfast.planning.continuous.heads import next_state
-from holdfast.planning.continuous.keys import timeline_id
-from holdfast.storage.memory import MemoryBucket
 
 CLUSTER = "prod-1"
 

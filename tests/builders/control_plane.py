@@ -20,10 +20,10 @@ from cryptography.hazmat.primitives.asymmetric import ec
 
 from builders.real_etcd import RealEtcd, running_etcd, two_free_ports
 from builders.waiting import wait_for
-from holdfast.etcd.client import GrpcEtcdCluster
-from holdfast.local.pki import issue_ca
+from holdfast.adapters.etcd.client import GrpcEtcdCluster
+from holdfast.adapters.transports.kubernetes.client import KubernetesApi
 from holdfast.models.credentials import EtcdTls, KubernetesAccess
-from holdfast.transports.kubernetes.client import KubernetesApi
+from holdfast_emulator.pki import issue_ca
 from lab.release import RELEASE
 
 type Object = dict[str, Any]

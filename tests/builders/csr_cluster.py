@@ -16,11 +16,11 @@ from builders.csrs import client, serving
 from builders.openshift_api import FAKE_OC, PREFIX, OpenShiftApi
 from builders.phases import PhaseScene, phase_scene
 from builders.shell import TEST_VALUES, NodeProgram, ScriptResult, Shell, toolbox
-from holdfast import node
+from holdfast.adapters.transports.steps import assignments
+from holdfast.common import node_scripts as node
 from holdfast.models.command import STDOUT_LIMIT, Command, CommandResult
 from holdfast.models.csr import CsrNode
 from holdfast.models.restore import RestoreStep
-from holdfast.transports.steps import assignments
 
 _OC = """shift 2 # --kubeconfig and its file
 exec {oc} --kubeconfig={kubeconfig} "$@"

@@ -6,8 +6,8 @@ from typing import Any
 from builders.csrs import client, page, serving
 from builders.fake_nodes import failure, nodes_spec
 from builders.services import MemoryServices, services_with
+from doubles.memory_transports import MemoryTransport
 from holdfast.models.command import Command, CommandResult
-from holdfast.transports.memory import MemoryTransport
 
 
 def csr_services(*pages: dict[str, Any]) -> MemoryServices:

@@ -7,11 +7,11 @@ from dataclasses import dataclass, field
 from pathlib import Path
 from typing import Any
 
-from holdfast.database import Database
-from holdfast.executions.asl import Json
-from holdfast.executions.processes import Processes
-from holdfast.executions.runner import Runner
-from holdfast.standalone.folder import DataFolder
+from holdfast.adapters.executions.asl import Json
+from holdfast.adapters.executions.processes import Processes
+from holdfast.adapters.executions.runner import Runner
+from holdfast.adapters.sqlite import Database
+from holdfast.runtime.data_folder.folder import DataFolder
 
 
 @contextmanager

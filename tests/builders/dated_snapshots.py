@@ -4,7 +4,7 @@ from datetime import datetime
 from pathlib import Path
 
 from builders.bolt_writer import etcd_database, put, varint, with_checksum
-from holdfast.local.pki import issue_ca
+from holdfast_emulator.pki import issue_ca
 
 UID, OTHER_UID = "11111111-2222-3333-4444-555555555555", "99999999-2222-3333-4444-555555555555"
 

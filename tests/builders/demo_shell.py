@@ -10,7 +10,7 @@ from contextlib import contextmanager
 from pathlib import Path
 
 from builders.manual_samples import Shell
-from holdfast.local.demo.workspace import CLUSTER_ID
+from holdfast_emulator.demo.workspace import CLUSTER_ID
 
 _END = "-- exit code "
 _QUESTION = "Type the cluster id to approve: "

@@ -15,12 +15,12 @@ from builders.command_line import holdfast
 from builders.kubeadm_node import KubeadmNode
 from builders.node_services import CLUSTER, spec_over_ssh
 from builders.ssh_keys import CLIENT
-from holdfast.local.machines.k3s import Server
-from holdfast.local.machines.kubeadm_files import Member
-from holdfast.local.machines.machine import Machine
 from holdfast.models.health import Diagnosis
 from holdfast.models.restore import ChangeRequest
 from holdfast.models.run import Outcome
+from holdfast_emulator.machines.k3s import Server
+from holdfast_emulator.machines.kubeadm_files import Member
+from holdfast_emulator.machines.machine import Machine
 
 LAST_WRITE = "/disaster/last-write"
 _VALUE = b"as written: 0"

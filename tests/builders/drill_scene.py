@@ -16,11 +16,11 @@ from builders.machine import BackupMachine
 from builders.object_backups import config_map
 from builders.services import START, HealthyEtcd, MemoryServices, services_with
 from builders.single_backup import CLUSTER, only_backup, rewrite_manifest
-from holdfast.engine.drills.drill import Runner, run_drill
+from holdfast.catalogue.rules.drill_record_key import new_drill_id
+from holdfast.common.naming import VERIFIED, backup_key, bundle_key
+from holdfast.fleet.drills.drill import Runner, run_drill
 from holdfast.models.drill import DrillRecord, DrillRequest
-from holdfast.planning.drills.record_key import new_drill_id
-from holdfast.planning.naming import VERIFIED, backup_key, bundle_key
-from holdfast.workstation.etcd_binaries import etcd_binary, etcd_version
+from holdfast.runtime.workstation.etcd_binaries import etcd_binary, etcd_version
 
 # The start of an ELF header for each architecture.
 AMD64, ARM64 = (b"\x7fELF" + bytes(14) + machine for machine in (b"\x3e\0", b"\xb7\0"))

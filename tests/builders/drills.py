@@ -3,8 +3,8 @@
 from datetime import datetime, timedelta
 from typing import Any
 
+from holdfast.catalogue.rules.drill_record_key import new_drill_id
 from holdfast.models.drill import DrillRecord, DrillResult
-from holdfast.planning.drills.record_key import new_drill_id
 
 _OUTCOMES: dict[DrillResult, dict[str, Any]] = {
     "passed": {"level": "restored", "restore_seconds": 12.5},

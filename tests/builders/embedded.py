@@ -5,9 +5,9 @@ import uuid
 from collections.abc import Callable, Iterator
 from pathlib import Path
 
-from holdfast.local import environments, localstack, processes
-from holdfast.local.stack import IamMode
-from holdfast.workstation.home import Home
+from holdfast.runtime.workstation.home import Home
+from holdfast_emulator import environments, localstack, processes
+from holdfast_emulator.stack import IamMode
 
 PROJECT = Path(__file__).resolve().parents[2]
 PROBE_TEMPLATE = PROJECT / "tests" / "data" / "embedded" / "template.yaml"

@@ -4,13 +4,13 @@ import re
 from typing import Protocol
 
 from builders.waiting import wait_for
-from holdfast.etcd import methods
-from holdfast.etcd.client import GrpcEtcdCluster
-from holdfast.etcd.connection import open_channel
-from holdfast.etcd.metrics import fetch_metrics
-from holdfast.etcd.rpc_pb2 import CompactionRequest
-from holdfast.local.etcd_writer import EtcdWriter
+from holdfast.adapters.etcd import methods
+from holdfast.adapters.etcd.client import GrpcEtcdCluster
+from holdfast.adapters.etcd.connection import open_channel
+from holdfast.adapters.etcd.metrics import fetch_metrics
+from holdfast.adapters.etcd.rpc_pb2 import CompactionRequest
 from holdfast.models.credentials import EtcdTls
+from holdfast_emulator.etcd_writer import EtcdWriter
 
 _FINISHED = "etcd_debugging_mvcc_db_compaction_total_duration_milliseconds_count"
 

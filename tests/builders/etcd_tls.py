@@ -1,7 +1,7 @@
 """etcd credentials built from test certificates."""
 
-from holdfast.local.pki import CertificateAuthority, KeyPair
 from holdfast.models.credentials import EtcdTls
+from holdfast_emulator.pki import CertificateAuthority, KeyPair
 
 
 def tls_of(authority: CertificateAuthority, client: KeyPair) -> EtcdTls:

@@ -5,12 +5,12 @@ from datetime import timedelta
 from builders.fake_nodes import FakeNodes, nodes_spec
 from builders.machine import BackupMachine
 from builders.services import START, MemoryServices, services_with
-from holdfast.engine.catalogue.catalog import find_backup, load_manifest, read_catalog, scan_objects
+from doubles.memory_transports import MemoryTransport
+from holdfast.catalogue.catalog import find_backup, load_manifest, read_catalog, scan_objects
+from holdfast.common.naming import scheduled_run_id
 from holdfast.errors import PermanentError
 from holdfast.models.backup import Manifest
 from holdfast.models.run import Outcome
-from holdfast.planning.naming import scheduled_run_id
-from holdfast.transports.memory import MemoryTransport
 
 CLUSTER = "prod-1"
 RUN = scheduled_run_id(CLUSTER, START)

@@ -8,10 +8,10 @@ from builders.fake_node_backups import CLUSTER, attach_transport, run
 from builders.fake_nodes import FakeNodes, nodes_spec
 from builders.health_reports import PASSED_PROOFS
 from builders.services import START, MemoryServices, services_with
-from holdfast.engine.restore.records.run_state import load_plan
-from holdfast.engine.restore.started import start
 from holdfast.models.command import Command, CommandResult
 from holdfast.models.restore import ChangeRequest, RestorePlan
+from holdfast.restore.records.run_state import load_plan
+from holdfast.restore.started import start
 
 RUN_NAME = "nodes-restore"
 _PODS = ("etcd", "kube-apiserver", "kube-controller-manager", "kube-scheduler")

@@ -14,11 +14,11 @@ from builders.compression import compress_snapshot
 from builders.frames import captured_output, framed_output
 from builders.services import MemoryServices, small_snapshot
 from builders.specs import cluster_spec
-from holdfast.facts.sections import sections
+from doubles.memory_transports import MemoryTransport
+from holdfast.formats.node_output.sections import sections
 from holdfast.models.backup import Compression
 from holdfast.models.cluster import ClusterSpec
 from holdfast.models.command import Command, CommandResult
-from holdfast.transports.memory import MemoryTransport
 
 SURVEY, ETCD = "holdfast-survey-1", "holdfast-etcd-1"
 FRAME = 4 * 1024**2
@@ -47,7 +47,7 @@ def failure(code: str, message: str = "it did not work") -> CommandResult:
 
 
 def route_report(*, is_reachable: bool = True) -> CommandResult:
-    """Return the result of node/store_route.sh."""
+    """Return the result of node_scripts/store_route.sh."""
     answer = {"host": "s3.example", "curl_code": 0, "http": "404", "s3_error": "NoSuchKey"}
     if not is_reachable:
         answer = {"host": "s3.example", "curl_code": 7, "curl_error": "curl: (7) Failed to connect", "http": "000"}
@@ -97,7 +97,7 @@ class FakeNodes:
             self._surveyed[node] = dict(self.replacements)
             return self._survey(node)
         if "surveyed_at" in command.values and self._surveyed.get(node) != self.replacements:
-            return CommandResult(3, "")  # node/unchanged.sh
+            return CommandResult(3, "")  # node_scripts/unchanged.sh
         return self._etcd(node)
 
     def _survey(self, node: str) -> CommandResult:

@@ -10,12 +10,12 @@ from builders.drills import drill_record
 from builders.fake_nodes import nodes_spec
 from builders.runs import failed, run_record, succeeded
 from builders.services import MemoryServices
-from holdfast.engine.catalogue.catalog import list_backups
-from holdfast.engine.drills.records import write_record
+from holdfast.catalogue.catalog import list_backups
+from holdfast.catalogue.drill_records import write_record
+from holdfast.catalogue.rules.catalog_key import catalog_key
+from holdfast.common.naming import parse_backup_id
 from holdfast.models.backup import BackupEntry
 from holdfast.models.run import Figures
-from holdfast.planning.lifecycle.catalog_key import catalog_key
-from holdfast.planning.naming import parse_backup_id
 
 NOW = datetime(2026, 11, 21, 12, 0, tzinfo=UTC)
 NIGHTLY = {"cron": "0 3 * * *", "flexible_minutes": 0}

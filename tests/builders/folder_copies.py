@@ -15,12 +15,12 @@ from builders.data_folders import data_folder
 from builders.history import entry
 from builders.specs import cluster_spec
 from builders.stored_history import write_backups
-from holdfast.engine.catalogue.removal import remove_backup
-from holdfast.engine.catalogue.standing import find_latest
-from holdfast.engine.data_folder import take_over
-from holdfast.engine.registry.clusters import apply_cluster
-from holdfast.planning.naming import SNAPSHOT, backup_key
-from holdfast.standalone.folder import DataFolder
+from holdfast.catalogue.assessment import find_latest
+from holdfast.catalogue.removal import remove_backup
+from holdfast.common.naming import SNAPSHOT, backup_key
+from holdfast.fleet.registry.clusters import apply_cluster
+from holdfast.runs.data_folder import take_over
+from holdfast.runtime.data_folder.folder import DataFolder
 
 CLUSTER = "prod-1"
 # Nothing listens there, and the secret does not exist.

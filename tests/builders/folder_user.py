@@ -13,7 +13,7 @@ import yaml
 
 from builders.shifted_clock import ShiftedClock
 from builders.stranger import PROGRAMS, Stranger
-from holdfast.local.machines.machine import Machine
+from holdfast_emulator.machines.machine import Machine
 
 
 class FolderUser(Stranger):

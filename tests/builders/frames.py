@@ -1,4 +1,4 @@
-"""Sections in the format of node/frames.sh, for output that no test node can produce."""
+"""Sections in the format of node_scripts/frames.sh, for output that no test node can produce."""
 
 import base64
 import gzip

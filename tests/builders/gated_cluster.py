@@ -15,14 +15,14 @@ from builders.fake_nodes import ETCD, node_names, nodes_spec
 from builders.frames import framed_output
 from builders.restore_machine import ChangeMachine, Stopped, approve_plan
 from builders.services import MemoryServices, services_with
-from holdfast import node as scripts
-from holdfast.engine.catalogue.catalog import scan_objects
-from holdfast.engine.restore.records.run_state import load_plan, run_of
-from holdfast.engine.services import Services
-from holdfast.facts.sections import sections
+from holdfast.catalogue.catalog import scan_objects
+from holdfast.common import node_scripts as scripts
+from holdfast.formats.node_output.sections import sections
 from holdfast.models.command import Command, CommandResult
 from holdfast.models.restore import ChangeRequest, ChangeRun, RestorePlan
 from holdfast.models.run import Outcome
+from holdfast.restore.records.run_state import load_plan, run_of
+from holdfast.runs.services import Services
 
 ALL_NODES = frozenset(node_names(3))
 _IRREVERSIBLE = ("swap", "remove_member")

@@ -5,9 +5,9 @@ from datetime import UTC, datetime, timedelta
 
 from hypothesis import strategies as st
 
+from holdfast.common.naming import backup_id
 from holdfast.models.backup import BackupEntry, Kind, State
 from holdfast.models.retention import RetentionRule, RetentionSpec
-from holdfast.planning.naming import backup_id
 
 HISTORY_START = datetime(2026, 1, 1, tzinfo=UTC)
 STATES: tuple[State, ...] = ("unsealed", "sealed", "verified", "damaged")

@@ -6,7 +6,7 @@ instead. Their volumes are folders on one node.
 
 from typing import Any
 
-from holdfast.local.pki import CertificateAuthority
+from holdfast_emulator.pki import CertificateAuthority
 
 MEMBERS = 3
 NAMESPACE = "user-1"

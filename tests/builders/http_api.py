@@ -8,7 +8,7 @@ from urllib.parse import parse_qs
 
 from holdfast.api.app import respond
 from holdfast.api.request_context import TimeBudget
-from holdfast.engine.services import Services
+from holdfast.runs.services import Services
 
 ANNA = "arn:aws:sts::123456789012:assumed-role/platform/anna"
 

@@ -9,7 +9,7 @@ from http.server import ThreadingHTTPServer
 from pathlib import Path
 from typing import Any
 
-from holdfast.local.pki import KeyPair
+from holdfast_emulator.pki import KeyPair
 
 
 class _Server(ThreadingHTTPServer):

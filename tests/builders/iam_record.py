@@ -17,9 +17,9 @@ from urllib.parse import unquote
 import pytest
 
 from builders.product import session_of
-from holdfast.local.deploy import STACK
-from holdfast.local.plugin.iam_policy import as_list, matches
-from holdfast.local.stack import StackInfo
+from holdfast_emulator.deploy import STACK
+from holdfast_emulator.localstack_plugin.iam_policy import as_list, matches
+from holdfast_emulator.stack import StackInfo
 from template.stack import Statement, resources, statements, text_of
 
 # The session name for calls that are expected to be denied. They count neither as uses nor as failures.

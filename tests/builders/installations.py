@@ -5,6 +5,7 @@ from collections.abc import Mapping
 from datetime import UTC, datetime
 from typing import Any
 
+from holdfast.fleet.registry.rules.network_routes import SERVICES
 from holdfast.models.installation import (
     BucketState,
     InstallationFacts,
@@ -16,7 +17,6 @@ from holdfast.models.installation import (
     Subscription,
     VpcEndpoint,
 )
-from holdfast.planning.installation.network_routes import SERVICES
 from template.stack import resources, stack
 
 STACK, ACCOUNT, REGION, RELEASE = "holdfast", "123456789012", "eu-central-1", "1.2.3"

@@ -12,8 +12,8 @@ from builders.node_services import CLUSTER
 from builders.restore_scene import ADDED_PREFIX, BACKED_UP_PREFIX, RestoreScene, RestoreServices, shorten_sleeps
 from builders.runbook_reader import RunbookReader
 from builders.specs import cluster_spec
-from holdfast.local.machines.k3s import ConfigStyle, Product, Server, ServerCluster
 from holdfast.models.cluster import SshTransport
+from holdfast_emulator.machines.k3s import ConfigStyle, Product, Server, ServerCluster
 
 
 @dataclass

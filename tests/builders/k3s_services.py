@@ -11,8 +11,8 @@ from builders.node_services import NodeServices, Scene, spec_over_ssh
 from builders.real_etcd import small_snapshot
 from builders.s3_server import s3_server
 from builders.ssh_keys import CLIENT
-from holdfast.local.machines.k3s import ConfigStyle, Product, ServerCluster, server_cluster
 from holdfast.models.cluster import ClusterSpec
+from holdfast_emulator.machines.k3s import ConfigStyle, Product, ServerCluster, server_cluster
 
 
 @dataclass

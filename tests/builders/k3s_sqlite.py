@@ -17,12 +17,12 @@ from builders.restore_scene import ADDED_PREFIX, BACKED_UP_PREFIX, RestoreScene,
 from builders.s3_server import s3_server
 from builders.ssh_keys import CLIENT
 from builders.waiting import wait_for
-from holdfast.engine.catalogue.catalog import load_manifest
-from holdfast.local.machines.k3s import PASSWORD, Server
-from holdfast.local.machines.kine import KeyValue, Kine
-from holdfast.local.pki import issue_ca
+from holdfast.catalogue.catalog import load_manifest
 from holdfast.models.cluster import SshTransport
 from holdfast.models.run import Outcome
+from holdfast_emulator.machines.k3s import PASSWORD, Server
+from holdfast_emulator.machines.kine import KeyValue, Kine
+from holdfast_emulator.pki import issue_ca
 
 DATA = "/var/lib/rancher/k3s"
 DB = f"{DATA}/server/db"

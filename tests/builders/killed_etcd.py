@@ -17,7 +17,7 @@ from pathlib import Path
 from typing import Any
 
 from builders.waiting import wait_for
-from holdfast.testbed.child import kill_with_parent_argv
+from holdfast.adapters.drill_sandbox.child import kill_with_parent_argv
 
 type Json = dict[str, Any]
 

@@ -1,4 +1,4 @@
-"""Control-plane nodes as kubeadm sets them up (holdfast.local.machines), with real cluster data from tests/data."""
+"""Control-plane nodes as kubeadm sets them up (holdfast_emulator.machines), with real cluster data from tests/data."""
 
 from collections.abc import Iterator
 from contextlib import contextmanager
@@ -8,8 +8,8 @@ from typing import Any
 from builders.node import require_nodes
 from builders.real_etcd import small_snapshot
 from builders.ssh_keys import CLIENT
-from holdfast.local.machines.kubeadm import DATA, KubeadmCluster, kubeadm_machines
-from holdfast.local.machines.kubeadm import KubeadmMachine as KubeadmNode
+from holdfast_emulator.machines.kubeadm import DATA, KubeadmCluster, kubeadm_machines
+from holdfast_emulator.machines.kubeadm import KubeadmMachine as KubeadmNode
 
 __all__ = ["DATA", "KubeadmCluster", "KubeadmNode", "kubeadm_cluster"]
 

@@ -6,13 +6,13 @@ from collections.abc import Callable
 from pydantic import SecretStr
 
 from builders.waiting import wait_for
+from holdfast.adapters.etcd.base import EtcdCluster
+from holdfast.adapters.transports.base import Running
+from holdfast.adapters.transports.kubernetes.client import KubernetesApi
+from holdfast.adapters.transports.kubernetes.node_pod import LABEL, pod_name
+from holdfast.adapters.transports.kubernetes.transport import KubernetesNodes
 from holdfast.errors import HoldfastError
-from holdfast.etcd.base import EtcdCluster
 from holdfast.models.command import Command, CommandResult
-from holdfast.transports.base import Running
-from holdfast.transports.kubernetes.client import KubernetesApi
-from holdfast.transports.kubernetes.node_pod import LABEL, pod_name
-from holdfast.transports.kubernetes.transport import KubernetesNodes
 
 NAMESPACE = "kube-system"
 SECRET_VALUE = "a value that nobody may see"

@@ -10,9 +10,9 @@ from datetime import UTC, datetime
 from pathlib import Path
 from typing import Any
 
-from holdfast.local.pki import CertificateAuthority, issue_ca
 from holdfast.models.credentials import KubernetesAccess
-from holdfast.workstation.etcd_binaries import etcd_binary
+from holdfast.runtime.workstation.etcd_binaries import etcd_binary
+from holdfast_emulator.pki import CertificateAuthority, issue_ca
 
 type Object = dict[str, Any]
 type Permission = tuple[str, str]

@@ -11,9 +11,9 @@ from typing import Any, cast
 
 from builders.asl import DefinitionError, Json, StatesError
 from builders.role_checks import RoleServices
-from holdfast.engine.services import Services
-from holdfast.handler import in_process
 from holdfast.models.run import Outcome
+from holdfast.runs.services import Services
+from holdfast.runtime.handler import in_process
 
 _FOLDER = Path(__file__).parents[2] / "functions"
 

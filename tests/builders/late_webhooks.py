@@ -23,12 +23,12 @@ from builders.object_restores import ObjectScene
 from builders.real_object_scene import run_pods
 from builders.restore_machine import Stopped
 from builders.services import MemoryServices
-from holdfast.engine.object_restore.source_access import record_source_access
-from holdfast.local.pki import issue_ca
+from holdfast.adapters.transports.cluster_api import ApiResponse, Body, Method
 from holdfast.models.object_restore import ObjectRequest
 from holdfast.models.restore import ChangeRequest
 from holdfast.models.run import Outcome
-from holdfast.transports.cluster_api import ApiResponse, Body, Method
+from holdfast.restore.objects.source_access import record_source_access
+from holdfast_emulator.pki import issue_ca
 
 ADMISSION = "admissionregistration.k8s.io/v1"
 # The number of times that a run waits before the operator's pod starts.

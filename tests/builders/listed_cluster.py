@@ -15,8 +15,8 @@ from builders.machine import BackupMachine
 from builders.services import MemoryServices, services_with
 from builders.single_backup import CLUSTER
 from builders.specs import cluster_spec
+from holdfast.adapters.transports.cluster_api import ApiResponse, ApiStream, Body, DirectApi, Method
 from holdfast.models.run import Outcome
-from holdfast.transports.cluster_api import ApiResponse, ApiStream, Body, DirectApi, Method
 
 type Object = dict[str, Any]
 

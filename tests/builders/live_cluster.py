@@ -8,9 +8,9 @@ from typing import Any
 from urllib.parse import parse_qsl, unquote, urlsplit
 
 from builders.services import MemoryServices
-from holdfast.local.machines.apiserver.objects import merge_patch
-from holdfast.objects.stored import StoredObject
-from holdfast.transports.cluster_api import ApiResponse, Body, Method
+from holdfast.adapters.transports.cluster_api import ApiResponse, Body, Method
+from holdfast.formats.kubernetes.stored import StoredObject
+from holdfast_emulator.machines.apiserver.objects import merge_patch
 
 type Object = dict[str, Any]
 

@@ -6,13 +6,13 @@ from datetime import timedelta
 from pathlib import Path
 
 from builders.continuous_log import CLUSTER, LoggedCluster
-from holdfast.engine.catalogue.catalog import load_manifest
-from holdfast.engine.continuous.proof import compare_backup
-from holdfast.engine.services import Services
+from holdfast.catalogue.catalog import load_manifest
+from holdfast.continuous.proof import compare_backup
+from holdfast.continuous.rules.proof import proof_key
 from holdfast.models.comparison import CompareState
 from holdfast.models.log_status import LogProof
 from holdfast.models.run import BackupRun
-from holdfast.planning.continuous.proof import proof_key
+from holdfast.runs.services import Services
 
 
 def first_state(services: Services, backup: str) -> CompareState:

@@ -6,7 +6,7 @@ from datetime import datetime, timedelta
 from typing import Any
 
 from builders.continuous_log import CLUSTER, LoggedCluster, logged_cluster
-from holdfast.engine.continuous.points import resolve_point
+from holdfast.continuous.points import resolve_point
 from holdfast.models.continuous import RecoveryPoint, RecoveryTarget
 
 ENCRYPTED = b"k8s:enc:aescbc:v1:key1:" + b"\xff" * 32

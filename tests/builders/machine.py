@@ -14,13 +14,13 @@ from pydantic_core import to_jsonable_python
 from builders.asl import Interpreter, Json, StatesError, definition, new_execution
 from builders.lambdas import function_error, invoke
 from builders.services import Clock
-from holdfast.engine.services import Services
+from doubles.memory_executions import MemoryExecutions
+from holdfast.common.naming import scheduled_run_id
 from holdfast.errors import PermanentError
-from holdfast.executions.memory import MemoryExecutions
-from holdfast.handler import classify_error, for_step_functions
 from holdfast.models.continuous import RecoveryTarget
 from holdfast.models.run import BackupRequest, BackupState, Outcome
-from holdfast.planning.naming import scheduled_run_id
+from holdfast.runs.services import Services
+from holdfast.runtime.handler import classify_error, for_step_functions
 
 # The real machine can poll about 350 times in its 6,600 seconds, but no test needs that many.
 MAX_POLLS = 200

@@ -15,11 +15,11 @@ from builders.eks import CA
 from builders.moto_aws import REGION, moto_aws
 from builders.services import MemoryServices
 from builders.specs import cluster_spec
-from holdfast.identity.eks import EksTokens
+from holdfast.adapters.identity.eks import EksTokens
+from holdfast.adapters.transports.cluster_api import DirectApi
+from holdfast.adapters.transports.kubernetes.client import KubernetesApi
 from holdfast.models.credentials import KubernetesAccess
-from holdfast.transports.cluster_api import DirectApi
-from holdfast.transports.kubernetes.client import KubernetesApi
-from holdfast.wiring.session import BotocoreSession
+from holdfast.runtime.wiring.session import BotocoreSession
 
 
 @dataclass

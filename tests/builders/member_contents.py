@@ -2,9 +2,9 @@
 
 from builders.node_services import CLUSTER
 from builders.restore_scene import RestoreScene
-from holdfast.engine.restore.inspection.observe import observe_for_restore
 from holdfast.models.node import MemberContents
 from holdfast.models.restore import StartedPoll
+from holdfast.restore.inspection.observe import observe_for_restore
 
 
 def member_contents(scene: RestoreScene) -> set[MemberContents]:

@@ -20,9 +20,9 @@ import boto3
 
 from builders.embedded import PROJECT
 from builders.sites import REGION, Site
-from holdfast.local.etcd_member import free_port
-from holdfast.local.pki import issue_ca
-from holdfast.testbed.child import kill_with_parent_argv
+from holdfast.adapters.drill_sandbox.child import kill_with_parent_argv
+from holdfast_emulator.etcd_member import free_port
+from holdfast_emulator.pki import issue_ca
 
 PROGRAM = PROJECT / ".tools" / "minio" / "bin" / "minio"
 CLIENT = PROJECT / ".tools" / "minio-client" / "bin" / "mc"

@@ -7,12 +7,12 @@ from builders import restore_shapes as shapes
 from builders.changes import RUN
 from builders.restore_shapes import NOW, Shape
 from builders.specs import cluster_spec
-from holdfast.engine.restore.stages.node_plan import findings_of, plan_of
+from holdfast.catalogue.rules.chosen_backup import ChosenBackup
 from holdfast.models.cluster import ClusterSpec
 from holdfast.models.node import NodeSurvey
 from holdfast.models.restore import ChangeRequest, ChangeRun, RestorePlan
-from holdfast.planning.lifecycle.chosen_backup import ChosenBackup
-from holdfast.planning.restores.inspection.observed_cluster import ObservedCluster
+from holdfast.restore.inspection.rules.observed_cluster import ObservedCluster
+from holdfast.restore.stages.node_plan import findings_of, plan_of
 
 
 def blank(node: str, **changes: Any) -> NodeSurvey:

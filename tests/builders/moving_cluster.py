@@ -19,12 +19,12 @@ from builders.restore_machine import ChangeMachine
 from builders.restore_scene import RestoreServices
 from builders.s3_server import s3_server
 from holdfast.errors import HoldfastError
-from holdfast.local.machines.kubeadm_files import encryption_config
-from holdfast.local.machines.machine import Machine
-from holdfast.local.machines.waiting import wait_for
 from holdfast.models.cluster import SshTransport
 from holdfast.models.restore import ChangeRequest
 from holdfast.models.run import Outcome
+from holdfast_emulator.machines.kubeadm_files import encryption_config
+from holdfast_emulator.machines.machine import Machine
+from holdfast_emulator.machines.waiting import wait_for
 from lab.cluster import KubernetesCluster, Site
 from lab.node import REGISTRY, KubernetesNode
 from lab.release import SHELL

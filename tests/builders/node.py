@@ -1,4 +1,4 @@
-"""A test machine (holdfast.local.machines) that accepts the tests' SSH key. Tests skip where none can run."""
+"""A test machine (holdfast_emulator.machines) that accepts the tests' SSH key. Tests skip where none can run."""
 
 import contextlib
 from collections.abc import Iterator
@@ -8,8 +8,8 @@ from typing import Any
 import pytest
 
 from builders.ssh_keys import CLIENT
-from holdfast.local.machines.machine import USER, Machine, Sudo
-from holdfast.local.machines.machine import why_no_machines as why_no_nodes
+from holdfast_emulator.machines.machine import USER, Machine, Sudo
+from holdfast_emulator.machines.machine import why_no_machines as why_no_nodes
 
 __all__ = ["USER", "Node", "Sudo", "node_behind_jump_host", "require_nodes", "why_no_nodes"]
 

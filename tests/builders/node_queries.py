@@ -10,10 +10,10 @@ from pathlib import Path
 from builders.real_etcd import two_free_ports
 from builders.shell import ETCDCTL_WARNS, Shell, toolbox
 from builders.waiting import wait_for
-from holdfast.local.pki import CertificateAuthority, issue_ca
+from holdfast.adapters.transports.steps import assignments
 from holdfast.models.command import STDERR_LIMIT, STDOUT_LIMIT, Command, CommandResult
-from holdfast.transports.steps import assignments
-from holdfast.workstation.etcd_binaries import etcd_binary
+from holdfast.runtime.workstation.etcd_binaries import etcd_binary
+from holdfast_emulator.pki import CertificateAuthority, issue_ca
 
 
 class NodeShell:

@@ -15,16 +15,16 @@ from builders.machine import BackupMachine
 from builders.s3_server import client_of, new_bucket, s3_server, unfinished_uploads
 from builders.services import MemoryServices
 from builders.ssh_keys import client_key
-from holdfast.local.machines.machine import Machine
+from holdfast.adapters.storage.relayed import RelayedRequests
+from holdfast.adapters.storage.s3 import S3Bucket
+from holdfast.adapters.storage.s3_grants import S3Grants
+from holdfast.adapters.transports.base import Transport
+from holdfast.adapters.transports.relay import Relay
+from holdfast.adapters.transports.ssh.connection import SshDeadlines
+from holdfast.adapters.transports.ssh.transport import SshNodes
 from holdfast.models.cluster import ClusterSpec, NodeTransport, SshTransport
 from holdfast.models.run import Outcome
-from holdfast.storage.relayed import RelayedRequests
-from holdfast.storage.s3 import S3Bucket
-from holdfast.storage.s3_grants import S3Grants
-from holdfast.transports.base import Transport
-from holdfast.transports.relay import Relay
-from holdfast.transports.ssh.connection import SshDeadlines
-from holdfast.transports.ssh.transport import SshNodes
+from holdfast_emulator.machines.machine import Machine
 
 CLUSTER = "nodes"
 _SHORT_DEADLINES = SshDeadlines(connect_s=2.0, handshake_s=3.0, exchange_s=30.0)

@@ -1,4 +1,4 @@
-"""Runs node/snapshot.sh with a prepared upload, and an etcd that a stub crictl presents as a container."""
+"""Runs node_scripts/snapshot.sh with a prepared upload, and an etcd that a stub crictl presents as a container."""
 
 import hashlib
 from dataclasses import dataclass, field
@@ -9,7 +9,7 @@ from builders.fault_proxy import FaultProxy
 from builders.real_etcd import RealEtcd
 from builders.shell import NodeProgram, Shell, toolbox
 from builders.waiting import wait_for
-from holdfast.workstation.etcd_binaries import etcd_binary
+from holdfast.runtime.workstation.etcd_binaries import etcd_binary
 
 # Small parts keep the tests fast.
 PART_BYTES, REAL_PART_BYTES = 512 * 1024, 8 * 1024 * 1024
@@ -36,7 +36,7 @@ def presigned(client: Any, operation: str, **parameters: Any) -> str:
 
 @dataclass
 class PendingUpload:
-    """A multipart upload with its list of presigned URLs, as engine/backups/node_snapshot.py creates them."""
+    """A multipart upload with its list of presigned URLs, as backup/node_snapshot.py creates them."""
 
     client: Any
     bucket: str

@@ -17,16 +17,16 @@ from builders.proc import command_lines
 from builders.product import DEADLINE_S, TEMPLATE, client_on, session_of
 from builders.ssh_keys import client_key
 from builders.waiting import wait_for
-from holdfast.engine.catalogue.catalog import load_manifest
-from holdfast.engine.registry.clusters import apply_cluster
-from holdfast.local import nodes, stack
-from holdfast.local.machines.machine import Machine
-from holdfast.local.stack import StackInfo
+from holdfast.catalogue.catalog import load_manifest
+from holdfast.fleet.registry.clusters import apply_cluster
 from holdfast.models.backup import Manifest
 from holdfast.models.cluster import ClusterSpec
-from holdfast.settings import Settings
-from holdfast.wiring import AwsServices
-from holdfast.workstation.home import Home
+from holdfast.runtime.settings import Settings
+from holdfast.runtime.wiring import AwsServices
+from holdfast.runtime.workstation.home import Home
+from holdfast_emulator import nodes, stack
+from holdfast_emulator.machines.machine import Machine
+from holdfast_emulator.stack import StackInfo
 
 SECRET = "holdfast/e2e/ssh"
 ACCOUNT = "000000000000"

@@ -14,10 +14,10 @@ from builders.machine import BackupMachine
 from builders.services import MemoryServices, services_with
 from builders.single_backup import CLUSTER, rewrite_manifest
 from builders.stored_objects import DATA
-from holdfast.engine.backups.unpacking import decompress
+from holdfast.adapters.storage.memory import MemoryBucket
+from holdfast.backup.unpacking import decompress
+from holdfast.common.naming import bundle_key
 from holdfast.errors import PermanentError
-from holdfast.planning.naming import bundle_key
-from holdfast.storage.memory import MemoryBucket
 
 ENCRYPTION_CONFIG = DATA / "kubeadm-134-d.encryption.yaml"
 

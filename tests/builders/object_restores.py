@@ -15,16 +15,16 @@ from builders.restore_machine import ChangeMachine, approve_plan
 from builders.services import START, MemoryServices, services_with
 from builders.single_backup import CLUSTER
 from builders.stored_objects import SNAPSHOT, api_objects
-from holdfast.engine.backups.inspect import unpack_stream
-from holdfast.engine.object_restore.results import results_of
-from holdfast.engine.object_restore.source_access import record_source_access
-from holdfast.engine.restore.records.run_state import change_status
-from holdfast.engine.restore.started import preview
-from holdfast.engine.services import Services
+from holdfast.backup.inspect import unpack_stream
 from holdfast.models.object_restore import ObjectRequest, PlannedObject, RestoredObject
 from holdfast.models.restore import ChangeRequest, ChangeRun
 from holdfast.models.restore_options import Allowance
 from holdfast.models.run import Outcome
+from holdfast.restore.objects.results import results_of
+from holdfast.restore.objects.source_access import record_source_access
+from holdfast.restore.records.run_state import change_status
+from holdfast.restore.started import preview
+from holdfast.runs.services import Services
 
 
 @dataclass

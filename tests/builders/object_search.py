@@ -1,9 +1,9 @@
 """Search a cluster's backups in one call."""
 
-from holdfast.engine.objects.find import ObjectFinder
-from holdfast.engine.objects.snapshot import Filter
-from holdfast.engine.services import Services
 from holdfast.models.objects import ObjectSearch
+from holdfast.objects.find import ObjectFinder
+from holdfast.objects.snapshot import Filter
+from holdfast.runs.services import Services
 
 
 def find_objects(

@@ -1,4 +1,4 @@
-"""The OpenShift API double (holdfast.local.machines) on a real etcd, and the `oc` double, without a test machine."""
+"""The OpenShift API double (holdfast_emulator.machines) on a real etcd, and the `oc` double, without a test machine."""
 
 import base64
 import os
@@ -16,9 +16,9 @@ import holdfast
 from builders.waiting import wait_for
 from doubles.oc.client import Api
 from doubles.oc.failures import OcError
-from holdfast.local.etcd_cluster import LocalEtcd
-from holdfast.local.etcd_member import free_port
-from holdfast.local.pki import CertificateAuthority, issue_ca
+from holdfast_emulator.etcd_cluster import LocalEtcd
+from holdfast_emulator.etcd_member import free_port
+from holdfast_emulator.pki import CertificateAuthority, issue_ca
 
 PREFIX = "/kubernetes.io"
 # The argv prefix that runs the `oc` double.
@@ -70,7 +70,7 @@ def openshift_api(folder: Path, members: int = 1) -> Iterator[OpenShiftApi]:
     etcd = LocalEtcd.start(folder / "etcd", members=members)
     try:
         authority, port = issue_ca("localhost-serving-signer"), free_port()
-        command = [sys.executable, "-m", "holdfast.local.machines.apiserver", *_files(folder, authority, etcd)]
+        command = [sys.executable, "-m", "holdfast_emulator.machines.apiserver", *_files(folder, authority, etcd)]
         command += [f"--etcd-servers={','.join(etcd.endpoints)}", f"--etcd-prefix={PREFIX}"]
         command += ["--advertise-address=127.0.0.1", f"--secure-port={port}"]
         admin = _kubeconfig(folder / "admin.conf", port, authority, "system:admin", "system:masters")

@@ -19,7 +19,7 @@ from cryptography.x509.oid import NameOID
 from builders.openshift_api import OpenShiftApi
 from doubles.oc.client import Object
 from doubles.oc.failures import ApiStatusError
-from holdfast.local.machines.apiserver.kinds import Kind, kind_by_name
+from holdfast_emulator.machines.apiserver.kinds import Kind, kind_by_name
 
 NAMESPACE = "default"
 

@@ -2,7 +2,7 @@
 
 from typing import Any
 
-from holdfast.local.machines.apiserver.kinds import AGE, KINDS, Column, Kind
+from holdfast_emulator.machines.apiserver.kinds import AGE, KINDS, Column, Kind
 
 # Accept any schema: the contract tests do not cover OpenShift's own validation.
 _ANY = {"type": "object", "x-kubernetes-preserve-unknown-fields": True}

@@ -9,8 +9,8 @@ from typing import Any
 from builders.node_queries import NodeShell
 from builders.shell import Shell
 from holdfast.distributions.openshift.distribution import OpenShift
-from holdfast.local.pki import issue_ca
 from holdfast.models.command import CommandResult
+from holdfast_emulator.pki import issue_ca
 
 DRIVER = OpenShift()
 RESOURCES = "etc/kubernetes/static-pod-resources"

@@ -16,7 +16,7 @@ from holdfast.models.etcd import EndpointFailure, Member
 from holdfast.models.node import NodeSurvey
 from holdfast.models.openshift import ClusterNode, EtcdPod, Machine, OpenShiftCluster, OpenShiftHost, OpenShiftView
 from holdfast.models.restore import RestoreFacts
-from holdfast.planning.restores.inspection.observed_cluster import ObservedCluster
+from holdfast.restore.inspection.rules.observed_cluster import ObservedCluster
 
 NOW = datetime(2026, 11, 21, 15, 0, tzinfo=UTC)
 HOUR = timedelta(hours=1)

@@ -24,13 +24,13 @@ from doubles.oc.failures import ApiStatusError, OcError
 from doubles.openshift.operators import Operators, run_operators
 from doubles.openshift.seed import MACHINE_NAMESPACE, require_kind
 from holdfast.distributions.openshift.hosts import CRASH_LOOP_RESTARTS
-from holdfast.engine.restore.records.run_state import PLAN, put_with_hash, record_of
-from holdfast.engine.restore.started import preview
 from holdfast.errors import HoldfastError
 from holdfast.models.cluster import ClusterSpec, SshTransport
 from holdfast.models.command import Command
 from holdfast.models.restore import ChangeRequest, ChangeRun, ChangeState, ExecutionContext, RestorePlan
 from holdfast.models.run import Outcome
+from holdfast.restore.records.run_state import PLAN, put_with_hash, record_of
+from holdfast.restore.started import preview
 
 # How long a node must be lost before it is no longer expected back.
 LOST_FOR = timedelta(hours=1)

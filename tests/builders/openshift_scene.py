@@ -28,14 +28,14 @@ from builders.openshift_node import (
 from builders.restore_scene import RestoreScene, RestoreServices, shorten_sleeps
 from builders.s3_server import s3_server
 from builders.waiting import wait_for
+from doubles.memory_state import MemoryLeases
 from doubles.oc.failures import OcError
 from doubles.openshift.layout import MANIFESTS
 from doubles.openshift.pods import DATA
 from doubles.openshift.seed import OPERATORS, require_kind
-from holdfast.local.machines.machine import Machine
 from holdfast.models.cluster import ClusterSpec, SshTransport
 from holdfast.models.restore import ChangeRequest, RestorePlan, RestoreStep
-from holdfast.state.memory import MemoryLeases
+from holdfast_emulator.machines.machine import Machine
 
 ADDED_PREFIX = "/kubernetes.io/configmaps/made-since/"
 BACKED_UP_PREFIX = "/kubernetes.io/configmaps/kept/"

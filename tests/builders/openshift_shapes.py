@@ -11,14 +11,14 @@ from builders.etcd_facts import endpoint, etcd_facts, member, status
 from builders.node_facts import TOOLS
 from builders.restore_shapes import BACKUP, GIB, Shape
 from builders.specs import cluster_spec
+from holdfast.catalogue.rules.chosen_backup import ChosenBackup
 from holdfast.models.backup import SecretsBundle
 from holdfast.models.cluster import ClusterSpec
 from holdfast.models.etcd import EtcdFacts
 from holdfast.models.node import ApiServerLayout, EtcdLayout, NodeSurvey
 from holdfast.models.openshift import Generation, OpenShiftCluster, OpenShiftHost, OpenShiftView
 from holdfast.models.restore import ChangeRequest, RestoreFacts
-from holdfast.planning.lifecycle.chosen_backup import ChosenBackup
-from holdfast.planning.restores.inspection.observed_cluster import ObservedCluster
+from holdfast.restore.inspection.rules.observed_cluster import ObservedCluster
 
 CERTS = "/etc/kubernetes/static-pod-resources/etcd-certs"
 _BASE_SCRIPTS = ("cluster-backup.sh", "cluster-restore.sh")

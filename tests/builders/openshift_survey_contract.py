@@ -14,8 +14,8 @@ from builders.openshift_api import FAKE_OC, OpenShiftApi
 from builders.openshift_host import DRIVER, openshift_host
 from builders.waiting import wait_for
 from doubles.oc.failures import ApiStatusError
-from holdfast.local.machines.apiserver.kinds import Kind, kind_by_name
 from holdfast.models.openshift import OPERATORS, OpenShiftView
+from holdfast_emulator.machines.apiserver.kinds import Kind, kind_by_name
 
 MACHINES, ETCD = "openshift-machine-api", "openshift-etcd"
 READY_SINCE = "2026-03-01T08:20:00Z"

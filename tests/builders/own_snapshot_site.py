@@ -8,8 +8,8 @@ from pathlib import Path
 
 from builders.serving_cluster import ServingCluster
 from builders.stranger import Stranger
-from holdfast.local.machines.machine import Machine
-from holdfast.local.machines.waiting import wait_for
+from holdfast_emulator.machines.machine import Machine
+from holdfast_emulator.machines.waiting import wait_for
 from lab.node import KubernetesNode
 
 _PKI = "/etc/kubernetes/pki/etcd"

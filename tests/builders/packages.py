@@ -7,7 +7,7 @@ from tempfile import TemporaryDirectory
 
 from builders.embedded import PROJECT
 from builders.release import EARLIER_RELEASE, LAST_RELEASE
-from holdfast.workstation.commands import uv
+from holdfast.runtime.workstation.commands import uv
 
 # As in layers/dependencies/Makefile.
 _FOR_LAMBDA = ("--python-platform", "x86_64-manylinux_2_28", "--only-binary", ":all:")

@@ -11,7 +11,7 @@ from typing import Any
 from builders.embedded import PROJECT
 from builders.undoes import RBAC, Object, obj
 from holdfast.errors import HoldfastError
-from holdfast.local.machines.waiting import wait_for
+from holdfast_emulator.machines.waiting import wait_for
 from lab.cluster import Site
 from lab.node import REGISTRY, KubernetesNode
 from lab.pod_network import PYTHON, PodNetwork

@@ -10,15 +10,15 @@ from builders.changes import NODES, RUN, begin, step
 from builders.fake_nodes import nodes_spec
 from builders.runs import NOON
 from builders.services import MemoryServices, services_with
-from holdfast import node
+from doubles.memory_transports import MemoryTransport
+from holdfast.common import node_scripts as node
 from holdfast.distributions import REPORTS
-from holdfast.engine.restore.execution.phase import advance
-from holdfast.engine.restore.records.journal import Journal
-from holdfast.engine.restore.records.run_state import run_of, take_over
 from holdfast.models.approval import Approval
 from holdfast.models.command import Command, CommandResult
 from holdfast.models.restore import ChangePhase, ChangeRun, PhaseState, RestorePlan
-from holdfast.transports.memory import MemoryTransport
+from holdfast.restore.execution.phase import advance
+from holdfast.restore.records.journal import Journal
+from holdfast.restore.records.run_state import run_of, take_over
 
 CLUSTER = "prod-1"
 # Steps like those in builders/changes.py, plus one on which the nodes must agree.

@@ -9,13 +9,13 @@ from builders.kubernetes_api import kubernetes_api
 from builders.kubernetes_state import KubernetesApiServer
 from builders.node_services import CLUSTER, NodeServices
 from doubles.rancher.api import rancher_api
-from holdfast.local.machines.machine import Machine
+from holdfast.adapters.rancher.client import RancherClient
+from holdfast.adapters.transports.base import Transport
+from holdfast.adapters.transports.kubernetes.standing_pod import StandingPodNodes
+from holdfast.adapters.transports.kubernetes.transport import KubernetesNodes
 from holdfast.models.cluster import ClusterSpec, KubernetesTransport, NodeTransport
 from holdfast.models.credentials import KubernetesAccess
-from holdfast.rancher.client import RancherClient
-from holdfast.transports.base import Transport
-from holdfast.transports.kubernetes.standing_pod import StandingPodNodes
-from holdfast.transports.kubernetes.transport import KubernetesNodes
+from holdfast_emulator.machines.machine import Machine
 
 type Route = Callable[[KubernetesApiServer], AbstractContextManager[KubernetesAccess]]
 

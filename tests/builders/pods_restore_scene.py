@@ -25,11 +25,11 @@ from builders.ssh_keys import CLIENT
 from builders.waiting import wait_for
 from doubles.gke import pods
 from holdfast.errors import PermanentError
-from holdfast.local.machines.machine import Machine
-from holdfast.local.pki import issue_ca
 from holdfast.models.cluster import ClusterSpec, SshTransport
 from holdfast.models.restore import ChangeRequest
 from holdfast.models.run import Outcome
+from holdfast_emulator.machines.machine import Machine
+from holdfast_emulator.pki import issue_ca
 
 KUBECONFIG = "/home/ubuntu/kubeconfig"
 _TLS = (

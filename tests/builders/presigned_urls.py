@@ -14,17 +14,17 @@ from pydantic import SecretStr
 
 from builders.s3_server import client_of, new_bucket, unfinished_uploads
 from builders.services import Clock
-from holdfast.storage.base import ObjectReader, SentPart, UploadGrants
-from holdfast.storage.checksums import base64_text, md5_digest
-from holdfast.storage.faulty import FaultyBucket, FaultyGrants
-from holdfast.storage.folder import FolderBucket
-from holdfast.storage.folder_grants import FolderGrants
-from holdfast.storage.memory import MemoryBucket
-from holdfast.storage.memory_grants import MemoryGrants
-from holdfast.storage.relayed import NodeRequest, RelayedRequests
-from holdfast.storage.s3 import S3Bucket
-from holdfast.storage.s3_client import Checksums
-from holdfast.storage.s3_grants import S3Grants
+from doubles.memory_grants import MemoryGrants
+from doubles.storage_faults import FaultyBucket, FaultyGrants
+from holdfast.adapters.storage.base import ObjectReader, SentPart, UploadGrants
+from holdfast.adapters.storage.checksums import base64_text, md5_digest
+from holdfast.adapters.storage.folder import FolderBucket
+from holdfast.adapters.storage.folder_grants import FolderGrants
+from holdfast.adapters.storage.memory import MemoryBucket
+from holdfast.adapters.storage.relayed import NodeRequest, RelayedRequests
+from holdfast.adapters.storage.s3 import S3Bucket
+from holdfast.adapters.storage.s3_client import Checksums
+from holdfast.adapters.storage.s3_grants import S3Grants
 
 MIB = 1024 * 1024
 KEY = "prod-1/some backup/snapshot.db.zst"

@@ -5,9 +5,9 @@ from dataclasses import dataclass
 from typing import Any
 
 from builders.waiting import wait_for
-from holdfast.local.deploy import client
-from holdfast.local.stack import StackInfo
-from holdfast.workstation.home import Home
+from holdfast.runtime.workstation.home import Home
+from holdfast_emulator.deploy import client
+from holdfast_emulator.stack import StackInfo
 
 
 @dataclass(frozen=True)

@@ -13,12 +13,12 @@ from builders import embedded
 from builders.real_etcd import real_snapshot
 from builders.sessions import new_session
 from builders.waiting import wait_for
-from holdfast.engine.registry.clusters import apply_cluster
-from holdfast.local.etcd_cluster import LocalEtcd
-from holdfast.local.stack import StackInfo
+from holdfast.fleet.registry.clusters import apply_cluster
 from holdfast.models.cluster import ClusterSpec
-from holdfast.settings import Settings
-from holdfast.wiring import AwsServices
+from holdfast.runtime.settings import Settings
+from holdfast.runtime.wiring import AwsServices
+from holdfast_emulator.etcd_cluster import LocalEtcd
+from holdfast_emulator.stack import StackInfo
 
 TEMPLATE = embedded.PROJECT / "template.yaml"
 # A first backup cold-starts seven functions, and on a busy machine each of them takes 20 seconds.

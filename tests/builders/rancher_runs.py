@@ -13,8 +13,8 @@ from builders.gated_cluster import GatedCluster, gated_cluster
 from builders.rancher_scene import SETTINGS, RancherScene, rancher_scene
 from doubles.rancher.clusters import PROVISIONED, SNAPSHOTS
 from doubles.rancher.planner import Planner, add_snapshot
+from holdfast.adapters.transports.kubernetes.transport import KubernetesNodes
 from holdfast.models.cluster import KubernetesTransport
-from holdfast.transports.kubernetes.transport import KubernetesNodes
 
 PLACE = "fleet-default/prod-1"
 OLD, NEW = "prod-1-snapshot-s1-1", "prod-1-snapshot-s1-2"

@@ -12,11 +12,11 @@ from builders.command_line import CliResult, holdfast
 from builders.kubernetes_api import kubernetes_api
 from builders.kubernetes_state import KubernetesApiServer
 from builders.services import MemoryServices
+from doubles.memory_credentials import MemoryCredentials, MemorySecretWriter
 from doubles.rancher.api import rancher_api
 from doubles.rancher.clusters import add_cluster
 from doubles.rancher.state import TOKEN, RancherServer
 from holdfast.cli.clusters.rancher_sign_in import TOKEN_VARIABLE as VARIABLE
-from holdfast.credentials.memory import MemoryCredentials, MemorySecretWriter
 
 SETTINGS = {
     "etcd": {

@@ -20,11 +20,11 @@ from builders.kubernetes_checks import holdfast_pods
 from builders.node import USER
 from builders.ssh_keys import CLIENT
 from builders.waiting import wait_for
-from holdfast.credentials.memory import MemoryCredentials
+from doubles.memory_credentials import MemoryCredentials
+from holdfast.adapters.transports.kubernetes.client import KubernetesApi
+from holdfast.adapters.transports.kubernetes.exec import execute
+from holdfast.adapters.transports.kubernetes.pods import EtcdPod, etcd_pods
 from holdfast.models.credentials import KubernetesAccess
-from holdfast.transports.kubernetes.client import KubernetesApi
-from holdfast.transports.kubernetes.exec import execute
-from holdfast.transports.kubernetes.pods import EtcdPod, etcd_pods
 from lab.cluster import KubernetesCluster
 from lab.node import REGISTRY
 from lab.release import SHELL

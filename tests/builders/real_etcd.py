@@ -1,6 +1,6 @@
 """A real etcd on loopback, as a reference for Holdfast's own results.
 
-Unlike `holdfast.local.etcd_cluster.LocalEtcd`, it starts from any data directory that etcdutl restored, and it is
+Unlike `holdfast_emulator.etcd_cluster.LocalEtcd`, it starts from any data directory that etcdutl restored, and it is
 queried with etcdctl rather than with Holdfast's client.
 """
 
@@ -20,7 +20,7 @@ from typing import Any
 import zstandard
 
 from holdfast.models.etcd import HashKV
-from holdfast.workstation.etcd_binaries import etcd_binary
+from holdfast.runtime.workstation.etcd_binaries import etcd_binary
 
 DATA = Path(__file__).parents[1] / "data"
 

@@ -12,12 +12,12 @@ from builders.object_restores import ObjectScene
 from builders.services import MemoryServices, services_with
 from builders.single_backup import CLUSTER
 from builders.specs import cluster_spec
-from holdfast.engine.continuous.capture import capture_once
-from holdfast.engine.object_restore.source_access import record_source_access
+from holdfast.continuous.capture import capture_once
 from holdfast.models.continuous_spec import ContinuousSpec
 from holdfast.models.object_restore import ObjectRequest
 from holdfast.models.restore import ChangeRequest
 from holdfast.models.run import Outcome
+from holdfast.restore.objects.source_access import record_source_access
 
 SECOND_CLUSTER, PROVISIONER = "staging-1", "disks.example"
 

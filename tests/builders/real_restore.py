@@ -14,12 +14,12 @@ import pytest
 from builders.product import session_of
 from builders.real_cluster import VARIABLES, RealCluster
 from builders.waiting import wait_for
-from holdfast.engine.restore.approvals.approval import approve
-from holdfast.engine.restore.records.run_state import ChangeStatus, change_status, load_plan, run_of
 from holdfast.errors import HoldfastError
-from holdfast.local.stack import StackInfo
 from holdfast.models.run import RunRecord
-from holdfast.wiring import AwsServices
+from holdfast.restore.approvals.approval import approve
+from holdfast.restore.records.run_state import ChangeStatus, change_status, load_plan, run_of
+from holdfast.runtime.wiring import AwsServices
+from holdfast_emulator.stack import StackInfo
 
 OPT_IN_VARIABLE = "HOLDFAST_E2E_RESTORE"
 NAMESPACE = "default"

@@ -6,8 +6,8 @@ from typing import Any
 
 import yaml
 
-from holdfast.local.machines import kubeadm_files
-from holdfast.local.machines.kubeadm_files import Authorities, Member
+from holdfast_emulator.machines import kubeadm_files
+from holdfast_emulator.machines.kubeadm_files import Authorities, Member
 
 
 def node_files(authorities: Authorities, member: Member, *, encryption_key: bytes | None = None) -> dict[str, str]:

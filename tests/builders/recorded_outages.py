@@ -6,16 +6,16 @@ from pathlib import Path
 
 from pydantic import TypeAdapter
 
+from holdfast.catalogue.rules.chosen_backup import ChosenBackup
 from holdfast.distributions import distribution_of
 from holdfast.models.cluster import ClusterSpec
 from holdfast.models.health import Diagnosis
 from holdfast.models.restore_source import OwnHistory
-from holdfast.planning.lifecycle.chosen_backup import ChosenBackup
-from holdfast.planning.outages.diagnosis import OutageFacts, diagnose_outage
-from holdfast.planning.outages.emptied_data import loss_on_nodes
-from holdfast.planning.outages.node_health import InspectedNode
-from holdfast.planning.restores.inspection.observed_cluster import ObservedCluster
-from holdfast.planning.restores.source.source_choice import predict_source
+from holdfast.restore.diagnosis.rules.diagnosis import OutageFacts, diagnose_outage
+from holdfast.restore.diagnosis.rules.emptied_data import loss_on_nodes
+from holdfast.restore.diagnosis.rules.node_health import InspectedNode
+from holdfast.restore.inspection.rules.observed_cluster import ObservedCluster
+from holdfast.restore.source.rules.source_choice import predict_source
 
 
 @dataclass(frozen=True)

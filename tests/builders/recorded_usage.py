@@ -7,9 +7,9 @@ from dataclasses import dataclass
 from pathlib import Path
 
 from builders.iam_record import TRIAL
+from holdfast.continuous.rules.cost import Usage
+from holdfast.fleet.registry.rules.demand import COMMON_SERVICES, cluster_demand
 from holdfast.models.cluster import ClusterSpec
-from holdfast.planning.continuous.cost import Usage
-from holdfast.planning.installation.demand import COMMON_SERVICES, cluster_demand
 
 BACKUP_ROLES = r"Backup\w+|StateMachine"
 # Patterns of actions, for each field of Usage. None stands for calls that are free, or counted with another.
@@ -50,7 +50,7 @@ def recorded(iam_log: Path, roles: str, start: int = 0) -> Recorded:
 
 def _field_of(action: str) -> str | None:
     fields = [field for pattern, field in _FIELDS.items() if re.fullmatch(pattern, action)]
-    assert fields, f"{action} is not part of a cluster's demand: add it to planning/installation/demand.py"
+    assert fields, f"{action} is not part of a cluster's demand: add it to fleet/registry/rules/demand.py"
     return fields[0]
 
 

@@ -13,11 +13,10 @@ from typing import Any
 import pytest
 
 from builders.embedded import PROJECT
-from holdfast.workstation.commands import FUNCTIONS_PYTHON
+from holdfast.runtime.workstation.commands import FUNCTIONS_PYTHON
 
 LAST_RELEASE, EARLIER_RELEASE = "5d5404d3a588", "0b74cdb6eb1a"
 _RUN = "from holdfast.cli.main import run; run()"
-_CALL = "import json, pkgutil, sys; print(json.dumps(pkgutil.resolve_name(sys.argv[1])(*json.load(sys.stdin))))"
 
 
 @dataclass(frozen=True)
@@ -28,21 +27,11 @@ class Release:
 
     def holdfast(self, *arguments: str) -> Any:
         """Run the release's CLI with `-o json` and return the parsed output."""
-        return self._python(_RUN, *arguments, "-o", "json")
-
-    def call(self, function: str, *arguments: object) -> Any:
-        """Call `module:function` of today's builders, with the release as `holdfast`. Values are passed as JSON."""
-        return self._python(_CALL, function, stdin=json.dumps(arguments))
-
-    def _python(self, code: str, *arguments: str, stdin: str | None = None) -> Any:
-        paths = (self.folder / "layers/holdfast/src", PROJECT / "tests")
-        environment = os.environ | {"PYTHONPATH": os.pathsep.join(map(str, paths))}
+        environment = os.environ | {"PYTHONPATH": str(self.folder / "layers/holdfast/src")}
         # Releases up to 0.10.0 build their layers with the first Python on PATH.
         environment["PATH"] = os.pathsep.join((str(Path(sys.executable).parent), *os.get_exec_path()))
-        command = [sys.executable, "-c", code, *arguments]
-        result = subprocess.run(
-            command, input=stdin, capture_output=True, text=True, cwd=self.folder, env=environment, check=False
-        )
+        command = [sys.executable, "-c", _RUN, *arguments, "-o", "json"]
+        result = subprocess.run(command, capture_output=True, text=True, cwd=self.folder, env=environment, check=False)
         assert result.returncode == 0, result.stderr[-4000:]
         return json.loads(result.stdout)
 

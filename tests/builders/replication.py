@@ -7,7 +7,7 @@ source's time. It expires at the first midnight UTC after that time plus the rul
 from dataclasses import dataclass, field
 from datetime import datetime, timedelta
 
-from holdfast.storage.memory import MemoryBucket, StoredObject
+from holdfast.adapters.storage.memory import MemoryBucket, StoredObject
 
 
 @dataclass

@@ -7,10 +7,10 @@ from typing import Self
 from builders.kubeadm_node import DATA
 from builders.node_services import CLUSTER
 from builders.restore_scene import RestoreScene
-from holdfast.local.machines.kubeadm_files import MANIFESTS
-from holdfast.local.machines.machine import Machine
 from holdfast.models.etcd import EtcdFacts
 from holdfast.models.run import Outcome
+from holdfast_emulator.machines.kubeadm_files import MANIFESTS
+from holdfast_emulator.machines.machine import Machine
 
 _SECRET_FILES = ("secrets", "private.pem", "sealed", "pass")
 _WORK_FOLDERS = (

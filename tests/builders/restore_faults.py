@@ -11,8 +11,8 @@ from itertools import cycle
 from typing import Literal
 
 from builders.restore_machine import Killed, Stopped
+from holdfast.adapters.transports.base import Running
 from holdfast.models.command import Command, CommandResult
-from holdfast.transports.base import Running
 
 FaultKind = Literal["fails", "hangs", "unreachable", "stopped"]
 # A hanging step is killed on its node after this many seconds, which is enough for any step's work here.

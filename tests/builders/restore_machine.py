@@ -10,12 +10,12 @@ from typing import Any
 from builders.asl import Interpreter, Json, StatesError, definition, new_execution
 from builders.lambdas import RuntimeExit, invoke, report_end
 from builders.machine import run_merges
-from holdfast.engine.restore.approvals import approval
-from holdfast.engine.restore.records.run_state import load_plan
-from holdfast.engine.services import Services
-from holdfast.handler import RunEnded
 from holdfast.models.restore import ChangeRequest, ChangeRun, ChangeState, ExecutionContext
 from holdfast.models.run import Outcome
+from holdfast.restore.approvals import approval
+from holdfast.restore.records.run_state import load_plan
+from holdfast.runs.services import Services
+from holdfast.runtime.handler import RunEnded
 
 # More polls than any test run needs.
 MAX_POLLS = 1500

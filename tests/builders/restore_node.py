@@ -14,10 +14,10 @@ from typing import Any
 
 from builders.real_etcd import RealEtcd
 from builders.shell import TEST_VALUES, NodeProgram, ScriptResult, Shell, toolbox
-from holdfast import node
+from holdfast.common import node_scripts as node
 from holdfast.distributions import REPORTS
 from holdfast.models.command import Command
-from holdfast.workstation.etcd_binaries import etcd_binary
+from holdfast.runtime.workstation.etcd_binaries import etcd_binary
 
 RUN = "prod-20261120T154300Z-1a2b3c"
 TOKEN = "holdfast-0123456789ab"

@@ -20,21 +20,21 @@ from builders.restore_faults import Fault
 from builders.restore_machine import ChangeMachine, Stopped
 from builders.s3_server import s3_server
 from builders.ssh_keys import client_key
-from holdfast.engine.backups.verification import load_report
-from holdfast.engine.restore.records.run_state import PLAN, load_plan, put_with_hash, record_of, run_of
-from holdfast.local.machines.kubeadm_files import MANIFESTS
-from holdfast.local.machines.machine import Machine
+from doubles.memory_state import MemoryLeases
+from holdfast.adapters.storage.memory import MemoryBucket
+from holdfast.adapters.transports.base import Running, Transport
+from holdfast.adapters.transports.ssh.connection import SshDeadlines
+from holdfast.adapters.transports.ssh.transport import SshNodes
+from holdfast.backup.verification import load_report
+from holdfast.catalogue.rules.restore_history import history_prefix
+from holdfast.common.naming import initial_cluster_token, mixtures_prefix
 from holdfast.models.cluster import ClusterSpec, NodeTransport, SshTransport
 from holdfast.models.command import Command, CommandResult
 from holdfast.models.restore import ChangeRequest, ChangeRun, ChangeState, ExecutionContext, RestorePlan
 from holdfast.models.run import Outcome
-from holdfast.planning.naming import initial_cluster_token, mixtures_prefix
-from holdfast.planning.restores.inspection.history import history_prefix
-from holdfast.state.memory import MemoryLeases
-from holdfast.storage.memory import MemoryBucket
-from holdfast.transports.base import Running, Transport
-from holdfast.transports.ssh.connection import SshDeadlines
-from holdfast.transports.ssh.transport import SshNodes
+from holdfast.restore.records.run_state import PLAN, load_plan, put_with_hash, record_of, run_of
+from holdfast_emulator.machines.kubeadm_files import MANIFESTS
+from holdfast_emulator.machines.machine import Machine
 
 # A poll costs up to 0.1 s of CPU on each node: shorter pauses only starve what the script is waiting for.
 _SHORT_SLEEP = '#!/bin/sh\ncase $1 in 1) set -- 0.4 ;; 3) set -- 0.05 ;; esac\nexec /usr/bin/sleep "$@"\n'

@@ -12,6 +12,7 @@ from builders import node_facts
 from builders.etcd_facts import endpoint, etcd_facts, member, status
 from builders.node_facts import TOOLS
 from builders.specs import cluster_spec
+from holdfast.catalogue.rules.chosen_backup import ChosenBackup
 from holdfast.distributions.kubeadm.distribution import Kubeadm
 from holdfast.models.backup import Manifest, SecretsBundle, SnapshotObject, SnapshotSource, VerificationReport
 from holdfast.models.cluster import ClusterSpec
@@ -21,8 +22,7 @@ from holdfast.models.node import ApiServerLayout, Certificate, EtcdLayout, NodeS
 from holdfast.models.plan import BackupPlan, MemberChoice
 from holdfast.models.restore import ChangeRequest, RestoreFacts
 from holdfast.models.restore_options import RestoreMode
-from holdfast.planning.lifecycle.chosen_backup import ChosenBackup
-from holdfast.planning.restores.inspection.observed_cluster import ObservedCluster
+from holdfast.restore.inspection.rules.observed_cluster import ObservedCluster
 
 KUBEADM = Kubeadm()
 NOW = datetime(2026, 11, 21, 15, 0, tzinfo=UTC)

@@ -10,9 +10,9 @@ from dataclasses import replace
 from functools import cache
 from typing import Any, NamedTuple
 
-from holdfast.engine.services import Services
-from holdfast.local.plugin.iam_policy import decide
-from holdfast.signing.base import Signing
+from holdfast.adapters.signing.base import Signing
+from holdfast.runs.services import Services
+from holdfast_emulator.localstack_plugin.iam_policy import decide
 from template.stack import denials, functions, resources, statements, text_of
 
 _PARTITION = "dynamodb:LeadingKeys"
@@ -68,7 +68,7 @@ def _bucket(name: str) -> _Translator:
 
 
 def _table(partition: str, **methods_of: str) -> _Translator:
-    """Translate the methods of a class in state/dynamodb.py. Each keyword is an action, with its methods."""
+    """Translate the methods of a class in adapters/state/dynamodb.py. Each keyword is an action, with its methods."""
     actions = {method: action for action, methods in methods_of.items() for method in methods.split()}
 
     def requests(method: str, _argument: Any) -> Iterator[Request]:

@@ -20,15 +20,15 @@ from botocore.config import Config
 
 from builders.embedded import home
 from builders.waiting import wait_for
-from holdfast.local import nodes
-from holdfast.local.machines.machine import Machine
-from holdfast.local.plugin.ssm_commands import RunCommands, SsmApiError
-from holdfast.local.plugin.ssm_nodes import instance_information
+from holdfast.adapters.transports.base import Running
+from holdfast.adapters.transports.ssm.transport import SsmNodes
 from holdfast.models.cluster import SsmTransport
 from holdfast.models.command import Command, CommandResult
-from holdfast.transports.base import Running
-from holdfast.transports.ssm.transport import SsmNodes
-from holdfast.workstation.home import Home
+from holdfast.runtime.workstation.home import Home
+from holdfast_emulator import nodes
+from holdfast_emulator.localstack_plugin.ssm_commands import RunCommands, SsmApiError
+from holdfast_emulator.localstack_plugin.ssm_nodes import instance_information
+from holdfast_emulator.machines.machine import Machine
 
 INSTANCE = "i-0123456789abcdef0"
 POLL_S = 0.02

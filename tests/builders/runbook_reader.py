@@ -12,7 +12,7 @@ from dataclasses import dataclass
 from pathlib import Path
 from typing import Any
 
-from holdfast.planning.runbooks.runbook import Runbook
+from holdfast.restore.runbooks.rules.runbook import Runbook
 
 _BLOCK = re.compile(r"^```sh\n(.*?)^```$", re.DOTALL | re.MULTILINE)
 _NODES_HEADER = re.compile(r"# on (?:each of )?(?P<nodes>.+), as root\n")

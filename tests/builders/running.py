@@ -5,9 +5,9 @@ from collections.abc import Iterable
 from typing import Any
 
 from builders.undoes import Object, obj, pod_template
-from holdfast.objects.etcd_key import ParsedKey
-from holdfast.planning.running.records import Records
-from holdfast.planning.running.selection import select_running
+from holdfast.formats.kubernetes.etcd_key import ParsedKey
+from holdfast.restore.workloads.rules.records import Records
+from holdfast.restore.workloads.rules.selection import select_running
 
 SYSTEM = obj("Namespace", "kube-system", {"uid": "first"})
 _IRREGULAR = {"Endpoints": "endpoints", "BlockAffinity": "blockaffinities", "CiliumIdentity": "ciliumidentities"}

@@ -13,8 +13,8 @@ from moto.core.models import DEFAULT_ACCOUNT_ID
 from moto.s3.models import s3_backends
 from moto.server import ThreadedMotoServer
 
+from holdfast.adapters.storage.s3_client import Checksums, s3_config
 from holdfast.models.storage import StorageSpec
-from holdfast.storage.s3_client import Checksums, s3_config
 
 # Shared by all tests because it caches the S3 model, which takes far longer to load than a client to create.
 SESSION = boto3.Session(aws_access_key_id="test", aws_secret_access_key="test", region_name="us-east-1")

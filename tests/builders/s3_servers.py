@@ -17,8 +17,8 @@ from builders.embedded import PROJECT
 from builders.sessions import new_session
 from builders.sites import REGION, Site
 from builders.waiting import wait_for
-from holdfast.local.etcd_member import free_port
-from holdfast.testbed.child import kill_with_parent_argv
+from holdfast.adapters.drill_sandbox.child import kill_with_parent_argv
+from holdfast_emulator.etcd_member import free_port
 
 _PROGRAMS = {"garage": "garage", "seaweedfs": "weed", "rclone": "rclone"}
 

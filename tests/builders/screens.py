@@ -9,9 +9,9 @@ from rich.console import Console, RenderableType
 from holdfast.cli.backups.run_view import change_outcome
 from holdfast.cli.output.render import echo
 from holdfast.cli.restores.plan_view import plan_screen
+from holdfast.common.text.command_lines import split_commands
 from holdfast.models.restore import RestorePlan
 from holdfast.models.run import Outcome
-from holdfast.planning.text.command_lines import split_commands
 
 _COLUMNS = 120
 

@@ -13,18 +13,39 @@ from typing import cast
 from builders.bolt_writer import etcd_database, put, with_checksum
 from builders.etcd_facts import etcd_facts
 from builders.specs import cluster_spec
-from holdfast.chat.base import Chat
-from holdfast.credentials.memory import MemoryCredentials, MemoryDataKeys
-from holdfast.engine.backups.inspect import inspect_stream
-from holdfast.engine.catalogue.retention import apply_on_request
-from holdfast.engine.evidence.issue import handle_event
-from holdfast.engine.services import DataFolder
+from doubles.memory_credentials import MemoryCredentials, MemoryDataKeys
+from doubles.memory_etcd import FakeEtcdCluster
+from doubles.memory_executions import MemoryExecutions, MemoryFunction
+from doubles.memory_grants import MemoryGrants
+from doubles.memory_identity import MemoryIdentity
+from doubles.memory_notify import MemoryNotifier, MemoryWebhookSender
+from doubles.memory_schedules import MemorySchedules
+from doubles.memory_signing import MemorySigningKey
+from doubles.memory_state import (
+    MemoryAccess,
+    MemoryCaptures,
+    MemoryChatNotes,
+    MemoryClusters,
+    MemoryFreshnessNotes,
+    MemoryLeases,
+    MemoryRuns,
+)
+from doubles.storage_faults import FaultyBucket, FaultyLocks
+from holdfast.adapters.drill_sandbox.base import Testbed
+from holdfast.adapters.drill_sandbox.local import LocalTestbed
+from holdfast.adapters.etcd.base import EtcdCluster
+from holdfast.adapters.rancher.base import Rancher
+from holdfast.adapters.signing.base import Signing
+from holdfast.adapters.slack.base import Chat
+from holdfast.adapters.storage.base import Bucket, ObjectLocks
+from holdfast.adapters.storage.memory import MemoryBucket
+from holdfast.adapters.storage.probing import MemoryProbe
+from holdfast.adapters.transports.base import Transport
+from holdfast.adapters.transports.cluster_api import ClusterApi, DirectApi
+from holdfast.backup.inspect import inspect_stream
+from holdfast.catalogue.retention import apply_on_request
 from holdfast.errors import PermanentError
-from holdfast.etcd.base import EtcdCluster
-from holdfast.etcd.memory import FakeEtcdCluster
-from holdfast.executions.memory import MemoryExecutions, MemoryFunction
-from holdfast.identity.memory import MemoryIdentity
-from holdfast.local.pki import issue_ca
+from holdfast.fleet.evidence.issue import handle_event
 from holdfast.models.cluster import ClusterSpec, EtcdTransport, KubernetesTransport, NodeTransport
 from holdfast.models.credentials import EtcdTls, KubernetesAccess
 from holdfast.models.eks import EksCluster
@@ -35,30 +56,9 @@ from holdfast.models.own_snapshots import OwnSnapshotsSpec
 from holdfast.models.retain import RetainEvent
 from holdfast.models.storage import Buckets, RoleSpec, StorageSpec
 from holdfast.models.tags import TaggedInstance, Tags
-from holdfast.notify.memory import MemoryNotifier, MemoryWebhookSender
-from holdfast.rancher.base import Rancher
-from holdfast.schedules.memory import MemorySchedules
-from holdfast.signing.base import Signing
-from holdfast.signing.memory import MemorySigningKey
-from holdfast.state.memory import (
-    MemoryAccess,
-    MemoryCaptures,
-    MemoryChatNotes,
-    MemoryClusters,
-    MemoryFreshnessNotes,
-    MemoryLeases,
-    MemoryRuns,
-)
-from holdfast.storage.base import Bucket, ObjectLocks
-from holdfast.storage.faulty import FaultyBucket, FaultyLocks
-from holdfast.storage.memory import MemoryBucket
-from holdfast.storage.memory_grants import MemoryGrants
-from holdfast.storage.probing import MemoryProbe
-from holdfast.testbed.base import Testbed
-from holdfast.testbed.local import LocalTestbed
-from holdfast.transports.base import Transport
-from holdfast.transports.cluster_api import ClusterApi, DirectApi
-from holdfast.wiring.rancher import rancher_client
+from holdfast.runs.services import DataFolder
+from holdfast.runtime.wiring.rancher import rancher_client
+from holdfast_emulator.pki import issue_ca
 
 START = datetime(2026, 11, 20, 15, 43, 0, tzinfo=UTC)
 
@@ -263,7 +263,7 @@ class MemoryServices:
 
     @property
     def etcd_tunnel(self) -> Callable[[Transport, str, EtcdLayout], EtcdCluster]:
-        from holdfast.transports.etcd_tunnel import tunneled_etcd  # most tests need no gRPC
+        from holdfast.adapters.transports.etcd_tunnel import tunneled_etcd  # most tests need no gRPC
 
         return tunneled_etcd
 

@@ -10,7 +10,7 @@ from typing import Any
 
 from builders.undoes import Object, obj
 from holdfast.errors import HoldfastError
-from holdfast.local.machines.waiting import wait_for
+from holdfast_emulator.machines.waiting import wait_for
 from lab import application
 from lab.client import PORT, call, failed_seconds
 from lab.cluster import KubernetesCluster, Site

@@ -14,9 +14,9 @@ from typing import Any, Literal
 import pytest
 from pydantic import SecretStr
 
-from holdfast import node
+from holdfast.adapters.transports.steps import assignments
+from holdfast.common import node_scripts as node
 from holdfast.models.command import Command
-from holdfast.transports.steps import assignments
 
 Shell = Literal["dash", "busybox", "bash"]
 # The tools that the scripts call. A busybox node uses busybox's version of all except curl and zstd.

@@ -15,7 +15,7 @@ from pathlib import Path
 
 _REAL_TIME, _REAL_NOW = time.time, vars(datetime)["now"]
 # Code outside Python compares their times with the real clock: gRPC's deadlines, and a drill's certificate.
-_ON_REAL_TIME = ("grpc", "holdfast.testbed.certificate")
+_ON_REAL_TIME = ("grpc", "holdfast.adapters.drill_sandbox.certificate")
 
 
 class ShiftedClock:

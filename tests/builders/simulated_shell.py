@@ -13,8 +13,8 @@ from builders.manual_samples import Shell
 from builders.services import MemoryServices
 from holdfast.cli.context import Session
 from holdfast.cli.main import main
-from holdfast.local.demo.shell import cluster_file
-from holdfast.local.demo.workspace import CLUSTER_ID
+from holdfast_emulator.demo.shell import cluster_file
+from holdfast_emulator.demo.workspace import CLUSTER_ID
 from simulation.story import Setup
 from simulation.world.cluster import Host
 from simulation.world.installation import Installation
@@ -91,7 +91,7 @@ class _World(World):
         return screen.getvalue()
 
     def _disaster(self, kind: str) -> str:
-        """Do what local/demo/disaster.sh does. It prints nothing here."""
+        """Do what holdfast_emulator/demo/disaster.sh does. It prints nothing here."""
         hosts = self.cluster.hosts
         if kind == "objects":
             del self.api.objects["ConfigMap", "kube-system", "kubeadm-config"]

@@ -9,14 +9,14 @@ from typing import Any
 from builders.compression import compress_snapshot
 from builders.machine import BackupMachine
 from builders.services import START, MemoryServices, services_with
-from holdfast.engine.backups.inspect import unpack_stream
-from holdfast.engine.backups.verification import load_report
-from holdfast.engine.catalogue.catalog import list_backups, load_manifest
-from holdfast.engine.catalogue.catalog_index import mark_verified, rebuild_catalog, remove_catalog_keys
-from holdfast.engine.catalogue.signing import put_signature
+from holdfast.backup.inspect import unpack_stream
+from holdfast.backup.verification import load_report
+from holdfast.catalogue.catalog import list_backups, load_manifest
+from holdfast.catalogue.catalog_index import mark_verified, rebuild_catalog, remove_catalog_keys
+from holdfast.catalogue.signing import put_signature
+from holdfast.common.naming import GZIPPED_SNAPSHOT, MANIFEST, VERIFIED, backup_key, bundle_key
 from holdfast.models.backup import Manifest, SecretsBundle
 from holdfast.models.node import Certificate
-from holdfast.planning.naming import GZIPPED_SNAPSHOT, MANIFEST, VERIFIED, backup_key, bundle_key
 
 CLUSTER = "prod-1"
 

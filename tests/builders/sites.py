@@ -12,8 +12,8 @@ from builders.ceph import CephGateway, CephUser
 from builders.presigned_urls import PresignedStore, over_client, over_http
 from builders.s3_server import SESSION, client_of, new_bucket
 from builders.sessions import new_session
-from holdfast.storage.s3 import S3Bucket
-from holdfast.storage.s3_client import Checksums
+from holdfast.adapters.storage.s3 import S3Bucket
+from holdfast.adapters.storage.s3_client import Checksums
 
 REGION = "us-east-1"
 

@@ -7,7 +7,7 @@ from collections.abc import Iterable, Iterator
 
 import zstandard
 
-from holdfast.etcd import rpc_pb2 as rpc
+from holdfast.adapters.etcd import rpc_pb2 as rpc
 
 PAGE = 4096
 BLOB = 32 * 1024
@@ -28,7 +28,7 @@ def blobs(data: bytes, *, size: int = BLOB) -> Iterator[bytes]:
 
 
 def node_stream(data: bytes, member_id: int, compression: str = "zstd") -> bytes:
-    """Return what node/stream.sh prints for this snapshot."""
+    """Return what node_scripts/stream.sh prints for this snapshot."""
     status = rpc.StatusResponse(header=rpc.ResponseHeader(member_id=member_id))
     responses = (status, *(rpc.SnapshotResponse(blob=blob) for blob in blobs(data)))
     messages = (response.SerializeToString() for response in responses)

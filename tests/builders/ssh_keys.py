@@ -4,8 +4,8 @@ from functools import cache
 
 from cryptography.hazmat.primitives.serialization import BestAvailableEncryption, Encoding, PrivateFormat
 
-from holdfast.local.machines.keys import HostKey, host_key, new_key
 from holdfast.models.credentials import SshKey
+from holdfast_emulator.machines.keys import HostKey, host_key, new_key
 
 __all__ = ["CLIENT", "HostKey", "client_key", "encrypted_pem", "host_key", "other_key"]
 

@@ -6,10 +6,10 @@ from typing import Any, Protocol
 import boto3
 
 from builders.sessions import new_session
-from holdfast.local.deploy import STACK
-from holdfast.local.stack import StackInfo
-from holdfast.settings import Settings
-from holdfast.wiring import AwsServices
+from holdfast.runtime.settings import Settings
+from holdfast.runtime.wiring import AwsServices
+from holdfast_emulator.deploy import STACK
+from holdfast_emulator.stack import StackInfo
 
 TRUST_POLICY = {
     "Version": "2012-10-17",

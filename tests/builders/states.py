@@ -6,17 +6,7 @@ from dataclasses import dataclass, field
 
 from builders.data_folders import data_folder
 from builders.moto_aws import TABLE, SerializedClient, create_table, moto_aws
-from holdfast.state.base import AccessFile, Captures, ChatNotes, ClusterRegistry, FreshnessNotes, Leases, Runs
-from holdfast.state.dynamodb import (
-    DynamoAccess,
-    DynamoCaptures,
-    DynamoChatNotes,
-    DynamoClusters,
-    DynamoFreshnessNotes,
-    DynamoLeases,
-    DynamoRuns,
-)
-from holdfast.state.memory import (
+from doubles.memory_state import (
     MemoryAccess,
     MemoryCaptures,
     MemoryChatNotes,
@@ -24,6 +14,16 @@ from holdfast.state.memory import (
     MemoryFreshnessNotes,
     MemoryLeases,
     MemoryRuns,
+)
+from holdfast.adapters.state.base import AccessFile, Captures, ChatNotes, ClusterRegistry, FreshnessNotes, Leases, Runs
+from holdfast.adapters.state.dynamodb import (
+    DynamoAccess,
+    DynamoCaptures,
+    DynamoChatNotes,
+    DynamoClusters,
+    DynamoFreshnessNotes,
+    DynamoLeases,
+    DynamoRuns,
 )
 
 

@@ -7,8 +7,8 @@ from datetime import timedelta
 
 from builders.restore_machine import ChangeMachine
 from builders.services import MemoryServices
-from holdfast.engine.services import Services
 from holdfast.models.restore import ChangeRequest, ChangeRun
+from holdfast.runs.services import Services
 
 
 class _Closed(BaseException):

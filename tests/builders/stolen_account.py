@@ -18,7 +18,7 @@ from builders.machine import BackupMachine
 from builders.phases import CLUSTER
 from builders.s3_server import new_bucket
 from builders.services import MemoryServices
-from holdfast.storage.memory import StoredObject
+from holdfast.adapters.storage.memory import StoredObject
 
 _SSM = {"kind": "ssm", "nodes": [{"name": f"n{n}", "instance": f"i-{n:017x}"} for n in (1, 2, 3)]}
 

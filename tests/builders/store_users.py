@@ -17,9 +17,9 @@ from builders.kubeadm_node import kubeadm_cluster
 from builders.s3_server import new_bucket
 from builders.sites import REGION, Site
 from builders.stranger import Stranger
-from holdfast.engine.continuous.capture import capture_once
-from holdfast.engine.services import Services
-from holdfast.local.machines.kubeadm import KubeadmCluster
+from holdfast.continuous.capture import capture_once
+from holdfast.runs.services import Services
+from holdfast_emulator.machines.kubeadm import KubeadmCluster
 
 CLUSTER = "prod-1"
 WITH_KEY = "--recovery-key holdfast-recovery-key.txt"

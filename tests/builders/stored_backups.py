@@ -16,14 +16,14 @@ from builders.machine import BackupMachine
 from builders.moto_aws import TABLE, create_table
 from builders.s3_server import SESSION, new_bucket, unfinished_uploads
 from builders.sites import Site
-from holdfast.local.etcd_cluster import LocalEtcd
+from holdfast.adapters.storage.s3 import S3Bucket
+from holdfast.common.naming import MANIFEST, backup_key, backup_prefix
 from holdfast.models.cluster import ClusterSpec
 from holdfast.models.retention import RetentionSpec
 from holdfast.models.run import Outcome
-from holdfast.planning.naming import MANIFEST, backup_key, backup_prefix
-from holdfast.settings import Settings
-from holdfast.storage.s3 import S3Bucket
-from holdfast.wiring import AwsServices
+from holdfast.runtime.settings import Settings
+from holdfast.runtime.wiring import AwsServices
+from holdfast_emulator.etcd_cluster import LocalEtcd
 
 SECRET = "holdfast/interop/etcd"
 

@@ -6,9 +6,10 @@ from datetime import datetime
 
 from builders.services import MemoryServices, services_with
 from builders.specs import cluster_spec
-from holdfast.models.backup import BackupEntry
-from holdfast.planning.lifecycle.catalog_key import accept_key, catalog_key, hold_key
-from holdfast.planning.naming import (
+from holdfast.adapters.storage.base import ObjectWriter
+from holdfast.adapters.storage.memory import MemoryBucket
+from holdfast.catalogue.rules.catalog_key import accept_key, catalog_key, hold_key
+from holdfast.common.naming import (
     DAMAGED,
     MANIFEST,
     RUNBOOK,
@@ -18,8 +19,7 @@ from holdfast.planning.naming import (
     bundle_key,
     certificates_key,
 )
-from holdfast.storage.base import ObjectWriter
-from holdfast.storage.memory import MemoryBucket
+from holdfast.models.backup import BackupEntry
 
 CLUSTER = "prod-1"
 _FILES = {

@@ -7,9 +7,9 @@ from functools import cache
 from pathlib import Path
 from typing import Any
 
-from holdfast.engine.backups.inspect import open_file
-from holdfast.etcd.format.live import LiveKey, live_keys
-from holdfast.objects.stored import StoredObject
+from holdfast.backup.inspect import open_file
+from holdfast.formats.kubernetes.stored import StoredObject
+from holdfast.formats.snapshot.live import LiveKey, live_keys
 
 DATA = Path(__file__).parents[1] / "data"
 SNAPSHOT = DATA / "kubeadm-134-a.db.zst"

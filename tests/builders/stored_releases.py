@@ -25,7 +25,7 @@ from builders.s3_server import new_bucket
 from builders.sites import REGION, Site
 from builders.ssh_keys import CLIENT
 from builders.waiting import wait_for
-from holdfast.local.machines.kubeadm import KubeadmCluster, kubeadm_machines
+from holdfast_emulator.machines.kubeadm import KubeadmCluster, kubeadm_machines
 
 RECORDINGS = Path(__file__).parents[1] / "data/releases"
 CONFIG_MAPS = "/registry/configmaps/default/"
@@ -34,8 +34,8 @@ _COPIES_SINCE = (0, 10)
 # The hourly job that signs the log and records its timelines.
 _ROLL_UP = """
 import os, pathlib
-from holdfast.engine.continuous.rollup import roll_up
-from holdfast.standalone.folder import DataFolder
+from holdfast.continuous.rollup import roll_up
+from holdfast.runtime.data_folder.folder import DataFolder
 roll_up(DataFolder(pathlib.Path(os.environ["HOLDFAST_DATA"]), print).services, "prod-1")
 """
 # Most of the test snapshot, which a recording holds up to nine times.

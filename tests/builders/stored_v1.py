@@ -8,8 +8,8 @@ from typing import Any
 
 from builders.moto_aws import TABLE, create_table, moto_aws
 from builders.services import MemoryServices, services_with
-from holdfast.signing.base import Signing
-from holdfast.state.dynamodb import DynamoClusters, DynamoRuns
+from holdfast.adapters.signing.base import Signing
+from holdfast.adapters.state.dynamodb import DynamoClusters, DynamoRuns
 
 STORED: dict[str, Any] = json.loads(
     gzip.decompress((Path(__file__).parents[1] / "data/stored-v1.json.gz").read_bytes())

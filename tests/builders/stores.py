@@ -6,9 +6,9 @@ from pathlib import Path
 from typing import Any
 
 from builders.s3_server import SESSION
-from holdfast.local.pki import CertificateAuthority
+from holdfast.adapters.storage.s3_stores import S3Stores
 from holdfast.models.storage import StorageSpec, StoreKeys
-from holdfast.storage.s3_stores import S3Stores
+from holdfast_emulator.pki import CertificateAuthority
 
 KEYS = StoreKeys.model_validate({"access_key": "test", "secret_key": "test"})
 

@@ -10,8 +10,8 @@ from pathlib import Path
 from builders.node import USER
 from builders.ssh_keys import CLIENT
 from builders.waiting import wait_for
-from holdfast.local.machines.machine import Machine
 from holdfast.models.health import Diagnosis
+from holdfast_emulator.machines.machine import Machine
 
 PROGRAMS = Path(sys.executable).parent
 WORKS = "the control plane works"

@@ -6,12 +6,12 @@ from types import SimpleNamespace
 from typing import Any
 
 from builders.services import MemoryServices
-from holdfast.engine.overview.freshness import check_freshness, report_changes
-from holdfast.engine.overview.notices import relay_to_slack
-from holdfast.local.plugin.sns_filters import breaks_filters
+from holdfast.adapters.notify.aws import AwsNotifier
+from holdfast.fleet.status.freshness import check_freshness, report_changes
+from holdfast.fleet.status.notices import relay_to_slack
+from holdfast.fleet.status.rules.metrics import freshness_metrics
 from holdfast.models.notice import SnsEvent
-from holdfast.notify.aws import AwsNotifier
-from holdfast.planning.text.metrics import freshness_metrics
+from holdfast_emulator.localstack_plugin.sns_filters import breaks_filters
 from template.stack import stack
 
 _SECRET = "holdfast-notify/slack"

@@ -8,13 +8,13 @@ from builders import restore_shapes as shapes
 from builders.frames import captured_output
 from builders.moves import backup_of
 from builders.node_queries import NodeShell
+from holdfast.catalogue.rules.chosen_backup import ChosenBackup
 from holdfast.distributions import distribution_of
 from holdfast.distributions.kubeadm.survey import FORMAT
-from holdfast.facts.sections import sections
-from holdfast.local.machines import kubeadm_files as files
+from holdfast.formats.node_output.sections import sections
 from holdfast.models.command import CommandResult
 from holdfast.models.node import NodeSurvey
-from holdfast.planning.lifecycle.chosen_backup import ChosenBackup
+from holdfast_emulator.machines import kubeadm_files as files
 
 ADDRESS = "192.0.2.11"
 ETCD = f"{files.MANIFESTS}/etcd.yaml"

@@ -21,9 +21,9 @@ from builders.real_etcd import small_snapshot
 from builders.restore_scene import RestoreScene, scene_with_backup, shorten_sleeps
 from builders.s3_server import s3_server
 from builders.ssh_keys import CLIENT
-from holdfast.local.machines.etcd_data import NewMember, restore_members
-from holdfast.local.machines.kubeadm_files import MANIFESTS, PKI, Authorities, Member
 from holdfast.models.credentials import EtcdTls
+from holdfast_emulator.machines.etcd_data import NewMember, restore_members
+from holdfast_emulator.machines.kubeadm_files import MANIFESTS, PKI, Authorities, Member
 
 Installer = Literal["kubespray", "etcdadm", "flags"]
 

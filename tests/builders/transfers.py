@@ -5,10 +5,10 @@ from datetime import UTC, datetime
 from typing import Any
 
 from builders.snapshot_stream import blobs, database, snapshot
-from holdfast.engine.backups.transfer import transfer_snapshot
+from holdfast.adapters.storage.base import ObjectWriter
+from holdfast.backup.rules.parts import MIB
+from holdfast.backup.transfer import transfer_snapshot
 from holdfast.models.backup import SnapshotObject
-from holdfast.planning.backups.parts import MIB
-from holdfast.storage.base import ObjectWriter
 
 KEY = "c/20261120T154300Z-r-1a2b3c/snapshot.db.zst"
 NOW = datetime(2026, 11, 20, tzinfo=UTC)

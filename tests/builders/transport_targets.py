@@ -15,17 +15,17 @@ from builders.run_command import over_ssm
 from builders.ssh_keys import client_key
 from builders.stranger import Stranger
 from builders.waiting import wait_for
-from holdfast.local.etcd_cluster import LocalEtcd
+from doubles.memory_transports import MemoryTransport
+from holdfast.adapters.transports.base import Running, Transport
+from holdfast.adapters.transports.kubernetes.transport import KubernetesNodes
+from holdfast.adapters.transports.ssh.connection import SshDeadlines
+from holdfast.adapters.transports.ssh.openssh import OpenSshNodes
+from holdfast.adapters.transports.ssh.transport import SshNodes
+from holdfast.adapters.transports.ssm.transport import MAX_SILENCE_S
+from holdfast.adapters.transports.steps import STEPS_DIR, assignments
 from holdfast.models.cluster import KubernetesTransport, SshTransport
 from holdfast.models.command import Command, CommandResult
-from holdfast.transports.base import Running, Transport
-from holdfast.transports.kubernetes.transport import KubernetesNodes
-from holdfast.transports.memory import MemoryTransport
-from holdfast.transports.ssh.connection import SshDeadlines
-from holdfast.transports.ssh.openssh import OpenSshNodes
-from holdfast.transports.ssh.transport import SshNodes
-from holdfast.transports.ssm.transport import MAX_SILENCE_S
-from holdfast.transports.steps import STEPS_DIR, assignments
+from holdfast_emulator.etcd_cluster import LocalEtcd
 
 # A script that blocks until `TransportTarget.release` is called.
 HOLD = "until [ -e /go ]; do sleep 0.1; done\n"

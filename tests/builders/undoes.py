@@ -12,11 +12,11 @@ from builders.gated_cluster import ChangingNodes
 from builders.machine import BackupMachine
 from builders.object_backups import snapshot_of
 from builders.services import MemoryServices, services_with
-from holdfast.engine.restore.records.history import read_history, record_restore
-from holdfast.engine.restore.records.run_state import load_plan
-from holdfast.engine.restore.started import start
 from holdfast.models.restore import ChangeRequest, RestorePlan
-from holdfast.planning.restores.approvals.gate import restored_revision
+from holdfast.restore.approvals.rules.gate import restored_revision
+from holdfast.restore.records.history import read_history, record_restore
+from holdfast.restore.records.run_state import load_plan
+from holdfast.restore.started import start
 
 type Object = dict[str, Any]
 

@@ -14,8 +14,8 @@ from builders.node_snapshot import PART_BYTES, PendingUpload, presigned
 from builders.real_etcd import RealEtcd
 from builders.shell import NodeProgram, Shell, toolbox
 from holdfast.distributions.openshift.distribution import BACKUP, BUNDLE
-from holdfast.local.pki import issue_ca
-from holdfast.workstation.etcd_binaries import etcd_binary
+from holdfast.runtime.workstation.etcd_binaries import etcd_binary
+from holdfast_emulator.pki import issue_ca
 
 STAMP = "2026-11-20_154300"
 COMPONENTS = ("etcd", "kube-apiserver", "kube-controller-manager", "kube-scheduler")

@@ -10,8 +10,8 @@ from http.server import BaseHTTPRequestHandler
 from pydantic import SecretStr
 
 from builders.https_server import https_server
-from holdfast.local.pki import CertificateAuthority, KeyPair, issue_ca
 from holdfast.models.credentials import Webhook
+from holdfast_emulator.pki import CertificateAuthority, KeyPair, issue_ca
 
 PATH = "/services/T000/B000/c2VjcmV0LXBhdGg?wait=1"
 

@@ -8,7 +8,7 @@ import sysconfig
 from pathlib import Path
 
 from builders.embedded import PROJECT
-from holdfast.workstation.commands import uv
+from holdfast.runtime.workstation.commands import uv
 
 
 def why_no_other_users() -> str:

@@ -9,10 +9,10 @@ import pytest
 from builders import embedded
 from builders.product import TEMPLATE, session_of
 from builders.real_cluster import VARIABLES, RealCluster
-from holdfast.local import stack
-from holdfast.local.stack import StackInfo
-from holdfast.settings import Settings
-from holdfast.wiring import AwsServices
+from holdfast.runtime.settings import Settings
+from holdfast.runtime.wiring import AwsServices
+from holdfast_emulator import stack
+from holdfast_emulator.stack import StackInfo
 from lab.cluster import kubernetes_cluster, why_no_kubernetes
 
 

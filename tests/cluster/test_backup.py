@@ -13,13 +13,13 @@ import pytest
 from builders.product import session_of
 from builders.real_cluster import RealCluster
 from builders.waiting import wait_for
-from holdfast.engine.backups.verification import load_report
-from holdfast.engine.catalogue.catalog import load_manifest
-from holdfast.engine.nodes.check import check_cluster
-from holdfast.engine.registry.clusters import apply_cluster
-from holdfast.local.stack import StackInfo
+from holdfast.backup.preflight.check import check_cluster
+from holdfast.backup.verification import load_report
+from holdfast.catalogue.catalog import load_manifest
+from holdfast.fleet.registry.clusters import apply_cluster
 from holdfast.models.cluster import ClusterSpec
-from holdfast.wiring import AwsServices
+from holdfast.runtime.wiring import AwsServices
+from holdfast_emulator.stack import StackInfo
 
 TRANSPORTS = ("ssh", "port-forward", "exec", "pod")
 DEADLINE_S = 300

@@ -20,9 +20,9 @@ from builders.pods_restore_scene import KUBECONFIG, PodsScene, pods_scene
 from builders.real_cluster import RealCluster
 from builders.real_restore import skip_unless_allowed
 from builders.waiting import wait_for
-from holdfast.engine.catalogue.catalog import load_manifest
-from holdfast.local.etcd_member import free_port
-from holdfast.local.pki import issue_ca
+from holdfast.catalogue.catalog import load_manifest
+from holdfast_emulator.etcd_member import free_port
+from holdfast_emulator.pki import issue_ca
 
 ETCD_IMAGE, API_IMAGE = "HOLDFAST_E2E_ETCD_IMAGE", "HOLDFAST_E2E_API_IMAGE"
 

@@ -15,13 +15,13 @@ from builders.real_restore import RestoreDriver, skip_unless_allowed
 from builders.waiting import wait_for
 from cluster.test_backup import run, spec_for
 from cluster.test_restore import changed_since
-from holdfast.engine.nodes.check import check_cluster
-from holdfast.engine.registry.clusters import apply_cluster
-from holdfast.engine.registry.managed_clusters import find_managed
+from holdfast.backup.preflight.check import check_cluster
 from holdfast.errors import HoldfastError
-from holdfast.local.stack import StackInfo
+from holdfast.fleet.registry.clusters import apply_cluster
+from holdfast.fleet.registry.managed_clusters import find_managed
 from holdfast.models.cluster import ClusterSpec
-from holdfast.wiring import AwsServices
+from holdfast.runtime.wiring import AwsServices
+from holdfast_emulator.stack import StackInfo
 
 pytestmark = pytest.mark.timeout(1200)
 

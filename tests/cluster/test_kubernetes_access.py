@@ -7,14 +7,14 @@ import pytest
 
 from builders import kubernetes_checks as proof
 from builders.real_cluster import RealCluster
-from holdfast.credentials.formats import parse_etcd_tls
+from holdfast.adapters.credentials.formats import parse_etcd_tls
+from holdfast.adapters.transports.kubernetes.client import KubernetesApi
+from holdfast.adapters.transports.kubernetes.etcd import kubernetes_etcd
+from holdfast.adapters.transports.kubernetes.exec import execute
+from holdfast.adapters.transports.kubernetes.pods import etcd_pods
+from holdfast.adapters.transports.kubernetes.transport import KubernetesNodes
 from holdfast.models.cluster import KubernetesTransport
 from holdfast.models.credentials import KubernetesAccess
-from holdfast.transports.kubernetes.client import KubernetesApi
-from holdfast.transports.kubernetes.etcd import kubernetes_etcd
-from holdfast.transports.kubernetes.exec import execute
-from holdfast.transports.kubernetes.pods import etcd_pods
-from holdfast.transports.kubernetes.transport import KubernetesNodes
 
 NAME = "holdfast/e2e/kubeconfig"
 

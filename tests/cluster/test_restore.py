@@ -14,12 +14,12 @@ from builders.real_restore import RestoreDriver, skip_unless_allowed
 from builders.runbook_reader import RunbookReader
 from builders.waiting import wait_for
 from cluster.test_backup import run, spec_for
-from holdfast.engine.catalogue.catalog import load_manifest
-from holdfast.engine.catalogue.signing import public_key_info
-from holdfast.engine.registry.clusters import apply_cluster
-from holdfast.local.stack import StackInfo
-from holdfast.planning.naming import RUNBOOK, backup_key
-from holdfast.wiring import AwsServices
+from holdfast.catalogue.catalog import load_manifest
+from holdfast.catalogue.signing import public_key_info
+from holdfast.common.naming import RUNBOOK, backup_key
+from holdfast.fleet.registry.clusters import apply_cluster
+from holdfast.runtime.wiring import AwsServices
+from holdfast_emulator.stack import StackInfo
 
 # A restore of three nodes takes minutes, and longer where the cluster and the stack share a small machine.
 pytestmark = pytest.mark.timeout(1200)

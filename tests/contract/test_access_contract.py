@@ -7,10 +7,10 @@ import pytest
 from builders.moto_aws import TABLE, create_table, moto_aws
 from builders.runs import NOON, run_record
 from builders.states import State
+from holdfast.adapters.state.dynamodb import DynamoAccess
 from holdfast.errors import PermanentError
 from holdfast.models.access import AccessSpec
 from holdfast.models.approval import RunDecision
-from holdfast.state.dynamodb import DynamoAccess
 
 SPEC = AccessSpec.model_validate({"people": [{"name": "anna", "roles": ["admin"], "slack": ["T1AB/U1AB"]}]})
 

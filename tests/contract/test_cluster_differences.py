@@ -9,16 +9,16 @@ from builders import openshift_shapes
 from builders import restore_shapes as shapes
 from builders.restore_shapes import NOW, RUN, Shape
 from builders.specs import cluster_spec
+from holdfast.catalogue.rules.chosen_backup import ChosenBackup
 from holdfast.distributions import ALL, planner_of
-from holdfast.engine.restore.approvals.impact import estimate_impact
-from holdfast.engine.restore.stages.node_plan import findings_of, plan_of
 from holdfast.models.cluster import ClusterSpec
 from holdfast.models.differences import DifferenceKind
 from holdfast.models.node import NodeSurvey
 from holdfast.models.restore import ChangeRequest, ChangeRun, RestorePlan
 from holdfast.models.restore_options import RestoreMode
-from holdfast.planning.lifecycle.chosen_backup import ChosenBackup
-from holdfast.planning.restores.inspection.observed_cluster import ObservedCluster
+from holdfast.restore.approvals.impact import estimate_impact
+from holdfast.restore.inspection.rules.observed_cluster import ObservedCluster
+from holdfast.restore.stages.node_plan import findings_of, plan_of
 
 OLD, NEW = "10.0.0.3", "192.0.2.77"
 OWN_FILES = {"lost", "added", "entry", "name", "address"}

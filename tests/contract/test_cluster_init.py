@@ -17,11 +17,11 @@ from builders.node import Node
 from builders.services import MemoryServices
 from builders.ssh_keys import CLIENT
 from builders.stranger import Stranger
+from holdfast.adapters.credentials.secretsmanager import SecretsManagerCredentials
+from holdfast.adapters.etcd.client import GrpcEtcdCluster
+from holdfast.adapters.transports.ssh.transport import SshNodes
 from holdfast.cli.files.spec_file import load_cluster_spec
-from holdfast.credentials.secretsmanager import SecretsManagerCredentials
-from holdfast.etcd.client import GrpcEtcdCluster
 from holdfast.models.cluster import EtcdTransport, SshTransport
-from holdfast.transports.ssh.transport import SshNodes
 
 
 @pytest.fixture(scope="module")

@@ -10,14 +10,14 @@ from builders.command_line import CliResult, holdfast
 from builders.embedded import home
 from builders.kubeadm_node import KubeadmCluster, kubeadm_cluster
 from builders.run_command import SESSION, run_command_server
+from doubles.memory_state import MemoryClusters
 from holdfast.cli.files.spec_file import load_cluster_spec
-from holdfast.local import nodes
+from holdfast.common.text.command_lines import split_commands
 from holdfast.models.cluster import ClusterSpec
-from holdfast.planning.text.command_lines import split_commands
-from holdfast.settings import Settings
-from holdfast.state.memory import MemoryClusters
-from holdfast.wiring import AwsServices
-from holdfast.workstation.home import Home
+from holdfast.runtime.settings import Settings
+from holdfast.runtime.wiring import AwsServices
+from holdfast.runtime.workstation.home import Home
+from holdfast_emulator import nodes
 
 EC2, HYBRID = "i-0000000000000000a", "mi-0000000000000000b"
 TAGS = {"holdfast": "holdfast", "cluster": "prod 1"}

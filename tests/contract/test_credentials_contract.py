@@ -11,12 +11,12 @@ import pytest
 from builders.credentials import a_kubeconfig, an_ssh_key, base64_of
 from builders.data_folders import data_folder
 from builders.moto_aws import FailingClient, moto_aws
-from holdfast.credentials.base import CredentialStore
-from holdfast.credentials.folder import FolderCredentials
-from holdfast.credentials.memory import MemoryCredentials
-from holdfast.credentials.secretsmanager import SecretsManagerCredentials
+from doubles.memory_credentials import MemoryCredentials
+from holdfast.adapters.credentials.base import CredentialStore
+from holdfast.adapters.credentials.folder import FolderCredentials
+from holdfast.adapters.credentials.secretsmanager import SecretsManagerCredentials
 from holdfast.errors import HoldfastError, PermanentError, TransientError
-from holdfast.local.pki import issue_ca
+from holdfast_emulator.pki import issue_ca
 
 NAME = "holdfast/prod-1/etcd"
 MARK = "c2VjcmV0LW1hcms"

@@ -6,9 +6,9 @@ import pytest
 
 from builders.data_folders import data_folder
 from builders.moto_aws import moto_aws
-from holdfast.credentials.base import DataKeys
-from holdfast.credentials.kms import KmsDataKeys
-from holdfast.credentials.memory import MemoryDataKeys
+from doubles.memory_credentials import MemoryDataKeys
+from holdfast.adapters.credentials.base import DataKeys
+from holdfast.adapters.credentials.kms import KmsDataKeys
 from holdfast.errors import PermanentError
 
 

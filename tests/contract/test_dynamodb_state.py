@@ -9,9 +9,9 @@ import pytest
 from builders.moto_aws import TABLE, FailingClient, create_table, moto_aws
 from builders.runs import NOON, failed, run_record, succeeded
 from builders.specs import cluster_spec
+from holdfast.adapters.state.dynamodb import DynamoClusters, DynamoLeases, DynamoRuns
 from holdfast.errors import HoldfastError, PermanentError, TransientError
 from holdfast.models.run import Progress
-from holdfast.state.dynamodb import DynamoClusters, DynamoLeases, DynamoRuns
 
 SOON = NOON + timedelta(minutes=15)
 

@@ -14,13 +14,13 @@ from builders.eks import CA, ROLES, EksApi, TokenWebhook, json_server, presigned
 from builders.messages import mentions
 from builders.services import services_with
 from builders.specs import cluster_spec
+from holdfast.adapters.identity.eks import EksTokens
+from holdfast.adapters.transports.kubernetes.client import KubernetesApi
 from holdfast.cli.files.spec_file import load_cluster_spec
-from holdfast.identity.eks import EksTokens
 from holdfast.models.eks import EksCluster
-from holdfast.settings import Settings
-from holdfast.transports.kubernetes.client import KubernetesApi
-from holdfast.wiring.services import AwsServices
-from holdfast.wiring.session import BotocoreSession
+from holdfast.runtime.settings import Settings
+from holdfast.runtime.wiring.services import AwsServices
+from holdfast.runtime.wiring.session import BotocoreSession
 
 AWS_CLI = Path(__file__).resolve().parents[2] / ".tools" / "awscli" / "bin" / "aws"
 KEYS = {"AWS_ACCESS_KEY_ID": "AKIDEXAMPLE", "AWS_SECRET_ACCESS_KEY": "secret", "AWS_SESSION_TOKEN": "a/b+c=="}

@@ -15,10 +15,10 @@ from builders.kubeadm_node import KubeadmCluster, KubeadmNode, kubeadm_cluster
 from builders.moto_aws import REGION, moto_aws
 from builders.services import MemoryServices
 from builders.ssh_keys import CLIENT
-from holdfast.credentials.kubeconfig import build_kubeconfig
-from holdfast.credentials.secretsmanager import SecretsManagerCredentials
+from holdfast.adapters.credentials.kubeconfig import build_kubeconfig
+from holdfast.adapters.credentials.secretsmanager import SecretsManagerCredentials
+from holdfast.adapters.etcd.client import GrpcEtcdCluster
 from holdfast.errors import HoldfastError
-from holdfast.etcd.client import GrpcEtcdCluster
 from holdfast.models.credentials import KubernetesAccess
 
 PKI = "/etc/kubernetes/pki"

@@ -6,11 +6,11 @@ from pathlib import Path
 
 import pytest
 
+from holdfast.adapters.etcd.base import EtcdCluster
+from holdfast.backup.rules.member_choice import choose_member
+from holdfast.backup.rules.preflight import backup_findings
 from holdfast.errors import HoldfastError, PermanentError
-from holdfast.etcd.base import EtcdCluster
-from holdfast.local.etcd_cluster import LocalEtcd, restore_throwaway
-from holdfast.planning.backups.member_choice import choose_member
-from holdfast.planning.backups.preflight import backup_findings
+from holdfast_emulator.etcd_cluster import LocalEtcd, restore_throwaway
 
 
 def save(cluster: EtcdCluster, endpoint: str, path: Path) -> Path:

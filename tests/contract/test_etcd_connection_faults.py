@@ -10,13 +10,13 @@ from datetime import UTC, datetime, timedelta
 import pytest
 
 from builders.etcd_tls import tls_of
+from holdfast.adapters.etcd.base import EtcdDeadlines
+from holdfast.adapters.etcd.client import GrpcEtcdCluster
 from holdfast.errors import HoldfastError, PermanentError, RefusedError, TransientError
-from holdfast.etcd.base import EtcdDeadlines
-from holdfast.etcd.client import GrpcEtcdCluster
-from holdfast.local.etcd_cluster import LocalEtcd
-from holdfast.local.pki import issue_ca
 from holdfast.models.credentials import EtcdTls
-from holdfast.workstation.etcd_binaries import etcd_version
+from holdfast.runtime.workstation.etcd_binaries import etcd_version
+from holdfast_emulator.etcd_cluster import LocalEtcd
+from holdfast_emulator.pki import issue_ca
 
 SHORT_DEADLINES = EtcdDeadlines(call_s=1.0, stall_s=1.0)
 # With authentication on, these versions return the status only to root. Earlier and later ones return it to anyone.

@@ -8,10 +8,10 @@ from pathlib import Path
 
 import pytest
 
+from doubles.memory_etcd import FakeEtcdCluster
+from holdfast.adapters.etcd.base import EtcdCluster
 from holdfast.errors import InvalidInputError
-from holdfast.etcd.base import EtcdCluster
-from holdfast.etcd.memory import FakeEtcdCluster
-from holdfast.local.etcd_cluster import LocalEtcd
+from holdfast_emulator.etcd_cluster import LocalEtcd
 
 PODS = tuple(f"/registry/pods/default/pod-{number:03}" for number in range(60))
 KEYS = (*PODS, "/registry/nodes/a", "other")

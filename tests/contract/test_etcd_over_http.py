@@ -10,9 +10,9 @@ from pathlib import Path
 
 import pytest
 
-from holdfast import node
-from holdfast.local.etcd_cluster import LocalEtcd
-from holdfast.workstation.etcd_binaries import etcd_version
+from holdfast.common import node_scripts as node
+from holdfast.runtime.workstation.etcd_binaries import etcd_version
+from holdfast_emulator.etcd_cluster import LocalEtcd
 
 
 @pytest.fixture(scope="module")
@@ -59,7 +59,7 @@ def test_hash_is_returned_by_releases_that_support_the_request(etcd: LocalEtcd, 
 
 
 def test_connection_errors_use_the_wording_of_etcdctl(data_dir: Path) -> None:
-    """planning/etcdctl.py classifies errors by this wording."""
+    """runs/rules/etcdctl.py classifies errors by this wording."""
     configuration = data_dir / "server/db/etcd/config"
     original = configuration.read_text()
     configuration.write_text("listen-client-urls: https://127.0.0.1:1\n")

@@ -5,9 +5,9 @@ from collections.abc import Iterator
 
 import pytest
 
+from holdfast.adapters.etcd.base import EtcdDeadlines
 from holdfast.errors import HoldfastError, PermanentError, TransientError
-from holdfast.etcd.base import EtcdDeadlines
-from holdfast.local.etcd_cluster import LocalEtcd
+from holdfast_emulator.etcd_cluster import LocalEtcd
 
 # More data than the flow-control window and both socket buffers hold, so that pausing a member starves the reader.
 VALUES = 1_600

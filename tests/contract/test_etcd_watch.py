@@ -20,22 +20,22 @@ from builders.leaks import assert_leaks_nothing
 from builders.machine import BackupMachine
 from builders.services import MemoryServices, services_with
 from builders.specs import cluster_spec
-from holdfast.engine.continuous.capture import capture_once
-from holdfast.engine.continuous.log import Log, list_log
-from holdfast.engine.continuous.merging import merge_log
+from doubles.memory_etcd import FakeEtcdCluster
+from holdfast.adapters.etcd.base import MAX_BACKLOG_BYTES
+from holdfast.adapters.etcd.revisions import MAX_POLL_BYTES, Revisions, WatchResponse
+from holdfast.adapters.etcd.watch_messages import gateway_responses
+from holdfast.adapters.tls import load_key_pair
+from holdfast.common.log_keys import parse_timeline_id
+from holdfast.continuous.capture import capture_once
+from holdfast.continuous.log import Log, list_log
+from holdfast.continuous.merging import merge_log
+from holdfast.continuous.rules.proof import proof_key
 from holdfast.errors import TransientError
-from holdfast.etcd.base import MAX_BACKLOG_BYTES
-from holdfast.etcd.format.events import Event, delete_event, put_event
-from holdfast.etcd.format.source import BytesSource
-from holdfast.etcd.memory import FakeEtcdCluster
-from holdfast.etcd.revisions import MAX_POLL_BYTES, Revisions, WatchResponse
-from holdfast.etcd.watch_messages import gateway_responses
-from holdfast.local.etcd_cluster import LocalEtcd
+from holdfast.formats.snapshot.events import Event, delete_event, put_event
+from holdfast.formats.snapshot.source import BytesSource
 from holdfast.models.continuous import CaptureState
 from holdfast.models.log_status import LogProof
-from holdfast.planning.continuous.keys import parse_timeline_id
-from holdfast.planning.continuous.proof import proof_key
-from holdfast.tls import load_key_pair
+from holdfast_emulator.etcd_cluster import LocalEtcd
 
 CLUSTER = "prod-1"
 ALL_KEYS: dict[str, Any] = {"key": "AA==", "range_end": "AA=="}

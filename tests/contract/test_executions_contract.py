@@ -12,11 +12,11 @@ import pytest
 from builders.data_folders import Scripted, local_runner
 from builders.moto_aws import ACCOUNT, REGION, FailingClient, moto_aws
 from builders.waiting import wait_for
+from doubles.memory_executions import MemoryExecutions
+from holdfast.adapters.executions.base import Executions, ExecutionView
+from holdfast.adapters.executions.runner import LocalExecutions
+from holdfast.adapters.executions.stepfunctions import StepFunctionsExecutions
 from holdfast.errors import HoldfastError, PermanentError, TransientError
-from holdfast.executions.base import Executions, ExecutionView
-from holdfast.executions.memory import MemoryExecutions
-from holdfast.executions.runner import LocalExecutions
-from holdfast.executions.stepfunctions import StepFunctionsExecutions
 
 ARN = f"arn:aws:states:{REGION}:{ACCOUNT}:stateMachine:backup"
 NAME = "prod-1-20261120T120000Z-r-1a2b3c"

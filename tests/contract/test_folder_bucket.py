@@ -12,17 +12,17 @@ import pytest
 
 from builders.capabilities import small_disk
 from builders.presigned_urls import KEY, in_folder, relayed, upload_parts
+from holdfast.adapters.storage.base import LockState
+from holdfast.adapters.storage.folder import FolderBucket
+from holdfast.adapters.storage.folder_grants import FolderGrants
+from holdfast.adapters.storage.folder_probing import FolderProbe
 from holdfast.errors import HoldfastError, PermanentError, RefusedError
 from holdfast.models.storage import StorageSpec
-from holdfast.storage.base import LockState
-from holdfast.storage.folder import FolderBucket
-from holdfast.storage.folder_grants import FolderGrants
-from holdfast.storage.folder_probing import FolderProbe
-from holdfast.workstation.data_files import DataFiles
+from holdfast.runtime.workstation.data_files import DataFiles
 
 KILLED_WRITER = """
 import os, sys, pathlib
-from holdfast.storage.folder import FolderBucket
+from holdfast.adapters.storage.folder import FolderBucket
 def chunks():
     yield bytes(1 << 20)
     os.kill(os.getpid(), 9)

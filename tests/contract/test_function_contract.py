@@ -7,10 +7,10 @@ from typing import Any
 import pytest
 from botocore.exceptions import ReadTimeoutError
 
+from holdfast.adapters.executions.base import Function
+from holdfast.adapters.executions.function import LambdaFunction
 from holdfast.errors import HoldfastError, RefusedError, TransientError
-from holdfast.executions.base import Function
-from holdfast.executions.function import LambdaFunction
-from holdfast.handler import for_step_functions
+from holdfast.runtime.handler import for_step_functions
 
 
 class Client:

@@ -6,10 +6,10 @@ import pytest
 
 from builders.presigned_urls import KEY, PresignedStore, in_memory, md5_of, upload_parts
 from builders.services import Clock
+from doubles.memory_grants import MemoryGrants
+from doubles.storage_faults import Fault, FaultyBucket, FaultyGrants, slow_down
+from holdfast.adapters.storage.memory import MemoryBucket
 from holdfast.errors import PermanentError
-from holdfast.storage.faulty import Fault, FaultyBucket, FaultyGrants, slow_down
-from holdfast.storage.memory import MemoryBucket
-from holdfast.storage.memory_grants import MemoryGrants
 
 
 @pytest.fixture(params=[False, True], ids=["memory", "wrapped"])

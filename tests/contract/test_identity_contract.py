@@ -5,10 +5,10 @@ from collections.abc import Iterator
 import pytest
 
 from builders.moto_aws import ACCOUNT, FailingClient, moto_aws
+from doubles.memory_identity import MemoryIdentity
+from holdfast.adapters.identity.base import Identity
+from holdfast.adapters.identity.sts import StsIdentity
 from holdfast.errors import PermanentError, TransientError
-from holdfast.identity.base import Identity
-from holdfast.identity.memory import MemoryIdentity
-from holdfast.identity.sts import StsIdentity
 
 
 @pytest.fixture(params=["memory", "sts"])

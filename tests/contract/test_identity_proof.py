@@ -12,9 +12,9 @@ import pytest
 
 from builders.eks import TokenWebhook, presigned_url
 from builders.sessions import new_session
+from holdfast.adapters.identity.eks import EksTokens
+from holdfast.adapters.identity.sts import StsIdentity
 from holdfast.errors import RefusedError, TransientError
-from holdfast.identity.eks import EksTokens
-from holdfast.identity.sts import StsIdentity
 
 REGION, PURPOSE = "eu-west-1", "holdfast:approve:abc"
 ARNS = {

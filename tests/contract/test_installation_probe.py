@@ -11,8 +11,8 @@ from botocore.exceptions import ClientError
 
 from builders.installations import ACCOUNT, FUNCTION, REGION, STACK, TOPIC, outputs, policy_of
 from builders.moto_aws import FailingClient, moto_aws
+from holdfast.adapters.aws_account.aws import AwsInstallation
 from holdfast.errors import HoldfastError
-from holdfast.installation.aws import AwsInstallation
 from holdfast.models.installation import InstallationFacts
 
 

@@ -12,18 +12,18 @@ from builders import kubernetes_checks as proof
 from builders.etcd_tls import tls_of
 from builders.kubernetes_api import kubernetes_api
 from builders.kubernetes_state import TOKEN, KubernetesApiServer
+from holdfast.adapters.etcd.base import EtcdDeadlines
+from holdfast.adapters.etcd.client import GrpcEtcdCluster
+from holdfast.adapters.transports.kubernetes.client import KubernetesApi
+from holdfast.adapters.transports.kubernetes.etcd import kubernetes_etcd
+from holdfast.adapters.transports.kubernetes.exec import Container, execute
+from holdfast.adapters.transports.kubernetes.port_forward import port_forward
 from holdfast.errors import HoldfastError, PermanentError
-from holdfast.etcd.base import EtcdDeadlines
-from holdfast.etcd.client import GrpcEtcdCluster
-from holdfast.local.etcd_cluster import LocalEtcd
-from holdfast.local.etcd_member import free_port
-from holdfast.local.pki import issue_ca
 from holdfast.models.cluster import KubernetesTransport
 from holdfast.models.credentials import EtcdTls, KubernetesAccess
-from holdfast.transports.kubernetes.client import KubernetesApi
-from holdfast.transports.kubernetes.etcd import kubernetes_etcd
-from holdfast.transports.kubernetes.exec import Container, execute
-from holdfast.transports.kubernetes.port_forward import port_forward
+from holdfast_emulator.etcd_cluster import LocalEtcd
+from holdfast_emulator.etcd_member import free_port
+from holdfast_emulator.pki import issue_ca
 
 SPEC = KubernetesTransport(
     kind="kubernetes", credentials="holdfast/prod-1/kubernetes", etcd_credentials="holdfast/prod-1/etcd"

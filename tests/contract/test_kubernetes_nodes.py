@@ -12,16 +12,16 @@ from builders.kubernetes_api import kubernetes_api
 from builders.kubernetes_state import KubernetesApiServer
 from builders.node import Node
 from builders.waiting import wait_for
+from holdfast.adapters.transports.base import Running
+from holdfast.adapters.transports.etcd_tunnel import tunneled_etcd
+from holdfast.adapters.transports.kubernetes.client import KubernetesApi
+from holdfast.adapters.transports.kubernetes.standing_pod import StandingPodNodes
+from holdfast.adapters.transports.kubernetes.transport import KubernetesNodes
 from holdfast.errors import HoldfastError, InvalidInputError
-from holdfast.local.etcd_cluster import LocalEtcd
 from holdfast.models.cluster import KubernetesTransport
 from holdfast.models.command import Command
 from holdfast.models.node import EtcdLayout
-from holdfast.transports.base import Running
-from holdfast.transports.etcd_tunnel import tunneled_etcd
-from holdfast.transports.kubernetes.client import KubernetesApi
-from holdfast.transports.kubernetes.standing_pod import StandingPodNodes
-from holdfast.transports.kubernetes.transport import KubernetesNodes
+from holdfast_emulator.etcd_cluster import LocalEtcd
 
 KEY = "20261120T154300Z-m-1a2b3c-step"
 COMMAND = Command("echo hello")

@@ -11,12 +11,12 @@ from builders.etcd_tls import tls_of
 from builders.kubernetes_api import kubernetes_api
 from builders.kubernetes_state import KubernetesApiServer, Permission
 from builders.node import Node
-from holdfast.local.pki import issue_ca
+from holdfast.adapters.transports.kubernetes.client import KubernetesApi
+from holdfast.adapters.transports.kubernetes.etcd import kubernetes_etcd
+from holdfast.adapters.transports.kubernetes.transport import KubernetesNodes
 from holdfast.models.cluster import KubernetesTransport
 from holdfast.models.command import Command
-from holdfast.transports.kubernetes.client import KubernetesApi
-from holdfast.transports.kubernetes.etcd import kubernetes_etcd
-from holdfast.transports.kubernetes.transport import KubernetesNodes
+from holdfast_emulator.pki import issue_ca
 
 DOCUMENT = Path(__file__).parents[2] / "docs/examples/kubernetes-roles.yaml"
 FORWARD_PERMISSIONS = {("list", "pods"), ("get", "pods/portforward")}

@@ -8,9 +8,9 @@ import pytest
 
 from builders.runs import NOON
 from builders.states import State
+from holdfast.adapters.state.base import Leases
+from holdfast.adapters.state.failures import LeaseHeldError
 from holdfast.errors import RefusedError
-from holdfast.state.base import Leases
-from holdfast.state.failures import LeaseHeldError
 
 SOON = NOON + timedelta(minutes=15)
 RACES = 15

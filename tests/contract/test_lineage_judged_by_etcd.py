@@ -11,13 +11,13 @@ import pytest
 
 from builders.bolt_writer import with_checksum
 from builders.killed_etcd import Clients, Member, encoded, running
-from holdfast.engine.backups.data_folders import salvage_folders
+from holdfast.backup.data_folders import salvage_folders
 from holdfast.errors import DamagedError
-from holdfast.etcd.format.lineage import Lineage, RecordedState, compare_lineage
-from holdfast.etcd.format.source import BytesSource
-from holdfast.etcd.format.trailer import TRAILER_BYTES
-from holdfast.planning.text.salvage import salvage_loss
-from holdfast.workstation.etcd_binaries import etcd_binary
+from holdfast.formats.snapshot.lineage import Lineage, RecordedState, compare_lineage
+from holdfast.formats.snapshot.source import BytesSource
+from holdfast.formats.snapshot.trailer import TRAILER_BYTES
+from holdfast.formats.wal.report_text import salvage_loss
+from holdfast.runtime.workstation.etcd_binaries import etcd_binary
 
 type Snapshots = dict[str, list[bytes]]
 

@@ -7,11 +7,11 @@ from pathlib import Path
 
 import pytest
 
+from doubles.storage_faults import FaultyBucket, FaultyLocks
+from holdfast.adapters.storage.base import Bucket, LockState, ObjectLocks
+from holdfast.adapters.storage.folder import FolderBucket
+from holdfast.adapters.storage.memory import MemoryBucket
 from holdfast.errors import PermanentError, RefusedError
-from holdfast.storage.base import Bucket, LockState, ObjectLocks
-from holdfast.storage.faulty import FaultyBucket, FaultyLocks
-from holdfast.storage.folder import FolderBucket
-from holdfast.storage.memory import MemoryBucket
 
 KEY = "prod-1/20261120T154300Z-r-1a2b3c/snapshot.db.zst"
 

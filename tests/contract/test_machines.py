@@ -1,4 +1,4 @@
-"""The simulated control-plane nodes (holdfast.local.machines): the behaviour that scripts and tests rely on."""
+"""The simulated control-plane nodes (holdfast_emulator.machines): the behaviour that scripts and tests rely on."""
 
 import json
 import time
@@ -14,9 +14,9 @@ from builders.kubeadm_node import KubeadmCluster, KubeadmNode, kubeadm_cluster
 from builders.node import why_no_nodes
 from builders.waiting import wait_for
 from holdfast.errors import PermanentError
-from holdfast.local.machines.kubeadm_files import MANIFESTS, OPERATOR_CLIENT, PKI, images
-from holdfast.local.machines.machine import Machine
-from holdfast.workstation.etcd_binaries import etcd_version
+from holdfast.runtime.workstation.etcd_binaries import etcd_version
+from holdfast_emulator.machines.kubeadm_files import MANIFESTS, OPERATOR_CLIENT, PKI, images
+from holdfast_emulator.machines.machine import Machine
 
 NAMES = ["etcd", "kube-apiserver", "kube-controller-manager", "kube-scheduler"]
 LEASES = "/apis/coordination.k8s.io/v1/namespaces/kube-node-lease/leases"

@@ -8,14 +8,14 @@ import pytest
 
 from builders.moto_aws import ACCOUNT, REGION, FailingClient, moto_aws
 from builders.runs import NOON, failed, succeeded
+from doubles.memory_notify import MemoryNotifier
+from holdfast.adapters.notify.aws import AwsNotifier
+from holdfast.adapters.notify.base import Notifier
 from holdfast.errors import HoldfastError, PermanentError, TransientError
 from holdfast.models.deletions import DeletionNotice
 from holdfast.models.freshness import Freshness, FreshnessChange
 from holdfast.models.plan import Finding
 from holdfast.models.run import Outcome
-from holdfast.notify.aws import AwsNotifier
-from holdfast.notify.base import Notifier
-from holdfast.notify.memory import MemoryNotifier
 
 BUS = "default"
 

@@ -17,14 +17,14 @@ from doubles.oc.client import Api
 from doubles.openshift.operator_support import FailoverApi
 from doubles.openshift.pods import RESOURCES
 from doubles.openshift.seed import require_kind
+from holdfast.adapters.transports.base import Transport
+from holdfast.adapters.transports.kubernetes.transport import KubernetesNodes
+from holdfast.adapters.transports.ssh.connection import SshDeadlines
+from holdfast.adapters.transports.ssh.transport import SshNodes
 from holdfast.distributions import distribution_of
-from holdfast.engine.nodes.node_facts import NodeFacts, query_nodes
 from holdfast.models.cluster import KubernetesTransport, SshTransport
 from holdfast.models.openshift import OPERATORS, Generation
-from holdfast.transports.base import Transport
-from holdfast.transports.kubernetes.transport import KubernetesNodes
-from holdfast.transports.ssh.connection import SshDeadlines
-from holdfast.transports.ssh.transport import SshNodes
+from holdfast.runs.nodes.node_facts import NodeFacts, query_nodes
 
 pytestmark = pytest.mark.exhaustive
 DRIVER = distribution_of("openshift")

@@ -19,7 +19,7 @@ from doubles.openshift.operator_support import FailoverApi, Knobs, set_operator
 from doubles.openshift.pods import DATA, RESOURCES
 from holdfast.errors import HoldfastError, PermanentError
 from holdfast.models.openshift import Generation
-from holdfast.workstation.etcd_binaries import etcd_version
+from holdfast.runtime.workstation.etcd_binaries import etcd_version
 
 pytestmark = pytest.mark.exhaustive
 SUCCESS = "snapshot db and kube resources are successfully saved to"

@@ -14,10 +14,10 @@ from builders.kubeadm_node import DATA, KubeadmNode, kubeadm_cluster
 from builders.node import Node
 from builders.ssh_keys import host_key
 from builders.stranger import Stranger
+from holdfast.adapters.transports.own_ssh import own_ssh
 from holdfast.cli.clusters.root_shell import destination, run_over_ssh, ssh_targets
 from holdfast.errors import PermanentError
-from holdfast.planning.outages.without_stack import Login, Workstation
-from holdfast.transports.own_ssh import own_ssh
+from holdfast.restore.diagnosis.rules.without_stack import Login, Workstation
 
 SECRET = "correct horse"
 

@@ -16,17 +16,17 @@ from builders.s3_server import client_of, new_bucket
 from builders.tcp_proxy import tcp_proxy
 from builders.transport_targets import HOLD, TransportTarget, by_kubernetes, by_ssh, over_ssh, ssh_spec
 from builders.waiting import wait_for
-from holdfast import node as scripts
+from holdfast.adapters.storage.folder import FolderBucket
+from holdfast.adapters.storage.folder_grants import FolderGrants
+from holdfast.adapters.storage.relayed import RelayedRequests
+from holdfast.adapters.storage.s3 import S3Bucket
+from holdfast.adapters.storage.s3_grants import S3Grants
+from holdfast.adapters.transports.base import Transport
+from holdfast.adapters.transports.relay import Relay
+from holdfast.common import node_scripts as scripts
 from holdfast.errors import PermanentError
-from holdfast.local.etcd_cluster import LocalEtcd
 from holdfast.models.command import Command, CommandResult
-from holdfast.storage.folder import FolderBucket
-from holdfast.storage.folder_grants import FolderGrants
-from holdfast.storage.relayed import RelayedRequests
-from holdfast.storage.s3 import S3Bucket
-from holdfast.storage.s3_grants import S3Grants
-from holdfast.transports.base import Transport
-from holdfast.transports.relay import Relay
+from holdfast_emulator.etcd_cluster import LocalEtcd
 
 DATA = os.urandom((9 << 20) + 1)  # more than two of the relay's chunks
 DIGEST = hashlib.sha256(DATA).hexdigest()

@@ -16,15 +16,15 @@ from builders import restore_shapes as shapes
 from builders.restore_shapes import NOW
 from contract.test_cluster_differences import MODES, Situation, refusals, situation
 from holdfast.distributions import ALL, REPORTS, distribution_of
-from holdfast.engine.restore.stages.node_plan import findings_of
 from holdfast.models.etcd import EndpointFailure
 from holdfast.models.health import HealthProbe
 from holdfast.models.restore import RestorePlan, RestoreStep
 from holdfast.models.restore_options import RestoreMode
 from holdfast.models.restore_source import OwnHistory
-from holdfast.planning.outages.diagnosis import OutageFacts, diagnose_outage
-from holdfast.planning.outages.node_health import InspectedNode
-from holdfast.planning.restores.inspection.observed_cluster import ObservedCluster
+from holdfast.restore.diagnosis.rules.diagnosis import OutageFacts, diagnose_outage
+from holdfast.restore.diagnosis.rules.node_health import InspectedNode
+from holdfast.restore.inspection.rules.observed_cluster import ObservedCluster
+from holdfast.restore.stages.node_plan import findings_of
 
 for_every_driver = pytest.mark.parametrize(("driver", "mode"), MODES)
 # The scripts after which the API is known to serve the restored data.

@@ -13,15 +13,15 @@ from builders import restore_shapes as shapes
 from builders.etcd_facts import etcd_facts, member, status
 from builders.restore_shapes import NOW, Shape
 from contract.test_cluster_differences import FROM_A_WORKSTATION, HANDLED, Situation, situation
+from holdfast.catalogue.rules.chosen_backup import ChosenBackup, KeyComparison
 from holdfast.distributions import ALL, planner_of
-from holdfast.engine.restore.stages.node_plan import findings_of
-from holdfast.facts.settings_files import read_settings_file
+from holdfast.formats.node_output.settings_files import read_settings_file
 from holdfast.models.etcd import EndpointFailure
 from holdfast.models.restore_options import RestoreMode
 from holdfast.models.settings import NodeSettings
-from holdfast.planning.lifecycle.chosen_backup import ChosenBackup, KeyComparison
-from holdfast.planning.restores.checks.safeguards import SAFEGUARDS
-from holdfast.planning.restores.inspection.observed_cluster import ObservedCluster, Workers
+from holdfast.restore.inspection.rules.observed_cluster import ObservedCluster, Workers
+from holdfast.restore.plan.rules.checks.safeguards import SAFEGUARDS
+from holdfast.restore.stages.node_plan import findings_of
 from unit.planning.test_named_files import machine, pod
 
 DRIVERS = sorted({*HANDLED, *FROM_A_WORKSTATION})

@@ -19,16 +19,16 @@ import pytest
 
 from builders.killed_etcd import LEASES, Clients, Member, encoded, restored_state, running
 from builders.waiting import wait_for
-from holdfast.engine.backups.data_folders import salvage_folders
-from holdfast.engine.backups.download import write_database
-from holdfast.engine.backups.inspect import open_file
+from holdfast.backup.data_folders import salvage_folders
+from holdfast.backup.download import write_database
+from holdfast.backup.inspect import open_file
 from holdfast.errors import PermanentError
-from holdfast.etcd.format.source import BytesSource
-from holdfast.etcd.wal.log import read_log
-from holdfast.etcd.wal.salvage import Base, salvage
+from holdfast.formats.snapshot.source import BytesSource
+from holdfast.formats.wal.log import read_log
+from holdfast.formats.wal.report_text import salvage_loss
+from holdfast.formats.wal.salvage import Base, salvage
 from holdfast.models.salvage import RestoredCluster, SalvageReport
-from holdfast.planning.text.salvage import salvage_loss
-from holdfast.workstation.etcd_binaries import etcd_binary
+from holdfast.runtime.workstation.etcd_binaries import etcd_binary
 
 pytestmark = pytest.mark.timeout(600)
 TOOLS = Path(__file__).parents[2] / ".tools"
@@ -53,7 +53,7 @@ def salvaged(out: Path, folders: list[Path], base: Path | None = None) -> Salvag
 
 @contextmanager
 def unambiguous(members: list[Member], clients: Clients) -> Iterator[None]:
-    """Have etcd 3.4 save its index after the last change of an alarm or a lease; see etcd/wal/playback.py.
+    """Have etcd 3.4 save its index after the last change of an alarm or a lease; see formats/wal/playback.py.
 
     Otherwise its recovery depends on the moment of its last commit, and members can disagree, so it is no judge.
     """

@@ -8,12 +8,12 @@ import pytest
 
 from builders.data_folders import data_folder
 from builders.moto_aws import ACCOUNT, REGION, FailingClient, moto_aws
+from doubles.memory_schedules import MemorySchedules
+from holdfast.adapters.schedules.base import Schedules
+from holdfast.adapters.schedules.eventbridge import SCHEDULED_TIME, EventBridgeSchedules
 from holdfast.errors import HoldfastError, PermanentError, TransientError
 from holdfast.models.continuous import CaptureEvent
 from holdfast.models.schedule import Purpose, ScheduleRequest
-from holdfast.schedules.base import Schedules
-from holdfast.schedules.eventbridge import SCHEDULED_TIME, EventBridgeSchedules
-from holdfast.schedules.memory import MemorySchedules
 
 GROUP = "holdfast-clusters"
 TARGET = f"arn:aws:lambda:{REGION}:{ACCOUNT}:function:start-backup"

@@ -8,12 +8,12 @@ from pydantic import SecretStr
 
 from builders.data_folders import data_folder
 from builders.moto_aws import FailingClient, moto_aws
-from holdfast.credentials.memory import MemorySecretWriter
-from holdfast.credentials.secretsmanager import SecretsManagerCredentials
-from holdfast.credentials.secretsmanager_writer import SecretsManagerWriter
-from holdfast.credentials.writer import SecretWriter
+from doubles.memory_credentials import MemorySecretWriter
+from holdfast.adapters.credentials.secretsmanager import SecretsManagerCredentials
+from holdfast.adapters.credentials.secretsmanager_writer import SecretsManagerWriter
+from holdfast.adapters.credentials.writer import SecretWriter
 from holdfast.errors import HoldfastError, RefusedError
-from holdfast.standalone.folder import DataFolder
+from holdfast.runtime.data_folder.folder import DataFolder
 
 NAME = "holdfast/prod-1/etcd"
 KEY = "alias/holdfast-secrets"

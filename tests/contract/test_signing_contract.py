@@ -7,12 +7,12 @@ from cryptography.hazmat.primitives.asymmetric.ec import SECP256R1, generate_pri
 
 from builders.kms import ARN, KmsClient
 from builders.moto_aws import FailingClient, moto_aws
+from doubles.memory_signing import MemorySigningKey
+from holdfast.adapters.signing.base import SigningKey
+from holdfast.adapters.signing.file import FileSigningKey
+from holdfast.adapters.signing.kms import KmsSigningKey
+from holdfast.adapters.signing.public_keys import is_valid_signature
 from holdfast.errors import PermanentError, TransientError
-from holdfast.signing.base import SigningKey
-from holdfast.signing.file import FileSigningKey
-from holdfast.signing.kms import KmsSigningKey
-from holdfast.signing.memory import MemorySigningKey
-from holdfast.signing.public_keys import is_valid_signature
 
 DIGEST = hashlib.sha256(b"a manifest").digest()
 

@@ -18,14 +18,14 @@ from builders.ssh_keys import client_key, host_key, other_key
 from builders.tcp_proxy import tcp_proxy
 from builders.transport_targets import HOLD, SHORT_DEADLINES, over_ssh, ssh_spec
 from builders.waiting import wait_for
+from holdfast.adapters.transports.base import connect_in_parallel
+from holdfast.adapters.transports.ssh.connection import SshDeadlines
+from holdfast.adapters.transports.ssh.transport import SshNodes
+from holdfast.adapters.transports.steps import STEPS_DIR
 from holdfast.errors import HoldfastError, PermanentError, TransientError
-from holdfast.local.etcd_member import free_port
 from holdfast.models.cluster import SshTransport
 from holdfast.models.command import Command, CommandResult
-from holdfast.transports.base import connect_in_parallel
-from holdfast.transports.ssh.connection import SshDeadlines
-from holdfast.transports.ssh.transport import SshNodes
-from holdfast.transports.steps import STEPS_DIR
+from holdfast_emulator.etcd_member import free_port
 
 TRUE = Command("true\n")
 COUNT = Command("echo started >>/count; wc -l </count\n")

@@ -10,11 +10,11 @@ from builders.node import Node, node_behind_jump_host
 from builders.ssh_keys import client_key, other_key
 from builders.transport_targets import SHORT_DEADLINES, ssh_spec
 from builders.waiting import wait_for
+from holdfast.adapters.transports.ssh.pool import ConnectionPool
+from holdfast.adapters.transports.ssh.transport import SshNodes
 from holdfast.errors import PermanentError
 from holdfast.models.cluster import SshTransport
 from holdfast.models.credentials import SshKey
-from holdfast.transports.ssh.pool import ConnectionPool
-from holdfast.transports.ssh.transport import SshNodes
 
 
 @pytest.fixture(scope="module")

@@ -11,13 +11,19 @@ from pydantic import SecretStr
 from builders.node import Node
 from builders.run_command import SsmScene, over_ssm
 from builders.waiting import wait_for
-from holdfast import node as programs
+from holdfast.adapters.transports.base import Running, expedite
+from holdfast.adapters.transports.ssm.transport import (
+    ACCEPTED_WITHIN_S,
+    MAX_SILENCE_S,
+    MAX_UNKNOWN_S,
+    OFFLINE_LIMIT_S,
+    SsmNodes,
+)
+from holdfast.adapters.transports.steps import STEPS_DIR
+from holdfast.common import node_scripts as programs
 from holdfast.errors import HoldfastError, InvalidInputError, PermanentError, TransientError
-from holdfast.local import nodes
 from holdfast.models.command import STDOUT_LIMIT, Command, CommandResult
-from holdfast.transports.base import Running, expedite
-from holdfast.transports.ssm.transport import ACCEPTED_WITHIN_S, MAX_SILENCE_S, MAX_UNKNOWN_S, OFFLINE_LIMIT_S, SsmNodes
-from holdfast.transports.steps import STEPS_DIR
+from holdfast_emulator import nodes
 
 SECRET = "https://bucket/plan?X-Amz-Signature=5ecret51gnature"
 SIGNATURE = "5ecret51gnature"

@@ -7,10 +7,10 @@ from typing import Any
 import pytest
 
 from builders.moto_aws import ACCOUNT, REGION, FailingClient, moto_aws
+from doubles.memory_executions import MemoryExecutions
+from holdfast.adapters.executions.base import Executions
+from holdfast.adapters.executions.stepfunctions import StepFunctionsExecutions
 from holdfast.errors import HoldfastError, PermanentError, TransientError
-from holdfast.executions.base import Executions
-from holdfast.executions.memory import MemoryExecutions
-from holdfast.executions.stepfunctions import StepFunctionsExecutions
 
 ARN = f"arn:aws:states:{REGION}:{ACCOUNT}:stateMachine:backup"
 NAME = "prod-1-20261120T120000Z-r-1a2b3c"

@@ -4,8 +4,8 @@ from typing import Any
 
 import pytest
 
+from doubles.memory_state import MemoryClusters, MemoryLeases, MemoryRuns
 from holdfast.errors import TransientError
-from holdfast.state.memory import MemoryClusters, MemoryLeases, MemoryRuns
 
 
 @pytest.mark.parametrize(

@@ -9,12 +9,12 @@ from pathlib import Path
 import pytest
 
 from builders.s3_server import client_of, new_bucket
+from doubles.storage_faults import FaultyBucket
+from holdfast.adapters.storage.base import Bucket
+from holdfast.adapters.storage.folder import FolderBucket
+from holdfast.adapters.storage.memory import MemoryBucket
+from holdfast.adapters.storage.s3 import S3Bucket
 from holdfast.errors import HoldfastError, PermanentError, RefusedError, TransientError
-from holdfast.storage.base import Bucket
-from holdfast.storage.faulty import FaultyBucket
-from holdfast.storage.folder import FolderBucket
-from holdfast.storage.memory import MemoryBucket
-from holdfast.storage.s3 import S3Bucket
 
 MIB = 1024 * 1024
 

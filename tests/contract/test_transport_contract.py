@@ -1,4 +1,4 @@
-"""The contract of transports/base.py, run against every transport on a real node and against the double."""
+"""The contract of adapters/transports/base.py, run against every transport on a real node and against the double."""
 
 import logging
 import threading
@@ -23,12 +23,12 @@ from builders.transport_targets import (
     in_memory,
 )
 from builders.waiting import wait_for
+from holdfast.adapters.etcd.base import EtcdDeadlines
+from holdfast.adapters.etcd.client import GrpcEtcdCluster
+from holdfast.adapters.transports.base import Capability, Running, Transport
 from holdfast.errors import HoldfastError, InvalidInputError, PermanentError, TransientError
-from holdfast.etcd.base import EtcdDeadlines
-from holdfast.etcd.client import GrpcEtcdCluster
-from holdfast.local.etcd_cluster import LocalEtcd
 from holdfast.models.command import STDERR_LIMIT, STDOUT_LIMIT, Command
-from holdfast.transports.base import Capability, Running, Transport
+from holdfast_emulator.etcd_cluster import LocalEtcd
 
 ALL = ("memory", "ssh", "jump", "own-ssh", "ssm", "kubernetes")
 ON_NODES = ALL[1:]

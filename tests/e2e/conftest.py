@@ -16,9 +16,9 @@ from builders.nodes_on_stack import Site, nodes_on_stack
 from builders.probe import Probe
 from builders.product import TEMPLATE, Product, etcd_from_real_snapshot, product_on
 from builders.stack_roles import physical_id
-from holdfast.local import stack
-from holdfast.local.localstack import DEFAULT_PORT
-from holdfast.workstation.home import Home
+from holdfast.runtime.workstation.home import Home
+from holdfast_emulator import stack
+from holdfast_emulator.localstack import DEFAULT_PORT
 
 
 @pytest.fixture(scope="package")

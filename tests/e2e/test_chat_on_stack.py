@@ -33,22 +33,22 @@ from builders.waiting import wait_for
 from doubles.slack import RequestBuilder, Slack, slack
 from doubles.slack.people import SIGNING_SECRET
 from doubles.slack.server import TOKEN
-from holdfast.chat.base import Chat
-from holdfast.chat.request import parse_request
-from holdfast.chat.slack import SlackApi
-from holdfast.engine.chat.requests import handle_event
-from holdfast.engine.drills.lookup import wait_for_drill
-from holdfast.engine.registry.clusters import remove_cluster
-from holdfast.engine.restore.approvals.approval import request_approval
-from holdfast.engine.restore.records.run_state import PLAN, put_with_hash, run_of
+from holdfast.adapters.slack.base import Chat
+from holdfast.adapters.slack.request import parse_request
+from holdfast.adapters.slack.slack import SlackApi
+from holdfast.adapters.state import items
+from holdfast.api.chat.requests import handle_event
+from holdfast.common.naming import SNAPSHOT, backup_key
+from holdfast.fleet.drills.lookup import wait_for_drill
+from holdfast.fleet.drills.rules.schedule import slot_minute
+from holdfast.fleet.registry.clusters import remove_cluster
 from holdfast.models.access import AccessSpec
 from holdfast.models.chat import ChatEvent
 from holdfast.models.run import RunRecord
-from holdfast.planning.drills.schedule import slot_minute
-from holdfast.planning.naming import SNAPSHOT, backup_key
-from holdfast.settings import Settings
-from holdfast.state import items
-from holdfast.wiring import AwsServices
+from holdfast.restore.approvals.approval import request_approval
+from holdfast.restore.records.run_state import PLAN, put_with_hash, run_of
+from holdfast.runtime.settings import Settings
+from holdfast.runtime.wiring import AwsServices
 
 pytestmark = pytest.mark.exhaustive
 CLUSTER = "from-chat"

@@ -22,12 +22,12 @@ from doubles.rancher.api import rancher_api
 from doubles.rancher.clusters import PROVISIONED, add_cluster
 from doubles.rancher.planner import Planner, add_snapshot
 from e2e.test_restore_on_stack import Restores, name_of
-from holdfast.credentials.kubeconfig import build_kubeconfig
-from holdfast.engine.catalogue.catalog import find_backup
-from holdfast.engine.registry.clusters import apply_cluster
-from holdfast.engine.restore.records.run_state import change_status, find_record
+from holdfast.adapters.credentials.kubeconfig import build_kubeconfig
+from holdfast.adapters.rancher.client import RancherClient
+from holdfast.catalogue.catalog import find_backup
+from holdfast.fleet.registry.clusters import apply_cluster
 from holdfast.models.cluster import ClusterSpec
-from holdfast.rancher.client import RancherClient
+from holdfast.restore.records.run_state import change_status, find_record
 
 pytestmark = pytest.mark.exhaustive
 AWS_CLI = embedded.PROJECT / ".tools/awscli/bin/aws"

@@ -15,22 +15,22 @@ from builders.product import DEADLINE_S, Product
 from builders.recorded_usage import recorded
 from builders.stack_roles import make_role, physical_id, services_as, session_as
 from builders.waiting import wait_for
-from holdfast.engine.continuous.log import list_log
-from holdfast.engine.continuous.merge_runs import merge_point
-from holdfast.engine.continuous.points import resolve_point
-from holdfast.engine.continuous.records import load_records
-from holdfast.engine.continuous.timeline import load_proof, read_timeline
-from holdfast.engine.drills.lookup import wait_for_drill
-from holdfast.engine.drills.start import start_drill
-from holdfast.engine.objects.stored_backup import open_backup
-from holdfast.engine.registry.clusters import apply_cluster, remove_cluster
+from holdfast.catalogue.rules.drill_record_key import new_drill_id
+from holdfast.common.log_keys import upload_key
+from holdfast.continuous.log import list_log
+from holdfast.continuous.merge_runs import merge_point
+from holdfast.continuous.points import resolve_point
+from holdfast.continuous.records import load_records
+from holdfast.continuous.timeline import load_proof, read_timeline
+from holdfast.fleet.drills.lookup import wait_for_drill
+from holdfast.fleet.drills.start import start_drill
+from holdfast.fleet.registry.clusters import apply_cluster, remove_cluster
+from holdfast.fleet.registry.rules.demand import COMMON_SERVICES, cluster_demand
 from holdfast.models.continuous import RecoveryTarget
 from holdfast.models.continuous_spec import ContinuousSpec
 from holdfast.models.drill import DrillRequest
-from holdfast.planning.continuous.keys import upload_key
-from holdfast.planning.drills.record_key import new_drill_id
-from holdfast.planning.installation.demand import COMMON_SERVICES, cluster_demand
-from holdfast.wiring import AwsServices
+from holdfast.objects.stored_backup import open_backup
+from holdfast.runtime.wiring import AwsServices
 
 pytestmark = pytest.mark.exhaustive
 CLUSTER = "logged"

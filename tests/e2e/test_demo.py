@@ -16,9 +16,9 @@ from builders.command_line import holdfast
 from builders.messages import mentions
 from builders.proc import scan_processes
 from builders.real_etcd import supports_revision_bump
-from holdfast.local import stack
-from holdfast.workstation.etcd_binaries import ENV_VAR
-from holdfast.workstation.home import find
+from holdfast.runtime.workstation.etcd_binaries import ENV_VAR
+from holdfast.runtime.workstation.home import find
+from holdfast_emulator import stack
 
 pytestmark = pytest.mark.exhaustive
 PROJECT = Path(__file__).resolve().parents[2]

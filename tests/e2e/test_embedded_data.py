@@ -14,11 +14,11 @@ from botocore.exceptions import ClientError
 
 from builders import embedded
 from builders.capabilities import small_disk
+from holdfast.adapters.storage.s3 import S3Bucket
+from holdfast.adapters.storage.s3_locks import S3Locks
 from holdfast.errors import HoldfastError
-from holdfast.local import data_folder, deploy
-from holdfast.storage.s3 import S3Bucket
-from holdfast.storage.s3_locks import S3Locks
-from holdfast.workstation.data_files import SNAPSHOTS_BUCKET
+from holdfast.runtime.workstation.data_files import SNAPSHOTS_BUCKET
+from holdfast_emulator import data_folder, deploy
 
 pytestmark = pytest.mark.exhaustive
 

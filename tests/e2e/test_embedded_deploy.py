@@ -4,8 +4,8 @@ import pytest
 
 from builders.command_line import holdfast
 from builders.probe import Probe
-from holdfast.local.deploy import REGION
-from holdfast.local.plugin.lambda_limits import MAX_MEMORY_MB
+from holdfast_emulator.deploy import REGION
+from holdfast_emulator.localstack_plugin.lambda_limits import MAX_MEMORY_MB
 
 pytestmark = pytest.mark.exhaustive
 

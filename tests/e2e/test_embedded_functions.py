@@ -35,7 +35,7 @@ def test_function_gets_the_lambda_environment_and_not_the_host_environment(
     assert environment["AWS_ENDPOINT_URL"] == probe.info.endpoint
     assert environment["BUCKET"] == probe.info.outputs["Bucket"]
     assert environment["HOME"].startswith(str(probe.home.scratch))
-    assert not [path for path in response["path"] if path.endswith("holdfast/local/plugin")]
+    assert not [path for path in response["path"] if path.endswith("holdfast_emulator/localstack_plugin")]
     assert not [name for name in environment if "LOCALSTACK" in name]
 
 

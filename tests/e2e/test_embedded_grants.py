@@ -9,11 +9,11 @@ import pytest
 from pydantic import SecretStr
 
 from builders.presigned_urls import PresignedStore, md5_of, over_s3
-from holdfast.engine.backups.stored_head import check_stored
+from holdfast.adapters.storage.base import SentPart
+from holdfast.adapters.storage.checksums import sha256_digest
+from holdfast.backup.stored_head import check_stored
 from holdfast.errors import PermanentError
 from holdfast.models.backup import SnapshotObject
-from holdfast.storage.base import SentPart
-from holdfast.storage.checksums import sha256_digest
 
 pytestmark = pytest.mark.exhaustive
 MIB = 1024 * 1024

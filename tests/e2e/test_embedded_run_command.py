@@ -11,12 +11,12 @@ from pydantic import SecretStr
 from builders.node import Node
 from builders.probe import Probe
 from builders.waiting import wait_for
+from holdfast.adapters.transports.base import Running
+from holdfast.adapters.transports.ssm.transport import SsmNodes
 from holdfast.errors import PermanentError
-from holdfast.local import nodes
 from holdfast.models.cluster import SsmTransport
 from holdfast.models.command import Command, CommandResult
-from holdfast.transports.base import Running
-from holdfast.transports.ssm.transport import SsmNodes
+from holdfast_emulator import nodes
 
 pytestmark = pytest.mark.exhaustive
 INSTANCE = "i-00000000000000e2e"

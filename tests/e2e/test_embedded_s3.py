@@ -8,10 +8,10 @@ import pytest
 from builders.fault_proxy import HttpFault, fault_proxy
 from builders.s3_server import client_of, new_bucket, unfinished_uploads
 from builders.transfers import KEY, VALID_SNAPSHOT, transfer
-from holdfast.engine.backups.readback import read_back
-from holdfast.engine.backups.stored_head import check_stored
+from holdfast.adapters.storage.s3 import S3Bucket
+from holdfast.backup.readback import read_back
+from holdfast.backup.stored_head import check_stored
 from holdfast.errors import DamagedError, PermanentError, RefusedError, TransientError
-from holdfast.storage.s3 import S3Bucket
 
 pytestmark = pytest.mark.exhaustive
 

@@ -5,10 +5,10 @@ import hashlib
 import pytest
 
 from builders.probe import Probe
+from doubles.memory_signing import MemorySigningKey
+from holdfast.adapters.signing.kms import KmsSigningKey
+from holdfast.adapters.signing.public_keys import is_valid_signature
 from holdfast.errors import PermanentError
-from holdfast.signing.kms import KmsSigningKey
-from holdfast.signing.memory import MemorySigningKey
-from holdfast.signing.public_keys import is_valid_signature
 
 pytestmark = pytest.mark.exhaustive
 DIGEST = hashlib.sha256(b"a manifest").digest()

@@ -14,9 +14,9 @@ from builders.probe import Probe
 from builders.proc import scan_processes
 from builders.waiting import wait_for
 from holdfast.errors import RefusedError
-from holdfast.local import processes, stack
-from holdfast.local.localstack import DEFAULT_PORT
-from holdfast.workstation.home import Home
+from holdfast.runtime.workstation.home import Home
+from holdfast_emulator import processes, stack
+from holdfast_emulator.localstack import DEFAULT_PORT
 
 pytestmark = pytest.mark.exhaustive
 
@@ -90,7 +90,7 @@ UP_SCRIPT = """
 import sys
 from pathlib import Path
 from builders import embedded
-from holdfast.local import stack
+from holdfast_emulator import stack
 stack.up(embedded.home(Path(sys.argv[1])), lambda line: print(line, flush=True))
 """
 

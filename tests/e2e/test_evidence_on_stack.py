@@ -10,7 +10,7 @@ import pytest
 from builders.command_line import holdfast
 from builders.product import Product, now
 from builders.stack_roles import make_role, physical_id, services_as, session_as
-from holdfast.wiring import AwsServices
+from holdfast.runtime.wiring import AwsServices
 
 pytestmark = pytest.mark.exhaustive
 CLUSTER = "audited"

@@ -26,11 +26,11 @@ from builders.stolen_account import next_second
 from builders.stranger import PROGRAMS
 from builders.terminal_user import TerminalUser, commands_in
 from builders.waiting import wait_for
-from holdfast.deployment.release import package
-from holdfast.local import nodes
-from holdfast.local.deploy import REGION
+from holdfast.runtime.deploy.release import package
+from holdfast.runtime.workstation.home import Home
 from holdfast.version import __version__
-from holdfast.workstation.home import Home
+from holdfast_emulator import nodes
+from holdfast_emulator.deploy import REGION
 from lab.cluster import Site, why_no_kubernetes
 
 pytestmark = [pytest.mark.exhaustive, pytest.mark.timeout(1800)]

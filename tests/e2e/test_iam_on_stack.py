@@ -32,32 +32,32 @@ from builders.runs import run_record
 from builders.stack_roles import make_role, physical_id, services_as, session_as
 from builders.unused_grants import UNUSED, reason_for
 from builders.waiting import wait_for
-from holdfast.engine.backups.start_backup import start_manual
-from holdfast.engine.catalogue.catalog import list_backups
-from holdfast.engine.catalogue.holds import hold, hold_of, lock_statuses, unhold
-from holdfast.engine.catalogue.retention import apply_retention, plan_retention
-from holdfast.engine.catalogue.signing import load_signed, put_signature
-from holdfast.engine.catalogue.suspicion import accept_backup
-from holdfast.engine.drills.lookup import load_log, wait_for_drill
-from holdfast.engine.drills.start import start_drill
-from holdfast.engine.drills.tools import add_tool
-from holdfast.engine.overview.doctor import inspect_installation
-from holdfast.engine.overview.fleet import follow_fleet, start_fleet
-from holdfast.engine.overview.freshness import check_freshness
-from holdfast.engine.restore.approvals.approval import approve, request_approval
-from holdfast.engine.restore.commands import start_change
-from holdfast.engine.restore.records.run_state import PLAN, put_with_hash, run_of
+from holdfast.adapters.aws_account.aws import AwsInstallation
+from holdfast.backup.fleet_backup import follow_fleet, start_fleet
+from holdfast.backup.start_backup import start_manual
+from holdfast.catalogue.catalog import list_backups
+from holdfast.catalogue.holds import hold, hold_of, lock_statuses, unhold
+from holdfast.catalogue.retention import apply_retention, plan_retention
+from holdfast.catalogue.rules.drill_record_key import new_drill_id
+from holdfast.catalogue.signing import load_signed, put_signature
+from holdfast.catalogue.suspicion import accept_backup
+from holdfast.common.naming import MANIFEST, backup_id, backup_key, bundle_key, run_id
 from holdfast.errors import HoldfastError, RefusedError
-from holdfast.installation.aws import AwsInstallation
-from holdfast.local.deploy import STACK
+from holdfast.fleet.drills.lookup import load_log, wait_for_drill
+from holdfast.fleet.drills.rules.tools import Release
+from holdfast.fleet.drills.start import start_drill
+from holdfast.fleet.drills.tools import add_tool
+from holdfast.fleet.status.doctor import inspect_installation
+from holdfast.fleet.status.freshness import check_freshness
 from holdfast.models.drill import DrillRequest
 from holdfast.models.restore import ChangeRequest
-from holdfast.planning.drills.record_key import new_drill_id
-from holdfast.planning.drills.tools import Release
-from holdfast.planning.naming import MANIFEST, backup_id, backup_key, bundle_key, run_id
+from holdfast.restore.approvals.approval import approve, request_approval
+from holdfast.restore.commands import start_change
+from holdfast.restore.records.run_state import PLAN, put_with_hash, run_of
+from holdfast.runtime.wiring import AwsServices
+from holdfast.runtime.workstation.etcd_binaries import etcd_version
 from holdfast.version import release
-from holdfast.wiring import AwsServices
-from holdfast.workstation.etcd_binaries import etcd_version
+from holdfast_emulator.deploy import STACK
 
 pytestmark = pytest.mark.exhaustive
 CLUSTER = "people"

@@ -13,8 +13,8 @@ from builders.product import DEADLINE_S
 from builders.recorded_usage import assert_backup_matches_demand
 from builders.ssh_keys import client_key
 from builders.waiting import wait_for
-from holdfast.engine.backups.verification import load_report
-from holdfast.engine.registry.clusters import apply_cluster
+from holdfast.backup.verification import load_report
+from holdfast.fleet.registry.clusters import apply_cluster
 
 pytestmark = pytest.mark.exhaustive
 TRANSPORTS = ("ssh", "ssm")

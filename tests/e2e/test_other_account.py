@@ -13,14 +13,14 @@ from builders.product import DEADLINE_S, TEMPLATE, session_of
 from builders.restore_machine import approve_plan
 from builders.sessions import new_session
 from builders.waiting import wait_for
-from holdfast.engine.nodes.roles import role_findings
-from holdfast.engine.registry.clusters import apply_cluster
-from holdfast.engine.remote_diagnosis import diagnose_in_stack
-from holdfast.engine.restore.records.run_state import run_of
-from holdfast.local import nodes, stack
+from holdfast.fleet.registry.clusters import apply_cluster
 from holdfast.models.cluster import ClusterSpec
-from holdfast.settings import Settings
-from holdfast.wiring import AwsServices
+from holdfast.restore.records.run_state import run_of
+from holdfast.runs.remote_diagnosis import diagnose_in_stack
+from holdfast.runs.roles import role_findings
+from holdfast.runtime.settings import Settings
+from holdfast.runtime.wiring import AwsServices
+from holdfast_emulator import nodes, stack
 
 pytestmark = [pytest.mark.exhaustive, pytest.mark.timeout(1200)]
 OTHER, REGION, CLUSTER = "111122223333", "ap-southeast-2", "far"

@@ -15,10 +15,10 @@ from builders.nodes_on_stack import STORE_ROLES as ROLES
 from builders.product import Product, etcd_from_real_snapshot, now, product_on
 from builders.s3_server import client_of, new_bucket, s3_server
 from builders.stores import server_tls
-from holdfast.engine.backups.verification import load_report
-from holdfast.engine.catalogue.catalog import list_backups
-from holdfast.etcd.client import GrpcEtcdCluster
-from holdfast.local.pki import CertificateAuthority, issue_ca
+from holdfast.adapters.etcd.client import GrpcEtcdCluster
+from holdfast.backup.verification import load_report
+from holdfast.catalogue.catalog import list_backups
+from holdfast_emulator.pki import CertificateAuthority, issue_ca
 
 pytestmark = pytest.mark.exhaustive
 KMS = {"kind": "kms", "key": "the-key", "secrets_key": "the-other-key"}

@@ -18,22 +18,22 @@ from builders.product import DEADLINE_S, TEMPLATE, Product, now
 from builders.recorded_usage import assert_backup_matches_demand
 from builders.stored_history import write_backups
 from builders.waiting import wait_for
-from holdfast.engine.backups.verification import load_report
-from holdfast.engine.catalogue.catalog import list_backups, scan_objects
-from holdfast.engine.catalogue.holds import hold, lock_statuses, unhold
-from holdfast.engine.catalogue.removal import remove_backup
-from holdfast.engine.catalogue.retention import plan_retention
-from holdfast.engine.catalogue.signing import load_signed
-from holdfast.engine.evidence.trail import append, entries
-from holdfast.engine.overview.status import fleet_status
+from holdfast.adapters.storage.base import LockState
+from holdfast.adapters.storage.s3 import S3Bucket
+from holdfast.backup.verification import load_report
+from holdfast.catalogue.catalog import list_backups, scan_objects
+from holdfast.catalogue.holds import hold, lock_statuses, unhold
+from holdfast.catalogue.removal import remove_backup
+from holdfast.catalogue.retention import plan_retention
+from holdfast.catalogue.signing import load_signed
+from holdfast.common.naming import SNAPSHOT, backup_key, bundle_key, scheduled_run_id
 from holdfast.errors import RefusedError
-from holdfast.local.deploy import STACK
+from holdfast.fleet.status.status import fleet_status
 from holdfast.models.audit import Configuration
-from holdfast.planning.naming import SNAPSHOT, backup_key, bundle_key, scheduled_run_id
-from holdfast.storage.base import LockState
-from holdfast.storage.s3 import S3Bucket
-from holdfast.workstation import template
-from holdfast.workstation.etcd_binaries import etcd_version
+from holdfast.runs.audit.trail import append, entries
+from holdfast.runtime.workstation import template
+from holdfast.runtime.workstation.etcd_binaries import etcd_version
+from holdfast_emulator.deploy import STACK
 
 pytestmark = pytest.mark.exhaustive
 DAY = timedelta(days=1)

@@ -11,10 +11,10 @@ import pytest
 from builders import embedded
 from builders.product import TEMPLATE, session_of
 from builders.proof import CLOUDFORMATION, INSTANCE, prove
-from holdfast.local import nodes, stack
-from holdfast.local.deploy import STACK
-from holdfast.settings import Settings
-from holdfast.wiring import AwsServices
+from holdfast.runtime.settings import Settings
+from holdfast.runtime.wiring import AwsServices
+from holdfast_emulator import nodes, stack
+from holdfast_emulator.deploy import STACK
 from lab.cluster import kubernetes_cluster, why_no_kubernetes
 
 AWS_CLI = embedded.PROJECT / ".tools/awscli/bin/aws"

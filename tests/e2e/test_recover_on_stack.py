@@ -24,17 +24,17 @@ from builders.product import DEADLINE_S, client_on, session_of
 from builders.ssh_keys import client_key
 from builders.stack_roles import make_role, physical_id, session_as
 from builders.waiting import wait_for
+from doubles.memory_signing import MemorySigningKey
 from e2e.test_restore_on_stack import CLUSTER, HEALTHY, Restores, name_of
+from holdfast.adapters.signing.public_keys import pem
+from holdfast.catalogue.holds import hold
 from holdfast.cli.context import Session
 from holdfast.cli.main import main
-from holdfast.engine.catalogue.holds import hold
-from holdfast.engine.evidence.recording import expected_subjects, record_configuration
-from holdfast.engine.registry.clusters import remove_cluster
-from holdfast.local.stack import StackInfo
+from holdfast.fleet.registry.clusters import remove_cluster
 from holdfast.models.access import AccessSpec
 from holdfast.models.audit import ACCESS, INSTALLATION
-from holdfast.signing.memory import MemorySigningKey
-from holdfast.signing.public_keys import pem
+from holdfast.runs.audit.recording import expected_subjects, record_configuration
+from holdfast_emulator.stack import StackInfo
 
 pytestmark = pytest.mark.exhaustive
 PAGE = (embedded.PROJECT / "docs/how-to/recover.md").read_text()

@@ -24,19 +24,19 @@ from builders.product import DEADLINE_S
 from builders.specs import cluster_spec
 from builders.stack_roles import make_role, physical_id, services_as, session_as
 from builders.waiting import wait_for
-from holdfast.engine.catalogue.catalog import list_backups
-from holdfast.engine.catalogue.damage import record_damage
-from holdfast.engine.catalogue.signing import load_signed
-from holdfast.engine.restore.approvals.approval import approve
-from holdfast.engine.restore.commands import resume_change
-from holdfast.engine.restore.records.journal import Journal
-from holdfast.engine.restore.records.run_state import load_plan, run_of
+from holdfast.catalogue.catalog import list_backups
+from holdfast.catalogue.damage import record_damage
+from holdfast.catalogue.signing import load_signed
+from holdfast.common.naming import run_key
 from holdfast.errors import DamagedError, HoldfastError
-from holdfast.local.demo.objects import ConfigMaps
 from holdfast.models.access import AccessSpec
 from holdfast.models.restore import ChangeReport, ChangeRun
 from holdfast.models.run import Outcome, RunRecord
-from holdfast.planning.naming import run_key
+from holdfast.restore.approvals.approval import approve
+from holdfast.restore.commands import resume_change
+from holdfast.restore.records.journal import Journal
+from holdfast.restore.records.run_state import load_plan, run_of
+from holdfast_emulator.demo.objects import ConfigMaps
 
 # The first test also installs and deploys the stack, which can take ten minutes on a busy machine.
 pytestmark = pytest.mark.timeout(1800)

@@ -35,8 +35,8 @@ from builders.http_client import HttpClient
 from builders.iam_record import TRIAL
 from builders.product import Product, now
 from builders.stack_roles import make_role, physical_id, services_as, session_as
-from holdfast.engine.backups.importing import check_file, start_import
-from holdfast.planning.api_secrets import RESTORE_TOKEN_SUFFIX
+from holdfast.backup.importing import check_file, start_import
+from holdfast.objects.rules.api_secrets import RESTORE_TOKEN_SUFFIX
 from template.stack import functions, stack, statements, text_of
 
 pytestmark = pytest.mark.exhaustive

@@ -18,7 +18,7 @@ from builders.embedded import PROJECT
 from builders.manual_samples import PAGES, Shell, follow_manual
 from builders.sessions import new_session
 from builders.stack_roles import make_role
-from holdfast.workstation.etcd_binaries import ENV_VAR
+from holdfast.runtime.workstation.etcd_binaries import ENV_VAR
 
 
 def login_with(run: Shell, policies: set[str]) -> str:

@@ -26,17 +26,17 @@ from builders.product import DEADLINE_S, session_of
 from builders.release import EARLIER_RELEASE, Release, last_release
 from builders.ssh_keys import client_key
 from builders.waiting import wait_for
-from holdfast.engine.catalogue.catalog import list_backups, load_manifest
-from holdfast.engine.continuous.timeline import read_timeline
-from holdfast.engine.restore.records.run_state import find_record
-from holdfast.local.deploy import REGION
+from holdfast.adapters.schedules.eventbridge import SCHEDULED_TIME
+from holdfast.catalogue.catalog import list_backups, load_manifest
+from holdfast.common.naming import schedule_name
+from holdfast.continuous.timeline import read_timeline
 from holdfast.models.run import Outcome
 from holdfast.models.schedule import CONTINUOUS_PURPOSES
-from holdfast.planning.naming import schedule_name
-from holdfast.schedules.eventbridge import SCHEDULED_TIME
-from holdfast.settings import Settings
+from holdfast.restore.records.run_state import find_record
+from holdfast.runtime.settings import Settings
+from holdfast.runtime.wiring import AwsServices
 from holdfast.version import release
-from holdfast.wiring import AwsServices
+from holdfast_emulator.deploy import REGION
 from lab.cluster import Site, why_no_kubernetes
 
 # Two deployments, two backups and a restore each take minutes when other tests run in parallel.

@@ -11,7 +11,7 @@ from builders.minio import minio_site, why_no_minio
 from builders.real_etcd import real_snapshot
 from builders.sites import Site, ceph_site, localstack_site
 from builders.stored_backups import StackResources, StoredCluster, create_stack_resources, register_cluster
-from holdfast.local.etcd_cluster import LocalEtcd
+from holdfast_emulator.etcd_cluster import LocalEtcd
 
 pytest.register_assert_rewrite(*(f"contract.test_{each}_contract" for each in ("storage", "grants", "locks")))
 

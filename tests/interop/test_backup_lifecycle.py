@@ -10,8 +10,8 @@ import pytest
 
 from builders.sites import Site
 from builders.stored_backups import StackResources, StoredCluster, register_cluster
-from holdfast.local.etcd_cluster import LocalEtcd, restore_throwaway
-from holdfast.storage.s3 import S3Bucket
+from holdfast.adapters.storage.s3 import S3Bucket
+from holdfast_emulator.etcd_cluster import LocalEtcd, restore_throwaway
 
 
 def keys_at(revision: int, etcd: LocalEtcd) -> list[Any]:

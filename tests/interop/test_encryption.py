@@ -8,7 +8,7 @@ import pytest
 from builders.ceph import ceph_release
 from builders.sites import Site
 from builders.stored_backups import StackResources, StoredCluster, register_cluster
-from holdfast.storage.s3 import S3Bucket
+from holdfast.adapters.storage.s3 import S3Bucket
 
 KEYS = {"key": "testkey-1", "secrets_key": "testkey-2"}
 

@@ -12,9 +12,9 @@ from builders.sites import Site
 from builders.snapshot_stream import blobs
 from builders.stored_backups import StackResources, register_cluster
 from builders.transfers import VALID_SNAPSHOT, transfer
-from holdfast.engine.backups.readback import read_back
+from holdfast.adapters.storage.s3 import S3Bucket
+from holdfast.backup.readback import read_back
 from holdfast.errors import TransientError
-from holdfast.storage.s3 import S3Bucket
 
 pytestmark = pytest.mark.exhaustive
 

@@ -8,10 +8,10 @@ from builders.s3_server import LOCKED_ERROR, new_bucket
 from builders.sites import Site
 from contract.test_locks_contract import *  # noqa: F403 - the tests
 from contract.test_locks_contract import KEY, Place, in_days, seconds
+from holdfast.adapters.storage.base import LockState
+from holdfast.adapters.storage.s3 import S3Bucket
+from holdfast.adapters.storage.s3_locks import S3Locks
 from holdfast.errors import HoldfastError, RefusedError
-from holdfast.storage.base import LockState
-from holdfast.storage.s3 import S3Bucket
-from holdfast.storage.s3_locks import S3Locks
 
 
 def new_place(site: Site, *, locks: bool) -> tuple[Place, Any, str]:

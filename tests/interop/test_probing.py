@@ -4,11 +4,11 @@ import pytest
 
 from builders.s3_server import new_bucket, unfinished_uploads
 from builders.sites import Site
+from holdfast.adapters.storage.s3_probing import S3Probe
+from holdfast.adapters.storage.s3_stores import S3Stores
+from holdfast.backup.rules.store_findings import store_findings
 from holdfast.models.storage import StorageSpec, StoreKeys
 from holdfast.models.store import StoreFacts
-from holdfast.planning.installation.store_findings import store_findings
-from holdfast.storage.s3_probing import S3Probe
-from holdfast.storage.s3_stores import S3Stores
 
 
 def spec_of(site: Site, bucket: str, **changes: object) -> StorageSpec:

@@ -8,7 +8,7 @@ from botocore.exceptions import ClientError
 from builders.s3_server import LOCKED_ERROR
 from builders.sites import Site
 from builders.stored_backups import StackResources, StoredCluster, register_cluster
-from holdfast.planning.naming import backup_prefix
+from holdfast.common.naming import backup_prefix
 
 pytestmark = pytest.mark.exhaustive
 

@@ -12,14 +12,14 @@ from builders.services import MemoryServices
 from builders.sites import Site
 from builders.specs import cluster_spec
 from builders.stored_history import CLUSTER, store
-from holdfast.engine.catalogue.catalog import list_backups, scan_objects
-from holdfast.engine.catalogue.retention import apply_retention, plan_retention
+from holdfast.adapters.storage.base import ObjectLocks
+from holdfast.adapters.storage.memory import MemoryBucket
+from holdfast.adapters.storage.s3 import S3Bucket
+from holdfast.adapters.storage.s3_locks import S3Locks
+from holdfast.catalogue.catalog import list_backups, scan_objects
+from holdfast.catalogue.retention import apply_retention, plan_retention
+from holdfast.common.naming import FILES, MANIFEST, SNAPSHOT, backup_key, bundle_key
 from holdfast.models.retain import Applied
-from holdfast.planning.naming import FILES, MANIFEST, SNAPSHOT, backup_key, bundle_key
-from holdfast.storage.base import ObjectLocks
-from holdfast.storage.memory import MemoryBucket
-from holdfast.storage.s3 import S3Bucket
-from holdfast.storage.s3_locks import S3Locks
 
 DAY = timedelta(days=1)
 BACKUPS = every(DAY, 6, cluster=CLUSTER)

@@ -4,7 +4,7 @@ import pytest
 
 from builders.sites import Site
 from contract.test_storage_contract import *  # noqa: F403 - the tests
-from holdfast.storage.s3 import S3Bucket
+from holdfast.adapters.storage.s3 import S3Bucket
 
 
 @pytest.fixture(params=[False, True], ids=["plain", "versioned"])  # type: ignore[no-redef] # overrides the suite's

@@ -12,9 +12,9 @@ from builders.s3_server import new_bucket, unfinished_uploads
 from builders.sites import Site
 from builders.stored_backups import StackResources, register_cluster
 from builders.transfers import before_part, transfer
+from holdfast.adapters.storage.s3 import S3Bucket
 from holdfast.errors import HoldfastError
 from holdfast.models.run import Outcome
-from holdfast.storage.s3 import S3Bucket
 
 KEY = "c-1/20261120T154300Z-r-1a2b3c/manifest.json"
 

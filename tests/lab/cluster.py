@@ -16,7 +16,7 @@ from typing import Any
 
 from builders.node import why_no_nodes
 from holdfast.errors import HoldfastError
-from holdfast.local.machines.waiting import wait_for
+from holdfast_emulator.machines.waiting import wait_for
 from lab.image_store import install_store, save_store
 from lab.network import Namespace, Relay, Switch
 from lab.node import HOST_CGROUPS, REGISTRY, SOCKET, KubernetesNode

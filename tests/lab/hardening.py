@@ -4,8 +4,8 @@ from pathlib import Path
 
 import yaml
 
-from holdfast.local.machines.kubeadm_files import MANIFESTS
-from holdfast.local.machines.waiting import wait_for
+from holdfast_emulator.machines.kubeadm_files import MANIFESTS
+from holdfast_emulator.machines.waiting import wait_for
 from lab.node import KubernetesNode
 
 AUDIT_LOG = "/var/log/kubernetes/audit/audit.log"

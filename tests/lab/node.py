@@ -1,7 +1,7 @@
 """A machine with its own network that runs a real containerd, runc, kubelet and kubeadm.
 
-systemctl is the stand-in from holdfast.local.machines. The kernel is the host's, so the kubelet is shown the settings
-that it expects and changes none. Its cgroups are nested under one of ours.
+systemctl is the stand-in from holdfast_emulator.machines. The kernel is the host's, so the kubelet is shown the
+settings that it expects and changes none. Its cgroups are nested under one of ours.
 """
 
 import os
@@ -10,8 +10,8 @@ import subprocess
 from pathlib import Path
 
 from builders.ssh_keys import CLIENT
-from holdfast.local.machines.kubeadm import program
-from holdfast.local.machines.machine import Machine
+from holdfast_emulator.machines.kubeadm import program
+from holdfast_emulator.machines.machine import Machine
 from lab.cgroups import Cgroups
 from lab.network import Namespace, Relay
 

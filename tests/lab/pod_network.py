@@ -9,7 +9,7 @@ import subprocess
 from pathlib import Path
 from typing import Any
 
-from holdfast.local.machines.waiting import wait_for
+from holdfast_emulator.machines.waiting import wait_for
 from lab.cluster import KubernetesCluster, Site, why_no_kubernetes
 from lab.images import write_image
 from lab.node import REGISTRY, KubernetesNode

@@ -10,10 +10,10 @@ from playwright.sync_api import Browser, Page, ViewportSize, expect
 
 from builders.browser import accessibility_violations, chromium
 from builders.fleet_history import NOW, fleet
-from holdfast.engine.overview.report import fleet_report
+from holdfast.fleet.pages.fleet import fleet_page
+from holdfast.fleet.status.report import fleet_report
 from holdfast.models.plan import warn
 from holdfast.models.report import FleetReport
-from holdfast.pages.fleet import fleet_page
 
 DESKTOP, PHONE = ViewportSize(width=1280, height=900), ViewportSize(width=360, height=740)
 # Just wide enough for the table.

@@ -13,9 +13,9 @@ from builders.control_plane import Object
 from builders.node import why_no_nodes
 from builders.node_services import CLUSTER
 from builders.waiting import wait_for
-from holdfast.engine.restore.records.run_state import change_status
+from holdfast.continuous.rules.bursts import PAUSE
 from holdfast.models.run import Outcome
-from holdfast.planning.continuous.bursts import PAUSE
+from holdfast.restore.records.run_state import change_status
 
 pytestmark = [
     pytest.mark.exhaustive,

@@ -14,20 +14,20 @@ from builders.fake_nodes import FakeNodes, nodes_spec
 from builders.machine import BackupMachine, Killed
 from builders.services import START, MemoryServices, services_with
 from builders.specs import cluster_spec
+from doubles.memory_etcd import FakeEtcdCluster
+from holdfast.adapters.storage.memory import MemoryBucket, StoredObject
+from holdfast.backup.adoption import list_adoption_candidates, start_adoption
+from holdfast.backup.outcome import stop
+from holdfast.backup.own_snapshots import MAX_OBJECTS
+from holdfast.backup.rules.own_snapshots import snapshot_name
+from holdfast.catalogue.catalog import list_backups, load_manifest, scan_objects
+from holdfast.common.naming import scheduled_run_id
 from holdfast.distributions.base import Distribution
-from holdfast.engine.backups.adoption import list_adoption_candidates, start_adoption
-from holdfast.engine.backups.own_snapshots import MAX_OBJECTS
-from holdfast.engine.catalogue.catalog import list_backups, load_manifest, scan_objects
-from holdfast.engine.outcome import stop
-from holdfast.engine.overview.freshness import check_freshness
 from holdfast.errors import PermanentError, RefusedError
-from holdfast.etcd.memory import FakeEtcdCluster
+from holdfast.fleet.status.freshness import check_freshness
 from holdfast.models.command import Command
 from holdfast.models.node import NodeSurvey
 from holdfast.models.run import BackupRequest, BackupState, Outcome, StatusChangeEvent
-from holdfast.planning.backups.own_snapshots import snapshot_name
-from holdfast.planning.naming import scheduled_run_id
-from holdfast.storage.memory import MemoryBucket, StoredObject
 
 CLUSTER = "prod-1"
 LOCATION = {"bucket": "rancher", "folder": "prod", "credentials": "holdfast-store/rancher"}

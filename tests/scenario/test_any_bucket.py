@@ -11,8 +11,8 @@ from builders.s3_server import new_bucket
 from builders.s3_servers import SITES, garage_site, why_no_server
 from builders.sites import Site
 from builders.store_users import StoreScene, store_scene
+from holdfast.adapters.storage.s3 import S3Bucket
 from holdfast.errors import HoldfastError
-from holdfast.storage.s3 import S3Bucket
 
 _KEEP_ONE = {"keep_last": 1, "keep_at_least": 1}
 _RARE = [pytest.param(name, marks=pytest.mark.exhaustive) for name in ("minio", "seaweedfs", "rclone")]

@@ -18,18 +18,18 @@ from builders.listed_cluster import back_up, listed_services
 from builders.real_etcd import DATA, real_snapshot, running_etcd
 from builders.services import MemoryServices
 from builders.single_backup import CLUSTER
-from holdfast.engine.backups.download import download
-from holdfast.engine.catalogue.catalog import load_manifest
-from holdfast.engine.drills.drill import Runner
-from holdfast.etcd.format.head import read_head
-from holdfast.etcd.format.live import live_keys
-from holdfast.etcd.format.source import BytesSource
+from holdfast.adapters.transports.cluster_api import ApiStream
+from holdfast.adapters.transports.kubernetes.client import KubernetesApi
+from holdfast.backup.download import download
+from holdfast.catalogue.catalog import load_manifest
+from holdfast.fleet.drills.drill import Runner
+from holdfast.formats.kubernetes.encryption import parse_encryption_config
+from holdfast.formats.snapshot.head import read_head
+from holdfast.formats.snapshot.live import live_keys
+from holdfast.formats.snapshot.source import BytesSource
 from holdfast.models.backup import Manifest
 from holdfast.models.credentials import KubernetesAccess
-from holdfast.objects.encryption import parse_encryption_config
-from holdfast.transports.cluster_api import ApiStream
-from holdfast.transports.kubernetes.client import KubernetesApi
-from holdfast.workstation.etcd_binaries import etcd_binary
+from holdfast.runtime.workstation.etcd_binaries import etcd_binary
 
 pytestmark = [pytest.mark.exhaustive, pytest.mark.timeout(900)]
 RBAC, DEFINITIONS = "/apis/rbac.authorization.k8s.io/v1", "/apis/apiextensions.k8s.io/v1/customresourcedefinitions"

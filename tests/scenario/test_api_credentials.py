@@ -15,9 +15,9 @@ from builders.control_plane import ControlPlane, control_plane
 from builders.node_queries import NodeShell
 from builders.restore_node import RestoreNode
 from builders.shell import ScriptResult, Shell
+from holdfast.backup.rules.node_findings import check_api_permissions
 from holdfast.distributions.kubeadm.distribution import Kubeadm
-from holdfast.local.pki import CertificateAuthority, KeyPair, issue_ca
-from holdfast.planning.backups.node_findings import check_api_permissions
+from holdfast_emulator.pki import CertificateAuthority, KeyPair, issue_ca
 
 ADMINS, MASTERS = "kubeadm:cluster-admins", "system:masters"
 WRITE = 'POST /api/v1/namespaces/default/secrets?dryRun=All {"metadata":{"name":"a"}}'

@@ -10,13 +10,8 @@ from builders.etcd_facts import etcd_facts, status
 from builders.machine import PHASES, BackupMachine, Killed
 from builders.services import START, MemoryServices, services_with
 from builders.specs import cluster_spec
-from holdfast.engine.backups.verification import load_report
-from holdfast.engine.catalogue.catalog import list_backups, load_manifest, scan_objects
-from holdfast.errors import HoldfastError, PermanentError, TransientError
-from holdfast.etcd.memory import CutBeforeHash, EndsAfter, FailsAfter, FailsBefore, FlippedBit, SnapshotFault
-from holdfast.planning.naming import SNAPSHOT
-from holdfast.planning.timeouts import LEASE_DURATION
-from holdfast.storage.faulty import (
+from doubles.memory_etcd import CutBeforeHash, EndsAfter, FailsAfter, FailsBefore, FlippedBit, SnapshotFault
+from doubles.storage_faults import (
     Fault,
     FaultyBucket,
     Operation,
@@ -26,7 +21,12 @@ from holdfast.storage.faulty import (
     reset,
     slow_down,
 )
-from holdfast.storage.memory import StoredObject
+from holdfast.adapters.storage.memory import StoredObject
+from holdfast.backup.verification import load_report
+from holdfast.catalogue.catalog import list_backups, load_manifest, scan_objects
+from holdfast.common.naming import SNAPSHOT
+from holdfast.common.timeouts import LEASE_DURATION
+from holdfast.errors import HoldfastError, PermanentError, TransientError
 
 CLUSTER = "prod-1"
 

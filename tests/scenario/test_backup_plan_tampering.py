@@ -3,7 +3,7 @@
 import pytest
 
 from builders.fake_node_backups import CLUSTER, RUN, run, three_node_cluster
-from holdfast.planning.naming import run_key
+from holdfast.common.naming import run_key
 
 
 @pytest.mark.parametrize("phase", ["Snapshot", "Secrets", "Seal"])

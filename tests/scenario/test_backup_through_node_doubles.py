@@ -19,7 +19,7 @@ from builders.fake_node_backups import (
 from builders.fake_nodes import FakeNodes, failure, node_names, nodes_spec
 from builders.machine import BackupMachine, Killed
 from builders.services import START, MemoryServices, services_with
-from holdfast.engine.outcome import stop
+from holdfast.backup.outcome import stop
 from holdfast.errors import TransientError
 from holdfast.models.run import StatusChangeEvent
 

@@ -16,13 +16,13 @@ from builders.pod_services import services_by_pod
 from builders.run_command import over_ssm
 from builders.specs import cluster_spec
 from builders.waiting import wait_for
-from holdfast.engine.catalogue.catalog import load_manifest
-from holdfast.engine.continuous.capture import capture_once
-from holdfast.etcd.base import MAX_BACKLOG_BYTES
+from holdfast.adapters.etcd.base import MAX_BACKLOG_BYTES
+from holdfast.catalogue.catalog import load_manifest
+from holdfast.continuous.capture import capture_once
+from holdfast.fleet.registry.rules.demand import cluster_demand
 from holdfast.models.backup import Manifest
 from holdfast.models.plan import BackupPlan
 from holdfast.models.run import Outcome
-from holdfast.planning.installation.demand import cluster_demand
 
 
 @pytest.fixture(scope="module")

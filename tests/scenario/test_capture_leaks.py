@@ -14,8 +14,8 @@ from builders.pod_services import services_by_pod
 from builders.run_command import over_ssm
 from builders.services import services_with
 from builders.specs import cluster_spec
-from holdfast.engine.continuous.capture import capture_once
-from holdfast.engine.services import Services
+from holdfast.continuous.capture import capture_once
+from holdfast.runs.services import Services
 
 pytestmark = pytest.mark.exhaustive
 # A capture by a script takes seconds. Forty of them still reveal a leak in every fourth.

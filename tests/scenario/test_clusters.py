@@ -8,9 +8,9 @@ import pytest
 
 from builders.services import START, MemoryServices, client_secret, services_with
 from builders.specs import cluster_spec
-from holdfast.engine.backups.start_backup import start_manual, start_scheduled
-from holdfast.engine.registry.clusters import apply_cluster, remove_cluster
+from holdfast.backup.start_backup import start_manual, start_scheduled
 from holdfast.errors import HoldfastError, InvalidInputError, PermanentError, RefusedError, TransientError
+from holdfast.fleet.registry.clusters import apply_cluster, remove_cluster
 from holdfast.models.cluster import ClusterSpec
 from holdfast.models.run import ScheduleEvent
 

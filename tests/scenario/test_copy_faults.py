@@ -29,7 +29,7 @@ from builders.shifted_clock import ShiftedClock
 from builders.tcp_proxy import tcp_proxy
 from builders.waiting import wait_for
 from builders.webhook_receiver import receiver
-from holdfast.local.machines.kubeadm import KubeadmCluster
+from holdfast_emulator.machines.kubeadm import KubeadmCluster
 
 pytestmark = [
     pytest.mark.exhaustive,

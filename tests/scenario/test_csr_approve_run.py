@@ -17,15 +17,15 @@ from builders.openshift_csrs import JoiningMachines
 from builders.openshift_scene import OpenShiftScene, openshift_scene
 from builders.restore_faults import Fault, Run
 from builders.restore_machine import ChangeMachine, Killed, Stopped
-from holdfast.engine.nodes.csrs import inspect_csrs
-from holdfast.engine.restore.approvals.approval import decline
-from holdfast.engine.restore.records.journal import Journal
-from holdfast.engine.restore.records.run_state import run_of
-from holdfast.engine.services import Services
+from holdfast.adapters.transports.base import Running
 from holdfast.models.command import Command, CommandResult
 from holdfast.models.restore import ChangeRun, RestorePlan
 from holdfast.models.run import Outcome
-from holdfast.transports.base import Running
+from holdfast.restore.approvals.approval import decline
+from holdfast.restore.execution.csrs import inspect_csrs
+from holdfast.restore.records.journal import Journal
+from holdfast.restore.records.run_state import run_of
+from holdfast.runs.services import Services
 
 pytestmark = pytest.mark.exhaustive
 NO_FAULT = Fault("fails", "none")

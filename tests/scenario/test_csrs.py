@@ -14,8 +14,8 @@ from doubles.openshift import csrs
 from doubles.openshift.layout import BOOTSTRAPPER
 from holdfast.distributions.openshift.csr import verdicts_of
 from holdfast.distributions.openshift.csr_plan import csr_steps
-from holdfast.local.machines.apiserver.kinds import kind_by_name
 from holdfast.models.csr import CLIENT_SIGNER, SERVING_SIGNER, CsrNode, CsrPage
+from holdfast_emulator.machines.apiserver.kinds import kind_by_name
 
 BOTH_SIGNERS = f"{CLIENT_SIGNER} {SERVING_SIGNER}"
 # Do not wait for further requests.

@@ -21,11 +21,11 @@ from builders.page_reader import commands_in
 from builders.release import LAST_RELEASE, last_release
 from builders.shifted_clock import ShiftedClock
 from builders.waiting import wait_for
-from holdfast.etcd import methods
-from holdfast.etcd.connection import open_channel
-from holdfast.etcd.rpc_pb2 import RangeRequest
-from holdfast.local.machines.kubeadm import KubeadmCluster
-from holdfast.planning.restores.approvals.gate import MAX_UNSAVED
+from holdfast.adapters.etcd import methods
+from holdfast.adapters.etcd.connection import open_channel
+from holdfast.adapters.etcd.rpc_pb2 import RangeRequest
+from holdfast.restore.approvals.rules.gate import MAX_UNSAVED
+from holdfast_emulator.machines.kubeadm import KubeadmCluster
 
 DOCS = Path(__file__).parents[2] / "docs"
 KEY = "/registry/configmaps/default/late"

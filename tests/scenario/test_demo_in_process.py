@@ -13,7 +13,7 @@ from builders.capabilities import why_no_demo_nodes
 from builders.embedded import PROJECT
 from builders.messages import mentions
 from builders.proc import scan_processes
-from holdfast.workstation.etcd_binaries import ENV_VAR
+from holdfast.runtime.workstation.etcd_binaries import ENV_VAR
 
 PROGRAM = (sys.executable, "-c", "from holdfast.cli.main import run; run()", "demo", "--in-process")
 

@@ -10,9 +10,9 @@ from builders.folder_user import FolderUser
 from builders.kubeadm_node import kubeadm_cluster
 from builders.nodes_on_stack import SECRET_MARKERS
 from builders.waiting import wait_for
-from holdfast.local.machines.kubeadm import KubeadmCluster
 from holdfast.models.health import Diagnosis
 from holdfast.version import __version__
+from holdfast_emulator.machines.kubeadm import KubeadmCluster
 
 # The stand-in for kubelet keeps one log for all runs, so this gives each run its own file, as kubelet does.
 NEXT_RUN = """

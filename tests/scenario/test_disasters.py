@@ -19,7 +19,7 @@ from builders.openshift_scene import openshift_scene
 from builders.restore_scene import BACKED_UP_PREFIX, OPENSHIFT_PERIODS, restore_scene
 from builders.rke1_restore_scene import rke_scene
 from builders.screens import assert_readable
-from holdfast.engine.restore.records.run_state import load_plan, run_of
+from holdfast.restore.records.run_state import load_plan, run_of
 
 pytestmark = pytest.mark.timeout(1800)
 

@@ -26,15 +26,15 @@ from builders.real_etcd import DATA, real_snapshot, running_etcd
 from builders.services import START
 from builders.single_backup import CLUSTER, mark_unverified, rewrite_manifest, tamper_with_manifest
 from builders.waiting import wait_for
-from holdfast.engine.catalogue.catalog import list_backups
-from holdfast.engine.drills.lookup import load_log
-from holdfast.engine.drills.records import find_record, list_drills
+from holdfast.catalogue.catalog import list_backups
+from holdfast.catalogue.drill_records import find_record, list_drills
+from holdfast.common.naming import FILES, MANIFEST, SNAPSHOT, bundle_key
 from holdfast.errors import RefusedError, TransientError
-from holdfast.etcd.format.live import live_keys
-from holdfast.etcd.format.source import BytesSource
+from holdfast.fleet.drills.lookup import load_log
+from holdfast.formats.snapshot.live import live_keys
+from holdfast.formats.snapshot.source import BytesSource
 from holdfast.models.drill import DrillRecord
-from holdfast.planning.naming import FILES, MANIFEST, SNAPSHOT, bundle_key
-from holdfast.workstation.etcd_binaries import etcd_binary
+from holdfast.runtime.workstation.etcd_binaries import etcd_binary
 
 TESTS = Path(__file__).parents[1]
 NEWEST_ETCD, KUBERNETES = TESTS.parent / ".tools/etcd", TESTS.parent / ".tools/kubernetes/bin"
@@ -96,7 +96,7 @@ def test_a_real_snapshot_is_restored_checked_timed_and_recorded(work: Path) -> N
 def test_the_flags_are_those_of_a_real_restore(work: Path) -> None:
     version = subprocess.check_output([NEWEST_ETCD / "etcd", "--version"], text=True).split()[2]
     record = drill_scene(work, real_snapshot("a"), version).run(search_path=(NEWEST_ETCD,))
-    script = (TESTS.parent / "layers/holdfast/src/holdfast/node/restore/rebuild.sh").read_text()
+    script = (TESTS.parent / "layers/holdfast/src/holdfast/common/node_scripts/restore/rebuild.sh").read_text()
     assert {flag.partition("=")[0] for flag in record.restore_flags} == set(re.findall(r"--[a-z][a-z-]+", script))
     assert (verdict(record), checks(record, "skipped")) == (("passed", "restored", None), ["readyz"])
     assert "the backup's 2549, bumped" in {check.name: check.found for check in record.checks}["revision"]

@@ -24,13 +24,13 @@ from nacl.secret import SecretBox
 from builders.control_plane import TOKEN, ControlPlane, control_plane
 from builders.drill_scene import drill_scene, snapshot_of
 from builders.real_etcd import DATA, real_snapshot, running_etcd
-from holdfast.engine.drills.listing import check_lists
 from holdfast.errors import none_on
-from holdfast.etcd.format.live import live_keys
-from holdfast.etcd.format.source import BytesSource
+from holdfast.fleet.drills.listing import check_lists
+from holdfast.formats.kubernetes.encryption import parse_encryption_config
+from holdfast.formats.kubernetes.well_formed import check_value
+from holdfast.formats.snapshot.live import live_keys
+from holdfast.formats.snapshot.source import BytesSource
 from holdfast.models.drill import DrillRecord
-from holdfast.objects.encryption import parse_encryption_config
-from holdfast.objects.well_formed import check_value
 from lab.release import TOOLS
 
 type Values = Mapping[str, bytes]

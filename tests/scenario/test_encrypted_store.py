@@ -15,7 +15,7 @@ from builders.embedded import PROJECT
 from builders.minio import minio_site, why_no_minio
 from builders.sites import Site
 from builders.store_users import StoreScene, store_scene
-from holdfast.engine.catalogue.catalog import load_manifest
+from holdfast.catalogue.catalog import load_manifest
 from holdfast.errors import DamagedError, PermanentError
 
 AGE, AWS = PROJECT / ".tools/age/age", PROJECT / ".tools/awscli/bin/aws"

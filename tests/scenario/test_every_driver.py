@@ -8,8 +8,8 @@ from builders.listed_cluster import back_up, listed_services, listing_server
 from builders.machine import BackupMachine
 from builders.services import START, services_with
 from builders.specs import cluster_spec
+from holdfast.catalogue.catalog import list_backups
 from holdfast.distributions import distribution_of, planner_of
-from holdfast.engine.catalogue.catalog import list_backups
 from holdfast.errors import RefusedError
 from holdfast.models.cluster import Driver
 

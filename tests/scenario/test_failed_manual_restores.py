@@ -13,11 +13,11 @@ from bench.outage_site import signal_containers
 
 from builders.stranger import POWER_CUT, Stranger
 from builders.waiting import wait_for
-from holdfast.local.machines.kubeadm_files import MANIFESTS, PKI
-from holdfast.local.machines.machine import Machine
 from holdfast.models.health import Diagnosis
 from holdfast.models.members import MemberReport
-from holdfast.planning.outages.without_stack import NEW_CLUSTER
+from holdfast.restore.diagnosis.rules.without_stack import NEW_CLUSTER
+from holdfast_emulator.machines.kubeadm_files import MANIFESTS, PKI
+from holdfast_emulator.machines.machine import Machine
 from lab.cluster import KubernetesCluster, kubernetes_cluster, why_no_kubernetes
 from lab.node import REGISTRY
 from lab.release import SHELL

@@ -18,7 +18,7 @@ from builders.command_line import CliResult, holdfast
 from builders.kubeadm_node import kubeadm_cluster
 from builders.minio import minio_site, why_no_minio
 from builders.stranger import Stranger
-from holdfast.local.machines.kubeadm import KubeadmCluster
+from holdfast_emulator.machines.kubeadm import KubeadmCluster
 
 
 def run(line: str, data: str = "data") -> CliResult:
@@ -138,7 +138,7 @@ def test_each_fault_fires_a_rule_and_ordinary_life_none(tmp_path: Path, monkeypa
     def after(minutes: int, *, cron: bool = True) -> set[str]:
         nonlocal now
         now = max(now, datetime.now(UTC)) + timedelta(minutes=minutes)
-        monkeypatch.setattr("holdfast.wiring.services._utc_now", lambda: now)
+        monkeypatch.setattr("holdfast.runtime.wiring.services._utc_now", lambda: now)
         if cron:
             run("scheduler --once")
         return firing(run("status -o prometheus").stdout, tmp_path)
@@ -169,7 +169,7 @@ def test_any_cron_interval_drills_and_a_missing_tool_is_named_once(monkeypatch: 
     start, codes = datetime.now(UTC).replace(minute=0) + timedelta(hours=1), []
     for days in range(4):
         now = start + timedelta(days=days)
-        monkeypatch.setattr("holdfast.wiring.services._utc_now", lambda now=now: now)
+        monkeypatch.setattr("holdfast.runtime.wiring.services._utc_now", lambda now=now: now)
         codes.append(run("scheduler --once").code)
     assert (len(must("drill list prod-1 -o json").value["drills"]), codes) == (4, [0] * 4)
     status = must("status").stdout
@@ -181,7 +181,7 @@ def test_a_backup_under_a_wrong_clock_does_not_stay_latest(node: KubeadmCluster)
     must("cluster apply -f prod-1.yaml")
     ahead = datetime.now(UTC) + timedelta(days=200)
     with pytest.MonkeyPatch.context() as wrong:
-        wrong.setattr("holdfast.wiring.services._utc_now", lambda: ahead)
+        wrong.setattr("holdfast.runtime.wiring.services._utc_now", lambda: ahead)
         must("backup run prod-1")
     for path in Path("data/snapshots/prod-1").rglob("*"):
         os.utime(path, (ahead.timestamp(), ahead.timestamp()))

@@ -14,7 +14,7 @@ from builders.embedded import PROJECT
 from builders.folder_user import FolderUser
 from builders.kubeadm_node import kubeadm_cluster
 from builders.shifted_clock import ShiftedClock
-from holdfast.workstation.etcd_binaries import ENV_VAR
+from holdfast.runtime.workstation.etcd_binaries import ENV_VAR
 
 pytestmark = [pytest.mark.exhaustive, pytest.mark.timeout(1800), needs_promtool]
 DAYS = 31

@@ -15,7 +15,7 @@ from builders.moving_cluster import MovingCluster
 from builders.s3_server import new_bucket
 from builders.stranger import POWER_CUT, Stranger
 from builders.wheel import install_wheel, why_no_other_users
-from holdfast.local.machines.machine import Machine
+from holdfast_emulator.machines.machine import Machine
 from lab.cluster import Site, why_no_kubernetes
 
 NOBODY = 65534

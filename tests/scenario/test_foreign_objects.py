@@ -8,13 +8,13 @@ import pytest
 from builders.machine import BackupMachine
 from builders.services import START, MemoryServices
 from builders.single_backup import CLUSTER, one_backup, only_backup
-from holdfast.engine.backups.verification import find_report, verify_and_record
-from holdfast.engine.backups.version_watch import last_backup
-from holdfast.engine.catalogue.catalog import list_backups, read_catalog, scan_objects
-from holdfast.engine.catalogue.catalog_index import rebuild_catalog
-from holdfast.engine.overview.freshness import check_freshness
-from holdfast.planning.lifecycle.catalog_key import catalog_prefix
-from holdfast.planning.naming import MANIFEST, VERIFIED, backup_key
+from holdfast.backup.verification import find_report, verify_and_record
+from holdfast.backup.version_watch import last_backup
+from holdfast.catalogue.catalog import list_backups, read_catalog, scan_objects
+from holdfast.catalogue.catalog_index import rebuild_catalog
+from holdfast.catalogue.rules.catalog_key import catalog_prefix
+from holdfast.common.naming import MANIFEST, VERIFIED, backup_key
+from holdfast.fleet.status.freshness import check_freshness
 
 
 @pytest.fixture

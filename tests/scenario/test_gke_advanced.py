@@ -19,15 +19,15 @@ from builders.product import etcd_from_real_snapshot
 from builders.restore_machine import ChangeMachine
 from builders.s3_server import s3_server
 from builders.ssh_keys import CLIENT
-from holdfast.engine.backups.verification import load_report
-from holdfast.engine.catalogue.catalog import find_backup, load_manifest
-from holdfast.engine.nodes.check import check_cluster
-from holdfast.local.etcd_cluster import LocalEtcd
-from holdfast.local.machines.machine import Machine
+from holdfast.backup.preflight.check import check_cluster
+from holdfast.backup.verification import load_report
+from holdfast.catalogue.catalog import find_backup, load_manifest
+from holdfast.common.schedules.groups import group_members
 from holdfast.models.cluster import ClusterSpec, GkectlSpec
 from holdfast.models.restore import ChangeRequest
 from holdfast.models.run import Outcome
-from holdfast.planning.schedules.groups import group_members
+from holdfast_emulator.etcd_cluster import LocalEtcd
+from holdfast_emulator.machines.machine import Machine
 
 KUBECONFIG = "/home/ubuntu/kubeconfig"
 DOUBLES = Path(__file__).parents[1] / "doubles/gke"

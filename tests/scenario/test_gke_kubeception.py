@@ -11,7 +11,7 @@ from builders.hosted_objects import OWNER, member_names
 from builders.node_services import CLUSTER
 from builders.pods_restore_scene import fake_pods_scene
 from doubles.gke.pods import VOLUMES
-from holdfast.engine.catalogue.catalog import load_manifest
+from holdfast.catalogue.catalog import load_manifest
 
 pytestmark = pytest.mark.exhaustive
 KEPT, ADDED_LATER = "/registry/configmaps/default/kept", "/registry/configmaps/default/since"

@@ -16,7 +16,7 @@ from builders.s3_server import s3_server
 from builders.started_backups import run_started_backup
 from builders.stranger import Stranger
 from builders.waiting import wait_for
-from holdfast.local.machines.kubeadm_files import MANIFESTS, PKI
+from holdfast_emulator.machines.kubeadm_files import MANIFESTS, PKI
 
 _TLS = f"--cacert {PKI}/etcd/ca.crt --cert {PKI}/etcd/healthcheck-client.crt --key {PKI}/etcd/healthcheck-client.key"
 

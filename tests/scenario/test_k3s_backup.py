@@ -16,14 +16,14 @@ from builders.k3s_services import K3sScene, k3s_scene
 from builders.node_services import CLUSTER, NodeServices
 from builders.pod_services import Route, direct, services_by_pod, through_rancher
 from builders.real_etcd import supports_revision_bump
+from holdfast.backup.preflight.check import check_cluster
+from holdfast.backup.verification import load_report
+from holdfast.catalogue.catalog import find_backup, load_manifest
+from holdfast.common.naming import parse_backup_id
 from holdfast.distributions.k3s.token import token_key
-from holdfast.engine.backups.verification import load_report
-from holdfast.engine.catalogue.catalog import find_backup, load_manifest
-from holdfast.engine.nodes.check import check_cluster
-from holdfast.local.machines.k3s import PASSWORD
 from holdfast.models.backup import Manifest
 from holdfast.models.run import Outcome
-from holdfast.planning.naming import parse_backup_id
+from holdfast_emulator.machines.k3s import PASSWORD
 
 
 @pytest.fixture(scope="module")

@@ -16,7 +16,7 @@ from builders.restore_scene import shorten_sleeps
 from builders.ssh_keys import CLIENT
 from builders.stranger import Stranger
 from holdfast.distributions.k3s.agents import reconnect_command
-from holdfast.local.machines.k3s import Product, Server, ServerCluster, server_cluster
+from holdfast_emulator.machines.k3s import Product, Server, ServerCluster, server_cluster
 
 pytestmark = [
     pytest.mark.exhaustive,

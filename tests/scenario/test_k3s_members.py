@@ -7,9 +7,9 @@ from pathlib import Path
 import pytest
 
 from builders.k3s_restore_scene import ADDED_PREFIX, CLUSTER, ServerScene, server_scene
-from holdfast.local.machines.k3s import AGENT_TOKEN_FILE, AUDIT_POLICY, Server
 from holdfast.models.restore import ChangeRequest
 from holdfast.models.run import Outcome
+from holdfast_emulator.machines.k3s import AGENT_TOKEN_FILE, AUDIT_POLICY, Server
 
 pytestmark = pytest.mark.exhaustive
 

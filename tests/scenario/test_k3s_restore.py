@@ -17,13 +17,13 @@ from builders.k3s_restore_scene import ADDED_PREFIX, ServerRunbookReader, Server
 from builders.member_contents import member_contents
 from builders.node_services import CLUSTER
 from builders.restore_faults import Fault
+from holdfast.backup.verification import load_report
+from holdfast.catalogue.catalog import load_manifest
 from holdfast.cli.learn.demo_view import ConsoleView
-from holdfast.engine.backups.verification import load_report
-from holdfast.engine.catalogue.catalog import load_manifest
-from holdfast.engine.restore.records.run_state import load_plan, run_of
-from holdfast.local.demo.k3s import K3sScene
-from holdfast.local.pki import issue_ca
-from holdfast.planning.naming import RUNBOOK, RUNBOOK_FUNCTIONS, backup_key
+from holdfast.common.naming import RUNBOOK, RUNBOOK_FUNCTIONS, backup_key
+from holdfast.restore.records.run_state import load_plan, run_of
+from holdfast_emulator.demo.k3s import K3sScene
+from holdfast_emulator.pki import issue_ca
 
 pytestmark = pytest.mark.exhaustive
 

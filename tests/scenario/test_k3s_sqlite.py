@@ -23,21 +23,21 @@ from builders.node_services import CLUSTER
 from builders.real_etcd import DATA as TEST_DATA
 from builders.real_etcd import real_snapshot, restore, running_etcd
 from builders.restore_faults import Fault
+from holdfast.backup.download import download
+from holdfast.backup.preflight.check import check_cluster
+from holdfast.catalogue.catalog import load_manifest
+from holdfast.catalogue.rules.drill_record_key import new_drill_id
+from holdfast.common.naming import RUNBOOK, RUNBOOK_FUNCTIONS, backup_key
 from holdfast.distributions.k3s.token import token_key
-from holdfast.engine.backups.download import download
-from holdfast.engine.catalogue.catalog import load_manifest
-from holdfast.engine.drills.drill import Runner, run_drill
-from holdfast.engine.nodes.check import check_cluster
-from holdfast.engine.restore.records.run_state import load_plan, run_of
-from holdfast.etcd.format.live import live_keys
-from holdfast.etcd.format.source import BytesSource
-from holdfast.local.machines.k3s import PASSWORD
-from holdfast.local.machines.kine import KeyValue
+from holdfast.fleet.drills.drill import Runner, run_drill
+from holdfast.formats.snapshot.live import live_keys
+from holdfast.formats.snapshot.source import BytesSource
 from holdfast.models.continuous_spec import ContinuousSpec
 from holdfast.models.drill import DrillRecord, DrillRequest
-from holdfast.planning.drills.record_key import new_drill_id
-from holdfast.planning.naming import RUNBOOK, RUNBOOK_FUNCTIONS, backup_key
-from holdfast.workstation.etcd_binaries import etcd_binary
+from holdfast.restore.records.run_state import load_plan, run_of
+from holdfast.runtime.workstation.etcd_binaries import etcd_binary
+from holdfast_emulator.machines.k3s import PASSWORD
+from holdfast_emulator.machines.kine import KeyValue
 
 
 @pytest.fixture(scope="module")

@@ -12,10 +12,10 @@ from builders.etcd_load import Compactor, full_scans
 from builders.folder_user import FolderUser
 from builders.kubeadm_node import DATA, KubeadmCluster, KubeadmNode, kubeadm_cluster
 from builders.waiting import wait_for
+from holdfast.backup.rules.hash_queries import LARGE_BYTES
 from holdfast.models.comparison import Comparison
 from holdfast.models.health import Diagnosis
-from holdfast.planning.backups.hash_queries import LARGE_BYTES
-from holdfast.workstation.etcd_binaries import ENV_VAR, etcd_binary
+from holdfast.runtime.workstation.etcd_binaries import ENV_VAR, etcd_binary
 
 pytestmark = pytest.mark.timeout(900)
 TOOLS = Path(__file__).parents[2] / ".tools"

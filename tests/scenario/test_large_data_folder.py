@@ -12,8 +12,8 @@ from builders.history import entry
 from builders.runs import NOON
 from builders.specs import cluster_spec
 from builders.stored_history import write_backups
-from holdfast.engine.registry.clusters import apply_cluster
-from holdfast.storage.memory import MemoryBucket
+from holdfast.adapters.storage.memory import MemoryBucket
+from holdfast.fleet.registry.clusters import apply_cluster
 
 pytestmark = pytest.mark.exhaustive
 

@@ -13,10 +13,10 @@ from builders.moving_cluster import InProcess, moving_cluster
 from builders.node_services import CLUSTER
 from builders.patroni import PatroniCluster, why_no_patroni
 from builders.restore_machine import ChangeMachine, approve_plan
-from holdfast.engine.restore.approvals.impact import estimate_impact
-from holdfast.engine.restore.records.run_state import load_plan
-from holdfast.engine.services import Services
 from holdfast.models.restore import ChangeRequest, ChangeRun
+from holdfast.restore.approvals.impact import estimate_impact
+from holdfast.restore.records.run_state import load_plan
+from holdfast.runs.services import Services
 from lab.cluster import KubernetesCluster
 from lab.pod_network import why_no_pod_network
 

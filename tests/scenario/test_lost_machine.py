@@ -28,7 +28,7 @@ from builders.terminal_user import TerminalUser, commands_in
 from builders.undoes import Object, obj
 from builders.waiting import wait_for
 from builders.wheel import install_wheel
-from holdfast.local.demo.shell import shell_environment
+from holdfast_emulator.demo.shell import shell_environment
 from lab.client import call, failed_seconds
 from lab.cluster import KubernetesCluster, Site
 from lab.pod_network import why_no_pod_network

@@ -15,13 +15,13 @@ from builders.machine import BackupMachine
 from builders.real_etcd import real_snapshot
 from builders.services import START, MemoryServices, services_with
 from builders.single_backup import convert_to_gzip, one_backup, only_backup
-from holdfast.engine.backups.inspect import unpack_stream
-from holdfast.engine.catalogue.catalog import load_manifest
-from holdfast.engine.catalogue.signing import public_key_info
-from holdfast.planning.naming import backup_key
-from holdfast.signing.memory import MemorySigningKey
-from holdfast.signing.public_keys import pem
-from holdfast.workstation.etcd_binaries import etcd_binary
+from doubles.memory_signing import MemorySigningKey
+from holdfast.adapters.signing.public_keys import pem
+from holdfast.backup.inspect import unpack_stream
+from holdfast.catalogue.catalog import load_manifest
+from holdfast.catalogue.signing import public_key_info
+from holdfast.common.naming import backup_key
+from holdfast.runtime.workstation.etcd_binaries import etcd_binary
 
 RUNBOOK = Path(__file__).resolve().parents[2] / "docs" / "runbooks" / "restore-by-hand.md"
 

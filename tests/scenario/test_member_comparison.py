@@ -11,11 +11,11 @@ from builders.machine import BackupMachine
 from builders.services import START, MemoryServices, services_with
 from builders.specs import cluster_spec
 from builders.waiting import wait_for
-from holdfast.etcd.base import EtcdCluster
-from holdfast.local.etcd_cluster import LocalEtcd
+from doubles.storage_faults import Fault, FaultyBucket, access_denied
+from holdfast.adapters.etcd.base import EtcdCluster
+from holdfast.common.naming import run_key
 from holdfast.models.comparison import Comparison
-from holdfast.planning.naming import run_key
-from holdfast.storage.faulty import Fault, FaultyBucket, access_denied
+from holdfast_emulator.etcd_cluster import LocalEtcd
 
 KEY = b"/registry/configmaps/default/settings"
 

@@ -19,7 +19,7 @@ from builders.bolt_writer import SMALL_BUCKETS, BoltWriter, Items, delete, etcd_
 from builders.compression import compress_snapshot
 from builders.mutations import mutate
 from builders.real_etcd import DATA, real_snapshot, restore, running_etcd
-from holdfast.engine.backups.inspect import inspect_file, unpack_stream
+from holdfast.backup.inspect import inspect_file, unpack_stream
 from holdfast.errors import DamagedError
 from holdfast.models.backup import Compression
 from holdfast.models.database import DatabaseSummary

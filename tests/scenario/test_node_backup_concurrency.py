@@ -20,10 +20,10 @@ from builders.fake_node_backups import (
 from builders.fake_nodes import FakeNodes, failure, nodes_spec
 from builders.machine import BackupMachine
 from builders.services import START, MemoryServices, services_with
+from doubles.memory_transports import MemoryTransport
 from holdfast.errors import PermanentError, TransientError
 from holdfast.models.command import Command
 from holdfast.models.run import Outcome
-from holdfast.transports.memory import MemoryTransport
 
 
 def forget_spec(services: MemoryServices) -> None:

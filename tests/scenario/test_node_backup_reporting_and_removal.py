@@ -17,11 +17,11 @@ from builders.fake_node_backups import (
 from builders.fake_nodes import FakeNodes, nodes_spec
 from builders.machine import BackupMachine
 from builders.services import START, services_with
+from doubles.memory_transports import MemoryTransport
 from holdfast.errors import TransientError
-from holdfast.local.pki import issue_ca
 from holdfast.models.cluster import ClusterSpec
 from holdfast.models.command import Command, CommandResult
-from holdfast.transports.memory import MemoryTransport
+from holdfast_emulator.pki import issue_ca
 
 
 def spec_keeping(number: int) -> ClusterSpec:

@@ -8,9 +8,9 @@ import pytest
 from builders.changes import NODES, restore_plan, step
 from builders.fake_node_backups import attach_transport, manifest_of, run, three_node_cluster
 from builders.phases import phase_scene
+from doubles.memory_transports import MemoryTransport
+from holdfast.adapters.storage.base import UrlSettings
 from holdfast.models.command import Command, CommandResult
-from holdfast.storage.base import UrlSettings
-from holdfast.transports.memory import MemoryTransport
 
 SNAPSHOTS = UrlSettings(ca="CA of the snapshots", proxy="http://proxy:3128", put_headers=("x-amz-a: b",))
 SECRETS = UrlSettings(ca="CA of the secrets", put_headers=("x-amz-server-side-encryption: aws:kms", "x-amz-c: d"))

@@ -10,9 +10,9 @@ from builders.fake_node_backups import CLUSTER, RUN, attach_transport, leftovers
 from builders.fake_node_restores import restorable_cluster, run_started_state
 from builders.fake_nodes import FakeNodes, failure, nodes_spec
 from builders.services import services_with
-from holdfast.engine.catalogue.catalog import load_manifest
-from holdfast.planning.backups.member_choice import choose_member, standby_members
-from holdfast.planning.backups.store_routes import RouteReport, judge_routes
+from holdfast.backup.rules.member_choice import choose_member, standby_members
+from holdfast.backup.rules.store_routes import RouteReport, judge_routes
+from holdfast.catalogue.catalog import load_manifest
 
 
 def test_a_backup_moves_to_the_next_member_and_records_it() -> None:

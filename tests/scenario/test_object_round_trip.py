@@ -28,12 +28,12 @@ from builders.messages import mentions
 from builders.object_restores import ObjectScene
 from builders.real_object_scene import PROVISIONER, SECOND_CLUSTER, RealScene, act_as_nodes, real_scene
 from builders.single_backup import CLUSTER
-from holdfast.credentials.kubeconfig import build_kubeconfig
-from holdfast.engine.object_restore.source_access import record_source_access
-from holdfast.engine.restore.records.run_state import change_status
+from holdfast.adapters.credentials.kubeconfig import build_kubeconfig
+from holdfast.formats.kubernetes.difference import changed_fields
 from holdfast.models.object_restore import ObjectRequest
 from holdfast.models.restore import ChangeRequest
-from holdfast.objects.difference import changed_fields
+from holdfast.restore.objects.source_access import record_source_access
+from holdfast.restore.records.run_state import change_status
 
 pytestmark = pytest.mark.timeout(900)
 SHOP = Path(__file__).parents[1] / "data" / "shop"
@@ -45,7 +45,7 @@ GENERATED_KINDS = {
     "leases.coordination.k8s.io",
     "podcertificaterequests.certificates.k8s.io",
 }
-# The differences that the docstring of planning/object_restore/manifest.py lists.
+# The differences that the docstring of objects/rules/manifest.py lists.
 NEW_AFTER_ANY_RESTORE = (
     r"\S+ metadata\.(uid|creationTimestamp|labels\.holdfast/restored-from|ownerReferences\[\d\]\.uid)",
     r"(?!Coupon)\S+ status\b.*",

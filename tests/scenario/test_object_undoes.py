@@ -14,14 +14,14 @@ from builders.control_plane import ControlPlane, control_plane, running_controll
 from builders.real_etcd import restore
 from builders.restore_node import RestoreNode
 from builders.undoes import RBAC, Object, UndoScene, binding, obj, pod_template, undo_scene
-from holdfast.engine.backups.unpacking import decompress
+from holdfast.adapters.transports.kubernetes.client import KubernetesApi
+from holdfast.backup.unpacking import decompress
 from holdfast.errors import PermanentError
-from holdfast.local.pki import issue_ca
 from holdfast.models.credentials import KubernetesAccess
 from holdfast.models.restore import RestorePlan
 from holdfast.models.undoes import Undoes
-from holdfast.planning.undoes.section import describe_undoes, to_do_list
-from holdfast.transports.kubernetes.client import KubernetesApi
+from holdfast.restore.impact.rules.section import describe_undoes, to_do_list
+from holdfast_emulator.pki import issue_ca
 
 pytestmark = [pytest.mark.exhaustive, pytest.mark.timeout(900)]
 ROUTINE = ("persistentvolume-binder", "pv-protection", "pvc-protection", "deployment", "replicaset", "serviceaccount")

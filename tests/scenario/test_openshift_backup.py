@@ -19,8 +19,8 @@ from builders.node_services import CLUSTER, NodeServices
 from builders.openshift_node import OpenShiftNode
 from builders.openshift_services import OpenShiftScene, openshift_scene
 from builders.waiting import wait_for
-from holdfast.engine.backups.verification import load_report, verify_and_record
-from holdfast.engine.catalogue.catalog import find_backup, load_manifest, read_catalog
+from holdfast.backup.verification import load_report, verify_and_record
+from holdfast.catalogue.catalog import find_backup, load_manifest, read_catalog
 from holdfast.errors import PermanentError, RefusedError
 from holdfast.models.backup import Manifest
 from holdfast.models.run import Outcome

@@ -23,7 +23,7 @@ from builders.restore_faults import Fault, FaultKind, round_robin
 from builders.waiting import wait_for
 from doubles.openshift.pods import COMPONENTS, DATA
 from doubles.openshift.seed import OPERATOR_RESOURCES, require_kind
-from holdfast.engine.catalogue.catalog import load_manifest
+from holdfast.catalogue.catalog import load_manifest
 from holdfast.models.command import Command
 from holdfast.models.restore import RestoreStep
 from holdfast.models.run import Outcome

@@ -15,9 +15,9 @@ import pytest
 from builders.control_plane import ControlPlane, control_plane, running_controllers
 from builders.real_etcd import restore
 from builders.undoes import Object, UndoScene, obj, pod_template, undo_scene
-from holdfast.engine.backups.unpacking import decompress
-from holdfast.engine.restore.approvals.brief import plan_brief
+from holdfast.backup.unpacking import decompress
 from holdfast.models.restore import RestorePlan
+from holdfast.restore.approvals.brief import plan_brief
 
 pytestmark = [pytest.mark.exhaustive, pytest.mark.timeout(900)]
 CONTROLLERS = ("garbagecollector", "deployment", "replicaset", "namespace", "serviceaccount")

@@ -22,8 +22,8 @@ from builders.other_systems import bsd_path, imitation
 from builders.shifted_clock import ShiftedClock
 from builders.stranger import POWER_CUT, PROGRAMS
 from builders.waiting import wait_for
-from holdfast.testbed.child import kill_with_parent_argv
-from holdfast.workstation.etcd_binaries import etcd_binary
+from holdfast.adapters.drill_sandbox.child import kill_with_parent_argv
+from holdfast.runtime.workstation.etcd_binaries import etcd_binary
 
 README = (PROJECT / "README.md").read_text()
 WITHOUT_AWS = re.findall(
@@ -134,7 +134,7 @@ def test_the_launchd_job_makes_up_a_backup_when_the_laptop_wakes(tmp_path: Path)
 
 
 def test_without_prctl_a_drills_program_still_dies_with_holdfast(tmp_path: Path) -> None:
-    start = "import subprocess, time; from holdfast.testbed.child import kill_with_parent_argv as argv; "
+    start = "import subprocess, time; from holdfast.adapters.drill_sandbox.child import kill_with_parent_argv as argv; "
     script = f"{start}subprocess.Popen(argv('/bin/sh', '-c', 'echo started; exec sleep 99')); time.sleep(99)"
     environment = os.environ | {"PYTHONPATH": str(imitation(tmp_path / "macos", "macos"))}
     with subprocess.Popen([sys.executable, "-c", script], env=environment, stdout=subprocess.PIPE) as parent:

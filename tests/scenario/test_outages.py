@@ -18,14 +18,14 @@ from builders.node import why_no_nodes
 from builders.node_services import CLUSTER
 from builders.restore_machine import ChangeMachine, approve_plan
 from builders.restore_scene import ADDED_PREFIX, RestoreScene, restore_scene
-from holdfast.engine.catalogue.catalog import load_manifest
-from holdfast.engine.services import Services
+from holdfast.catalogue.catalog import load_manifest
 from holdfast.errors import HoldfastError
-from holdfast.local.machines.kubeadm_files import KUBELET_CLIENT, MANIFESTS, PKI
-from holdfast.local.machines.waiting import wait_for
 from holdfast.models.health import Diagnosis
 from holdfast.models.restore import ChangeRun
-from holdfast.workstation.etcd_binaries import etcd_binary
+from holdfast.runs.services import Services
+from holdfast.runtime.workstation.etcd_binaries import etcd_binary
+from holdfast_emulator.machines.kubeadm_files import KUBELET_CLIENT, MANIFESTS, PKI
+from holdfast_emulator.machines.waiting import wait_for
 
 pytestmark = [pytest.mark.exhaustive, pytest.mark.timeout(600)]
 QUOTA = "--quota-backend-bytes=8000000"

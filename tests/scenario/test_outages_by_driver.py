@@ -15,9 +15,9 @@ from builders.openshift_scene import openshift_scene
 from builders.restore_scene import restore_scene
 from builders.rke1_restore_scene import rke_scene
 from builders.systemd_node import systemd_scene
-from holdfast.local.machines.kubeadm_files import MANIFESTS
-from holdfast.local.machines.waiting import wait_for
 from holdfast.models.health import Diagnosis
+from holdfast_emulator.machines.kubeadm_files import MANIFESTS
+from holdfast_emulator.machines.waiting import wait_for
 
 pytestmark = [pytest.mark.exhaustive, pytest.mark.timeout(600)]
 

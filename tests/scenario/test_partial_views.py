@@ -23,12 +23,12 @@ from builders.restore_machine import ChangeMachine, approve_plan
 from builders.restore_scene import RestoreScene, restore_scene
 from builders.stranger import Stranger
 from builders.waiting import wait_for
-from holdfast.engine.services import Services
-from holdfast.local.etcd_writer import EtcdWriter
-from holdfast.local.machines.kubeadm_files import MANIFESTS
 from holdfast.models.cluster import SshTransport
 from holdfast.models.members import MemberReport
 from holdfast.models.restore import ChangeRun
+from holdfast.runs.services import Services
+from holdfast_emulator.etcd_writer import EtcdWriter
+from holdfast_emulator.machines.kubeadm_files import MANIFESTS
 
 pytestmark = [pytest.mark.exhaustive, pytest.mark.timeout(1800)]
 SEEDS = range(*map(int, os.environ.get("HOLDFAST_VIEW_SEEDS", "0:6").split(":")))

@@ -20,14 +20,14 @@ from builders.restore_machine import ChangeMachine, Stopped, approve_plan
 from builders.restore_scene import OPENSHIFT_PERIODS, RestoreScene, restore_scene
 from builders.rke1_restore_scene import rke_scene
 from builders.waiting import wait_for
-from holdfast.engine.catalogue.catalog import load_manifest
-from holdfast.engine.restore.approvals.impact import estimate_impact
-from holdfast.engine.restore.records.run_state import load_plan, run_of
-from holdfast.engine.services import Services
+from holdfast.catalogue.catalog import load_manifest
 from holdfast.errors import HoldfastError
-from holdfast.local.etcd_writer import EtcdWriter
 from holdfast.models.restore import ChangeRequest, ChangeRun
 from holdfast.models.run import Outcome
+from holdfast.restore.approvals.impact import estimate_impact
+from holdfast.restore.records.run_state import load_plan, run_of
+from holdfast.runs.services import Services
+from holdfast_emulator.etcd_writer import EtcdWriter
 
 pytestmark = [
     pytest.mark.exhaustive,

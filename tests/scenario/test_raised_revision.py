@@ -12,8 +12,8 @@ from builders.control_plane import control_plane, running_controllers
 from builders.real_etcd import restore, running_etcd
 from builders.undoes import obj, undo_scene
 from builders.waiting import wait_for
-from holdfast.engine.restore.present.mixture import TIME_LIMIT, with_raised_snapshot
-from holdfast.engine.restore.present.undoes import Moment
+from holdfast.restore.impact.undoes import Moment
+from holdfast.restore.workloads.merged_snapshot import TIME_LIMIT, with_raised_snapshot
 
 pytestmark = pytest.mark.exhaustive
 # The longest pause of a client between two attempts to reach its API server.

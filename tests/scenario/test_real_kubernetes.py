@@ -22,20 +22,20 @@ from builders.object_restores import outcomes, sample_scene
 from builders.restore_machine import ChangeMachine, approve_plan
 from builders.restore_scene import RestoreServices
 from builders.s3_server import s3_server
-from holdfast.credentials.formats import parse_kubernetes_access
-from holdfast.engine.backups.verification import load_report
-from holdfast.engine.catalogue.catalog import load_manifest
-from holdfast.engine.continuous.capture import capture_once
-from holdfast.engine.restore.records.run_state import load_plan
-from holdfast.engine.services import Services
+from holdfast.adapters.credentials.formats import parse_kubernetes_access
+from holdfast.adapters.transports.kubernetes.client import KubernetesApi
+from holdfast.backup.verification import load_report
+from holdfast.catalogue.catalog import load_manifest
+from holdfast.common.naming import RUNBOOK, backup_key
+from holdfast.continuous.capture import capture_once
 from holdfast.errors import HoldfastError
-from holdfast.local.machines.waiting import wait_for
 from holdfast.models.cluster import SshTransport
 from holdfast.models.continuous_spec import ContinuousSpec
 from holdfast.models.restore import ChangeRequest, ChangeRun, RestorePlan
 from holdfast.models.run import Outcome
-from holdfast.planning.naming import RUNBOOK, backup_key
-from holdfast.transports.kubernetes.client import KubernetesApi
+from holdfast.restore.records.run_state import load_plan
+from holdfast.runs.services import Services
+from holdfast_emulator.machines.waiting import wait_for
 from lab.cluster import KubernetesCluster, kubernetes_cluster, why_no_kubernetes
 from lab.node import REGISTRY, KubernetesNode
 from lab.release import SHELL

@@ -17,9 +17,9 @@ from bench.restore_operator import Operator, operator_of
 
 from builders.control_plane import PROGRAMS
 from builders.embedded import PROJECT
-from holdfast.local.machines.kubeadm_files import encryption_config
-from holdfast.local.machines.waiting import wait_for
-from holdfast.planning.continuous.bursts import PAUSE
+from holdfast.continuous.rules.bursts import PAUSE
+from holdfast_emulator.machines.kubeadm_files import encryption_config
+from holdfast_emulator.machines.waiting import wait_for
 from lab.cluster import KubernetesCluster, Site, why_no_kubernetes
 
 pytestmark = [

@@ -13,11 +13,11 @@ from bench.restore_operator import Operator, operator_of
 from builders.embedded import PROJECT
 from builders.moving_cluster import MovingCluster
 from builders.product import client_on
-from holdfast.local import nodes
-from holdfast.local.machines.waiting import wait_for
+from holdfast.adapters.state.dynamodb import DynamoCaptures, DynamoRuns
 from holdfast.models.continuous import CaptureState
-from holdfast.state.dynamodb import DynamoCaptures, DynamoRuns
-from holdfast.workstation import home
+from holdfast.runtime.workstation import home
+from holdfast_emulator import nodes
+from holdfast_emulator.machines.waiting import wait_for
 from lab.cluster import Site, why_no_kubernetes
 from lab.node import KubernetesNode
 

@@ -13,9 +13,9 @@ from zstandard import ZstdDecompressor
 
 from builders.command_line import holdfast
 from builders.stranger import Stranger
-from holdfast.engine.catalogue.catalog import list_backups, load_manifest
-from holdfast.local.machines.kubeadm_files import KUBELET_CLIENT, MANIFESTS, PKI
+from holdfast.catalogue.catalog import list_backups, load_manifest
 from holdfast.models.health import Diagnosis
+from holdfast_emulator.machines.kubeadm_files import KUBELET_CLIENT, MANIFESTS, PKI
 from lab.cluster import why_no_kubernetes
 from lab.network import SUBNET
 from lab.node import REGISTRY, KubernetesNode

@@ -9,14 +9,14 @@ from builders.fake_node_restores import restorable_cluster
 from builders.phases import STEPS, PhaseScene, phase_scene
 from builders.runs import run_record
 from builders.services import START, MemoryServices
-from holdfast.engine.restore.approvals.approval import request_approval
-from holdfast.engine.restore.execution.phase import advance
-from holdfast.engine.restore.records.run_state import find_approval, load_plan
-from holdfast.engine.restore.started import start
+from holdfast.common.naming import run_key
 from holdfast.errors import PermanentError, RefusedError
 from holdfast.models.approval import Approval
 from holdfast.models.restore import ChangeRequest, ChangeRun, PhaseState, RestoreStep
-from holdfast.planning.naming import run_key
+from holdfast.restore.approvals.approval import request_approval
+from holdfast.restore.execution.phase import advance
+from holdfast.restore.records.run_state import find_approval, load_plan
+from holdfast.restore.started import start
 
 NAME = "nodes-restore"
 LEASE_DURATION = timedelta(minutes=5)

@@ -23,13 +23,13 @@ from builders.restore_checks import Baseline, assert_failed_safely, assert_uncha
 from builders.restore_faults import START_LOG, Fault, FaultKind, KillAtEveryStep, round_robin
 from builders.restore_scene import ADDED_PREFIX, BACKED_UP_PREFIX, RestoreScene, data_inodes, restore_scene
 from builders.waiting import wait_for
-from holdfast.engine.backups.verification import load_report
-from holdfast.engine.catalogue.standing import find_latest
-from holdfast.engine.nodes.members import inspect_members
-from holdfast.engine.overview.status import fleet_status
-from holdfast.local.machines.kubeadm_files import MANIFESTS
+from holdfast.backup.verification import load_report
+from holdfast.catalogue.assessment import find_latest
+from holdfast.fleet.status.status import fleet_status
 from holdfast.models.data_loss import LostData
 from holdfast.models.run import Outcome
+from holdfast.restore.diagnosis.members import inspect_members
+from holdfast_emulator.machines.kubeadm_files import MANIFESTS
 
 # The steps that can be rolled back, in order. The next step is the point of no return.
 REVERSIBLE_STEPS = ("fetch", "rebuild", "stop-api", "stop-etcd")

@@ -11,15 +11,15 @@ from builders.fake_node_restores import RestorableNodes
 from builders.fake_nodes import CLUSTER_ID, nodes_spec
 from builders.messages import mentions
 from builders.services import services_with
-from holdfast import node
-from holdfast.engine.restore import started
-from holdfast.engine.restore.approvals import approval
-from holdfast.engine.restore.execution import phase
-from holdfast.engine.restore.outcomes import outcome
-from holdfast.engine.restore.records.run_state import load_plan
+from holdfast.common import node_scripts as node
 from holdfast.models.approval import Approval
 from holdfast.models.command import Command, CommandResult
 from holdfast.models.restore import CHANGE_PHASES, ChangeRequest, ChangeRun, PhaseState, RestorePlan
+from holdfast.restore import started
+from holdfast.restore.approvals import approval
+from holdfast.restore.execution import phase
+from holdfast.restore.outcomes import outcome
+from holdfast.restore.records.run_state import load_plan
 
 CLUSTER, TOKEN = "prod-1", "a-task-token"
 # What the restore scripts report on healthy nodes.

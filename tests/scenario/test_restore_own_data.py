@@ -17,11 +17,11 @@ from builders.node_services import CLUSTER, ssh_spec
 from builders.restore_scene import ADDED_PREFIX, RestoreScene, scene_with_backup, shorten_sleeps
 from builders.rke1_restore_scene import rke_scene
 from builders.s3_server import s3_server
-from holdfast.engine.restore.approvals.impact import estimate_impact
-from holdfast.engine.restore.records.run_state import load_plan, run_of
-from holdfast.local.machines.waiting import wait_for
 from holdfast.models.restore import RestorePlan
 from holdfast.models.run import Outcome
+from holdfast.restore.approvals.impact import estimate_impact
+from holdfast.restore.records.run_state import load_plan, run_of
+from holdfast_emulator.machines.waiting import wait_for
 
 pytestmark = [pytest.mark.exhaustive, pytest.mark.timeout(600)]
 DATABASE = f"{DATA}/member/snap/db"

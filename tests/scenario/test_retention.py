@@ -19,17 +19,17 @@ from builders.stored_history import (
     store,
     with_kill_countdown,
 )
-from holdfast.engine.catalogue.catalog import list_backups, scan_objects
-from holdfast.engine.catalogue.retention import MAX_REMOVALS, apply_on_request, apply_retention, plan_retention
-from holdfast.engine.catalogue.retention_facts import MAX_SPOT_CHECKS
+from doubles.memory_state import MemoryLeases
+from doubles.storage_faults import Fault, FaultyBucket, access_denied, reset
+from holdfast.adapters.storage.memory import MemoryBucket
+from holdfast.catalogue.catalog import list_backups, scan_objects
+from holdfast.catalogue.retention import MAX_REMOVALS, apply_on_request, apply_retention, plan_retention
+from holdfast.catalogue.retention_facts import MAX_SPOT_CHECKS
+from holdfast.catalogue.rules.catalog_key import accept_key, catalog_key, catalog_prefix, hold_key
+from holdfast.common.naming import MANIFEST, SNAPSHOT, VERIFIED, backup_key, bundle_key
 from holdfast.errors import HoldfastError, PermanentError, RefusedError
 from holdfast.models.retain import Applied, RetentionRequest
 from holdfast.models.retention import RetentionPlan
-from holdfast.planning.lifecycle.catalog_key import accept_key, catalog_key, catalog_prefix, hold_key
-from holdfast.planning.naming import MANIFEST, SNAPSHOT, VERIFIED, backup_key, bundle_key
-from holdfast.state.memory import MemoryLeases
-from holdfast.storage.faulty import Fault, FaultyBucket, access_denied, reset
-from holdfast.storage.memory import MemoryBucket
 
 DAY = timedelta(days=1)
 OWNER = f"{CLUSTER}-retention-abcdef"

@@ -12,20 +12,20 @@ from builders.machine import BackupMachine
 from builders.services import START, Clock, MemoryServices
 from builders.specs import cluster_spec
 from builders.stored_history import CLUSTER, after_each_removal, services_with_backups, store
-from holdfast.engine.catalogue.catalog import list_backups, read_catalog, scan_objects
-from holdfast.engine.catalogue.catalog_index import rebuild_catalog
-from holdfast.engine.catalogue.holds import hold
-from holdfast.engine.catalogue.removal import MAX_LOCK_CHECKS, remove_backup, remove_if_still_eligible
-from holdfast.engine.catalogue.retention import CANDIDATES_PER_REMOVAL, MAX_REMOVALS, apply_retention, plan_retention
-from holdfast.engine.catalogue.retention_facts import MAX_SPOT_CHECKS
-from holdfast.engine.catalogue.suspicion import accept_backup, mark_restored
+from holdfast.adapters.storage.base import LockState, ObjectInfo
+from holdfast.adapters.storage.memory import MemoryBucket
+from holdfast.catalogue.catalog import list_backups, read_catalog, scan_objects
+from holdfast.catalogue.catalog_index import rebuild_catalog
+from holdfast.catalogue.holds import hold
+from holdfast.catalogue.removal import MAX_LOCK_CHECKS, remove_backup, remove_if_still_eligible
+from holdfast.catalogue.retention import CANDIDATES_PER_REMOVAL, MAX_REMOVALS, apply_retention, plan_retention
+from holdfast.catalogue.retention_facts import MAX_SPOT_CHECKS
+from holdfast.catalogue.rules.catalog_key import catalog_key, catalog_prefix
+from holdfast.catalogue.suspicion import accept_backup, mark_restored
+from holdfast.common.naming import MANIFEST, SNAPSHOT, VERIFIED, backup_key, bundle_key
 from holdfast.errors import PermanentError, RefusedError
 from holdfast.models.retain import Applied
 from holdfast.models.retention import RetentionPlan
-from holdfast.planning.lifecycle.catalog_key import catalog_key, catalog_prefix
-from holdfast.planning.naming import MANIFEST, SNAPSHOT, VERIFIED, backup_key, bundle_key
-from holdfast.storage.base import LockState, ObjectInfo
-from holdfast.storage.memory import MemoryBucket
 
 DAY = timedelta(days=1)
 OWNER = f"{CLUSTER}-retention-abcdef"

@@ -21,9 +21,9 @@ from builders.restore_scene import shorten_sleeps
 from builders.ssh_keys import CLIENT
 from builders.waiting import wait_for
 from holdfast.errors import HoldfastError
-from holdfast.local.etcd_writer import EtcdWriter
-from holdfast.local.machines.k3s import server_cluster
 from holdfast.models.health import Diagnosis
+from holdfast_emulator.etcd_writer import EtcdWriter
+from holdfast_emulator.machines.k3s import server_cluster
 from lab.cluster import why_no_kubernetes
 
 pytestmark = [pytest.mark.exhaustive, pytest.mark.timeout(1500)]

@@ -25,12 +25,12 @@ from builders.restore_scene import ADDED_PREFIX, BACKED_UP_PREFIX
 from builders.rke1_restore_scene import RkeScene, rke_scene
 from doubles.rke1.node import CONTAINERS, DATA, SSL, RkeCluster, new_hosts
 from doubles.rke1.rke import rke as run_rke
-from holdfast import node as scripts
-from holdfast.engine.backups.verification import load_report
-from holdfast.engine.catalogue.catalog import load_manifest
-from holdfast.engine.nodes.check import check_cluster
-from holdfast.local.machines.waiting import wait_for
-from holdfast.transports.steps import assignments
+from holdfast.adapters.transports.steps import assignments
+from holdfast.backup.preflight.check import check_cluster
+from holdfast.backup.verification import load_report
+from holdfast.catalogue.catalog import load_manifest
+from holdfast.common import node_scripts as scripts
+from holdfast_emulator.machines.waiting import wait_for
 
 ORIGINAL_CONTAINERS = dict.fromkeys(CONTAINERS, "true always:0")
 

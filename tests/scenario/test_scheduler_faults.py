@@ -27,9 +27,9 @@ from builders.tcp_proxy import tcp_proxy
 from builders.waiting import wait_for
 from builders.webhook_receiver import receiver
 from builders.wheel import install_wheel
-from holdfast.local.machines.machine import Machine
-from holdfast.planning.naming import parse_backup_id
-from holdfast.workstation.commands import uv
+from holdfast.common.naming import parse_backup_id
+from holdfast.runtime.workstation.commands import uv
+from holdfast_emulator.machines.machine import Machine
 
 pytestmark = [pytest.mark.exhaustive, pytest.mark.builds, pytest.mark.timeout(900), needs_promtool]
 # A store refuses requests from a clock that is 15 minutes off, so time passes in small steps.

@@ -14,9 +14,9 @@ from builders.embedded import PROJECT
 from builders.product import session_of
 from builders.serving_cluster import ServingCluster
 from builders.waiting import wait_for
-from holdfast.engine.continuous.timeline import read_timeline
-from holdfast.settings import Settings
-from holdfast.wiring import AwsServices
+from holdfast.continuous.timeline import read_timeline
+from holdfast.runtime.settings import Settings
+from holdfast.runtime.wiring import AwsServices
 from lab.cluster import Site
 from lab.pod_network import why_no_pod_network
 

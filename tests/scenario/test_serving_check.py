@@ -17,9 +17,9 @@ from builders.control_plane import ControlPlane, control_plane, running_controll
 from builders.restore_node import RestoreNode
 from builders.shell import Shell
 from builders.undoes import obj, pod_template
-from holdfast.local.pki import issue_ca
 from holdfast.models.applications import ServingFaults
-from holdfast.planning.running.advice import serving_advice
+from holdfast.restore.workloads.rules.advice import serving_advice
+from holdfast_emulator.pki import issue_ca
 
 # People's text must not be taken for the API server's.
 NOISE = {"annotations": {"note": '{"cells":["x"],"name":"y"},\n"continue":"z"', "name": "other"}}

@@ -13,9 +13,9 @@ from builders.command_line import holdfast
 from builders.control_plane import ControlPlane, control_plane, running_controllers
 from builders.real_etcd import restore
 from builders.undoes import UndoScene, binding, obj, pod_template, undo_scene
-from holdfast.engine.backups.unpacking import decompress
+from holdfast.backup.unpacking import decompress
 from holdfast.models.restore import RestorePlan
-from holdfast.planning.undoes.section import to_do_list
+from holdfast.restore.impact.rules.section import to_do_list
 
 PODS = "/api/v1/namespaces/shop/pods"
 

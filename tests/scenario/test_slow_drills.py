@@ -12,14 +12,14 @@ import pytest
 
 from builders.control_plane import PROGRAMS, require_programs
 from builders.proc import scan_processes
+from holdfast.adapters.drill_sandbox.certificate import CERTIFICATE, KEY, write_certificate
+from holdfast.adapters.drill_sandbox.etcd import EtcdClient
+from holdfast.adapters.drill_sandbox.local import LocalTestbed
+from holdfast.adapters.drill_sandbox.process import Deadline, Process
 from holdfast.errors import HoldfastError
+from holdfast.fleet.drills.rules.verdict import result_of
 from holdfast.models.run import ErrorInfo
-from holdfast.planning.drills.verdict import result_of
-from holdfast.testbed.certificate import CERTIFICATE, KEY, write_certificate
-from holdfast.testbed.etcd import EtcdClient
-from holdfast.testbed.local import LocalTestbed
-from holdfast.testbed.process import Deadline, Process
-from holdfast.workstation.etcd_binaries import etcd_binary
+from holdfast.runtime.workstation.etcd_binaries import etcd_binary
 
 
 def pid_of(testbed: LocalTestbed, program: str) -> int:

@@ -8,9 +8,9 @@ import pytest
 from builders.fault_proxy import HttpFault, fault_proxy
 from builders.s3_server import client_of, unfinished_uploads
 from builders.transfers import VALID_SNAPSHOT, transfer
-from holdfast.engine.backups.readback import read_back
+from holdfast.adapters.storage.s3 import S3Bucket
+from holdfast.backup.readback import read_back
 from holdfast.errors import HoldfastError, PermanentError
-from holdfast.storage.s3 import S3Bucket
 
 
 @pytest.mark.parametrize(

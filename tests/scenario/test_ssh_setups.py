@@ -15,7 +15,7 @@ from builders.folder_user import FolderUser
 from builders.kubeadm_node import kubeadm_cluster
 from builders.node import Node
 from builders.waiting import wait_for
-from holdfast.local.machines.machine import Machine
+from holdfast_emulator.machines.machine import Machine
 
 AUTHORIZED_KEYS = "/home/core/.ssh/authorized_keys"
 BACKUP = "holdfast backup run prod-1 --wait"

@@ -6,9 +6,9 @@ import pytest
 
 from builders.machine import BackupMachine, Killed
 from builders.services import START, services_with
-from holdfast.engine.outcome import fail, stop
+from holdfast.backup.outcome import fail, stop
+from holdfast.common.naming import scheduled_run_id
 from holdfast.models.run import CaughtError, FailedEvent, StatusChangeEvent
-from holdfast.planning.naming import scheduled_run_id
 
 NAME = scheduled_run_id("prod-1", START)
 

@@ -16,8 +16,8 @@ from builders.minio import minio_site, why_no_minio
 from builders.s3_server import new_bucket
 from builders.ssh_keys import CLIENT
 from builders.stored_releases import CONFIG_MAPS, Story, export_keys, unpack
-from holdfast.local.machines.kubeadm import KubeadmCluster
 from holdfast.models.credentials import EtcdTls
+from holdfast_emulator.machines.kubeadm import KubeadmCluster
 
 pytestmark = pytest.mark.timeout(900)
 STORED = [

@@ -21,18 +21,18 @@ from builders.rke1_restore_scene import rke_scene
 from builders.s3_server import new_bucket
 from builders.ssh_keys import client_key
 from builders.waiting import wait_for
-from holdfast import node as scripts
+from holdfast.adapters.transports.ssh.transport import SshNodes
+from holdfast.adapters.transports.steps import assignments
+from holdfast.catalogue.catalog import load_manifest
+from holdfast.common import node_scripts as scripts
 from holdfast.distributions.k3s.token import token_key
-from holdfast.engine.catalogue.catalog import load_manifest
 from holdfast.errors import PermanentError
-from holdfast.local.machines.k3s import Product
-from holdfast.local.machines.kubeadm_files import PKI
-from holdfast.local.machines.machine import Machine
 from holdfast.models.backup import Manifest
 from holdfast.models.cluster import SshTransport
-from holdfast.transports.ssh.transport import SshNodes
-from holdfast.transports.steps import assignments
-from holdfast.workstation.etcd_binaries import etcd_binary
+from holdfast.runtime.workstation.etcd_binaries import etcd_binary
+from holdfast_emulator.machines.k3s import Product
+from holdfast_emulator.machines.kubeadm_files import PKI
+from holdfast_emulator.machines.machine import Machine
 
 BACKUP = "backup run prod-1 --wait"
 CLIENTS = pytest.mark.parametrize("client", ["", "--own-ssh"], ids=["paramiko", "ssh"])

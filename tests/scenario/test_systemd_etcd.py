@@ -17,12 +17,12 @@ from builders.node_services import CLUSTER
 from builders.restore_scene import ADDED_PREFIX, BACKED_UP_PREFIX, RestoreScene
 from builders.runbook_reader import RunbookReader
 from builders.systemd_node import EVENTS_PORT, KUBESPRAY_PKI, UNITS, SystemdCluster, systemd_scene
-from holdfast.credentials.formats import parse_etcd_tls
-from holdfast.engine.catalogue.catalog import load_manifest
-from holdfast.engine.registry.etcd_client import certificate_script
-from holdfast.etcd.client import GrpcEtcdCluster
+from holdfast.adapters.credentials.formats import parse_etcd_tls
+from holdfast.adapters.etcd.client import GrpcEtcdCluster
+from holdfast.catalogue.catalog import load_manifest
+from holdfast.common.naming import RUNBOOK, RUNBOOK_FUNCTIONS, backup_key
+from holdfast.fleet.registry.etcd_client import certificate_script
 from holdfast.models.restore import ChangeRequest
-from holdfast.planning.naming import RUNBOOK, RUNBOOK_FUNCTIONS, backup_key
 
 pytestmark = pytest.mark.exhaustive
 KUBESPRAY_FILES = (

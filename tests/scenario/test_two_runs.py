@@ -8,14 +8,14 @@ import pytest
 
 from builders.machine import BackupMachine, Killed
 from builders.services import START, MemoryServices, services_with
-from holdfast.engine.backups import backup
-from holdfast.engine.backups.verification import verify
-from holdfast.engine.catalogue.catalog import list_backups
-from holdfast.engine.catalogue.retention import retain
-from holdfast.engine.outcome import fail
+from holdfast.backup import backup
+from holdfast.backup.outcome import fail
+from holdfast.backup.verification import verify
+from holdfast.catalogue.catalog import list_backups
+from holdfast.catalogue.retention import retain
+from holdfast.common.naming import scheduled_run_id
 from holdfast.errors import RefusedError
 from holdfast.models.run import StatusChangeEvent
-from holdfast.planning.naming import scheduled_run_id
 
 CLUSTER = "prod-1"
 NAME = scheduled_run_id(CLUSTER, START)

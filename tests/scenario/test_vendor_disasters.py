@@ -22,14 +22,14 @@ from builders.restore_faults import Fault
 from builders.restore_scene import RestoreScene, restore_scene
 from builders.systemd_node import SystemdCluster, systemd_scene
 from builders.waiting import wait_for
-from holdfast.engine.catalogue.catalog import load_manifest
-from holdfast.engine.restore.started import preview
+from holdfast.catalogue.catalog import load_manifest
 from holdfast.errors import HoldfastError
-from holdfast.local.machines.k3s import ConfigStyle, Product, Server
-from holdfast.local.machines.kubeadm_files import MANIFESTS
-from holdfast.local.machines.machine import Machine
 from holdfast.models.cluster import SshTransport
 from holdfast.models.restore import ChangeRequest, RestorePlan
+from holdfast.restore.started import preview
+from holdfast_emulator.machines.k3s import ConfigStyle, Product, Server
+from holdfast_emulator.machines.kubeadm_files import MANIFESTS
+from holdfast_emulator.machines.machine import Machine
 
 pytestmark = [pytest.mark.exhaustive, pytest.mark.timeout(1200)]
 REPLACE = re.compile(rf"holdfast member replace {CLUSTER} (\S+) --allow (\w+) --allow (\w+)$")

@@ -13,14 +13,14 @@ from builders.messages import mentions
 from builders.openshift_host import OC_OUTPUTS, openshift_host, run_survey
 from builders.services import START, MemoryServices
 from builders.single_backup import CLUSTER, one_backup, only_backup, rewrite_manifest
-from holdfast.engine.backups import backup
-from holdfast.engine.backups.version_watch import last_backup, start_if_changed
+from holdfast.backup import backup
+from holdfast.backup.version_watch import last_backup, start_if_changed
+from holdfast.common.naming import run_key, scheduled_run_id
+from holdfast.common.timeouts import LEASE_DURATION
 from holdfast.errors import HoldfastError, PermanentError, TransientError
 from holdfast.models.command import CommandResult
 from holdfast.models.plan import BackupPlan
 from holdfast.models.run import BackupRequest, BackupState
-from holdfast.planning.naming import run_key, scheduled_run_id
-from holdfast.planning.timeouts import LEASE_DURATION
 
 NOW = START + timedelta(hours=6)
 RUN = scheduled_run_id(CLUSTER, NOW, "version-changed")

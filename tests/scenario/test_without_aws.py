@@ -17,9 +17,9 @@ from builders.capabilities import small_disk
 from builders.kubeadm_node import kubeadm_cluster
 from builders.stranger import Stranger
 from builders.waiting import wait_for
-from holdfast.local import deploy, processes, stack
-from holdfast.local.etcd_member import free_port
-from holdfast.local.machines.machine import Machine
+from holdfast_emulator import deploy, processes, stack
+from holdfast_emulator.etcd_member import free_port
+from holdfast_emulator.machines.machine import Machine
 from lab.cluster import KubernetesCluster, Site, why_no_kubernetes
 
 RETENTION = {"keep_last": 1, "keep_at_least": 1}

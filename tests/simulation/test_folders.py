@@ -17,11 +17,11 @@ import pytest
 from builders.s3_servers import garage_site, why_no_server
 from builders.sites import Site
 from builders.store_users import CLUSTER, StoreScene, store_scene
-from holdfast.engine.backups.start_backup import start_scheduled
-from holdfast.engine.continuous.rollup import roll_up
-from holdfast.engine.services import Services
+from holdfast.backup.start_backup import start_scheduled
+from holdfast.continuous.rollup import roll_up
 from holdfast.errors import RefusedError
 from holdfast.models.run import ScheduleEvent
+from holdfast.runs.services import Services
 
 pytestmark = pytest.mark.skipif(bool(why_no_server("garage")), reason=why_no_server("garage"))
 _STEPS = 30

@@ -8,7 +8,7 @@ from typing import Any, get_type_hints
 
 from pydantic import BaseModel
 
-from holdfast.engine.services import Services
+from holdfast.runs.services import Services
 from template.stack import ROOT
 
 CLEAN_UP = {

@@ -7,7 +7,7 @@ from functools import cache
 from pathlib import Path
 from typing import Any
 
-from holdfast.workstation import template
+from holdfast.runtime.workstation import template
 
 ROOT = Path(__file__).parents[2]
 

@@ -7,9 +7,9 @@ import pytest
 from builders.amazon_q import aliases, command_line
 from builders.changes import RUN, begin, wait_for_approval
 from builders.single_backup import one_backup
-from holdfast.engine.chat.channel import answer
-from holdfast.engine.services import Services
+from holdfast.api.chat.channel import answer
 from holdfast.models.access import AccessSpec
+from holdfast.runs.services import Services
 from template.handlers import USES, Watched
 from template.stack import functions, resources, stack
 

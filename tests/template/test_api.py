@@ -13,8 +13,8 @@ from builders.logged_objects import logged_objects
 from builders.object_backups import backups_of
 from builders.services import services_with
 from holdfast.api.openapi import document
-from holdfast.engine.services import Services
 from holdfast.models.access import AccessSpec
+from holdfast.runs.services import Services
 from template.handlers import HTTP, REACHING, USES, Watched, sample
 from template.stack import functions, resources, stack
 

@@ -8,9 +8,9 @@ from typing import Any, get_args
 import pytest
 
 from builders.messages import mentions
+from holdfast.common.timeouts import LEASE_DURATION
 from holdfast.models.run import PhaseName
-from holdfast.planning.timeouts import LEASE_DURATION
-from holdfast.planning.waiting import next_wait
+from holdfast.runs.rules.waiting import next_wait
 from template.asl import problems
 from template.stack import ROOT, declared_machines, functions, machine
 

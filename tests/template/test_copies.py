@@ -8,9 +8,9 @@ from typing import Any
 import pytest
 
 from builders.embedded import PROJECT
-from holdfast.deployment.decisions import check_combination, read_parameters
-from holdfast.local.plugin.iam_policy import Principal, combine_decisions, decide, statements_for
-from holdfast.workstation import template
+from holdfast.runtime.deploy.decisions import check_combination, read_parameters
+from holdfast.runtime.workstation import template
+from holdfast_emulator.localstack_plugin.iam_policy import Principal, combine_decisions, decide, statements_for
 from template.stack import resources, stack, statements
 
 COPIES = template.read(PROJECT / "docs/examples/copies.yaml")

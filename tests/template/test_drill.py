@@ -4,9 +4,9 @@ import pytest
 
 from builders.services import services_with
 from builders.specs import cluster_spec
-from holdfast.engine.drills.execution import MAX_SIZE, RETRIES, TIMEOUT_S
-from holdfast.engine.drills.records import list_drills
+from holdfast.catalogue.drill_records import list_drills
 from holdfast.errors import PermanentError
+from holdfast.fleet.drills.execution import MAX_SIZE, RETRIES, TIMEOUT_S
 from template.asl import THROTTLING, problems
 from template.handlers import invoke, sample
 from template.stack import functions, machine

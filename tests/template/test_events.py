@@ -12,17 +12,17 @@ from builders.continuous_log import logged_cluster
 from builders.services import MemoryServices, services_with
 from builders.specs import cluster_spec
 from doubles.slack.people import SIGNING_SECRET
-from holdfast.chat.request import parse_request as read_request
-from holdfast.chat.signature import signature_for_worker
-from holdfast.engine.services import Services
+from holdfast.adapters.slack.request import parse_request as read_request
+from holdfast.adapters.slack.signature import signature_for_worker
 from holdfast.errors import HoldfastError, PermanentError
-from holdfast.handler import settings
 from holdfast.models.base import Model
 from holdfast.models.cluster import LockSpec
 from holdfast.models.drill import DrillRequest
 from holdfast.models.fleet import FleetRequest
 from holdfast.models.restore import ChangeRequest
 from holdfast.models.run import BackupRequest, BackupState
+from holdfast.runs.services import Services
+from holdfast.runtime.handler import settings
 from template.handlers import BARE, HTTP, REACHING, USES, Watched, event_type_of, invoke, sample
 from template.stack import ROOT
 

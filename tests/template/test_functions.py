@@ -5,11 +5,11 @@ from collections.abc import Iterable
 
 import pytest
 
+from holdfast.continuous.rules.cost import CAPTURE_MEMORY_MB
 from holdfast.errors import InvalidInputError
-from holdfast.planning.continuous.cost import CAPTURE_MEMORY_MB
-from holdfast.planning.drills.schedule import TICK_MINUTES
-from holdfast.settings import PREFIX, Settings
-from holdfast.wiring import AwsServices
+from holdfast.fleet.drills.rules.schedule import TICK_MINUTES
+from holdfast.runtime.settings import PREFIX, Settings
+from holdfast.runtime.wiring import AwsServices
 from template.handlers import BARE, HTTP, OPTIONAL, USES, handler_of
 from template.stack import ROOT, declared_machines, functions, machine, resources, stack
 

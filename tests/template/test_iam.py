@@ -9,10 +9,10 @@ from typing import Any
 import pytest
 
 from builders.cases import for_each
+from holdfast.adapters.state import items
 from holdfast.api.openapi import document
 from holdfast.models.cluster import ApiTransport
-from holdfast.planning.api_secrets import restore_secrets
-from holdfast.state import items
+from holdfast.objects.rules.api_secrets import restore_secrets
 from template.handlers import USES
 from template.stack import (
     Statement,
@@ -924,7 +924,7 @@ def test_a_restore_may_start_and_stop_its_phases_and_no_other_execution() -> Non
 
 
 def test_only_the_api_the_chat_and_people_can_answer_an_approval_request() -> None:
-    """The API and the chat act on behalf of their callers (engine/restore/authorized.py).
+    """The API and the chat act on behalf of their callers (restore/authorized.py).
 
     The CLI calls Step Functions directly, with the caller's own permissions.
     """

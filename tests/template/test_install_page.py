@@ -6,7 +6,7 @@ from fnmatch import fnmatchcase
 
 import pytest
 
-from holdfast.planning.text.metrics import METRICS
+from holdfast.fleet.status.rules.metrics import METRICS
 from template.iam_page import PEOPLE_POLICIES
 from template.stack import ROOT, functions, resources, stack
 

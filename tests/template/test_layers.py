@@ -13,8 +13,8 @@ from pathlib import Path
 
 import pytest
 
+from holdfast.runtime.workstation import artifacts
 from holdfast.version import release
-from holdfast.workstation import artifacts
 from template.stack import ROOT, functions, resources
 
 pytestmark = pytest.mark.builds
@@ -48,9 +48,11 @@ def test_the_layers_stay_within_their_budget(unpacked: Path) -> None:
 def test_layers_contain_no_workstation_tools(unpacked: Path) -> None:
     assert {path.name for path in unpacked.iterdir()} == {"python"}
     holdfast = {path.name for path in (unpacked / "python" / "holdfast").iterdir()}
-    assert "handler.py" in holdfast
-    assert not {"cli", "deployment", "local", "project", "workstation"} & holdfast
-    assert not {"pyrage", "rich", "typer", "uv"} & {path.name for path in (unpacked / "python").iterdir()}
+    assert "runtime" in holdfast
+    assert not {"cli", "project"} & holdfast
+    assert not {"holdfast_emulator", "pyrage", "rich", "typer", "uv"} & {
+        path.name for path in (unpacked / "python").iterdir()
+    }
 
 
 def test_bytecode_is_valid_regardless_of_file_times(unpacked: Path) -> None:
@@ -68,17 +70,18 @@ def test_layer_build_is_reproducible(tmp_path: Path) -> None:
     assert first.read_bytes() == second.read_bytes()
 
 
-def test_layer_has_the_whole_package_except_its_doubles(unpacked: Path) -> None:
+def test_layer_has_all_of_the_package_that_runs_on_aws(unpacked: Path) -> None:
     package, layer = ROOT / "layers/holdfast/src/holdfast", unpacked / "python" / "holdfast"
     ours = {path.relative_to(package) for path in package.rglob("*.py")}
-    never_on_aws = {"__main__.py", "cli", "deployment", "local", "standalone", "workstation"}
-    ours = {path for path in ours if path.parts[0] not in never_on_aws}
-    doubles = {path for path in ours if path.name in {"doubles.py", "memory.py", "memory_grants.py", "faulty.py"}}
+    never_on_aws = ("cli", "runtime/data_folder", "runtime/deploy", "runtime/encrypted_copy", "runtime/workstation")
+    ours = {path for path in ours if not any(map(path.is_relative_to, never_on_aws))}
     assert ours - {path.relative_to(layer) for path in layer.rglob("*.py")} == {
-        *doubles,
-        Path("storage/encrypted.py"),
-        Path("wiring/folder.py"),
-        Path("wiring/without_stack.py"),
+        Path("__main__.py"),
+        Path("adapters/faults.py"),
+        Path("adapters/storage/memory.py"),
+        Path("adapters/storage/encrypted.py"),
+        Path("runtime/wiring/folder.py"),
+        Path("runtime/wiring/without_stack.py"),
     }
 
 
@@ -102,7 +105,8 @@ def test_the_layer_reports_the_build_of_its_source(unpacked: Path) -> None:
     assert run_isolated(unpacked, "from holdfast.version import release; print(release())").strip() == release()
 
 
-# Imports each function in a child process. Most of them load holdfast.handler, so the parent loads it once for those.
+# Imports each function in a child process. Most of them load holdfast.runtime.handler, so the parent loads it once for
+# those.
 _IMPORT_EACH = """
 import os
 def report(folder):
@@ -115,7 +119,7 @@ def report(folder):
     assert os.waitpid(child, 0)[1] == 0, folder
 for folder in standalone:
     report(folder)
-import holdfast.handler
+import holdfast.runtime.handler
 for folder in others:
     report(folder)
 """
@@ -125,7 +129,7 @@ for folder in others:
 def imported(unpacked: Path) -> dict[str, set[str]]:
     """Return the modules that importing each function's handler loads."""
     folders = [ROOT / "functions" / name for name in functions()]
-    others = [str(each) for each in folders if "holdfast.handler" in (each / "app.py").read_text()]
+    others = [str(each) for each in folders if "holdfast.runtime.handler" in (each / "app.py").read_text()]
     standalone = [str(each) for each in folders if str(each) not in others]
     output = run_isolated(unpacked, f"standalone, others = {standalone}, {others}{_IMPORT_EACH}", timeout_s=240)
     return {name: set(modules) for name, modules in map(json.loads, output.splitlines())}
@@ -135,8 +139,8 @@ def test_every_adapter_can_be_created_with_only_the_layers(unpacked: Path) -> No
     """This includes the AWS clients: a package missing from a layer would otherwise fail in the middle of a backup."""
     code = """
 from functools import cached_property
-from holdfast.settings import Settings
-from holdfast.wiring import AwsServices
+from holdfast.runtime.settings import Settings
+from holdfast.runtime.wiring import AwsServices
 choices = {"four_eyes", "notify_routine", "scheduled_drills"}
 text_fields = set(Settings.model_fields) - choices - {"storage", "trusted_keys"}
 role = {"eks_role_arn": "arn:aws:iam::123456789012:role/eks"}
@@ -158,7 +162,11 @@ for found in pkgutil.walk_packages(holdfast.__path__, "holdfast."):
     print(importlib.import_module(found.name).__name__)
 """
     names = run_isolated(unpacked, code).split()
-    assert {"holdfast.etcd.client", "holdfast.transports.ssh.transport", "holdfast.storage.s3"} <= set(names)
+    assert {
+        "holdfast.adapters.etcd.client",
+        "holdfast.adapters.transports.ssh.transport",
+        "holdfast.adapters.storage.s3",
+    } <= set(names)
 
 
 def test_the_kubernetes_transports_work_without_the_models_of_every_resource(unpacked: Path) -> None:
@@ -167,12 +175,12 @@ def test_the_kubernetes_transports_work_without_the_models_of_every_resource(unp
     code = f"""
 import sys, holdfast, kubernetes, pytest
 assert all(each.__file__.startswith({str(unpacked)!r}) for each in (holdfast, kubernetes))
-import holdfast.transports.kubernetes.transport, holdfast.transports.kubernetes.etcd
+import holdfast.adapters.transports.kubernetes.transport, holdfast.adapters.transports.kubernetes.etcd
 del sys.path[sys.path.index({str(unpacked / "python")!r})]
-# The tests' doubles are in no layer.
+# The tests also use modules that are in no layer.
 source = {str(ROOT / "layers/holdfast/src")!r}
-import importlib, pkgutil
-for name in ["holdfast", *(each.name for each in pkgutil.iter_modules(holdfast.__path__, "holdfast.") if each.ispkg)]:
+import importlib
+for name in [f"holdfast{{each}}" for each in ("", ".adapters", ".adapters.storage", ".runtime", ".runtime.wiring")]:
     importlib.import_module(name).__path__.append(f"{{source}}/{{name.replace('.', '/')}}")
 sys.exit(pytest.main(["-q", "-m", "", "-p", "no:cacheprovider", *{tests}]))
 """
@@ -185,7 +193,7 @@ sys.exit(pytest.main(["-q", "-m", "", "-p", "no:cacheprovider", *{tests}]))
 
 @pytest.mark.parametrize("name", sorted(functions()))
 def test_a_handler_imports_with_the_layers_alone(imported: dict[str, set[str]], name: str) -> None:
-    assert not [module for module in imported[name] if module.startswith(("holdfast.cli", "holdfast.local"))]
+    assert not [module for module in imported[name] if module.startswith(("holdfast.cli", "holdfast_emulator"))]
 
 
 # Modules that slow down a cold start, and are therefore imported only when they are needed.

@@ -6,7 +6,7 @@ from typing import Any
 
 import pytest
 
-from holdfast.planning.text.metrics import METRICS, NAMESPACE
+from holdfast.fleet.status.rules.metrics import METRICS, NAMESPACE
 from template.stack import ROOT, functions, resources, stack
 
 ALARMS = resources("AWS::CloudWatch::Alarm")

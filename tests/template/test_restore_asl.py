@@ -5,11 +5,11 @@ from typing import Any, get_args
 
 import pytest
 
-from holdfast.engine.restore.approvals.approval import APPROVAL_TIMEOUT
-from holdfast.engine.restore.records.run_state import LEASE_DURATION
-from holdfast.handler import classify_error
 from holdfast.models.restore import CHANGE_PHASES, ChangePhase, EndedState, FailureDecision, PhaseState
-from holdfast.planning.waiting import MAX_WAIT_S, next_wait, wait_in_restore
+from holdfast.restore.approvals.approval import APPROVAL_TIMEOUT
+from holdfast.restore.records.run_state import LEASE_DURATION
+from holdfast.runs.rules.waiting import MAX_WAIT_S, next_wait, wait_in_restore
+from holdfast.runtime.handler import classify_error
 from template.asl import problems
 from template.stack import functions, machine
 from template.test_asl import ALSO_AFTER_A_KILL, SERVICE_ERRORS

@@ -12,15 +12,15 @@ from builders.fake_node_restores import RestorableNodes
 from builders.fake_nodes import nodes_spec
 from builders.machine import BackupMachine
 from builders.services import MemoryServices, services_with
-from holdfast import node
-from holdfast.engine.restore.records.journal import ALL_NODES, Journal
-from holdfast.engine.restore.records.run_state import load_plan
-from holdfast.engine.services import Services
+from holdfast.common import node_scripts as node
 from holdfast.errors import HoldfastError, RefusedError
-from holdfast.handler import RunEnded
 from holdfast.models.command import Command, CommandResult
 from holdfast.models.restore import ChangeRun, ChangeState, PhaseState
 from holdfast.models.run import Outcome
+from holdfast.restore.records.journal import ALL_NODES, Journal
+from holdfast.restore.records.run_state import load_plan
+from holdfast.runs.services import Services
+from holdfast.runtime.handler import RunEnded
 from template.handlers import REACHING, USES, Watched, invoke, sample
 
 CLUSTER = "lab-a"

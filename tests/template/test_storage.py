@@ -5,9 +5,9 @@ from typing import Any
 
 import pytest
 
-from holdfast.planning.text.notices import ANNOUNCED_ALARMS
-from holdfast.settings import Settings
-from holdfast.state import items
+from holdfast.adapters.state import items
+from holdfast.fleet.status.rules.notices import ANNOUNCED_ALARMS
+from holdfast.runtime.settings import Settings
 from template.stack import ROOT, declared_machines, resources, stack
 
 BUCKETS = {"SnapshotsBucket": "SnapshotsKey", "SecretsBucket": "SecretsKey"}

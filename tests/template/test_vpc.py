@@ -4,7 +4,7 @@ from typing import Any
 
 import pytest
 
-from holdfast.planning.installation.network_routes import SERVICES
+from holdfast.fleet.registry.rules.network_routes import SERVICES
 from template.handlers import USES
 from template.stack import functions, resources, stack, statements
 from template.test_iam import OBJECTS, REACHING

@@ -8,8 +8,8 @@ from builders.asl import DefinitionError, Interpreter, Json, StatesError, checke
 from builders.lambdas import RuntimeExit
 from builders.machine import BackupMachine
 from builders.services import START, services_with
+from doubles.memory_etcd import FailsBefore
 from holdfast.errors import TransientError
-from holdfast.etcd.memory import FailsBefore
 
 CATCH_ALL = [{"ErrorEquals": ["States.ALL"], "Next": "Only"}]
 

@@ -6,12 +6,12 @@ from contextlib import closing
 import pytest
 from pydantic import SecretStr
 
+from holdfast.adapters.transports.ssh.transport import SshNodes
 from holdfast.errors import PermanentError
-from holdfast.local.demo.ssh_server import SshServer, ssh_server
-from holdfast.local.machines.keys import HostKey, host_key
 from holdfast.models.cluster import SshNode, SshTransport
 from holdfast.models.credentials import SshKey
-from holdfast.transports.ssh.transport import SshNodes
+from holdfast_emulator.demo.ssh_server import SshServer, ssh_server
+from holdfast_emulator.machines.keys import HostKey, host_key
 
 CLIENT, STRANGER = host_key(), host_key()
 

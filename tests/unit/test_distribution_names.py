@@ -26,17 +26,16 @@ NAMED = re.compile(rf"(?<![a-z])(?:{'|'.join(NAMES)})", re.IGNORECASE)
 EXCEPTIONS = {
     "distributions/__init__.py": "the registry of distributions",
     "models": "cluster files and stored formats, which must stay readable",
-    "local": "each demo or test node imitates one distribution",
-    "rancher": "parses Rancher's names for distributions",
+    "adapters/rancher": "parses Rancher's names for distributions",
     "cli/clusters/discover.py": "the option that names an admin cluster",
     "cli/files/cluster_hints.py": "advice on every field of a cluster file, including `driver` and `gkectl`",
-    "planning/installation/protections.py": "compares every section of a cluster file, including `gkectl`",
-    "planning/installation/shared_nodes.py": "a cluster file's `gkectl` says which cluster a workstation stands for",
-    "engine/drills/versions.py": "OpenShift's own API groups, which no Kubernetes release lists",
-    "etcd/format/keyspace.py": "the keys of OpenShift's own resources in etcd",
-    "planning/object_restore": "kinds, namespaces and annotations, which are recognized in any cluster's objects",
-    "planning/undoes/access.py": "the names of system bindings, which are recognized in any cluster's objects",
-    "objects": "the keys, names, schemas and secret fields of OpenShift's own kinds",
+    "fleet/registry/rules/protections.py": "compares every section of a cluster file, including `gkectl`",
+    "runs/rules/shared_nodes.py": "a cluster file's `gkectl` says which cluster a workstation stands for",
+    "fleet/drills/versions.py": "OpenShift's own API groups, which no Kubernetes release lists",
+    "formats/snapshot/keyspace.py": "the keys of OpenShift's own resources in etcd",
+    "objects/rules": "kinds, namespaces and annotations, which are recognized in any cluster's objects",
+    "restore/impact/rules/access.py": "the names of system bindings, which are recognized in any cluster's objects",
+    "formats/kubernetes": "the keys, names, schemas and secret fields of OpenShift's own kinds",
 }
 
 

@@ -8,10 +8,10 @@ ROOT = Path(__file__).parents[2]
 SOURCE = ROOT / "layers/holdfast/src/holdfast"
 REFERENCE = ROOT / "docs/reference"
 FINDINGS = (
-    "installation/installation_findings",
-    "installation/resource_findings",
-    "installation/stack_findings",
-    "schedules/schedule_findings",
+    "registry/rules/installation_findings",
+    "registry/rules/resource_findings",
+    "registry/rules/stack_findings",
+    "status/rules/schedule_findings",
 )
 PERMISSION = re.compile(r"\b[a-z0-9]+:[A-Z]\w+")
 
@@ -30,11 +30,11 @@ def strings(*modules: str) -> set[str]:
 def test_every_finding_on_the_page_exists() -> None:
     codes = set(re.findall(r"`([a-z]+(?:_[a-z]+)+)`", (REFERENCE / "doctor.md").read_text()))
     assert codes
-    assert codes <= strings(*(f"planning/{name}" for name in FINDINGS))
+    assert codes <= strings(*(f"fleet/{name}" for name in FINDINGS))
 
 
 def test_the_page_names_each_needed_permission_that_the_auditor_policy_lacks() -> None:
-    needed = set(PERMISSION.findall(" ".join(strings("installation/aws", "engine/overview/doctor"))))
+    needed = set(PERMISSION.findall(" ".join(strings("adapters/aws_account/aws", "fleet/status/doctor"))))
     policy = (REFERENCE / "iam.md").read_text().partition("### AuditorPolicy")[2].partition("###")[0]
     exceptions = set(PERMISSION.findall((REFERENCE / "doctor.md").read_text()))
     assert len(needed) > 10

@@ -14,7 +14,7 @@ PAGES = (
     "contributing/add-a-distribution.md",
     "tests/README.md",
 )
-# `engine/backups/backup.py`, `engine/backups/backup.py: seal`, `transports/`
+# `backup/backup.py`, `backup/backup.py: seal`, `transports/`
 PATH = re.compile(r"`((?:[\w.-]+/)+(?:[\w.-]+\.(?:py|sh|json|md|yaml))?)(?:: (\w+))?`")
 # Keys in a bucket, and a folder inside each distribution
 ELSEWHERE = ("runs/", "scripts/")

@@ -23,7 +23,7 @@ def documented() -> list[str]:
 
 
 def trees() -> Iterator[tuple[Path, ast.Module]]:
-    for path in SOURCE.rglob("*.py"):
+    for path in SOURCE.parent.rglob("*.py"):
         yield path, ast.parse(path.read_text())
 
 
@@ -46,7 +46,7 @@ def script_codes() -> dict[str, str]:
     # "failed" also occurs in prose, so its third argument must look like a code.
     calls = re.compile(r"\b(?:give_up|stopped_by|failed \S+ \S+(?= [a-z]+_)) ([a-z_]+)|\bverdict=([a-z_]+)")
     found: dict[str, str] = {}
-    for path in (*(SOURCE / "node").rglob("*.sh"), *(SOURCE / "distributions").rglob("*.sh")):
+    for path in (*(SOURCE / "common/node_scripts").rglob("*.sh"), *(SOURCE / "distributions").rglob("*.sh")):
         found |= {one or other: path.name for one, other in calls.findall(path.read_text())}
     assert len(found) > 10
     return found

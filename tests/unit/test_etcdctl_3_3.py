@@ -3,7 +3,7 @@
 from contextlib import closing
 from pathlib import Path
 
-from holdfast.testbed.local import LocalTestbed
+from holdfast.adapters.drill_sandbox.local import LocalTestbed
 
 # As the real program answers.
 ETCDCTL = """#!/bin/sh

@@ -12,13 +12,13 @@ import pytest
 
 from builders.messages import mentions
 from builders.moto_aws import REGION, moto_aws
-from holdfast.engine.evidence.trail import append
-from holdfast.engine.services import Services
+from holdfast.adapters.state.failures import cluster_unknown
 from holdfast.errors import DamagedError, HoldfastError, InvalidInputError, PermanentError, RefusedError, TransientError
-from holdfast.handler import Handler, parse, services, settings, state
 from holdfast.models.audit import Configuration
 from holdfast.models.run import BackupRequest, ScheduleEvent
-from holdfast.state.failures import cluster_unknown
+from holdfast.runs.audit.trail import append
+from holdfast.runs.services import Services
+from holdfast.runtime.handler import Handler, parse, services, settings, state
 
 EVENT = {"cluster": "prod-1", "scheduled_time": "2026-11-20T15:43:00Z"}
 
@@ -91,9 +91,9 @@ def test_a_function_reports_a_lost_cluster_as_lost(
 def test_a_function_logs_one_line_with_its_cluster_and_phase_and_no_payload() -> None:
     code = (
         "import logging; from unit.test_handler import *\n"
-        "from holdfast.handler import logger\n"
+        "from holdfast.runtime.handler import logger\n"
         "handler_that(None)(EVENT, Context()); "
-        "logging.getLogger('holdfast.engine.restore.records.journal').info('a step')"
+        "logging.getLogger('holdfast.restore.records.journal').info('a step')"
     )
     environment = os.environ | {"AWS_LAMBDA_FUNCTION_NAME": "f", "PYTHONPATH": os.pathsep.join(sys.path)}
     output = subprocess.run([sys.executable, "-c", code], env=environment, capture_output=True, text=True, check=True)
@@ -148,7 +148,7 @@ def test_result_is_plain_json() -> None:
 
 def test_handlers_need_no_x_ray_sdk() -> None:
     """Lambda traces each invocation itself. The SDK would also record URLs, and webhook URLs are secrets."""
-    code = "import sys; sys.modules['aws_xray_sdk'] = None; import holdfast.handler, holdfast.api.app"
+    code = "import sys; sys.modules['aws_xray_sdk'] = None; import holdfast.runtime.handler, holdfast.api.app"
     environment = dict(os.environ) | {"LAMBDA_TASK_ROOT": "/var/task"}
     process = subprocess.run(
         [sys.executable, "-c", code], check=False, capture_output=True, text=True, timeout=60, env=environment

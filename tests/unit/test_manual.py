@@ -13,8 +13,8 @@ from builders.manual_samples import DOCS, PAGES, README, follow_manual, matches,
 from builders.page_reader import shared_pages
 from builders.services import START
 from builders.simulated_shell import simulated_shell
-from holdfast.local.demo import shell
-from holdfast.local.stack import StackInfo
+from holdfast_emulator.demo import shell
+from holdfast_emulator.stack import StackInfo
 
 OUTPUT = """\
 run      demo-20270102T030405Z-m-0a1b2c

@@ -8,7 +8,7 @@ from pathlib import Path
 import pytest
 
 from builders.proof import CLOUDFORMATION, SCRIPT, Proof, prove, search_path
-from holdfast.workstation import template
+from holdfast.runtime.workstation import template
 
 ACCOUNT = "111111111111"
 OUTPUTS = {

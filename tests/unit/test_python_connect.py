@@ -8,7 +8,7 @@ import pytest
 
 import holdfast
 from holdfast.errors import HoldfastError
-from holdfast.standalone.folder import DataFolder
+from holdfast.runtime.data_folder.folder import DataFolder
 
 
 def python(home: Path, *arguments: str) -> str:

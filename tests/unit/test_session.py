@@ -8,7 +8,7 @@ import pytest
 from botocore.exceptions import DataNotFoundError, UnknownServiceError
 from botocore.loaders import Loader
 
-from holdfast.wiring.session import BotocoreSession
+from holdfast.runtime.wiring.session import BotocoreSession
 
 
 @pytest.fixture(autouse=True)

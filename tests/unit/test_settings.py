@@ -4,7 +4,7 @@ import pytest
 
 from holdfast.errors import InvalidInputError
 from holdfast.models.storage import StorageSpec
-from holdfast.settings import Settings
+from holdfast.runtime.settings import Settings
 
 
 def test_environment_and_outputs_name_the_same_settings() -> None:

@@ -19,7 +19,7 @@ def can_be_inspected(function: Callable[..., object]) -> bool:
 def test_every_public_function_and_method_has_a_signature() -> None:
     """In a class with a method `list`, for example, the annotation `list[str]` refers to that method."""
     found = (module.name for module in pkgutil.walk_packages(holdfast.__path__, "holdfast."))
-    names = [name for name in found if not name.startswith(("holdfast.cli", "holdfast.local")) and "._" not in name]
+    names = [name for name in found if not name.startswith("holdfast.cli") and "._" not in name]
     values = [
         value
         for name in names

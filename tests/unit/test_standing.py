@@ -1,4 +1,4 @@
-"""Only planning/lifecycle/standing.py compares a backup's state with "verified"."""
+"""Only catalogue/rules/assessment.py compares a backup's state with "verified"."""
 
 import ast
 from pathlib import Path
@@ -9,11 +9,11 @@ import holdfast
 
 PACKAGE = Path(holdfast.__file__).parent
 OWNERS = {
-    "planning/lifecycle/standing.py: is_verified",
-    "planning/lifecycle/standing.py: is_restorable",
-    "planning/backups/suspicion.py: _is_intact",  # standing.py is built on this module, which cannot import it
-    "pages/fleet.py: _describe_days",  # the state of a day, not of a backup
-    "planning/drills/schedule.py: _has_read_backup",  # the level that a drill has reached
+    "catalogue/rules/assessment.py: is_verified",
+    "catalogue/rules/assessment.py: is_restorable",
+    "catalogue/rules/suspicion.py: _is_intact",  # standing.py is built on this module, which cannot import it
+    "fleet/pages/fleet.py: _describe_days",  # the state of a day, not of a backup
+    "fleet/drills/rules/schedule.py: _has_read_backup",  # the level that a drill has reached
 }
 
 

@@ -13,14 +13,14 @@ import holdfast
 PACKAGE = Path(holdfast.__file__).parent
 # Wiring builds each transport's adapter. The others read settings that only some have: hosts, user and jump host.
 MAY_CHECK_THE_TRANSPORT_TYPE = {
-    "wiring/services.py",
+    "runtime/wiring/services.py",
     "cli/clusters/cluster_init.py",
-    "planning/backups/stale_file.py",
+    "backup/rules/stale_file.py",
     "distributions/gke/distribution.py",
     "distributions/openshift/hosts.py",
     "distributions/rke1/new_hosts.py",
-    "planning/installation/shared_nodes.py",
-    "planning/installation/stack_reach.py",
+    "runs/rules/shared_nodes.py",
+    "runs/rules/stack_reach.py",
 }
 
 
@@ -35,13 +35,13 @@ def test_no_modules_import_each_other() -> None:
         pytest.fail(" is imported by ".join(error.args[1]))
 
 
-def test_the_architecture_shows_the_enforced_order_of_the_engine() -> None:
+def test_the_architecture_shows_the_enforced_order() -> None:
     root = Path(__file__).parents[2]
     contracts = tomllib.loads((root / "pyproject.toml").read_text())["tool"]["importlinter"]["contracts"]
-    (order,) = (each["layers"] for each in contracts if each.get("containers") == ["holdfast.engine"])
+    (order,) = (each["layers"] for each in contracts if each.get("containers") == ["holdfast"])
 
-    assert set(order) == {path.parent.name for path in PACKAGE.glob("engine/*/__init__.py")}
-    assert ", ".join(order) in " ".join((root / "contributing/architecture.md").read_text().split())
+    shown = re.findall(r"^    (\w+)/ ", (root / "contributing/architecture.md").read_text(), re.MULTILINE)
+    assert shown == [name for name in order if (PACKAGE / name).is_dir()]
 
 
 def test_transports_are_told_apart_by_their_properties() -> None:

@@ -7,15 +7,15 @@ from pathlib import Path
 
 import pytest
 
-from holdfast import tls
-from holdfast.local.pki import issue_ca
+from holdfast.adapters import tls
+from holdfast_emulator.pki import issue_ca
 
 # CI's Python has no memfd_create, but Lambda's has. So does Debian's, which can run this module and `system`.
 PYTHONS = (sys.executable, "/usr/bin/python3")
 LOAD = """
 import json, os, runpy, ssl, sys, types
 sys.modules["holdfast"] = package = types.ModuleType("holdfast")
-package.__path__ = [os.path.dirname(sys.argv[1])]
+package.__path__ = [os.path.dirname(os.path.dirname(sys.argv[1]))]
 certificate, key, memfd = json.load(sys.stdin)
 if not memfd:
     vars(os).pop("memfd_create", None)

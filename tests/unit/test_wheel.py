@@ -15,9 +15,9 @@ from pathlib import Path
 import pytest
 from hatch_build import PROJECT_FILES
 
+from holdfast.runtime.workstation.commands import uv
+from holdfast.runtime.workstation.etcd_binaries import ENV_VAR
 from holdfast.version import release
-from holdfast.workstation.commands import uv
-from holdfast.workstation.etcd_binaries import ENV_VAR
 
 PROJECT = Path(__file__).resolve().parents[2]
 SNAPSHOT = PROJECT / "tests" / "data" / "kubeadm-b.db.zst"
@@ -74,7 +74,7 @@ def test_the_command_line_works_in_an_empty_folder(installed: Path, tmp_path: Pa
 def test_a_data_folder_runs_the_state_machines_and_functions_of_the_wheel(installed: Path, tmp_path: Path) -> None:
     code = """
 from pathlib import Path
-from holdfast.standalone.folder import DataFolder
+from holdfast.runtime.data_folder.folder import DataFolder
 folder = DataFolder(Path("data").resolve(), lambda _: None)
 folder.services.executions.start("run-1", '{"cluster": "prod-1"}')
 folder.runner.wait()
@@ -87,8 +87,8 @@ folder.close()
 def test_the_wheel_has_the_files_that_the_demo_needs(installed: Path, tmp_path: Path) -> None:
     """Covers only the preparation; tests/e2e/test_demo.py runs the whole demo in a clone."""
     code = """
-from holdfast.workstation import template
-from holdfast.local.demo.workspace import prepare
+from holdfast.runtime.workstation import template
+from holdfast_emulator.demo.workspace import prepare
 folder = prepare(print)
 paths = list(template.local_paths(template.read(folder.home.template), folder.home.root))
 print(folder.home.root, folder.sample_snapshot.stat().st_size, len(paths))

@@ -13,8 +13,8 @@ from builders.specs import cluster_spec
 from builders.stores import storage
 from holdfast.errors import PermanentError, TransientError
 from holdfast.models.cluster import SsmTransport
-from holdfast.settings import Settings
-from holdfast.wiring import AwsServices
+from holdfast.runtime.settings import Settings
+from holdfast.runtime.wiring import AwsServices
 
 AWAY = storage(endpoint=None, region="eu-central-1", bucket="away", secrets_bucket="away-secrets").model_dump(
     mode="json"

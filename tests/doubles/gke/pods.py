@@ -24,7 +24,7 @@ import time
 from pathlib import Path
 from typing import Any, Never
 
-from holdfast.local.machines.jsonpath import TemplateError, render
+from holdfast_emulator.machines.jsonpath import TemplateError, render
 
 type Object = dict[str, Any]
 

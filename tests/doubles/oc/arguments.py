@@ -6,7 +6,7 @@ from functools import cache
 from typing import Never
 
 from doubles.oc.failures import OcError
-from holdfast.local.machines.apiserver.kinds import KINDS, Kind, kind_by_name
+from holdfast_emulator.machines.apiserver.kinds import KINDS, Kind, kind_by_name
 
 _UNITS = {"h": 3600.0, "m": 60.0, "s": 1.0, "ms": 0.001, "": 1.0}
 _VALUE_FLAGS = (

@@ -11,7 +11,7 @@ from urllib.parse import urlencode
 
 from doubles.oc.failures import ApiStatusError, UnreachableError
 from doubles.oc.kubeconfig import Access, load_kubeconfig
-from holdfast.local.machines.apiserver.kinds import Kind
+from holdfast_emulator.machines.apiserver.kinds import Kind
 
 type Object = dict[str, Any]
 

@@ -3,7 +3,7 @@
 import json
 from typing import Any
 
-from holdfast.local.machines.apiserver.kinds import Kind
+from holdfast_emulator.machines.apiserver.kinds import Kind
 
 _GAP, _MIN_WIDTH = 3, 6
 

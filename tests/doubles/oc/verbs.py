@@ -11,9 +11,9 @@ from doubles.oc.arguments import parse_resources, resolve_kind
 from doubles.oc.client import Api, Object
 from doubles.oc.failures import ApiStatusError, OcError
 from doubles.oc.printing import as_json, as_list, as_name, as_table
-from holdfast.local.machines.apiserver.kinds import Kind
-from holdfast.local.machines.apiserver.objects import merge_patch
-from holdfast.local.machines.jsonpath import TemplateError, render
+from holdfast_emulator.machines.apiserver.kinds import Kind
+from holdfast_emulator.machines.apiserver.objects import merge_patch
+from holdfast_emulator.machines.jsonpath import TemplateError, render
 
 _APPLIED = "kubectl.kubernetes.io/last-applied-configuration"
 _POLL_S = 0.1

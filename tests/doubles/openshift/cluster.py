@@ -23,15 +23,15 @@ from doubles.openshift.layout import (
 from doubles.openshift.machine import OpenShiftMachine
 from doubles.openshift.pods import COMPONENTS, DATA, Host
 from doubles.openshift.seed import FIRST_REVISION, seed_entries
+from holdfast.adapters.etcd.base import EtcdDeadlines
+from holdfast.adapters.etcd.client import GrpcEtcdCluster
 from holdfast.errors import HoldfastError
-from holdfast.etcd.base import EtcdDeadlines
-from holdfast.etcd.client import GrpcEtcdCluster
-from holdfast.local.etcd_cluster import LocalEtcd
-from holdfast.local.etcd_writer import EtcdWriter
-from holdfast.local.machines.etcd_data import NewMember, restore_members
-from holdfast.local.machines.waiting import wait_for
-from holdfast.local.pki import KeyPair
 from holdfast.models.credentials import EtcdTls
+from holdfast_emulator.etcd_cluster import LocalEtcd
+from holdfast_emulator.etcd_writer import EtcdWriter
+from holdfast_emulator.machines.etcd_data import NewMember, restore_members
+from holdfast_emulator.machines.waiting import wait_for
+from holdfast_emulator.pki import KeyPair
 
 
 @dataclass

@@ -17,7 +17,7 @@ from doubles.openshift.static_pods import StaticPodOperator, digest
 from doubles.openshift.vendor import major_minor
 from holdfast.errors import HoldfastError
 from holdfast.models.etcd import EtcdFacts
-from holdfast.workstation.etcd_binaries import etcd_binary
+from holdfast.runtime.workstation.etcd_binaries import etcd_binary
 
 QUORUM_GUARD_OVERRIDE = "useUnsupportedUnsafeNonHANonProductionUnstableEtcd"
 MIN_SAFE_VOTERS = 3

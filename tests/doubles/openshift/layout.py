@@ -25,9 +25,9 @@ from doubles.openshift.pods import (
     restore_pod,
 )
 from doubles.openshift.vendor import generation_of, major_minor, render_script
-from holdfast.local.machines.kubeadm_files import MASTERS, encryption_config
-from holdfast.local.pki import CertificateAuthority, KeyPair, issue_ca
 from holdfast.models.openshift import Generation
+from holdfast_emulator.machines.kubeadm_files import MASTERS, encryption_config
+from holdfast_emulator.pki import CertificateAuthority, KeyPair, issue_ca
 
 MANIFESTS = "/etc/kubernetes/manifests"
 SCRIPTS = f"{ETCD_CERTS}/configmaps/etcd-scripts"

@@ -19,9 +19,9 @@ from doubles.openshift.layout import (
 )
 from doubles.openshift.pods import Host
 from doubles.openshift.vendor import render_script, vendor_scripts
-from holdfast.local.machines.kubeadm import program
-from holdfast.local.machines.machine import Machine
-from holdfast.local.machines.waiting import wait_for
+from holdfast_emulator.machines.kubeadm import program
+from holdfast_emulator.machines.machine import Machine
+from holdfast_emulator.machines.waiting import wait_for
 
 # Frequently called programs run in a fork server: see doubles/served.py.
 _PROGRAMS = {

@@ -12,7 +12,7 @@ from doubles.openshift.cluster import OpenShiftCluster
 from doubles.openshift.operator_support import Knobs, ensure, master_readiness, set_status
 from doubles.openshift.seed import MACHINE_NAMESPACE, Object, machine, require_kind, running_status
 from holdfast.errors import HoldfastError
-from holdfast.local.machines.apiserver.kinds import Kind
+from holdfast_emulator.machines.apiserver.kinds import Kind
 
 
 class MachineApi:

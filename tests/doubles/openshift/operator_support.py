@@ -12,8 +12,8 @@ from doubles.oc.kubeconfig import Access
 from doubles.openshift.cluster import OpenShiftCluster
 from doubles.openshift.pods import API_PORT
 from doubles.openshift.seed import Object, condition, require_kind
-from holdfast.local.machines.apiserver.kinds import Kind
-from holdfast.local.machines.kubeadm_files import MASTERS
+from holdfast_emulator.machines.apiserver.kinds import Kind
+from holdfast_emulator.machines.kubeadm_files import MASTERS
 
 _TIMEOUT_S = 4.0
 

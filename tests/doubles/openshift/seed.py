@@ -12,8 +12,8 @@ from typing import Any
 
 from doubles.openshift.pods import COMPONENTS, Host
 from doubles.openshift.vendor import major_minor
-from holdfast.local.machines.apiserver.kinds import Kind, kind_by_name
-from holdfast.local.pki import KeyPair
+from holdfast_emulator.machines.apiserver.kinds import Kind, kind_by_name
+from holdfast_emulator.pki import KeyPair
 
 PREFIX = "/kubernetes.io"
 # The initial revision of every component. A fresh installation has already been through a few.

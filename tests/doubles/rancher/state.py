@@ -7,8 +7,8 @@ from threading import RLock
 from typing import Any
 
 from builders.kubernetes_state import KubernetesApiServer
-from holdfast.local.pki import CertificateAuthority, issue_ca
 from holdfast.models.credentials import KubernetesAccess
+from holdfast_emulator.pki import CertificateAuthority, issue_ca
 
 type Object = dict[str, Any]
 

@@ -10,13 +10,13 @@ from typing import Any
 
 from doubles.rke1.state import STATE_SECRET_KEY, as_secret, etcd_image, rke_state
 from holdfast.errors import HoldfastError
-from holdfast.local.machines.etcd_data import NewMember, restore_members
-from holdfast.local.machines.kubeadm import program
-from holdfast.local.machines.machine import Machine
-from holdfast.local.machines.members import EtcdAccessMixin
-from holdfast.local.machines.waiting import wait_for
-from holdfast.local.pki import CertificateAuthority, issue_ca
 from holdfast.models.credentials import EtcdTls
+from holdfast_emulator.machines.etcd_data import NewMember, restore_members
+from holdfast_emulator.machines.kubeadm import program
+from holdfast_emulator.machines.machine import Machine
+from holdfast_emulator.machines.members import EtcdAccessMixin
+from holdfast_emulator.machines.waiting import wait_for
+from holdfast_emulator.pki import CertificateAuthority, issue_ca
 
 SSL = "/etc/kubernetes/ssl"
 DATA, CONTAINER_DATA = "/var/lib/etcd", "/var/lib/rancher/etcd"  # on the host, and in etcd's container
@@ -35,7 +35,7 @@ _API_SERVER = """#!/bin/sh
 trap 'kill $!; exit' TERM
 shift
 env -i PYTHONHOME=/opt/python PYTHONPATH=/opt/holdfast LD_LIBRARY_PATH=/opt/python/lib \\
-	/opt/python/bin/python3.[0-9]*[0-9] -S -B -m holdfast.local.machines.apiserver "$@" &
+	/opt/python/bin/python3.[0-9]*[0-9] -S -B -m holdfast_emulator.machines.apiserver "$@" &
 wait
 """
 _SLEEP = "#!/bin/sh\ntrap 'kill $!; exit' TERM\n/usr/bin/sleep infinity &\nwait\n"

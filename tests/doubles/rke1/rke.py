@@ -21,7 +21,7 @@ import yaml
 
 from doubles.rke1.node import RkeNode
 from doubles.rke1.state import load_authority
-from holdfast.local.machines.etcd_data import restore_members
+from holdfast_emulator.machines.etcd_data import restore_members
 
 _LOG = logging.getLogger("rke")
 SNAPSHOTS = "/opt/rke/etcd-snapshots"

@@ -8,8 +8,8 @@ from typing import Any
 from cryptography.hazmat.primitives import serialization
 from cryptography.hazmat.primitives.asymmetric import ec
 
-from holdfast.local.pki import CertificateAuthority
-from holdfast.workstation.etcd_binaries import etcd_version
+from holdfast.runtime.workstation.etcd_binaries import etcd_version
+from holdfast_emulator.pki import CertificateAuthority
 
 STATE_SECRET_KEY = "/registry/secrets/kube-system/full-cluster-state"
 

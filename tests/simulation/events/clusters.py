@@ -2,8 +2,8 @@
 
 from datetime import timedelta
 
+from holdfast.common.naming import scheduled_run_id
 from holdfast.models.run import BackupRequest
-from holdfast.planning.naming import scheduled_run_id
 from simulation.events.people import AGES, backup_at, has_backups
 from simulation.model import decompress
 from simulation.tables import event

@@ -4,14 +4,14 @@ from dataclasses import replace
 from datetime import timedelta
 
 from builders.drills import drill_record
-from holdfast.engine.drills.records import write_record
-from holdfast.engine.recovery.execution import recover
-from holdfast.engine.recovery.plan import plan_recovery
-from holdfast.engine.recovery.source import Source
+from holdfast.adapters.storage.memory import StoredObject
+from holdfast.catalogue.drill_records import write_record
+from holdfast.common.naming import scheduled_run_id
+from holdfast.fleet.recovery.execution import recover
+from holdfast.fleet.recovery.plan import plan_recovery
+from holdfast.fleet.recovery.source import Source
 from holdfast.models.drill import DrillResult
 from holdfast.models.run import BackupRequest
-from holdfast.planning.naming import scheduled_run_id
-from holdfast.storage.memory import StoredObject
 from simulation.events.commands import apply_file, note_recovery
 from simulation.model import Backup, Schedule
 from simulation.tables import event

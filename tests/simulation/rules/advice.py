@@ -3,12 +3,12 @@
 from datetime import datetime
 from typing import Any
 
-from holdfast.engine.catalogue.standing import find_latest
-from holdfast.engine.continuous.points import resolve_point
+from holdfast.catalogue.assessment import find_latest
+from holdfast.common.times import target_options
+from holdfast.continuous.points import resolve_point
 from holdfast.errors import HoldfastError
 from holdfast.models.continuous import RecoveryTarget
 from holdfast.models.restore_source import RestoreSource
-from holdfast.planning.continuous.times import target_options
 from simulation.model import Backup, ClusterModel, State
 from simulation.tables import EXPECTED, ORDINARY, Violations, rule
 from simulation.world.cluster import ETCD, Cluster

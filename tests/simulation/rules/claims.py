@@ -1,6 +1,6 @@
 """Rule 2: whatever `latest`, `status` or `backup list` calls good can be restored, and is a state that existed."""
 
-from holdfast.engine.catalogue.standing import find_latest
+from holdfast.catalogue.assessment import find_latest
 from holdfast.models.run import Outcome
 from simulation.model import FLIPPED, Backup, ClusterModel
 from simulation.tables import Violations, rule

@@ -4,9 +4,9 @@ from collections import Counter
 from collections.abc import Mapping
 from datetime import datetime, timedelta
 
-from holdfast.engine.evidence.report import build_report
+from holdfast.fleet.evidence.report import build_report
+from holdfast.fleet.evidence.rules.summary import summary
 from holdfast.models.evidence import Period
-from holdfast.planning.text.evidence import summary
 from simulation.model import Backup, ClusterModel
 from simulation.tables import EXPECTED, Violations, rule
 from simulation.world.world import DAY, START, World

@@ -5,9 +5,9 @@ from datetime import UTC, datetime, timedelta
 from itertools import pairwise
 from typing import Any
 
-from holdfast.engine.catalogue.catalog import load_manifest
-from holdfast.engine.continuous.merged import merged_file
-from holdfast.engine.continuous.points import resolve_point
+from holdfast.catalogue.catalog import load_manifest
+from holdfast.continuous.merged import merged_file
+from holdfast.continuous.points import resolve_point
 from holdfast.errors import HoldfastError
 from holdfast.models.continuous import RecoveryPoint, RecoveryTarget
 from holdfast.models.run import Outcome

@@ -5,7 +5,7 @@ from collections.abc import Sequence
 from datetime import datetime, timedelta
 from itertools import pairwise, permutations
 
-from holdfast.engine.catalogue.catalog import list_backups
+from holdfast.catalogue.catalog import list_backups
 from holdfast.models.plan import Finding
 from holdfast.models.run import Outcome
 from simulation.events.commands import UNVERIFIED_DAYS

@@ -2,9 +2,9 @@
 
 from datetime import datetime, timedelta
 
+from holdfast.adapters.state.failures import LeaseHeldError
+from holdfast.common.naming import due_run_id
 from holdfast.models.run import BackupRequest
-from holdfast.planning.naming import due_run_id
-from holdfast.state.failures import LeaseHeldError
 from simulation.model import SNAPSHOT, Backup, Restore
 from simulation.tables import Violations, rule
 from simulation.world.cluster import Cluster

@@ -1,6 +1,6 @@
 """A restore is final, whatever comes back after it."""
 
-from holdfast.engine.catalogue.catalog import load_manifest
+from holdfast.catalogue.catalog import load_manifest
 from simulation.tables import Violations, rule
 from simulation.world.cluster import Cluster
 from simulation.world.etcd import Etcd

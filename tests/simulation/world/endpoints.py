@@ -4,8 +4,8 @@ import json
 
 from builders.etcd_facts import etcd_facts, member, status
 from builders.listed_cluster import ListingServer, reply
+from doubles.memory_etcd import FakeEtcdCluster
 from holdfast.errors import TransientError
-from holdfast.etcd.memory import FakeEtcdCluster
 from simulation.world.cluster import Cluster
 from simulation.world.etcd import resource_of
 

@@ -7,10 +7,10 @@ from typing import TYPE_CHECKING, Any
 
 from builders.services import MemoryServices, client_secret
 from builders.ssh_keys import client_key
-from holdfast.executions.memory import MemoryExecutions
-from holdfast.storage.base import ObjectInfo
-from holdfast.storage.memory import MemoryBucket
-from holdfast.storage.memory_grants import MemoryGrants
+from doubles.memory_executions import MemoryExecutions
+from doubles.memory_grants import MemoryGrants
+from holdfast.adapters.storage.base import ObjectInfo
+from holdfast.adapters.storage.memory import MemoryBucket
 from simulation.world.endpoints import api_server
 from simulation.world.log import NODE_ENDPOINT, EtcdPort
 

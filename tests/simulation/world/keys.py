@@ -14,7 +14,7 @@ from cryptography.hazmat.primitives.serialization import Encoding, NoEncryption,
 from cryptography.x509.oid import NameOID
 
 from builders.recorded_cluster import node_files, records_of
-from holdfast.local.machines.kubeadm_files import PKI, Authorities, Member
+from holdfast_emulator.machines.kubeadm_files import PKI, Authorities, Member
 from simulation.world.etcd import Etcd
 
 _ROOT_CA = "/registry/configmaps/kube-system/kube-root-ca.crt"

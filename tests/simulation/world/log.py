@@ -11,11 +11,11 @@ from functools import partial
 from typing import TYPE_CHECKING, Any, Literal
 
 from builders.restore_machine import Killed
-from holdfast.engine.continuous.rollup import roll_up
-from holdfast.engine.continuous.scheduled_capture import ScheduledCaptures
+from holdfast.adapters.etcd.base import Changes
+from holdfast.continuous.rollup import roll_up
+from holdfast.continuous.scheduled_capture import ScheduledCaptures
 from holdfast.errors import HoldfastError, TransientError
-from holdfast.etcd.base import Changes
-from holdfast.etcd.format.events import delete_event, put_event
+from holdfast.formats.snapshot.events import delete_event, put_event
 from holdfast.models.continuous import CaptureEvent
 from holdfast.models.etcd import EtcdHead
 from simulation.world.cluster import Cluster

@@ -11,11 +11,11 @@ from builders.asl import Interpreter, Json, StatesError, definition, new_executi
 from builders.lambdas import report_end
 from builders.machine import BackupMachine
 from builders.restore_machine import ChangeMachine, Killed, Stopped
-from holdfast.engine.services import Services
 from holdfast.errors import HoldfastError, PermanentError
 from holdfast.models.base import Model
 from holdfast.models.restore import ChangeRequest, ChangeRun
 from holdfast.models.run import BackupRequest, Outcome
+from holdfast.runs.services import Services
 
 if TYPE_CHECKING:
     from simulation.world.world import World

@@ -1,4 +1,4 @@
-"""The scripts on a kubeadm cluster's nodes, carried out on the simulated hosts. They follow node/restore/*.sh."""
+"""The scripts on a kubeadm cluster's nodes, run on the simulated hosts. They follow node_scripts/restore/."""
 
 import base64
 import hashlib
@@ -17,14 +17,14 @@ from builders.health_reports import PASSED_PROOFS
 from builders.services import MemoryServices
 from builders.snapshot_stream import node_stream
 from builders.wal_writer import uploaded_log
-from holdfast import node as scripts
+from doubles.memory_transports import MemoryTransport
+from holdfast.adapters.transports.base import Running
+from holdfast.adapters.transports.remote_files import command_failed
+from holdfast.common import node_scripts as scripts
 from holdfast.errors import TransientError
-from holdfast.facts.sections import sections
+from holdfast.formats.node_output.sections import sections
 from holdfast.models.command import Command, CommandResult
 from holdfast.models.restore_reports import SHARED_REPORTS
-from holdfast.transports.base import Running
-from holdfast.transports.memory import MemoryTransport
-from holdfast.transports.remote_files import command_failed
 from simulation.model import FLIPPED, decompress
 from simulation.world.cluster import API, ETCD, PODS, Cluster, Host, RunFolder
 from simulation.world.etcd import Etcd, resource_of
@@ -122,7 +122,7 @@ class Nodes(MemoryTransport):
 
     @contextmanager
     def stream(self, node: str, argv: tuple[str, ...]) -> Iterator[Iterator[bytes]]:
-        """Follow node/stream.sh. A fault cuts the stream before the snapshot's hash, without an error."""
+        """Follow node_scripts/stream.sh. A fault cuts the stream before the snapshot's hash, without an error."""
         self._check_call("stream", node)
         host = self.cluster.hosts[node]
         if node in self.unreachable:
@@ -174,7 +174,7 @@ class Nodes(MemoryTransport):
 
     def _etcd(self, host: Host, values: Values) -> CommandResult:
         if "surveyed_at" in values and self._surveyed_files.get(host.name) != self._files_of(host):
-            return CommandResult(3, "")  # node/unchanged.sh
+            return CommandResult(3, "")  # node_scripts/unchanged.sh
         if "hash_revision" in values:
             return self._hash(host, int(values["hash_revision"]))
         etcd, answers = host.data, {"version": f"etcdctl version: {self._version}\nAPI version: 3.5\n"}

@@ -7,12 +7,12 @@ from functools import partial
 from pathlib import Path
 from typing import Any
 
-from holdfast.engine.backups.start_backup import start_scheduled
-from holdfast.engine.evidence.recording import reconcile
-from holdfast.engine.overview.freshness import check_freshness, report_changes
+from holdfast.backup.start_backup import start_scheduled
+from holdfast.fleet.status.freshness import check_freshness, report_changes
+from holdfast.fleet.status.rules.metrics import freshness_metrics
 from holdfast.models.evidence import InstallationFacts
 from holdfast.models.run import Outcome, ScheduleEvent
-from holdfast.planning.text.metrics import freshness_metrics
+from holdfast.runs.audit.recording import reconcile
 from simulation.model import ClusterModel, Model
 from simulation.story import Setup
 from simulation.tables import RULES, Violation

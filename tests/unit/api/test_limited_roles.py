@@ -12,13 +12,13 @@ from builders.http_api import ANNA, HttpApi
 from builders.machine import BackupMachine
 from builders.services import START, MemoryServices, services_with
 from builders.specs import cluster_spec
+from holdfast.api.chat.channel import answer
+from holdfast.api.chat.queries import QUERIES
+from holdfast.api.chat.rules.chat_command import COMMANDS
 from holdfast.api.openapi import document
 from holdfast.cli.files.access_file import load_access_spec
-from holdfast.engine.chat.channel import answer
-from holdfast.engine.chat.queries import QUERIES
 from holdfast.errors import InvalidInputError
 from holdfast.models.access import AccessSpec
-from holdfast.planning.text.chat_command import COMMANDS
 
 HIDDEN, OWN = "prod-1", "lab-1"
 BACKUP = "20261120T154300Z-r-2c0034"

@@ -13,8 +13,8 @@ from builders.http_api import ANNA, HttpApi
 from builders.object_backups import back_up, backups_of, reveal_records, snapshot_of
 from builders.services import START, services_with
 from builders.specs import cluster_spec
+from holdfast.adapters.storage.sorted_file import open_sorted, write_sorted
 from holdfast.api.pages import encode_cursor
-from holdfast.engine.objects.sorted_file import open_sorted, write_sorted
 from holdfast.models.access import AccessSpec
 
 BACKUPS = "/clusters/prod-1/backups"

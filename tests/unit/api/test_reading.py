@@ -14,8 +14,8 @@ from builders.machine import BackupMachine
 from builders.runs import NOON, run_record
 from builders.services import START, MemoryServices, services_with
 from builders.specs import cluster_spec
-from holdfast.engine.overview.report import fleet_report
-from holdfast.pages.fleet import content_policy, fleet_page
+from holdfast.fleet.pages.fleet import content_policy, fleet_page
+from holdfast.fleet.status.report import fleet_report
 
 
 def pages(api: HttpApi, path: str, field: str) -> list[list[Any]]:

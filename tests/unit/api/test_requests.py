@@ -10,8 +10,8 @@ import pytest
 from builders.http_api import HttpApi, event_of
 from builders.services import MemoryServices, services_with
 from holdfast.errors import HoldfastError, PermanentError, TransientError
-from holdfast.handler import logger
 from holdfast.models.access import AccessSpec
+from holdfast.runtime.handler import logger
 
 BACKUPS = "/clusters/prod-1/backups"
 FORCED = '{"force": true}'

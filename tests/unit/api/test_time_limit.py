@@ -3,13 +3,13 @@
 from builders.fake_node_backups import CLUSTER
 from builders.fake_node_restores import restorable_cluster
 from builders.http_api import HttpApi
+from doubles.memory_transports import MemoryTransport
+from holdfast.adapters.transports.base import Running
 from holdfast.api.request_context import REQUEST_BUDGET_S, TimeBudget
 from holdfast.errors import TransientError
 from holdfast.models.command import Command, CommandResult
-from holdfast.transports.base import Running
-from holdfast.transports.memory import MemoryTransport
 
-# The connect timeout for a node that drops packets (INTERACTIVE_DEADLINES in transports/ssh/connection.py).
+# The connect timeout for a node that drops packets (INTERACTIVE_DEADLINES in adapters/transports/ssh/connection.py).
 CONNECT_S = 4.0
 
 

@@ -7,7 +7,7 @@ import pytest
 
 from doubles.slack.people import SIGNING_SECRET
 from doubles.slack.server import TOKEN
-from holdfast.chat.app_secret import bot_token, signing_secrets
+from holdfast.adapters.slack.app_secret import bot_token, signing_secrets
 
 PLAIN = json.dumps({"signing_secret": SIGNING_SECRET, "bot_token": TOKEN})
 

@@ -4,7 +4,7 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 from doubles.slack import limits
-from holdfast.chat.blocks import Button, Markup, escaped, format_markup, message, truncate
+from holdfast.adapters.slack.blocks import Button, Markup, escaped, format_markup, message, truncate
 
 BUTTON = Button("Deny", "deny", "run digest", confirmation="x" * 400)
 

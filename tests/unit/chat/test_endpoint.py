@@ -15,8 +15,8 @@ from doubles.aws_calls import KEYS, REGION, AwsEndpoint, aws_endpoint
 from doubles.slack import Person, RequestBuilder, Slack, slack
 from doubles.slack.people import SIGNING_SECRET
 from doubles.slack.server import TOKEN
-from holdfast.chat.blocks import Button, format_markup, message
-from holdfast.chat.endpoint import MAX_BODY_BYTES, Endpoint
+from holdfast.adapters.slack.blocks import Button, format_markup, message
+from holdfast.adapters.slack.endpoint import MAX_BODY_BYTES, Endpoint
 
 SOURCE = Path(__file__).parents[3] / "layers/holdfast/src"
 ANNA = Person("U0ANNA")
@@ -186,13 +186,16 @@ def test_all_requests_are_rejected_while_the_secret_is_unreadable(scene: Scene, 
 
 def test_endpoint_imports_only_the_standard_library() -> None:
     """The subprocess has no site-packages, so any other import would fail."""
-    code = f"import sys; sys.path.insert(0, {str(SOURCE)!r}); import holdfast.chat.endpoint; print(len(sys.modules))"
+    code = f"import sys; sys.path.insert(0, {str(SOURCE)!r}); import holdfast.adapters.slack.endpoint"
+    code += "; print(len(sys.modules))"
     result = subprocess.run([sys.executable, "-I", "-S", "-c", code], check=True, capture_output=True, text=True)
     assert int(result.stdout) > 50
 
 
 def test_endpoint_does_not_import_inspect() -> None:
     """It is slow to import, and Slack waits only three seconds."""
-    code = f"import sys; sys.path.insert(0, {str(SOURCE)!r}); import holdfast.chat.endpoint; print(*sys.modules)"
+    code = (
+        f"import sys; sys.path.insert(0, {str(SOURCE)!r}); import holdfast.adapters.slack.endpoint; print(*sys.modules)"
+    )
     result = subprocess.run([sys.executable, "-I", "-S", "-c", code], check=True, capture_output=True, text=True)
     assert "inspect" not in result.stdout.split()

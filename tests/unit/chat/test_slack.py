@@ -5,10 +5,10 @@ from collections.abc import Iterator
 import pytest
 
 from doubles.slack import Slack, slack
-from holdfast.chat import dialogs
-from holdfast.chat.base import ChatBusyError
-from holdfast.chat.blocks import Message, format_markup, message
-from holdfast.chat.slack import SlackApi
+from holdfast.adapters.slack import dialogs
+from holdfast.adapters.slack.base import ChatBusyError
+from holdfast.adapters.slack.blocks import Message, format_markup, message
+from holdfast.adapters.slack.slack import SlackApi
 from holdfast.errors import HoldfastError, PermanentError, TransientError
 
 TEXT = message(format_markup("text"), [format_markup("text")])

@@ -7,12 +7,12 @@ from typing import Any
 
 import yaml
 
-from holdfast.chat.app_secret import bot_token, signing_secrets
-from holdfast.planning.access import ACTIONS
-from holdfast.planning.text.chat_command import COMMANDS
+from holdfast.adapters.slack.app_secret import bot_token, signing_secrets
+from holdfast.api.chat.rules.chat_command import COMMANDS
+from holdfast.common.access import ACTIONS
 
 PAGE = (Path(__file__).parents[3] / "docs/how-to/slack.md").read_text()
-# The methods of chat/slack.py that need a scope (docs.slack.dev, "Scopes").
+# The methods of adapters/slack/slack.py that need a scope (docs.slack.dev, "Scopes").
 SCOPES = {"/holdfast": "commands", "chat.postMessage": "chat:write"}
 # The action that each command requires.
 NEEDS = {

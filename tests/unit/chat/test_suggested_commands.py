@@ -9,13 +9,13 @@ from builders.chat_site import ANNA, chat_site
 from builders.gated_cluster import gated_cluster
 from builders.machine import BackupMachine
 from builders.services import START
+from holdfast.adapters.notify.message import body, subject
+from holdfast.api.chat.hints import hint_line
+from holdfast.api.chat.rules.chat_command import COMMANDS, parse_command
 from holdfast.cli.commands import all_commands
-from holdfast.engine.chat.hints import hint_line
+from holdfast.common.text.command_lines import split_commands
+from holdfast.common.times import parse_time
 from holdfast.errors import InvalidInputError
-from holdfast.notify.message import body, subject
-from holdfast.planning.continuous.times import parse_time
-from holdfast.planning.text.chat_command import COMMANDS, parse_command
-from holdfast.planning.text.command_lines import split_commands
 
 
 @pytest.mark.parametrize(

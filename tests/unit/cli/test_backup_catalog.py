@@ -10,9 +10,9 @@ from builders.messages import mentions
 from builders.services import START, MemoryServices, services_with
 from builders.single_backup import CLUSTER, one_backup, only_backup
 from builders.specs import cluster_spec
-from holdfast.planning.lifecycle.catalog_key import catalog_prefix, hold_key
-from holdfast.planning.naming import MANIFEST, SNAPSHOT, backup_key
-from holdfast.storage.faulty import Fault, FaultyBucket, access_denied
+from doubles.storage_faults import Fault, FaultyBucket, access_denied
+from holdfast.catalogue.rules.catalog_key import catalog_prefix, hold_key
+from holdfast.common.naming import MANIFEST, SNAPSHOT, backup_key
 
 PREFIX = catalog_prefix(CLUSTER)
 

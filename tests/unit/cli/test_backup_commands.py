@@ -18,14 +18,14 @@ from builders.object_backups import add_bundles
 from builders.runs import failed, run_record, succeeded
 from builders.services import START, MemoryServices, services_with
 from builders.single_backup import convert_to_gzip, convert_to_ssh_backup, mark_unverified, tamper_with_manifest
-from holdfast.engine.drills.records import write_record
+from doubles.storage_faults import Fault, FaultyBucket, access_denied, bucket_missing, clock_skew, slow_down
+from holdfast.adapters.signing.base import Signing
+from holdfast.adapters.signing.public_keys import pem
+from holdfast.adapters.storage.memory import MemoryBucket
+from holdfast.catalogue.drill_records import write_record
+from holdfast.common.naming import SIGNATURE, SNAPSHOT, backup_key, bundle_key
 from holdfast.errors import HoldfastError, PermanentError
 from holdfast.models.run import ErrorInfo, Outcome, Progress
-from holdfast.planning.naming import SIGNATURE, SNAPSHOT, backup_key, bundle_key
-from holdfast.signing.base import Signing
-from holdfast.signing.public_keys import pem
-from holdfast.storage.faulty import Fault, FaultyBucket, access_denied, bucket_missing, clock_skew, slow_down
-from holdfast.storage.memory import MemoryBucket
 
 
 def backed_up(hours: int = 0, services: MemoryServices | None = None) -> tuple[MemoryServices, str]:

@@ -23,16 +23,16 @@ from builders.specs import cluster_spec
 from builders.started_backups import run_started_backup
 from builders.wal_writer import WalWriter, put_request
 from doubles.rke1.state import rke_state
+from holdfast.catalogue.assessment import read_standings
+from holdfast.catalogue.catalog import list_backups, load_manifest
+from holdfast.catalogue.retention import plan_retention
+from holdfast.catalogue.short_ids import resolve_backup_id
+from holdfast.catalogue.signing import load_signed
+from holdfast.catalogue.suspicion import mark_restored
+from holdfast.common.naming import parse_backup_id
 from holdfast.distributions.k3s.token import token_bundle, token_key
-from holdfast.engine.catalogue.catalog import list_backups, load_manifest
-from holdfast.engine.catalogue.retention import plan_retention
-from holdfast.engine.catalogue.signing import load_signed
-from holdfast.engine.catalogue.standing import read_standings
-from holdfast.engine.catalogue.suspicion import mark_restored
-from holdfast.engine.short_ids import resolve_backup_id
-from holdfast.local.pki import issue_ca
 from holdfast.models.backup import Manifest
-from holdfast.planning.naming import parse_backup_id
+from holdfast_emulator.pki import issue_ca
 
 MARCH = datetime(2026, 3, 18, 22, 2, 18, tzinfo=UTC)
 SNAPSHOT = dated_snapshot(MARCH)

@@ -11,15 +11,15 @@ from builders.http_api import HttpApi
 from builders.machine import BackupMachine
 from builders.services import MemoryServices, services_with
 from builders.started_backups import run_started_backup
-from holdfast.engine.catalogue.listing import backups_of
-from holdfast.engine.chat.answers import backups_message
-from holdfast.engine.drills.drill import Runner, run_drill
-from holdfast.engine.restore.approvals.console import resolved_request
-from holdfast.engine.short_ids import resolve_backup_id
+from holdfast.api.chat.answers import backups_message
+from holdfast.catalogue.listing import backups_of
+from holdfast.catalogue.rules.drill_record_key import new_drill_id
+from holdfast.catalogue.short_ids import resolve_backup_id
+from holdfast.fleet.drills.drill import Runner, run_drill
 from holdfast.models.drill import DrillRequest
 from holdfast.models.restore import ChangeRequest
 from holdfast.models.run import BackupRequest, Outcome
-from holdfast.planning.drills.record_key import new_drill_id
+from holdfast.restore.approvals.console import resolved_request
 
 
 def back_up(services: MemoryServices, name: str) -> str:

@@ -14,12 +14,12 @@ from builders.messages import mentions
 from builders.phases import STEPS
 from builders.runs import NOON, run_record
 from builders.specs import cluster_spec
+from holdfast.adapters.executions.base import ExecutionView
 from holdfast.cli.restores.change_live import progress_lines, show_change
-from holdfast.engine.restore.outcomes.follow import ObservedChange
-from holdfast.engine.restore.records.journal import Mark, Status
-from holdfast.executions.base import ExecutionView
 from holdfast.models.approval import ApprovalRequest
 from holdfast.models.run import ErrorInfo, Outcome, Progress, UnreachableNode
+from holdfast.restore.outcomes.follow import ObservedChange
+from holdfast.restore.records.journal import Mark, Status
 
 RUN = restore_plan().run_id
 STARTED = {Mark("stop-api", node, 1, undo=False, status="started") for node in NODES}

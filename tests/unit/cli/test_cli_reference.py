@@ -23,13 +23,13 @@ from builders.real_etcd import real_snapshot
 from builders.services import START, MemoryServices, services_with
 from builders.specs import cluster_spec
 from builders.ssh_keys import CLIENT
+from holdfast.catalogue.drill_records import write_record
 from holdfast.cli.commands import GROUPS, all_commands
 from holdfast.cli.files.spec_file import load_cluster_spec
 from holdfast.cli.main import app
 from holdfast.cli.usage.examples import EXAMPLES
 from holdfast.cli.usage.reference import page
-from holdfast.engine.drills.records import write_record
-from holdfast.planning.naming import RUNBOOK, backup_key
+from holdfast.common.naming import RUNBOOK, backup_key
 
 ROOT = Path(__file__).resolve().parents[3]
 # The top-level keys of `-o json`. Scripts depend on them: keys may be added, but never removed.

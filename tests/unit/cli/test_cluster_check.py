@@ -10,12 +10,12 @@ from builders.frames import framed_output
 from builders.services import services_with
 from builders.specs import cluster_spec
 from builders.stores import storage
+from doubles.memory_etcd import FailsBefore
+from doubles.memory_signing import MemorySigningKey
+from holdfast.adapters.signing.base import Signing
+from holdfast.adapters.storage.probing import healthy_facts
 from holdfast.errors import PermanentError
-from holdfast.etcd.memory import FailsBefore
 from holdfast.models.command import CommandResult
-from holdfast.signing.base import Signing
-from holdfast.signing.memory import MemorySigningKey
-from holdfast.storage.probing import healthy_facts
 
 
 class WithoutEtcd(FakeNodes):

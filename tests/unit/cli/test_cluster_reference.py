@@ -10,11 +10,11 @@ from pydantic import BaseModel
 from pydantic_core import PydanticUndefined
 
 from holdfast.cli.files.spec_file import parse_cluster_spec
+from holdfast.common.schedules.schedule import cron_expression, schedule_request
 from holdfast.errors import InvalidInputError
 from holdfast.models.cluster import ClusterSpec
 from holdfast.models.own_snapshots import OwnSnapshotsSpec
 from holdfast.models.retention import RetentionSpec
-from holdfast.planning.schedules.schedule import cron_expression, schedule_request
 
 REFERENCE = Path(__file__).parents[3] / "docs" / "reference" / "cluster.md"
 TEXT = REFERENCE.read_text(encoding="utf-8")

@@ -17,7 +17,7 @@ from holdfast.cli.context import Session
 from holdfast.cli.main import main
 from holdfast.cli.options import COMPLETION_VARIABLE, GlobalOptions
 from holdfast.cli.usage import completion_cache
-from holdfast.local.machines.waiting import wait_for
+from holdfast_emulator.machines.waiting import wait_for
 
 TYPER = {"bash": "COMP_WORDS", "zsh": "_TYPER_COMPLETE_ARGS", "fish": "_TYPER_COMPLETE_ARGS"}
 

@@ -16,7 +16,7 @@ from holdfast.cli.learn.local import stack_json
 from holdfast.cli.options import GlobalOptions
 from holdfast.cli.selected_context import OVERRIDING_VARIABLES, apply_context
 from holdfast.errors import InvalidInputError
-from holdfast.local.stack import StackInfo
+from holdfast_emulator.stack import StackInfo
 
 EDITED = """# Ours. Ask the platform team before you change it.
 current = prod

@@ -16,16 +16,16 @@ from builders.http_api import ANNA, HttpApi
 from builders.logged_objects import TERMINATING, LoggedObjects, logged_objects
 from builders.object_backups import RestrictedBucket, backups_of, reveal_records
 from builders.stored_objects import api_objects, live_objects
-from holdfast.chat.plain_text import as_text
-from holdfast.engine.chat.queries import run_query
-from holdfast.engine.continuous.log import list_log
-from holdfast.engine.continuous.rollup import roll_up
+from holdfast.adapters.slack.plain_text import as_text
+from holdfast.api.chat.queries import run_query
+from holdfast.api.chat.rules.chat_command import parse_command
+from holdfast.common.access import parse_caller
+from holdfast.common.log_keys import log_key
+from holdfast.continuous.log import list_log
+from holdfast.continuous.rollup import roll_up
+from holdfast.continuous.rules.proof import proof_key
 from holdfast.models.access import AccessSpec
 from holdfast.models.log_status import LogProof
-from holdfast.planning.access import parse_caller
-from holdfast.planning.continuous.keys import log_key
-from holdfast.planning.continuous.proof import proof_key
-from holdfast.planning.text.chat_command import parse_command
 
 WEB = "deployments/shop/web"
 

@@ -10,12 +10,12 @@ from builders.installations import FUNCTION, NOW, STACK, outputs
 from builders.messages import mentions
 from builders.moto_aws import ACCOUNT, REGION, TABLE, create_table, moto_aws
 from builders.specs import cluster_spec
+from holdfast.adapters.state.dynamodb import DynamoClusters
+from holdfast.adapters.storage.s3 import S3Bucket
 from holdfast.cli.context import Session
 from holdfast.cli.main import main
-from holdfast.engine.evidence.trail import append
 from holdfast.models.audit import Configuration
-from holdfast.state.dynamodb import DynamoClusters
-from holdfast.storage.s3 import S3Bucket
+from holdfast.runs.audit.trail import append
 from holdfast.version import release
 
 Clients = Callable[[str], Any]

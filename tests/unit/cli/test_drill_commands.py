@@ -16,11 +16,11 @@ from builders.https_server import https_server
 from builders.object_backups import RestrictedBucket
 from builders.services import START
 from builders.single_backup import CLUSTER
-from holdfast.engine.drills.records import write_record
-from holdfast.local.pki import issue_ca
+from holdfast.catalogue.drill_records import write_record
+from holdfast.catalogue.rules.drill_record_key import record_key
 from holdfast.models.drill import DrillResult
-from holdfast.planning.drills.record_key import record_key
-from holdfast.workstation.etcd_binaries import etcd_version
+from holdfast.runtime.workstation.etcd_binaries import etcd_version
+from holdfast_emulator.pki import issue_ca
 
 
 @pytest.fixture

@@ -104,11 +104,11 @@ def test_closed_pipe_prints_no_stack_trace(tmp_path: Path) -> None:
 
 def test_help_and_listings_load_no_slow_modules() -> None:
     script = "import sys; from holdfast.cli.main import main; main(['--help']); print(*sys.modules, file=sys.stderr)"
-    script += "; import holdfast.wiring, holdfast.engine.short_ids; print(*sys.modules)"
+    script += "; import holdfast.runtime.wiring, holdfast.catalogue.short_ids; print(*sys.modules)"
     done = subprocess.run([sys.executable, "-c", script], capture_output=True, text=True, check=True)
     loaded = set(done.stderr.split())
     assert "holdfast.cli.main" in loaded
     assert loaded.isdisjoint({"boto3", "botocore", "grpc", "pydantic", "zstandard"})
     for_a_list = set(done.stdout.splitlines()[-1].split())
-    assert "holdfast.wiring.services" in for_a_list
+    assert "holdfast.runtime.wiring.services" in for_a_list
     assert for_a_list.isdisjoint({"boto3", "grpc", "cryptography", "zstandard"})

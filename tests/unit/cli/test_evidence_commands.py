@@ -10,11 +10,11 @@ import pytest
 from builders.audit_fleet import NIGHTLY, apply_at, at, back_up, empty_fleet
 from builders.command_line import CliResult, holdfast
 from builders.services import MemoryServices
+from doubles.memory_signing import MemorySigningKey
+from holdfast.adapters.signing.base import Signing
+from holdfast.adapters.signing.documents import sign_html, sign_json, verify_document
+from holdfast.adapters.signing.public_keys import pem
 from holdfast.errors import PermanentError
-from holdfast.signing.base import Signing
-from holdfast.signing.documents import sign_html, sign_json, verify_document
-from holdfast.signing.memory import MemorySigningKey
-from holdfast.signing.public_keys import pem
 
 PERIOD = "--from 2026-10-01 --to 2026-10-09"
 

@@ -8,8 +8,8 @@ from builders.backup_store import BackupStore, backup_store
 from builders.command_line import holdfast
 from builders.messages import inline, mentions
 from builders.specs import cluster_spec
-from holdfast.planning.text.figures import age
-from holdfast.storage.faulty import Fault, FaultyBucket, access_denied
+from doubles.storage_faults import Fault, FaultyBucket, access_denied
+from holdfast.common.text.figures import age
 
 NOW = datetime(2026, 11, 21, 12, 0, tzinfo=UTC)
 DAILY = {"cron": "0 3 * * *", "flexible_minutes": 0}

@@ -10,9 +10,9 @@ from builders.backup_store import BackupStore, backup_store
 from builders.command_line import CliResult, holdfast
 from builders.runs import NOON, run_record
 from builders.specs import cluster_spec
-from holdfast.engine.catalogue.catalog_index import mark_damaged
+from holdfast.catalogue.catalog_index import mark_damaged
+from holdfast.common.naming import DAMAGED, backup_key
 from holdfast.models.backup import DamageReport
-from holdfast.planning.naming import DAMAGED, backup_key
 
 
 @pytest.fixture

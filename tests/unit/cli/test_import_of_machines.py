@@ -25,10 +25,17 @@ from builders.restore_shapes import KUBEADM, request
 from builders.services import services_with
 from builders.specs import cluster_spec
 from builders.started_backups import run_started_backup
-from holdfast.engine.catalogue.standing import read_standings, standing_findings
-from holdfast.engine.restore.inspection.observe import load_chosen_backup
-from holdfast.engine.restore.inspection.stored_state import best_stored, files_for, newest_with_files
-from holdfast.local.machines.kubeadm_files import (
+from holdfast.catalogue.assessment import read_standings, standing_findings
+from holdfast.catalogue.rules.assessment import newest_with_fallbacks
+from holdfast.catalogue.rules.chosen_backup import ChosenBackup
+from holdfast.catalogue.rules.retention import decide
+from holdfast.models.retention import RetentionSpec
+from holdfast.restore.inspection.observe import load_chosen_backup
+from holdfast.restore.inspection.rules.observed_cluster import ObservedCluster
+from holdfast.restore.inspection.stored_state import best_stored, files_for, newest_with_files
+from holdfast.restore.plan.rules.checks.restore_backup_checks import check_bundles
+from holdfast.restore.plan.rules.edits.named_files import paths_to_find
+from holdfast_emulator.machines.kubeadm_files import (
     ENCRYPTION,
     MANIFESTS,
     PKI,
@@ -37,13 +44,6 @@ from holdfast.local.machines.kubeadm_files import (
     apiserver_manifest,
     encryption_config,
 )
-from holdfast.models.retention import RetentionSpec
-from holdfast.planning.edits.named_files import paths_to_find
-from holdfast.planning.lifecycle.chosen_backup import ChosenBackup
-from holdfast.planning.lifecycle.retention import decide
-from holdfast.planning.lifecycle.standing import newest_with_fallbacks
-from holdfast.planning.restores.checks.restore_backup_checks import check_bundles
-from holdfast.planning.restores.inspection.observed_cluster import ObservedCluster
 
 MARCH = datetime(2026, 3, 18, 22, 2, 18, tzinfo=UTC)
 N1, N2 = Member("n1", "192.0.2.1"), Member("n2", "192.0.2.2")

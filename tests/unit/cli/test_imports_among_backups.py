@@ -14,19 +14,19 @@ from builders.object_search import find_objects
 from builders.services import MemoryServices, services_with
 from builders.specs import cluster_spec
 from builders.started_backups import run_started_backup
-from holdfast.engine.catalogue.catalog import list_backups, stored_backup_ids
-from holdfast.engine.catalogue.retention import plan_retention
-from holdfast.engine.drills.records import write_record
-from holdfast.engine.evidence.recording import record_configuration
-from holdfast.engine.evidence.report import build_report
-from holdfast.engine.objects.find import recent_deletions
-from holdfast.engine.overview.freshness import check_freshness
+from holdfast.adapters.notify.message import body
+from holdfast.adapters.storage.memory import MemoryBucket
+from holdfast.catalogue.catalog import list_backups, stored_backup_ids
+from holdfast.catalogue.drill_records import write_record
+from holdfast.catalogue.retention import plan_retention
+from holdfast.catalogue.rules.backup_days import backup_days
+from holdfast.common.naming import backup_id, bundle_key
+from holdfast.fleet.evidence.report import build_report
+from holdfast.fleet.status.freshness import check_freshness
 from holdfast.models.drill import DrillResult
 from holdfast.models.evidence import Period
-from holdfast.notify.message import body
-from holdfast.planning.lifecycle.backup_days import backup_days
-from holdfast.planning.naming import backup_id, bundle_key
-from holdfast.storage.memory import MemoryBucket
+from holdfast.objects.find import recent_deletions
+from holdfast.runs.audit.recording import record_configuration
 
 
 def start_import(services: MemoryServices, folder: Path, age: timedelta, *options: str) -> CliResult:

@@ -7,10 +7,10 @@ from datetime import timedelta
 from rich.console import Console
 
 from builders.runs import NOON, failed, run_record, succeeded
+from holdfast.adapters.executions.base import ExecutionView
 from holdfast.cli.backups.live import byte_bar, show_run
-from holdfast.engine.runs import Observation
-from holdfast.executions.base import ExecutionView
 from holdfast.models.run import Outcome, Progress, RunStatus
+from holdfast.runs.following import Observation
 
 
 def observation(*phases: str, progress: Progress | None = None, outcome: Outcome | None = None) -> Observation:

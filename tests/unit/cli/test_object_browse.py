@@ -24,13 +24,13 @@ from builders.object_backups import (
 from builders.services import MemoryServices, services_with
 from builders.single_backup import convert_to_gzip, tamper_with_manifest
 from builders.stored_objects import DATA, api_objects
-from holdfast.engine.catalogue.catalog import load_manifest
-from holdfast.engine.catalogue.damage import load_damage
-from holdfast.engine.objects.encryption_keys import keyring_from_bundles
-from holdfast.engine.objects.stored_backup import open_backup
+from holdfast.adapters.transports.cluster_api import ApiResponse, Body, Method
+from holdfast.catalogue.catalog import load_manifest
+from holdfast.catalogue.damage import load_damage
+from holdfast.common.naming import bundle_key
 from holdfast.errors import DamagedError, RefusedError
-from holdfast.planning.naming import bundle_key
-from holdfast.transports.cluster_api import ApiResponse, Body, Method
+from holdfast.objects.encryption_keys import keyring_from_bundles
+from holdfast.objects.stored_backup import open_backup
 
 OLD, NEW = (str(DATA / f"kubeadm-134-{name}.db.zst") for name in "ab")
 SECRET = next(each for each in api_objects().values() if each["metadata"]["name"] == "door-code")

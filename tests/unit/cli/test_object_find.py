@@ -11,11 +11,11 @@ from builders.bolt_writer import put
 from builders.command_line import holdfast
 from builders.object_backups import RestrictedBucket, back_up, backups_of, config_map, snapshot_of
 from builders.services import START, MemoryServices, services_with
-from holdfast.engine.backups.verification import verify_and_record
-from holdfast.engine.catalogue.holds import hold
-from holdfast.engine.catalogue.removal import remove_backup
-from holdfast.engine.overview.report import fleet_report
-from holdfast.planning.naming import INDEX_FILES
+from holdfast.backup.verification import verify_and_record
+from holdfast.catalogue.holds import hold
+from holdfast.catalogue.removal import remove_backup
+from holdfast.common.naming import INDEX_FILES
+from holdfast.fleet.status.report import fleet_report
 
 OTHER = config_map(2, "other", data={"password": "hunter2"})
 

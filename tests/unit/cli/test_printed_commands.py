@@ -15,9 +15,9 @@ import holdfast
 from holdfast.cli.clusters.check_view import finding_row
 from holdfast.cli.errors import show_error
 from holdfast.cli.output.render import echo, key_value_table, table
+from holdfast.common.text.command_lines import as_prose, split_commands
 from holdfast.distributions.kubeadm.configmaps import worker_advice
 from holdfast.models.plan import Finding
-from holdfast.planning.text.command_lines import as_prose, split_commands
 
 WIDTHS = (40, 60, 79, 80, 81, 100, 132, 160)
 # Each program prints its name and arguments. No real one can be found.
@@ -101,7 +101,8 @@ def test_a_sentence_about_a_program_and_a_users_text_stay_in_their_line(message:
 def source_texts() -> Iterator[tuple[str, str]]:
     """Yield each string in the messages of the package, with X for what is formatted into it."""
     root = Path(holdfast.__file__).parent
-    for path in (each for top in ("planning", "distributions", "engine") for each in (root / top).rglob("*.py")):
+    packages = ("fleet", "restore", "continuous", "objects", "backup", "catalogue", "runs", "distributions", "common")
+    for path in (each for top in (*packages, "api/chat") for each in (root / top).rglob("*.py")):
         nodes = list(ast.walk(ast.parse(path.read_text())))
         docstrings = {each.value for each in nodes if isinstance(each, ast.Expr)}
         for node in (each for each in nodes if each not in docstrings):

@@ -22,11 +22,11 @@ from builders.specs import cluster_spec
 from doubles.rancher.clusters import PROVISIONED
 from doubles.rancher.planner import RESTORES, SAVES, Planner, add_snapshot
 from doubles.rancher.state import TOKEN
+from holdfast.adapters.rancher.models import ManagedCluster, RancherSnapshot
 from holdfast.cli.clusters.rancher_sign_in import TOKEN_VARIABLE
-from holdfast.engine.rancher.rancher_work import require_restorable
-from holdfast.engine.restore.inspection.observe import transport_of
 from holdfast.errors import RefusedError
-from holdfast.rancher.models import ManagedCluster, RancherSnapshot
+from holdfast.restore.inspection.observe import transport_of
+from holdfast.restore.rancher.rancher_work import require_restorable
 
 PLACE = "fleet-default/prod-1"
 OLD, NEW = "etcd-snapshot-s1-1766000000", "etcd-snapshot-s1-1766500000"

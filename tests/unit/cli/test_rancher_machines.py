@@ -14,9 +14,9 @@ from builders.rancher_runs import NEW, OLD, PLACE, RancherCluster, rancher_clust
 from builders.restore_machine import ChangeMachine, approve_plan
 from doubles.rancher.clusters import ALL_ROLES, CONTROL_PLANES, MACHINES, PROVISIONED, SNAPSHOTS, add_machine
 from doubles.rancher.planner import RESTORES, add_snapshot
+from holdfast.api.chat.rules.chat_command import parse_command
 from holdfast.models.restore import ChangeRequest
 from holdfast.models.run import Outcome
-from holdfast.planning.text.chat_command import parse_command
 
 FILE = "20261101T020000Z-r-1a2b3c.db"
 

@@ -6,7 +6,7 @@ import pytest
 from rich.console import Console
 
 from holdfast.cli.output.render import echo, table
-from holdfast.planning.text.figures import duration_and_speed, human_bytes, human_seconds, human_speed, plural
+from holdfast.common.text.figures import duration_and_speed, human_bytes, human_seconds, human_speed, plural
 
 
 @pytest.mark.parametrize(

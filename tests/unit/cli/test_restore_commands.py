@@ -23,11 +23,11 @@ from builders.fake_nodes import nodes_spec
 from builders.messages import inline, mentions
 from builders.runs import NOON, run_record
 from builders.services import MemoryServices, services_with
-from holdfast.engine.restore.execution.phase import WAITING_FOR_BACKUP
-from holdfast.engine.short_ids import resolve_run_id
+from holdfast.catalogue.short_ids import resolve_run_id
+from holdfast.common.naming import RUNBOOK, backup_key
 from holdfast.models.restore import ChangeRequest
 from holdfast.models.run import ErrorInfo, Outcome, Progress, UnreachableNode
-from holdfast.planning.naming import RUNBOOK, backup_key
+from holdfast.restore.execution.phase import WAITING_FOR_BACKUP
 
 
 def waiting() -> MemoryServices:

@@ -10,9 +10,9 @@ from builders.history import HISTORY_START, entry, every, ids
 from builders.messages import mentions
 from builders.services import MemoryServices
 from builders.stored_history import CLUSTER, services_with_backups, store
-from holdfast.engine.catalogue.catalog import list_backups
-from holdfast.planning.lifecycle.catalog_key import accept_key
-from holdfast.planning.naming import bundle_key
+from holdfast.catalogue.catalog import list_backups
+from holdfast.catalogue.rules.catalog_key import accept_key
+from holdfast.common.naming import bundle_key
 
 DAY = timedelta(days=1)
 days = functools.partial(every, DAY, cluster=CLUSTER)

@@ -13,7 +13,7 @@ from builders.command_line import CliResult, holdfast
 from builders.messages import mentions
 from builders.services import small_snapshot
 from builders.wal_writer import WalWriter, put_request
-from holdfast.engine.backups.inspect import inspect_file
+from holdfast.backup.inspect import inspect_file
 
 
 def data_folder(path: Path, keys: int, *, member_id: int = 1, cluster_id: int = 9, first: int = 0) -> Path:

@@ -6,9 +6,9 @@ import pytest
 
 from builders.messages import mentions
 from holdfast.cli.files.spec_file import load_cluster_spec, parse_cluster_spec
+from holdfast.common.schedules.schedule import schedule_request, watch_request
 from holdfast.errors import InvalidInputError
 from holdfast.models.cluster import EtcdTransport
-from holdfast.planning.schedules.schedule import schedule_request, watch_request
 
 EXAMPLE = Path(__file__).parents[3] / "docs" / "examples" / "cluster.yaml"
 GOOD = """\

@@ -15,8 +15,8 @@ from builders.messages import inline, mentions
 from builders.runs import failed, run_record, succeeded
 from builders.services import MemoryServices
 from builders.specs import cluster_spec
+from doubles.storage_faults import Fault, FaultyBucket, access_denied
 from holdfast.models.run import ErrorInfo
-from holdfast.storage.faulty import Fault, FaultyBucket, access_denied
 
 NOW = datetime(2026, 11, 21, 12, 0, tzinfo=UTC)
 DAILY = {"cron": "0 3 * * *", "flexible_minutes": 0}
@@ -179,10 +179,10 @@ def test_unknown_cluster_and_empty_registry_are_reported() -> None:
 def test_status_loads_neither_boto3_nor_the_code_for_restores_and_verification() -> None:
     script = """
 import sys
-import holdfast.cli.connection, holdfast.cli.overview.status, holdfast.engine.overview.status
-from holdfast.settings import Settings
-from holdfast.wiring.services import AwsServices
-from holdfast.wiring.session import BotocoreSession
+import holdfast.cli.connection, holdfast.cli.overview.status, holdfast.fleet.status.status
+from holdfast.runtime.settings import Settings
+from holdfast.runtime.wiring.services import AwsServices
+from holdfast.runtime.wiring.session import BotocoreSession
 services = AwsServices(Settings(table="t", snapshots_bucket="b"), BotocoreSession(region="eu-west-1"))
 services.clusters, services.reader, services.audit_trail  # creates the DynamoDB and S3 clients
 print(*sys.modules)
@@ -192,7 +192,7 @@ print(*sys.modules)
     loaded = set(done.stdout.split())
     assert "botocore.client" in loaded
     assert not loaded & {"boto3", "s3transfer", "cryptography", "grpc", "nacl", "yaml", "zstandard"}
-    assert not loaded & {"holdfast.distributions", "holdfast.engine.backups", "holdfast.engine.restore"}
+    assert not loaded & {"holdfast.distributions", "holdfast.backup", "holdfast.restore"}
 
 
 def test_no_backup_is_called_fresh_if_every_schedule_is_paused() -> None:

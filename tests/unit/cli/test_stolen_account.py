@@ -14,10 +14,10 @@ from builders.phases import CLUSTER
 from builders.s3_server import client_of, s3_server
 from builders.services import MemoryServices
 from builders.stolen_account import CopiedStack, next_second, printed_command
-from holdfast.engine.overview.freshness import check_freshness
-from holdfast.signing.base import Signing
-from holdfast.signing.memory import MemorySigningKey
-from holdfast.storage.memory import MemoryBucket
+from doubles.memory_signing import MemorySigningKey
+from holdfast.adapters.signing.base import Signing
+from holdfast.adapters.storage.memory import MemoryBucket
+from holdfast.fleet.status.freshness import check_freshness
 
 
 @pytest.fixture

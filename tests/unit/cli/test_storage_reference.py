@@ -8,9 +8,9 @@ from pydantic_core import PydanticUndefined
 
 from holdfast.cli.files.spec_file import parse_cluster_spec
 from holdfast.errors import InvalidInputError
-from holdfast.local.pki import issue_ca
 from holdfast.models.base import Model
 from holdfast.models.storage import EncryptionSpec, RoleSpec, StorageSpec
+from holdfast_emulator.pki import issue_ca
 
 TEXT = (Path(__file__).parents[3] / "docs" / "reference" / "storage.md").read_text(encoding="utf-8")
 FIELDS = dict(re.findall(r"^\| `([a-z_.]+)` \| ([^|]*) \|", TEXT.split("## Fields")[1].split("\n\n")[1], re.MULTILINE))

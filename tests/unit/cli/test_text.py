@@ -7,7 +7,7 @@ from builders.backup_store import backup_store
 from builders.command_line import holdfast
 from builders.specs import cluster_spec
 from holdfast.cli.output.text import escape_unencodable_output, json_text
-from holdfast.planning.text.safe_text import one_line, printable
+from holdfast.common.text.safe_text import one_line, printable
 
 CLEAR = "\x1b[2J\x9b31m\u202e\u2028\ud800"
 

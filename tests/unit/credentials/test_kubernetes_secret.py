@@ -6,10 +6,10 @@ import pytest
 import yaml
 
 from builders.credentials import a_kubeconfig, base64_of
-from holdfast.credentials.formats import parse_kubernetes_access
+from holdfast.adapters.credentials.formats import parse_kubernetes_access
 from holdfast.errors import HoldfastError, PermanentError, RefusedError
-from holdfast.local.pki import issue_ca
 from holdfast.models.credentials import KubernetesAccess
+from holdfast_emulator.pki import issue_ca
 
 NAME = "holdfast/prod-1/kubernetes"
 TOKENS = ["sha256~AbC-_d", "k8s-aws-v1.aHR0cHM6Ly9z", "eyJhbGciOiJSUzI1NiJ9.eyJpc3MiOiJrIn0.c2ln"]

@@ -10,7 +10,7 @@ from cryptography.hazmat.primitives import serialization
 from cryptography.hazmat.primitives.asymmetric import ec
 
 from builders.credentials import a_kubeconfig, an_ssh_key, base64_of
-from holdfast.credentials.formats import (
+from holdfast.adapters.credentials.formats import (
     parse_etcd_tls,
     parse_kubernetes_access,
     parse_ssh_key,
@@ -18,7 +18,7 @@ from holdfast.credentials.formats import (
     parse_webhook,
 )
 from holdfast.errors import PermanentError
-from holdfast.local.pki import CertificateAuthority, issue_ca
+from holdfast_emulator.pki import CertificateAuthority, issue_ca
 
 NAME = "holdfast/prod-1/x"
 AUTHORITY = issue_ca()

@@ -9,9 +9,9 @@ from botocore.stub import ANY, Stubber
 
 from builders.messages import mentions
 from builders.moto_aws import SESSION
-from holdfast.deployment.change_set import ChangeSet, change_set
-from holdfast.deployment.target import Target
 from holdfast.errors import PermanentError, TransientError
+from holdfast.runtime.deploy.change_set import ChangeSet, change_set
+from holdfast.runtime.deploy.target import Target
 
 STACK = "arn:aws:cloudformation:eu-central-1:123456789012:stack/holdfast/11111111-2222-3333-4444-555555555555"
 SET_ARN = "arn:aws:cloudformation:eu-central-1:123456789012:changeSet/holdfast-1/11111111-2222-3333-4444-555555555555"

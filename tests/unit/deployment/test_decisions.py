@@ -5,7 +5,8 @@ from typing import Any
 import pytest
 
 from builders.stored_v1 import STORED
-from holdfast.deployment.decisions import (
+from holdfast.errors import InvalidInputError, RefusedError
+from holdfast.runtime.deploy.decisions import (
     MAX_NAME_LENGTH,
     check_combination,
     check_name,
@@ -16,7 +17,6 @@ from holdfast.deployment.decisions import (
     read_tags,
     refuse_downgrade,
 )
-from holdfast.errors import InvalidInputError, RefusedError
 from template.stack import resources
 
 DECLARED: dict[str, dict[str, Any]] = {

@@ -5,8 +5,8 @@ from typing import Any
 from botocore.stub import Stubber
 
 from builders.moto_aws import ACCOUNT, REGION, SESSION
-from holdfast.deployment.target import Target
-from holdfast.deployment.uploads import Uploads
+from holdfast.runtime.deploy.target import Target
+from holdfast.runtime.deploy.uploads import Uploads
 
 
 def test_artifact_bucket_is_created_with_its_tags() -> None:

@@ -17,13 +17,13 @@ from builders.changes import (
 from builders.runs import failed as failed_outcome
 from builders.runs import run_record, succeeded
 from builders.services import MemoryServices, services_with
-from holdfast.engine.registry.clusters import remove_cluster
-from holdfast.engine.registry.unfinished import registration_lease
-from holdfast.engine.restore.records.journal import Journal
-from holdfast.engine.restore.records.run_state import PLAN, put_with_hash, run_of
+from doubles.storage_faults import Fault, FaultyBucket
 from holdfast.errors import HoldfastError, PermanentError, RefusedError, TransientError
+from holdfast.fleet.registry.clusters import remove_cluster
+from holdfast.fleet.registry.unfinished import registration_lease
 from holdfast.models.restore import StepRecord
-from holdfast.storage.faulty import Fault, FaultyBucket
+from holdfast.restore.records.journal import Journal
+from holdfast.restore.records.run_state import PLAN, put_with_hash, run_of
 
 CLUSTER = "prod-1"
 

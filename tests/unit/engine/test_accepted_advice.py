@@ -3,8 +3,8 @@
 from builders.fake_node_restores import restorable_cluster
 from builders.fake_nodes import nodes_spec
 from builders.services import MemoryServices
-from holdfast.engine.nodes.members import inspect_registered
 from holdfast.models.health import Diagnosis
+from holdfast.restore.diagnosis.members import inspect_registered
 from unit.engine.test_tagged_machines import TAGGED, Account
 
 ALL = frozenset(("n1", "n2", "n3"))

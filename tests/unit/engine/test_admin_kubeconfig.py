@@ -12,11 +12,11 @@ import pytest
 from builders.services import services_with
 from builders.shell import Shell, toolbox
 from builders.specs import cluster_spec
-from holdfast.credentials.formats import parse_kubernetes_access
-from holdfast.credentials.memory import MemorySecretWriter
-from holdfast.engine.registry.admin_kubeconfig import StoredKubeconfig, kubeconfig_script, secret_name, store_kubeconfig
+from doubles.memory_credentials import MemorySecretWriter
+from holdfast.adapters.credentials.formats import parse_kubernetes_access
 from holdfast.errors import HoldfastError
-from holdfast.local.pki import issue_ca
+from holdfast.fleet.registry.admin_kubeconfig import StoredKubeconfig, kubeconfig_script, secret_name, store_kubeconfig
+from holdfast_emulator.pki import issue_ca
 
 CA = issue_ca()
 NAME = "holdfast/prod-1/kubernetes"

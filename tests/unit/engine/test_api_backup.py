@@ -19,19 +19,19 @@ from builders.messages import mentions
 from builders.services import START, Clock, MemoryServices
 from builders.single_backup import CLUSTER
 from builders.specs import cluster_spec
-from holdfast.engine.api_backup.client import PacedClient
-from holdfast.engine.catalogue.catalog import list_backups, load_manifest
-from holdfast.engine.drills.drill import Runner
-from holdfast.engine.evidence.report import build_report
-from holdfast.engine.objects.find import recent_deletions
+from holdfast.adapters.transports.cluster_api import ApiStream
+from holdfast.backup.api.client import PacedClient
+from holdfast.catalogue.catalog import list_backups, load_manifest
+from holdfast.common.text.listing import describe_gaps, gap_warnings
 from holdfast.errors import TransientError
+from holdfast.fleet.drills.drill import Runner
+from holdfast.fleet.evidence.report import build_report
+from holdfast.fleet.evidence.rules.summary import summary
 from holdfast.models.evidence import Period
 from holdfast.models.listing import ApiListing
 from holdfast.models.retention import RetentionSpec
-from holdfast.planning.text.evidence import summary
-from holdfast.planning.text.listing import describe_gaps, gap_warnings
-from holdfast.transports.cluster_api import ApiStream
-from holdfast.workstation.etcd_binaries import etcd_binary
+from holdfast.objects.find import recent_deletions
+from holdfast.runtime.workstation.etcd_binaries import etcd_binary
 
 PEM = f"-----BEGIN PRIVATE KEY-----\n{'A' * 64}\n-----END PRIVATE KEY-----\n"
 

@@ -4,8 +4,8 @@ import pytest
 
 from builders.audit_fleet import empty_fleet
 from builders.specs import cluster_spec
-from holdfast.engine.registry.batch import apply_all
-from holdfast.engine.registry.clusters import apply_cluster
+from holdfast.fleet.registry.batch import apply_all
+from holdfast.fleet.registry.clusters import apply_cluster
 
 NIGHTLY = {"cron": "0 2 * * *"}
 

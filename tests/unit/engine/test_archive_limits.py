@@ -6,7 +6,7 @@ from pathlib import Path
 import pytest
 import zstandard
 
-from holdfast.engine.backups.named_files import named_files
+from holdfast.backup.named_files import named_files
 from holdfast.errors import InvalidInputError
 
 

@@ -18,28 +18,28 @@ from builders.messages import mentions
 from builders.phases import STOP_API, failing, phase_scene
 from builders.services import MemoryServices
 from builders.single_backup import convert_to_ssh_backup
-from holdfast.engine.backups.download import download
-from holdfast.engine.backups.verification import verify_and_record
-from holdfast.engine.catalogue.catalog import list_backups, read_catalog
-from holdfast.engine.catalogue.damage import load_damage
-from holdfast.engine.catalogue.presence import BATCHES_PER_CHECK, MAX_REPORTS, report_defects
-from holdfast.engine.catalogue.removal import remove_backup
-from holdfast.engine.catalogue.retention import plan_retention
-from holdfast.engine.catalogue.suspicion import mark_restored
-from holdfast.engine.drills.records import write_record
-from holdfast.engine.evidence.report import build_report
-from holdfast.engine.objects.stored_backup import open_backup
-from holdfast.engine.overview.freshness import check_freshness
-from holdfast.engine.overview.report import fleet_report
-from holdfast.engine.restore.outcomes.outcome import finish
+from doubles.storage_faults import Fault, FaultyBucket, access_denied
+from holdfast.backup.download import download
+from holdfast.backup.verification import verify_and_record
+from holdfast.catalogue.catalog import list_backups, read_catalog
+from holdfast.catalogue.damage import load_damage
+from holdfast.catalogue.drill_records import write_record
+from holdfast.catalogue.presence import BATCHES_PER_CHECK, MAX_REPORTS, report_defects
+from holdfast.catalogue.removal import remove_backup
+from holdfast.catalogue.retention import plan_retention
+from holdfast.catalogue.rules.catalog_key import hold_key
+from holdfast.catalogue.suspicion import mark_restored
+from holdfast.common.naming import MANIFEST, SNAPSHOT, VERIFIED, backup_key, bundle_key
+from holdfast.common.schedules.freshness import codes
 from holdfast.errors import DamagedError, PermanentError
-from holdfast.pages.fleet import fleet_page
-from holdfast.planning.evidence.period import parse_period
-from holdfast.planning.lifecycle.catalog_key import hold_key
-from holdfast.planning.naming import MANIFEST, SNAPSHOT, VERIFIED, backup_key, bundle_key
-from holdfast.planning.schedules.freshness import codes
-from holdfast.planning.text.evidence import summary
-from holdfast.storage.faulty import Fault, FaultyBucket, access_denied
+from holdfast.fleet.evidence.report import build_report
+from holdfast.fleet.evidence.rules.period import parse_period
+from holdfast.fleet.evidence.rules.summary import summary
+from holdfast.fleet.pages.fleet import fleet_page
+from holdfast.fleet.status.freshness import check_freshness
+from holdfast.fleet.status.report import fleet_report
+from holdfast.objects.stored_backup import open_backup
+from holdfast.restore.outcomes.outcome import finish
 
 CLUSTER = "prod-1"
 OCTOBER = parse_period("2026-10", "2026-10")

@@ -3,7 +3,7 @@
 from builders.fake_node_backups import CLUSTER, with_advancing_clock
 from builders.gated_cluster import gated_cluster
 from builders.machine import BackupMachine
-from holdfast.engine.catalogue.retention import plan_retention
+from holdfast.catalogue.retention import plan_retention
 from holdfast.models.retention import RetentionSpec
 
 

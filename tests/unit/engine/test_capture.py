@@ -12,21 +12,21 @@ from builders.etcd_facts import etcd_facts, failure, status
 from builders.machine import BackupMachine
 from builders.services import services_with
 from builders.specs import cluster_spec
-from holdfast.engine.continuous.capture import capture_once
-from holdfast.engine.continuous.log import Log, keep_segment, list_log, open_log, store_segment
-from holdfast.engine.continuous.rollup import roll_up
-from holdfast.engine.continuous.scheduled_capture import ScheduledCaptures
-from holdfast.engine.continuous.timeline import read_timeline
+from holdfast.adapters.etcd.base import MAX_BACKLOG
+from holdfast.backup.rules.abandoned import FinalRestore, final_keys
+from holdfast.catalogue.rules.restore_history import PastRestore, history_key
+from holdfast.common.log_keys import parse_timeline_id
+from holdfast.continuous.capture import capture_once
+from holdfast.continuous.log import Log, keep_segment, list_log, open_log, store_segment
+from holdfast.continuous.rollup import roll_up
+from holdfast.continuous.rules.heads import head_of
+from holdfast.continuous.scheduled_capture import ScheduledCaptures
+from holdfast.continuous.timeline import read_timeline
 from holdfast.errors import HoldfastError, TransientError
-from holdfast.etcd.base import MAX_BACKLOG
-from holdfast.etcd.format.events import Event, put_event
+from holdfast.formats.snapshot.events import Event, put_event
 from holdfast.models.continuous import CaptureEvent, CaptureState
 from holdfast.models.run import RunRecord
-from holdfast.planning.continuous.heads import head_of
-from holdfast.planning.continuous.keys import parse_timeline_id
-from holdfast.planning.etcd_versions import MIN_REVISION_BUMP
-from holdfast.planning.restores.inspection.abandoned import FinalRestore, final_keys
-from holdfast.planning.restores.inspection.history import PastRestore, history_key
+from holdfast.runs.rules.etcd_versions import MIN_REVISION_BUMP
 
 MINUTE = timedelta(minutes=1)
 LAST_KEY = "/registry/configmaps/default/b"

@@ -7,18 +7,18 @@ import pytest
 from builders.continuous_log import CLUSTER, LoggedCluster
 from builders.services import services_with
 from builders.specs import cluster_spec
-from holdfast.engine.catalogue.catalog import list_backups
-from holdfast.engine.continuous.capture import capture_once
-from holdfast.engine.continuous.points import resolve_point
-from holdfast.engine.continuous.rollup import roll_up
-from holdfast.engine.continuous.status import LogChecker
-from holdfast.engine.continuous.stored_heads import StoredHeads
-from holdfast.engine.continuous.timeline import read_timeline
+from doubles.memory_signing import MemorySigningKey
+from holdfast.adapters.signing.base import Signing
+from holdfast.adapters.storage.memory import MemoryBucket
+from holdfast.catalogue.catalog import list_backups
+from holdfast.continuous.capture import capture_once
+from holdfast.continuous.points import resolve_point
+from holdfast.continuous.rollup import roll_up
+from holdfast.continuous.status import LogChecker
+from holdfast.continuous.stored_heads import StoredHeads
+from holdfast.continuous.timeline import read_timeline
 from holdfast.errors import RefusedError, TransientError
 from holdfast.models.continuous import CaptureState, RecoveryPoint, RecoveryTarget
-from holdfast.signing.base import Signing
-from holdfast.signing.memory import MemorySigningKey
-from holdfast.storage.memory import MemoryBucket
 
 MINUTE, AHEAD = timedelta(minutes=1), timedelta(hours=2)
 

@@ -4,9 +4,9 @@ import pytest
 
 from builders.services import MemoryServices
 from builders.single_backup import CLUSTER, convert_to_gzip, one_backup, only_backup, rewrite_manifest
-from holdfast.engine.catalogue.catalog import load_manifest, scan_objects
+from holdfast.catalogue.catalog import load_manifest, scan_objects
+from holdfast.common.naming import GZIPPED_SNAPSHOT, MANIFEST, SNAPSHOT, backup_key
 from holdfast.errors import DamagedError, HoldfastError, PermanentError, RefusedError
-from holdfast.planning.naming import GZIPPED_SNAPSHOT, MANIFEST, SNAPSHOT, backup_key
 
 
 @pytest.fixture

@@ -8,13 +8,13 @@ import pytest
 from builders.machine import BackupMachine
 from builders.services import START, MemoryServices, services_with
 from builders.single_backup import CLUSTER, mark_unverified, one_backup, only_backup, rewrite_manifest
-from holdfast.engine.backups.verification import verify_and_record
-from holdfast.engine.catalogue.catalog import find_backup, list_backups, read_catalog, scan_objects
-from holdfast.engine.catalogue.catalog_index import rebuild_catalog
+from doubles.storage_faults import Fault, FaultyBucket, access_denied
+from holdfast.backup.verification import verify_and_record
+from holdfast.catalogue.catalog import find_backup, list_backups, read_catalog, scan_objects
+from holdfast.catalogue.catalog_index import rebuild_catalog
+from holdfast.catalogue.rules.catalog_key import accept_key, catalog_prefix, hold_key
+from holdfast.common.naming import DAMAGED, FILES, MANIFEST, SNAPSHOT, VERIFIED, backup_key
 from holdfast.errors import PermanentError
-from holdfast.planning.lifecycle.catalog_key import accept_key, catalog_prefix, hold_key
-from holdfast.planning.naming import DAMAGED, FILES, MANIFEST, SNAPSHOT, VERIFIED, backup_key
-from holdfast.storage.faulty import Fault, FaultyBucket, access_denied
 
 
 @pytest.fixture

@@ -7,13 +7,13 @@ from typing import Any
 import pytest
 
 from builders.s3_server import put_directly
-from holdfast.engine.catalogue.catalog import list_backups, newest_verified, scan_objects
+from holdfast.adapters.storage.s3 import S3Bucket
+from holdfast.catalogue.catalog import list_backups, newest_verified, scan_objects
+from holdfast.catalogue.rules.catalog_key import catalog_key
+from holdfast.catalogue.rules.retention import decide
+from holdfast.common.naming import MANIFEST, SNAPSHOT, VERIFIED, backup_id, backup_key
 from holdfast.models.backup import BackupEntry
 from holdfast.models.retention import RetentionSpec
-from holdfast.planning.lifecycle.catalog_key import catalog_key
-from holdfast.planning.lifecycle.retention import decide
-from holdfast.planning.naming import MANIFEST, SNAPSHOT, VERIFIED, backup_id, backup_key
-from holdfast.storage.s3 import S3Bucket
 
 CLUSTER = "prod-1"
 NEWEST = datetime(2026, 11, 20, 12, tzinfo=UTC)

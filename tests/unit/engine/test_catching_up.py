@@ -5,7 +5,7 @@ import pytest
 from builders.command_line import holdfast
 from builders.continuous_log import CLUSTER
 from builders.logged_objects import logged_objects
-from holdfast.engine.continuous.catching_up import catch_up
+from holdfast.continuous.catching_up import catch_up
 from holdfast.models.continuous import RecoveryTarget
 
 

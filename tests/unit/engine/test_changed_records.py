@@ -5,9 +5,9 @@ import random
 import pytest
 
 from builders.bolt_writer import delete, etcd_database, put
-from holdfast.engine.objects.changed_records import changed_entries
-from holdfast.engine.objects.index import scan
-from holdfast.etcd.format.source import BytesSource
+from holdfast.formats.snapshot.source import BytesSource
+from holdfast.objects.changed_records import changed_entries
+from holdfast.objects.index import scan
 
 KEYS = [b"/registry/pods/shop/%s" % (b"x" * length) for length in (*range(1, 12), 107, 108, 300)]
 

@@ -11,7 +11,7 @@ from builders.messages import mentions
 from builders.runs import failed, run_record
 from builders.services import MemoryServices, services_with
 from builders.specs import cluster_spec
-from holdfast.engine.chat.channel import answer
+from holdfast.api.chat.channel import answer
 from holdfast.models.access import AccessSpec
 from holdfast.models.chat import ChannelQuestion
 

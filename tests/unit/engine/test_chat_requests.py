@@ -10,13 +10,13 @@ from builders.chat_site import ANNA, BEN, CARL, DORA, GUEST, ChatSite, chat_site
 from builders.messages import mentions
 from builders.runs import failed, run_record, succeeded
 from builders.specs import cluster_spec
+from doubles.memory_state import MemoryAccess
 from doubles.slack import Person
 from doubles.slack.people import SIGNING_SECRET
-from holdfast.chat.signature import signature_for_worker
+from holdfast.adapters.slack.signature import signature_for_worker
 from holdfast.errors import RefusedError, TransientError
 from holdfast.models.access import AccessSpec
 from holdfast.models.approval import Approval
-from holdfast.state.memory import MemoryAccess
 
 BY_ANNA = "slack:T0HOME/U0ANNA"
 

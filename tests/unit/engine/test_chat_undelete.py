@@ -6,11 +6,11 @@ from unittest.mock import create_autospec
 from builders.chat_site import PEOPLE
 from builders.continuous_log import CLUSTER
 from builders.logged_objects import logged_objects
-from holdfast.chat.base import Chat
-from holdfast.engine.chat.requests import handle_event
+from holdfast.adapters.slack.base import Chat
+from holdfast.api.chat.requests import handle_event
+from holdfast.api.chat.rules.chat_command import works_in_chat
 from holdfast.models.access import AccessSpec
 from holdfast.models.chat import ChatEvent, ChatRequest
-from holdfast.planning.text.chat_command import works_in_chat
 
 UNDO = f"holdfast object restore {CLUSTER} --before-deletion secret/shop/login --wait"
 

@@ -11,21 +11,21 @@ from builders.command_line import CliResult, holdfast
 from builders.http_api import HttpApi
 from builders.services import START, MemoryServices, services_with
 from builders.specs import cluster_spec
-from holdfast.engine.backups.start_backup import start_scheduled
-from holdfast.engine.chat.channel import answer
-from holdfast.engine.evidence.recording import reconcile
-from holdfast.engine.overview.fleet import start_group
-from holdfast.engine.recovery.execution import recover
-from holdfast.engine.recovery.plan import plan_recovery
-from holdfast.engine.registry.clusters import apply_cluster, remove_cluster
-from holdfast.engine.registry.lookup import look_up_clusters
+from doubles.memory_state import MemoryClusters
+from holdfast.adapters.storage.memory import MemoryBucket
+from holdfast.api.chat.channel import answer
+from holdfast.backup.fleet_backup import start_group
+from holdfast.backup.start_backup import start_scheduled
 from holdfast.errors import TransientError
+from holdfast.fleet.recovery.execution import recover
+from holdfast.fleet.recovery.plan import plan_recovery
+from holdfast.fleet.registry.clusters import apply_cluster, remove_cluster
+from holdfast.fleet.registry.lookup import look_up_clusters
 from holdfast.models.access import AccessSpec
 from holdfast.models.cluster import ClusterSpec
 from holdfast.models.evidence import InstallationFacts
 from holdfast.models.run import ScheduleEvent
-from holdfast.state.memory import MemoryClusters
-from holdfast.storage.memory import MemoryBucket
+from holdfast.runs.audit.recording import reconcile
 
 PROD = cluster_spec(retention={"keep_last": 56}, continuous=True)
 LEADER = cluster_spec("edge-1", group="site", schedule={"rate": "1 hour", "group": True})

@@ -13,11 +13,11 @@ import zstandard
 
 from builders.bolt_writer import etcd_database, put, with_checksum
 from builders.messages import mentions
-from holdfast.engine.backups import contents
-from holdfast.engine.backups.inspect import inspect_stream
+from holdfast.backup import contents
+from holdfast.backup.inspect import inspect_stream
 from holdfast.errors import HoldfastError
-from holdfast.etcd.format.compression import decompress_frames
-from holdfast.etcd.format.stream_compression import BZIP2
+from holdfast.formats.snapshot.compression import decompress_frames
+from holdfast.formats.snapshot.stream_compression import BZIP2
 
 SNAPSHOT = with_checksum(etcd_database([put(number, b"/registry/pods/a/%d" % number) for number in range(2, 9)]))
 OTHER = with_checksum(etcd_database([put(2, b"/registry/pods/b")]))

@@ -7,13 +7,13 @@ from datetime import timedelta
 import pytest
 
 from builders.continuous_log import CLUSTER, LoggedCluster, logged_cluster
-from holdfast.engine.continuous.log import Log, list_log, store_segment
-from holdfast.engine.continuous.merging import merge_log
-from holdfast.engine.continuous.timeline import read_timeline
+from holdfast.common.log_keys import log_key
+from holdfast.continuous.log import Log, list_log, store_segment
+from holdfast.continuous.merging import merge_log
+from holdfast.continuous.timeline import read_timeline
 from holdfast.errors import DamagedError
-from holdfast.etcd.format.log_file import encode_log_file
-from holdfast.etcd.format.source import BytesSource
-from holdfast.planning.continuous.keys import log_key
+from holdfast.formats.snapshot.log_file import encode_log_file
+from holdfast.formats.snapshot.source import BytesSource
 
 
 def _log(cluster: LoggedCluster) -> Log:

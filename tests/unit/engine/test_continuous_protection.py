@@ -7,19 +7,19 @@ from itertools import count
 import pytest
 
 from builders.continuous_log import CLUSTER, LoggedCluster, logged_cluster
-from holdfast.engine.continuous.log import list_log, open_log, store_segment
-from holdfast.engine.continuous.rollup import roll_up
-from holdfast.engine.continuous.status import read_survey
-from holdfast.engine.continuous.timeline import read_timeline
+from doubles.memory_signing import MemorySigningKey
+from doubles.storage_faults import Fault, FaultyBucket, Operation, reset
+from holdfast.adapters.signing.base import Signing
+from holdfast.common.log_keys import signature_key, upload_key
+from holdfast.continuous.log import list_log, open_log, store_segment
+from holdfast.continuous.rollup import roll_up
+from holdfast.continuous.status import read_survey
+from holdfast.continuous.timeline import read_timeline
 from holdfast.errors import DamagedError, RefusedError, TransientError
-from holdfast.etcd.format.events import Event, put_event
-from holdfast.etcd.format.log_file import encode_log_file, parse_header
+from holdfast.formats.snapshot.events import Event, put_event
+from holdfast.formats.snapshot.log_file import encode_log_file, parse_header
 from holdfast.models.cluster import LockSpec
 from holdfast.models.continuous import LogFile
-from holdfast.planning.continuous.keys import signature_key, upload_key
-from holdfast.signing.base import Signing
-from holdfast.signing.memory import MemorySigningKey
-from holdfast.storage.faulty import Fault, FaultyBucket, Operation, reset
 
 HOUR = timedelta(hours=1)
 FIRST = 11  # the revision at which `logged_cluster` starts its log

@@ -11,17 +11,17 @@ from builders.command_line import holdfast
 from builders.machine import BackupMachine
 from builders.services import services_with
 from builders.specs import cluster_spec
+from holdfast.catalogue.catalog import load_manifest
 from holdfast.cli.files.spec_file import load_cluster_spec
-from holdfast.engine.catalogue.catalog import load_manifest
-from holdfast.engine.continuous.capture import capture_once
-from holdfast.engine.continuous.rollup import roll_up
-from holdfast.engine.registry.clusters import apply_cluster, remove_cluster
+from holdfast.common.naming import MANIFEST, backup_key
+from holdfast.continuous.capture import capture_once
+from holdfast.continuous.rollup import roll_up
+from holdfast.continuous.rules.cost import continuous_usage, expected_usage, monthly_dollars
 from holdfast.errors import InvalidInputError, PermanentError, RefusedError
+from holdfast.fleet.registry.clusters import apply_cluster, remove_cluster
 from holdfast.models.continuous import CaptureRoute
 from holdfast.models.continuous_spec import ContinuousSpec
 from holdfast.models.database import SqliteDatabase
-from holdfast.planning.continuous.cost import continuous_usage, expected_usage, monthly_dollars
-from holdfast.planning.naming import MANIFEST, backup_key
 
 ETCD = "{kind: etcd, endpoints: ['https://192.0.2.1:2379'], credentials: holdfast/prod-1/etcd}"
 SSM = "{kind: ssm, nodes: [{name: n1, instance: i-0123456789abcdef0}]}"

@@ -8,23 +8,23 @@ import pytest
 from builders.continuous_log import CLUSTER, LoggedCluster, logged_cluster
 from builders.log_proofs import proved_backup
 from builders.services import MemoryServices
-from holdfast.engine.catalogue.catalog import load_manifest
-from holdfast.engine.catalogue.retention import plan_retention
-from holdfast.engine.continuous.log import list_log, open_log
-from holdfast.engine.continuous.rollup import roll_up
-from holdfast.engine.continuous.timeline import read_timeline, report_timeline
-from holdfast.engine.evidence.recording import reconcile
-from holdfast.engine.recovery.execution import recover
-from holdfast.engine.recovery.plan import plan_recovery
-from holdfast.engine.recovery.source import Source
+from doubles.memory_signing import MemorySigningKey
+from holdfast.catalogue.catalog import load_manifest
+from holdfast.catalogue.retention import plan_retention
+from holdfast.common.naming import MANIFEST, backup_key
+from holdfast.continuous.log import list_log, open_log
+from holdfast.continuous.rollup import roll_up
+from holdfast.continuous.timeline import read_timeline, report_timeline
 from holdfast.errors import RefusedError
+from holdfast.fleet.recovery.execution import recover
+from holdfast.fleet.recovery.plan import plan_recovery
+from holdfast.fleet.recovery.source import Source
 from holdfast.models.backup import SecretsBundle
 from holdfast.models.cluster import LockSpec
 from holdfast.models.evidence import InstallationFacts
 from holdfast.models.retention import RetentionSpec
 from holdfast.models.schedule import CONTINUOUS_PURPOSES
-from holdfast.planning.naming import MANIFEST, backup_key
-from holdfast.signing.memory import MemorySigningKey
+from holdfast.runs.audit.recording import reconcile
 
 
 def configure(cluster: LoggedCluster, **changes: object) -> LoggedCluster:

@@ -9,13 +9,13 @@ import pytest
 from builders.moto_aws import moto_aws
 from builders.services import MemoryServices
 from builders.single_backup import CLUSTER, one_backup, only_backup
-from holdfast.engine.catalogue.catalog import load_manifest
-from holdfast.engine.catalogue.copies import copy_state
+from holdfast.adapters.storage.base import ObjectInfo
+from holdfast.adapters.storage.memory import MemoryBucket
+from holdfast.adapters.storage.s3 import S3Bucket
+from holdfast.catalogue.catalog import load_manifest
+from holdfast.catalogue.copies import copy_state
+from holdfast.common.naming import MANIFEST, SNAPSHOT, backup_key
 from holdfast.errors import PermanentError
-from holdfast.planning.naming import MANIFEST, SNAPSHOT, backup_key
-from holdfast.storage.base import ObjectInfo
-from holdfast.storage.memory import MemoryBucket
-from holdfast.storage.s3 import S3Bucket
 
 
 class Replicating(MemoryBucket):

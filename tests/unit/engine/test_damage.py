@@ -8,13 +8,13 @@ import pytest
 from builders.machine import BackupMachine
 from builders.services import START, MemoryServices
 from builders.single_backup import CLUSTER, mark_unverified, one_backup, only_backup, rewrite_manifest
-from holdfast.engine.backups.verification import load_report, verify_and_record
-from holdfast.engine.catalogue.catalog import find_backup, list_backups, load_manifest, read_catalog, scan_objects
-from holdfast.engine.catalogue.catalog_index import mark_damaged
-from holdfast.engine.catalogue.damage import doubtful_backups, load_damage
+from doubles.storage_faults import slow_down
+from holdfast.backup.verification import load_report, verify_and_record
+from holdfast.catalogue.catalog import find_backup, list_backups, load_manifest, read_catalog, scan_objects
+from holdfast.catalogue.catalog_index import mark_damaged
+from holdfast.catalogue.damage import doubtful_backups, load_damage
+from holdfast.common.naming import DAMAGED, SNAPSHOT, backup_key
 from holdfast.errors import DamagedError, RefusedError
-from holdfast.planning.naming import DAMAGED, SNAPSHOT, backup_key
-from holdfast.storage.faulty import slow_down
 
 
 def mark_as_first_release(services: MemoryServices, backup: str, code: str = "snapshot_record_invalid") -> None:

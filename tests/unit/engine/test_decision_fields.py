@@ -7,18 +7,18 @@ from builders.fake_node_backups import manifest_of, run, three_node_cluster
 from builders.fake_nodes import failure
 from builders.lambdas import function_error
 from builders.object_restores import scene_with, stored_object
-from holdfast.engine.continuous.log import open_log
-from holdfast.engine.continuous.rollup import roll_up
-from holdfast.engine.object_restore.writer import is_gone, is_unfinished, unlinked
+from holdfast.common.text.failure import error_of
+from holdfast.continuous.log import open_log
+from holdfast.continuous.rollup import roll_up
 from holdfast.errors import DamagedError, PermanentError, RefusedError
-from holdfast.handler import for_step_functions
+from holdfast.fleet.drills.rules.verdict import next_step
 from holdfast.models.backup import Manifest
 from holdfast.models.drill import DrillCheck
 from holdfast.models.object_restore import RestoredObject
 from holdfast.models.run import ErrorInfo
-from holdfast.planning.drills.verdict import next_step
-from holdfast.planning.restores.outcomes.restore_advice import with_step
-from holdfast.planning.text.failure import error_of
+from holdfast.restore.objects.writer import is_gone, is_unfinished, unlinked
+from holdfast.restore.outcomes.rules.restore_advice import with_step
+from holdfast.runtime.handler import for_step_functions
 
 
 def created(**fields: object) -> RestoredObject:

@@ -9,10 +9,10 @@ import pytest
 from builders.continuous_log import CLUSTER
 from builders.logged_objects import ENCRYPTED, TERMINATING, LoggedObjects, logged_objects
 from builders.messages import mentions
-from holdfast.engine.continuous.cluster_log import ClusterLog
-from holdfast.engine.continuous.history import object_history
-from holdfast.engine.continuous.past_objects import PastObjects
-from holdfast.engine.continuous.rollup import roll_up
+from holdfast.continuous.cluster_log import ClusterLog
+from holdfast.continuous.history import object_history
+from holdfast.continuous.past_objects import PastObjects
+from holdfast.continuous.rollup import roll_up
 
 RECORD = "secrets/shop/sh.helm.release.v1.store.v1"
 OF_RELEASE = {"annotations": {"meta.helm.sh/release-name": "store", "meta.helm.sh/release-namespace": "shop"}}

@@ -16,8 +16,8 @@ from builders.messages import mentions
 from builders.object_restores import stored_object
 from builders.services import services_with
 from builders.specs import cluster_spec
-from holdfast.engine.continuous.capture import capture_once
-from holdfast.engine.continuous.deletion_notices import send_notices
+from holdfast.continuous.capture import capture_once
+from holdfast.continuous.deletion_notices import send_notices
 from holdfast.errors import TransientError
 from holdfast.models.continuous import CaptureState
 

@@ -9,9 +9,9 @@ import pytest
 
 from builders.cluster_life import CLUSTER, ClusterLife, cluster_life
 from builders.command_line import holdfast
-from holdfast.engine.nodes.members import inspect_registered
+from doubles.memory_executions import MemoryFunction
 from holdfast.errors import PermanentError, TransientError
-from holdfast.executions.memory import MemoryFunction
+from holdfast.restore.diagnosis.members import inspect_registered
 
 
 class CutOff:

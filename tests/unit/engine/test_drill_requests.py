@@ -10,11 +10,11 @@ from builders.drills import drill_record
 from builders.http_api import HttpApi
 from builders.services import START, MemoryServices
 from builders.single_backup import CLUSTER, one_backup, only_backup
-from holdfast.engine.chat.channel import answer
-from holdfast.engine.drills.records import write_record
+from holdfast.api.chat.channel import answer
+from holdfast.catalogue.drill_records import write_record
+from holdfast.catalogue.rules.drill_record_key import drill_time
 from holdfast.models.access import AccessSpec
 from holdfast.models.drill import DrillResult
-from holdfast.planning.drills.record_key import drill_time
 
 DRILLS = f"/clusters/{CLUSTER}/drills"
 

@@ -10,21 +10,21 @@ from builders.command_line import holdfast
 from builders.drills import drill_record
 from builders.fake_nodes import nodes_spec
 from builders.fleet_history import NIGHTLY, NOW
-from holdfast.engine.catalogue.retention import plan_retention
-from holdfast.engine.drills.history import recent_drills
-from holdfast.engine.drills.records import write_record
-from holdfast.engine.overview.freshness import check_freshness, report_changes
-from holdfast.engine.overview.report import fleet_report
-from holdfast.engine.restore.inspection.observe import load_chosen_backup
+from holdfast.adapters.notify.freshness_message import body
+from holdfast.catalogue.drill_history import recent_drills
+from holdfast.catalogue.drill_records import write_record
+from holdfast.catalogue.retention import plan_retention
+from holdfast.catalogue.rules.drill_record_key import record_key
+from holdfast.common.naming import SNAPSHOT, backup_key
 from holdfast.errors import PermanentError
+from holdfast.fleet.pages.fleet import fleet_page
+from holdfast.fleet.status.freshness import check_freshness, report_changes
+from holdfast.fleet.status.report import fleet_report
+from holdfast.fleet.status.rules.metrics import freshness_metrics
 from holdfast.models.drill import DrillRecord, DrillResult
 from holdfast.models.freshness import Freshness
-from holdfast.notify.freshness_message import body
-from holdfast.pages.fleet import fleet_page
-from holdfast.planning.drills.record_key import record_key
-from holdfast.planning.naming import SNAPSHOT, backup_key
-from holdfast.planning.restores.checks.restore_backup_checks import check_backup_state
-from holdfast.planning.text.metrics import freshness_metrics
+from holdfast.restore.inspection.observe import load_chosen_backup
+from holdfast.restore.plan.rules.checks.restore_backup_checks import check_backup_state
 
 CLUSTER = "prod-1"
 

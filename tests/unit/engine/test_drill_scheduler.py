@@ -13,13 +13,13 @@ from builders.history import entry
 from builders.services import MemoryServices
 from builders.single_backup import rewrite_manifest
 from builders.specs import cluster_spec
-from holdfast.engine.catalogue.catalog import list_backups, load_manifest
-from holdfast.engine.drills.records import write_record
-from holdfast.engine.drills.scheduler import schedule_drills
+from holdfast.catalogue.catalog import list_backups, load_manifest
+from holdfast.catalogue.drill_records import write_record
+from holdfast.catalogue.rules.catalog_key import catalog_key
 from holdfast.errors import TransientError
+from holdfast.fleet.drills.rules.schedule import TICK_MINUTES, slot_minute
+from holdfast.fleet.drills.scheduler import schedule_drills
 from holdfast.models.drill import DrillRecord
-from holdfast.planning.drills.schedule import TICK_MINUTES, slot_minute
-from holdfast.planning.lifecycle.catalog_key import catalog_key
 from holdfast.version import __version__, release
 
 CLUSTER = "prod-1"

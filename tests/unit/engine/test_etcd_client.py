@@ -7,17 +7,17 @@ import pytest
 
 from builders.services import START, services_with
 from builders.specs import cluster_spec
-from holdfast.credentials.formats import parse_etcd_tls
-from holdfast.credentials.memory import MemorySecretWriter
-from holdfast.engine.registry.etcd_client import (
+from doubles.memory_credentials import MemorySecretWriter
+from holdfast.adapters.credentials.formats import parse_etcd_tls
+from holdfast.errors import HoldfastError, RefusedError
+from holdfast.fleet.registry.etcd_client import (
     MAX_SECRET_BYTES,
     StoredCertificate,
     refuse_existing,
     secret_name,
     store_certificate,
 )
-from holdfast.errors import HoldfastError, RefusedError
-from holdfast.local.pki import issue_ca
+from holdfast_emulator.pki import issue_ca
 
 CA = issue_ca()
 NAME = "holdfast/prod-1/etcd"

@@ -15,27 +15,27 @@ from builders.runs import succeeded
 from builders.services import MemoryServices
 from builders.single_backup import one_backup, only_backup
 from builders.specs import cluster_spec
-from holdfast.engine.backups.start_backup import start_manual
-from holdfast.engine.catalogue.removal import remove_backup
-from holdfast.engine.drills.records import sign_record, write_record
-from holdfast.engine.evidence.recording import reconcile, record_configuration
-from holdfast.engine.evidence.report import build_report
-from holdfast.engine.objects.reveal import record_reveal
-from holdfast.engine.overview.freshness import check_freshness, report_changes
-from holdfast.engine.registry.clusters import remove_cluster
+from doubles.memory_state import MemoryClusters, MemoryRuns
+from doubles.storage_faults import Fault, FaultyBucket, access_denied, slow_down
+from holdfast.adapters.storage.memory import MemoryBucket
+from holdfast.backup.start_backup import start_manual
+from holdfast.catalogue.drill_records import sign_record, write_record
+from holdfast.catalogue.removal import remove_backup
+from holdfast.common.naming import SNAPSHOT, backup_key, run_key
 from holdfast.errors import InvalidInputError, TransientError
+from holdfast.fleet.evidence.report import build_report
+from holdfast.fleet.evidence.rules.period import parse_period
+from holdfast.fleet.evidence.rules.summary import summary
+from holdfast.fleet.pages.evidence import evidence_page
+from holdfast.fleet.registry.clusters import remove_cluster
+from holdfast.fleet.status.freshness import check_freshness, report_changes
 from holdfast.models.access import AccessSpec
 from holdfast.models.approval import Approval
 from holdfast.models.audit import ACCESS, INSTALLATION
 from holdfast.models.evidence import ClusterEvidence, Facts, InstallationFacts, Period
 from holdfast.models.restore import ChangeReport
-from holdfast.pages.evidence import evidence_page
-from holdfast.planning.evidence.period import parse_period
-from holdfast.planning.naming import SNAPSHOT, backup_key, run_key
-from holdfast.planning.text.evidence import summary
-from holdfast.state.memory import MemoryClusters, MemoryRuns
-from holdfast.storage.faulty import Fault, FaultyBucket, access_denied, slow_down
-from holdfast.storage.memory import MemoryBucket
+from holdfast.objects.reveal import record_reveal
+from holdfast.runs.audit.recording import reconcile, record_configuration
 
 QUARTER = parse_period("2026-09", "2026-11")
 

@@ -10,12 +10,12 @@ from builders.fake_node_backups import CLUSTER, with_advancing_clock
 from builders.fake_node_restores import restorable_cluster
 from builders.machine import BackupMachine
 from builders.services import MemoryServices
-from holdfast.engine.catalogue.catalog import list_backups
-from holdfast.engine.catalogue.evidence import mark_foreign
-from holdfast.engine.catalogue.holds import hold, hold_of, unhold
-from holdfast.engine.catalogue.standing import find_latest
-from holdfast.engine.drills.records import write_record
-from holdfast.engine.overview.freshness import check_freshness
+from holdfast.catalogue.assessment import find_latest
+from holdfast.catalogue.catalog import list_backups
+from holdfast.catalogue.drill_records import write_record
+from holdfast.catalogue.evidence import mark_foreign
+from holdfast.catalogue.holds import hold, hold_of, unhold
+from holdfast.fleet.status.freshness import check_freshness
 from holdfast.models.backup import BackupEntry, Hold
 from holdfast.models.drill import DrillResult
 

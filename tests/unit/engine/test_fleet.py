@@ -8,8 +8,8 @@ import pytest
 from builders.runs import failed, run_record, succeeded
 from builders.services import START, MemoryServices, services_with
 from builders.specs import cluster_spec
-from holdfast.engine.backups.start_backup import start_scheduled
-from holdfast.engine.overview.fleet import follow_fleet, poll_fleet, start_fleet
+from holdfast.backup.fleet_backup import follow_fleet, poll_fleet, start_fleet
+from holdfast.backup.start_backup import start_scheduled
 from holdfast.errors import InvalidInputError, PermanentError, TransientError
 from holdfast.models.fleet import DEFAULT_CONCURRENCY, MAX_CLUSTERS, Fleet, FleetRequest
 from holdfast.models.run import ScheduleEvent

@@ -9,19 +9,19 @@ import pytest
 from builders.backup_store import RESOURCES, BackupStore, backup_store
 from builders.drills import drill_record
 from builders.specs import cluster_spec
-from holdfast.engine.drills.records import write_record
-from holdfast.engine.overview.freshness import MAX_BACKUPS_CHECKED, check_freshness, report_changes
-from holdfast.engine.services import Services
+from doubles.storage_faults import Fault, FaultyBucket, access_denied, slow_down
+from holdfast.adapters.storage.base import Bucket, ObjectInfo
+from holdfast.adapters.storage.memory import MemoryBucket
+from holdfast.adapters.storage.routing import RoutedBucket, StorageLocation
+from holdfast.catalogue.drill_records import write_record
+from holdfast.catalogue.rules.catalog_key import catalog_prefix
+from holdfast.common.naming import DAMAGED, MANIFEST, SNAPSHOT, VERIFIED, backup_key
+from holdfast.common.schedules.freshness import codes
 from holdfast.errors import PermanentError, TransientError
+from holdfast.fleet.status.freshness import MAX_BACKUPS_CHECKED, check_freshness, report_changes
+from holdfast.fleet.status.rules.metrics import freshness_metrics
 from holdfast.models.freshness import Freshness, FreshnessReport
-from holdfast.planning.lifecycle.catalog_key import catalog_prefix
-from holdfast.planning.naming import DAMAGED, MANIFEST, SNAPSHOT, VERIFIED, backup_key
-from holdfast.planning.schedules.freshness import codes
-from holdfast.planning.text.metrics import freshness_metrics
-from holdfast.storage.base import Bucket, ObjectInfo
-from holdfast.storage.faulty import Fault, FaultyBucket, access_denied, slow_down
-from holdfast.storage.memory import MemoryBucket
-from holdfast.storage.routing import RoutedBucket, StorageLocation
+from holdfast.runs.services import Services
 
 NOW = datetime(2026, 11, 21, 12, 0, tzinfo=UTC)
 DAY, YEAR = timedelta(days=1), timedelta(days=365)

@@ -6,17 +6,17 @@ import pytest
 
 from builders.services import START, MemoryServices
 from builders.single_backup import CLUSTER, one_backup, only_backup
-from holdfast.engine.catalogue.catalog import find_backup, list_backups
-from holdfast.engine.catalogue.holds import HoldResult, hold, hold_of, lock_statuses, unhold
-from holdfast.engine.catalogue.removal import remove_backup
-from holdfast.engine.services import Services
+from doubles.storage_faults import Fault, FaultyBucket, Operation, access_denied, reset
+from holdfast.adapters.storage.base import LockState
+from holdfast.adapters.storage.memory import MemoryBucket
+from holdfast.catalogue.catalog import find_backup, list_backups
+from holdfast.catalogue.holds import HoldResult, hold, hold_of, lock_statuses, unhold
+from holdfast.catalogue.removal import remove_backup
+from holdfast.catalogue.rules.catalog_key import hold_key
+from holdfast.common.naming import MANIFEST, SIGNATURE, SNAPSHOT, VERIFIED, backup_key, bundle_key, certificates_key
 from holdfast.errors import HoldfastError, InvalidInputError, PermanentError, RefusedError
 from holdfast.models.backup import Hold
-from holdfast.planning.lifecycle.catalog_key import hold_key
-from holdfast.planning.naming import MANIFEST, SIGNATURE, SNAPSHOT, VERIFIED, backup_key, bundle_key, certificates_key
-from holdfast.storage.base import LockState
-from holdfast.storage.faulty import Fault, FaultyBucket, Operation, access_denied, reset
-from holdfast.storage.memory import MemoryBucket
+from holdfast.runs.services import Services
 
 OTHER = "20261120T120000Z-r-000000"
 

@@ -12,8 +12,8 @@ from builders.continuous_log import CLUSTER
 from builders.live_cluster import live_cluster
 from builders.logged_objects import ENCRYPTED, TERMINATING, LoggedObjects, logged_objects
 from builders.object_restores import stored_object
-from holdfast.objects.etcd_key import ParsedKey
-from holdfast.planning.object_restore.key_patterns import key_patterns, matches_key
+from holdfast.formats.kubernetes.etcd_key import ParsedKey
+from holdfast.objects.rules.key_patterns import key_patterns, matches_key
 
 RELEASE = {"annotations": {"meta.helm.sh/release-name": "web", "meta.helm.sh/release-namespace": "shop"}}
 

@@ -11,10 +11,10 @@ import zstandard
 from builders.bolt_writer import etcd_database, put, with_checksum
 from builders.compression import gzip_member, gzip_table_of
 from builders.real_etcd import DATA, real_snapshot
-from holdfast.engine.backups.inspect import decompress, inspect_file, unpack_stream
+from holdfast.backup.inspect import decompress, inspect_file, unpack_stream
 from holdfast.errors import DamagedError, InvalidInputError, PermanentError
-from holdfast.etcd.format.compression import MAX_FRAMES
-from holdfast.etcd.format.seekable import SeekTable
+from holdfast.formats.snapshot.compression import MAX_FRAMES
+from holdfast.formats.snapshot.seekable import SeekTable
 
 SNAPSHOT = with_checksum(
     etcd_database([put(number, b"/registry/pods/a/%d" % number, b"v" * 500) for number in range(2, 90)])

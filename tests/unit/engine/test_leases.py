@@ -6,8 +6,8 @@ import pytest
 
 from builders.runs import run_record
 from builders.services import services_with
-from holdfast.engine.leases import take_lease
-from holdfast.state.failures import LeaseHeldError
+from holdfast.adapters.state.failures import LeaseHeldError
+from holdfast.runs.leases import take_lease
 
 FIRST = run_record().run_id
 

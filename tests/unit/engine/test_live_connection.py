@@ -8,18 +8,18 @@ import pytest
 from builders.live_cluster import MemoryApiServer, live_cluster
 from builders.services import MemoryServices
 from builders.specs import cluster_spec
-from holdfast.engine.live.connection import connect
+from holdfast.adapters.transports.base import Transport
+from holdfast.adapters.transports.cluster_api import ApiResponse
 from holdfast.errors import HoldfastError
 from holdfast.models.cluster import KubernetesTransport, SshTransport
-from holdfast.transports.base import Transport
-from holdfast.transports.cluster_api import ApiResponse
+from holdfast.objects.live.connection import connect
 
 SSH = SshTransport.model_construct(kind="ssh", nodes=(), user="core", credentials="holdfast/prod-1/ssh")
 NO_KUBECONFIG, CONNECTION_REFUSED = 110, 7
 
 
 class Nodes:
-    """Nodes on which node/api_request.sh exits with the given codes."""
+    """Nodes on which node_scripts/api_request.sh exits with the given codes."""
 
     def __init__(self, **exit_codes: int) -> None:
         self.nodes, self.closed, self._exit_codes = tuple(exit_codes), False, exit_codes

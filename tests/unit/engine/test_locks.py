@@ -13,15 +13,15 @@ from builders.messages import mentions
 from builders.services import START, MemoryServices, services_with
 from builders.single_backup import CLUSTER, only_backup
 from builders.specs import cluster_spec
-from holdfast.engine.catalogue.catalog import list_backups
-from holdfast.engine.catalogue.locks import lock
-from holdfast.engine.catalogue.removal import remove_backup
+from doubles.storage_faults import Fault, FaultyBucket, access_denied, reset
+from holdfast.adapters.storage.base import LockState
+from holdfast.adapters.storage.memory import MemoryBucket
+from holdfast.catalogue.catalog import list_backups
+from holdfast.catalogue.locks import lock
+from holdfast.catalogue.removal import remove_backup
+from holdfast.common.naming import SNAPSHOT, VERIFIED, backup_key
 from holdfast.errors import PermanentError, RefusedError
 from holdfast.models.run import BackupState, Outcome
-from holdfast.planning.naming import SNAPSHOT, VERIFIED, backup_key
-from holdfast.storage.base import LockState
-from holdfast.storage.faulty import Fault, FaultyBucket, access_denied, reset
-from holdfast.storage.memory import MemoryBucket
 
 LOCK = {"mode": "governance", "days": 30}
 UNTIL = (START + timedelta(days=30)).replace(microsecond=0)

@@ -10,23 +10,23 @@ from builders.log_proofs import compare, lose_last_write, proved_backup, stored_
 from builders.logged_objects import LoggedObjects, logged_objects
 from builders.machine import BackupMachine, run_merges
 from builders.messages import mentions
-from holdfast.engine.catalogue.catalog import load_manifest
-from holdfast.engine.catalogue.listing import backups_of
-from holdfast.engine.chat.answers import backups_message
-from holdfast.engine.continuous.capture import capture_once
-from holdfast.engine.continuous.log import list_log
-from holdfast.engine.continuous.merge_runs import merge_point
-from holdfast.engine.continuous.rollup import roll_up
-from holdfast.engine.continuous.timeline import read_timeline
-from holdfast.engine.drills.records import write_record
-from holdfast.engine.restore.inspection.observe import load_chosen_backup
-from holdfast.engine.restore.source.point import with_log_facts
+from holdfast.adapters.signing.base import Signing
+from holdfast.adapters.storage.memory import MemoryBucket
+from holdfast.api.chat.answers import backups_message
+from holdfast.catalogue.catalog import load_manifest
+from holdfast.catalogue.drill_records import write_record
+from holdfast.catalogue.listing import backups_of
+from holdfast.common.naming import MANIFEST, SNAPSHOT, backup_key
+from holdfast.continuous.capture import capture_once
+from holdfast.continuous.log import list_log
+from holdfast.continuous.merge_runs import merge_point
+from holdfast.continuous.rollup import roll_up
+from holdfast.continuous.timeline import read_timeline
 from holdfast.errors import DamagedError
 from holdfast.models.continuous import MergedPoint, RecoveryTarget
 from holdfast.models.own_snapshots import OwnSnapshotsSpec
-from holdfast.planning.naming import MANIFEST, SNAPSHOT, backup_key
-from holdfast.signing.base import Signing
-from holdfast.storage.memory import MemoryBucket
+from holdfast.restore.inspection.observe import load_chosen_backup
+from holdfast.restore.source.point import with_log_facts
 
 KEY = "/registry/configmaps/default/a"
 SECOND, MINUTE, HOUR = timedelta(seconds=1), timedelta(minutes=1), timedelta(hours=1)

@@ -7,11 +7,11 @@ import pytest
 from builders.continuous_log import CLUSTER, LoggedCluster
 from builders.services import START, services_with
 from builders.specs import cluster_spec
-from holdfast.engine.continuous.capture import capture_once
-from holdfast.etcd.base import MAX_BACKLOG_BYTES
+from holdfast.adapters.etcd.base import MAX_BACKLOG_BYTES
+from holdfast.common.log_keys import parse_timeline_id
+from holdfast.continuous.capture import capture_once
+from holdfast.continuous.rules.volume import BYTES_PER_EVENT, MAX_VOLUME, add_volume, is_too_large
 from holdfast.models.continuous import CaptureState, LogVolume
-from holdfast.planning.continuous.keys import parse_timeline_id
-from holdfast.planning.continuous.volume import BYTES_PER_EVENT, MAX_VOLUME, add_volume, is_too_large
 
 
 def capture(cluster: LoggedCluster) -> CaptureState:

@@ -18,33 +18,33 @@ from builders.machine import run_merges
 from builders.messages import mentions
 from builders.services import MemoryServices, services_with
 from builders.specs import cluster_spec
-from holdfast.engine.catalogue.catalog import load_manifest
-from holdfast.engine.catalogue.suspicion import accept_backup, mark_restored
-from holdfast.engine.continuous.capture import capture_once
-from holdfast.engine.continuous.log import open_log
-from holdfast.engine.continuous.merge_runs import merge_point
-from holdfast.engine.continuous.merged import is_rekeyed, next_bundles
-from holdfast.engine.continuous.points import resolve_point, timeline_to_latest
-from holdfast.engine.continuous.records import load_records
-from holdfast.engine.continuous.rollup import roll_up
-from holdfast.engine.continuous.timeline import report_timeline
-from holdfast.engine.overview.freshness import check_freshness
-from holdfast.engine.recovery.execution import recover
-from holdfast.engine.recovery.plan import plan_recovery
-from holdfast.engine.recovery.source import Source
-from holdfast.engine.registry.clusters import apply_cluster
+from holdfast.adapters.signing.base import Signing
+from holdfast.adapters.storage.memory import MemoryBucket
+from holdfast.catalogue.catalog import load_manifest
+from holdfast.catalogue.suspicion import accept_backup, mark_restored
+from holdfast.common.log_keys import records_key, signature_key
+from holdfast.common.naming import MANIFEST, SNAPSHOT, backup_key
+from holdfast.continuous.capture import capture_once
+from holdfast.continuous.log import open_log
+from holdfast.continuous.merge_runs import merge_point
+from holdfast.continuous.merged import is_rekeyed, next_bundles
+from holdfast.continuous.points import resolve_point, timeline_to_latest
+from holdfast.continuous.records import load_records
+from holdfast.continuous.rollup import roll_up
+from holdfast.continuous.rules.heads import heads_of
+from holdfast.continuous.rules.merges import choose_bundles
+from holdfast.continuous.rules.timeline_text import timeline_rows
+from holdfast.continuous.timeline import report_timeline
 from holdfast.errors import DamagedError, RefusedError, TransientError
+from holdfast.fleet.recovery.execution import recover
+from holdfast.fleet.recovery.plan import plan_recovery
+from holdfast.fleet.recovery.source import Source
+from holdfast.fleet.registry.clusters import apply_cluster
+from holdfast.fleet.status.freshness import check_freshness
 from holdfast.models.backup import SecretsBundle
 from holdfast.models.cluster import ClusterSpec
 from holdfast.models.continuous import CaptureState, RecoveryTarget
 from holdfast.models.timeline_record import TimelineRecord
-from holdfast.planning.continuous.heads import heads_of
-from holdfast.planning.continuous.keys import records_key, signature_key
-from holdfast.planning.continuous.merges import choose_bundles
-from holdfast.planning.continuous.timeline_text import timeline_rows
-from holdfast.planning.naming import MANIFEST, SNAPSHOT, backup_key
-from holdfast.signing.base import Signing
-from holdfast.storage.memory import MemoryBucket
 
 SPARING: dict[str, Any] = {"continuous": {"keep": "4h"}, "retention": {"keep_last": 1, "keep_at_least": 1}}
 

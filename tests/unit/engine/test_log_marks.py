@@ -8,16 +8,16 @@ from builders.captured_cluster import CapturedCluster, captured_cluster
 from builders.continuous_log import CLUSTER
 from builders.machine import run_merges
 from builders.services import MemoryServices
-from holdfast.engine.continuous.damage import mark_damaged_files
-from holdfast.engine.continuous.merge_runs import merge_point
-from holdfast.engine.continuous.timeline import report_timeline
-from holdfast.engine.recovery.execution import recover
-from holdfast.engine.recovery.plan import plan_recovery
-from holdfast.engine.recovery.source import Source
+from holdfast.adapters.signing.base import Signing
+from holdfast.common.log_keys import records_key
+from holdfast.continuous.damage import mark_damaged_files
+from holdfast.continuous.merge_runs import merge_point
+from holdfast.continuous.timeline import report_timeline
 from holdfast.errors import DamagedError
+from holdfast.fleet.recovery.execution import recover
+from holdfast.fleet.recovery.plan import plan_recovery
+from holdfast.fleet.recovery.source import Source
 from holdfast.models.continuous import RecoveryTarget
-from holdfast.planning.continuous.keys import records_key
-from holdfast.signing.base import Signing
 
 
 def merge(cluster: CapturedCluster, revision: int) -> object:

@@ -11,21 +11,21 @@ from builders.machine import BackupMachine
 from builders.messages import mentions
 from builders.real_etcd import real_snapshot
 from builders.single_backup import one_backup, only_backup
-from holdfast.engine.backups.comparison import compare_members
-from holdfast.engine.backups.verification import load_report
-from holdfast.engine.catalogue.catalog import list_backups
-from holdfast.engine.continuous.log import list_log
-from holdfast.engine.continuous.timeline import read_timeline
-from holdfast.engine.leases import take_lease
+from doubles.storage_faults import Fault, FaultyBucket, slow_down
+from holdfast.backup.comparison import compare_members
+from holdfast.backup.verification import load_report
+from holdfast.catalogue.catalog import list_backups
+from holdfast.common.naming import SNAPSHOT, backup_key
+from holdfast.continuous.log import list_log
+from holdfast.continuous.timeline import read_timeline
 from holdfast.errors import TransientError
-from holdfast.etcd.format.events import revision_key
-from holdfast.etcd.format.inventory import read_summary
-from holdfast.etcd.format.live_checksum import live_checksum
-from holdfast.etcd.format.merge import merged_records
-from holdfast.etcd.format.source import BytesSource
-from holdfast.etcd.format.writer import write_snapshot
-from holdfast.planning.naming import SNAPSHOT, backup_key
-from holdfast.storage.faulty import Fault, FaultyBucket, slow_down
+from holdfast.formats.snapshot.events import revision_key
+from holdfast.formats.snapshot.inventory import read_summary
+from holdfast.formats.snapshot.live_checksum import live_checksum
+from holdfast.formats.snapshot.merge import merged_records
+from holdfast.formats.snapshot.source import BytesSource
+from holdfast.formats.snapshot.writer import write_snapshot
+from holdfast.runs.leases import take_lease
 
 KEY = "/registry/configmaps/default/"
 

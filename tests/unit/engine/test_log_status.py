@@ -12,29 +12,29 @@ from builders.log_proofs import lose_last_write, proved_backup
 from builders.messages import mentions
 from builders.single_backup import one_backup
 from builders.specs import cluster_spec
-from holdfast.engine.catalogue.suspicion import mark_restored
-from holdfast.engine.continuous.capture import capture_once
-from holdfast.engine.continuous.log import list_log, store_segment
-from holdfast.engine.continuous.points import resolve_point
-from holdfast.engine.continuous.rollup import roll_up
-from holdfast.engine.continuous.status import MAX_LISTED_LOGS
-from holdfast.engine.continuous.timeline import report_timeline
-from holdfast.engine.evidence.recording import record_configuration
-from holdfast.engine.evidence.report import build_report
-from holdfast.engine.overview.freshness import check_freshness, cluster_freshness, log_check, report_changes
-from holdfast.engine.overview.report import fleet_report
-from holdfast.engine.services import Services
+from doubles.storage_faults import Fault, FaultyBucket, access_denied, slow_down
+from holdfast.catalogue.suspicion import mark_restored
+from holdfast.common.log_keys import timeline_id, upload_key
+from holdfast.continuous.capture import capture_once
+from holdfast.continuous.log import list_log, store_segment
+from holdfast.continuous.points import resolve_point
+from holdfast.continuous.rollup import roll_up
+from holdfast.continuous.rules.proof import proof_key
+from holdfast.continuous.status import MAX_LISTED_LOGS
+from holdfast.continuous.timeline import report_timeline
 from holdfast.errors import TransientError
+from holdfast.fleet.evidence.report import build_report
+from holdfast.fleet.evidence.rules.summary import summary
+from holdfast.fleet.pages.evidence import evidence_page
+from holdfast.fleet.pages.fleet import fleet_page
+from holdfast.fleet.status.freshness import check_freshness, cluster_freshness, log_check, report_changes
+from holdfast.fleet.status.report import fleet_report
+from holdfast.fleet.status.rules.metrics import freshness_metrics
 from holdfast.models.continuous import RecoveryTarget
 from holdfast.models.evidence import EvidenceReport, LogEvidence, Period
 from holdfast.models.freshness import Freshness, FreshnessReport
-from holdfast.pages.evidence import evidence_page
-from holdfast.pages.fleet import fleet_page
-from holdfast.planning.continuous.keys import timeline_id, upload_key
-from holdfast.planning.continuous.proof import proof_key
-from holdfast.planning.text.evidence import summary
-from holdfast.planning.text.metrics import freshness_metrics
-from holdfast.storage.faulty import Fault, FaultyBucket, access_denied, slow_down
+from holdfast.runs.audit.recording import record_configuration
+from holdfast.runs.services import Services
 
 KEY = "/registry/configmaps/default/c1"
 MINUTE, HOUR = timedelta(minutes=1), timedelta(hours=1)

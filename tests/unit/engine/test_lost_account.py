@@ -12,18 +12,18 @@ from builders.captured_cluster import HOUR, CapturedCluster, captured_cluster, c
 from builders.continuous_log import CLUSTER
 from builders.replication import Replication
 from builders.services import MemoryServices
-from holdfast.engine.continuous.points import resolve_point
-from holdfast.engine.continuous.rollup import roll_up
-from holdfast.engine.evidence.recording import reconcile, record_configuration
-from holdfast.engine.evidence.trail import entries
-from holdfast.engine.recovery.execution import recover
-from holdfast.engine.recovery.plan import plan_recovery
-from holdfast.engine.recovery.source import Source
-from holdfast.engine.registry.clusters import remove_cluster
+from holdfast.continuous.points import resolve_point
+from holdfast.continuous.rollup import roll_up
+from holdfast.fleet.recovery.execution import recover
+from holdfast.fleet.recovery.plan import plan_recovery
+from holdfast.fleet.recovery.source import Source
+from holdfast.fleet.registry.clusters import remove_cluster
 from holdfast.models.access import AccessSpec
 from holdfast.models.audit import ACCESS, Configuration
 from holdfast.models.continuous import RecoveryTarget
 from holdfast.models.evidence import InstallationFacts
+from holdfast.runs.audit.recording import reconcile, record_configuration
+from holdfast.runs.audit.trail import entries
 
 WITH_COPIES = InstallationFacts(copy_bucket="copies", copy_region="eu-north-1", copy_account="444455556666")
 ACCESS_FILE = AccessSpec.model_validate(

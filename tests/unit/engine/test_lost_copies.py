@@ -4,7 +4,7 @@ from pathlib import Path
 
 from builders.cluster_life import CLUSTER, cluster_life
 from holdfast.models.data_copy import DataCopy
-from holdfast.planning.restores.source.copy_choice import choose_copy
+from holdfast.restore.source.rules.copy_choice import choose_copy
 from simulation.events.members import _fork, _stop
 
 

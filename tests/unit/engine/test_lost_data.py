@@ -22,34 +22,34 @@ from builders.http_api import HttpApi
 from builders.machine import BackupMachine
 from builders.messages import mentions
 from builders.services import MemoryServices, services_with
-from holdfast.engine.catalogue.catalog import stored_backup_ids
-from holdfast.engine.catalogue.listing import backups_of
-from holdfast.engine.catalogue.suspicion import mark_restored
-from holdfast.engine.chat.answers import backups_message
-from holdfast.engine.chat.run_message import run_message
-from holdfast.engine.continuous.log import store_segment
-from holdfast.engine.continuous.timeline import offered_timeline
-from holdfast.engine.evidence.recording import reconcile
-from holdfast.engine.overview.freshness import check_freshness
-from holdfast.engine.recovery.execution import recover
-from holdfast.engine.recovery.plan import plan_recovery
-from holdfast.engine.recovery.source import Source
-from holdfast.engine.restore.approvals.approval import request_approval
-from holdfast.engine.restore.records.run_state import run_of
+from holdfast.adapters.notify import freshness_message, message
+from holdfast.adapters.storage.memory import MemoryBucket
+from holdfast.api.chat.answers import backups_message
+from holdfast.api.chat.run_message import run_message
+from holdfast.catalogue.catalog import stored_backup_ids
+from holdfast.catalogue.listing import backups_of
+from holdfast.catalogue.rules.catalog_key import accept_key, is_restore_key
+from holdfast.catalogue.suspicion import mark_restored
+from holdfast.common.naming import backup_key, bundle_key, run_key
+from holdfast.continuous.log import store_segment
+from holdfast.continuous.rules.timeline_text import timeline_rows
+from holdfast.continuous.timeline import offered_timeline
 from holdfast.errors import PermanentError, RefusedError, TransientError
-from holdfast.facts.sections import sections
+from holdfast.fleet.recovery.execution import recover
+from holdfast.fleet.recovery.plan import plan_recovery
+from holdfast.fleet.recovery.source import Source
+from holdfast.fleet.status.freshness import check_freshness
+from holdfast.fleet.status.rules.notices import is_routine
+from holdfast.formats.node_output.sections import sections
 from holdfast.models.command import Command, CommandResult
 from holdfast.models.continuous import LogHeader, Poll
 from holdfast.models.evidence import InstallationFacts
 from holdfast.models.freshness import FreshnessChange
 from holdfast.models.notice import Notice
 from holdfast.models.run import Outcome
-from holdfast.notify import freshness_message, message
-from holdfast.planning.continuous.timeline_text import timeline_rows
-from holdfast.planning.lifecycle.catalog_key import accept_key, is_restore_key
-from holdfast.planning.naming import backup_key, bundle_key, run_key
-from holdfast.planning.text.notices import is_routine
-from holdfast.storage.memory import MemoryBucket
+from holdfast.restore.approvals.approval import request_approval
+from holdfast.restore.records.run_state import run_of
+from holdfast.runs.audit.recording import reconcile
 
 OLD_UID, NEW_UID = "11111111-1111-4111-8111-111111111111", "22222222-2222-4222-8222-222222222222"
 KUBE_SYSTEM = b"/registry/namespaces/kube-system"

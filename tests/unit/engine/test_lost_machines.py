@@ -10,11 +10,11 @@ from builders.fake_nodes import nodes_spec
 from builders.gated_cluster import ALL_NODES, GatedCluster, gated_cluster
 from builders.moves import backup_of, recorded
 from builders.restore_shapes import Shape
-from holdfast.engine.registry.lost_clusters import find_lost_clusters
-from holdfast.engine.restore.inspection.silence import lost_cluster
+from holdfast.fleet.registry.lost_clusters import find_lost_clusters
 from holdfast.models.cluster import SshNode
 from holdfast.models.health import Diagnosis
-from holdfast.planning.outages.lost_machines import onto_blank_machines
+from holdfast.restore.diagnosis.rules.lost_machines import onto_blank_machines
+from holdfast.restore.diagnosis.silence import lost_cluster
 from unit.planning.test_moved_workers import OLD, RECORDED, calling
 
 COMMANDS = [

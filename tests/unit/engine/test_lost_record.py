@@ -12,20 +12,20 @@ from builders.command_line import CliResult, holdfast
 from builders.fake_node_restores import RUN_NAME, restorable_cluster, run_started_state
 from builders.phases import CLUSTER, STEPS, PhaseScene, phase_scene
 from builders.restore_machine import ChangeMachine, approve_plan
-from holdfast.engine.restore import started
-from holdfast.engine.restore.approvals.approval import decline, request_approval
-from holdfast.engine.restore.commands import abort_change
-from holdfast.engine.restore.execution.phase import advance
-from holdfast.engine.restore.outcomes import outcome
-from holdfast.engine.restore.records.plan_signature import plan_signature, sign_plan
-from holdfast.engine.services import Services
+from doubles.memory_signing import MemorySigningKey
+from doubles.memory_state import MemoryClusters, MemoryLeases, MemoryRuns
+from holdfast.adapters.signing.base import Signing
+from holdfast.common.naming import run_key
 from holdfast.errors import PermanentError, RefusedError
 from holdfast.models.restore import ChangePhase, ChangeRequest, ChangeRun, ChangeState, ExecutionContext, PhaseState
 from holdfast.models.run import Outcome, StatusChangeEvent
-from holdfast.planning.naming import run_key
-from holdfast.signing.base import Signing
-from holdfast.signing.memory import MemorySigningKey
-from holdfast.state.memory import MemoryClusters, MemoryLeases, MemoryRuns
+from holdfast.restore import started
+from holdfast.restore.approvals.approval import decline, request_approval
+from holdfast.restore.commands import abort_change
+from holdfast.restore.execution.phase import advance
+from holdfast.restore.outcomes import outcome
+from holdfast.restore.records.plan_signature import plan_signature, sign_plan
+from holdfast.runs.services import Services
 
 PLAN_KEY = run_key(CLUSTER, RUN, "plan.json")
 

@@ -6,15 +6,15 @@ import pytest
 
 from builders.command_line import holdfast
 from builders.services import MemoryServices, services_with
-from holdfast.engine.evidence.recording import reconcile
-from holdfast.engine.overview.freshness import check_freshness, report_changes
-from holdfast.engine.permission import authorize
+from doubles.memory_state import MemoryAccess, MemoryClusters
+from holdfast.adapters.storage.memory import MemoryBucket
 from holdfast.errors import RefusedError, TransientError
+from holdfast.fleet.status.freshness import check_freshness, report_changes
+from holdfast.fleet.status.rules.metrics import freshness_metrics
 from holdfast.models.access import AccessSpec, Caller
 from holdfast.models.evidence import InstallationFacts
-from holdfast.planning.text.metrics import freshness_metrics
-from holdfast.state.memory import MemoryAccess, MemoryClusters
-from holdfast.storage.memory import MemoryBucket
+from holdfast.runs.audit.recording import reconcile
+from holdfast.runs.permission import authorize
 
 ANNA = Caller(kind="iam", id="arn:aws:iam::123456789012:user/anna")
 ACCESS = AccessSpec.model_validate({"people": [{"name": "anna", "roles": ["admin"], "iam": [ANNA.id]}]})

@@ -13,13 +13,13 @@ from builders.fake_nodes import ETCD, nodes_spec
 from builders.frames import framed_output
 from builders.machine import BackupMachine
 from builders.services import services_with
-from holdfast.engine.catalogue.catalog import load_manifest
-from holdfast.engine.catalogue.standing import find_latest, read_standings
-from holdfast.engine.overview.freshness import check_freshness
-from holdfast.facts.sections import sections
+from holdfast.catalogue.assessment import find_latest, read_standings
+from holdfast.catalogue.catalog import load_manifest
+from holdfast.fleet.status.freshness import check_freshness
+from holdfast.fleet.status.rules.metrics import freshness_metrics
+from holdfast.formats.node_output.sections import sections
 from holdfast.models.backup import Manifest
 from holdfast.models.command import Command, CommandResult
-from holdfast.planning.text.metrics import freshness_metrics
 
 
 class Nodes(RestorableNodes):

@@ -16,11 +16,11 @@ from builders.command_line import holdfast
 from builders.services import MemoryServices
 from builders.specs import cluster_spec
 from doubles.rke1.state import rke_state
-from holdfast.engine.nodes.new_hosts import files_for_new_hosts, next_commands, put_files
+from holdfast.adapters.storage.memory import MemoryBucket
 from holdfast.errors import HoldfastError, RefusedError
-from holdfast.local.pki import issue_ca
 from holdfast.models.backup import Manifest
-from holdfast.storage.memory import MemoryBucket
+from holdfast.restore.execution.new_hosts import files_for_new_hosts, next_commands, put_files
+from holdfast_emulator.pki import issue_ca
 
 NAME = "etc/kubernetes/cluster.rkestate"
 STATE = json.dumps(rke_state(issue_ca("kube-ca"), ["10.0.0.1"])).encode()

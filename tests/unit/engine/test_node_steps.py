@@ -6,7 +6,12 @@ from threading import Barrier
 import pytest
 
 from builders.services import START
-from holdfast.engine.nodes.node_steps import (
+from doubles.memory_transports import MemoryTransport
+from holdfast.adapters.transports.base import Running
+from holdfast.errors import HoldfastError, PermanentError, TransientError
+from holdfast.models.command import Command, CommandResult
+from holdfast.models.node import BundleReport, NodeStep
+from holdfast.runs.nodes.node_steps import (
     GRACE,
     MAX_MISSES,
     POLL_TIME_LIMIT,
@@ -16,12 +21,7 @@ from holdfast.engine.nodes.node_steps import (
     poll_short_steps,
     poll_steps,
 )
-from holdfast.errors import HoldfastError, PermanentError, TransientError
-from holdfast.models.command import Command, CommandResult
-from holdfast.models.node import BundleReport, NodeStep
-from holdfast.planning.restores.execution.lost_nodes import UNREACHABLE_TIMEOUT
-from holdfast.transports.base import Running
-from holdfast.transports.memory import MemoryTransport
+from holdfast.runs.rules.lost_nodes import UNREACHABLE_TIMEOUT
 
 COMMAND = Command("true", timeout_s=60)
 UNREACHABLE = TransientError("node_unreachable", "n1: no route to host")

@@ -10,10 +10,10 @@ import pytest
 from builders.runs import failed, succeeded
 from builders.services import MemoryServices
 from builders.webhook_receiver import authority, receiver
-from holdfast.engine.overview.notices import relay_to_amazon_q, relay_to_slack, relay_to_webhook
+from holdfast.adapters.notify.https import HttpsWebhookSender
 from holdfast.errors import PermanentError, TransientError
+from holdfast.fleet.status.notices import relay_to_amazon_q, relay_to_slack, relay_to_webhook
 from holdfast.models.notice import SnsEvent
-from holdfast.notify.https import HttpsWebhookSender
 
 SECRET = "holdfast-notify/x"
 KEY = "0123456789abcdef"

@@ -12,13 +12,13 @@ from builders.machine import BackupMachine
 from builders.object_restores import ObjectScene, scene_with, stored_object
 from builders.restore_machine import Stopped
 from builders.single_backup import CLUSTER
+from holdfast.adapters.transports.cluster_api import ApiResponse, Body, Method
+from holdfast.formats.kubernetes.etcd_key import ParsedKey
 from holdfast.models.restore import ChangeRequest
-from holdfast.objects.etcd_key import ParsedKey
-from holdfast.planning.object_restore.candidates import Candidate
-from holdfast.planning.object_restore.completion import missing_owners, untrimming_patch, with_marks
-from holdfast.planning.object_restore.field_managers import creating_manager
-from holdfast.planning.object_restore.rounds import OTHER_OBJECTS, BackEnd, gate_awaits
-from holdfast.transports.cluster_api import ApiResponse, Body, Method
+from holdfast.objects.rules.candidates import Candidate
+from holdfast.objects.rules.completion import missing_owners, untrimming_patch, with_marks
+from holdfast.objects.rules.field_managers import creating_manager
+from holdfast.objects.rules.rounds import OTHER_OBJECTS, BackEnd, gate_awaits
 
 WEBHOOK_DOWN = failure(500, 'Internal error occurred: failed calling webhook "gate.example": EOF')
 CONVERSION_DOWN = failure(500, "conversion webhook for shop.example/v1, Kind=Coupon failed: EOF")

@@ -11,15 +11,15 @@ from builders.http_api import ANNA, HttpApi
 from builders.live_cluster import Object
 from builders.object_restores import ObjectScene, scene_with, stored_object
 from builders.single_backup import CLUSTER
-from holdfast.engine.object_restore.source_access import record_source_access, require_source_access
 from holdfast.errors import RefusedError
+from holdfast.formats.kubernetes.etcd_key import ParsedKey
 from holdfast.models.access import AccessSpec
 from holdfast.models.continuous import RecoveryTarget
 from holdfast.models.object_restore import ObjectRequest
 from holdfast.models.restore import ChangeRequest
-from holdfast.objects.etcd_key import ParsedKey
-from holdfast.planning.object_restore.candidates import Candidate
-from holdfast.planning.object_restore.outside import why_held_back
+from holdfast.objects.rules.candidates import Candidate
+from holdfast.objects.rules.outside import why_held_back
+from holdfast.restore.objects.source_access import record_source_access, require_source_access
 
 COPY = ("--into-namespace", "shop=copy")
 

@@ -8,9 +8,9 @@ import pytest
 from builders.live_cluster import Object
 from builders.object_restores import ObjectScene, scene_with, stored_object
 from holdfast.errors import PermanentError
-from holdfast.planning.object_restore.dependent_claims import DependentClaims
-from holdfast.planning.object_restore.manifest import manifest_of
-from holdfast.planning.object_restore.stored_version import hidden_fields_obstacle
+from holdfast.objects.rules.dependent_claims import DependentClaims
+from holdfast.objects.rules.manifest import manifest_of
+from holdfast.objects.rules.stored_version import hidden_fields_obstacle
 
 POD = {"volumes": [{"name": "data", "persistentVolumeClaim": {"claimName": "data"}}]}
 DELETING = {"deletionTimestamp": "2026-01-01T00:00:00Z"}

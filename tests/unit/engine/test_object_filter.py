@@ -11,9 +11,9 @@ import pytest
 from builders.bolt_writer import put
 from builders.object_backups import back_up, snapshot_of
 from builders.services import services_with
-from holdfast.engine.objects.snapshot import Snapshot
-from holdfast.engine.objects.stored_backup import open_backup
 from holdfast.errors import InvalidInputError
+from holdfast.objects.snapshot import Snapshot
+from holdfast.objects.stored_backup import open_backup
 
 OBJECTS = {
     "namespaces/shop": "Namespace",

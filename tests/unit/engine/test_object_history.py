@@ -12,14 +12,14 @@ from builders.backup_store import backup_store
 from builders.object_search import find_objects
 from builders.services import START
 from builders.specs import cluster_spec
-from holdfast.engine.catalogue.catalog import list_backups, load_manifest
-from holdfast.engine.catalogue.removal import remove_backup
-from holdfast.engine.objects.find import recent_deletions
-from holdfast.engine.objects.history import newest_history
-from holdfast.engine.objects.index import Entry, digest_of, write_index
-from holdfast.engine.objects.indexing import index_backups, index_verified_backup
-from holdfast.engine.objects.sorted_file import write_sorted
-from holdfast.etcd.format.source import BytesSource
+from holdfast.adapters.storage.sorted_file import write_sorted
+from holdfast.catalogue.catalog import list_backups, load_manifest
+from holdfast.catalogue.removal import remove_backup
+from holdfast.formats.snapshot.source import BytesSource
+from holdfast.objects.find import recent_deletions
+from holdfast.objects.history import newest_history
+from holdfast.objects.index import Entry, digest_of, write_index
+from holdfast.objects.indexing import index_backups, index_verified_backup
 
 type Revisions = dict[str, int]
 

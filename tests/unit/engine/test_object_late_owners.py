@@ -8,8 +8,8 @@ import pytest
 from builders.live_cluster import Object, failure
 from builders.object_restores import ObjectScene, scene_with, stored_object
 from builders.single_backup import CLUSTER
+from holdfast.adapters.transports.cluster_api import ApiResponse, Body, Method
 from holdfast.models.restore import ChangeRequest
-from holdfast.transports.cluster_api import ApiResponse, Body, Method
 
 CLAIM = "PersistentVolumeClaim"
 DATABASE = stored_object("shop.example/v1", "Database", "main", spec={"size": 1})

@@ -9,16 +9,16 @@ from builders.bolt_writer import etcd_database, put, with_checksum
 from builders.object_backups import back_up, backups_of
 from builders.object_search import find_objects
 from builders.stored_objects import live_objects
-from holdfast.engine.catalogue.catalog import list_backups
-from holdfast.engine.object_restore.selection import select
-from holdfast.engine.objects.diff import compare
-from holdfast.engine.objects.find import recent_deletions
-from holdfast.engine.objects.listing import list_objects
-from holdfast.engine.objects.snapshot import Filter, Snapshot
-from holdfast.engine.objects.stored_backup import open_backup
-from holdfast.etcd.format.source import BytesSource
+from holdfast.catalogue.catalog import list_backups
+from holdfast.formats.kubernetes.etcd_key import KeyNormalizer
+from holdfast.formats.snapshot.source import BytesSource
 from holdfast.models.object_restore import ObjectRequest
-from holdfast.objects.etcd_key import KeyNormalizer
+from holdfast.objects.diff import compare
+from holdfast.objects.find import recent_deletions
+from holdfast.objects.listing import list_objects
+from holdfast.objects.snapshot import Filter, Snapshot
+from holdfast.objects.stored_backup import open_backup
+from holdfast.restore.objects.selection import select
 
 PREFIXES = ["/clusters/prod.example.com", "/registry/prod.example.com"]
 

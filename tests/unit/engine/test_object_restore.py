@@ -15,19 +15,19 @@ from builders.object_restores import ObjectScene, outcomes, sample_scene, scene_
 from builders.restore_machine import Killed
 from builders.single_backup import CLUSTER, rewrite_manifest
 from builders.stored_objects import DATA
-from holdfast.engine.object_restore.selection import MAX_OBJECTS
-from holdfast.engine.object_restore.steps import MAX_BATCH_TIME
-from holdfast.engine.registry.unfinished import refuse_unfinished
-from holdfast.engine.restore.approvals.approval import approve, decline
-from holdfast.engine.restore.records.run_state import load_plan
-from holdfast.engine.restore.started import preview
-from holdfast.engine.services import Services
+from holdfast.adapters.signing.base import Signing
+from holdfast.adapters.transports.cluster_api import ApiResponse
+from holdfast.common.naming import bundle_key
 from holdfast.errors import HoldfastError, RefusedError, TransientError
+from holdfast.fleet.registry.unfinished import refuse_unfinished
 from holdfast.models.restore import ChangeRequest, ChangeRun
 from holdfast.models.run import Outcome
-from holdfast.planning.naming import bundle_key
-from holdfast.signing.base import Signing
-from holdfast.transports.cluster_api import ApiResponse
+from holdfast.restore.approvals.approval import approve, decline
+from holdfast.restore.objects.selection import MAX_OBJECTS
+from holdfast.restore.objects.steps import MAX_BATCH_TIME
+from holdfast.restore.records.run_state import load_plan
+from holdfast.restore.started import preview
+from holdfast.runs.services import Services
 
 PASSWORD = "c3dvcmRmaXNo"
 SECRET = stored_object("v1", "Secret", "login", data={"password": PASSWORD})

@@ -14,20 +14,20 @@ from builders.live_cluster import MemoryApiServer, Object
 from builders.object_restores import ObjectScene, scene_with, stored_object
 from builders.restore_machine import Killed, Stopped
 from builders.single_backup import CLUSTER
-from holdfast.engine.object_restore.parts import PartedSelection
-from holdfast.engine.object_restore.results import abridged, results_of
-from holdfast.engine.object_restore.selection import MAX_OBJECTS, select
-from holdfast.engine.objects.encryption_keys import keyring_from_bundles
-from holdfast.engine.objects.stored_backup import open_backup
-from holdfast.engine.restore.records.run_state import change_status
-from holdfast.engine.restore.started import preview
+from holdfast.adapters.transports.cluster_api import ApiResponse, Body, Method
 from holdfast.errors import RefusedError
+from holdfast.formats.kubernetes.etcd_key import ParsedKey
 from holdfast.models.object_restore import ObjectPart, ObjectRequest
 from holdfast.models.restore import ChangeRequest
-from holdfast.objects.etcd_key import ParsedKey
-from holdfast.planning.object_restore.candidates import Candidate
-from holdfast.planning.object_restore.generated import GeneratedObjects
-from holdfast.transports.cluster_api import ApiResponse, Body, Method
+from holdfast.objects.encryption_keys import keyring_from_bundles
+from holdfast.objects.rules.candidates import Candidate
+from holdfast.objects.rules.generated import GeneratedObjects
+from holdfast.objects.stored_backup import open_backup
+from holdfast.restore.objects.parts import PartedSelection
+from holdfast.restore.objects.results import abridged, results_of
+from holdfast.restore.objects.selection import MAX_OBJECTS, select
+from holdfast.restore.records.run_state import change_status
+from holdfast.restore.started import preview
 
 FUNCTION_TIMEOUT = timedelta(seconds=300)
 RBAC = "rbac.authorization.k8s.io/v1"

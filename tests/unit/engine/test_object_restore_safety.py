@@ -14,19 +14,19 @@ from builders.object_restores import ObjectScene, scene_with, stored_object
 from builders.services import START
 from builders.single_backup import CLUSTER
 from builders.specs import cluster_spec
-from holdfast.engine.catalogue.catalog import list_backups, load_manifest
-from holdfast.engine.evidence.recording import record_configuration
-from holdfast.engine.evidence.report import build_report
-from holdfast.engine.object_restore.steps import MAX_BATCH_TIME
-from holdfast.engine.objects.index import open_index, read_entries, write_index
-from holdfast.engine.registry.unfinished import find_unfinished
+from holdfast.adapters.transports.cluster_api import ApiResponse, Body, Method
+from holdfast.catalogue.catalog import list_backups, load_manifest
 from holdfast.errors import PermanentError
+from holdfast.fleet.evidence.report import build_report
+from holdfast.fleet.registry.unfinished import find_unfinished
 from holdfast.models.access import AccessSpec
 from holdfast.models.evidence import Period
 from holdfast.models.object_restore import ObjectRequest
 from holdfast.models.restore import ChangeRequest
 from holdfast.models.run import Outcome
-from holdfast.transports.cluster_api import ApiResponse, Body, Method
+from holdfast.objects.index import open_index, read_entries, write_index
+from holdfast.restore.objects.steps import MAX_BATCH_TIME
+from holdfast.runs.audit.recording import record_configuration
 
 STAGING = "staging-1"
 OLD_PASSWORD, NEW_PASSWORD = "c3dvcmRmaXNo", "aHVudGVyMg=="

@@ -12,17 +12,17 @@ from builders.health_reports import PASSED_PROOFS
 from builders.http_api import HttpApi
 from builders.messages import mentions
 from builders.services import MemoryServices
+from doubles.memory_transports import MemoryTransport
+from holdfast.adapters.transports.base import Running
+from holdfast.api.chat.run_message import impact_lines
 from holdfast.distributions import distribution_of
-from holdfast.engine.chat.run_message import impact_lines
-from holdfast.engine.restore.inspection.outage import inspect_hosts
 from holdfast.errors import PermanentError, RefusedError, TransientError
 from holdfast.models.command import Command, CommandResult
 from holdfast.models.health import Diagnosis
 from holdfast.models.restore_source import OwnHistory
-from holdfast.planning.outages.node_health import InspectedNode
-from holdfast.planning.outages.without_stack import Login, Workstation, without_stack
-from holdfast.transports.base import Running
-from holdfast.transports.memory import MemoryTransport
+from holdfast.restore.diagnosis.outage import inspect_hosts
+from holdfast.restore.diagnosis.rules.node_health import InspectedNode
+from holdfast.restore.diagnosis.rules.without_stack import Login, Workstation, without_stack
 
 ALL = frozenset(("n1", "n2", "n3"))
 SOUND = {"data": "sound", "revision": 10**7}

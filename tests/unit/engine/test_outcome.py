@@ -4,10 +4,10 @@ import pytest
 
 from builders.machine import BackupMachine
 from builders.services import START, services_with
-from holdfast.engine.outcome import fail
+from holdfast.backup.outcome import fail
+from holdfast.common.naming import scheduled_run_id
 from holdfast.errors import PermanentError, TransientError
 from holdfast.models.run import CaughtError, FailedEvent
-from holdfast.planning.naming import scheduled_run_id
 
 NAME = scheduled_run_id("prod-1", START)
 EVENT = FailedEvent(

@@ -7,17 +7,17 @@ from datetime import UTC, datetime
 
 import pytest
 
-from holdfast.engine.backups.frames import FRAME_BYTES
-from holdfast.engine.backups.packed_database import PackedDatabase
-from holdfast.engine.backups.readback import read_back
-from holdfast.engine.backups.stored_head import read_stored_head
-from holdfast.engine.backups.transfer import transfer_packed
+from holdfast.adapters.storage.memory import MemoryBucket
+from holdfast.backup.frames import FRAME_BYTES
+from holdfast.backup.packed_database import PackedDatabase
+from holdfast.backup.readback import read_back
+from holdfast.backup.rules.parts import MIB
+from holdfast.backup.stored_head import read_stored_head
+from holdfast.backup.transfer import transfer_packed
 from holdfast.errors import DamagedError
-from holdfast.etcd.format.events import put_event
-from holdfast.etcd.format.writer import DatabasePages, Record, write_snapshot
+from holdfast.formats.snapshot.events import put_event
+from holdfast.formats.snapshot.writer import DatabasePages, Record, write_snapshot
 from holdfast.models.backup import SnapshotObject
-from holdfast.planning.backups.parts import MIB
-from holdfast.storage.memory import MemoryBucket
 
 KEY = "c/20261120T154300Z-p-1a2b3c/snapshot.db.zst"
 REVISION = 5000

@@ -12,18 +12,18 @@ from builders.openshift_facts import openshift_survey
 from builders.services import START, MemoryServices, services_with
 from builders.single_backup import rewrite_manifest
 from builders.specs import cluster_spec
+from doubles.memory_transports import MemoryTransport
+from holdfast.backup.backup import put_manifest, start
+from holdfast.backup.node_snapshot import poll_node_snapshot
+from holdfast.backup.rules.backup_plan import plan_backup
+from holdfast.backup.secrets import bundle_secrets, nodes_with_secrets
+from holdfast.catalogue.signing import load_signed
+from holdfast.common.naming import backup_id
 from holdfast.distributions import distribution_of
-from holdfast.engine.backups.backup import put_manifest, start
-from holdfast.engine.backups.node_snapshot import poll_node_snapshot
-from holdfast.engine.backups.secrets import bundle_secrets, nodes_with_secrets
-from holdfast.engine.catalogue.signing import load_signed
 from holdfast.errors import HoldfastError, RefusedError
 from holdfast.models.command import Command
 from holdfast.models.plan import BackupPlan, MemberChoice
 from holdfast.models.run import BackupRequest, BackupRun, BackupState
-from holdfast.planning.backups.backup_plan import plan_backup
-from holdfast.planning.naming import backup_id
-from holdfast.transports.memory import MemoryTransport
 
 CLUSTER = "prod-1"
 BACKUP = backup_id(START, "manual", "x")

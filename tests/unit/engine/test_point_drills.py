@@ -14,21 +14,21 @@ from builders.http_api import HttpApi
 from builders.logged_objects import LoggedObjects, logged_objects
 from builders.messages import mentions
 from builders.single_backup import only_backup
-from holdfast.engine.catalogue.listing import backups_of
-from holdfast.engine.chat.channel import answer
-from holdfast.engine.continuous.log import list_log
-from holdfast.engine.continuous.timeline import read_timeline
-from holdfast.engine.drills.history import drill_results
-from holdfast.engine.drills.records import write_record
-from holdfast.engine.drills.scheduler import schedule_drills
-from holdfast.engine.overview.freshness import check_freshness
-from holdfast.engine.services import Services
+from holdfast.api.chat.channel import answer
+from holdfast.catalogue.drill_history import drill_results
+from holdfast.catalogue.drill_records import write_record
+from holdfast.catalogue.listing import backups_of
+from holdfast.catalogue.rules.drill_record_key import drill_time
+from holdfast.continuous.log import list_log
+from holdfast.continuous.timeline import read_timeline
+from holdfast.fleet.drills.rules.schedule import choose_point, slot_minute
+from holdfast.fleet.drills.scheduler import schedule_drills
+from holdfast.fleet.status.freshness import check_freshness
+from holdfast.fleet.status.rules.metrics import freshness_metrics
 from holdfast.models.access import AccessSpec
 from holdfast.models.continuous import LogRange, RecoveryTarget
 from holdfast.models.drill import DrillRequest, DrillResult
-from holdfast.planning.drills.record_key import drill_time
-from holdfast.planning.drills.schedule import choose_point, slot_minute
-from holdfast.planning.text.metrics import freshness_metrics
+from holdfast.runs.services import Services
 
 HOUR, DAY = timedelta(hours=1), timedelta(days=1)
 

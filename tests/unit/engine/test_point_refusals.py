@@ -14,12 +14,12 @@ from builders.command_line import holdfast
 from builders.continuous_log import CLUSTER
 from builders.machine import run_merges
 from builders.services import services_with
-from holdfast.engine.continuous.merge_runs import merge_point
-from holdfast.engine.continuous.points import resolve_point
+from holdfast.adapters.state import items
+from holdfast.common.naming import SIGNATURE, backup_key
+from holdfast.continuous.merge_runs import merge_point
+from holdfast.continuous.points import resolve_point
 from holdfast.errors import PermanentError, RefusedError
 from holdfast.models.continuous import RecoveryTarget
-from holdfast.planning.naming import SIGNATURE, backup_key
-from holdfast.state import items
 
 
 @pytest.fixture

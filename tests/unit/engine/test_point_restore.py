@@ -20,34 +20,34 @@ from builders.messages import mentions
 from builders.object_restores import stored_object
 from builders.restore_machine import ChangeMachine
 from builders.services import MemoryServices, services_with
-from holdfast.engine.backups.verification import load_report
-from holdfast.engine.catalogue.catalog import list_backups, load_manifest, load_runbook, scan_objects
-from holdfast.engine.catalogue.holds import hold
-from holdfast.engine.catalogue.retention import apply_retention, plan_retention
-from holdfast.engine.continuous.merge_runs import merge_point
-from holdfast.engine.continuous.timeline import read_timeline
-from holdfast.engine.recovery.execution import recover
-from holdfast.engine.recovery.plan import plan_recovery
-from holdfast.engine.recovery.source import Source
-from holdfast.engine.restore.records.run_state import load_plan
-from holdfast.engine.restore.started import start
-from holdfast.engine.short_ids import resolve_backup_id
+from holdfast.adapters.notify.message import detail_type
+from holdfast.adapters.storage.memory import MemoryBucket
+from holdfast.api.chat.rules.chat_command import parse_command
+from holdfast.backup.verification import load_report
+from holdfast.catalogue.catalog import list_backups, load_manifest, load_runbook, scan_objects
+from holdfast.catalogue.holds import hold
+from holdfast.catalogue.retention import apply_retention, plan_retention
+from holdfast.catalogue.short_ids import resolve_backup_id
+from holdfast.common.naming import SIGNATURE, backup_key
+from holdfast.common.text.last_runs import last_failures
+from holdfast.common.times import target_options
+from holdfast.continuous.merge_runs import merge_point
+from holdfast.continuous.rules.merges import MAX_BASE_BYTES, can_decrypt, has_other_keys, require_mergeable_size
+from holdfast.continuous.rules.targets import parse_target
+from holdfast.continuous.timeline import read_timeline
 from holdfast.errors import HoldfastError
+from holdfast.fleet.recovery.execution import recover
+from holdfast.fleet.recovery.plan import plan_recovery
+from holdfast.fleet.recovery.source import Source
 from holdfast.models.backup import SecretsBundle
 from holdfast.models.base import is_merged
 from holdfast.models.continuous import MergedPoint, RecoveryTarget
 from holdfast.models.continuous_spec import ContinuousSpec
 from holdfast.models.restore import ChangeRequest, RestorePlan
 from holdfast.models.retention import RetentionSpec
-from holdfast.notify.message import detail_type
-from holdfast.planning.continuous.merges import MAX_BASE_BYTES, can_decrypt, has_other_keys, require_mergeable_size
-from holdfast.planning.continuous.targets import parse_target
-from holdfast.planning.continuous.times import target_options
-from holdfast.planning.etcd_versions import MIN_REVISION_BUMP
-from holdfast.planning.naming import SIGNATURE, backup_key
-from holdfast.planning.text.chat_command import parse_command
-from holdfast.planning.text.last_runs import last_failures
-from holdfast.storage.memory import MemoryBucket
+from holdfast.restore.records.run_state import load_plan
+from holdfast.restore.started import start
+from holdfast.runs.rules.etcd_versions import MIN_REVISION_BUMP
 
 KEY = "/registry/configmaps/default/late"
 

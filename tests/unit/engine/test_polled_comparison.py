@@ -10,12 +10,12 @@ from builders.fake_nodes import ETCD, nodes_spec
 from builders.frames import framed_output
 from builders.machine import BackupMachine
 from builders.services import services_with
-from holdfast.engine.catalogue.catalog import load_manifest
-from holdfast.engine.catalogue.standing import read_standings
-from holdfast.facts.sections import sections
+from holdfast.catalogue.assessment import read_standings
+from holdfast.catalogue.catalog import load_manifest
+from holdfast.catalogue.rules.assessment import choose_latest
+from holdfast.formats.node_output.sections import sections
 from holdfast.models.backup import Manifest
 from holdfast.models.command import Command, CommandResult
-from holdfast.planning.lifecycle.standing import choose_latest
 
 METRICS = """etcd_debugging_mvcc_compact_revision 500
 etcd_debugging_mvcc_db_compaction_last 100

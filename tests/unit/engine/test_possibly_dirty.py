@@ -9,13 +9,13 @@ from builders.fake_node_backups import CLUSTER, manifest_of, run, three_node_clu
 from builders.fake_nodes import nodes_spec
 from builders.machine import BackupMachine
 from builders.services import MemoryServices
-from holdfast.engine.backups.verification import find_report, verify_and_record
-from holdfast.engine.catalogue.catalog import find_backup, newest_verified, read_catalog
-from holdfast.engine.catalogue.catalog_index import rebuild_catalog
-from holdfast.engine.catalogue.retention import retain
+from holdfast.backup.verification import find_report, verify_and_record
+from holdfast.catalogue.catalog import find_backup, newest_verified, read_catalog
+from holdfast.catalogue.catalog_index import rebuild_catalog
+from holdfast.catalogue.retention import retain
+from holdfast.catalogue.rules.catalog_key import catalog_prefix
 from holdfast.errors import DamagedError, RefusedError
 from holdfast.models.run import BackupRun, Outcome
-from holdfast.planning.lifecycle.catalog_key import catalog_prefix
 
 
 @pytest.fixture

@@ -5,12 +5,12 @@ from datetime import timedelta
 import pytest
 
 from builders.services import START, MemoryServices, services_with
-from holdfast.engine.backups import backup
-from holdfast.engine.progress import UPDATE_INTERVAL, ProgressReporter
+from doubles.memory_etcd import FailsBefore
+from holdfast.backup import backup
+from holdfast.common.naming import scheduled_run_id
 from holdfast.errors import PermanentError, TransientError
-from holdfast.etcd.memory import FailsBefore
 from holdfast.models.run import BackupRequest, BackupState, Progress
-from holdfast.planning.naming import scheduled_run_id
+from holdfast.runs.progress import UPDATE_INTERVAL, ProgressReporter
 
 NAME = scheduled_run_id("prod-1", START)
 

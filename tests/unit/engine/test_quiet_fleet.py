@@ -12,11 +12,11 @@ from builders.command_line import holdfast
 from builders.etcd_facts import etcd_facts, failure, member, status
 from builders.machine import BackupMachine
 from builders.subscribers import Subscribers
-from holdfast.engine.chat.answers import fleet_message
-from holdfast.engine.overview.freshness import check_freshness
-from holdfast.engine.overview.status import fleet_status
+from doubles.memory_state import MemoryClusters
+from holdfast.api.chat.answers import fleet_message
 from holdfast.errors import PermanentError, TransientError
-from holdfast.state.memory import MemoryClusters
+from holdfast.fleet.status.freshness import check_freshness
+from holdfast.fleet.status.status import fleet_status
 
 DAY, HOUR = timedelta(days=1), timedelta(hours=1)
 START = at("10-01 00:00")

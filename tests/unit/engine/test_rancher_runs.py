@@ -21,15 +21,15 @@ from doubles.rancher.clusters import MANAGED, PROVISIONED, SNAPSHOTS
 from doubles.rancher.planner import RESTORES, Planner, add_snapshot
 from doubles.rancher.rke1 import Provisioner, add_backup, rke_settings
 from doubles.rancher.state import TOKEN
-from holdfast.engine.catalogue.catalog import list_backups
-from holdfast.engine.restore.approvals.approval import approve
-from holdfast.engine.restore.records.run_state import change_status
-from holdfast.engine.services import Services
+from holdfast.adapters.notify.message import body
+from holdfast.api.chat.rules.chat_command import parse_command
+from holdfast.catalogue.catalog import list_backups
 from holdfast.errors import InvalidInputError
 from holdfast.models.restore import ChangeRequest, ChangeRun
 from holdfast.models.run import Outcome
-from holdfast.notify.message import body
-from holdfast.planning.text.chat_command import parse_command
+from holdfast.restore.approvals.approval import approve
+from holdfast.restore.records.run_state import change_status
+from holdfast.runs.services import Services
 
 RESTORE = ("rancher", "restore", "prod-1")
 

@@ -6,13 +6,13 @@ from datetime import UTC, datetime
 import pytest
 
 from builders.snapshot_stream import blobs, database, snapshot
-from holdfast.engine.backups.readback import RANGE_BYTES, read_back
-from holdfast.engine.backups.transfer import transfer_snapshot
+from doubles.storage_faults import Fault, FaultyBucket, reset
+from holdfast.adapters.storage.memory import MemoryBucket
+from holdfast.backup.readback import RANGE_BYTES, read_back
+from holdfast.backup.rules.parts import MIB
+from holdfast.backup.transfer import transfer_snapshot
 from holdfast.errors import DamagedError, PermanentError, TransientError
 from holdfast.models.backup import SnapshotObject
-from holdfast.planning.backups.parts import MIB
-from holdfast.storage.faulty import Fault, FaultyBucket, reset
-from holdfast.storage.memory import MemoryBucket
 
 KEY = "c/b/snapshot.db.zst"
 NOW = datetime(2026, 11, 20, tzinfo=UTC)

@@ -22,21 +22,22 @@ from builders.services import START, MemoryServices, services_with
 from builders.single_backup import rewrite_manifest, tamper_with_manifest
 from builders.specs import cluster_spec
 from builders.stores import storage
+from doubles.memory_signing import MemorySigningKey
+from doubles.memory_state import MemoryAccess, MemoryClusters, MemoryLeases, MemoryRuns
+from holdfast.adapters.signing.base import Signing
+from holdfast.adapters.signing.public_keys import pem
+from holdfast.adapters.storage.memory import MemoryBucket
+from holdfast.catalogue.catalog import list_backups, load_manifest
+from holdfast.catalogue.drill_records import list_drills, load_record, sign_record, write_record
+from holdfast.catalogue.holds import hold, hold_of
+from holdfast.catalogue.signing import load_signed
+from holdfast.catalogue.suspicion import mark_restored
 from holdfast.cli.files.spec_file import load_cluster_spec
-from holdfast.engine.catalogue.catalog import list_backups, load_manifest
-from holdfast.engine.catalogue.holds import hold, hold_of
-from holdfast.engine.catalogue.signing import load_signed
-from holdfast.engine.catalogue.suspicion import mark_restored
-from holdfast.engine.drills.records import list_drills, load_record, sign_record, write_record
-from holdfast.engine.evidence.recording import reconcile, record_configuration
-from holdfast.engine.permission import authorize
-from holdfast.engine.recovery.execution import recover
-from holdfast.engine.recovery.plan import plan_recovery
-from holdfast.engine.recovery.source import Source
-from holdfast.engine.restore.approvals.approval import decline
-from holdfast.engine.restore.outcomes.outcome import end, finish, stop_unreported
-from holdfast.engine.restore.records.plan_signature import sign_plan
+from holdfast.common.naming import run_key
 from holdfast.errors import HoldfastError, TransientError, none_on
+from holdfast.fleet.recovery.execution import recover
+from holdfast.fleet.recovery.plan import plan_recovery
+from holdfast.fleet.recovery.source import Source
 from holdfast.models.access import AccessSpec, Caller
 from holdfast.models.audit import ACCESS
 from holdfast.models.evidence import InstallationFacts
@@ -49,12 +50,11 @@ from holdfast.models.restore import (
     Failure,
     FailureDecision,
 )
-from holdfast.planning.naming import run_key
-from holdfast.signing.base import Signing
-from holdfast.signing.memory import MemorySigningKey
-from holdfast.signing.public_keys import pem
-from holdfast.state.memory import MemoryAccess, MemoryClusters, MemoryLeases, MemoryRuns
-from holdfast.storage.memory import MemoryBucket
+from holdfast.restore.approvals.approval import decline
+from holdfast.restore.outcomes.outcome import end, finish, stop_unreported
+from holdfast.restore.records.plan_signature import sign_plan
+from holdfast.runs.audit.recording import reconcile, record_configuration
+from holdfast.runs.permission import authorize
 
 ANNA = {"name": "anna", "roles": ["admin"], "iam": ["arn:aws:iam::123456789012:user/anna"]}
 FILE = AccessSpec.model_validate({"people": [ANNA]})

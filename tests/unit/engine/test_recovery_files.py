@@ -4,9 +4,9 @@ from unittest.mock import create_autospec
 
 from builders.services import MemoryServices
 from builders.specs import cluster_spec
-from holdfast.engine.catalogue.recovery_files import keep_recovery_files, stored_configuration
-from holdfast.engine.services import DataFolder
+from holdfast.catalogue.recovery_files import keep_recovery_files, stored_configuration
 from holdfast.models.cluster import ClusterSpec
+from holdfast.runs.services import DataFolder
 
 STORAGE = {"endpoint": "https://s3.example", "bucket": "backups", "credentials": "holdfast-store/lab"}
 

@@ -10,13 +10,13 @@ import pytest
 from builders.continuous_log import CLUSTER
 from builders.logged_objects import ENCRYPTED, TERMINATING, LoggedObjects, logged_objects
 from builders.object_backups import RestrictedBucket
-from holdfast.engine.catalogue.catalog import load_manifest
-from holdfast.engine.continuous.log import list_log, store_segment
-from holdfast.engine.continuous.timeline import read_timeline
+from holdfast.catalogue.catalog import load_manifest
+from holdfast.common.naming import MANIFEST, SNAPSHOT, backup_key
+from holdfast.common.times import parse_time
+from holdfast.continuous.log import list_log, store_segment
+from holdfast.continuous.rules.targets import describe_point
+from holdfast.continuous.timeline import read_timeline
 from holdfast.errors import HoldfastError, RefusedError
-from holdfast.planning.continuous.targets import describe_point
-from holdfast.planning.continuous.times import parse_time
-from holdfast.planning.naming import MANIFEST, SNAPSHOT, backup_key
 
 SECOND = timedelta(seconds=1)
 

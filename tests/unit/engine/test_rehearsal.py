@@ -13,11 +13,11 @@ from builders.fake_node_backups import CLUSTER, attach_transport, run
 from builders.fake_node_restores import RestorableNodes
 from builders.fake_nodes import nodes_spec
 from builders.services import MemoryServices, services_with
+from holdfast.catalogue.assessment import read_standings
 from holdfast.distributions import ALL
-from holdfast.engine.catalogue.standing import read_standings
-from holdfast.engine.overview.status import fleet_status
+from holdfast.fleet.status.status import fleet_status
 from holdfast.models.plan import Finding
-from holdfast.planning.restores.rehearsal import DEPENDS_ON_DISASTER
+from holdfast.restore.plan.rules.rehearsal import DEPENDS_ON_DISASTER
 
 SYSTEM = put(2, b"/any/prefix/namespaces/kube-system", b"k8s")
 # The refusals that the backup passes on, because the planner finds them on a running cluster.
@@ -86,7 +86,14 @@ def test_a_first_backup_without_kube_system_is_doubted() -> None:
 
 def test_every_refusal_of_a_restore_is_found_by_a_backup_or_depends_on_the_disaster() -> None:
     root, codes = Path(package.__file__).parent, set()
-    patterns = ("planning/restores/*/*.py", "planning/outages/plan_findings.py", "distributions/*/*.py")
+    patterns = (
+        *(f"restore/{name}/rules/**/*.py" for name in ("approvals", "execution", "inspection", "outcomes", "source")),
+        *(f"restore/plan/rules/{folder}*.py" for folder in ("", "checks/", "hosts/")),
+        "catalogue/rules/backup_doubts.py",
+        "runs/rules/lost_nodes.py",
+        "restore/diagnosis/rules/plan_findings.py",
+        "distributions/*/*.py",
+    )
     for file in (file for pattern in patterns for file in root.glob(pattern)):
         if not re.match(r"replace|csr|backup_findings|distribution", file.name):  # these check other jobs
             text = file.read_text()

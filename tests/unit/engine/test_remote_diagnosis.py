@@ -11,11 +11,11 @@ from builders.chat_site import ANNA, chat_site
 from builders.cluster_life import CLUSTER, ClusterLife, cluster_life
 from builders.command_line import holdfast
 from builders.role_checks import RoleServices
-from holdfast.engine.nodes.members import inspect_registered
+from doubles.memory_executions import MemoryFunction
+from holdfast.adapters.notify.message import body
 from holdfast.errors import PermanentError, TransientError
-from holdfast.executions.memory import MemoryFunction
 from holdfast.models.access import AccessSpec
-from holdfast.notify.message import body
+from holdfast.restore.diagnosis.members import inspect_registered
 
 VERDICT = "kubelet is not running on n1"
 

@@ -13,16 +13,16 @@ from builders.messages import mentions
 from builders.runs import run_record
 from builders.services import MemoryServices
 from builders.specs import cluster_spec
-from holdfast.engine.overview import report as module
-from holdfast.engine.overview.report import fleet_report
-from holdfast.engine.restore.records.run_state import PLAN, put_with_hash, run_of
+from doubles.storage_faults import Fault, FaultyBucket, access_denied
+from holdfast.common.naming import SIGNATURE, backup_key
 from holdfast.errors import InvalidInputError
+from holdfast.fleet.pages.fleet import fleet_page
+from holdfast.fleet.status import report as module
+from holdfast.fleet.status.report import fleet_report
+from holdfast.fleet.status.rules.status_text import obstacle, restorable_summary
 from holdfast.models.object_restore import ObjectPlan, ObjectRequest
 from holdfast.models.report import ClusterReport
-from holdfast.pages.fleet import fleet_page
-from holdfast.planning.naming import SIGNATURE, backup_key
-from holdfast.planning.text.status_text import obstacle, restorable_summary
-from holdfast.storage.faulty import Fault, FaultyBucket, access_denied
+from holdfast.restore.records.run_state import PLAN, put_with_hash, run_of
 
 
 @pytest.fixture(scope="module")

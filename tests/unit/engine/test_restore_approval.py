@@ -5,11 +5,11 @@ import pytest
 from builders.changes import RUN, begin, end, restore_plan, wait_for_approval
 from builders.runs import NOON
 from builders.services import MemoryServices, services_with
-from holdfast.engine.restore.approvals.approval import accept_approval, approve, request_approval
-from holdfast.engine.restore.records.run_state import APPROVAL, find_approval, put_with_hash, run_of
 from holdfast.errors import RefusedError
 from holdfast.models.approval import Approval
 from holdfast.models.restore import ChangeRun, RestorePlan
+from holdfast.restore.approvals.approval import accept_approval, approve, request_approval
+from holdfast.restore.records.run_state import APPROVAL, find_approval, put_with_hash, run_of
 
 CLUSTER = "prod-1"
 

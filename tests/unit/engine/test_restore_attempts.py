@@ -4,9 +4,9 @@ import pytest
 
 from builders.changes import restore_plan
 from builders.phases import STEPS, PhaseScene, phase_scene
+from holdfast.adapters.transports.base import Running
 from holdfast.errors import HoldfastError, TransientError
 from holdfast.models.command import Command, CommandResult
-from holdfast.transports.base import Running
 
 
 @pytest.fixture

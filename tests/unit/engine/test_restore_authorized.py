@@ -9,14 +9,14 @@ import pytest
 from builders.changes import RUN, TOKEN, begin, restore_plan, wait_for_approval
 from builders.fake_nodes import nodes_spec
 from builders.services import MemoryServices, services_with
-from holdfast.engine.restore.approvals.approval import accept_approval, approve
-from holdfast.engine.restore.authorized import abort_for, approve_for, start_for
-from holdfast.engine.restore.records.run_state import find_approval, run_of
+from holdfast.common.access import parse_caller
 from holdfast.errors import RefusedError
 from holdfast.models.access import AccessSpec, Caller
 from holdfast.models.approval import Approval
 from holdfast.models.restore import ChangeRequest
-from holdfast.planning.access import parse_caller
+from holdfast.restore.approvals.approval import accept_approval, approve
+from holdfast.restore.authorized import abort_for, approve_for, start_for
+from holdfast.restore.records.run_state import find_approval, run_of
 
 CLUSTER = "prod-1"
 ANNA, BEN = Caller(kind="slack", id="T1AB/U1AB"), Caller(kind="slack", id="T1AB/U2AB")

@@ -19,10 +19,10 @@ from builders.changes import (
 )
 from builders.runs import NOON
 from builders.services import MemoryServices, services_with
-from holdfast.engine.restore.commands import abort_change, resume_change
+from holdfast.common.naming import run_key
 from holdfast.errors import PermanentError, RefusedError, none_on
 from holdfast.models.run import StartedRun
-from holdfast.planning.naming import run_key
+from holdfast.restore.commands import abort_change, resume_change
 
 CLUSTER = "prod-1"
 

@@ -7,9 +7,9 @@ from pathlib import Path
 import pytest
 
 from builders.cluster_life import CLUSTER, ClusterLife, cluster_life
-from holdfast.engine.restore.approvals.impact import estimate_impact
-from holdfast.engine.restore.records.run_state import load_plan, run_of
 from holdfast.models.restore import RestorePlan
+from holdfast.restore.approvals.impact import estimate_impact
+from holdfast.restore.records.run_state import load_plan, run_of
 
 
 @pytest.fixture

@@ -11,7 +11,7 @@ import pytest
 from builders.cluster_life import CLUSTER, cluster_life
 from builders.machine import BackupMachine
 from builders.restore_machine import ChangeMachine
-from holdfast.planning.lifecycle.catalog_key import catalog_prefix
+from holdfast.catalogue.rules.catalog_key import catalog_prefix
 
 # Each different function can cost a cold start. Nodes work side by side, so the steps are those of one node.
 # The catalogue is listed for the plan and at the gate, and before that if a node's data has to be added to it.

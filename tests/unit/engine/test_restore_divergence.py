@@ -7,9 +7,9 @@ from pathlib import Path
 import pytest
 
 from builders.cluster_life import CLUSTER, ClusterLife, cluster_life
-from holdfast.engine.catalogue.catalog import load_manifest
-from holdfast.engine.restore.approvals.impact import estimate_impact
-from holdfast.engine.restore.records.run_state import load_plan, run_of
+from holdfast.catalogue.catalog import load_manifest
+from holdfast.restore.approvals.impact import estimate_impact
+from holdfast.restore.records.run_state import load_plan, run_of
 from simulation.world.etcd import Etcd
 
 

@@ -10,14 +10,14 @@ from builders.changes import NODES, RUN, begin, record_step, restore_plan, set_p
 from builders.command_line import holdfast
 from builders.runs import NOON
 from builders.services import MemoryServices, services_with
-from holdfast.engine.restore.outcomes import outcome
-from holdfast.engine.restore.records.run_state import run_of
+from doubles.memory_executions import MemoryExecutions
+from holdfast.adapters.notify.message import body
+from holdfast.common.naming import backup_id_of_run, parse_backup_id
+from holdfast.common.timeouts import LEASE_DURATION
 from holdfast.errors import PermanentError, TransientError
-from holdfast.executions.memory import MemoryExecutions
 from holdfast.models.run import BackupRequest, Outcome
-from holdfast.notify.message import body
-from holdfast.planning.naming import backup_id_of_run, parse_backup_id
-from holdfast.planning.timeouts import LEASE_DURATION
+from holdfast.restore.outcomes import outcome
+from holdfast.restore.records.run_state import run_of
 
 CLUSTER = "prod-1"
 

@@ -15,13 +15,11 @@ from builders.machine import BackupMachine
 from builders.messages import mentions
 from builders.object_restores import scene_with, stored_object
 from builders.restore_machine import ChangeMachine, Stopped
-from holdfast.engine.catalogue.catalog import load_manifest
-from holdfast.engine.restore.commands import abort_change, resume_change
-from holdfast.engine.restore.inspection.observe import load_chosen_backup
-from holdfast.engine.restore.outcomes.outcome import end
-from holdfast.engine.restore.records.plan_format import require_safe_update
-from holdfast.engine.restore.records.plan_signature import sign_plan
-from holdfast.engine.restore.records.run_state import APPROVAL, PLAN, find_approval, load_plan, put_with_hash, run_of
+from doubles.memory_state import MemoryLeases, MemoryRuns
+from holdfast.adapters.storage.base import ObjectInfo
+from holdfast.catalogue.catalog import load_manifest
+from holdfast.catalogue.rules.restore_history import history_prefix
+from holdfast.common.naming import backup_prefix, run_key
 from holdfast.errors import RefusedError, TransientError
 from holdfast.models.restore import (
     ChangeEndedEvent,
@@ -32,11 +30,13 @@ from holdfast.models.restore import (
     FailureDecision,
 )
 from holdfast.models.run import Outcome
-from holdfast.planning.naming import backup_prefix, run_key
-from holdfast.planning.restores.approvals.gate import restored_revision
-from holdfast.planning.restores.inspection.history import history_prefix
-from holdfast.state.memory import MemoryLeases, MemoryRuns
-from holdfast.storage.base import ObjectInfo
+from holdfast.restore.approvals.rules.gate import restored_revision
+from holdfast.restore.commands import abort_change, resume_change
+from holdfast.restore.inspection.observe import load_chosen_backup
+from holdfast.restore.outcomes.outcome import end
+from holdfast.restore.records.plan_format import require_safe_update
+from holdfast.restore.records.plan_signature import sign_plan
+from holdfast.restore.records.run_state import APPROVAL, PLAN, find_approval, load_plan, put_with_hash, run_of
 
 
 @pytest.fixture

@@ -11,7 +11,7 @@ from builders import restore_shapes as shapes
 from builders.broken_steps import FAILURE_MODES, FailureMode, FaultInjector, _break_once, plan_restore, run_all_phases
 from builders.moves import Move, backup_of, blank
 from builders.phases import ready
-from holdfast.planning.restores.hosts.node_objects import KnownNodes, with_nodes
+from holdfast.restore.plan.rules.hosts.node_objects import KnownNodes, with_nodes
 
 SHAPE = shapes.Shape()
 RESTORE = FaultInjector(

@@ -3,14 +3,14 @@
 from builders.fake_node_backups import CLUSTER
 from builders.gated_cluster import ALL_NODES, gated_cluster
 from builders.restore_machine import ChangeMachine
-from holdfast.engine.restore.approvals.approval import decline
-from holdfast.engine.restore.approvals.impact import estimate_impact
-from holdfast.engine.services import Services
+from doubles.memory_transports import MemoryTransport
+from holdfast.adapters.transports.base import Running
 from holdfast.errors import TransientError
 from holdfast.models.command import Command, CommandResult
 from holdfast.models.restore import ChangeRequest, ChangeRun
-from holdfast.transports.base import Running
-from holdfast.transports.memory import MemoryTransport
+from holdfast.restore.approvals.approval import decline
+from holdfast.restore.approvals.impact import estimate_impact
+from holdfast.runs.services import Services
 
 
 class Nodes(MemoryTransport):

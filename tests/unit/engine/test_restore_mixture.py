@@ -17,33 +17,33 @@ from builders.http_api import HttpApi
 from builders.restore_machine import Stopped
 from builders.running import changed, named, node, owned_by, pod, revision, using, workload
 from builders.undoes import UndoScene, obj, undo_scene
+from doubles.memory_state import MemoryRuns
+from holdfast.adapters.storage.memory import MemoryBucket
+from holdfast.api.chat.rules.chat_command import parse_command
+from holdfast.backup.readback import open_database
+from holdfast.catalogue.catalog import load_manifest, newest_verified
+from holdfast.common.naming import backup_prefix, mixtures_prefix, run_key
 from holdfast.distributions import distribution_of
-from holdfast.engine.backups.readback import open_database
-from holdfast.engine.catalogue.catalog import load_manifest, newest_verified
-from holdfast.engine.restore.approvals.brief import plan_brief
-from holdfast.engine.restore.approvals.impact import estimate_impact
-from holdfast.engine.restore.present.later_mixture import plan_in_effect
-from holdfast.engine.restore.present.mixture import TIME_LIMIT, mix, with_raised_snapshot
-from holdfast.engine.restore.present.stored_records import StoredRecords
-from holdfast.engine.restore.present.undoes import Moment
-from holdfast.engine.restore.records.journal import Journal
-from holdfast.engine.restore.records.run_state import run_of
 from holdfast.errors import TransientError
-from holdfast.etcd.format.head import read_head
-from holdfast.etcd.format.live import live_keys
+from holdfast.formats.snapshot.head import read_head
+from holdfast.formats.snapshot.live import live_keys
 from holdfast.models.advice import Task, Urgency
 from holdfast.models.restore import RestorePlan
 from holdfast.models.run import Outcome
-from holdfast.planning.naming import backup_prefix, mixtures_prefix, run_key
-from holdfast.planning.restores.approvals.gate import restored_revision
-from holdfast.planning.restores.outcomes.restore_advice import rerun_command
-from holdfast.planning.restores.outcomes.tasks import rank_sentences
-from holdfast.planning.runbooks.runbook import runbook
-from holdfast.planning.running.selection import select_running
-from holdfast.planning.text.chat_command import parse_command
-from holdfast.planning.undoes.section import to_do_list
-from holdfast.state.memory import MemoryRuns
-from holdfast.storage.memory import MemoryBucket
+from holdfast.restore.approvals.brief import plan_brief
+from holdfast.restore.approvals.impact import estimate_impact
+from holdfast.restore.approvals.rules.gate import restored_revision
+from holdfast.restore.impact.rules.section import to_do_list
+from holdfast.restore.impact.undoes import Moment
+from holdfast.restore.outcomes.rules.restore_advice import rerun_command
+from holdfast.restore.outcomes.rules.tasks import rank_sentences
+from holdfast.restore.records.journal import Journal
+from holdfast.restore.records.run_state import run_of
+from holdfast.restore.runbooks.rules.runbook import runbook
+from holdfast.restore.workloads.later_merged_snapshot import plan_in_effect
+from holdfast.restore.workloads.merged_snapshot import TIME_LIMIT, mix, with_raised_snapshot
+from holdfast.restore.workloads.rules.selection import select_running
+from holdfast.restore.workloads.stored_records import StoredRecords
 
 OLD, NEW = workload(), workload(version=2)
 SETTINGS = obj("ConfigMap", "shop/settings")

@@ -6,9 +6,9 @@ import pytest
 
 from builders.changes import RUN, begin, record_step, restore_plan, set_progress, step
 from builders.services import services_with
-from holdfast.engine.restore.outcomes import outcome
-from holdfast.engine.restore.records.run_state import run_of
-from holdfast.notify.message import body
+from holdfast.adapters.notify.message import body
+from holdfast.restore.outcomes import outcome
+from holdfast.restore.records.run_state import run_of
 
 COMMAND = "holdfast credentials kubeconfig prod-1 --ssh n1 --replace"
 

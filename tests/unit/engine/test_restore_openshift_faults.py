@@ -17,10 +17,9 @@ from builders.openshift_shapes import MIDDLE, NEWEST, OLDEST, SINGLE, ClusterRel
 from builders.phases import PhaseScene, failing, phase_scene
 from builders.restore_shapes import NOW
 from builders.services import services_with
+from doubles.memory_transports import MemoryTransport
 from holdfast.distributions import planner_of
 from holdfast.distributions.openshift.shared_steps import guard_left_off
-from holdfast.engine.restore.outcomes.outcome import decide, end
-from holdfast.engine.restore.records.step_states import past_no_return, step_states
 from holdfast.errors import HoldfastError, RefusedError, TransientError
 from holdfast.models.restore import (
     CHANGE_PHASES,
@@ -34,8 +33,9 @@ from holdfast.models.restore import (
     RestoreStep,
 )
 from holdfast.models.run import CaughtError, Outcome
-from holdfast.planning.restores.inspection.observed_cluster import ObservedCluster
-from holdfast.transports.memory import MemoryTransport
+from holdfast.restore.inspection.rules.observed_cluster import ObservedCluster
+from holdfast.restore.outcomes.outcome import decide, end
+from holdfast.restore.records.step_states import past_no_return, step_states
 
 
 def planned(era: ClusterRelease, given: ChangeRequest | None = None) -> RestorePlan:

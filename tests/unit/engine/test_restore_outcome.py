@@ -10,8 +10,8 @@ from builders.fake_node_backups import attach_transport
 from builders.fake_nodes import FakeNodes, nodes_spec
 from builders.runs import NOON
 from builders.services import MemoryServices, services_with
-from holdfast.engine.restore.outcomes import outcome
-from holdfast.engine.restore.records.run_state import resume_or_abort, run_of, take_over
+from doubles.memory_transports import MemoryTransport
+from holdfast.common.naming import run_key
 from holdfast.errors import RefusedError
 from holdfast.models.restore import (
     ChangeEndedEvent,
@@ -25,8 +25,8 @@ from holdfast.models.restore import (
     FailureDecision,
 )
 from holdfast.models.run import CaughtError, ErrorInfo, Outcome
-from holdfast.planning.naming import run_key
-from holdfast.transports.memory import MemoryTransport
+from holdfast.restore.outcomes import outcome
+from holdfast.restore.records.run_state import resume_or_abort, run_of, take_over
 
 CLUSTER = "prod-1"
 ERROR_JSON = json.dumps({"code": "lease_lost", "message": "another execution took over"})

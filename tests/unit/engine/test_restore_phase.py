@@ -9,17 +9,17 @@ from builders.fake_nodes import nodes_spec
 from builders.messages import mentions
 from builders.phases import CLUSTER, ETCD_READY, STEPS, PhaseScene, approval_of, failing, phase_scene, ready
 from builders.services import services_with
-from holdfast.engine.restore.execution.steps import POLL_WAIT_S
-from holdfast.engine.restore.records.run_state import find_approval
-from holdfast.engine.restore.records.step_states import past_no_return
+from doubles.memory_state import MemoryRuns
+from holdfast.adapters.storage.memory import MemoryBucket
+from holdfast.adapters.transports.base import Running
 from holdfast.errors import HoldfastError, PermanentError, RefusedError, TransientError
 from holdfast.models.command import Command, CommandResult
 from holdfast.models.restore import ChangePhase, PhaseState, StepRecord
 from holdfast.models.run import RunRecord
-from holdfast.planning.waiting import PROGRESS_POLL_S
-from holdfast.state.memory import MemoryRuns
-from holdfast.storage.memory import MemoryBucket
-from holdfast.transports.base import Running
+from holdfast.restore.execution.steps import POLL_WAIT_S
+from holdfast.restore.records.run_state import find_approval
+from holdfast.restore.records.step_states import past_no_return
+from holdfast.runs.rules.waiting import PROGRESS_POLL_S
 
 PLAN = restore_plan(steps=STEPS)
 OTHER = f"{RUN}-2"

@@ -10,14 +10,14 @@ from builders.fake_node_restores import RUN_NAME, restorable_cluster, run_starte
 from builders.fake_nodes import nodes_spec
 from builders.phases import STEPS, PhaseScene, phase_scene
 from builders.services import services_with
-from holdfast.engine.restore.outcomes.outcome import decide
-from holdfast.engine.restore.present.emergency import load
-from holdfast.engine.restore.records.run_state import find_approval, resume_or_abort, run_of
+from holdfast.common.naming import run_key
 from holdfast.errors import RefusedError
 from holdfast.models.approval import Approval
 from holdfast.models.restore import ChangeFailedEvent, ChangeRequest, ExecutionContext, RestorePlan
 from holdfast.models.run import CaughtError
-from holdfast.planning.naming import run_key
+from holdfast.restore.outcomes.outcome import decide
+from holdfast.restore.records.run_state import find_approval, resume_or_abort, run_of
+from holdfast.restore.source.emergency import load
 
 CLUSTER = "prod-1"
 PLAN = restore_plan(steps=STEPS)

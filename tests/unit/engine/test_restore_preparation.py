@@ -9,17 +9,17 @@ from builders.fake_node_backups import CLUSTER
 from builders.fake_node_restores import run_started_state
 from builders.gated_cluster import ALL_NODES, GatedCluster, gated_cluster
 from builders.restore_machine import ChangeMachine, Stopped
-from holdfast.engine.restore.approvals.approval import decline
-from holdfast.engine.restore.approvals.impact import estimate_impact
-from holdfast.engine.restore.execution.preparation import MAX_SENDING, start_preparation
-from holdfast.engine.restore.records.run_state import run_of
-from holdfast.engine.services import Services
+from doubles.memory_transports import MemoryTransport
+from holdfast.adapters.transports.base import Running
 from holdfast.errors import PermanentError
 from holdfast.models.command import Command, CommandResult
 from holdfast.models.restore import ChangeRequest, ChangeRun
-from holdfast.planning.restores.approvals.preparation import is_urgent
-from holdfast.transports.base import Running
-from holdfast.transports.memory import MemoryTransport
+from holdfast.restore.approvals.approval import decline
+from holdfast.restore.approvals.impact import estimate_impact
+from holdfast.restore.approvals.rules.preparation import is_urgent
+from holdfast.restore.execution.preparation import MAX_SENDING, start_preparation
+from holdfast.restore.records.run_state import run_of
+from holdfast.runs.services import Services
 
 
 class Nodes(MemoryTransport):

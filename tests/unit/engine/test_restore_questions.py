@@ -5,8 +5,8 @@ import pytest
 from builders.fake_node_backups import CLUSTER
 from builders.gated_cluster import ALL_NODES, GatedCluster, gated_cluster
 from builders.messages import mentions
+from holdfast.common.naming import run_key
 from holdfast.models.command import Command
-from holdfast.planning.naming import run_key
 
 PLANNING = ["survey", "etcd", "facts"]
 

@@ -12,10 +12,10 @@ from builders.phases import PhaseScene, phase_scene
 from builders.runs import NOON
 from holdfast.distributions.openshift.csr import describe_refusals
 from holdfast.distributions.openshift.csr_plan import csr_steps
-from holdfast.engine.restore.outcomes.outcome import finish
 from holdfast.errors import HoldfastError
 from holdfast.models.command import Command, CommandResult
 from holdfast.models.restore import CHANGE_PHASES, RestoreStep, StepRecord
+from holdfast.restore.outcomes.outcome import finish
 
 STEPS = csr_steps("n1", expected_nodes=["worker-7"])
 MINUTE = timedelta(minutes=1)

@@ -26,15 +26,15 @@ from builders.rancher_runs import rancher_cluster
 from builders.services import MemoryServices
 from builders.stepped_runs import SteppedRuns, stepped_runs
 from doubles.slack import Person
-from holdfast.engine.catalogue.catalog import find_backup
-from holdfast.engine.evidence.recording import record_configuration
-from holdfast.engine.evidence.report import build_report
-from holdfast.engine.restore.records.run_state import ChangeStatus, change_status
+from holdfast.catalogue.catalog import find_backup
+from holdfast.fleet.evidence.report import build_report
+from holdfast.fleet.evidence.rules.period import parse_period
 from holdfast.models.access import AccessSpec
 from holdfast.models.change_tasks import ChangeTask, RestoreBackup, RestoreObjects, RestoreQuorum, RestoreWithRancher
 from holdfast.models.run import Outcome
-from holdfast.planning.evidence.period import parse_period
-from holdfast.planning.restores.approvals.four_eyes import person_name
+from holdfast.restore.approvals.rules.four_eyes import person_name
+from holdfast.restore.records.run_state import ChangeStatus, change_status
+from holdfast.runs.audit.recording import record_configuration
 
 CLUSTER = "prod-1"
 ARNS = {name: f"arn:aws:iam::123456789012:user/{name}" for name in ("anna", "ben")}
@@ -261,23 +261,23 @@ def test_nothing_else_starts_a_restore() -> None:
     """Add a new caller to INTERFACES before you list it here."""
     source = Path(package.__file__).parent
     callers: dict[str, set[str]] = {"start_change": set(), "start_for": set(), "request_operation": set()}
-    for path in source.rglob("*.py"):
+    for path in source.parent.rglob("*.py"):
         text = path.read_text()
         for node in ast.walk(ast.parse(text)) if any(name in text for name in callers) else ():
             name = ast.unparse(node.func).rpartition(".")[2] if isinstance(node, ast.Call) else ""
-            callers.get(name, set()).add(path.relative_to(source).as_posix())
+            callers.get(name, set()).add(path.relative_to(source.parent).as_posix().removeprefix("holdfast/"))
     assert callers == {
         "start_change": {
             "cli/restores/restore.py",
             "cli/clusters/rancher_run.py",
-            "engine/restore/authorized.py",
-            "local/demo/restore_run.py",
+            "restore/authorized.py",
+            "holdfast_emulator/demo/restore_run.py",
         },
-        "start_for": {"api/restores.py", "engine/chat/requests.py"},
+        "start_for": {"api/restores.py", "api/chat/requests.py"},
         # The command line calls Rancher itself only for `rancher save`, and for --rancher URL.
         "request_operation": {
-            "engine/restore/execution/rancher_steps.py",
-            "engine/rancher/rancher_work.py",
+            "restore/execution/rancher_steps.py",
+            "restore/rancher/rancher_work.py",
             "cli/clusters/rancher.py",
         },
     }

@@ -10,13 +10,13 @@ import pytest
 from builders.fake_node_backups import CLUSTER
 from builders.fake_node_restores import RUN_NAME, restorable_cluster, run_started_state
 from builders.services import MemoryServices, small_snapshot
-from holdfast.engine.catalogue.catalog import load_manifest
-from holdfast.engine.restore.execution.steps import StepRunner
-from holdfast.engine.restore.inspection.observe import load_chosen_backup
+from holdfast.adapters.signing.base import Signing
+from holdfast.catalogue.catalog import load_manifest
+from holdfast.common.naming import MANIFEST, SIGNATURE, backup_key, run_key
 from holdfast.errors import RefusedError
 from holdfast.models.restore import RestorePlan
-from holdfast.planning.naming import MANIFEST, SIGNATURE, backup_key, run_key
-from holdfast.signing.base import Signing
+from holdfast.restore.execution.steps import StepRunner
+from holdfast.restore.inspection.observe import load_chosen_backup
 
 HEALTHY = ("cluster_healthy",)
 

@@ -8,9 +8,9 @@ from pathlib import Path
 import pytest
 
 from builders.cluster_life import CLUSTER, ClusterLife, cluster_life
-from holdfast.engine.restore.records.run_state import find_record, load_plan, run_of
 from holdfast.models.command import Command, CommandResult
 from holdfast.models.restore_source import RestoreSource
+from holdfast.restore.records.run_state import find_record, load_plan, run_of
 from simulation.world.nodes import script_name
 
 

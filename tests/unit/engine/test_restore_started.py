@@ -11,19 +11,19 @@ from builders.fake_nodes import SURVEY, FakeNodes, failure
 from builders.frames import framed_output
 from builders.runs import failed
 from builders.services import START, MemoryServices
+from doubles.storage_faults import Fault, FaultyBucket, slow_down
+from holdfast.catalogue.catalog import load_manifest
 from holdfast.cli.restores.plan_view import _header
-from holdfast.engine.catalogue.catalog import load_manifest
-from holdfast.engine.leases import take_lease
-from holdfast.engine.nodes.members import inspect_members
-from holdfast.engine.restore.records.run_state import LEASE_DURATION, find_plan, load_plan, resume_or_abort, run_of
-from holdfast.engine.restore.started import start
+from holdfast.common.naming import run_key
 from holdfast.errors import InvalidInputError, RefusedError, TransientError
-from holdfast.facts.sections import sections
-from holdfast.handler import parse
+from holdfast.formats.node_output.sections import sections
 from holdfast.models.command import Command, CommandResult
 from holdfast.models.restore import ChangeRequest, ChangeStartedEvent
-from holdfast.planning.naming import run_key
-from holdfast.storage.faulty import Fault, FaultyBucket, slow_down
+from holdfast.restore.diagnosis.members import inspect_members
+from holdfast.restore.records.run_state import LEASE_DURATION, find_plan, load_plan, resume_or_abort, run_of
+from holdfast.restore.started import start
+from holdfast.runs.leases import take_lease
+from holdfast.runtime.handler import parse
 
 HEALTHY = ("cluster_healthy",)
 

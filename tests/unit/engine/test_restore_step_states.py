@@ -3,8 +3,8 @@
 import pytest
 
 from builders.changes import NODES, restore_plan
-from holdfast.engine.restore.records.journal import Mark
-from holdfast.engine.restore.records.step_states import State, past_no_return, step_states
+from holdfast.restore.records.journal import Mark
+from holdfast.restore.records.step_states import State, past_no_return, step_states
 
 
 def marks(*specs: str) -> list[Mark]:

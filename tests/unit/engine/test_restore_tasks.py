@@ -6,19 +6,19 @@ from builders.changes import RUN, begin, record_step, restore_plan, set_progress
 from builders.messages import mentions
 from builders.screens import outcome_lines
 from builders.services import MemoryServices, services_with
+from holdfast.adapters.notify.message import body, subject
+from holdfast.api.chat.run_message import run_message
 from holdfast.distributions.kubeadm.configmaps import worker_advice
-from holdfast.engine.chat.run_message import run_message
-from holdfast.engine.restore.inspection.serving import SERVING_CHECK
-from holdfast.engine.restore.outcomes.outcome import finish
-from holdfast.engine.restore.records.journal import ALL_NODES
-from holdfast.engine.restore.records.run_state import run_of
 from holdfast.models.advice import Task, Urgency
 from holdfast.models.applications import Names, ServingFaults
 from holdfast.models.plan import warn
 from holdfast.models.run import Outcome
-from holdfast.notify.message import body, subject
-from holdfast.planning.restores.outcomes.tasks import stored_sentences
-from holdfast.planning.running.advice import serving_advice
+from holdfast.restore.inspection.serving import SERVING_CHECK
+from holdfast.restore.outcomes.outcome import finish
+from holdfast.restore.outcomes.rules.tasks import stored_sentences
+from holdfast.restore.records.journal import ALL_NODES
+from holdfast.restore.records.run_state import run_of
+from holdfast.restore.workloads.rules.advice import serving_advice
 
 WEB, W10 = Names(count=1, first=("shop/deployment/web",)), Names(count=1, first=("w10",))
 SILENT_WORKER = ServingFaults(idle=WEB, services=Names(count=1, first=("shop/web",)), silent=W10, labels={"a": "b"})

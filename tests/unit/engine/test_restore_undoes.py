@@ -22,21 +22,21 @@ from builders.rancher_runs import rancher_cluster
 from builders.services import services_with
 from builders.stored_objects import api_objects
 from builders.undoes import UndoScene, binding, obj, undo_scene, volume
-from holdfast.engine.catalogue.standing import find_newest
-from holdfast.engine.chat.run_message import run_message
-from holdfast.engine.restore.approvals.approval import request_approval
-from holdfast.engine.restore.approvals.impact import estimate_impact
-from holdfast.engine.restore.outcomes.outcome import finish, stop_unreported
-from holdfast.engine.restore.present.undoes import Moment, add_undoes, follow_up_tasks, limited_comparison
-from holdfast.engine.restore.records.run_state import run_of
-from holdfast.engine.restore.started import preview
+from holdfast.api.chat.rules.chat_command import parse_command
+from holdfast.api.chat.run_message import run_message
+from holdfast.catalogue.assessment import find_newest
+from holdfast.common.naming import run_key
 from holdfast.errors import PermanentError
 from holdfast.models.rancher_restore import RancherRequest
 from holdfast.models.restore import ChangeRequest, RestorePlan
 from holdfast.models.undoes import Undoes
-from holdfast.planning.naming import run_key
-from holdfast.planning.text.chat_command import parse_command
-from holdfast.planning.undoes.section import to_do_list
+from holdfast.restore.approvals.approval import request_approval
+from holdfast.restore.approvals.impact import estimate_impact
+from holdfast.restore.impact.rules.section import to_do_list
+from holdfast.restore.impact.undoes import Moment, add_undoes, follow_up_tasks, limited_comparison
+from holdfast.restore.outcomes.outcome import finish, stop_unreported
+from holdfast.restore.records.run_state import run_of
+from holdfast.restore.started import preview
 
 ADMIN = binding("outside", "cluster-admin", "contractor")
 REGAINS = "User contractor regains cluster-admin"
@@ -228,7 +228,7 @@ def test_encrypted_and_damaged_objects_are_counted(scene: UndoScene) -> None:
 def test_a_flood_of_changes_is_cut_short_and_hides_no_kind_that_matters_more(
     scene: UndoScene, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    monkeypatch.setattr("holdfast.engine.restore.present.undoes._MAX_CANDIDATES", 3)
+    monkeypatch.setattr("holdfast.restore.impact.undoes._MAX_CANDIDATES", 3)
     flood = [obj(kind, f"shop/n{number}") for kind in ("ConfigMap", "Service") for number in range(10)]
     scene.put(ADMIN, *flood)
     backup = scene.back_up()

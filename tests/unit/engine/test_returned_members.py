@@ -12,17 +12,17 @@ from builders.frames import framed_output
 from builders.machine import BackupMachine
 from builders.messages import mentions
 from builders.services import MemoryServices
-from holdfast.engine.catalogue.catalog import load_manifest
-from holdfast.engine.nodes.abandoned import refuse_abandoned
-from holdfast.engine.restore.inspection.outage import inspect_hosts
-from holdfast.engine.restore.records.history import record_restore
+from holdfast.backup.preflight.abandoned import refuse_abandoned
+from holdfast.catalogue.catalog import load_manifest
 from holdfast.errors import RefusedError
-from holdfast.facts.sections import sections
+from holdfast.formats.node_output.sections import sections
 from holdfast.models.command import Command, CommandResult
 from holdfast.models.etcd import EtcdHead
 from holdfast.models.health import Diagnosis
 from holdfast.models.run import Outcome
-from holdfast.planning.restores.source.source_choice import data_on_nodes
+from holdfast.restore.diagnosis.outage import inspect_hosts
+from holdfast.restore.records.history import record_restore
+from holdfast.restore.source.rules.source_choice import data_on_nodes
 
 FORMAT = "holdfast-etcd-1"
 

@@ -8,11 +8,11 @@ from pydantic import ValidationError
 from builders.fake_node_backups import CLUSTER, leftovers, manifest_of, run, three_node_cluster
 from builders.machine import BackupMachine
 from builders.services import MemoryServices
-from holdfast.engine.catalogue.catalog import find_backup
-from holdfast.engine.runs import observe
+from holdfast.adapters.notify.message import body, detail_type
+from holdfast.adapters.storage.memory import MemoryBucket
+from holdfast.catalogue.catalog import find_backup
 from holdfast.models.run import BackupRequest, Outcome
-from holdfast.notify.message import body, detail_type
-from holdfast.storage.memory import MemoryBucket
+from holdfast.runs.following import observe
 
 
 def reverify(services: MemoryServices, backup: str) -> Outcome:

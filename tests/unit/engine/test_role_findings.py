@@ -4,9 +4,9 @@ import pytest
 
 from builders.services import services_with
 from builders.specs import cluster_spec
-from holdfast.engine.nodes.roles import role_findings
+from doubles.memory_executions import MemoryFunction
 from holdfast.errors import TransientError
-from holdfast.executions.memory import MemoryFunction
+from holdfast.runs.roles import role_findings
 
 
 @pytest.mark.parametrize(

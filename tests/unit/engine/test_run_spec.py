@@ -14,13 +14,13 @@ from builders.runs import run_record
 from builders.services import MemoryServices, services_with
 from builders.specs import cluster_spec
 from builders.stores import storage
-from holdfast.engine.restore.commands import abort_change
-from holdfast.engine.run_spec import pin_run_storage, spec_of_run
 from holdfast.errors import PermanentError, RefusedError
 from holdfast.models.cluster import ClusterSpec
 from holdfast.models.run import RunRecord
-from holdfast.settings import Settings
-from holdfast.wiring import AwsServices
+from holdfast.restore.commands import abort_change
+from holdfast.runs.run_spec import pin_run_storage, spec_of_run
+from holdfast.runtime.settings import Settings
+from holdfast.runtime.wiring import AwsServices
 
 SPEC = nodes_spec()
 RECORD = run_record(RUN, job="restore", spec=SPEC.model_dump_json())

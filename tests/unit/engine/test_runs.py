@@ -4,7 +4,9 @@ import pytest
 
 from builders.runs import BACKUP_ID, failed, run_record, succeeded
 from builders.services import MemoryServices, services_with
-from holdfast.engine.runs import (
+from holdfast.errors import HoldfastError, PermanentError, TransientError
+from holdfast.models.run import Progress
+from holdfast.runs.following import (
     MAX_FAILED_POLLS,
     MAX_POLLS_UNTIL_OUTCOME,
     MAX_POLLS_UNTIL_VISIBLE,
@@ -12,8 +14,6 @@ from holdfast.engine.runs import (
     follow,
     observe,
 )
-from holdfast.errors import HoldfastError, PermanentError, TransientError
-from holdfast.models.run import Progress
 
 RUN = f"prod-1-{BACKUP_ID}"
 

@@ -11,10 +11,10 @@ from builders.fake_node_backups import CLUSTER, leftovers, run
 from builders.machine import BackupMachine
 from builders.services import START, MemoryServices, client_secret, services_with
 from builders.specs import cluster_spec
+from holdfast.backup.preflight.check import check_cluster
+from holdfast.backup.verification import verify_and_record
+from holdfast.catalogue.catalog import find_backup, load_manifest
 from holdfast.distributions.k3s.token import token_key
-from holdfast.engine.backups.verification import verify_and_record
-from holdfast.engine.catalogue.catalog import find_backup, load_manifest
-from holdfast.engine.nodes.check import check_cluster
 from holdfast.errors import RefusedError
 
 PASSWORD = "s:e/cret"

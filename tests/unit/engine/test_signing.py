@@ -10,13 +10,13 @@ import pytest
 from builders.machine import BackupMachine
 from builders.services import START, MemoryServices, services_with
 from builders.single_backup import CLUSTER, one_backup, only_backup, rewrite_manifest, tamper_with_manifest
-from holdfast.engine.backups.verification import verify_and_record
-from holdfast.engine.catalogue.catalog import list_backups
-from holdfast.engine.catalogue.signing import MAX_SIGNATURE_BYTES, load_signed, public_key_info, signing_findings
+from doubles.memory_signing import MemorySigningKey
+from holdfast.adapters.signing.base import Signing
+from holdfast.backup.verification import verify_and_record
+from holdfast.catalogue.catalog import list_backups
+from holdfast.catalogue.signing import MAX_SIGNATURE_BYTES, load_signed, public_key_info, signing_findings
+from holdfast.common.naming import DAMAGED, MANIFEST, SIGNATURE, backup_key
 from holdfast.errors import PermanentError, RefusedError, TransientError
-from holdfast.planning.naming import DAMAGED, MANIFEST, SIGNATURE, backup_key
-from holdfast.signing.base import Signing
-from holdfast.signing.memory import MemorySigningKey
 
 
 def key_of(services: MemoryServices) -> MemorySigningKey:

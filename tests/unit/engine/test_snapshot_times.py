@@ -11,11 +11,11 @@ from builders.dated_snapshots import dated_snapshot, stored_lease
 from builders.machine import BackupMachine
 from builders.services import START, MemoryServices, services_with
 from builders.specs import cluster_spec
-from holdfast.facts.own_snapshots import time_in_name
+from holdfast.adapters.storage.memory import StoredObject
+from holdfast.common.naming import parse_backup_id
+from holdfast.formats.kubernetes.renewals import newest_renewal
+from holdfast.formats.node_output.own_snapshots import time_in_name
 from holdfast.models.run import Outcome
-from holdfast.objects.renewals import newest_renewal
-from holdfast.planning.naming import parse_backup_id
-from holdfast.storage.memory import StoredObject
 
 MARCH = datetime(2026, 3, 18, 22, 2, 18, tzinfo=UTC)
 COPIED = START - timedelta(hours=1)

@@ -5,10 +5,10 @@ from collections.abc import Iterable, Iterator
 
 import pytest
 
-from holdfast.engine.objects.index import Entry
-from holdfast.engine.objects.sorted_file import SortedFile, sort_lines, write_sorted
+from holdfast.adapters.storage.memory import MemoryBucket
+from holdfast.adapters.storage.sorted_file import SortedFile, sort_lines, write_sorted
 from holdfast.errors import none_on
-from holdfast.storage.memory import MemoryBucket
+from holdfast.objects.index import Entry
 
 
 def stored(lines: Iterable[bytes]) -> MemoryBucket:

@@ -13,11 +13,11 @@ from builders.fake_node_restores import restorable_cluster
 from builders.machine import BackupMachine
 from builders.services import START, services_with
 from builders.specs import cluster_spec
-from holdfast.engine.nodes.members import inspect_registered
+from doubles.memory_executions import MemoryFunction
+from holdfast.adapters.executions.function import LambdaFunction
 from holdfast.errors import HoldfastError, PermanentError, TransientError
-from holdfast.executions.function import LambdaFunction
-from holdfast.executions.memory import MemoryFunction
-from holdfast.planning.installation.stack_reach import private_address_findings
+from holdfast.restore.diagnosis.members import inspect_registered
+from holdfast.runs.rules.stack_reach import private_address_findings
 
 SSM_WAY, SUBNETS_WAY = "holdfast cluster init prod-1 --update --ssm", "--parameter SubnetIds="
 

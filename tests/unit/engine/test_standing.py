@@ -22,25 +22,25 @@ from builders.object_backups import back_up as back_up_objects
 from builders.object_backups import config_map, snapshot_of
 from builders.object_restores import scene_with, stored_object
 from builders.services import START, MemoryServices, services_with
-from holdfast.engine.catalogue.catalog import list_backups, load_manifest, stored_backup_ids
-from holdfast.engine.catalogue.catalog_index import mark_sealed
-from holdfast.engine.catalogue.standing import find_latest, read_standings, standing_findings
-from holdfast.engine.catalogue.standing_facts import MAX_DESCRIBED
-from holdfast.engine.catalogue.suspicion import accept_backup
-from holdfast.engine.drills.history import failed_drill_of
-from holdfast.engine.drills.records import sign_record, write_record
-from holdfast.engine.drills.scheduler import schedule_drills
-from holdfast.engine.evidence.recording import reconcile
-from holdfast.engine.recovery.execution import recover
-from holdfast.engine.recovery.plan import plan_recovery
-from holdfast.engine.recovery.source import Source
-from holdfast.engine.restore.approvals.impact import estimate_impact
+from holdfast.catalogue.assessment import find_latest, read_standings, standing_findings
+from holdfast.catalogue.assessment_facts import MAX_DESCRIBED
+from holdfast.catalogue.catalog import list_backups, load_manifest, stored_backup_ids
+from holdfast.catalogue.catalog_index import mark_sealed
+from holdfast.catalogue.drill_history import failed_drill_of
+from holdfast.catalogue.drill_records import sign_record, write_record
+from holdfast.catalogue.rules.catalog_key import catalog_prefix
+from holdfast.catalogue.suspicion import accept_backup
+from holdfast.common.naming import SNAPSHOT, backup_key
+from holdfast.fleet.drills.rules.schedule import slot_minute
+from holdfast.fleet.drills.scheduler import schedule_drills
+from holdfast.fleet.recovery.execution import recover
+from holdfast.fleet.recovery.plan import plan_recovery
+from holdfast.fleet.recovery.source import Source
 from holdfast.models.drill import DrillRequest
 from holdfast.models.evidence import InstallationFacts
 from holdfast.models.retention import RetentionSpec
-from holdfast.planning.drills.schedule import slot_minute
-from holdfast.planning.lifecycle.catalog_key import catalog_prefix
-from holdfast.planning.naming import SNAPSHOT, backup_key
+from holdfast.restore.approvals.impact import estimate_impact
+from holdfast.runs.audit.recording import reconcile
 
 CLUSTER = "prod-1"
 HOUR = timedelta(hours=1)

@@ -8,10 +8,10 @@ from typing import Any
 import pytest
 
 from builders.services import START, MemoryServices
-from holdfast.engine.continuous.records import load_records
+from holdfast.common.log_keys import records_key
+from holdfast.continuous.records import load_records
 from holdfast.errors import DamagedError
 from holdfast.models.restore import RestorePlan
-from holdfast.planning.continuous.keys import records_key
 
 TIMELINE = {"timeline": "20270102T030405Z-start-0a1b2c", "after": 7}
 STEP = {"name": "swap", "phase": "Restore", "title": 'a  "quoted" \\ title, in Köln\n', "done_when": "done"}

@@ -6,12 +6,12 @@ import pytest
 
 from builders.services import MemoryServices
 from builders.stored_v1 import BACKUP, CLUSTER, RESTORE, stored_services
-from holdfast.engine.backups.verification import load_report, verify_backup
-from holdfast.engine.catalogue.catalog import list_backups, load_manifest, scan_objects
-from holdfast.engine.catalogue.signing import signature_state
-from holdfast.engine.restore.records.run_state import load_plan, run_of
+from holdfast.backup.verification import load_report, verify_backup
+from holdfast.catalogue.catalog import list_backups, load_manifest, scan_objects
+from holdfast.catalogue.signing import signature_state
+from holdfast.common.naming import run_key
 from holdfast.models.run import Outcome
-from holdfast.planning.naming import run_key
+from holdfast.restore.records.run_state import load_plan, run_of
 
 
 @pytest.fixture(scope="module")

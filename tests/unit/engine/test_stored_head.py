@@ -5,8 +5,8 @@ from dataclasses import replace
 import pytest
 
 from builders.single_backup import CLUSTER, convert_to_gzip, one_backup, only_backup
-from holdfast.engine.backups.stored_head import read_stored_head
-from holdfast.engine.catalogue.catalog import load_manifest
+from holdfast.backup.stored_head import read_stored_head
+from holdfast.catalogue.catalog import load_manifest
 from holdfast.errors import DamagedError
 from holdfast.models.backup import Compression
 

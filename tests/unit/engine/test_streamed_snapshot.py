@@ -16,15 +16,15 @@ from builders.messages import mentions
 from builders.real_etcd import real_snapshot
 from builders.services import MemoryServices
 from builders.snapshot_stream import blobs, node_stream
+from doubles.memory_transports import MemoryTransport
+from holdfast.adapters.transports.remote_files import command_failed
+from holdfast.backup.preflight.check import ClusterCheck, check_cluster
+from holdfast.backup.preflight.snapshot_stream import StreamError, snapshot_stream
+from holdfast.catalogue.catalog import load_manifest
 from holdfast.distributions import distribution_of
-from holdfast.engine.catalogue.catalog import load_manifest
-from holdfast.engine.nodes.check import ClusterCheck, check_cluster
-from holdfast.engine.nodes.snapshot_stream import StreamError, snapshot_stream
 from holdfast.errors import TransientError
 from holdfast.models.backup import Compression, Manifest
 from holdfast.models.run import Outcome
-from holdfast.transports.memory import MemoryTransport
-from holdfast.transports.remote_files import command_failed
 
 type Link = Callable[[str, bytes], Iterator[bytes]]
 

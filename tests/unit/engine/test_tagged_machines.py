@@ -14,9 +14,11 @@ from builders.fake_node_restores import RestorableNodes, run_started_state
 from builders.fake_nodes import CLUSTER_ID, nodes_spec
 from builders.machine import BackupMachine
 from builders.services import MemoryServices
-from holdfast.engine.catalogue.last_plan import last_plan, shared_nodes
-from holdfast.engine.nodes.machines import find_machines
-from holdfast.engine.run_spec import spec_of_run
+from doubles.memory_transports import MemoryTransport
+from holdfast.adapters.transports.base import Transport
+from holdfast.backup.preflight.machines import find_machines
+from holdfast.catalogue.last_plan import last_plan, shared_nodes
+from holdfast.common.naming import identity_digest
 from holdfast.errors import PermanentError
 from holdfast.models.cluster import NodeTransport
 from holdfast.models.command import Command, CommandResult
@@ -24,10 +26,8 @@ from holdfast.models.node import MemberContents
 from holdfast.models.run import Outcome
 from holdfast.models.storage import RoleSpec
 from holdfast.models.tags import TaggedInstance, Tags
-from holdfast.planning.installation.tagged_machines import KnownCluster, sort_machines
-from holdfast.planning.naming import identity_digest
-from holdfast.transports.base import Transport
-from holdfast.transports.memory import MemoryTransport
+from holdfast.runs.rules.tagged_machines import KnownCluster, sort_machines
+from holdfast.runs.run_spec import spec_of_run
 
 TAGGED = {"kind": "ssm", "tags": {"cluster": "prod-1"}}
 

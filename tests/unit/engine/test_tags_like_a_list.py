@@ -14,20 +14,20 @@ from builders.fake_node_restores import RestorableNodes, run_started_state
 from builders.fake_nodes import nodes_spec
 from builders.machine import BackupMachine
 from builders.services import START, MemoryServices
-from holdfast.engine.nodes.members import inspect_registered
-from holdfast.engine.permission import authorize_change
-from holdfast.engine.registry.clusters import apply_cluster
-from holdfast.engine.restore.started import preview
+from doubles.memory_transports import MemoryTransport
+from holdfast.adapters.transports.base import Transport
 from holdfast.errors import HoldfastError, PermanentError, RefusedError, TransientError
+from holdfast.fleet.registry.clusters import apply_cluster
 from holdfast.models.access import AccessSpec, Caller
 from holdfast.models.cluster import ClusterSpec, NodeTransport
 from holdfast.models.command import Command, CommandResult
 from holdfast.models.restore import ChangeRequest
 from holdfast.models.storage import RoleSpec
 from holdfast.models.tags import TaggedInstance, Tags
-from holdfast.planning.installation.shared_nodes import SharedNodes
-from holdfast.transports.base import Transport
-from holdfast.transports.memory import MemoryTransport
+from holdfast.restore.diagnosis.members import inspect_registered
+from holdfast.restore.started import preview
+from holdfast.runs.permission import authorize_change
+from holdfast.runs.rules.shared_nodes import SharedNodes
 
 FAULTS = {
     "none": None,

@@ -8,15 +8,15 @@ import pytest
 import zstandard
 
 from builders.snapshot_stream import blobs, broken_after, database, snapshot
-from holdfast.engine.backups.frames import FRAME_BYTES
-from holdfast.engine.backups.transfer import transfer_snapshot
+from doubles.storage_faults import Fault, FaultyBucket, access_denied, clock_skew, reset, slow_down
+from holdfast.adapters.storage.base import ObjectWriter
+from holdfast.adapters.storage.memory import MemoryBucket
+from holdfast.backup.frames import FRAME_BYTES
+from holdfast.backup.rules.parts import MIB
+from holdfast.backup.transfer import transfer_snapshot
 from holdfast.errors import DamagedError, HoldfastError, PermanentError, TransientError
-from holdfast.etcd.format.seekable import SeekTable
+from holdfast.formats.snapshot.seekable import SeekTable
 from holdfast.models.backup import SnapshotObject
-from holdfast.planning.backups.parts import MIB
-from holdfast.storage.base import ObjectWriter
-from holdfast.storage.faulty import Fault, FaultyBucket, access_denied, clock_skew, reset, slow_down
-from holdfast.storage.memory import MemoryBucket
 
 KEY = "c/20261120T154300Z-r-1a2b3c/snapshot.db.zst"
 START = datetime(2026, 11, 20, 15, 43, tzinfo=UTC)

@@ -9,8 +9,8 @@ import resource, sys
 from datetime import UTC, datetime
 sys.path.insert(0, {tests!r})
 from builders.snapshot_stream import large_snapshot
-from holdfast.engine.backups.transfer import transfer_snapshot
-from holdfast.storage.base import CompletedUpload
+from holdfast.backup.transfer import transfer_snapshot
+from holdfast.adapters.storage.base import CompletedUpload
 
 class Sink:
     def start_upload(self, key): return self

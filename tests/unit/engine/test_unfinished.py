@@ -9,11 +9,11 @@ from builders.changes import RUN, begin, end, record_approval, record_step, set_
 from builders.runs import run_record, succeeded
 from builders.services import MemoryServices, services_with
 from builders.specs import cluster_spec
-from holdfast.engine.leases import lease_cluster
-from holdfast.engine.registry.clusters import apply_cluster, remove_cluster
-from holdfast.engine.registry.unfinished import registration_lease
 from holdfast.errors import PermanentError, RefusedError, TransientError
+from holdfast.fleet.registry.clusters import apply_cluster, remove_cluster
+from holdfast.fleet.registry.unfinished import registration_lease
 from holdfast.models.cluster import ClusterSpec
+from holdfast.runs.leases import lease_cluster
 
 CLUSTER = "prod-1"
 SPAN = timedelta(minutes=15)

@@ -10,12 +10,12 @@ from builders.fake_node_backups import CLUSTER, run
 from builders.fake_node_restores import restorable_cluster, run_started_state
 from builders.fake_nodes import FakeNodes, nodes_spec
 from builders.services import START, MemoryServices, services_with
-from holdfast.engine.backups.backup import load_plan, start, take_snapshot
-from holdfast.engine.backups.node_snapshot import RENEWAL_INTERVAL, URL_LIFETIME_S, URLS
-from holdfast.engine.restore.execution.steps import StepRunner
+from holdfast.backup.backup import load_plan, start, take_snapshot
+from holdfast.backup.node_snapshot import RENEWAL_INTERVAL, URL_LIFETIME_S, URLS
+from holdfast.common.naming import run_key
 from holdfast.models.command import Command
 from holdfast.models.run import BackupRequest, BackupState
-from holdfast.planning.naming import run_key
+from holdfast.restore.execution.steps import StepRunner
 
 HEALTHY = ("cluster_healthy",)
 RUN = f"{CLUSTER}-20261120T154300Z-r-1a2b3c"

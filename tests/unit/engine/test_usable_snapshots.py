@@ -3,7 +3,7 @@
 import pytest
 
 from builders.services import START
-from holdfast.engine.backups.usable_snapshots import leading_misnamed_files
+from holdfast.backup.usable_snapshots import leading_misnamed_files
 from holdfast.models.node import OwnSnapshot
 
 SNAPSHOT = "etcd-snapshot-s1-1766484000"

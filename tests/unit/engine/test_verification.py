@@ -6,10 +6,10 @@ import pytest
 
 from builders.services import MemoryServices
 from builders.single_backup import CLUSTER, one_backup, only_backup, rewrite_manifest
-from holdfast.engine.backups.verification import verify_and_record
-from holdfast.engine.catalogue.catalog import list_backups, load_manifest
+from holdfast.backup.verification import verify_and_record
+from holdfast.catalogue.catalog import list_backups, load_manifest
+from holdfast.common.naming import MANIFEST, backup_key
 from holdfast.errors import DamagedError, RefusedError
-from holdfast.planning.naming import MANIFEST, backup_key
 
 
 @pytest.fixture

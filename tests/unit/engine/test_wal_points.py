@@ -12,15 +12,15 @@ from builders.cluster_life import CLUSTER, ClusterLife, cluster_life
 from builders.object_restores import stored_object
 from builders.role_checks import RoleServices
 from builders.wal_writer import WalWriter, put_request
-from holdfast.engine.restore.source.wal_copy import copy_log
-from holdfast.engine.restore.source.wal_point import replay_bases
+from doubles.memory_executions import MemoryFunction
+from holdfast.continuous.rules.merges import mergeable_bases
 from holdfast.errors import RefusedError
-from holdfast.etcd.format.source import BytesSource
-from holdfast.etcd.wal.history import replayed_history
-from holdfast.etcd.wal.log import read_log
-from holdfast.executions.memory import MemoryFunction
+from holdfast.formats.snapshot.source import BytesSource
+from holdfast.formats.wal.history import replayed_history
+from holdfast.formats.wal.log import read_log
 from holdfast.models.continuous import RecoveryTarget
-from holdfast.planning.continuous.merges import mergeable_bases
+from holdfast.restore.source.wal_copy import copy_log
+from holdfast.restore.source.wal_point import replay_bases
 
 BEFORE_DELETION = ("--before-deletion", "cm/orders/item-1", "--allow", "cluster_healthy")
 

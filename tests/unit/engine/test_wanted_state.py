@@ -10,9 +10,9 @@ from builders.chat_site import ANNA, chat_site
 from builders.cluster_life import CLUSTER, ClusterLife, cluster_life
 from builders.command_line import holdfast
 from builders.messages import mentions
-from holdfast.engine.catalogue.suspicion import mark_restored
+from holdfast.catalogue.suspicion import mark_restored
+from holdfast.common.text.last_runs import is_routine_outcome
 from holdfast.models.access import AccessSpec
-from holdfast.planning.text.last_runs import is_routine_outcome
 
 HEALTHY = ("--allow", "cluster_healthy")
 SHORT = {"keep_last": 1, "keep_at_least": 1}

@@ -16,19 +16,19 @@ from builders.killed_etcd import Member, encoded, running
 from builders.messages import mentions
 from builders.waiting import wait_for
 from builders.wal_writer import WalWriter
-from holdfast.engine.backups.data_folders import salvage_folders
+from holdfast.backup.data_folders import salvage_folders
 from holdfast.errors import PermanentError
-from holdfast.etcd.format.bolt import BoltFile
-from holdfast.etcd.format.head import read_head
-from holdfast.etcd.format.inventory import read_summary
-from holdfast.etcd.format.live import live_keys
-from holdfast.etcd.format.meta import commits
-from holdfast.etcd.format.source import BytesSource
-from holdfast.etcd.format.writer import write_pages
-from holdfast.etcd.wal.log import read_log
-from holdfast.etcd.wal.requests import Message
+from holdfast.formats.snapshot.bolt import BoltFile
+from holdfast.formats.snapshot.head import read_head
+from holdfast.formats.snapshot.inventory import read_summary
+from holdfast.formats.snapshot.live import live_keys
+from holdfast.formats.snapshot.meta import commits
+from holdfast.formats.snapshot.source import BytesSource
+from holdfast.formats.snapshot.writer import write_pages
+from holdfast.formats.wal.log import read_log
+from holdfast.formats.wal.requests import Message
 from holdfast.models.salvage import SalvageReport
-from holdfast.workstation.etcd_binaries import etcd_binary
+from holdfast.runtime.workstation.etcd_binaries import etcd_binary
 
 type Keys = dict[str, tuple[int, str]]
 

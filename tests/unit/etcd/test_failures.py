@@ -3,8 +3,8 @@
 import grpc
 import pytest
 
+from holdfast.adapters.etcd.failures import failure_of, stalled_error
 from holdfast.errors import HoldfastError, PermanentError, TransientError
-from holdfast.etcd.failures import failure_of, stalled_error
 
 ENDPOINT = "https://10.0.0.1:2379"
 

@@ -10,8 +10,8 @@ from threading import Thread
 import pytest
 
 from builders.etcd_tls import tls_of
-from holdfast.etcd.handshake import connection_failure
-from holdfast.local.pki import KeyPair, issue_ca
+from holdfast.adapters.etcd.handshake import connection_failure
+from holdfast_emulator.pki import KeyPair, issue_ca
 
 AUTHORITY = issue_ca()
 

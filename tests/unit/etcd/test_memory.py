@@ -5,8 +5,7 @@ import hashlib
 import pytest
 
 from builders.etcd_facts import endpoint, etcd_facts
-from holdfast.errors import PermanentError, TransientError
-from holdfast.etcd.memory import (
+from doubles.memory_etcd import (
     CutBeforeHash,
     EndsAfter,
     FailsAfter,
@@ -15,6 +14,7 @@ from holdfast.etcd.memory import (
     FlippedBit,
     SnapshotFault,
 )
+from holdfast.errors import PermanentError, TransientError
 
 BODY = bytes(range(256)) * 400
 FILE = BODY + hashlib.sha256(BODY).digest()

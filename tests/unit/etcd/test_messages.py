@@ -1,8 +1,8 @@
 """etcd's messages are converted to models, whichever fields the etcd version sends."""
 
 from builders.etcd_facts import status
-from holdfast.etcd import rpc_pb2 as rpc
-from holdfast.etcd.messages import alarms_from, alarms_in_statuses, members_from, status_from
+from holdfast.adapters.etcd import rpc_pb2 as rpc
+from holdfast.adapters.etcd.messages import alarms_from, alarms_in_statuses, members_from, status_from
 from holdfast.models.etcd import Alarm
 
 ENDPOINT = "https://10.0.0.1:2379"

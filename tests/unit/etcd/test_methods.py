@@ -3,7 +3,7 @@
 from hypothesis import given
 from hypothesis import strategies as st
 
-from holdfast.etcd.methods import key_range
+from holdfast.adapters.etcd.methods import key_range
 
 
 def covers(prefix: bytes, key: bytes) -> bool:

@@ -6,18 +6,20 @@ from pathlib import Path
 
 from google.protobuf import descriptor_pb2, descriptor_pool
 
-from holdfast.etcd import rpc_pb2 as rpc
+from holdfast.adapters.etcd import rpc_pb2 as rpc
 
-SOURCE = Path(sys.modules["holdfast.etcd"].__path__[0])
+SOURCE = Path(sys.modules["holdfast.adapters.etcd"].__path__[0])
 
 
 def test_the_generated_files_are_up_to_date(tmp_path: Path) -> None:
-    root = SOURCE.parents[1]
+    root = SOURCE.parents[2]
     command = [sys.executable, "-m", "grpc_tools.protoc", f"-I{root}"]
-    command += [f"--python_out={tmp_path}", f"--pyi_out={tmp_path}", "holdfast/etcd/rpc.proto"]
+    command += [f"--python_out={tmp_path}", f"--pyi_out={tmp_path}", "holdfast/adapters/etcd/rpc.proto"]
     subprocess.run(command, check=True)
     for name in ("rpc_pb2.py", "rpc_pb2.pyi"):
-        assert (tmp_path / "holdfast/etcd" / name).read_text() == (SOURCE / name).read_text(), "run: make proto"
+        assert (tmp_path / "holdfast/adapters/etcd" / name).read_text() == (SOURCE / name).read_text(), (
+            "run: make proto"
+        )
 
 
 def test_another_definition_of_etcds_package_can_be_loaded_too() -> None:

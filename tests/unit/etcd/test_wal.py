@@ -13,14 +13,14 @@ from builders.killed_etcd import Clients, Json, Member, encoded, restore_member,
 from builders.messages import mentions
 from builders.wal_writer import WalWriter, delete_request, grant_request, message, put_request
 from holdfast.errors import PermanentError
-from holdfast.etcd.format.bolt import BoltFile
-from holdfast.etcd.format.source import BytesSource
-from holdfast.etcd.format.writer import write_pages
-from holdfast.etcd.wal.log import read_log
-from holdfast.etcd.wal.requests import Message, UnknownRequestError, parse_request
-from holdfast.etcd.wal.salvage import Base, salvage
+from holdfast.formats.snapshot.bolt import BoltFile
+from holdfast.formats.snapshot.source import BytesSource
+from holdfast.formats.snapshot.writer import write_pages
+from holdfast.formats.wal.log import read_log
+from holdfast.formats.wal.requests import Message, UnknownRequestError, parse_request
+from holdfast.formats.wal.salvage import Base, salvage
 from holdfast.models.salvage import SalvageReport
-from holdfast.workstation.etcd_binaries import etcd_binary
+from holdfast.runtime.workstation.etcd_binaries import etcd_binary
 
 type Files = Mapping[str, bytes]
 PROGRAMS = etcd_binary("etcd").parent

@@ -6,8 +6,8 @@ from pathlib import Path
 from hypothesis import given
 from hypothesis import strategies as st
 
-from holdfast.facts.certificates import read_certificates
-from holdfast.local.pki import issue_ca
+from holdfast.formats.node_output.certificates import read_certificates
+from holdfast_emulator.pki import issue_ca
 
 KUBEADM_CA = Path(__file__).parents[2] / "data" / "kubeadm-1.20-ca.crt"
 

@@ -11,7 +11,14 @@ from hypothesis import strategies as st
 
 from builders.frames import FACTS, parse_outcome
 from holdfast.errors import PermanentError
-from holdfast.facts.etcdctl import alarms_in, last_error_line, read_alarms, read_members, read_status, read_version
+from holdfast.formats.node_output.etcdctl import (
+    alarms_in,
+    last_error_line,
+    read_alarms,
+    read_members,
+    read_status,
+    read_version,
+)
 
 ENDPOINT = "https://10.0.0.1:2379"
 VERSIONS = ("3.4.23", "3.5.1", "3.6")

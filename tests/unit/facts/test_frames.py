@@ -7,7 +7,7 @@ import pytest
 
 from builders.frames import captured_output, framed_output
 from holdfast.errors import PermanentError
-from holdfast.facts.sections import MAX_DECOMPRESSED_BYTES, sections
+from holdfast.formats.node_output.sections import MAX_DECOMPRESSED_BYTES, sections
 from holdfast.models.command import CommandResult
 
 NAME = "holdfast-survey-1"

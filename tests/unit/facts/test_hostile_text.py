@@ -11,14 +11,14 @@ from builders.frames import parse_outcome
 from holdfast.distributions.kubeadm.survey import read_certificates_dir
 from holdfast.distributions.openshift.api import api_error, read_cluster, read_release
 from holdfast.distributions.openshift.survey import raft_index, read_etcd_env, read_host
-from holdfast.facts.disk import read_df
-from holdfast.facts.etcd_config import read_etcd_config
-from holdfast.facts.kubelet import kubelet_version, static_pod_path
-from holdfast.facts.process import etcd_settings, flags
-from holdfast.facts.sections import pairs, sections
-from holdfast.facts.static_pod import read_static_pod
-from holdfast.facts.tools import tool_versions, version_in
-from holdfast.facts.yaml_text import read_yaml
+from holdfast.formats.node_output.disk import read_df
+from holdfast.formats.node_output.etcd_config import read_etcd_config
+from holdfast.formats.node_output.kubelet import kubelet_version, static_pod_path
+from holdfast.formats.node_output.process import etcd_settings, flags
+from holdfast.formats.node_output.sections import pairs, sections
+from holdfast.formats.node_output.static_pod import read_static_pod
+from holdfast.formats.node_output.tools import tool_versions, version_in
+from holdfast.formats.node_output.yaml_text import read_yaml
 from holdfast.models.command import CommandResult
 
 PODS = tuple(f"manifest /etc/kubernetes/manifests/{name}-pod.yaml" for name in ("etcd", "kube-apiserver"))

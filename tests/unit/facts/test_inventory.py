@@ -4,8 +4,8 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from holdfast.facts.inventory import read_inventory
-from holdfast.facts.static_pod import StaticPod
+from holdfast.formats.node_output.inventory import read_inventory
+from holdfast.formats.node_output.static_pod import StaticPod
 from holdfast.models.node import Inventory
 
 

@@ -5,7 +5,7 @@ from datetime import UTC, datetime, timedelta
 
 import pytest
 
-from holdfast.facts.program_logs import ENDED_BY_SIGNAL, ENDED_SILENTLY, read_logs
+from holdfast.formats.node_output.program_logs import ENDED_BY_SIGNAL, ENDED_SILENTLY, read_logs
 from holdfast.models.health import HealthProbe, NodeClock, Program, TailLine
 
 NOW = datetime(2027, 1, 1, 0, 1, tzinfo=UTC)

@@ -8,7 +8,7 @@ from pathlib import Path
 import pytest
 
 from holdfast.errors import InvalidInputError, PermanentError
-from holdfast.workstation.artifacts import Source, archive, sources_digest
+from holdfast.runtime.workstation.artifacts import Source, archive, sources_digest
 
 
 def ignore(_: str) -> None:

@@ -10,8 +10,8 @@ import pytest
 from builders import embedded
 from builders.capabilities import NOBODY, require_chown
 from holdfast.errors import HoldfastError
-from holdfast.local import data_folder, stack
-from holdfast.workstation.data_files import SIGNING_KEY, STAGING, DataFiles
+from holdfast.runtime.workstation.data_files import SIGNING_KEY, STAGING, DataFiles
+from holdfast_emulator import data_folder, stack
 
 
 @pytest.fixture

@@ -12,13 +12,13 @@ from builders.clones import clone_in
 from builders.command_line import holdfast
 from holdfast.cli.learn.demo_view import ConsoleView
 from holdfast.errors import InvalidInputError, RefusedError
-from holdfast.local.demo import workspace
-from holdfast.local.demo.distributions import DEFAULT, DemoDistribution, scene_of
-from holdfast.local.demo.figures import Comparison
-from holdfast.local.demo.k3s import K3sScene
-from holdfast.local.machines.k3s import ServerCluster
 from holdfast.models.etcd import HashKV
-from holdfast.workstation.home import Home
+from holdfast.runtime.workstation.home import Home
+from holdfast_emulator.demo import workspace
+from holdfast_emulator.demo.distributions import DEFAULT, DemoDistribution, scene_of
+from holdfast_emulator.demo.figures import Comparison
+from holdfast_emulator.demo.k3s import K3sScene
+from holdfast_emulator.machines.k3s import ServerCluster
 
 HASH = HashKV(hash=7, revision=99, compact_revision=-1)
 

@@ -2,7 +2,7 @@
 
 from typing import Any
 
-from holdfast.workstation.stack_build import MAX_REASON_CHARACTERS, failure_reasons
+from holdfast.runtime.workstation.stack_build import MAX_REASON_CHARACTERS, failure_reasons
 
 
 def event(resource: str, reason: str | None = None, status: str = "CREATE_FAILED") -> dict[str, Any]:

@@ -3,9 +3,9 @@
 import hashlib
 from pathlib import Path
 
-from holdfast.local.environments import REQUIREMENTS_STAMP, _ensure_installed
-from holdfast.workstation.commands import FUNCTIONS_PYTHON
-from holdfast.workstation.home import Home
+from holdfast.runtime.workstation.commands import FUNCTIONS_PYTHON
+from holdfast.runtime.workstation.home import Home
+from holdfast_emulator.environments import REQUIREMENTS_STAMP, _ensure_installed
 
 
 def test_an_environment_of_an_older_python_is_recreated_once_although_its_packages_are_current(tmp_path: Path) -> None:

@@ -5,7 +5,7 @@ from pathlib import Path
 import pytest
 
 from holdfast.errors import PermanentError
-from holdfast.workstation.etcd_binaries import ENV_VAR, etcd_binary
+from holdfast.runtime.workstation.etcd_binaries import ENV_VAR, etcd_binary
 
 
 @pytest.fixture

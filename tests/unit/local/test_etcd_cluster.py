@@ -9,14 +9,14 @@ import pytest
 
 from builders.waiting import wait_for
 from holdfast.errors import PermanentError, TransientError
-from holdfast.local.etcd_cluster import LocalEtcd
-from holdfast.local.etcd_member import LocalMember, free_port
-from holdfast.local.pki import issue_ca
+from holdfast_emulator.etcd_cluster import LocalEtcd
+from holdfast_emulator.etcd_member import LocalMember, free_port
+from holdfast_emulator.pki import issue_ca
 
 STARTS_AND_WAITS = """
 import sys, time
 from pathlib import Path
-from holdfast.local.etcd_cluster import LocalEtcd
+from holdfast_emulator.etcd_cluster import LocalEtcd
 cluster = LocalEtcd.start(Path(sys.argv[1]), members=2)
 print(*(member.pid for member in cluster.members), flush=True)
 sys.stdin.read()

@@ -5,7 +5,7 @@ from pathlib import Path
 import pytest
 
 from builders.clones import clone_in
-from holdfast.workstation import home
+from holdfast.runtime.workstation import home
 
 
 @pytest.fixture(autouse=True)

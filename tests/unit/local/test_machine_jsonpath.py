@@ -6,7 +6,7 @@ The expected output comes from a real kubectl, and tests/cluster checks it again
 import pytest
 
 from builders.jsonpath_cases import CASES, ERROR_CASES, LIST
-from holdfast.local.machines.jsonpath import TemplateError, render
+from holdfast_emulator.machines.jsonpath import TemplateError, render
 
 
 @pytest.mark.parametrize(("template", "expected"), CASES.items())

@@ -14,12 +14,12 @@ from builders.drill_scene import sha256
 from builders.embedded import PROJECT
 from builders.https_server import https_server
 from builders.messages import mentions
-from holdfast.engine.drills.tools import machine_arch
-from holdfast.local.environments import locate_etcd
-from holdfast.local.maintained_etcd import OFFICIAL_VERSION, fetch_etcd
-from holdfast.local.pki import issue_ca
-from holdfast.workstation.etcd_binaries import ENV_VAR
-from holdfast.workstation.home import Home
+from holdfast.fleet.drills.tools import machine_arch
+from holdfast.runtime.workstation.etcd_binaries import ENV_VAR
+from holdfast.runtime.workstation.home import Home
+from holdfast_emulator.environments import locate_etcd
+from holdfast_emulator.maintained_etcd import OFFICIAL_VERSION, fetch_etcd
+from holdfast_emulator.pki import issue_ca
 
 TOOLS = ("etcd", "etcdctl", "etcdutl")
 NAME = f"etcd-v{OFFICIAL_VERSION}-linux-{machine_arch()}"

@@ -6,9 +6,9 @@ import pytest
 
 from builders import embedded
 from holdfast.errors import InvalidInputError
-from holdfast.local import nodes
-from holdfast.local.plugin.ssm_nodes import ManagedNode, managed_node
-from holdfast.workstation.home import Home
+from holdfast.runtime.workstation.home import Home
+from holdfast_emulator import nodes
+from holdfast_emulator.localstack_plugin.ssm_nodes import ManagedNode, managed_node
 
 INSTANCE = "i-0123456789abcdef0"
 

@@ -11,7 +11,7 @@ from dataclasses import dataclass
 
 import pytest
 
-from holdfast.local import processes
+from holdfast_emulator import processes
 
 STACK = uuid.uuid4().hex
 # Each prints its id once it runs: in the middle of an exec, a process has no environment to read.

@@ -6,9 +6,9 @@ import pytest
 from hatch_build import PROJECT_FILES
 
 from holdfast.errors import InvalidInputError
-from holdfast.local.demo.workspace import SNAPSHOT
-from holdfast.workstation import project
-from holdfast.workstation.template import local_paths, read
+from holdfast.runtime.workstation import project
+from holdfast.runtime.workstation.template import local_paths, read
+from holdfast_emulator.demo.workspace import SNAPSHOT
 
 PROJECT = Path(__file__).resolve().parents[3]
 
@@ -20,6 +20,7 @@ def package(tmp_path: Path) -> Path:
         "__init__.py": "",
         "__pycache__/x.pyc": "",
         "cli/main.py": "",
+        "../holdfast_emulator/stack.py": "",
         "project/template.yaml": "Resources: {}\n",
         "project/functions/one/app.py": "",
         "project/functions/one/__pycache__/app.pyc": "",
@@ -40,6 +41,7 @@ def test_bundled_files_and_package_are_laid_out_like_a_clone(tmp_path: Path, pac
         "functions/one/app.py",
         "layers/holdfast/src/holdfast/__init__.py",
         "layers/holdfast/src/holdfast/cli/main.py",
+        "layers/holdfast/src/holdfast_emulator/stack.py",
     }
     assert project.enclosing_clone(root / "functions") == root
     assert [path.name for path in root.parent.iterdir()] == ["project"]

@@ -7,7 +7,7 @@ from botocore.auth import SigV4Auth
 from botocore.awsrequest import AWSRequest
 from botocore.credentials import Credentials
 
-from holdfast.local.plugin.sigv4 import is_valid_signature, signature_of
+from holdfast_emulator.localstack_plugin.sigv4 import is_valid_signature, signature_of
 
 URL = "http://127.0.0.1:4566/_aws/execute-api/ab12/v1/clusters/prod-1/backups"
 

@@ -10,7 +10,7 @@ import pytest
 
 from builders import embedded
 from holdfast.errors import InvalidInputError, RefusedError
-from holdfast.local import stack
+from holdfast_emulator import stack
 
 STATE = {"port": 1, "started_at": "2026-11-20T18:00:00Z", "iam": "record", "outputs": {}}
 

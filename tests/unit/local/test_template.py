@@ -7,7 +7,7 @@ import pytest
 
 from builders.embedded import PROBE_TEMPLATE, PROJECT
 from holdfast.errors import InvalidInputError
-from holdfast.workstation.template import LocalPath, local_paths, packaged, read
+from holdfast.runtime.workstation.template import LocalPath, local_paths, packaged, read
 
 TEMPLATE = """
 Transform: AWS::Serverless-2016-10-31

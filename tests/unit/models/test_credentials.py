@@ -9,8 +9,8 @@ from cryptography.hazmat.primitives.asymmetric import ec
 from cryptography.hazmat.primitives.serialization import BestAvailableEncryption, Encoding, PrivateFormat
 from pydantic import ValidationError
 
-from holdfast.local.pki import issue_ca
 from holdfast.models.credentials import EtcdTls
+from holdfast_emulator.pki import issue_ca
 
 CA = issue_ca()
 CLIENT = CA.issue_client(days=10)

@@ -7,8 +7,8 @@ import pytest
 from cryptography.hazmat.primitives import serialization
 from cryptography.hazmat.primitives.serialization import BestAvailableEncryption, Encoding, NoEncryption, PrivateFormat
 
-from holdfast.local.pki import issue_ca
 from holdfast.models.pem import certificates, is_encrypted, private_key
+from holdfast_emulator.pki import issue_ca
 
 CA = issue_ca()
 CLEAN = CA.certificate

@@ -3,8 +3,8 @@
 import pytest
 from pydantic import ValidationError
 
+from holdfast.catalogue.rules.retention import describe_retention, summarize_retention
 from holdfast.models.retention import RetentionPlan, RetentionSpec, Verdict
-from holdfast.planning.lifecycle.retention import describe_retention, summarize_retention
 
 
 @pytest.mark.parametrize("given", [{}, {"keep_at_least": 5}, {"unverified_days": 1, "manual": {"keep_days": 9}}])

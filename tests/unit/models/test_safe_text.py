@@ -2,11 +2,11 @@
 
 import pytest
 
-from holdfast.engine.nodes.node_steps import parse_step_report
 from holdfast.errors import PermanentError
 from holdfast.models.command import CommandResult
 from holdfast.models.openshift_restore_reports import VendorScriptReport
 from holdfast.models.text import sanitize
+from holdfast.runs.nodes.node_steps import parse_step_report
 
 # podman's error for a proxy URL that it cannot parse. It includes the password of the cluster's proxy.
 PARSE_ERROR = 'Error: parse "http://builder:s3%cret@proxy.example:3128": invalid URL escape "%cr"'

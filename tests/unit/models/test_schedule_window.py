@@ -5,9 +5,9 @@ from datetime import UTC, datetime, timedelta
 import pytest
 
 from builders.specs import cluster_spec
+from holdfast.common.schedules.freshness import GRACE, expectation
+from holdfast.common.schedules.schedule import schedule_request, watch_request
 from holdfast.models.cluster import WINDOW_MINUTES, ClusterSpec, ScheduleSpec
-from holdfast.planning.schedules.freshness import GRACE, expectation
-from holdfast.planning.schedules.schedule import schedule_request, watch_request
 
 MIDNIGHT = datetime(2026, 11, 20, tzinfo=UTC)
 

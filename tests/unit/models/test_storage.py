@@ -9,11 +9,11 @@ from builders import stores
 from builders.services import services_with
 from builders.specs import cluster_spec
 from builders.stores import storage
-from holdfast.engine.registry.clusters import apply_cluster
 from holdfast.errors import InvalidInputError
-from holdfast.local.pki import issue_ca
+from holdfast.fleet.registry.clusters import apply_cluster
 from holdfast.models.storage import StorageSpec, StoreKeys
-from holdfast.settings import Settings
+from holdfast.runtime.settings import Settings
+from holdfast_emulator.pki import issue_ca
 
 CA = issue_ca()
 KEY = "arn:aws:kms:eu-central-1:123456789012:key/1234abcd-12ab-34cd-56ef-1234567890ab"

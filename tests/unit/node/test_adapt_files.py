@@ -20,9 +20,9 @@ from hypothesis import strategies as st
 from builders import restore_shapes as shapes
 from builders.moves import Move, backup_of, blank, recorded
 from builders.restore_node import RestoreNode
-from holdfast.local.machines import kubeadm_files as files
-from holdfast.local.machines.kubeadm_files import KUBELET_CLIENT, KUBELET_CLIENT_DATED, MANIFESTS, PKI
-from holdfast.node import script
+from holdfast.common.node_scripts import script
+from holdfast_emulator.machines import kubeadm_files as files
+from holdfast_emulator.machines.kubeadm_files import KUBELET_CLIENT, KUBELET_CLIENT_DATED, MANIFESTS, PKI
 
 OLD, NEW, ONE = "10.0.0.1", "192.0.2.4", shapes.Shape(1)
 FLAGS = "/var/lib/kubelet/kubeadm-flags.env"

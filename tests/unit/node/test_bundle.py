@@ -1,4 +1,4 @@
-"""node/bundle.sh: the secrets bundle is uploaded intact, and its public part contains no secrets."""
+"""node_scripts/bundle.sh: the secrets bundle is uploaded intact, and its public part contains no secrets."""
 
 import base64
 import hashlib
@@ -20,9 +20,9 @@ from builders.fault_proxy import HttpFault, fault_proxy
 from builders.node_snapshot import presigned
 from builders.s3_server import client_of
 from builders.shell import NodeProgram, ScriptResult, Shell, toolbox
-from holdfast.facts.certificates import read_certificates
-from holdfast.local.pki import issue_ca
+from holdfast.formats.node_output.certificates import read_certificates
 from holdfast.models.node import BundleReport
+from holdfast_emulator.pki import issue_ca
 
 ENCRYPTION = """\
 apiVersion: apiserver.config.k8s.io/v1

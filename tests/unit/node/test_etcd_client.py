@@ -13,9 +13,9 @@ from cryptography.hazmat.primitives.serialization import BestAvailableEncryption
 from cryptography.x509.oid import ExtendedKeyUsageOID
 
 from builders.shell import Shell, toolbox
-from holdfast.credentials.formats import parse_etcd_tls
-from holdfast.engine.registry.etcd_client import certificate_script
-from holdfast.local.pki import CertificateAuthority, issue_ca
+from holdfast.adapters.credentials.formats import parse_etcd_tls
+from holdfast.fleet.registry.etcd_client import certificate_script
+from holdfast_emulator.pki import CertificateAuthority, issue_ca
 
 KUBEADM, K3S, RKE2 = "etc/kubernetes/pki", "var/lib/rancher/k3s/server/tls/etcd", "var/lib/rancher/rke2/server/tls/etcd"
 AUTHORITY = issue_ca("etcd-ca")

@@ -11,11 +11,11 @@ import pytest
 from builders.control_plane import PROGRAMS, require_programs
 from builders.file_styles import STYLES
 from builders.restore_node import RestoreNode
-from holdfast import node
-from holdfast.facts.yaml_text import read_yaml
+from holdfast.common import node_scripts as node
+from holdfast.formats.node_output.yaml_text import read_yaml
 
-# The scripts in node/legacy do not understand the others.
-LEGACY_STYLES = sorted(STYLES.keys() - {"folded", "blank before colons"})
+# The scripts in node_scripts/pattern_edits do not understand the others.
+PATTERN_STYLES = sorted(STYLES.keys() - {"folded", "blank before colons"})
 
 
 def shuffled(value: Any, generator: random.Random) -> Any:
@@ -45,7 +45,7 @@ def kubeconfig() -> dict[str, Any]:
     return {"apiVersion": "v1", "kind": "Config", "current-context": "n1@prod", "preferences": {}, **lists}
 
 
-@pytest.mark.parametrize("style", LEGACY_STYLES)
+@pytest.mark.parametrize("style", PATTERN_STYLES)
 def test_a_kubeconfig_is_read_and_edited_in_its_current_context(tmp_path: Path, style: str) -> None:
     file, new = tmp_path / "admin.conf", "https://192.0.2.7:6443"
     script = node.script("credentials") + node.script("addresses")
@@ -58,7 +58,7 @@ def test_a_kubeconfig_is_read_and_edited_in_its_current_context(tmp_path: Path, 
     assert servers == ["https://dev.example", new]
 
 
-@pytest.mark.parametrize("style", LEGACY_STYLES)
+@pytest.mark.parametrize("style", PATTERN_STYLES)
 def test_a_manifest_gets_the_flags_to_join(tmp_path: Path, style: str) -> None:
     machine, urls = RestoreNode(tmp_path, "dash"), "n1=https://192.0.2.1:2380,n2=https://192.0.2.2:2380"
     machine.aside.mkdir()

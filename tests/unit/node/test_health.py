@@ -8,9 +8,9 @@ import pytest
 
 from builders.real_etcd import real_snapshot, restore
 from builders.restore_node import RestoreNode
-from holdfast.facts.etcd_log import shows_damaged_data
-from holdfast.facts.program_logs import LOG_MARKS, read_logs
-from holdfast.facts.wal_head import cluster_id_in
+from holdfast.formats.node_output.etcd_log import shows_damaged_data
+from holdfast.formats.node_output.program_logs import LOG_MARKS, read_logs
+from holdfast.formats.node_output.wal_head import cluster_id_in
 from holdfast.models.health import HealthProbe
 from holdfast.models.restore import RestoreFacts
 

@@ -16,7 +16,7 @@ from builders.k3s_sqlite import kine_file
 from builders.node_snapshot import PART_BYTES, PendingUpload
 from builders.shell import NodeProgram, ScriptResult, Shell, toolbox
 from holdfast.distributions.k3s.token import token_key
-from holdfast.local.machines.kine import Kine
+from holdfast_emulator.machines.kine import Kine
 
 TOKEN = "a token"
 SQLITE3 = {"sqlite3": f'exec {shutil.which("sqlite3")} "$@"'}

@@ -5,7 +5,7 @@ import subprocess
 from pathlib import Path
 
 from builders.real_etcd import running_etcd
-from holdfast import node
+from holdfast.common import node_scripts as node
 
 # etcdctl prints the size as a number, and etcd's HTTP API as a string.
 STATUSES = {"etcd_facts": '{{"dbSize":{}}}', "k3s/k3s_etcd_facts": '{{"dbSize": "{}"}}'}

@@ -6,10 +6,13 @@ from pathlib import Path
 import holdfast
 from builders.real_etcd import running_etcd
 from builders.wal_writer import message
-from holdfast.workstation.etcd_binaries import etcd_binary
+from holdfast.runtime.workstation.etcd_binaries import etcd_binary
 
 SOURCE = Path(holdfast.__file__).parent
-CALLS = {"node/etcd_facts.sh": "list_folder", "distributions/k3s/scripts/k3s_etcd_facts.sh": "list_landmarks"}
+CALLS = {
+    "common/node_scripts/etcd_facts.sh": "list_folder",
+    "distributions/k3s/scripts/k3s_etcd_facts.sh": "list_landmarks",
+}
 
 
 def test_names_first_revisions_and_phases_are_reported(tmp_path: Path) -> None:

@@ -9,16 +9,19 @@ import pytest
 
 from builders.cases import for_each
 from builders.restore_node import RestoreNode, variables
-from holdfast import node as scripts
+from holdfast.adapters.transports.steps import assignments
+from holdfast.common import node_scripts as scripts
 from holdfast.distributions import REPORTS
-from holdfast.transports.steps import assignments
 
-PACKAGE = Path(scripts.__file__).parents[1]
-LEGACY = PACKAGE / "node/legacy"
+PACKAGE = Path(scripts.__file__).parents[2]
+PATTERN_EDITS = PACKAGE / "common/node_scripts/pattern_edits"
 NAMES = sorted(
-    [path.stem for path in PACKAGE.glob("node/restore/*.sh")]
+    [path.stem for path in PACKAGE.glob("common/node_scripts/restore/*.sh")]
     + [f"{path.parents[2].name}/{path.stem}" for path in PACKAGE.glob("distributions/*/scripts/restore/*.sh")]
-    + [str(path.relative_to(LEGACY).with_suffix("")).replace("restore/", "") for path in LEGACY.rglob("restore/*.sh")]
+    + [
+        str(path.relative_to(PATTERN_EDITS).with_suffix("")).replace("restore/", "")
+        for path in PATTERN_EDITS.rglob("restore/*.sh")
+    ]
 )
 # These scripts download files, are not part of a manual restore, or have a separate manual version. They call functions
 # from common.sh.
@@ -33,7 +36,10 @@ TOO_LONG = {"adapt_files": 110, "publish_address": 65}
 def library_lines(script: str) -> int:
     """Count the lines that a step takes from libraries: functions that too few steps need for all to carry them."""
     owner, slash, name = script.rpartition("/")
-    folders = (PACKAGE / f"distributions/{owner}/scripts" if slash else PACKAGE / "node", LEGACY / owner)
+    folders = (
+        PACKAGE / f"distributions/{owner}/scripts" if slash else PACKAGE / "common/node_scripts",
+        PATTERN_EDITS / owner,
+    )
     (file,) = (each for folder in folders for each in folder.glob(f"restore/{name}.sh"))
     libraries = re.findall(r"# library: (\w+)", file.read_text())
     return sum(not line.lstrip().startswith("#") for each in libraries for line in scripts.script(each).splitlines())

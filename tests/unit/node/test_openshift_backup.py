@@ -19,7 +19,7 @@ from builders.real_etcd import RealEtcd
 from builders.shell import ScriptResult, Shell
 from builders.vendor_backup import COMPONENTS, ENCRYPTION, OC, STAMP, VendorHost, static_resources
 from builders.waiting import wait_for
-from holdfast.facts.certificates import read_certificates
+from holdfast.formats.node_output.certificates import read_certificates
 from holdfast.models.node import BundleReport, SnapshotReport
 
 SHELLS: tuple[Shell, ...] = ("dash", "busybox", "bash")

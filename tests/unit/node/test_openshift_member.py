@@ -11,9 +11,9 @@ import pytest
 from builders.openshift_api import FAKE_OC, OpenShiftApi, openshift_api
 from builders.restore_node import RestoreNode
 from doubles.oc.failures import OcError
-from holdfast.local.etcd_cluster import LocalEtcd
-from holdfast.local.machines.apiserver.kinds import Kind, kind_by_name
-from holdfast.workstation.etcd_binaries import etcd_binary
+from holdfast.runtime.workstation.etcd_binaries import etcd_binary
+from holdfast_emulator.etcd_cluster import LocalEtcd
+from holdfast_emulator.machines.apiserver.kinds import Kind, kind_by_name
 
 MACHINES = "openshift-machine-api"
 OLD, NEW = "prod-x7k2p-master-2", "prod-x7k2p-master-3"

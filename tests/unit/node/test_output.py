@@ -7,7 +7,7 @@ from pathlib import Path
 
 import pytest
 
-from holdfast import node
+from holdfast.common import node_scripts as node
 
 SHELLS = ("dash", "bash --posix", "busybox sh")
 VENDOR = """echo begun

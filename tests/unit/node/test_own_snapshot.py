@@ -1,4 +1,4 @@
-"""node/own_snapshot.sh: a snapshot that the cluster took itself is uploaded unchanged and stays on the node."""
+"""node_scripts/own_snapshot.sh: a snapshot that the cluster took itself is uploaded unchanged and stays on the node."""
 
 import hashlib
 import io

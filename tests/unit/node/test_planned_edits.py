@@ -21,24 +21,24 @@ from builders.node_queries import NodeShell
 from builders.restore_node import RestoreNode
 from builders.shell import ScriptResult, Shell
 from builders.surveyed_files import ADDRESS, ETCD, FLAGS, backup_with, run_survey, survey_of, write_node
-from holdfast import node as scripts
+from holdfast.adapters.transports.ssm.commands import MAX_COMMAND_BYTES
+from holdfast.adapters.transports.steps import start_script
 from holdfast.cli.restores.plan_view import short_commands
+from holdfast.common import node_scripts as scripts
 from holdfast.distributions import distribution_of
 from holdfast.distributions.kubeadm.file_steps import edit_bundles, edit_kept_files
 from holdfast.distributions.kubeadm.survey import FORMAT
 from holdfast.distributions.kubeadm.values import facts_command
-from holdfast.facts.sections import sections
+from holdfast.formats.node_output.sections import sections
 from holdfast.models.command import STDOUT_LIMIT, Command
 from holdfast.models.node import NodeSurvey
 from holdfast.models.restore import RestorePlan, RestoreStep
-from holdfast.planning.edits.findings import rehearse_edits
-from holdfast.planning.edits.members import joining, member_files
-from holdfast.planning.edits.splices import FileEdit, combined, edit_command
-from holdfast.planning.outages.latent_faults import latent_faults
-from holdfast.planning.restores.execution.restore_nodes import task_node
-from holdfast.planning.restores.inspection.observed_cluster import ObservedCluster
-from holdfast.transports.ssm.commands import MAX_COMMAND_BYTES
-from holdfast.transports.steps import start_script
+from holdfast.restore.diagnosis.rules.latent_faults import latent_faults
+from holdfast.restore.execution.rules.restore_nodes import task_node
+from holdfast.restore.inspection.rules.observed_cluster import ObservedCluster
+from holdfast.restore.plan.rules.edits.findings import rehearse_edits
+from holdfast.restore.plan.rules.edits.members import joining, member_files
+from holdfast.restore.plan.rules.edits.splices import FileEdit, combined, edit_command
 from lab.hardening import hardened_files
 
 NEW = "192.0.2.4"

@@ -12,8 +12,8 @@ import pytest
 import yaml
 
 from builders.restore_node import RestoreNode
-from holdfast.node import script
-from holdfast.workstation.etcd_binaries import etcd_binary
+from holdfast.common.node_scripts import script
+from holdfast.runtime.workstation.etcd_binaries import etcd_binary
 
 KEPT = ("etc/admission/main.yaml", "etc/admission/plugin.yaml", "etc/haproxy.cfg", "etc/pki/oidc/issuer.crt")
 LEFT_OUT = (

@@ -12,15 +12,15 @@ from hypothesis import strategies as st
 
 from builders.file_styles import STYLES
 from builders.frames import framed_output
+from holdfast.common.node_scripts import script
 from holdfast.distributions.kubeadm import configmaps
-from holdfast.facts.redacted import RedactedFile
-from holdfast.facts.settings_files import read_settings_file
+from holdfast.formats.node_output.redacted import RedactedFile
+from holdfast.formats.node_output.settings_files import read_settings_file
 from holdfast.models.restore_reports import ConfigMapsReport
 from holdfast.models.settings import HIDDEN, NodeSettings, SettingsFile
-from holdfast.node import script
-from holdfast.planning.edits.addresses import readdressed
-from holdfast.planning.edits.members import joining
-from holdfast.planning.edits.splices import FileEdit, combined, edit_command
+from holdfast.restore.plan.rules.edits.addresses import readdressed
+from holdfast.restore.plan.rules.edits.members import joining
+from holdfast.restore.plan.rules.edits.splices import FileEdit, combined, edit_command
 
 PEER, VARIABLE = "--initial-advertise-peer-urls", "ETCD_INITIAL_ADVERTISE_PEER_URLS"
 PIECES = [

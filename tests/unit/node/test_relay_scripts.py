@@ -11,15 +11,15 @@ import pytest
 from pydantic import SecretStr
 
 from builders.shell import Shell, toolbox
-from holdfast import node
+from holdfast.adapters.storage.folder import FolderBucket
+from holdfast.adapters.storage.folder_grants import FolderGrants
+from holdfast.adapters.storage.relayed import RelayedRequests
+from holdfast.adapters.transports.base import Duplex
+from holdfast.adapters.transports.relay_scope import StepScope
+from holdfast.adapters.transports.relay_session import RelaySession
+from holdfast.adapters.transports.steps import assignments
+from holdfast.common import node_scripts as node
 from holdfast.models.command import Command
-from holdfast.storage.folder import FolderBucket
-from holdfast.storage.folder_grants import FolderGrants
-from holdfast.storage.relayed import RelayedRequests
-from holdfast.transports.base import Duplex
-from holdfast.transports.relay_scope import StepScope
-from holdfast.transports.relay_session import RelaySession
-from holdfast.transports.steps import assignments
 
 COPY = """trap 'echo $? >code' EXIT
 choose_md5

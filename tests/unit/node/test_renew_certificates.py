@@ -11,7 +11,7 @@ from cryptography import x509
 from cryptography.hazmat.primitives.serialization import Encoding, NoEncryption, PrivateFormat
 
 from builders.restore_node import RestoreNode
-from holdfast.local.pki import KeyPair, issue_ca
+from holdfast_emulator.pki import KeyPair, issue_ca
 
 CA, PEER, ADMIN = "/pki/ca.crt", "/pki/peer.crt", "/admin.conf"
 KEPT = (x509.SubjectAlternativeName, x509.KeyUsage, x509.ExtendedKeyUsage, x509.BasicConstraints)

@@ -15,7 +15,7 @@ from builders.capabilities import require_chown, require_mount_namespace
 from builders.real_etcd import RealEtcd, running_etcd
 from builders.restore_node import TOKEN, RestoreNode, hold_flock, sha256_of, snapshot_of
 from builders.waiting import wait_for
-from holdfast.workstation.etcd_binaries import etcd_binary, etcd_version
+from holdfast.runtime.workstation.etcd_binaries import etcd_binary, etcd_version
 
 TOOLS = etcd_binary("etcdctl").parent
 MOUNT = shutil.which("mount")

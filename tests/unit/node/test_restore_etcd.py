@@ -14,12 +14,12 @@ from builders.messages import mentions
 from builders.real_etcd import DATA, RealEtcd, restore, running_etcd
 from builders.restore_node import RestoreNode
 from builders.waiting import wait_for
-from holdfast.engine.backups.inspect import inspect_file
+from holdfast.backup.inspect import inspect_file
 from holdfast.errors import PermanentError
-from holdfast.local.etcd_cluster import LocalEtcd
-from holdfast.local.etcd_member import LocalMember, free_port
 from holdfast.models.restore_reports import KeyCounts
-from holdfast.workstation.etcd_binaries import etcd_binary, etcd_version
+from holdfast.runtime.workstation.etcd_binaries import etcd_binary, etcd_version
+from holdfast_emulator.etcd_cluster import LocalEtcd
+from holdfast_emulator.etcd_member import LocalMember, free_port
 
 ETCDCTL = etcd_binary("etcdctl")
 SHELLS = ("dash", "busybox")

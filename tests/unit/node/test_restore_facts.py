@@ -17,10 +17,10 @@ from builders.real_etcd import supports_revision_bump
 from builders.restore_node import RestoreNode
 from builders.surveyed_files import survey_of
 from holdfast.distributions.kubeadm.values import facts_command
-from holdfast.local.machines import kubeadm_files
-from holdfast.local.machines.machine import namespace_error
 from holdfast.models.restore import PodFile, RestoreFacts
-from holdfast.workstation.etcd_binaries import etcd_version
+from holdfast.runtime.workstation.etcd_binaries import etcd_version
+from holdfast_emulator.machines import kubeadm_files
+from holdfast_emulator.machines.machine import namespace_error
 
 NAMES = ("etcd", "kube-apiserver", "kube-controller-manager", "kube-scheduler")
 SIDECAR_POD = """apiVersion: v1

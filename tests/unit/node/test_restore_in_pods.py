@@ -11,7 +11,7 @@ import pytest
 from builders.real_etcd import RealEtcd
 from builders.restore_node import TOKEN, RestoreNode, sha256_of, snapshot_of
 from builders.shell import ScriptResult
-from holdfast.workstation.etcd_binaries import etcd_binary
+from holdfast.runtime.workstation.etcd_binaries import etcd_binary
 
 URL = "http://127.0.0.1:2380"
 # A fake kubectl. The file `pods` lists the running pods, and the directory `tools` holds the pod's programs. Commands

@@ -14,7 +14,7 @@ from builders.openshift_api import FAKE_OC, OpenShiftApi, openshift_api
 from builders.openshift_restore_host import COMPONENTS, OpenShiftNode
 from doubles.oc.client import Api
 from doubles.oc.failures import OcError
-from holdfast.local.machines.apiserver.kinds import Kind, kind_by_name
+from holdfast_emulator.machines.apiserver.kinds import Kind, kind_by_name
 
 OVERRIDE = "useUnsupportedUnsafeNonHANonProductionUnstableEtcd"
 

@@ -15,7 +15,7 @@ import pytest
 from builders.node_snapshot import presigned
 from builders.scripted_api import Responder, api_server
 from builders.shell import NodeProgram, ScriptResult, Shell, toolbox
-from holdfast.local.pki import issue_ca
+from holdfast_emulator.pki import issue_ca
 
 STATE_PATH = "etc/kubernetes/cluster.rkestate"
 OBJECTS = "/api/v1/namespaces/kube-system"

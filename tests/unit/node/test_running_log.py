@@ -1,4 +1,4 @@
-"""node/database_file.sh copies the log of a member that keeps writing."""
+"""node_scripts/database_file.sh copies the log of a member that keeps writing."""
 
 import shutil
 import subprocess
@@ -10,7 +10,7 @@ from typing import Any
 from builders.node_snapshot import PendingUpload, SnapshotNode
 from builders.real_etcd import RealEtcd
 from builders.wal_writer import WalWriter, put_request
-from holdfast.engine.backups.data_folders import unpack_log
+from holdfast.backup.data_folders import unpack_log
 
 
 def test_a_new_file_and_the_removal_of_the_oldest_during_the_copy_lose_nothing(

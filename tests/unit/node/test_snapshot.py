@@ -1,4 +1,4 @@
-"""node/snapshot.sh against a real etcd and a real S3 server: the uploaded object matches what etcd saved."""
+"""node_scripts/snapshot.sh against a real etcd and a real S3 server: the uploaded object matches what etcd saved."""
 
 import hashlib
 import os
@@ -14,7 +14,7 @@ from builders.node_snapshot import REAL_PART_BYTES, PendingUpload, SnapshotNode
 from builders.real_etcd import RealEtcd
 from builders.shell import Shell
 from builders.waiting import wait_for
-from holdfast.etcd.format.seekable import SeekTable
+from holdfast.formats.snapshot.seekable import SeekTable
 from holdfast.models.node import SnapshotReport
 
 SHELLS: tuple[Shell, ...] = ("dash", "busybox", "bash")

@@ -1,4 +1,4 @@
-"""Failures in node/snapshot.sh: the script reports the cause and leaves no files behind."""
+"""Failures in node_scripts/snapshot.sh: the script reports the cause and leaves no files behind."""
 
 import json
 import os
@@ -20,8 +20,8 @@ from builders.real_etcd import RealEtcd, two_free_ports
 from builders.s3_server import client_of
 from builders.shell import ScriptResult, Shell
 from builders.waiting import wait_for
-from holdfast.local.pki import issue_ca
-from holdfast.workstation.etcd_binaries import etcd_binary
+from holdfast.runtime.workstation.etcd_binaries import etcd_binary
+from holdfast_emulator.pki import issue_ca
 
 ETCDCTL = etcd_binary("etcdctl")
 EVERY_TIME = 99

@@ -1,4 +1,4 @@
-"""node/store_route.sh with the real curl, and the findings that its report leads to."""
+"""node_scripts/store_route.sh with the real curl, and the findings that its report leads to."""
 
 import subprocess
 import threading
@@ -8,10 +8,10 @@ from typing import Any
 
 import pytest
 
-from holdfast import node
-from holdfast.planning.backups.store_routes import RouteReport, judge_routes
-from holdfast.storage.s3_grants import S3Grants
-from holdfast.transports.steps import assignments
+from holdfast.adapters.storage.s3_grants import S3Grants
+from holdfast.adapters.transports.steps import assignments
+from holdfast.backup.rules.store_routes import RouteReport, judge_routes
+from holdfast.common import node_scripts as node
 
 
 def codes_for(url: str, folder: Path) -> list[str]:

@@ -15,10 +15,10 @@ from builders.restore_node import RestoreNode
 from builders.s3_server import new_bucket
 from builders.shell import NodeProgram, ScriptResult, Shell, toolbox
 from builders.stores import server_tls, storage, stores
-from holdfast.engine.backups.urls import script_variables
-from holdfast.local.pki import CertificateAuthority, issue_ca
+from holdfast.adapters.storage.base import UploadGrants, UrlSettings
+from holdfast.backup.urls import script_variables
 from holdfast.models.node import BundleReport
-from holdfast.storage.base import UploadGrants, UrlSettings
+from holdfast_emulator.pki import CertificateAuthority, issue_ca
 
 KMS = {"kind": "kms", "key": "a-key", "secrets_key": "the-key-for-secrets"}
 # Simulates a bucket policy that requires the KMS key for secrets.

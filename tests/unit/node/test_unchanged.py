@@ -1,4 +1,4 @@
-"""node/unchanged.sh lets a query rely on an earlier survey only if nothing that the survey read has changed."""
+"""node_scripts/unchanged.sh lets a query rely on an earlier survey only if nothing that the survey read has changed."""
 
 import os
 import subprocess
@@ -9,8 +9,8 @@ from pathlib import Path
 import pytest
 
 from builders.shell import Shell, toolbox
-from holdfast import node
-from holdfast.transports.steps import assignments
+from holdfast.adapters.transports.steps import assignments
+from holdfast.common import node_scripts as node
 
 
 def start_etcd(folder: Path, cgroup: str) -> None:

@@ -7,9 +7,9 @@ from collections.abc import Iterator
 import pytest
 
 from builders.webhook_receiver import PATH, Receiver, receiver
+from holdfast.adapters.notify.https import HttpsWebhookSender
 from holdfast.errors import HoldfastError, PermanentError, TransientError
-from holdfast.local.pki import issue_ca
-from holdfast.notify.https import HttpsWebhookSender
+from holdfast_emulator.pki import issue_ca
 
 SECRET = "c2VjcmV0LXBhdGg"
 

@@ -12,11 +12,11 @@ from cryptography.x509.oid import NameOID
 from pydantic import SecretStr
 
 from builders.webhook_receiver import receiver
+from holdfast.adapters.notify.https import HttpsWebhookSender
+from holdfast.adapters.transports.kubernetes.tls import tls_context
 from holdfast.errors import PermanentError
-from holdfast.local.pki import KeyPair, issue_ca
 from holdfast.models.credentials import KubernetesAccess
-from holdfast.notify.https import HttpsWebhookSender
-from holdfast.transports.kubernetes.tls import tls_context
+from holdfast_emulator.pki import KeyPair, issue_ca
 
 
 def issue(name: str, issuer: KeyPair | None = None, *, address: str = "127.0.0.1") -> KeyPair:

@@ -4,8 +4,8 @@ import pytest
 
 from builders.messages import mentions
 from builders.runs import failed, succeeded
+from holdfast.adapters.notify.message import body, detail_type, subject
 from holdfast.models.run import ErrorInfo
-from holdfast.notify.message import body, detail_type, subject
 
 
 def test_success_reports_what_was_stored_and_verified() -> None:

@@ -4,10 +4,10 @@ import pytest
 
 from builders.stored_objects import stored_objects
 from holdfast.errors import DamagedError
-from holdfast.objects.editing import edit_value
-from holdfast.objects.stored import StoredObject
-from holdfast.objects.well_formed import check_value
-from holdfast.planning.object_restore.manifest import dig
+from holdfast.formats.kubernetes.editing import edit_value
+from holdfast.formats.kubernetes.stored import StoredObject
+from holdfast.formats.kubernetes.well_formed import check_value
+from holdfast.objects.rules.manifest import dig
 
 EDITED = {
     "nodes": ("metadata.labels", "metadata.annotations", "spec.taints", "status.conditions"),

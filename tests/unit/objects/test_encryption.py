@@ -12,11 +12,11 @@ import yaml
 
 from builders.object_backups import ENCRYPTION_CONFIG
 from builders.stored_objects import DATA
-from holdfast.engine.backups.inspect import open_file
+from holdfast.backup.inspect import open_file
 from holdfast.errors import InvalidInputError, PermanentError
-from holdfast.etcd.format.live import LiveKey, live_keys
-from holdfast.objects.encryption import Keyring, parse_encryption_config
-from holdfast.objects.stored import StoredObject, encryption_of
+from holdfast.formats.kubernetes.encryption import Keyring, parse_encryption_config
+from holdfast.formats.kubernetes.stored import StoredObject, encryption_of
+from holdfast.formats.snapshot.live import LiveKey, live_keys
 
 CONFIG = ENCRYPTION_CONFIG.read_text()
 KEYRING = parse_encryption_config(CONFIG.encode(), "the file")

@@ -3,9 +3,9 @@
 import pytest
 
 from builders.real_etcd import real_snapshot
-from holdfast.etcd.format.live import live_keys
-from holdfast.etcd.format.source import BytesSource
-from holdfast.objects.etcd_key import is_volatile, parse_etcd_key
+from holdfast.formats.kubernetes.etcd_key import is_volatile, parse_etcd_key
+from holdfast.formats.snapshot.live import live_keys
+from holdfast.formats.snapshot.source import BytesSource
 
 PREFIXES = ["", "/tenant-a", "/clusters/blue/registry", "/registry/blue", "/k8s.example", "/kubernetes.io"]
 

@@ -8,7 +8,7 @@ from itertools import batched
 
 import pytest
 
-from holdfast.objects.list_body import ListBody
+from holdfast.formats.kubernetes.list_body import ListBody
 
 ITEMS = [{"metadata": {"name": f"grüße-{number}"}, "text": '"]}\\', "size": 1.5e30} for number in range(4)]
 LIST = {"count": 12.5e-3, "items": ITEMS, "kind": "List", "metadata": {"continue": "", "remaining": 120}}

@@ -13,7 +13,7 @@ from cryptography.hazmat.primitives.asymmetric import ec
 from cryptography.hazmat.primitives.serialization import Encoding, NoEncryption, PrivateFormat
 
 from builders.stored_objects import api_objects
-from holdfast.objects.masking import MASK, holds_secrets, masked
+from holdfast.formats.kubernetes.masking import MASK, holds_secrets, masked
 
 CANARY = "canary-4c1d"
 LAST_APPLIED = "kubectl.kubernetes.io/last-applied-configuration"

@@ -5,8 +5,8 @@ from pkgutil import iter_modules
 
 import pytest
 
-from holdfast.objects import tables
-from holdfast.objects.messages import _SHARED, _TABLES, messages_of
+from holdfast.formats.kubernetes import tables
+from holdfast.formats.kubernetes.messages import _SHARED, _TABLES, messages_of
 
 SCALARS = {"string", "int", "bool", "bytes", "time", "microtime", "quantity", "intstr", "json", "strings"}
 

@@ -6,9 +6,9 @@ from typing import Any
 import yaml
 
 from builders.control_plane import control_plane
-from holdfast.engine.backups.inspect import open_file
-from holdfast.etcd.format.live import live_keys
-from holdfast.objects.stored import StoredObject
+from holdfast.backup.inspect import open_file
+from holdfast.formats.kubernetes.stored import StoredObject
+from holdfast.formats.snapshot.live import live_keys
 
 FEATURES = """
     ClusterTrustBundle CoordinatedLeaderElection DRAConsumableCapacity DRADeviceTaints DRAPartitionableDevices

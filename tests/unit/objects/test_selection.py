@@ -3,9 +3,9 @@
 import pytest
 
 from holdfast.errors import InvalidInputError
-from holdfast.objects.etcd_key import parse_etcd_key
-from holdfast.objects.kinds import KindName, split_objects
-from holdfast.objects.selector import Selector
+from holdfast.formats.kubernetes.etcd_key import parse_etcd_key
+from holdfast.formats.kubernetes.kinds import KindName, split_objects
+from holdfast.formats.kubernetes.selector import Selector
 
 
 @pytest.mark.parametrize(

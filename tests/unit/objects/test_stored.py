@@ -7,10 +7,10 @@ import re
 import pytest
 
 from builders.stored_objects import DATA, api_objects, cbor_object, live_objects, openshift_objects, stored_objects
-from holdfast.engine.backups.inspect import open_file
+from holdfast.backup.inspect import open_file
 from holdfast.errors import DamagedError
-from holdfast.etcd.format.live import live_keys
-from holdfast.objects.stored import StoredObject
+from holdfast.formats.kubernetes.stored import StoredObject
+from holdfast.formats.snapshot.live import live_keys
 
 PROTOBUF = b"k8s\0"
 

@@ -2,7 +2,7 @@
 
 import random
 
-from holdfast.objects.timeline import Point, TimelineMerger, spans
+from holdfast.formats.kubernetes.timeline import Point, TimelineMerger, spans
 
 
 def test_backups_can_be_added_and_removed_in_any_order() -> None:

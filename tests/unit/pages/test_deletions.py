@@ -2,8 +2,8 @@
 
 from builders.object_backups import back_up, backups_of, config_map, snapshot_of
 from builders.services import services_with
-from holdfast.engine.overview.report import fleet_report
-from holdfast.pages.fleet import fleet_page
+from holdfast.fleet.pages.fleet import fleet_page
+from holdfast.fleet.status.report import fleet_report
 
 
 def test_a_deleted_namespace_comes_first_with_the_last_backup_that_has_it() -> None:

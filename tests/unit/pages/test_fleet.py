@@ -5,10 +5,10 @@ from base64 import b64encode
 from hashlib import sha256
 
 from builders.fleet_history import fleet
-from holdfast.engine.overview.report import MAX_CLUSTERS, fleet_report
+from holdfast.fleet.pages.fleet import fleet_page
+from holdfast.fleet.pages.markup import Markup, element, user_text
+from holdfast.fleet.status.report import MAX_CLUSTERS, fleet_report
 from holdfast.models.report import FleetReport
-from holdfast.pages.fleet import fleet_page
-from holdfast.pages.markup import Markup, element, user_text
 
 
 def test_content_policy_allows_only_the_inline_style_and_script() -> None:

@@ -4,14 +4,14 @@ from dataclasses import replace
 
 import pytest
 
-from holdfast.planning.restores.inspection.abandoned import (
+from holdfast.backup.rules.abandoned import (
     FinalRestore,
     Side,
     abandoned_nodes,
     final_keys,
     parse_final_restores,
 )
-from holdfast.planning.restores.inspection.history import PastRestore, history_key
+from holdfast.catalogue.rules.restore_history import PastRestore, history_key
 
 NOW, RAISED, LISTED = 1_800_000_000, 18 * 10**12, ("n1", "n2", "n3")
 RESTORE = FinalRestore("r-1", "revision", RAISED, 5_000, frozenset({"aa"}), frozenset({"n1"}), NOW)

@@ -4,8 +4,8 @@ import pytest
 from pydantic import ValidationError
 
 from builders.messages import mentions
+from holdfast.common.access import decide, format_caller, parse_caller, person_of, validation_errors
 from holdfast.models.access import AccessSpec, Action, Caller
-from holdfast.planning.access import decide, format_caller, parse_caller, person_of, validation_errors
 
 ACCOUNT = "123456789012"
 ROLE = f"arn:aws:iam::{ACCOUNT}:role/platform"

@@ -19,14 +19,14 @@ from builders.restore_shapes import (
     spec,
     survey,
 )
+from holdfast.catalogue.rules.chosen_backup import ChosenBackup
 from holdfast.errors import PermanentError
 from holdfast.models.restore import RestorePlan
-from holdfast.planning.lifecycle.chosen_backup import ChosenBackup
-from holdfast.planning.restores.execution.agreement import check_agreement
-from holdfast.planning.restores.execution.restore_plan import REVISIONS_PER_S, plan_restore
-from holdfast.planning.restores.execution.restored_hash import hash_after_restore
-from holdfast.planning.restores.inspection.observed_cluster import ObservedCluster
-from holdfast.planning.restores.plan.replace_plan import plan_replacement
+from holdfast.restore.execution.rules.agreement import check_agreement
+from holdfast.restore.execution.rules.restore_plan import REVISIONS_PER_S, plan_restore
+from holdfast.restore.execution.rules.restored_hash import hash_after_restore
+from holdfast.restore.inspection.rules.observed_cluster import ObservedCluster
+from holdfast.restore.plan.rules.replace_plan import plan_replacement
 
 SHAPE = Shape(members=2)
 

@@ -8,11 +8,11 @@ import pytest
 from builders.history import entry, every
 from builders.runs import run_record, succeeded
 from builders.specs import cluster_spec
+from holdfast.catalogue.rules.backup_days import DAYS, backup_days
+from holdfast.common.naming import backup_id
+from holdfast.common.schedules.schedule import schedule_request
 from holdfast.models.backup import BackupEntry
 from holdfast.models.run import RunRecord
-from holdfast.planning.lifecycle.backup_days import DAYS, backup_days
-from holdfast.planning.naming import backup_id
-from holdfast.planning.schedules.schedule import schedule_request
 
 NOW = datetime(2026, 2, 15, 12, tzinfo=UTC)
 NIGHT = NOW.replace(hour=3)

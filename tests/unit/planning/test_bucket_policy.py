@@ -7,7 +7,7 @@ import pytest
 
 from builders.installations import ACCOUNT, STACK, policy_of
 from builders.messages import mentions
-from holdfast.planning.installation.bucket_policy import (
+from holdfast.fleet.registry.rules.bucket_policy import (
     DENY_STATEMENTS,
     SECRETS_ONLY,
     STACK_SPECIFIC,

@@ -6,15 +6,15 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from holdfast.models.backup import BackupEntry, State
-from holdfast.planning.lifecycle.catalog_key import (
+from holdfast.catalogue.rules.catalog_key import (
     accept_key,
     catalog_key,
     catalog_prefix,
     hold_key,
     parse_catalog_keys,
 )
-from holdfast.planning.naming import backup_id
+from holdfast.common.naming import backup_id
+from holdfast.models.backup import BackupEntry, State
 
 CLUSTER = "prod-1"
 NOON = datetime(2026, 11, 20, 12, tzinfo=UTC)

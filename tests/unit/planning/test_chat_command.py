@@ -2,8 +2,8 @@
 
 import pytest
 
+from holdfast.api.chat.rules.chat_command import ChatCommand, normalize_id, parse_command
 from holdfast.errors import InvalidInputError
-from holdfast.planning.text.chat_command import ChatCommand, normalize_id, parse_command
 
 RESTORE = ChatCommand("restore", ("prod-1", "latest"), ("cluster_healthy",))
 

@@ -5,9 +5,9 @@ from typing import Any
 import pytest
 
 from holdfast.models.node import NodeSurvey
-from holdfast.planning.restores.hosts.cloud_names import substituted_name
-from holdfast.planning.restores.hosts.host_identity import move_host
-from holdfast.planning.restores.hosts.host_pairs import HostPair
+from holdfast.restore.plan.rules.hosts.cloud_names import substituted_name
+from holdfast.restore.plan.rules.hosts.host_identity import move_host
+from holdfast.restore.plan.rules.hosts.host_pairs import HostPair
 
 OLD, NEW, DOMAIN = "ip-192-0-2-1", "ip-192-0-2-77", ".eu-west-1.compute.internal"
 OLD_ID, NEW_ID = f"i-{1:017x}", f"i-{2:017x}"

@@ -6,14 +6,14 @@ import pytest
 
 from builders import restore_shapes as shapes
 from builders.restore_shapes import KUBEADM, NOW, Shape, request
+from holdfast.catalogue.rules.chosen_backup import ChosenBackup
 from holdfast.models.health import ClusterState, HealthProbe, NodeCondition
 from holdfast.models.node import Inventory, MemberContents, NodeSurvey
 from holdfast.models.restore import ChangeRequest
-from holdfast.planning.lifecycle.chosen_backup import ChosenBackup
-from holdfast.planning.restores.checks.key_findings import KEYS_DIFFER, check_cluster_keys
-from holdfast.planning.restores.inspection.cluster_keys import compare_keys
-from holdfast.planning.restores.inspection.observed_cluster import ObservedCluster
-from holdfast.planning.restores.plan.restore_scope import mode_for_keys
+from holdfast.restore.inspection.rules.cluster_keys import compare_keys
+from holdfast.restore.inspection.rules.observed_cluster import ObservedCluster
+from holdfast.restore.plan.rules.checks.key_findings import KEYS_DIFFER, check_cluster_keys
+from holdfast.restore.plan.rules.restore_scope import mode_for_keys
 
 ONE = Shape(members=1)
 

@@ -7,7 +7,7 @@ import pytest
 from builders.fake_nodes import nodes_spec
 from builders.specs import cluster_spec
 from holdfast.models.cluster import ClusterSpec
-from holdfast.planning.installation.cluster_target import same_target
+from holdfast.runs.rules.cluster_target import same_target
 
 
 def with_transport(spec: ClusterSpec, **changes: Any) -> ClusterSpec:

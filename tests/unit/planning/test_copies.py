@@ -2,7 +2,7 @@
 
 import pytest
 
-from holdfast.planning.lifecycle.copies import ExpectedObject, ReplicaObject, compare_copies
+from holdfast.catalogue.rules.copies import ExpectedObject, ReplicaObject, compare_copies
 
 SHA = "sha256:AAAA-2"
 

@@ -10,9 +10,9 @@ from builders.etcd_facts import etcd_facts, status
 from holdfast.errors import RefusedError
 from holdfast.models.data_copy import CopyKind, DataCopy
 from holdfast.models.restore_source import RestoreSource
-from holdfast.planning.restores.source.copy_choice import choose_copy
-from holdfast.planning.restores.source.copy_list import reported_copies
-from holdfast.planning.restores.source.remainder import remainder_of, settle_imports
+from holdfast.restore.source.rules.copy_choice import choose_copy
+from holdfast.restore.source.rules.copy_list import reported_copies
+from holdfast.restore.source.rules.remainder import remainder_of, settle_imports
 
 KINDS: tuple[CopyKind, ...] = ("member", "file", "wal", "backup", "import", "log")
 IMPORT = "20261120T154300Z-m-1a2b3c"

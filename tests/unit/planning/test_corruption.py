@@ -5,16 +5,16 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 from builders.etcd_facts import etcd_facts, failure, status
-from holdfast.facts.etcdctl import alarms_in
-from holdfast.models.etcd import Alarm, EtcdFacts, MemberDigest, MemberStatus
-from holdfast.planning.backups.corruption import (
+from holdfast.backup.rules.corruption import (
     corrupt_members,
     has_unattributed_corruption,
     has_uncompared_members,
     has_unequal_members,
 )
-from holdfast.planning.backups.member_choice import choose_member
-from holdfast.planning.restores.inspection.quorum import tally
+from holdfast.backup.rules.member_choice import choose_member
+from holdfast.formats.node_output.etcdctl import alarms_in
+from holdfast.models.etcd import Alarm, EtcdFacts, MemberDigest, MemberStatus
+from holdfast.restore.inspection.rules.quorum import tally
 
 
 def at(number: int, applied: int, revision: int, **fields: object) -> MemberStatus:

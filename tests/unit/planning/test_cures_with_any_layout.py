@@ -10,9 +10,9 @@ from builders.restore_shapes import NOW, Shape
 from holdfast.distributions import distribution_of
 from holdfast.models.node import HTTP_URL, NodeSurvey
 from holdfast.models.restore_source import OwnHistory
-from holdfast.planning.outages.node_health import InspectedNode
-from holdfast.planning.outages.subjects.member_data import reclaim_space, stop_members
-from holdfast.planning.restores.inspection.observed_cluster import ObservedCluster
+from holdfast.restore.diagnosis.rules.node_health import InspectedNode
+from holdfast.restore.diagnosis.rules.subjects.member_data import reclaim_space, stop_members
+from holdfast.restore.inspection.rules.observed_cluster import ObservedCluster
 
 
 def inspected(driver: str, *surveys: NodeSurvey) -> list[InspectedNode]:

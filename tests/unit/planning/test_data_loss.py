@@ -8,11 +8,11 @@ import pytest
 
 from builders.history import HISTORY_START, entry
 from builders.messages import mentions
+from holdfast.catalogue.rules.assessment import standings
+from holdfast.catalogue.rules.data_loss import Sample, backups_to_sample, diagnose, loss_finding, with_last_point
 from holdfast.models.backup import BackupEntry
 from holdfast.models.continuous import LogBase, LogRange, Timeline
 from holdfast.models.data_loss import LostData
-from holdfast.planning.lifecycle.data_loss import Sample, backups_to_sample, diagnose, loss_finding, with_last_point
-from holdfast.planning.lifecycle.standing import standings
 
 type Backup = tuple[BackupEntry, Sample]
 

@@ -1,11 +1,11 @@
 """`member status` notes the namespaces, CRDs and system workloads that were deleted since the last backup."""
 
 from builders.bolt_writer import etcd_database, put
-from holdfast.etcd.format.inventory import read_summary
-from holdfast.etcd.format.source import BytesSource
+from holdfast.formats.kubernetes.landmarks import FOLDERS
+from holdfast.formats.snapshot.inventory import read_summary
+from holdfast.formats.snapshot.source import BytesSource
 from holdfast.models.node import MemberContents
-from holdfast.objects.landmarks import FOLDERS
-from holdfast.planning.outages.deleted_objects import deletion_notes, landmark_notes
+from holdfast.restore.diagnosis.rules.deleted_objects import deletion_notes, landmark_notes
 
 KEYS = ("namespaces/default", "namespaces/shop", "deployments/shop/web", "daemonsets/kube-system/kube-proxy")
 

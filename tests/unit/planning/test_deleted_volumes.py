@@ -8,10 +8,10 @@ import pytest
 from builders.running import key_of
 from builders.undoes import Object, obj, volume
 from holdfast.models.object_restore import ObjectEntry, ObjectRequest
-from holdfast.planning.object_restore.candidates import Candidate
-from holdfast.planning.object_restore.decisions import decide
-from holdfast.planning.object_restore.manifest import manifest_of
-from holdfast.planning.object_restore.terminating import finish_deletion_hint
+from holdfast.objects.rules.candidates import Candidate
+from holdfast.objects.rules.decisions import decide
+from holdfast.objects.rules.manifest import manifest_of
+from holdfast.objects.rules.terminating import finish_deletion_hint
 
 
 @dataclass

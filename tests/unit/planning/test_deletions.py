@@ -2,7 +2,7 @@
 
 from datetime import UTC, datetime, timedelta
 
-from holdfast.planning.lifecycle.deletions import Lifetime, first_harmful_deletion
+from holdfast.catalogue.rules.deletions import Lifetime, first_harmful_deletion
 
 START = datetime(2027, 1, 1, tzinfo=UTC)
 

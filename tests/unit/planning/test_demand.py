@@ -10,10 +10,10 @@ from builders.command_line import holdfast
 from builders.messages import mentions
 from builders.services import MemoryServices
 from builders.specs import cluster_spec
+from holdfast.fleet.registry.rules.demand import cluster_demand
+from holdfast.fleet.registry.rules.network_routes import SERVICES
+from holdfast.fleet.registry.rules.quote import quote
 from holdfast.models.cluster import _Transport
-from holdfast.planning.installation.demand import cluster_demand
-from holdfast.planning.installation.network_routes import SERVICES
-from holdfast.planning.installation.quote import quote
 
 NIGHTLY = {"cron": "0 3 * * *"}
 DIRECT = {"kind": "etcd", "endpoints": ["https://192.0.2.1:2379"], "credentials": "holdfast/prod-1/etcd"}

@@ -7,8 +7,8 @@ import pytest
 
 from builders.drills import drill_record
 from builders.services import START
-from holdfast.planning.drills.record_key import parse_record_key, record_key
-from holdfast.planning.drills.tools import best_version, parse_checksum, parse_tool_key, programs_of, tool_key
+from holdfast.catalogue.rules.drill_record_key import parse_record_key, record_key
+from holdfast.fleet.drills.rules.tools import best_version, parse_checksum, parse_tool_key, programs_of, tool_key
 
 HASH = "ab" * 32
 TOOL = f"_tools/etcd/3.5.21/linux-amd64/{HASH}"

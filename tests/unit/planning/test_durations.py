@@ -8,13 +8,13 @@ import pytest
 
 from builders.specs import cluster_spec
 from holdfast.cli.duration_option import duration_parser
-from holdfast.engine.object_restore.request import parse_timeout
+from holdfast.common.schedules.schedule import rate_expression
+from holdfast.common.times import parse_time
 from holdfast.models.continuous_spec import ContinuousSpec
 from holdfast.models.drill_schedule import DrillSpec
 from holdfast.models.durations import parse_duration
 from holdfast.models.retention import RetentionSpec
-from holdfast.planning.continuous.times import parse_time
-from holdfast.planning.schedules.schedule import rate_expression
+from holdfast.restore.objects.request import parse_timeout
 
 NOW = datetime(2026, 12, 26, 19, 0, tzinfo=UTC)
 SPELLINGS = {

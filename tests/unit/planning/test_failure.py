@@ -4,6 +4,7 @@ import json
 
 import pytest
 
+from holdfast.common.text.failure import error_of, phase_of
 from holdfast.errors import (
     DamagedError,
     HoldfastError,
@@ -12,8 +13,7 @@ from holdfast.errors import (
     RefusedError,
     TransientError,
 )
-from holdfast.handler import for_step_functions
-from holdfast.planning.text.failure import error_of, phase_of
+from holdfast.runtime.handler import for_step_functions
 
 
 def cause_of(error: Exception) -> str:

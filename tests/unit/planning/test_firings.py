@@ -7,7 +7,7 @@ from hypothesis import given, settings
 from hypothesis import strategies as st
 
 from builders.cron_calendars import eventbridge_days, eventbridge_times
-from holdfast.planning.schedules.firings import Cron, Rate, parse_expression
+from holdfast.common.schedules.firings import Cron, Rate, parse_expression
 
 NOW = datetime(2026, 11, 21, 12, 0, tzinfo=UTC)
 

@@ -4,7 +4,7 @@ import pytest
 
 from holdfast.errors import RefusedError
 from holdfast.models.access import AccessSpec
-from holdfast.planning.restores.approvals.four_eyes import refuse_own_request
+from holdfast.restore.approvals.rules.four_eyes import refuse_own_request
 
 ANNA = "arn:aws:iam::123456789012:user/ops/anna"
 SESSION = "arn:aws:sts::123456789012:assumed-role/%s/anna"

@@ -8,10 +8,7 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 from builders.specs import cluster_spec
-from holdfast.errors import PermanentError, TransientError
-from holdfast.models.freshness import Freshness, FreshnessReport
-from holdfast.models.plan import Finding
-from holdfast.planning.schedules.freshness import (
+from holdfast.common.schedules.freshness import (
     GRACE,
     MAX_MISSED,
     ObservedBackup,
@@ -20,6 +17,9 @@ from holdfast.planning.schedules.freshness import (
     freshness,
     unknown_freshness,
 )
+from holdfast.errors import PermanentError, TransientError
+from holdfast.models.freshness import Freshness, FreshnessReport
+from holdfast.models.plan import Finding
 
 # A Saturday.
 NOW = datetime(2026, 11, 21, 12, 0, tzinfo=UTC)

@@ -9,9 +9,9 @@ import pytest
 
 from builders.changes import BACKUP, RUN, restore_plan
 from builders.runs import NOON
+from holdfast.catalogue.rules.restore_history import PastRestore, history_key, next_serial, parse_history
 from holdfast.models.gate import Assumptions, Datastore
-from holdfast.planning.restores.approvals.gate import GateFacts, Inspection, Interruption, Stage, decide
-from holdfast.planning.restores.inspection.history import PastRestore, history_key, next_serial, parse_history
+from holdfast.restore.approvals.rules.gate import GateFacts, Inspection, Interruption, Stage, decide
 
 OLD = Datastore(cluster_id="c1", revision=900, has_quorum=True)
 PLAN = restore_plan(revision=77, assumes=Assumptions(datastore=OLD, last_restore=5))

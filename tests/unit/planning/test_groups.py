@@ -3,9 +3,9 @@
 import pytest
 
 from builders.specs import cluster_spec
+from holdfast.common.schedules.groups import group_members, refuse_second_group_schedule, with_effective_schedules
 from holdfast.errors import PermanentError, RefusedError
 from holdfast.models.cluster import ClusterSpec
-from holdfast.planning.schedules.groups import group_members, refuse_second_group_schedule, with_effective_schedules
 
 NIGHTLY = {"cron": "0 1 * * *", "group": True}
 

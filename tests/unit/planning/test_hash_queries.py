@@ -7,11 +7,11 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from holdfast.facts.etcd_metrics import read_compactions
+from holdfast.backup.rules.comparison import conclude_comparison, difference_warnings
+from holdfast.backup.rules.hash_queries import ComparedCluster, next_query
+from holdfast.formats.node_output.etcd_metrics import read_compactions
 from holdfast.models.comparison import Compactions, Comparison, HashProgress, MemberHash
 from holdfast.models.etcd import HashKV
-from holdfast.planning.backups.comparison import conclude_comparison, difference_warnings
-from holdfast.planning.backups.hash_queries import ComparedCluster, next_query
 
 LARGE = ComparedCluster(("n1", "n2", "n3"), leader="n1", size=10**9, version="3.5.30", revision=900, compacted=500)
 SNAPSHOT = HashKV(hash=7, revision=900, compact_revision=500)

@@ -12,11 +12,11 @@ from pydantic import ValidationError
 from builders import restore_shapes as shapes
 from builders.moves import Move, backup_of, blank, recorded
 from builders.restore_shapes import PKI, Shape
+from holdfast.api.chat.rules.chat_command import parse_command
 from holdfast.models.node import Inventory
 from holdfast.models.restore import RestorePlan
-from holdfast.planning.restores.hosts.node_objects import KnownNodes, with_nodes
-from holdfast.planning.restores.outcomes.restore_advice import rerun_command
-from holdfast.planning.text.chat_command import parse_command
+from holdfast.restore.outcomes.rules.restore_advice import rerun_command
+from holdfast.restore.plan.rules.hosts.node_objects import KnownNodes, with_nodes
 
 ONE, THREE, EXTERNAL = Shape(1), Shape(), Shape(external=True)
 ROLE = "node-role.kubernetes.io/control-plane"

@@ -5,10 +5,10 @@ from collections import Counter
 from datetime import timedelta
 
 from builders.services import START
-from holdfast.objects.etcd_key import ParsedKey
-from holdfast.planning.continuous.bursts import PAUSE, Removal
-from holdfast.planning.continuous.changes import Change, ChangeList, Traits, ties_of
-from holdfast.planning.continuous.incidents import Incidents
+from holdfast.continuous.rules.bursts import PAUSE, Removal
+from holdfast.continuous.rules.changes import Change, ChangeList, Traits, ties_of
+from holdfast.continuous.rules.incidents import Incidents
+from holdfast.formats.kubernetes.etcd_key import ParsedKey
 
 
 def change(key: ParsedKey, *, revision: int, after: timedelta, born: int = 1) -> Change:

@@ -21,11 +21,11 @@ from builders.installations import (
 from builders.messages import mentions
 from builders.specs import cluster_spec
 from builders.stores import storage
+from holdfast.fleet.registry.rules.installation_findings import installation_findings
+from holdfast.fleet.registry.rules.stack_findings import REQUIRED_OUTPUTS, stack_findings
 from holdfast.models.cluster import ClusterSpec
 from holdfast.models.installation import FiringAlarm, KeyState, QueueState, SecretState, SkippedCheck, Subscription
 from holdfast.models.plan import Finding
-from holdfast.planning.installation.installation_findings import installation_findings
-from holdfast.planning.installation.stack_findings import REQUIRED_OUTPUTS, stack_findings
 from template.stack import stack
 
 NIGHTLY = {"cron": "0 0 * * *"}

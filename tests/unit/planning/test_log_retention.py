@@ -7,10 +7,10 @@ from datetime import datetime, timedelta
 import pytest
 
 from builders.history import HISTORY_START, entry
+from holdfast.common.log_keys import log_key, parse_log_key, timeline_id
+from holdfast.continuous.rules.ranges import build_timeline
+from holdfast.continuous.rules.retention import retain_log
 from holdfast.models.continuous import LogBase, LogFile, LogFileKind
-from holdfast.planning.continuous.keys import log_key, parse_log_key, timeline_id
-from holdfast.planning.continuous.ranges import build_timeline
-from holdfast.planning.continuous.retention import retain_log
 
 KEEP = timedelta(hours=30)
 HOUR = timedelta(hours=1)

@@ -2,7 +2,7 @@
 
 import pytest
 
-from holdfast.planning.runbooks.markdown import escape_markdown, fenced
+from holdfast.restore.runbooks.rules.markdown import escape_markdown, fenced
 
 
 @pytest.mark.parametrize(

@@ -6,9 +6,9 @@ from hypothesis import strategies as st
 
 from builders.etcd_facts import endpoint, etcd_facts, failure, member, status
 from builders.messages import mentions
+from holdfast.backup.rules.member_choice import MAX_LAG, choose_member
 from holdfast.errors import RefusedError
 from holdfast.models.etcd import Alarm, EtcdFacts, MemberStatus
-from holdfast.planning.backups.member_choice import MAX_LAG, choose_member
 
 
 def corrupt(number: int) -> Alarm:

@@ -1,9 +1,9 @@
 """The edits with which an etcd under systemd joins a cluster."""
 
-from holdfast.facts.settings_files import CLUSTER_STATE, INITIAL_CLUSTER, PEER_URLS
+from holdfast.formats.node_output.settings_files import CLUSTER_STATE, INITIAL_CLUSTER, PEER_URLS
 from holdfast.models.settings import Setting, SettingsFile
-from holdfast.planning.edits.members import joining
-from holdfast.planning.edits.splices import combined
+from holdfast.restore.plan.rules.edits.members import joining
+from holdfast.restore.plan.rules.edits.splices import combined
 
 MEMBERS = "n1=https://192.0.2.1:2380,n2=https://192.0.2.2:2380"
 

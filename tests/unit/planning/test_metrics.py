@@ -4,12 +4,12 @@ import json
 from datetime import UTC, datetime
 
 from builders.runs import NOON, failed, succeeded
+from holdfast.fleet.status.rules.metrics import METRICS, Document, backup_metrics, comparison_metrics, freshness_metrics
 from holdfast.models.comparison import Comparison
 from holdfast.models.etcd import HashKV
 from holdfast.models.freshness import Freshness, FreshnessReport, FreshnessState, RestoredBackup
 from holdfast.models.log_status import LogStatus
 from holdfast.models.plan import Finding
-from holdfast.planning.text.metrics import METRICS, Document, backup_metrics, comparison_metrics, freshness_metrics
 
 GONE = Finding(level="refuse", code="backup_object_gone", text="it has no snapshot")
 

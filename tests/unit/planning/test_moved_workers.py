@@ -13,18 +13,18 @@ from builders.moves import Move, backup_of, blank, recorded
 from builders.specs import cluster_spec
 from builders.undoes import obj
 from holdfast.distributions.kubeadm.configmaps import after_round
-from holdfast.engine.restore.approvals.brief import plan_brief
 from holdfast.errors import HoldfastError
+from holdfast.formats.kubernetes.workers import worker_addresses
 from holdfast.models.advice import Task, Urgency
 from holdfast.models.etcd import EndpointFailure
 from holdfast.models.node import NodeSurvey
 from holdfast.models.restore import RestorePlan
 from holdfast.models.restore_reports import ConfigMapsReport
 from holdfast.models.settings import NodeSettings, Setting, SettingsFile
-from holdfast.objects.workers import worker_addresses
-from holdfast.planning.restores.hosts.node_objects import KnownNodes, with_nodes
-from holdfast.planning.restores.inspection.observed_cluster import Workers
-from holdfast.planning.restores.outcomes.tasks import rank_sentences, reported_sentences
+from holdfast.restore.approvals.brief import plan_brief
+from holdfast.restore.inspection.rules.observed_cluster import Workers
+from holdfast.restore.outcomes.rules.tasks import rank_sentences, reported_sentences
+from holdfast.restore.plan.rules.hosts.node_objects import KnownNodes, with_nodes
 
 SHAPE, OLD = shapes.Shape(1), "https://10.0.0.1:6443"
 RECORDED = {"w10": "192.0.2.10", "w11": "192.0.2.11"}

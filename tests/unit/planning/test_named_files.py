@@ -7,12 +7,12 @@ import pytest
 
 from builders.moves import Move, backup_of, blank, recorded
 from builders.restore_shapes import Shape
-from holdfast import node
-from holdfast.facts.settings_files import read_settings_file
+from holdfast.common import node_scripts as node
+from holdfast.formats.node_output.settings_files import read_settings_file
 from holdfast.models.node import NodeSurvey
 from holdfast.models.plan import Finding
 from holdfast.models.settings import NodeSettings, SettingsFile
-from holdfast.planning.edits.named_files import check_named_files, paths_to_find, resolver_edits
+from holdfast.restore.plan.rules.edits.named_files import check_named_files, paths_to_find, resolver_edits
 
 RESOLVED = "/run/systemd/resolve/resolv.conf"
 

@@ -6,8 +6,7 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from holdfast.errors import InvalidInputError
-from holdfast.planning.naming import (
+from holdfast.common.naming import (
     backup_id,
     backup_id_of_run,
     backup_key,
@@ -17,6 +16,7 @@ from holdfast.planning.naming import (
     scheduled_run_id,
     split_backup_key,
 )
+from holdfast.errors import InvalidInputError
 
 NOW = datetime(2026, 11, 20, 15, 43, 0, tzinfo=UTC)
 moments = st.datetimes(min_value=datetime(2000, 1, 1), max_value=datetime(2100, 1, 1), timezones=st.just(UTC))  # noqa: DTZ001

@@ -3,8 +3,8 @@
 import pytest
 
 from builders.installations import endpoints, network
+from holdfast.fleet.registry.rules.network_routes import SERVICES, unreachable_services
 from holdfast.models.installation import Network, RouteTable, VpcEndpoint
-from holdfast.planning.installation.network_routes import SERVICES, unreachable_services
 
 
 def unreachable(vpc: Network) -> dict[str, str]:

@@ -4,10 +4,10 @@ import pytest
 
 from builders.etcd_facts import failure, member, status
 from builders.node_facts import GIB, node_etcd, survey, tools_without
+from holdfast.backup.rules.node_requirements import why_unusable
 from holdfast.errors import RefusedError
 from holdfast.models.etcd import Alarm
-from holdfast.planning.backups.node_requirements import why_unusable
-from holdfast.planning.node_facts import merge_etcd_reports, unusable_nodes
+from holdfast.runs.rules.node_facts import merge_etcd_reports, unusable_nodes
 
 
 def test_each_member_has_one_status_whatever_the_order() -> None:

@@ -8,9 +8,9 @@ from typing import Any
 import pytest
 
 from builders.runs import failed, succeeded
+from holdfast.fleet.status.rules.notices import amazon_q_body, notice_of, signature, slack_body, webhook_body
 from holdfast.models.notice import Notice, SnsMessage
 from holdfast.models.run import Outcome
-from holdfast.planning.text.notices import amazon_q_body, notice_of, signature, slack_body, webhook_body
 
 ALARM = {
     "AlarmName": "holdfast-BackupStaleAlarm-1A2B",

@@ -8,14 +8,14 @@ import pytest
 
 from builders.object_restores import stored_object
 from builders.stored_objects import api_objects, live_objects
-from holdfast.local.machines.apiserver.objects import merge_patch
+from holdfast.formats.kubernetes.stored import StoredObject
 from holdfast.models.object_restore import ObjectRequest
-from holdfast.objects.stored import StoredObject
-from holdfast.planning.object_restore.candidates import candidate_of
-from holdfast.planning.object_restore.comparison import differences, overwrite_patch, version_of
-from holdfast.planning.object_restore.export import export
-from holdfast.planning.object_restore.manifest import manifest_of
-from holdfast.planning.object_restore.versions import convert
+from holdfast.objects.rules.candidates import candidate_of
+from holdfast.objects.rules.comparison import differences, overwrite_patch, version_of
+from holdfast.objects.rules.export import export
+from holdfast.objects.rules.manifest import manifest_of
+from holdfast.objects.rules.versions import convert
+from holdfast_emulator.machines.apiserver.objects import merge_patch
 
 
 @pytest.mark.parametrize(

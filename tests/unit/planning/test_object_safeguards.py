@@ -5,9 +5,9 @@ from typing import Any
 import pytest
 
 from builders.object_restores import stored_object
-from holdfast.planning.object_restore.manifest import Object, manifest_of
-from holdfast.planning.object_restore.readiness import cause, shortfall
-from holdfast.planning.object_restore.safeguards import safeguard
+from holdfast.objects.rules.manifest import Object, manifest_of
+from holdfast.objects.rules.readiness import cause, shortfall
+from holdfast.objects.rules.safeguards import safeguard
 
 PRESERVES = {"x-kubernetes-preserve-unknown-fields": True}
 

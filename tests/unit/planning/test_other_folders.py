@@ -17,12 +17,12 @@ from holdfast.models.health import DataFolder, Peer
 from holdfast.models.node import MemberContents
 from holdfast.models.plan import warn
 from holdfast.models.restore_source import RestoreSource
-from holdfast.planning.outages.emptied_data import loss_on_nodes
-from holdfast.planning.restores.approvals.gate import why_source_is_outdated
-from holdfast.planning.restores.inspection.membership import unseen_members
-from holdfast.planning.restores.inspection.observed_cluster import ObservedCluster
-from holdfast.planning.restores.source.copy_list import reported_copies
-from holdfast.planning.restores.source.source_choice import data_on_nodes, logs_on_nodes
+from holdfast.restore.approvals.rules.gate import why_source_is_outdated
+from holdfast.restore.diagnosis.rules.emptied_data import loss_on_nodes
+from holdfast.restore.inspection.rules.membership import unseen_members
+from holdfast.restore.inspection.rules.observed_cluster import ObservedCluster
+from holdfast.restore.source.rules.copy_list import reported_copies
+from holdfast.restore.source.rules.source_choice import data_on_nodes, logs_on_nodes
 
 REPORTS = Path(__file__).parents[2] / "data/outage-reports.jsonl.xz"
 BAK = "/var/lib/etcd.bak/member"

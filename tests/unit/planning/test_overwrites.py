@@ -3,7 +3,7 @@
 import pytest
 
 from builders.undoes import Object, obj
-from holdfast.planning.continuous.changes import judge_update
+from holdfast.continuous.rules.changes import judge_update
 
 
 def _binding(*namespaces: str) -> Object:

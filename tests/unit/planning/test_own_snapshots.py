@@ -4,9 +4,9 @@ from datetime import UTC, datetime, timedelta
 
 import pytest
 
+from holdfast.backup.rules.own_snapshots import choose_own_snapshot
 from holdfast.errors import RefusedError
 from holdfast.models.node import OwnSnapshot
-from holdfast.planning.backups.own_snapshots import choose_own_snapshot
 
 NOW = datetime(2026, 12, 24, 12, 0, 30, tzinfo=UTC)
 

@@ -4,7 +4,7 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from holdfast.planning.backups.parts import MAX_PARTS, MIB, MIN_PART_BYTES, part_size
+from holdfast.backup.rules.parts import MAX_PARTS, MIB, MIN_PART_BYTES, part_size
 
 
 @pytest.mark.parametrize("size", [0, 1, 100 * MIB, 2_000 * MIB, 8_000 * MIB])

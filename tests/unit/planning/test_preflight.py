@@ -6,8 +6,8 @@ import pytest
 
 from builders.etcd_facts import etcd_facts, failure, member, status
 from builders.messages import mentions
+from holdfast.backup.rules.preflight import LARGE_DATABASE_BYTES, backup_findings
 from holdfast.models.etcd import Alarm, EtcdFacts
-from holdfast.planning.backups.preflight import LARGE_DATABASE_BYTES, backup_findings
 
 GIB = 1024**3
 CORRUPT_1 = Alarm(member_id="a1", kind="CORRUPT")

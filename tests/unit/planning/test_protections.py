@@ -7,9 +7,9 @@ import pytest
 from builders.services import START
 from builders.spec_fields import spec_fields
 from builders.specs import cluster_spec
+from holdfast.fleet.registry.rules.protections import weakened_protections
 from holdfast.models.cluster import ClusterSpec
 from holdfast.models.retention import RetentionRule
-from holdfast.planning.installation.protections import weakened_protections
 
 type Fields = dict[str, Any]
 
@@ -122,7 +122,7 @@ def test_every_field_of_a_cluster_file_is_classified() -> None:
     # capture_transport only chooses the connection for continuous backup.
     fields = [each for each in spec_fields() if not each.name.startswith("capture_transport")]
     assert {each.name for each in fields if not each.is_section} <= neutral | WEAKER.keys(), (
-        "if the new field can weaken a protection, report that in planning/installation/protections.py and add a case"
+        "if the new field can weaken a protection, report that in fleet/registry/rules/protections.py and add a case"
         " to WEAKER; otherwise add it to `neutral`"
     )
     assert neutral | WEAKER.keys() <= {each.name for each in fields}

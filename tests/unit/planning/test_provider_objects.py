@@ -5,9 +5,9 @@ from typing import Any
 import pytest
 
 from builders.object_restores import stored_object
-from holdfast.objects.etcd_key import ParsedKey
-from holdfast.planning.object_restore.candidates import Candidate
-from holdfast.planning.object_restore.provider import why_left_out
+from holdfast.formats.kubernetes.etcd_key import ParsedKey
+from holdfast.objects.rules.candidates import Candidate
+from holdfast.objects.rules.provider import why_left_out
 
 HELM = {"meta.helm.sh/release-name": "load-balancer"}
 

@@ -20,12 +20,12 @@ from builders.restore_shapes import (
 )
 from holdfast.errors import RefusedError
 from holdfast.models.etcd import Alarm, EtcdFacts
-from holdfast.planning.restores.checks.replace_findings import forecast_quorum, replacement_findings
-from holdfast.planning.restores.checks.restore_node_checks import check_cluster_health
-from holdfast.planning.restores.hosts.member_move import new_machine_for
-from holdfast.planning.restores.inspection.observed_cluster import ObservedCluster
-from holdfast.planning.restores.inspection.quorum import Tally, healthy_voters, quorum_of, tally
-from holdfast.planning.restores.plan.replace_plan import plan_replacement
+from holdfast.restore.inspection.rules.observed_cluster import ObservedCluster
+from holdfast.restore.inspection.rules.quorum import Tally, healthy_voters, quorum_of, tally
+from holdfast.restore.plan.rules.checks.replace_findings import forecast_quorum, replacement_findings
+from holdfast.restore.plan.rules.checks.restore_node_checks import check_cluster_health
+from holdfast.restore.plan.rules.hosts.member_move import new_machine_for
+from holdfast.restore.plan.rules.replace_plan import plan_replacement
 
 
 @pytest.mark.parametrize(("voters", "needed"), [(1, 1), (2, 2), (3, 2), (4, 3), (5, 3), (7, 4)])

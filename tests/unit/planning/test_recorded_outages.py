@@ -13,7 +13,6 @@ from builders.recorded_outages import Recording, read_recordings
 from holdfast.cli.output.commands import laid_out
 from holdfast.cli.restores.member_view import member_view
 from holdfast.distributions import distribution_of
-from holdfast.engine.restore.stages.node_plan import findings_of
 from holdfast.models.applications import Names, ServingFaults
 from holdfast.models.etcd import Alarm, EndpointFailure
 from holdfast.models.health import Diagnosis, Effects, Program, Proof
@@ -21,12 +20,13 @@ from holdfast.models.members import MemberReport
 from holdfast.models.plan import Finding
 from holdfast.models.restore import ChangeRequest
 from holdfast.models.restore_source import OwnHistory
-from holdfast.planning.outages.diagnosis import OutageFacts, diagnose_outage
-from holdfast.planning.outages.node_health import InspectedNode
-from holdfast.planning.outages.plan_findings import check_repairs
-from holdfast.planning.outages.without_stack import NEW_CLUSTER, Login, Workstation, without_stack
-from holdfast.planning.restores.source.source_choice import data_on_nodes
-from holdfast.planning.running.advice import with_serving_advice
+from holdfast.restore.diagnosis.rules.diagnosis import OutageFacts, diagnose_outage
+from holdfast.restore.diagnosis.rules.node_health import InspectedNode
+from holdfast.restore.diagnosis.rules.plan_findings import check_repairs
+from holdfast.restore.diagnosis.rules.without_stack import NEW_CLUSTER, Login, Workstation, without_stack
+from holdfast.restore.source.rules.source_choice import data_on_nodes
+from holdfast.restore.stages.node_plan import findings_of
+from holdfast.restore.workloads.rules.advice import with_serving_advice
 
 REPORTS = Path(__file__).parents[2] / "data/outage-reports.jsonl.xz"
 HARMLESS = ("load", "Pod Security enforced", "a cordoned node", "a harmless flag")

@@ -8,7 +8,7 @@ import pytest
 
 from builders.fake_node_restores import restorable_cluster, run_started_state
 from holdfast.models.restore import RestorePlan
-from holdfast.planning.restores.hosts.node_objects import KnownNodes, with_nodes
+from holdfast.restore.plan.rules.hosts.node_objects import KnownNodes, with_nodes
 
 ROLE = "node-role.kubernetes.io/control-plane"
 TAINT = {"key": ROLE, "effect": "NoSchedule"}

@@ -2,7 +2,7 @@
 
 from builders.messages import mentions
 from holdfast.models.run import ErrorInfo
-from holdfast.planning.restores.outcomes.restore_advice import STEP_LABEL, with_step
+from holdfast.restore.outcomes.rules.restore_advice import STEP_LABEL, with_step
 
 
 def failure(message: str) -> ErrorInfo:

@@ -23,14 +23,14 @@ from builders.restore_shapes import (
     spec,
     survey,
 )
+from holdfast.catalogue.rules.chosen_backup import ChosenBackup
 from holdfast.models.etcd import EndpointFailure
 from holdfast.models.node import Certificate
 from holdfast.models.restore_options import RestoreMode
-from holdfast.planning.lifecycle.chosen_backup import ChosenBackup
-from holdfast.planning.restores.checks.restore_findings import OVERRIDABLE, emergency_findings, restore_findings
-from holdfast.planning.restores.checks.restore_node_checks import WAL_BYTES, check_cluster_health
-from holdfast.planning.restores.execution.restore_quota import check_quota
-from holdfast.planning.restores.inspection.observed_cluster import ObservedCluster
+from holdfast.restore.execution.rules.restore_quota import check_quota
+from holdfast.restore.inspection.rules.observed_cluster import ObservedCluster
+from holdfast.restore.plan.rules.checks.restore_findings import OVERRIDABLE, emergency_findings, restore_findings
+from holdfast.restore.plan.rules.checks.restore_node_checks import WAL_BYTES, check_cluster_health
 
 SHAPE = Shape()
 HEALTHY = etcd_facts(*(status(number, version=VERSION) for number in (1, 2, 3)))

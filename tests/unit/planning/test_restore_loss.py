@@ -7,8 +7,8 @@ import pytest
 from builders.etcd_facts import etcd_facts, status
 from builders.messages import mentions
 from builders.restore_shapes import Shape, backup, observed_cluster
-from holdfast.planning.etcd_versions import MIN_REVISION_BUMP
-from holdfast.planning.restores.source.restore_loss import written_since
+from holdfast.restore.source.rules.restore_loss import written_since
+from holdfast.runs.rules.etcd_versions import MIN_REVISION_BUMP
 
 SHAPE = Shape()
 BACKUP_REVISION = backup(SHAPE).manifest.database.revision

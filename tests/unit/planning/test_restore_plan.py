@@ -23,18 +23,18 @@ from builders.restore_shapes import (
     spec,
     survey,
 )
+from holdfast.catalogue.rules.chosen_backup import ChosenBackup
+from holdfast.common.node_scripts import restore_script
 from holdfast.models.restore import CHANGE_PHASES, RestorePlan
 from holdfast.models.restore_options import RestoreMode
-from holdfast.node import restore_script
-from holdfast.planning.etcd_versions import MIN_REVISION_BUMP
-from holdfast.planning.lifecycle.chosen_backup import ChosenBackup
-from holdfast.planning.restores.execution.restore_plan import REVISIONS_PER_S, plan_restore
-from holdfast.planning.restores.inspection.observed_cluster import (
+from holdfast.restore.execution.rules.restore_plan import REVISIONS_PER_S, plan_restore
+from holdfast.restore.inspection.rules.observed_cluster import (
     ObservedCluster,
     cluster_from_backup,
     with_restored_layout,
 )
-from holdfast.planning.restores.plan.replace_plan import plan_replacement
+from holdfast.restore.plan.rules.replace_plan import plan_replacement
+from holdfast.runs.rules.etcd_versions import MIN_REVISION_BUMP
 
 MODES: tuple[RestoreMode, ...] = ("etcd", "full", "one-first", "new-hosts")
 SHAPES = [

@@ -5,11 +5,11 @@ import zstandard
 
 from builders.bolt_writer import Items, delete, etcd_database, put, revision_bump
 from builders.real_etcd import DATA
-from holdfast.etcd.format.inventory import read_summary
-from holdfast.etcd.format.source import BytesSource
+from holdfast.formats.snapshot.inventory import read_summary
+from holdfast.formats.snapshot.source import BytesSource
 from holdfast.models.database import DatabaseSummary
 from holdfast.models.etcd import HashKV
-from holdfast.planning.restores.execution.restored_hash import hash_after_restore
+from holdfast.restore.execution.rules.restored_hash import hash_after_restore
 
 
 def summary(database: bytes) -> DatabaseSummary:

@@ -27,9 +27,9 @@ from holdfast.models.health import (
 )
 from holdfast.models.restore import ChangeRequest
 from holdfast.models.restore_source import OwnHistory
-from holdfast.planning.outages.node_health import InspectedNode
-from holdfast.planning.outages.plan_findings import check_repairs
-from holdfast.planning.outages.safety import safe_cure
+from holdfast.restore.diagnosis.rules.node_health import InspectedNode
+from holdfast.restore.diagnosis.rules.plan_findings import check_repairs
+from holdfast.restore.diagnosis.rules.safety import safe_cure
 
 REPORTS = Path(__file__).parents[2] / "data/outage-reports.jsonl.xz"
 # The test reads the text, so that it does not depend on what a command claims about itself.

@@ -8,11 +8,11 @@ from hypothesis import strategies as st
 
 from builders.history import HISTORY_START, KINDS, entry, every, histories, ids, specs
 from builders.messages import mentions
+from holdfast.adapters.storage.base import LockState
+from holdfast.catalogue.rules.retention import decide, describe_retention, why_kept
+from holdfast.catalogue.rules.suspicion import suspicions
 from holdfast.models.backup import BackupEntry
 from holdfast.models.retention import RetentionRule, RetentionSpec, Verdict
-from holdfast.planning.backups.suspicion import suspicions
-from holdfast.planning.lifecycle.retention import decide, describe_retention, why_kept
-from holdfast.storage.base import LockState
 
 NOW = datetime(2027, 1, 1, tzinfo=UTC)
 DAY = timedelta(days=1)

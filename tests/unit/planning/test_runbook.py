@@ -12,18 +12,18 @@ import pytest
 from builders.messages import mentions
 from builders.restore_shapes import KUBEADM, NOW, Shape, backup, observed_cluster, one_down, replacement, request, spec
 from builders.runbook_reader import assert_calls_only_stored_functions
-from holdfast.engine.backups.backup_runbook import runbook_of_backup
-from holdfast.etcd.format.trailer import TRAILER_BYTES
+from holdfast.formats.snapshot.trailer import TRAILER_BYTES
 from holdfast.models.plan import Finding
 from holdfast.models.restore import RestorePlan
 from holdfast.models.restore_options import RestoreMode
 from holdfast.models.storage import Buckets
-from holdfast.planning.restores.approvals.gate import restored_revision
-from holdfast.planning.restores.execution.restore_plan import plan_restore, revision_bump
-from holdfast.planning.restores.plan.replace_plan import plan_replacement
-from holdfast.planning.runbooks.runbook import runbook
-from holdfast.planning.runbooks.runbook_blocks import revision_bump_block
-from holdfast.workstation.etcd_binaries import etcd_binary, etcd_version
+from holdfast.restore.approvals.rules.gate import restored_revision
+from holdfast.restore.execution.rules.restore_plan import plan_restore, revision_bump
+from holdfast.restore.plan.rules.replace_plan import plan_replacement
+from holdfast.restore.runbooks.backup_runbook import runbook_of_backup
+from holdfast.restore.runbooks.rules.runbook import runbook
+from holdfast.restore.runbooks.rules.runbook_blocks import revision_bump_block
+from holdfast.runtime.workstation.etcd_binaries import etcd_binary, etcd_version
 
 BUCKETS = Buckets(snapshots="our-snapshots", secrets="our-secrets")
 

@@ -6,7 +6,7 @@ import pytest
 
 from builders.running import Mixed, changed, disk, named, node, owned_by, pod, revision, using, workload
 from builders.undoes import Object
-from holdfast.planning.object_restore.manifest import dig
+from holdfast.objects.rules.manifest import dig
 
 BASE = [named("Namespace", "shop"), node("w1"), node("w2")]
 DB = workload("StatefulSet", name="db")

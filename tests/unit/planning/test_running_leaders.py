@@ -22,7 +22,7 @@ from builders.running import (
     workload,
 )
 from builders.undoes import Object
-from holdfast.planning.running.selection import effects_of_exact, select_without_pods
+from holdfast.restore.workloads.rules.selection import effects_of_exact, select_without_pods
 
 BASE = [named("Namespace", "shop"), node("w1")]
 SCOPE = {"application": "patroni", "cluster-name": "pg"}

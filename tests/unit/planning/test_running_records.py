@@ -7,9 +7,9 @@ import pytest
 
 from builders.running import Mixed, key_of, named, node, owned_by, pod, records, revision, service, workload
 from builders.undoes import Object, obj, volume
-from holdfast.planning.running.kinds import KINDS
-from holdfast.planning.running.records import DoubtError
-from holdfast.planning.running.selection import select_running
+from holdfast.restore.workloads.rules.kinds import KINDS
+from holdfast.restore.workloads.rules.records import DoubtError
+from holdfast.restore.workloads.rules.selection import select_running
 
 W1, W2 = node("w1"), node("w2")
 WEB, UPDATED = workload(), workload(version=2)

@@ -9,7 +9,7 @@ from builders.running import Mixed, changed, named, node, pod, revision, service
 from builders.undoes import RBAC, Object, binding
 from holdfast.models.applications import Names, ServingFaults
 from holdfast.models.health import Diagnosis
-from holdfast.planning.running.advice import with_serving_advice
+from holdfast.restore.workloads.rules.advice import with_serving_advice
 
 BASE = [named("Namespace", "shop"), node("w1")]
 

@@ -6,7 +6,7 @@ import pytest
 
 from builders.running import Mixed, changed, named, node, pod, records, revision, service, workload
 from builders.undoes import Object
-from holdfast.planning.running.selection import effects_of_exact
+from holdfast.restore.workloads.rules.selection import effects_of_exact
 
 W1 = node("w1")
 SETTINGS: Object = {"containers": [{"name": "app", "envFrom": [{"secretRef": {"name": "login"}}]}]}

@@ -7,8 +7,8 @@ import pytest
 
 from builders.running import changed, disk, key_of, named, owned_by, pod, records
 from builders.undoes import Object, binding, obj, pod_template
-from holdfast.planning.running.selection import Selection, select_running, select_without_pods
-from holdfast.planning.running.settled import Rewind
+from holdfast.restore.workloads.rules.selection import Selection, select_running, select_without_pods
+from holdfast.restore.workloads.rules.settled import Rewind
 
 SHOP = named("Namespace", "shop")
 JOB = named("Job", "shop/migrate", spec={"template": pod_template()})

@@ -13,28 +13,28 @@ import pytest
 from builders.recorded_outages import Recording, read_recordings
 from builders.specs import cluster_spec
 from holdfast.distributions import distribution_of
-from holdfast.facts.etcdctl import last_error_line
-from holdfast.facts.inventory import flag_mark
-from holdfast.facts.settings_files import read_settings_file
+from holdfast.formats.node_output.etcdctl import last_error_line
+from holdfast.formats.node_output.inventory import flag_mark
+from holdfast.formats.node_output.settings_files import read_settings_file
 from holdfast.models.health import ClusterState, CureCommand, Diagnosis, Effects, HealthProbe, Peer
 from holdfast.models.node import OwnSnapshot
 from holdfast.models.restore import ChangeRequest, RestoreFacts
 from holdfast.models.restore_source import OwnHistory, RestoreSource
 from holdfast.models.settings import NodeSettings
 from holdfast.models.storage import Buckets
-from holdfast.planning.node_facts import main_etcd
-from holdfast.planning.outages.diagnosis import OutageFacts, diagnose_outage
-from holdfast.planning.outages.node_health import InspectedNode
-from holdfast.planning.outages.plan_findings import check_repairs, cure_hint
-from holdfast.planning.outages.repairs import repair_of
-from holdfast.planning.outages.safety import safe_cure
-from holdfast.planning.outages.without_stack import Login, Workstation, without_stack
-from holdfast.planning.restores.inspection.observed_cluster import ObservedCluster
-from holdfast.planning.restores.source.copy_snapshots import (
+from holdfast.restore.diagnosis.rules.diagnosis import OutageFacts, diagnose_outage
+from holdfast.restore.diagnosis.rules.node_health import InspectedNode
+from holdfast.restore.diagnosis.rules.plan_findings import check_repairs, cure_hint
+from holdfast.restore.diagnosis.rules.repairs import repair_of
+from holdfast.restore.diagnosis.rules.safety import safe_cure
+from holdfast.restore.diagnosis.rules.without_stack import Login, Workstation, without_stack
+from holdfast.restore.inspection.rules.observed_cluster import ObservedCluster
+from holdfast.restore.source.rules.copy_snapshots import (
     own_snapshot_findings,
 )
-from holdfast.planning.restores.source.remainder import remainder_of
-from holdfast.planning.restores.source.restore_loss import describe_remainder
+from holdfast.restore.source.rules.remainder import remainder_of
+from holdfast.restore.source.rules.restore_loss import describe_remainder
+from holdfast.runs.rules.node_facts import main_etcd
 
 
 @cache

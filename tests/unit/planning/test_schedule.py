@@ -9,8 +9,8 @@ from hypothesis import strategies as st
 from builders.cron_calendars import crontab_days, crontab_times, eventbridge_days, eventbridge_times
 from builders.messages import mentions
 from builders.specs import cluster_spec
+from holdfast.common.schedules.schedule import cron_expression, rate_expression, schedule_request
 from holdfast.errors import InvalidInputError
-from holdfast.planning.schedules.schedule import cron_expression, rate_expression, schedule_request
 
 # Five years from a leap year's start: every weekday falls on every day of every month, except 29 February on some.
 FIRST, DAYS = date(2028, 1, 1), 5 * 366

@@ -7,10 +7,10 @@ import pytest
 
 from builders.installations import NOW, installation, schedule
 from builders.specs import cluster_spec
+from holdfast.fleet.status.rules.schedule_findings import schedule_findings
 from holdfast.models.cluster import ClusterSpec
 from holdfast.models.installation import ScheduleState
 from holdfast.models.plan import Finding
-from holdfast.planning.schedules.schedule_findings import schedule_findings
 
 
 def many(count: int, **settings: Any) -> list[ClusterSpec]:

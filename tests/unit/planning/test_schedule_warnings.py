@@ -4,7 +4,7 @@ import pytest
 
 from builders.messages import mentions
 from builders.specs import cluster_spec
-from holdfast.planning.schedules.schedule_warnings import schedule_warnings
+from holdfast.fleet.status.rules.schedule_warnings import schedule_warnings
 
 
 def warnings(schedule: dict[str, str] | None, **retention: int) -> tuple[str, ...]:

@@ -8,13 +8,13 @@ from typing import Any
 import pytest
 
 from builders.services import START
+from holdfast.catalogue.rules.assessment import choose_latest, newest_with_fallbacks, standings
+from holdfast.catalogue.rules.catalog_key import catalog_key, parse_catalog_keys
+from holdfast.catalogue.rules.retention import decide
+from holdfast.catalogue.rules.suspicion import suspicions
+from holdfast.common.naming import backup_id
 from holdfast.models.backup import BackupEntry
 from holdfast.models.retention import RetentionSpec
-from holdfast.planning.backups.suspicion import suspicions
-from holdfast.planning.lifecycle.catalog_key import catalog_key, parse_catalog_keys
-from holdfast.planning.lifecycle.retention import decide
-from holdfast.planning.lifecycle.standing import choose_latest, newest_with_fallbacks, standings
-from holdfast.planning.naming import backup_id
 
 type Fields = dict[str, Any]
 

@@ -5,10 +5,10 @@ from typing import Any
 import pytest
 
 from builders.stores import storage
+from holdfast.adapters.storage.probing import healthy_facts
+from holdfast.backup.rules.store_findings import store_findings
 from holdfast.models.run import ErrorInfo
 from holdfast.models.storage import StorageSpec
-from holdfast.planning.installation.store_findings import store_findings
-from holdfast.storage.probing import healthy_facts
 
 AWS = StorageSpec()
 DENIED = ErrorInfo(code="storage_access_denied", family="permanent", message="no", hint="grant it")

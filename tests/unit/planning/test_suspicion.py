@@ -7,10 +7,8 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 from builders.real_etcd import DATA
-from holdfast.engine.backups.inspect import inspect_file
-from holdfast.models.backup import BackupEntry, State
-from holdfast.models.database import ESSENTIAL, DatabaseHead, DatabaseSummary, ResourceCount
-from holdfast.planning.backups.suspicion import (
+from holdfast.backup.inspect import inspect_file
+from holdfast.catalogue.rules.suspicion import (
     BASELINE_SIZE,
     SHORT_LIVED,
     backups_to_compare,
@@ -19,7 +17,9 @@ from holdfast.planning.backups.suspicion import (
     vanished_findings,
     vanished_resources,
 )
-from holdfast.planning.naming import backup_id
+from holdfast.common.naming import backup_id
+from holdfast.models.backup import BackupEntry, State
+from holdfast.models.database import ESSENTIAL, DatabaseHead, DatabaseSummary, ResourceCount
 
 START = datetime(2026, 1, 1, tzinfo=UTC)
 NAMES = (*ESSENTIAL, "pods", "deployments")

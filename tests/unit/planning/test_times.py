@@ -7,10 +7,10 @@ from zoneinfo import ZoneInfo
 
 import pytest
 
+from holdfast.common.times import format_time, parse_time
+from holdfast.continuous.rules.targets import parse_target
 from holdfast.errors import InvalidInputError
 from holdfast.models.continuous import RecoveryTarget
-from holdfast.planning.continuous.targets import parse_target
-from holdfast.planning.continuous.times import format_time, parse_time
 
 NOW = datetime(2026, 12, 26, 19, 0, tzinfo=UTC)
 BERLIN = ZoneInfo("Europe/Berlin")

@@ -12,13 +12,13 @@ from builders import restore_shapes as shapes
 from builders.broken_steps import plan_restore
 from builders.changes import restore_plan
 from builders.undoes import Object, binding, obj, pod_template, volume
-from holdfast.local.pki import issue_ca
+from holdfast.formats.kubernetes.etcd_key import ParsedKey
 from holdfast.models.restore import RestorePlan
-from holdfast.objects.etcd_key import ParsedKey
-from holdfast.planning.undoes.changes import DEFINITIONS, Changes, Effect, ObjectChange, Present
-from holdfast.planning.undoes.prevention import MAX_PREVENTED, failed_paths
-from holdfast.planning.undoes.rules import RULES, effects_in_backup, effects_of, reading_rank
-from holdfast.planning.undoes.section import Assessment, describe_undoes, to_do_list, with_undoes
+from holdfast.restore.impact.rules.changes import DEFINITIONS, Changes, Effect, ObjectChange, Present
+from holdfast.restore.impact.rules.prevention import MAX_PREVENTED, failed_paths
+from holdfast.restore.impact.rules.rules import RULES, effects_in_backup, effects_of, reading_rank
+from holdfast.restore.impact.rules.section import Assessment, describe_undoes, to_do_list, with_undoes
+from holdfast_emulator.pki import issue_ca
 
 type Pair = tuple[Object, Object]
 

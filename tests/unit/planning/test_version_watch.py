@@ -4,10 +4,10 @@ import pytest
 
 from builders.messages import mentions
 from builders.node_facts import survey
+from holdfast.backup.rules.version_watch import LastBackup, check_version, reported_release
 from holdfast.distributions import distribution_of
 from holdfast.models.node import NodeSurvey
 from holdfast.models.openshift import OpenShiftCluster, OpenShiftHost, OpenShiftView
-from holdfast.planning.backups.version_watch import LastBackup, check_version, reported_release
 
 BACKUP = "20261120T154300Z-r-1a2b3c"
 releases = distribution_of("openshift").releases

@@ -6,9 +6,9 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from holdfast.engine.nodes.node_steps import new_step
 from holdfast.models.run import Pending
-from holdfast.planning.waiting import (
+from holdfast.runs.nodes.node_steps import new_step
+from holdfast.runs.rules.waiting import (
     BACKOFF_AFTER_POLLS,
     MAX_WAIT_S,
     MIN_WAIT_S,

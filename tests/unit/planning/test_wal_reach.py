@@ -8,7 +8,7 @@ from builders.fake_nodes import FakeNodes, nodes_spec
 from builders.machine import BackupMachine
 from builders.services import services_with
 from builders.specs import cluster_spec
-from holdfast.planning.backups.wal_reach import check_wal_reach, wal_reach_s
+from holdfast.runs.rules.wal_reach import check_wal_reach, wal_reach_s
 
 
 def listing(first: int, *hours: float) -> str:

@@ -2,8 +2,8 @@
 
 import pytest
 
+from holdfast.adapters.rancher.addresses import proxy_url, rancher_url, split_proxy_url
 from holdfast.errors import InvalidInputError
-from holdfast.rancher.addresses import proxy_url, rancher_url, split_proxy_url
 
 
 @pytest.mark.parametrize(

@@ -9,10 +9,10 @@ from doubles.rancher.api import rancher_api
 from doubles.rancher.clusters import MANAGED, PROVISIONED, add_cluster
 from doubles.rancher.rke1 import Provisioner, add_backup
 from doubles.rancher.state import TOKEN, RancherServer
+from holdfast.adapters.rancher.client import PAGE_SIZE, RancherClient
+from holdfast.adapters.transports.kubernetes.client import KubernetesApi
 from holdfast.errors import HoldfastError
-from holdfast.local.pki import issue_ca
-from holdfast.rancher.client import PAGE_SIZE, RancherClient
-from holdfast.transports.kubernetes.client import KubernetesApi
+from holdfast_emulator.pki import issue_ca
 
 
 @pytest.fixture
@@ -42,7 +42,7 @@ def test_all_pages_are_read(rancher: RancherServer) -> None:
 
 
 def test_endless_pagination_is_stopped(rancher: RancherServer, monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr("holdfast.rancher.client.MAX_PAGES", 3)
+    monkeypatch.setattr("holdfast.adapters.rancher.client.MAX_PAGES", 3)
     rancher.max_page_size = 0  # so that each page names the next one
 
     assert code_of(rancher) == ("permanent", "rancher_refused")

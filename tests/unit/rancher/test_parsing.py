@@ -8,11 +8,11 @@ from typing import Any
 
 import pytest
 
-from holdfast.rancher.models import ManagedCluster, Operation
-from holdfast.rancher.operation_requests import operation_progress, progress_of, requested_operation
-from holdfast.rancher.parsing import clusters_of
-from holdfast.rancher.snapshots import snapshots_of
-from holdfast.rancher.v3_operations import requested_restore, restore_progress, v3_snapshots
+from holdfast.adapters.rancher.models import ManagedCluster, Operation
+from holdfast.adapters.rancher.operation_requests import operation_progress, progress_of, requested_operation
+from holdfast.adapters.rancher.parsing import clusters_of
+from holdfast.adapters.rancher.snapshots import snapshots_of
+from holdfast.adapters.rancher.v3_operations import requested_restore, restore_progress, v3_snapshots
 
 ODD: tuple[Any, ...] = (None, "", "x", 7, True, [], [None], ["x"], {}, {"x": None}, "\x1b[2J\n")
 

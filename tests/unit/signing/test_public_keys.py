@@ -7,9 +7,9 @@ import pytest
 from cryptography.hazmat.primitives.asymmetric.ec import SECP384R1, generate_private_key
 from cryptography.hazmat.primitives.serialization import Encoding, PublicFormat
 
+from doubles.memory_signing import MemorySigningKey
+from holdfast.adapters.signing.public_keys import is_valid_signature, pem, read_trusted
 from holdfast.errors import InvalidInputError
-from holdfast.signing.memory import MemorySigningKey
-from holdfast.signing.public_keys import is_valid_signature, pem, read_trusted
 
 DIGEST = hashlib.sha256(b"x").digest()
 

@@ -3,7 +3,7 @@
 from pathlib import Path
 
 from builders.data_folders import data_folder
-from holdfast.signing.memory import MemorySigningKey
+from doubles.memory_signing import MemorySigningKey
 
 
 def test_a_second_recovery_keeps_the_key_of_the_first(tmp_path: Path) -> None:

@@ -11,10 +11,10 @@ import pytest
 from builders.command_line import holdfast
 from builders.data_folders import data_folder
 from builders.specs import cluster_spec
-from holdfast.database import Database
-from holdfast.engine.registry.clusters import apply_cluster
-from holdfast.engine.restore.source.wal_point import reads_wal
-from holdfast.schedules.attendance import Attendance, read_scheduler_record
+from holdfast.adapters.schedules.attendance import Attendance, read_scheduler_record
+from holdfast.adapters.sqlite import Database
+from holdfast.fleet.registry.clusters import apply_cluster
+from holdfast.restore.source.wal_point import reads_wal
 
 
 class Machine:

@@ -26,12 +26,12 @@ from builders.command_line import holdfast
 from builders.embedded import PROJECT
 from builders.folder_copies import CLUSTER, CopiedFolder, bad_sectors, contents, filled, flip_byte
 from builders.shifted_clock import ShiftedClock
-from holdfast.engine.data_folder import allow_planning
+from holdfast.adapters.storage.memory import MemoryBucket
 from holdfast.errors import InvalidInputError, RefusedError
-from holdfast.standalone.copy import destinations
-from holdfast.standalone.copy.recovery_key import create_recovery_key, read_recovery_keys
-from holdfast.standalone.scheduler import Scheduler
-from holdfast.storage.memory import MemoryBucket
+from holdfast.runs.data_folder import allow_planning
+from holdfast.runtime.data_folder.scheduler import Scheduler
+from holdfast.runtime.encrypted_copy import destinations
+from holdfast.runtime.encrypted_copy.recovery_key import create_recovery_key, read_recovery_keys
 
 AGE = PROJECT / ".tools" / "age" / "age"
 
@@ -377,8 +377,8 @@ def test_a_round_waits_for_a_slow_mount_but_not_for_a_silent_one(
             released.wait(1 if responds else 30)
         replace(source, target)
 
-    monkeypatch.setattr("holdfast.standalone.copy.mounts._CALL_S", 0.05)
-    monkeypatch.setattr("holdfast.standalone.copy.mounts._SILENCE_S", 0.5)
+    monkeypatch.setattr("holdfast.runtime.encrypted_copy.mounts._CALL_S", 0.05)
+    monkeypatch.setattr("holdfast.runtime.encrypted_copy.mounts._SILENCE_S", 0.5)
     monkeypatch.setattr(os, "replace", slow)
     monkeypatch.setattr(os, "statvfs", lambda _: responds or released.wait(30))
     result = folder.run("copy --now")
@@ -692,8 +692,8 @@ def test_a_command_does_not_wait_for_a_destination_that_hangs(
 ) -> None:
     backup, _ = folder.create()
     released = threading.Event()
-    monkeypatch.setattr("holdfast.standalone.copy.destinations._PATIENCE_S", 0.1)
-    monkeypatch.setattr("holdfast.standalone.copy.destinations._Directory.sizes", lambda *_: released.wait(30))
+    monkeypatch.setattr("holdfast.runtime.encrypted_copy.destinations._PATIENCE_S", 0.1)
+    monkeypatch.setattr("holdfast.runtime.encrypted_copy.destinations._Directory.sizes", lambda *_: released.wait(30))
     assert "has not responded" in folder.succeed(f"backup hold prod-1 {backup} --reason audit").stderr
     released.set()
 

@@ -3,10 +3,11 @@
 import logging
 from pathlib import Path
 
-from holdfast.engine.choices import log_choice
-from holdfast.workstation.debug_log import MAX_LOG_BYTES, logging_to_file
+import holdfast
+from holdfast.runs.choices import log_choice
+from holdfast.runtime.workstation.debug_log import MAX_LOG_BYTES, logging_to_file
 
-LOG = logging.getLogger("holdfast.engine.example")
+LOG = logging.getLogger("holdfast.backup.example")
 
 
 def test_the_oldest_lines_go_once_the_log_is_full(tmp_path: Path) -> None:
@@ -20,6 +21,15 @@ def test_the_oldest_lines_go_once_the_log_is_full(tmp_path: Path) -> None:
     ]
     assert all(file.stat().st_size < MAX_LOG_BYTES + 3000 for file in files)
     assert f"] {number} x" in files[0].read_text()
+
+
+def test_every_package_is_logged(tmp_path: Path) -> None:
+    names = [f"holdfast.{path.parent.name}.example" for path in Path(holdfast.__file__).parent.glob("*/__init__.py")]
+    with logging_to_file(tmp_path / "debug.log"):
+        for name in (*names, "botocore"):
+            logging.getLogger(name).debug(name)
+    assert "holdfast.restore.example" in names
+    assert [line.split()[-1] for line in (tmp_path / "debug.log").read_text().splitlines()] == names
 
 
 def test_a_nodes_text_stays_on_its_line(tmp_path: Path) -> None:

@@ -4,8 +4,8 @@ from datetime import UTC, datetime, timedelta
 
 import pytest
 
+from holdfast.common.schedules.due import due_firing
 from holdfast.models.schedule import ScheduleRequest
-from holdfast.planning.schedules.due import due_firing
 
 APPLIED = datetime(2026, 11, 20, 1, 30, tzinfo=UTC)
 

@@ -17,11 +17,11 @@ from builders.history import entry
 from builders.specs import cluster_spec
 from builders.stored_history import write_backups
 from builders.webhook_receiver import receiver
-from holdfast.engine.evidence.recording import record_configuration
-from holdfast.engine.registry.clusters import apply_cluster
+from holdfast.common.naming import SNAPSHOT, backup_key
 from holdfast.errors import TransientError
-from holdfast.planning.naming import SNAPSHOT, backup_key
-from holdfast.workstation.data_files import DataFiles
+from holdfast.fleet.registry.clusters import apply_cluster
+from holdfast.runs.audit.recording import record_configuration
+from holdfast.runtime.workstation.data_files import DataFiles
 
 HOURLY = {"rate": "1 hour"}
 

@@ -8,9 +8,9 @@ import pytest
 from builders.data_folders import data_folder
 from builders.services import services_with
 from builders.specs import cluster_spec
-from holdfast.engine.data_folder import permission_hint, store_secret_command
-from holdfast.engine.registry.clusters import apply_cluster
 from holdfast.errors import PermanentError
+from holdfast.fleet.registry.clusters import apply_cluster
+from holdfast.runs.data_folder import permission_hint, store_secret_command
 
 
 def test_only_a_stacks_user_is_sent_to_a_policy() -> None:

@@ -17,14 +17,14 @@ from builders.command_line import CliResult, holdfast
 from builders.data_folders import data_folder
 from builders.specs import cluster_spec
 from builders.webhook_receiver import receiver
-from holdfast.engine.registry.clusters import apply_cluster
-from holdfast.executions.processes import Processes
+from holdfast.adapters.executions.processes import Processes
+from holdfast.common.naming import SNAPSHOT, backup_id, backup_key, run_id, run_key
+from holdfast.fleet.registry.clusters import apply_cluster
 from holdfast.models.credentials import Webhook
 from holdfast.models.run import Outcome
-from holdfast.planning.naming import SNAPSHOT, backup_id, backup_key, run_id, run_key
-from holdfast.standalone import scheduler
-from holdfast.standalone.capture_pace import CapturePace
-from holdfast.standalone.scheduler import Scheduler
+from holdfast.runtime.data_folder import scheduler
+from holdfast.runtime.data_folder.capture_pace import CapturePace
+from holdfast.runtime.data_folder.scheduler import Scheduler
 
 WEBHOOK = "credentials/holdfast-notify%2Fwebhook"
 
@@ -40,7 +40,7 @@ class Clock:
 @pytest.fixture
 def clock(monkeypatch: pytest.MonkeyPatch) -> Clock:
     clock = Clock()
-    monkeypatch.setattr("holdfast.wiring.services._utc_now", lambda: clock.now)
+    monkeypatch.setattr("holdfast.runtime.wiring.services._utc_now", lambda: clock.now)
     return clock
 
 

@@ -6,15 +6,15 @@ from datetime import timedelta
 import pytest
 
 from builders.services import START
-from holdfast.engine.catalogue.store_owner import StoreOwner
-from holdfast.engine.continuous.stored_heads import StoredHeads
+from doubles.memory_signing import MemorySigningKey
+from doubles.memory_state import MemoryCaptures
+from holdfast.adapters.signing.base import Signing
+from holdfast.adapters.storage.memory import MemoryBucket
+from holdfast.catalogue.store_owner import StoreOwner
+from holdfast.continuous.stored_heads import StoredHeads
 from holdfast.errors import RefusedError
 from holdfast.models.continuous import CaptureState
 from holdfast.models.storage import StorageSpec
-from holdfast.signing.base import Signing
-from holdfast.signing.memory import MemorySigningKey
-from holdfast.state.memory import MemoryCaptures
-from holdfast.storage.memory import MemoryBucket
 
 CLUSTER, KEY = "prod-1", "prod-1/backup/manifest.json"
 STORAGE = StorageSpec(endpoint="https://s3.example", bucket="backups", credentials="holdfast-store/lab")

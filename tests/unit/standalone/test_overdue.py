@@ -5,8 +5,8 @@ import time
 from contextlib import closing
 from pathlib import Path
 
-from holdfast.database import Database
-from holdfast.standalone.overdue import Overdue, end_thread
+from holdfast.adapters.sqlite import Database
+from holdfast.runtime.data_folder.overdue import Overdue, end_thread
 
 
 def test_a_thread_that_waits_for_a_lock_writes_nothing_more_but_can_clean_up(tmp_path: Path) -> None:

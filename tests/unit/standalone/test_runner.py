@@ -11,9 +11,9 @@ import pytest
 
 from builders.data_folders import Scripted, local_runner
 from builders.waiting import wait_for
+from holdfast.adapters.executions.asl import Json, StatesError
+from holdfast.adapters.executions.runner import LocalExecutions
 from holdfast.errors import PermanentError
-from holdfast.executions.asl import Json, StatesError
-from holdfast.executions.runner import LocalExecutions
 
 INVOKE = "arn:aws:states:::lambda:invoke"
 SLEEPER = {"StartAt": "Sleep", "States": {"Sleep": {"Type": "Wait", "Seconds": 600, "Next": "Sleep"}}}

@@ -12,12 +12,12 @@ import pytest
 
 from builders.data_folders import Scripted, local_runner
 from builders.waiting import wait_for
-from holdfast.executions.asl import Json
-from holdfast.executions.runner import LocalExecutions, Runner
-from holdfast.executions.turns import BACKUPS_AT_ONCE, BackupTurns
+from holdfast.adapters.executions.asl import Json
+from holdfast.adapters.executions.runner import LocalExecutions, Runner
+from holdfast.adapters.executions.turns import BACKUPS_AT_ONCE, BackupTurns
+from holdfast.backup.rules.backup_plan import is_overtaken
+from holdfast.common.naming import due_run_id
 from holdfast.models.run import BackupRun, RunRecord
-from holdfast.planning.backups.backup_plan import is_overtaken
-from holdfast.planning.naming import due_run_id
 
 STATES = ("Started", "Snapshot", "Verify", "Retain")
 

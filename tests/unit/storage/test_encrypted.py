@@ -6,9 +6,9 @@ from dataclasses import dataclass, field
 import pytest
 from pyrage import x25519
 
+from holdfast.adapters.storage.encrypted import EncryptedBucket
+from holdfast.adapters.storage.memory import MemoryBucket
 from holdfast.errors import DamagedError, PermanentError, RefusedError
-from holdfast.storage.encrypted import EncryptedBucket
-from holdfast.storage.memory import MemoryBucket
 
 
 @dataclass

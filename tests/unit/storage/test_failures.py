@@ -14,8 +14,8 @@ from botocore.exceptions import (
     UnauthorizedSSOTokenError,
 )
 
+from holdfast.adapters.storage.failures import storage_errors
 from holdfast.errors import HoldfastError
-from holdfast.storage.failures import storage_errors
 
 
 def _translated(error: Exception) -> HoldfastError:

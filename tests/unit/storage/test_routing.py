@@ -3,11 +3,11 @@
 import pytest
 
 from builders.stores import storage
+from doubles.memory_grants import MemoryGrants
+from holdfast.adapters.storage.memory import MemoryBucket
+from holdfast.adapters.storage.routing import SPEC_TTL_S, RoutedBucket, RoutedGrants, SpecCache, StorageLocation
 from holdfast.errors import PermanentError, TransientError
 from holdfast.models.storage import StorageSpec
-from holdfast.storage.memory import MemoryBucket
-from holdfast.storage.memory_grants import MemoryGrants
-from holdfast.storage.routing import SPEC_TTL_S, RoutedBucket, RoutedGrants, SpecCache, StorageLocation
 
 
 def two_stores() -> tuple[RoutedBucket, MemoryBucket, MemoryBucket]:

@@ -2,9 +2,9 @@
 
 import pytest
 
+from holdfast.adapters.storage.s3_client import encryption_parameters, require_encryption
 from holdfast.errors import PermanentError
 from holdfast.models.storage import EncryptionSpec
-from holdfast.storage.s3_client import encryption_parameters, require_encryption
 
 KMS = EncryptionSpec(kind="kms", key="k-1", secrets_key="k-2").headers("snapshots")
 

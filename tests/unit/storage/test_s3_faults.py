@@ -9,8 +9,8 @@ import pytest
 
 from builders.fault_proxy import HttpFault, fault_proxy
 from builders.s3_server import client_of, new_bucket, put_directly, unfinished_uploads
+from holdfast.adapters.storage.s3 import S3Bucket
 from holdfast.errors import DamagedError, PermanentError, RefusedError, TransientError
-from holdfast.storage.s3 import S3Bucket
 
 MIB = 1024 * 1024
 

@@ -7,8 +7,8 @@ from botocore.stub import Stubber
 
 from builders.fault_proxy import HttpFault, fault_proxy
 from builders.s3_server import client_of, new_bucket
+from holdfast.adapters.storage.s3 import S3Bucket
 from holdfast.errors import PermanentError, RefusedError
-from holdfast.storage.s3 import S3Bucket
 
 
 def _answer(method: str, target: str, status: int, code: str, header: str = "") -> HttpFault:

@@ -8,11 +8,11 @@ import pytest
 
 from builders.fault_proxy import HttpFault, fault_proxy
 from builders.s3_server import client_of
+from holdfast.adapters.storage.base import SentPart
+from holdfast.adapters.storage.s3 import S3Bucket
+from holdfast.adapters.storage.s3_client import s3_client
+from holdfast.adapters.storage.s3_grants import S3Grants
 from holdfast.errors import DamagedError, PermanentError, TransientError
-from holdfast.storage.base import SentPart
-from holdfast.storage.s3 import S3Bucket
-from holdfast.storage.s3_client import s3_client
-from holdfast.storage.s3_grants import S3Grants
 
 PART = SentPart(1, 3, "0" * 32)
 

@@ -7,9 +7,9 @@ import pytest
 from botocore.stub import Stubber
 
 from builders.s3_server import client_of
+from holdfast.adapters.storage.base import LockState
+from holdfast.adapters.storage.s3_locks import S3Locks
 from holdfast.errors import PermanentError
-from holdfast.storage.base import LockState
-from holdfast.storage.s3_locks import S3Locks
 
 UNTIL = datetime(2027, 1, 1, tzinfo=UTC)
 MISSING = ("NoSuchObjectLockConfiguration", 404)

@@ -8,13 +8,13 @@ import pytest
 from builders.fault_proxy import HttpFault, fault_proxy
 from builders.s3_server import SESSION, client_of, new_bucket
 from builders.stores import server_tls, storage, stores
+from holdfast.adapters.storage.s3_probing import S3Probe
+from holdfast.adapters.storage.s3_stores import S3Stores
+from holdfast.backup.rules.store_findings import store_findings
 from holdfast.errors import PermanentError
-from holdfast.local.pki import issue_ca
 from holdfast.models.storage import StorageSpec, StoreKeys
 from holdfast.models.store import StoreFacts
-from holdfast.planning.installation.store_findings import store_findings
-from holdfast.storage.s3_probing import S3Probe
-from holdfast.storage.s3_stores import S3Stores
+from holdfast_emulator.pki import issue_ca
 
 
 def check(url: str, bucket: str, **changes: Any) -> StoreFacts:

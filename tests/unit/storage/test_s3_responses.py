@@ -9,13 +9,13 @@ import pytest
 
 from builders.s3_server import SESSION
 from builders.stores import storage, stores
+from holdfast.adapters.storage.s3 import S3Bucket
+from holdfast.adapters.storage.s3_client import s3_client
+from holdfast.adapters.storage.s3_grants import S3Grants
+from holdfast.adapters.storage.s3_probing import S3Probe
+from holdfast.adapters.storage.s3_responses import describe_non_s3_response
+from holdfast.backup.rules.store_findings import store_findings
 from holdfast.errors import PermanentError
-from holdfast.planning.installation.store_findings import store_findings
-from holdfast.storage.s3 import S3Bucket
-from holdfast.storage.s3_client import s3_client
-from holdfast.storage.s3_grants import S3Grants
-from holdfast.storage.s3_probing import S3Probe
-from holdfast.storage.s3_responses import describe_non_s3_response
 
 HTML = b"<!doctype html><html><head><meta charset='utf-8'></head><body><div id='root'></div></body></html>"
 XHTML = b"<html><body><form action='/login'>Sign in</form></body></html>"

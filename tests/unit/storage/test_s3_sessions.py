@@ -10,12 +10,18 @@ from botocore.exceptions import ClientError
 from builders.fault_proxy import fault_proxy
 from builders.s3_server import SESSION
 from builders.stores import storage
+from holdfast.adapters.storage.s3 import S3Bucket
+from holdfast.adapters.storage.s3_client import s3_client
+from holdfast.adapters.storage.s3_sessions import (
+    KEYS_TTL_S,
+    MANDATORY_REFRESH_S,
+    SESSION_S,
+    access_key_session,
+    assumed_session,
+)
+from holdfast.adapters.storage.s3_stores import S3Stores
 from holdfast.errors import HoldfastError, PermanentError, TransientError
 from holdfast.models.storage import RoleSpec, StorageSpec, StoreKeys
-from holdfast.storage.s3 import S3Bucket
-from holdfast.storage.s3_client import s3_client
-from holdfast.storage.s3_sessions import KEYS_TTL_S, MANDATORY_REFRESH_S, SESSION_S, access_key_session, assumed_session
-from holdfast.storage.s3_stores import S3Stores
 
 ROLE = RoleSpec(arn="arn:aws:iam::123456789012:role/store", external_id="lab-7", session_name="holdfast-lab")
 

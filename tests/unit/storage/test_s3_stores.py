@@ -15,10 +15,10 @@ from builders.connect_proxy import connect_proxy
 from builders.fault_proxy import FaultProxy, HttpFault, fault_proxy
 from builders.presigned_urls import over_http
 from builders.stores import KEYS, server_tls, storage, stores
+from holdfast.adapters.storage.s3_stores import OpenStore, ca_file
 from holdfast.errors import PermanentError, TransientError
-from holdfast.local.pki import CertificateAuthority, issue_ca
 from holdfast.models.storage import StorageSpec, StoreKeys
-from holdfast.storage.s3_stores import OpenStore, ca_file
+from holdfast_emulator.pki import CertificateAuthority, issue_ca
 
 KMS = {
     "kind": "kms",
@@ -108,7 +108,7 @@ def test_ca_file_is_private(authority: CertificateAuthority) -> None:
 
 
 def test_ca_file_is_removed_when_the_process_exits(authority: CertificateAuthority) -> None:
-    code = "import sys; from holdfast.storage.s3_stores import ca_file; print(ca_file(sys.stdin.read()))"
+    code = "import sys; from holdfast.adapters.storage.s3_stores import ca_file; print(ca_file(sys.stdin.read()))"
     result = subprocess.run(
         [sys.executable, "-c", code], input=authority.certificate, capture_output=True, text=True, check=True
     )

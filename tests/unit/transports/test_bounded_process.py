@@ -3,7 +3,7 @@ import tempfile
 
 import pytest
 
-from holdfast.transports.bounded_process import OutputLimitError, run_bounded
+from holdfast.adapters.transports.bounded_process import OutputLimitError, run_bounded
 
 
 def run(script: str, text: bytes = b"", timeout_s: int | None = None) -> tuple[int, bytes]:

@@ -8,11 +8,11 @@ from typing import Any
 import pytest
 
 from builders.messages import mentions
+from holdfast.adapters.transports.cluster_api import encode_body
+from holdfast.adapters.transports.kubernetes.failures import connection_error, response_error
+from holdfast.adapters.transports.kubernetes.node_pod import is_overdue, node_pod, pod_name, state_of
+from holdfast.adapters.transports.kubernetes.pods import control_plane_nodes, etcd_pods
 from holdfast.errors import HoldfastError
-from holdfast.transports.cluster_api import encode_body
-from holdfast.transports.kubernetes.failures import connection_error, response_error
-from holdfast.transports.kubernetes.node_pod import is_overdue, node_pod, pod_name, state_of
-from holdfast.transports.kubernetes.pods import control_plane_nodes, etcd_pods
 
 NOW = datetime(2026, 11, 20, 15, 43, tzinfo=UTC)
 

@@ -2,8 +2,8 @@
 
 import socket
 
+from holdfast.adapters.transports.ssh.connection import open_socket
 from holdfast.models.cluster import SshHost
-from holdfast.transports.ssh.connection import open_socket
 
 
 def test_connection_disables_nagles_algorithm() -> None:

@@ -12,9 +12,9 @@ from cryptography.hazmat.primitives.serialization import (
 from pydantic import SecretStr
 
 from builders.ssh_keys import encrypted_pem
+from holdfast.adapters.transports.ssh.keys import private_key
 from holdfast.errors import PermanentError
 from holdfast.models.credentials import SshKey
-from holdfast.transports.ssh.keys import private_key
 
 KEYS: dict[str, ed25519.Ed25519PrivateKey | ec.EllipticCurvePrivateKey | rsa.RSAPrivateKey] = {
     "ed25519": ed25519.Ed25519PrivateKey.generate(),

@@ -7,8 +7,8 @@ import boto3
 import pytest
 from botocore.stub import ANY, Stubber
 
+from holdfast.adapters.transports.ssm.commands import MAX_COMMAND_BYTES, Invocation, RunCommand
 from holdfast.errors import HoldfastError, PermanentError, TransientError
-from holdfast.transports.ssm.commands import MAX_COMMAND_BYTES, Invocation, RunCommand
 
 INSTANCE = "mi-0123456789abcdef0"
 COMMAND = "11111111-2222-3333-4444-555555555555"

@@ -7,10 +7,10 @@ from pathlib import Path
 from typing import Any
 
 from builders.specs import cluster_spec
+from holdfast.adapters.transports.ssm.transport import SsmNodes
+from holdfast.fleet.registry.rules.quote import quote
 from holdfast.models.cluster import SsmTransport
 from holdfast.models.command import Command
-from holdfast.planning.installation.quote import quote
-from holdfast.transports.ssm.transport import SsmNodes
 
 TRANSPORT = {"kind": "ssm", "nodes": [{"name": "n1", "instance": "i-0123456789abcdef0"}]}
 

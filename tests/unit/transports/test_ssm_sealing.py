@@ -9,9 +9,9 @@ from cryptography.hazmat.primitives import serialization
 from cryptography.hazmat.primitives.asymmetric import ec, rsa
 from pydantic import SecretStr
 
+from holdfast.adapters.transports.ssm.sealing import seal
+from holdfast.adapters.transports.steps import SealedSecrets
 from holdfast.errors import PermanentError
-from holdfast.transports.ssm.sealing import seal
-from holdfast.transports.steps import SealedSecrets
 
 SECRETS = {"plan_url": SecretStr("https://bucket/plan?X-Amz-Signature=it's$ecret\n"), "other": SecretStr("x" * 5000)}
 
@@ -27,7 +27,7 @@ def key() -> rsa.RSAPrivateKey:
 
 
 def unseal(sealed: SealedSecrets, key: rsa.RSAPrivateKey, folder: Path) -> str:
-    """Decrypt with the same two openssl commands that node/step.sh runs."""
+    """Decrypt with the same two openssl commands that node_scripts/step.sh runs."""
     private = key.private_bytes(
         serialization.Encoding.PEM, serialization.PrivateFormat.PKCS8, serialization.NoEncryption()
     )

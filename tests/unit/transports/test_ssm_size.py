@@ -10,15 +10,16 @@ from typing import Any
 
 import pytest
 
-from holdfast import distributions, node
+from holdfast import distributions
+from holdfast.adapters.transports.ssm.commands import MAX_COMMAND_BYTES, RunCommand
+from holdfast.adapters.transports.steps import SealedSecrets, read_step, start_script
+from holdfast.common import node_scripts as node
 from holdfast.models.command import Command, CommandResult
 from holdfast.models.storage import MAX_CA_LENGTH
-from holdfast.transports.ssm.commands import MAX_COMMAND_BYTES, RunCommand
-from holdfast.transports.steps import SealedSecrets, read_step, start_script
 
 PACKAGE = Path(str(resources.files("holdfast")))
 # Each shared script alone, and all backup and survey scripts of each distribution together.
-GROUPS = {file.stem: [file.stem] for file in sorted(PACKAGE.glob("node/*.sh"))} | {
+GROUPS = {file.stem: [file.stem] for file in sorted(PACKAGE.glob("common/node_scripts/*.sh"))} | {
     folder.parent.name: [f"{folder.parent.name}/{file.stem}" for file in sorted(folder.glob("*.sh"))]
     for folder in sorted(PACKAGE.glob("distributions/*/scripts"))
 }

@@ -6,7 +6,7 @@ from typing import Any
 import pytest
 from botocore.exceptions import ClientError
 
-from holdfast.transports.ssm.tags import tagged_instances
+from holdfast.adapters.transports.ssm.tags import tagged_instances
 
 TAGGED = {"tag:cluster": range(2000), "tag:role": (7, 120, 1999, 5000)}
 

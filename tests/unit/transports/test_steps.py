@@ -1,4 +1,4 @@
-"""The step protocol (node/step.sh and its responses), run under each shell that nodes have."""
+"""The step protocol (node_scripts/step.sh and its responses), run under each shell that nodes have."""
 
 import os
 import signal
@@ -12,11 +12,9 @@ import pytest
 from pydantic import SecretStr
 
 from builders.waiting import wait_for
-from holdfast.errors import HoldfastError, PermanentError, TransientError
-from holdfast.models.command import STDERR_LIMIT, STDOUT_LIMIT, Command, CommandResult
-from holdfast.transports.base import Running
-from holdfast.transports.ssm.sealing import seal
-from holdfast.transports.steps import (
+from holdfast.adapters.transports.base import Running
+from holdfast.adapters.transports.ssm.sealing import seal
+from holdfast.adapters.transports.steps import (
     SealedSecrets,
     assignments,
     cancel_script,
@@ -25,6 +23,8 @@ from holdfast.transports.steps import (
     read_step,
     start_script,
 )
+from holdfast.errors import HoldfastError, PermanentError, TransientError
+from holdfast.models.command import STDERR_LIMIT, STDOUT_LIMIT, Command, CommandResult
 
 SHELLS = {"dash": ("dash",), "busybox": ("busybox", "sh"), "bash": ("bash", "--posix")}
 SECRET = "https://bucket/part?X-Amz-Signature=5ecre7"
@@ -333,7 +333,7 @@ exit 0"""
 
 
 def openssl_sealed(folder: Path, public_key: str, text: str) -> SealedSecrets:
-    """Seal the text with openssl, the same way that transports/ssm/sealing.py does."""
+    """Seal the text with openssl, the same way that adapters/transports/ssm/sealing.py does."""
     pem = folder / "public.pem"
     pem.write_text(f"-----BEGIN PUBLIC KEY-----\n{public_key}\n-----END PUBLIC KEY-----\n")
     password = folder / "password"
@@ -415,7 +415,7 @@ def test_invalid_shell_variable_is_rejected(name: str, value: str) -> None:
 
 @pytest.mark.parametrize("name", ["snapshot", "bundle"])
 def test_largest_scripts_fit_into_a_systems_manager_document(name: str) -> None:
-    from holdfast import node as scripts
+    from holdfast.common import node_scripts as scripts
 
     command = Command(scripts.program(name), {"paths": "/etc/kubernetes/pki\n" * 100})
     text = start_script("k" * 150, command, sealed=SealedSecrets(password="A" * 344, data="A" * 8000))

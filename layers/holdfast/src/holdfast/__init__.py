@@ -10,15 +10,15 @@ from typing import TYPE_CHECKING
 from holdfast.version import __version__
 
 if TYPE_CHECKING:
-    from holdfast.engine.backups.download import download
-    from holdfast.engine.backups.inspect import inspect_file
-    from holdfast.engine.backups.verification import verify_backup
-    from holdfast.engine.catalogue.catalog import list_backups
-    from holdfast.engine.services import Services
+    from holdfast.backup.download import download
+    from holdfast.backup.inspect import inspect_file
+    from holdfast.backup.verification import verify_backup
+    from holdfast.catalogue.catalog import list_backups
     from holdfast.errors import DamagedError, HoldfastError
     from holdfast.models.cluster import ClusterSpec
-    from holdfast.settings import Settings
-    from holdfast.wiring import AwsServices
+    from holdfast.runs.services import Services
+    from holdfast.runtime.settings import Settings
+    from holdfast.runtime.wiring import AwsServices
 
 __all__ = [
     "AwsServices",
@@ -35,15 +35,15 @@ __all__ = [
 ]
 
 _MODULE_OF = {
-    "AwsServices": "holdfast.wiring",
+    "AwsServices": "holdfast.runtime.wiring",
     "ClusterSpec": "holdfast.models.cluster",
     "DamagedError": "holdfast.errors",
     "HoldfastError": "holdfast.errors",
-    "Settings": "holdfast.settings",
-    "download": "holdfast.engine.backups.download",
-    "inspect_file": "holdfast.engine.backups.inspect",
-    "list_backups": "holdfast.engine.catalogue.catalog",
-    "verify_backup": "holdfast.engine.backups.verification",
+    "Settings": "holdfast.runtime.settings",
+    "download": "holdfast.backup.download",
+    "inspect_file": "holdfast.backup.inspect",
+    "list_backups": "holdfast.catalogue.catalog",
+    "verify_backup": "holdfast.backup.verification",
 }
 
 

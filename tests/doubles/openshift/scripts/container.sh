@@ -30,7 +30,7 @@ openshift-kube-apiserver)
 	cat >"$root/usr/local/bin/kube-apiserver" <<-END
 		#!/bin/sh
 		export PYTHONHOME=/opt/python PYTHONPATH=/opt/holdfast LD_LIBRARY_PATH=/opt/python/lib
-		exec $(echo /opt/python/bin/python3.[0-9]*[0-9]) -S -B -m holdfast.local.machines.apiserver "\$@"
+		exec $(echo /opt/python/bin/python3.[0-9]*[0-9]) -S -B -m holdfast_emulator.machines.apiserver "\$@"
 	END
 	chmod 755 "$root/usr/local/bin/kube-apiserver"
 	;;

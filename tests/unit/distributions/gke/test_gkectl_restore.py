@@ -11,16 +11,16 @@ from builders.changes import RUN
 from builders.golden import golden_text
 from builders.restore_shapes import NOW, Shape
 from builders.specs import cluster_spec
+from holdfast.catalogue.rules.chosen_backup import ChosenBackup
 from holdfast.cli.output.render import console, echo
 from holdfast.cli.restores.plan_view import plan_view
 from holdfast.distributions import distribution_of, planner_of
 from holdfast.models.cluster import ClusterSpec
 from holdfast.models.node import NodeSurvey
 from holdfast.models.restore import ChangeRequest, RestorePlan
-from holdfast.planning.lifecycle.chosen_backup import ChosenBackup
-from holdfast.planning.node_facts import merge_etcd_reports
-from holdfast.planning.restores.inspection.observed_cluster import ObservedCluster
-from holdfast.planning.runbooks.runbook import runbook
+from holdfast.restore.inspection.rules.observed_cluster import ObservedCluster
+from holdfast.restore.runbooks.rules.runbook import runbook
+from holdfast.runs.rules.node_facts import merge_etcd_reports
 
 ONE = Shape(1)
 GOLDEN = Path(__file__).resolve().parents[3] / "data" / "golden"

@@ -18,20 +18,20 @@ from builders.messages import mentions
 from builders.restore_shapes import NOW, Shape
 from builders.runbook_reader import assert_calls_only_stored_functions
 from builders.specs import cluster_spec
+from holdfast.catalogue.rules.chosen_backup import ChosenBackup
 from holdfast.cli.output.render import console, echo
 from holdfast.cli.restores.plan_view import plan_view
 from holdfast.distributions import distribution_of, planner_of
 from holdfast.distributions.gke.kubeception import GkeKubeception
 from holdfast.distributions.gke.kubeception_survey import FORMAT, control_plane_of
-from holdfast.engine.backups.backup_runbook import runbook_of_backup
-from holdfast.engine.restore.inspection.observe import transport_of
 from holdfast.errors import PermanentError, RefusedError
-from holdfast.facts.sections import sections
+from holdfast.formats.node_output.sections import sections
 from holdfast.models.cluster import ClusterSpec, GkectlSpec
 from holdfast.models.node import NodeSurvey
 from holdfast.models.restore import ChangeRequest, RestoreFacts
-from holdfast.planning.lifecycle.chosen_backup import ChosenBackup
-from holdfast.planning.restores.inspection.observed_cluster import ObservedCluster
+from holdfast.restore.inspection.observe import transport_of
+from holdfast.restore.inspection.rules.observed_cluster import ObservedCluster
+from holdfast.restore.runbooks.backup_runbook import runbook_of_backup
 
 ONE, THREE = Shape(1), Shape(3)
 GOLDEN = Path(__file__).resolve().parents[3] / "data" / "golden" / "restore-plan-kubeception.txt"

@@ -14,7 +14,7 @@ from builders.shell import Shell
 from builders.specs import cluster_spec
 from holdfast.distributions import distribution_of, planner_of
 from holdfast.models.node import NodeSurvey
-from holdfast.planning.node_facts import merge_etcd_reports
+from holdfast.runs.rules.node_facts import merge_etcd_reports
 
 ONE = Shape(1)
 CODE = "upgrade_unfinished"

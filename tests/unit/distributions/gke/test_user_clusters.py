@@ -9,13 +9,13 @@ from builders.command_line import CliResult, holdfast
 from builders.frames import framed_output
 from builders.services import MemoryServices
 from builders.specs import cluster_spec
+from doubles.memory_transports import MemoryTransport
 from holdfast.cli.files.spec_file import load_cluster_spec
 from holdfast.distributions.gke.user_clusters import FORMAT
 from holdfast.errors import HoldfastError
-from holdfast.local.pki import issue_ca
 from holdfast.models.cluster import ClusterSpec
 from holdfast.models.command import CommandResult
-from holdfast.transports.memory import MemoryTransport
+from holdfast_emulator.pki import issue_ca
 
 ADMIN = "site-a"
 SSH = {

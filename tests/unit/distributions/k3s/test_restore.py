@@ -16,26 +16,26 @@ from builders.phases import PhaseScene, failing, phase_scene, ready
 from builders.restore_shapes import NOW, Shape
 from builders.services import services_with
 from builders.specs import cluster_spec
-from holdfast import node
+from doubles.memory_transports import MemoryTransport
+from holdfast.catalogue.rules.chosen_backup import ChosenBackup
 from holdfast.cli.output.render import console, echo
 from holdfast.cli.restores.plan_view import plan_view
+from holdfast.common import node_scripts as node
+from holdfast.common.naming import TOKEN_BUNDLE
 from holdfast.distributions import distribution_of, planner_of
 from holdfast.distributions.k3s.moved_servers import cleanup_hints
 from holdfast.distributions.k3s.restore import ServerTask, restore_steps
 from holdfast.distributions.k3s.runbook import K3sRunbookText
 from holdfast.distributions.k3s.survey import JOIN_URL
-from holdfast.engine.restore.records.step_states import past_no_return
 from holdfast.errors import HoldfastError, RefusedError
 from holdfast.models.cluster import ClusterSpec
 from holdfast.models.differences import ClusterComparison, Difference
 from holdfast.models.node import EtcdLayout, NodeSurvey
 from holdfast.models.restore import CHANGE_PHASES, ChangeRequest, RestorePlan
-from holdfast.planning.lifecycle.chosen_backup import ChosenBackup
-from holdfast.planning.naming import TOKEN_BUNDLE
-from holdfast.planning.restores.execution.restore_task import RestoreTask, TaskNode
-from holdfast.planning.restores.inspection.observed_cluster import ObservedCluster
-from holdfast.planning.restores.plan.members import member_report
-from holdfast.transports.memory import MemoryTransport
+from holdfast.restore.execution.rules.restore_task import RestoreTask, TaskNode
+from holdfast.restore.inspection.rules.observed_cluster import ObservedCluster
+from holdfast.restore.plan.rules.members import member_report
+from holdfast.restore.records.step_states import past_no_return
 
 THREE = Shape(3)
 DATA = "/var/lib/rancher/k3s"

@@ -6,10 +6,10 @@ from typing import Any
 import pytest
 
 from builders import restore_shapes as shapes
+from holdfast.catalogue.rules.chosen_backup import ChosenBackup
 from holdfast.distributions.k3s.roles import Roles
 from holdfast.models.node import EtcdLayout, NodeSurvey
 from holdfast.models.restore import ChangeRequest
-from holdfast.planning.lifecycle.chosen_backup import ChosenBackup
 
 BACKUP = shapes.backup(shapes.Shape(3))
 

@@ -12,7 +12,7 @@ import pytest
 import yaml
 
 from builders.shell import Shell, toolbox
-from holdfast import node
+from holdfast.common import node_scripts as node
 
 FUNCTIONS = "".join(node.script(f"k3s/k3s_{name}") for name in ("yaml", "service", "settings"))
 SECRET = "Tr0ub4dor"

@@ -14,19 +14,19 @@ from builders.phases import PhaseScene, failing, phase_scene
 from builders.restore_shapes import NOW, Shape
 from builders.services import services_with
 from builders.specs import cluster_spec
+from doubles.memory_transports import MemoryTransport
+from holdfast.catalogue.rules.chosen_backup import ChosenBackup
 from holdfast.distributions import distribution_of, planner_of
 from holdfast.distributions.k3s.sqlite import FORMAT, sqlite_layout
-from holdfast.engine.restore.records.step_states import past_no_return
 from holdfast.errors import HoldfastError
 from holdfast.models.database import SqliteDatabase
 from holdfast.models.etcd import EndpointFailure, EtcdFacts
 from holdfast.models.node import NodeSurvey
 from holdfast.models.restore import CHANGE_PHASES, ChangeRequest, RestorePlan
-from holdfast.planning.lifecycle.chosen_backup import ChosenBackup
-from holdfast.planning.node_facts import merge_etcd_reports, without_stray_sqlite
-from holdfast.planning.restores.inspection.observed_cluster import ObservedCluster
-from holdfast.planning.restores.source.restore_loss import written_since
-from holdfast.transports.memory import MemoryTransport
+from holdfast.restore.inspection.rules.observed_cluster import ObservedCluster
+from holdfast.restore.records.step_states import past_no_return
+from holdfast.restore.source.rules.restore_loss import written_since
+from holdfast.runs.rules.node_facts import merge_etcd_reports, without_stray_sqlite
 
 ONE = Shape(1)
 DATA = "/var/lib/rancher/k3s"

@@ -18,12 +18,12 @@ from builders.specs import cluster_spec
 from holdfast.distributions import planner_of
 from holdfast.distributions.k3s.runbook import K3sRunbookText
 from holdfast.distributions.k3s.sqlite import sqlite_layout
-from holdfast.local.machines.kine import Kine
 from holdfast.models.database import SqliteDatabase
 from holdfast.models.restore import ChangeRequest, RestorePlan
-from holdfast.planning.restores.inspection.observed_cluster import ObservedCluster
-from holdfast.planning.runbooks.runbook import runbook
-from holdfast.planning.runbooks.runbook_blocks import MANUAL_DIR, blocks_of
+from holdfast.restore.inspection.rules.observed_cluster import ObservedCluster
+from holdfast.restore.runbooks.rules.runbook import runbook
+from holdfast.restore.runbooks.rules.runbook_blocks import MANUAL_DIR, blocks_of
+from holdfast_emulator.machines.kine import Kine
 
 # Moves the files that precede $STOP_AT and then fails, as if the machine had lost power.
 INTERRUPTED_MV = f"""for target; do :; done

@@ -8,12 +8,12 @@ from pathlib import Path
 import pytest
 
 from builders.frames import framed_output, parse_outcome
-from holdfast import node
+from holdfast.adapters.transports.steps import assignments
+from holdfast.common import node_scripts as node
 from holdfast.distributions import distribution_of
 from holdfast.distributions.k3s.survey import FORMAT, join_port, moved_data_problem, product_data_dir, server_unit
 from holdfast.models.command import CommandResult
 from holdfast.models.node import NodeSurvey
-from holdfast.transports.steps import assignments
 
 DRIVER = distribution_of("k3s")
 DATA = "/var/lib/rancher/k3s"

@@ -9,7 +9,7 @@ from builders.etcd_facts import member
 from builders.node_facts import GIB, layout, node_etcd, survey, tools_without
 from holdfast.distributions.kubeadm.survey import node_findings
 from holdfast.models.node import ApiServerLayout, NodeSurvey
-from holdfast.planning.node_facts import merge_etcd_reports
+from holdfast.runs.rules.node_facts import merge_etcd_reports
 
 
 def levels_of(*surveys: NodeSurvey, members: Sequence[int] = (1, 2)) -> dict[str, str]:

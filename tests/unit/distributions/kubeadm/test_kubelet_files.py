@@ -8,7 +8,7 @@ from builders.node_queries import NodeShell, node_root
 from builders.restore_shapes import KUBEADM, NOW, RUN, Shape, backup, observed_cluster, request, spec, survey
 from builders.shell import Shell
 from holdfast.models.node import NodeSurvey
-from holdfast.planning.restores.execution.restore_plan import plan_restore
+from holdfast.restore.execution.rules.restore_plan import plan_restore
 
 DROP_INS = "/etc/kubernetes/kubelet.conf.d"
 FILES = ("/etc/default/kubelet", "/var/lib/kubelet/instance-config.yaml", "/var/lib/kubelet/kubeadm-flags.env")

@@ -13,10 +13,10 @@ from builders.node_queries import NodeShell, etcd_configured_by_env, node_root
 from builders.shell import Shell
 from holdfast.distributions.kubeadm.distribution import Kubeadm
 from holdfast.errors import HoldfastError, PermanentError
-from holdfast.local.pki import issue_ca
 from holdfast.models.command import CommandResult
 from holdfast.models.node import EtcdLayout, NodeSurvey
-from holdfast.workstation.etcd_binaries import etcd_version
+from holdfast.runtime.workstation.etcd_binaries import etcd_version
+from holdfast_emulator.pki import issue_ca
 
 DRIVER = Kubeadm()
 

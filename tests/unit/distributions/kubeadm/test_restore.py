@@ -7,10 +7,10 @@ import pytest
 from builders.frames import captured_output, framed_output
 from builders.restore_shapes import PKI, Shape, survey
 from holdfast.distributions.kubeadm.distribution import Kubeadm
-from holdfast.facts.sections import pairs, sections
-from holdfast.local.pki import issue_ca
+from holdfast.formats.node_output.sections import pairs, sections
 from holdfast.models.node import NodeSurvey
-from holdfast.planning.etcd_versions import can_bump_revision
+from holdfast.runs.rules.etcd_versions import can_bump_revision
+from holdfast_emulator.pki import issue_ca
 
 DRIVER = Kubeadm()
 SURVEY = "holdfast-survey-1"

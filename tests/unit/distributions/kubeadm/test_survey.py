@@ -11,7 +11,7 @@ from builders.frames import captured_output, framed_output, parse_outcome
 from holdfast.distributions import distribution_of
 from holdfast.distributions.kubeadm.distribution import Kubeadm
 from holdfast.errors import HoldfastError, PermanentError, RefusedError, TransientError
-from holdfast.facts.sections import pairs, sections
+from holdfast.formats.node_output.sections import pairs, sections
 from holdfast.models.command import CommandResult
 from holdfast.models.node import NodeSurvey
 

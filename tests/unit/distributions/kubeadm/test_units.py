@@ -10,14 +10,14 @@ from builders import restore_shapes as shapes
 from builders.etcd_facts import etcd_facts
 from builders.node_queries import NodeShell
 from builders.shell import Shell
+from holdfast.catalogue.rules.chosen_backup import ChosenBackup
 from holdfast.distributions.kubeadm.distribution import Kubeadm
 from holdfast.distributions.kubeadm.survey import node_findings
-from holdfast.facts.sections import sections
+from holdfast.formats.node_output.sections import sections
 from holdfast.models.node import EtcdUnit, NodeSurvey
 from holdfast.models.restore import RestorePlan
 from holdfast.models.restore_options import RestoreMode
-from holdfast.planning.lifecycle.chosen_backup import ChosenBackup
-from holdfast.planning.restores.inspection.observed_cluster import ObservedCluster
+from holdfast.restore.inspection.rules.observed_cluster import ObservedCluster
 
 DRIVER = Kubeadm()
 UNITS = "/etc/systemd/system"

@@ -11,7 +11,7 @@ from holdfast.distributions import planner_of
 from holdfast.distributions.openshift.api import reported_cluster
 from holdfast.distributions.openshift.hosts import cluster_of, cluster_state
 from holdfast.models.openshift import Encryption, OpenShiftCluster
-from holdfast.planning.restores.inspection.observed_cluster import ObservedCluster
+from holdfast.restore.inspection.rules.observed_cluster import ObservedCluster
 
 # On one host only the version query failed. On the other, two less important queries failed.
 NO_VERSION: dict[str, Any] = {"version": "", "progressing": "", "created_at": None, "unanswered": ("version: timeout",)}

@@ -8,14 +8,14 @@ import pytest
 from builders.etcd_facts import member
 from builders.node_facts import node_etcd, tools_without
 from builders.openshift_facts import NOW, STABLE_OPERATORS, openshift_survey
+from holdfast.backup.rules.backup_plan import raise_if_refused
 from holdfast.distributions import distribution_of
 from holdfast.distributions.openshift.backup_findings import node_findings
 from holdfast.errors import HoldfastError, RefusedError, TransientError
 from holdfast.models.node import NodeSurvey
 from holdfast.models.openshift import ClusterNode, Encryption
 from holdfast.models.plan import Finding
-from holdfast.planning.backups.backup_plan import raise_if_refused
-from holdfast.planning.node_facts import merge_etcd_reports
+from holdfast.runs.rules.node_facts import merge_etcd_reports
 
 
 def findings(*surveys: NodeSurvey) -> tuple[Finding, ...]:

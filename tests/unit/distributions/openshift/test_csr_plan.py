@@ -13,11 +13,11 @@ from builders.messages import mentions
 from holdfast.cli.restores.plan_view import plan_view
 from holdfast.distributions import distribution_of, planner_of
 from holdfast.distributions.openshift.csr_plan import api_host
-from holdfast.engine.restore.stages.node_plan import findings_of
 from holdfast.errors import RefusedError
 from holdfast.models.restore import ChangeRequest
-from holdfast.planning.restores.inspection.observed_cluster import ObservedCluster
-from holdfast.planning.runbooks.runbook import runbook
+from holdfast.restore.inspection.rules.observed_cluster import ObservedCluster
+from holdfast.restore.runbooks.rules.runbook import runbook
+from holdfast.restore.stages.node_plan import findings_of
 
 REQUEST = ChangeRequest(cluster="prod-1", csrs=True, nodes=("worker-3",))
 

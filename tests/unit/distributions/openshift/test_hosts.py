@@ -26,7 +26,7 @@ from holdfast.distributions import planner_of
 from holdfast.distributions.openshift.hosts import Diagnosis, diagnose, kubernetes_name, new_machine_name
 from holdfast.models.etcd import Alarm
 from holdfast.models.openshift import Machine, OpenShiftCluster
-from holdfast.planning.restores.plan.members import member_report
+from holdfast.restore.plan.rules.members import member_report
 
 UNREACHABLE = (3,)
 

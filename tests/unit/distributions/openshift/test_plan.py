@@ -9,16 +9,16 @@ from builders import openshift_shapes as shapes
 from builders.golden import golden_text
 from builders.openshift_shapes import MIDDLE, NEWEST, OLDEST, RELEASES, SINGLE, ClusterRelease
 from builders.restore_shapes import BACKUP, NOW, RUN
-from holdfast import node
+from holdfast.catalogue.rules.chosen_backup import ChosenBackup
 from holdfast.cli.output.render import console, echo
 from holdfast.cli.restores.plan_view import plan_view
+from holdfast.common import node_scripts as node
 from holdfast.distributions import REPORTS, distribution_of, planner_of
 from holdfast.errors import RefusedError
 from holdfast.models.cluster import SshTransport
 from holdfast.models.openshift import OpenShiftView
 from holdfast.models.restore import ChangeRequest, RestorePlan
-from holdfast.planning.lifecycle.chosen_backup import ChosenBackup
-from holdfast.planning.restores.inspection.observed_cluster import ObservedCluster
+from holdfast.restore.inspection.rules.observed_cluster import ObservedCluster
 
 GOLDEN = Path(__file__).resolve().parents[3] / "data" / "golden"
 

@@ -25,8 +25,8 @@ from holdfast.errors import RefusedError
 from holdfast.models.etcd import Alarm
 from holdfast.models.openshift import ClusterNode, Generation, OpenShiftCluster, OpenShiftHost
 from holdfast.models.restore import ChangeRequest, RestorePlan, RestoreStep
-from holdfast.planning.restores.inspection.observed_cluster import ObservedCluster
-from holdfast.planning.runbooks.runbook import runbook
+from holdfast.restore.inspection.rules.observed_cluster import ObservedCluster
+from holdfast.restore.runbooks.rules.runbook import runbook
 
 RUN = "restore-0001"
 PLANNER = planner_of("openshift")

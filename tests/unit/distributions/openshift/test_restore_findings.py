@@ -8,12 +8,12 @@ import pytest
 from builders import openshift_shapes as shapes
 from builders.openshift_shapes import MIDDLE, NEWEST, OLDEST, RELEASES, SINGLE, ClusterRelease
 from builders.restore_shapes import GIB, NOW
+from holdfast.catalogue.rules.chosen_backup import ChosenBackup
 from holdfast.distributions import planner_of
 from holdfast.models.openshift import OpenShiftView
 from holdfast.models.plan import Finding
 from holdfast.models.restore import ChangeRequest, RestoreFacts
-from holdfast.planning.lifecycle.chosen_backup import ChosenBackup
-from holdfast.planning.restores.inspection.observed_cluster import ObservedCluster
+from holdfast.restore.inspection.rules.observed_cluster import ObservedCluster
 
 
 def findings(

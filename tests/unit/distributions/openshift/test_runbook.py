@@ -12,10 +12,10 @@ from builders.openshift_shapes import NEWEST, OLDEST, SINGLE, ClusterRelease
 from builders.restore_shapes import BACKUP, NOW, RUN
 from builders.runbook_reader import assert_calls_only_stored_functions
 from holdfast.distributions import distribution_of, planner_of
-from holdfast.engine.backups.backup_runbook import runbook_of_backup
 from holdfast.models.restore import ChangeRequest, RestorePlan
 from holdfast.models.storage import Buckets
-from holdfast.planning.runbooks.runbook import Runbook, runbook
+from holdfast.restore.runbooks.backup_runbook import runbook_of_backup
+from holdfast.restore.runbooks.rules.runbook import Runbook, runbook
 
 BUCKETS = Buckets(snapshots="our-snapshots", secrets="our-secrets")
 

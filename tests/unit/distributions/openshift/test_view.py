@@ -6,9 +6,9 @@ from typing import Any
 from rich.console import Console
 
 from builders.openshift_facts import STABLE_OPERATORS, openshift_survey
+from holdfast.backup.preflight.check import ClusterCheck
 from holdfast.cli.clusters.check_view import check_view
 from holdfast.distributions.openshift.view import openshift_rows
-from holdfast.engine.nodes.check import ClusterCheck
 from holdfast.models.openshift import Machine
 
 

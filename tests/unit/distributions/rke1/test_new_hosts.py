@@ -16,7 +16,7 @@ from holdfast.distributions import distribution_of, planner_of
 from holdfast.distributions.rke1.cluster_file import cluster_file
 from holdfast.distributions.rke1.new_hosts import SNAPSHOTS_DIR, rke_restore_commands
 from holdfast.errors import PermanentError, RefusedError
-from holdfast.local.pki import issue_ca
+from holdfast_emulator.pki import issue_ca
 
 SETTINGS = Path(__file__).with_name("settings.txt")
 STATE = rke_state(issue_ca("kube-ca"), ["10.0.0.1"])

@@ -12,16 +12,16 @@ from builders.messages import mentions
 from builders.restore_shapes import NOW, Shape
 from builders.runbook_reader import assert_calls_only_stored_functions
 from builders.specs import cluster_spec
+from holdfast.catalogue.rules.chosen_backup import ChosenBackup
 from holdfast.cli.output.render import console, echo
 from holdfast.cli.restores.plan_view import plan_view
 from holdfast.distributions import distribution_of, planner_of
-from holdfast.engine.backups.backup_runbook import runbook_of_backup
 from holdfast.errors import RefusedError
 from holdfast.models.node import ApiServerLayout, EtcdLayout, NodeSurvey
 from holdfast.models.restore import ChangeRequest, RestoreFacts
 from holdfast.models.storage import Buckets
-from holdfast.planning.lifecycle.chosen_backup import ChosenBackup
-from holdfast.planning.restores.inspection.observed_cluster import ObservedCluster
+from holdfast.restore.inspection.rules.observed_cluster import ObservedCluster
+from holdfast.restore.runbooks.backup_runbook import runbook_of_backup
 
 THREE = Shape(3)
 SSL = "/etc/kubernetes/ssl"

@@ -9,7 +9,7 @@ from builders.frames import framed_output
 from holdfast.distributions import distribution_of
 from holdfast.distributions.rke1.survey import FORMAT
 from holdfast.models.node import NodeSurvey
-from holdfast.planning.node_facts import merge_etcd_reports
+from holdfast.runs.rules.node_facts import merge_etcd_reports
 
 DRIVER = distribution_of("rke1")
 SSL = "/etc/kubernetes/ssl"

@@ -16,8 +16,8 @@ from builders.bolt_writer import (
     page,
 )
 from holdfast.errors import DamagedError
-from holdfast.etcd.format.bolt import MAX_DEPTH, BoltFile
-from holdfast.etcd.format.source import BytesSource
+from holdfast.formats.snapshot.bolt import MAX_DEPTH, BoltFile
+from holdfast.formats.snapshot.source import BytesSource
 
 ITEMS: Items = [(b"key-%04d" % number, b"value %d" % number * (number % 50)) for number in range(300)]
 HIGH_KEY = b"key-9"

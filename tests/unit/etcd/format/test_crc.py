@@ -4,7 +4,7 @@ import google_crc32c
 from hypothesis import given
 from hypothesis import strategies as st
 
-from holdfast.etcd.format.crc import BackwardCrc32c
+from holdfast.formats.snapshot.crc import BackwardCrc32c
 
 
 @given(st.lists(st.binary(max_size=200)))

@@ -6,7 +6,7 @@ import pytest
 
 from builders.bolt_writer import etcd_database, put, with_checksum
 from builders.messages import mentions
-from holdfast.etcd.format.foreign import diagnose_file
+from holdfast.formats.snapshot.foreign import diagnose_file
 
 MANIFEST = '{\n "schema_version": 1,\n "cluster_id": "prod-1",\n "backup_id": "20261120T154300Z-r-1a2b3c"\n}\n'
 KNOWN = {

@@ -5,8 +5,8 @@ import pytest
 from builders.bolt_writer import SMALL_BUCKETS, BoltWriter, Items, delete, etcd_buckets, etcd_database, put
 from builders.real_etcd import real_snapshot
 from holdfast.errors import DamagedError
-from holdfast.etcd.format.head import read_head
-from holdfast.etcd.format.source import BytesSource
+from holdfast.formats.snapshot.head import read_head
+from holdfast.formats.snapshot.source import BytesSource
 
 
 class CountingSource(BytesSource):

@@ -10,9 +10,9 @@ import zstandard
 
 from builders.bolt_writer import delete, etcd_database, put, revision_bump, with_checksum
 from builders.real_etcd import DATA, RealEtcd, real_snapshot, restore, running_etcd
-from holdfast.engine.backups.inspect import inspect_file
-from holdfast.etcd.format.inventory import read_summary
-from holdfast.etcd.format.source import BytesSource
+from holdfast.backup.inspect import inspect_file
+from holdfast.formats.snapshot.inventory import read_summary
+from holdfast.formats.snapshot.source import BytesSource
 from holdfast.models.database import DatabaseSummary
 from holdfast.models.etcd import HashKV
 

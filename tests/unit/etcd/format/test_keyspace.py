@@ -3,12 +3,12 @@
 import pytest
 
 from builders.bolt_writer import Items, delete, etcd_database, put, revision, revision_bump
+from holdfast.backup.rules.encryption_keys import kubernetes_labels
 from holdfast.errors import DamagedError
-from holdfast.etcd.format import keyspace
-from holdfast.etcd.format.inventory import read_summary
-from holdfast.etcd.format.source import BytesSource
+from holdfast.formats.snapshot import keyspace
+from holdfast.formats.snapshot.inventory import read_summary
+from holdfast.formats.snapshot.source import BytesSource
 from holdfast.models.database import DatabaseSummary
-from holdfast.planning.backups.encryption_keys import kubernetes_labels
 
 
 def summary(*records: tuple[bytes, bytes], finished: int | None = None) -> DatabaseSummary:

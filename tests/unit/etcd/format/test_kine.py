@@ -10,11 +10,11 @@ import pytest
 
 from builders.k3s_sqlite import kine_file
 from holdfast.errors import DamagedError
-from holdfast.etcd.format.kine import convert, read_sqlite_head
-from holdfast.etcd.format.live import live_keys
-from holdfast.etcd.format.source import BytesSource
-from holdfast.local.machines.kine import Kine
+from holdfast.formats.snapshot.kine import convert, read_sqlite_head
+from holdfast.formats.snapshot.live import live_keys
+from holdfast.formats.snapshot.source import BytesSource
 from holdfast.models.database import SqliteDatabase
+from holdfast_emulator.machines.kine import Kine
 
 VALUES = {f"/registry/configmaps/default/c{number}".encode(): b"%900d" % number for number in range(60)}
 

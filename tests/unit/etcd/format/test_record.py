@@ -6,7 +6,7 @@ from hypothesis import strategies as st
 
 from builders.bolt_writer import delete, put, revision, varint
 from holdfast.errors import DamagedError
-from holdfast.etcd.format.record import main_revision, parse_key_value, read_key_value
+from holdfast.formats.snapshot.record import main_revision, parse_key_value, read_key_value
 
 KEYS = st.binary(min_size=1, max_size=20) | st.binary(min_size=120, max_size=140)
 VALUES = st.binary(max_size=20) | st.binary(min_size=120, max_size=300)

@@ -15,7 +15,7 @@ from hypothesis import strategies as st
 
 from builders.compression import compress_snapshot, gzip_member, gzip_table, gzip_table_of
 from holdfast.errors import DamagedError
-from holdfast.etcd.format.seekable import FrameSource, ReadRange, SeekTable
+from holdfast.formats.snapshot.seekable import FrameSource, ReadRange, SeekTable
 from holdfast.models.backup import Compression
 
 RAW = b"".join(b"record %d\n" % number for number in range(20_000))

@@ -1,6 +1,6 @@
 """The set of visited keys loses no key when it grows."""
 
-from holdfast.etcd.format.seen import SeenKeys
+from holdfast.formats.snapshot.seen import SeenKeys
 
 
 def test_every_key_is_new_exactly_once_as_the_set_grows() -> None:

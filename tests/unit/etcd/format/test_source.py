@@ -5,7 +5,7 @@ from pathlib import Path
 import pytest
 
 from holdfast.errors import DamagedError
-from holdfast.etcd.format.source import BytesSource, FileSource, PageSource
+from holdfast.formats.snapshot.source import BytesSource, FileSource, PageSource
 
 DATA = bytes(range(200))
 

@@ -4,7 +4,7 @@ import pytest
 
 from builders.bolt_writer import BoltWriter, etcd_buckets, put
 from holdfast.errors import DamagedError
-from holdfast.etcd.format.start import START_BYTES, declared_size, looks_like_database
+from holdfast.formats.snapshot.start import START_BYTES, declared_size, looks_like_database
 
 
 @pytest.mark.parametrize("page_size", [512, 4096, 65536])

@@ -7,7 +7,7 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 from holdfast.errors import DamagedError
-from holdfast.etcd.format.trailer import TrailerHash
+from holdfast.formats.snapshot.trailer import TrailerHash
 
 DATABASE = bytes(range(256)) * 8
 TRAILER = hashlib.sha256(DATABASE).digest()

@@ -7,13 +7,13 @@ from pathlib import Path
 import pytest
 
 from builders.real_etcd import real_snapshot, restore, running_etcd
-from holdfast.etcd.format.bolt import BoltFile
-from holdfast.etcd.format.events import delete_event, put_event
-from holdfast.etcd.format.inventory import read_summary
-from holdfast.etcd.format.live import live_keys
-from holdfast.etcd.format.merge import merge
-from holdfast.etcd.format.source import BytesSource
-from holdfast.etcd.format.writer import write_snapshot
+from holdfast.formats.snapshot.bolt import BoltFile
+from holdfast.formats.snapshot.events import delete_event, put_event
+from holdfast.formats.snapshot.inventory import read_summary
+from holdfast.formats.snapshot.live import live_keys
+from holdfast.formats.snapshot.merge import merge
+from holdfast.formats.snapshot.source import BytesSource
+from holdfast.formats.snapshot.writer import write_snapshot
 
 
 def _written(count: int, size: int) -> bytes:

@@ -7,7 +7,7 @@ from pathlib import Path
 
 import pytest
 
-from holdfast.local.plugin.code_cache import ensure_unpacked, remove_unused
+from holdfast_emulator.localstack_plugin.code_cache import ensure_unpacked, remove_unused
 
 
 def zipped(mode: int = 0o100644) -> bytes:

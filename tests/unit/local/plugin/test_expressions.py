@@ -7,7 +7,7 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from holdfast.local.plugin.expressions import UnsupportedExpressionError, next_due
+from holdfast_emulator.localstack_plugin.expressions import UnsupportedExpressionError, next_due
 
 BERLIN = ZoneInfo("Europe/Berlin")
 CREATED = datetime(2026, 3, 1, 10, 0, tzinfo=UTC)

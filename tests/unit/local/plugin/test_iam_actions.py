@@ -5,7 +5,7 @@ from typing import Any
 
 import pytest
 
-from holdfast.local.plugin.iam_actions import Call, checks
+from holdfast_emulator.localstack_plugin.iam_actions import Call, checks
 
 BUCKET = "arn:aws:s3:::snapshots"
 TABLE = "arn:aws:dynamodb:eu-west-1:000000000000:table/holdfast"

@@ -4,8 +4,8 @@ from typing import Any
 
 import pytest
 
-from holdfast.local.plugin.iam_actions import Call
-from holdfast.local.plugin.iam_keys import KeyUse, key_checks, key_for_new_object, key_for_stored_object
+from holdfast_emulator.localstack_plugin.iam_actions import Call
+from holdfast_emulator.localstack_plugin.iam_keys import KeyUse, key_checks, key_for_new_object, key_for_stored_object
 
 KEY = "arn:aws:kms:eu-west-1:000000000000:key/1"
 DEFAULT = {

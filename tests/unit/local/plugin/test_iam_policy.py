@@ -4,7 +4,13 @@ from typing import Any
 
 import pytest
 
-from holdfast.local.plugin.iam_policy import Decision, Principal, combine_decisions, decide, statements_for
+from holdfast_emulator.localstack_plugin.iam_policy import (
+    Decision,
+    Principal,
+    combine_decisions,
+    decide,
+    statements_for,
+)
 
 OBJECT = "arn:aws:s3:::snapshots/prod/a"
 

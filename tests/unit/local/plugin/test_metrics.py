@@ -4,7 +4,7 @@ import json
 from datetime import UTC, datetime
 from typing import Any
 
-from holdfast.local.plugin.metrics import metrics_in
+from holdfast_emulator.localstack_plugin.metrics import metrics_in
 
 AT = datetime(2026, 11, 20, 15, 43, tzinfo=UTC)
 

@@ -4,7 +4,7 @@ from typing import Any
 
 import pytest
 
-from holdfast.local.plugin.s3_defaults import rules_of
+from holdfast_emulator.localstack_plugin.s3_defaults import rules_of
 
 
 @pytest.mark.parametrize("enabled", [True, "true"])

@@ -4,7 +4,7 @@ from dataclasses import dataclass, field, replace
 from datetime import UTC, datetime, timedelta
 from typing import Any
 
-from holdfast.local.plugin.scheduler import Clock, Firing, render_input
+from holdfast_emulator.localstack_plugin.scheduler import Clock, Firing, render_input
 
 NOW = datetime(2026, 3, 1, 10, 0, 0, 500_000, tzinfo=UTC)
 

@@ -9,9 +9,9 @@ import pytest
 from builders import embedded
 from builders.node import Node
 from builders.waiting import wait_for
-from holdfast.local import nodes
-from holdfast.local.plugin.ssm_commands import RunCommands, SsmApiError
-from holdfast.workstation.home import Home
+from holdfast.runtime.workstation.home import Home
+from holdfast_emulator import nodes
+from holdfast_emulator.localstack_plugin.ssm_commands import RunCommands, SsmApiError
 
 INSTANCE = "mi-0123456789abcdef0"
 

@@ -13,6 +13,7 @@ from aws_lambda_powertools.event_handler.exceptions import NotFoundError
 from aws_lambda_powertools.event_handler.openapi.exceptions import RequestValidationError
 from aws_lambda_powertools.utilities.typing import LambdaContext
 
+from holdfast.adapters.state.failures import NotRegisteredError
 from holdfast.api import (
     access,
     backups,
@@ -38,13 +39,12 @@ from holdfast.api.request_context import (
     set_current_request,
 )
 from holdfast.api.time_limit import OutOfTimeError
-from holdfast.engine.registry.lookup import explain_error
-from holdfast.engine.services import Services
+from holdfast.common.access import format_caller
+from holdfast.common.text.log_query import log_query
 from holdfast.errors import HoldfastError, InvalidInputError, PermanentError
-from holdfast.handler import logger, metrics, services
-from holdfast.planning.access import format_caller
-from holdfast.planning.text.log_query import log_query
-from holdfast.state.failures import NotRegisteredError
+from holdfast.fleet.registry.lookup import explain_error
+from holdfast.runs.services import Services
+from holdfast.runtime.handler import logger, metrics, services
 
 app = APIGatewayRestResolver(enable_validation=True, serializer=as_json)
 for module in (access, clusters, report, backups, points, drills, runs, restores, live_routes, objects, continuous):

@@ -19,10 +19,10 @@ from holdfast.api.fields import (
 )
 from holdfast.api.pages import Cursor, Limit, Page, paginate
 from holdfast.api.request_context import current_request
+from holdfast.common.access import format_caller
 from holdfast.models.backup import BackupEntry
 from holdfast.models.base import Sha256Hex
 from holdfast.models.retain import Applied, RetainEvent, RetentionRequest
-from holdfast.planning.access import format_caller
 
 router = new_router()
 _TAGS = ["backups"]
@@ -47,7 +47,7 @@ class RemovalWish(RequestBody):
 
 @router.get("/clusters/<cluster>/backups", summary="List a cluster's backups, newest first", tags=_TAGS)
 def list_backups(cluster: Cluster, cursor: Cursor = "", limit: Limit = 50) -> Backups:
-    from holdfast.engine.catalogue.listing import backups_of
+    from holdfast.catalogue.listing import backups_of
 
     current_request().require("view")
     listing = backups_of(current_request().services, cluster)
@@ -59,8 +59,8 @@ def list_backups(cluster: Cluster, cursor: Cursor = "", limit: Limit = 50) -> Ba
 def start_backup(
     cluster: Cluster, body: Annotated[BackupWish, JsonBody] = DEFAULT_BACKUP_BODY, key: IdempotencyKey = ""
 ) -> Response[Started]:
-    from holdfast.engine.backups.start_backup import start_manual
-    from holdfast.engine.idempotency import scoped_key
+    from holdfast.backup.start_backup import start_manual
+    from holdfast.runs.idempotency import scoped_key
 
     current_request().require("backup")
     services, caller_key = current_request().services, scoped_key(current_request().caller, key)
@@ -83,8 +83,8 @@ def start_backup(
     status_code=202,
 )
 def verify_backup(cluster: Cluster, backup: Backup, key: IdempotencyKey = "") -> Response[Started]:
-    from holdfast.engine.backups.start_backup import start_verification
-    from holdfast.engine.idempotency import scoped_key
+    from holdfast.backup.start_backup import start_verification
+    from holdfast.runs.idempotency import scoped_key
 
     current_request().require("backup")
     services, caller_key = current_request().services, scoped_key(current_request().caller, key)

@@ -5,12 +5,12 @@ from collections.abc import Callable
 from holdfast.api.fields import Cluster, new_router
 from holdfast.api.pages import Cursor, Limit, Page, paginate
 from holdfast.api.request_context import current_request
-from holdfast.engine.permission import cluster_filter
-from holdfast.engine.recovery.losses import lost_clusters
+from holdfast.fleet.recovery.losses import lost_clusters
 from holdfast.models.base import Utc
 from holdfast.models.cluster import ClusterSpec
 from holdfast.models.freshness import Freshness
 from holdfast.models.status import ClusterStatus
+from holdfast.runs.permission import cluster_filter
 
 router = new_router()
 _TAGS = ["clusters"]
@@ -54,7 +54,7 @@ def show_cluster(cluster: Cluster) -> ClusterSpec:
 
 @router.get("/freshness", summary="Show each cluster's last verified and last restored backup", tags=_TAGS)
 def show_freshness(cursor: Cursor = "", limit: Limit = 50) -> FreshClusters:
-    from holdfast.engine.overview.freshness import check_freshness
+    from holdfast.fleet.status.freshness import check_freshness
 
     ids, next_cursor = page_cluster_ids(cursor, limit)
     report = check_freshness(current_request().services, ids)
@@ -63,7 +63,7 @@ def show_freshness(cursor: Cursor = "", limit: Limit = 50) -> FreshClusters:
 
 @router.get("/status", summary="Show problems, current runs and next backups, worst first on each page", tags=_TAGS)
 def show_status(cursor: Cursor = "", limit: Limit = 50) -> ClustersStatus:
-    from holdfast.engine.overview.status import fleet_status
+    from holdfast.fleet.status.status import fleet_status
 
     ids, next_cursor = page_cluster_ids(cursor, limit)
     status = fleet_status(current_request().services, ids)

@@ -15,7 +15,7 @@ from holdfast.models.continuous import RecoveryPoint
 from holdfast.models.timeline import ObjectHistory, TimelineReport
 
 if TYPE_CHECKING:
-    from holdfast.engine.continuous.past_objects import PastObjects
+    from holdfast.continuous.past_objects import PastObjects
 
 router = new_router()
 _TAGS = ["objects"]
@@ -36,7 +36,7 @@ class PastObjectResponse(ObjectResponse):
 
 @router.get("/clusters/<cluster>/timeline", summary="Show what the continuous log can recover", tags=["backups"])
 def show_timeline(cluster: Cluster) -> TimelineReport:
-    from holdfast.engine.continuous.timeline import report_timeline
+    from holdfast.continuous.timeline import report_timeline
 
     current_request().require("view")
     return report_timeline(current_request().services, cluster)
@@ -53,7 +53,7 @@ def list_versions(
     allow: Allow = "",
 ) -> HistoryPage:
     """Each request searches about a day of the log, so it may return fewer versions. Continue until `next` is empty."""
-    from holdfast.engine.continuous.history import Position, object_history
+    from holdfast.continuous.history import Position, object_history
 
     current_request().require("view")
     start = None
@@ -81,9 +81,9 @@ def get_past_object(
     allow: Allow = "",
 ) -> PastObjectResponse:
     """Set one of `at`, `revision` and `before_deletion`. To reveal a Secret, merge the point into a backup first."""
-    from holdfast.engine.continuous.points import find_point
-    from holdfast.objects.masking import masked
-    from holdfast.planning.continuous.targets import parse_target
+    from holdfast.continuous.points import find_point
+    from holdfast.continuous.rules.targets import parse_target
+    from holdfast.formats.kubernetes.masking import masked
 
     current_request().require("restore", "approve")
     target = parse_target(at, revision, before_deletion, namespace, now=current_request().services.clock(), zone=UTC)
@@ -102,8 +102,8 @@ def get_past_object(
 
 def _open(cluster: str, allow: str) -> "PastObjects":
     """Open the log. A search that outlasts the request ends with `answer_takes_longer`."""
-    from holdfast.engine.continuous.cluster_log import ClusterLog
-    from holdfast.engine.continuous.past_objects import PastObjects
+    from holdfast.continuous.cluster_log import ClusterLog
+    from holdfast.continuous.past_objects import PastObjects
 
     request = current_request()
     log = ClusterLog(request.services, cluster, [allow], on_progress=partial(request.sleep, 0))

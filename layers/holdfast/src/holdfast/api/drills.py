@@ -43,7 +43,7 @@ class DrillStatus(Model):
 
 @router.get("/clusters/<cluster>/drills", summary="List a cluster's finished drills, newest first", tags=_TAGS)
 def list_drills(cluster: Cluster, cursor: Cursor = "", limit: Limit = 50) -> Drills:
-    from holdfast.engine.drills import records
+    from holdfast.catalogue import drill_records as records
 
     current_request().require("view")
     services = current_request().services
@@ -58,7 +58,7 @@ def list_drills(cluster: Cluster, cursor: Cursor = "", limit: Limit = 50) -> Dri
 @router.post("/clusters/<cluster>/drills", summary="Start a restore drill", tags=_TAGS, status_code=202)
 def start_drill(cluster: Cluster, body: Annotated[DrillBody, JsonBody] = _DEFAULT_BODY) -> Response[DrillStatus]:
     """Restores a backup or a point in time into a temporary etcd. The cluster is not contacted."""
-    from holdfast.engine.drills.on_request import request_drill
+    from holdfast.fleet.drills.on_request import request_drill
 
     current_request().require("backup")
     services, target = current_request().services, body.target()
@@ -76,7 +76,7 @@ def start_drill(cluster: Cluster, body: Annotated[DrillBody, JsonBody] = _DEFAUL
 
 @router.get("/clusters/<cluster>/drills/<drill>", summary="Show a drill's result, steps and checks", tags=_TAGS)
 def show_drill(cluster: Cluster, drill: Drill) -> DrillStatus:
-    from holdfast.engine.drills.on_request import poll_drill
+    from holdfast.fleet.drills.on_request import poll_drill
 
     current_request().require("view")
     record = poll_drill(current_request().services, cluster, drill)

@@ -30,7 +30,7 @@ JsonBody = Body(description="Parameters of the request.")
 
 def resolved(cluster: str, backup: str, *, newest: bool = False) -> str:
     """Return the id of the backup that a request refers to. Check the caller's permission first."""
-    from holdfast.engine.short_ids import resolve_backup_id
+    from holdfast.catalogue.short_ids import resolve_backup_id
 
     return resolve_backup_id(current_request().services, cluster, backup, newest=newest)
 

@@ -71,7 +71,7 @@ class Preview(Model):
 
 @router.get("/clusters/<cluster>/members", summary="List etcd members and whether each can be replaced", tags=_CLUSTERS)
 def show_members(cluster: Cluster) -> MemberReport:
-    from holdfast.engine.nodes.members import inspect_members
+    from holdfast.restore.diagnosis.members import inspect_members
 
     current_request().require("view")
     spec = current_request().services.clusters.get(cluster)
@@ -82,7 +82,7 @@ def show_members(cluster: Cluster) -> MemberReport:
 
 @router.get("/clusters/<cluster>/certificate-requests", summary="List pending certificate requests", tags=_CLUSTERS)
 def show_requests(cluster: Cluster, node: Nodes = ()) -> CsrReport:
-    from holdfast.engine.nodes.csrs import inspect_csrs
+    from holdfast.restore.execution.csrs import inspect_csrs
 
     current_request().require("view")
     spec = current_request().services.clusters.get(cluster)
@@ -94,9 +94,9 @@ def show_requests(cluster: Cluster, node: Nodes = ()) -> CsrReport:
 
 @router.post("/clusters/<cluster>/restore-plans", summary="Preview a restore without changing anything", tags=_CLUSTERS)
 def plan_restore(cluster: Cluster, body: Annotated[RestoreWish, JsonBody]) -> Preview:
-    from holdfast.engine.restore.started import preview
-    from holdfast.planning.naming import backup_id, run_id
-    from holdfast.planning.restores.execution.rancher_plan import rancher_arguments
+    from holdfast.common.naming import backup_id, run_id
+    from holdfast.restore.execution.rules.rancher_plan import rancher_arguments
+    from holdfast.restore.started import preview
 
     current_request().require("view")
     if body.objects:  # this function can read cluster credentials, so it must not also read snapshots
@@ -128,7 +128,7 @@ def plan_restore(cluster: Cluster, body: Annotated[RestoreWish, JsonBody]) -> Pr
 
 @router.get("/clusters/<cluster>/retention", summary="Show which backups retention would remove", tags=_BACKUPS)
 def plan_retention(cluster: Cluster) -> Retention:
-    from holdfast.engine.catalogue.retention import plan_retention
+    from holdfast.catalogue.retention import plan_retention
 
     current_request().require("view")
     plan = plan_retention(current_request().services, cluster).plan
@@ -138,8 +138,8 @@ def plan_retention(cluster: Cluster) -> Retention:
 @router.post("/clusters/<cluster>/backups/<backup>/hold", summary="Protect a backup from removal", tags=_BACKUPS)
 def hold_backup(cluster: Cluster, backup: Backup, body: Annotated[HoldWish, JsonBody] = DEFAULT_HOLD_BODY) -> Held:
     """An existing hold keeps its owner and reason. None of Holdfast's Lambda functions can release a hold."""
-    from holdfast.engine.catalogue.holds import hold
-    from holdfast.planning.access import format_caller
+    from holdfast.catalogue.holds import hold
+    from holdfast.common.access import format_caller
 
     current_request().require("backup")
     by, backup = format_caller(current_request().caller), resolved(cluster, backup)
@@ -151,11 +151,11 @@ def hold_backup(cluster: Cluster, backup: Backup, body: Annotated[HoldWish, Json
 
 @router.get("/clusters/<cluster>/backups/<backup>", summary="Show a backup and its verification", tags=_BACKUPS)
 def show_backup(cluster: Cluster, backup: Backup) -> BackupShown:
-    from holdfast.engine.backups.verification import find_report
-    from holdfast.engine.catalogue.details import current_damage
-    from holdfast.engine.catalogue.holds import hold_of
-    from holdfast.engine.catalogue.signing import load_signed
-    from holdfast.engine.drills.history import failed_drill_of
+    from holdfast.backup.verification import find_report
+    from holdfast.catalogue.details import current_damage
+    from holdfast.catalogue.drill_history import failed_drill_of
+    from holdfast.catalogue.holds import hold_of
+    from holdfast.catalogue.signing import load_signed
 
     current_request().require("view")
     services, backup = current_request().services, resolved(cluster, backup)

@@ -15,18 +15,18 @@ from pydantic import Field
 from holdfast.api.fields import Backup, Cluster, JsonBody, RequestBody, new_router, resolved
 from holdfast.api.pages import Cursor, Limit, Page, decode_cursor, encode_cursor
 from holdfast.api.request_context import current_request
-from holdfast.engine.permission import authorize
+from holdfast.common.access import format_caller
 from holdfast.errors import InvalidInputError
+from holdfast.formats.kubernetes.kinds import KindName, split_list
 from holdfast.models.backup import Manifest
 from holdfast.models.base import BackupReference, Model
 from holdfast.models.object_restore import ExtractedObject
 from holdfast.models.objects import ObjectSearch as SearchResult
 from holdfast.models.plan import Finding
-from holdfast.objects.kinds import KindName, split_list
-from holdfast.planning.access import format_caller
+from holdfast.runs.permission import authorize
 
 if TYPE_CHECKING:
-    from holdfast.engine.objects.snapshot import Filter, Snapshot
+    from holdfast.objects.snapshot import Filter, Snapshot
 
 router = new_router()
 _TAGS = ["objects"]
@@ -160,7 +160,7 @@ def find_objects(
 
     If the objects have many versions, a page holds fewer than `limit`. Continue until `next` is empty.
     """
-    from holdfast.engine.objects.find import ObjectFinder
+    from holdfast.objects.find import ObjectFinder
 
     current_request().require("view")
     finder = ObjectFinder(current_request().services, cluster)
@@ -183,7 +183,7 @@ def list_objects(
     exclude_kind: ExcludedKinds = None,
 ) -> ObjectPage:
     """Each request examines `limit` keys, so it may return fewer objects. Continue until `next` is empty."""
-    from holdfast.engine.objects import listing
+    from holdfast.objects import listing
 
     current_request().require("view")
     with open_indexed(cluster, backup) as snapshot:
@@ -208,8 +208,8 @@ def compare_objects(
     exclude_kind: ExcludedKinds = None,
 ) -> ChangePage:
     """Each request examines `limit` changed keys, so it may return fewer changes. Continue until `next` is empty."""
-    from holdfast.engine.objects.diff import SnapshotDiff
-    from holdfast.engine.objects.snapshot import kind_resolver
+    from holdfast.objects.diff import SnapshotDiff
+    from holdfast.objects.snapshot import kind_resolver
 
     current_request().require("view")
     with open_indexed(cluster, backup) as old, open_indexed(cluster, other) as new:
@@ -222,7 +222,7 @@ def compare_objects(
 
 @router.get(f"{_BACKUP_PATH}/object", summary="Show an object from a backup, with secrets masked", tags=_TAGS)
 def get_object(cluster: Cluster, backup: Backup, kind: Kind, name: Name, namespace: Namespace = "") -> ObjectResponse:
-    from holdfast.objects.masking import masked
+    from holdfast.formats.kubernetes.masking import masked
 
     current_request().require("restore", "approve")
     with open_indexed(cluster, backup) as snapshot:
@@ -251,9 +251,9 @@ def extract_objects(
     storage_class: Annotated[_Items, Query(description=f"OLD=NEW, for copied claims. {_LIST}")] = None,
     source_gone: Annotated[bool, Query(description="Also copy what acts outside the cluster.")] = False,
 ) -> Manifests:
-    from holdfast.engine.object_restore.request import object_request, selection_fields
-    from holdfast.engine.object_restore.selection import select, served_versions, unmatched_in
-    from holdfast.planning.object_restore.export import export, export_warnings
+    from holdfast.objects.rules.export import export, export_warnings
+    from holdfast.restore.objects.request import object_request, selection_fields
+    from holdfast.restore.objects.selection import select, served_versions, unmatched_in
 
     current_request().require("restore", "approve")
     if into:
@@ -283,7 +283,7 @@ def extract_objects(
 @router.post(f"{_BACKUP_PATH}/reveals", summary="Show an object unmasked, and record the access", tags=_TAGS)
 def reveal_secret(cluster: Cluster, backup: Backup, body: Annotated[RevealRequest, JsonBody]) -> ObjectResponse:
     """Only admins who are named in the access file may call this route."""
-    from holdfast.engine.objects.reveal import permit_reveal, record_reveal
+    from holdfast.objects.reveal import permit_reveal, record_reveal
 
     permit_reveal(current_request().services, current_request().caller, cluster)
     backup = resolved(cluster, backup)
@@ -306,7 +306,7 @@ def _filter(
     exclude_kinds: _Items,
     selector: str = "",
 ) -> "Filter":
-    from holdfast.engine.objects.snapshot import Filter
+    from holdfast.objects.snapshot import Filter
 
     return Filter.resolve(
         kind_name,
@@ -320,8 +320,8 @@ def _filter(
 
 def open_indexed(cluster: str, backup: str) -> "AbstractContextManager[Snapshot]":
     """Open an indexed backup. A backup without an index is refused, because downloading it would take too long."""
-    from holdfast.engine.objects.find import index_missing
-    from holdfast.engine.objects.stored_backup import open_backup
+    from holdfast.objects.find import index_missing
+    from holdfast.objects.stored_backup import open_backup
 
     def refuse(_manifest: Manifest) -> None:
         raise index_missing(cluster, f"backup {backup}")

@@ -32,7 +32,7 @@ class PointFields(RequestBody):
     def target(self, namespace: str = "") -> RecoveryTarget | None:
         if (self.at, self.revision, self.before_deletion) == (None, None, None):
             return None
-        from holdfast.planning.continuous.targets import parse_target
+        from holdfast.continuous.rules.targets import parse_target
 
         now = current_request().services.clock()
         return parse_target(self.at, self.revision, self.before_deletion, namespace, now=now, zone=UTC)
@@ -53,9 +53,9 @@ class PointStatus(Model):
 @router.post("/clusters/<cluster>/points", summary="Merge a point in time into a backup", tags=_TAGS, status_code=202)
 def start_merge(cluster: Cluster, body: Annotated[PointWish, JsonBody], key: IdempotencyKey = "") -> Response[Started]:
     """Poll the response's `Location` until it has a `backup_id`. A point is merged only once."""
-    from holdfast.engine.continuous.merge_runs import merge_run_id, request_merge
-    from holdfast.engine.idempotency import earlier_input, scoped_key
-    from holdfast.planning.naming import idempotent_run_id
+    from holdfast.common.naming import idempotent_run_id
+    from holdfast.continuous.merge_runs import merge_run_id, request_merge
+    from holdfast.runs.idempotency import earlier_input, scoped_key
 
     current_request().require("backup")
     services, target = current_request().services, body.target()
@@ -72,7 +72,7 @@ def start_merge(cluster: Cluster, body: Annotated[PointWish, JsonBody], key: Ide
 
 def repeated_target(target: RecoveryTarget, body: PointFields, earlier: dict[str, object]) -> RecoveryTarget:
     """Return the target of an earlier request with the same key, if this one's time is relative, like "10m ago"."""
-    from holdfast.planning.continuous.times import parse_time
+    from holdfast.common.times import parse_time
 
     if not (body.at and target.at and earlier.get("target")):
         return target
@@ -86,7 +86,7 @@ def repeated_target(target: RecoveryTarget, body: PointFields, earlier: dict[str
 @router.get("/clusters/<cluster>/points/<run>", summary="Show the result of a merge", tags=_TAGS)
 def show_merge(cluster: Cluster, run: Run) -> PointStatus:
     """If the merge failed or was refused, the response is that error."""
-    from holdfast.engine.continuous.merge_runs import merge_result
+    from holdfast.continuous.merge_runs import merge_result
 
     current_request().require("view")
     merged = merge_result(current_request().services, cluster, run)

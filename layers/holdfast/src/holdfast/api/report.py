@@ -6,7 +6,7 @@ from holdfast.api.clusters import page_cluster_ids
 from holdfast.api.fields import new_router
 from holdfast.api.pages import Cursor, Limit
 from holdfast.api.request_context import current_request
-from holdfast.engine.permission import cluster_filter
+from holdfast.runs.permission import cluster_filter
 
 router = new_router()
 _LINK_HEADER = {
@@ -28,8 +28,8 @@ _PAGE_RESPONSE = {
 )
 def show_report(cursor: Cursor = "", limit: Limit = 200) -> Response[str]:
     """A page has at most 200 clusters, to fit API Gateway's time and size limits. `Link` points to the next page."""
-    from holdfast.engine.overview.report import fleet_report
-    from holdfast.pages.fleet import content_policy, fleet_page
+    from holdfast.fleet.pages.fleet import content_policy, fleet_page
+    from holdfast.fleet.status.report import fleet_report
 
     is_limited = cluster_filter(current_request().services, current_request().caller) is not None
     ids, next_cursor = page_cluster_ids(cursor, limit)

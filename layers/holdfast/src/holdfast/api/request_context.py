@@ -6,11 +6,11 @@ from contextvars import ContextVar
 from dataclasses import dataclass
 from typing import Any
 
-from holdfast.engine.permission import authorize
-from holdfast.engine.services import Services
+from holdfast.common.access import parse_caller
 from holdfast.errors import RefusedError, TransientError
 from holdfast.models.access import Action, Caller, Decision
-from holdfast.planning.access import parse_caller
+from holdfast.runs.permission import authorize
+from holdfast.runs.services import Services
 
 # API Gateway gives up after 29 seconds.
 REQUEST_BUDGET_S = 22.0

@@ -10,7 +10,6 @@ from holdfast.api.fields import Cluster, IdempotencyKey, JsonBody, Node, Request
 from holdfast.api.points import PointFields, repeated_target
 from holdfast.api.request_context import current_request
 from holdfast.api.runs import PublicRun, public_run
-from holdfast.engine.permission import authorize
 from holdfast.errors import InvalidInputError
 from holdfast.models.approval import Approval, RunDecision
 from holdfast.models.base import BackupReference, ClusterId, Model, Sha256Hex, id_or_none
@@ -20,6 +19,7 @@ from holdfast.models.object_restore import ObjectRequest
 from holdfast.models.rancher_restore import RancherRequest
 from holdfast.models.restore import ChangeRequest, RestorePlan, StepRecord
 from holdfast.models.restore_options import Allowance, RestoreMode
+from holdfast.runs.permission import authorize
 
 router = new_router()
 _TAGS = ["restores"]
@@ -93,10 +93,10 @@ class Aborted(Model):
 
 def request_for(cluster: str, body: RestoreWish, key: str = "") -> ChangeRequest:
     """Build the engine's request. Raises the same errors as `change_request` and `resolve_backup_id`."""
-    from holdfast.engine.idempotency import earlier_input
-    from holdfast.engine.object_restore.request import backup_of_run
-    from holdfast.engine.restore.commands import change_request
-    from holdfast.engine.short_ids import resolve_backup_id
+    from holdfast.catalogue.short_ids import resolve_backup_id
+    from holdfast.restore.commands import change_request
+    from holdfast.restore.objects.request import backup_of_run
+    from holdfast.runs.idempotency import earlier_input
 
     if body.objects and body.objects.from_cluster:
         authorize(current_request().services, current_request().caller, "view", cluster=body.objects.from_cluster)
@@ -132,7 +132,7 @@ def request_for(cluster: str, body: RestoreWish, key: str = "") -> ChangeRequest
 
 
 def _start(request: ChangeRequest, key: str, location: str) -> Response[Started]:
-    from holdfast.engine.restore.authorized import start_for
+    from holdfast.restore.authorized import start_for
 
     started = start_for(current_request().services, current_request().caller, request, secrets.token_hex(8), key=key)
     return accepted(started, f"{location}/{started.run_id}")
@@ -143,7 +143,7 @@ def start_restore(
     cluster: Cluster, body: Annotated[RestoreWish, JsonBody], key: IdempotencyKey = ""
 ) -> Response[Started]:
     """The run inspects the cluster, makes a plan, and waits for approval before it changes anything."""
-    from holdfast.engine.idempotency import scoped_key
+    from holdfast.runs.idempotency import scoped_key
 
     current_request().require("restore")
     return _start(request_for(cluster, body, scoped_key(current_request().caller, key)), key, "restores")
@@ -151,9 +151,9 @@ def start_restore(
 
 @router.get("/clusters/<cluster>/restores/<run>", summary="Show the plan, its approval and each step", tags=_TAGS)
 def show_restore(cluster: Cluster, run: Run) -> RestoreStatus:
-    from holdfast.engine.object_restore.results import abridged
-    from holdfast.engine.restore.records.run_state import change_status
-    from holdfast.engine.runs import starting_record
+    from holdfast.restore.objects.results import abridged
+    from holdfast.restore.records.run_state import change_status
+    from holdfast.runs.following import starting_record
 
     current_request().require("view")
     if starting := starting_record(current_request().services, cluster, run):
@@ -175,7 +175,7 @@ def show_restore(cluster: Cluster, run: Run) -> RestoreStatus:
 
 @router.post("/clusters/<cluster>/restores/<run>/approval", summary="Approve a restore", tags=_TAGS)
 def approve_restore(cluster: Cluster, run: Run, body: Annotated[ApprovalWish, JsonBody]) -> Approval:
-    from holdfast.engine.restore.authorized import approve_for
+    from holdfast.restore.authorized import approve_for
 
     return approve_for(
         current_request().services,
@@ -190,7 +190,7 @@ def approve_restore(cluster: Cluster, run: Run, body: Annotated[ApprovalWish, Js
 
 @router.post("/clusters/<cluster>/restores/<run>/abort", summary="Abort and roll back a restore", tags=_TAGS)
 def abort_restore(cluster: Cluster, run: Run) -> Aborted:
-    from holdfast.engine.restore.authorized import abort_for
+    from holdfast.restore.authorized import abort_for
 
     rollback = abort_for(
         current_request().services, current_request().caller, cluster, run, sleep=current_request().sleep
@@ -200,7 +200,7 @@ def abort_restore(cluster: Cluster, run: Run) -> Aborted:
 
 @router.post("/clusters/<cluster>/restores/<run>/resume", summary="Resume a failed run", tags=_TAGS, status_code=202)
 def resume_restore(cluster: Cluster, run: Run) -> Response[Started]:
-    from holdfast.engine.restore.authorized import resume_for
+    from holdfast.restore.authorized import resume_for
 
     return accepted(
         resume_for(current_request().services, current_request().caller, cluster, run, sleep=current_request().sleep),
@@ -218,7 +218,7 @@ def replace_member(
     cluster: Cluster, node: Node, body: Annotated[ReplacementWish, JsonBody] = NO_OVERRIDES, key: IdempotencyKey = ""
 ) -> Response[Started]:
     """Like a restore, the run waits for approval before it changes anything."""
-    from holdfast.engine.restore.commands import change_request
+    from holdfast.restore.commands import change_request
 
     return _start(change_request(cluster=cluster, replace=node, allow=body.allow), key, "../../restores")
 
@@ -233,8 +233,8 @@ def approve_requests(
     cluster: Cluster, body: Annotated[RequestsWish, JsonBody] = NO_NEW_NODES, key: IdempotencyKey = ""
 ) -> Response[Started]:
     """Like a restore, the run waits for approval before it changes anything."""
-    from holdfast.engine.nodes.csrs import require_csr_support
-    from holdfast.engine.restore.commands import change_request
+    from holdfast.restore.commands import change_request
+    from holdfast.restore.execution.csrs import require_csr_support
 
     current_request().require("restore")
     require_csr_support(current_request().services.clusters.get(cluster))

@@ -32,7 +32,7 @@ class Runs(Page):
 
 
 def public_run(record: RunRecord) -> PublicRun:
-    from holdfast.engine.runs import public_record
+    from holdfast.runs.following import public_record
 
     return PublicRun.model_validate(public_record(record))
 
@@ -62,7 +62,7 @@ def _parse_cursor(cursor: str) -> tuple[datetime, str] | None:
 
 @router.get("/clusters/<cluster>/runs/<run>", summary="Show a run's progress or outcome", tags=_TAGS)
 def show_run(cluster: Cluster, run: Run) -> PublicRun:
-    from holdfast.engine.runs import starting_record
+    from holdfast.runs.following import starting_record
 
     current_request().require("view")
     services = current_request().services

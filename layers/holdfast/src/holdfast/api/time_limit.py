@@ -6,15 +6,15 @@ so the engine still has time to report the node as unreachable.
 
 from typing import TYPE_CHECKING, Any, cast
 
+from holdfast.adapters.transports.base import Running, Transport
 from holdfast.api.request_context import RequestContext
 from holdfast.errors import TransientError
 from holdfast.models.cluster import NodeTransport
 from holdfast.models.command import Command, CommandResult
 from holdfast.models.run import Pending
-from holdfast.transports.base import Running, Transport
 
 if TYPE_CHECKING:
-    from holdfast.engine.services import Services
+    from holdfast.runs.services import Services
 
 # One step of a check normally takes a second or two, even over Systems Manager.
 STEP_TIMEOUT_S = 8.0

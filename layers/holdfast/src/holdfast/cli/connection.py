@@ -5,19 +5,19 @@ from typing import TYPE_CHECKING, Any
 from urllib.parse import urlsplit
 
 from holdfast.errors import HoldfastError, InvalidInputError, PermanentError
-from holdfast.settings import Settings
+from holdfast.runtime.settings import Settings
 
 if TYPE_CHECKING:
     from holdfast.cli.options import GlobalOptions
-    from holdfast.engine.services import Services
-    from holdfast.wiring.account import Account
-    from holdfast.wiring.session import BotocoreSession
+    from holdfast.runs.services import Services
+    from holdfast.runtime.wiring.account import Account
+    from holdfast.runtime.wiring.session import BotocoreSession
 
 
 def connect(options: "GlobalOptions") -> "Services":
     """Connect to the installation. Raises the same errors as `aws_session` and `stack_outputs`."""
-    from holdfast.aws import client_config
-    from holdfast.wiring import AwsServices
+    from holdfast.adapters.aws import client_config
+    from holdfast.runtime.wiring import AwsServices
 
     session = aws_session(options)
     config = client_config(attempts=3)
@@ -32,7 +32,7 @@ def connect(options: "GlobalOptions") -> "Services":
 
 def account_of(options: "GlobalOptions", default_region: str | None = None) -> "Account":
     """Return the AWS account, for commands that need no stack. Raises the same errors as `aws_session`."""
-    from holdfast.wiring.account import Account
+    from holdfast.runtime.wiring.account import Account
 
     return Account(aws_session(options, default_region), options.endpoint_url)
 
@@ -80,7 +80,7 @@ def stack_outputs(cloudformation: Any, name: str, account: Callable[[], str] = l
 
     Raises `stack_missing`, `stack_not_ready`, `aws_unavailable`, `aws_access_denied` or `aws_refused`.
     """
-    from holdfast.aws import AwsErrors, find_stack, outputs_of
+    from holdfast.adapters.aws import AwsErrors, find_stack, outputs_of
 
     errors = AwsErrors(
         unavailable="aws_unavailable",
@@ -121,12 +121,12 @@ def _stack_missing(name: str, account: str, region: str) -> PermanentError:
 
 def _with_embedded_hint(hint: str) -> str:
     """If an embedded stack is running, append instructions for using it. Commands never select it automatically."""
-    from holdfast.system import is_windows
+    from holdfast.adapters.system import is_windows
 
     if is_windows():
         return hint
-    from holdfast.local import stack
-    from holdfast.workstation.home import find
+    from holdfast.runtime.workstation.home import find
+    from holdfast_emulator import stack
 
     try:
         running = stack.status(find())

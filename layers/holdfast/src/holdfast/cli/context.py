@@ -16,9 +16,9 @@ from holdfast.errors import InvalidInputError, PermanentError
 if TYPE_CHECKING:
     from pathlib import Path
 
-    from holdfast.credentials.writer import SecretWriter
-    from holdfast.engine.services import Services
-    from holdfast.standalone.folder import DataFolder
+    from holdfast.adapters.credentials.writer import SecretWriter
+    from holdfast.runs.services import Services
+    from holdfast.runtime.data_folder.folder import DataFolder
 
 
 def _connect_to_aws(options: GlobalOptions) -> "Services":
@@ -80,9 +80,9 @@ class Session:
     def folder(self) -> "DataFolder":
         """The data folder that the options select. `main` closes it."""
         from holdfast.cli.output.render import print_note
-        from holdfast.standalone.folder import DataFolder, MissingFolder
-        from holdfast.workstation.debug_log import log_command
-        from holdfast.workstation.folder_checks import is_missing
+        from holdfast.runtime.data_folder.folder import DataFolder, MissingFolder
+        from holdfast.runtime.workstation.debug_log import log_command
+        from holdfast.runtime.workstation.folder_checks import is_missing
 
         root, is_seen = self.folder_path, COMPLETION_VARIABLE not in os.environ
         if not self.creates_folder and is_missing(root):
@@ -113,7 +113,7 @@ class Session:
     def refuse_missing_folder(self) -> None:
         """For commands whose success says that all is well. Raises PermanentError `file_failed`."""
         if self.options.data:
-            from holdfast.workstation.folder_checks import is_missing, missing_folder
+            from holdfast.runtime.workstation.folder_checks import is_missing, missing_folder
 
             if is_missing(self.folder_path):
                 raise missing_folder(self.folder_path)
@@ -130,7 +130,7 @@ class Session:
     def require_aws(self, subject: str, hint: str = "") -> None:
         """Raise RefusedError `needs_aws` if a data folder is in use."""
         if self.options.data:
-            from holdfast.wiring.folder import needs_aws
+            from holdfast.runtime.wiring.folder import needs_aws
 
             raise needs_aws(subject, hint)
 

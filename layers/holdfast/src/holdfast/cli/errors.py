@@ -7,13 +7,13 @@ from collections.abc import Callable
 
 import typer
 
+from holdfast.adapters.system import is_missing_on_windows
 from holdfast.cli.output.commands import message_lines
 from holdfast.cli.output.text import json_text
 from holdfast.cli.usage.suggestions import suggest
 from holdfast.cli.usage.windows import windows_refusal
+from holdfast.common.text.safe_text import printable
 from holdfast.errors import HoldfastError, InvalidInputError, PermanentError, RefusedError
-from holdfast.planning.text.safe_text import printable
-from holdfast.system import is_missing_on_windows
 
 OK, FAILED, USAGE, REFUSED, INTERRUPTED = 0, 1, 2, 3, 130
 _ABOUT_POINTS = ("point_unrecoverable", "log_unsigned")
@@ -60,7 +60,7 @@ def show_error(code: str, family: str, message: str, hint: str, *, as_json: bool
         typer.echo(json_text({"error": error}), err=True)
         return
     if code in _ABOUT_POINTS:  # a function may have written these, which does not know the operator's zone
-        from holdfast.planning.continuous.times import with_local_times
+        from holdfast.common.times import with_local_times
 
         message, hint = with_local_times(message, None), with_local_times(hint, None)
     typer.secho(f"error[{code}]: ", fg=typer.colors.RED, bold=True, err=True, nl=False)

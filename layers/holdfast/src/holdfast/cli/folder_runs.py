@@ -7,16 +7,16 @@ from typing import TYPE_CHECKING
 
 import typer
 
+from holdfast.adapters.executions.sqlite import Execution
 from holdfast.cli.errors import FAILED, OK, REFUSED, show_error
 from holdfast.cli.output.render import print_note, spinner
+from holdfast.common.text.name_lists import summarize
 from holdfast.errors import HoldfastError
-from holdfast.executions.sqlite import Execution
-from holdfast.planning.text.name_lists import summarize
 
 if TYPE_CHECKING:
     from holdfast.cli.context import Session
     from holdfast.models.run import RunRecord
-    from holdfast.standalone.folder import DataFolder
+    from holdfast.runtime.data_folder.folder import DataFolder
 
 
 def finish_runs(folder: "DataFolder", *, is_reported: bool, as_json: bool) -> int:
@@ -44,7 +44,7 @@ def finish_runs(folder: "DataFolder", *, is_reported: bool, as_json: bool) -> in
 
 def _has_result(folder: "DataFolder", execution: Execution) -> bool:
     """Return whether a run has ended, although its thread may still be cleaning up."""
-    from holdfast.engine.runs import none_if_run_unknown
+    from holdfast.runs.following import none_if_run_unknown
 
     row = folder.runner.table.get(execution)
     cluster = json.loads(row["input"]).get("cluster")
@@ -53,7 +53,7 @@ def _has_result(folder: "DataFolder", execution: Execution) -> bool:
 
 
 def _report(folder: "DataFolder", execution: Execution, *, as_json: bool, subject: str = "") -> int:
-    from holdfast.engine.runs import none_if_run_unknown
+    from holdfast.runs.following import none_if_run_unknown
 
     row = folder.runner.table.get(execution)
     request = json.loads(row["input"])
@@ -82,9 +82,9 @@ def _report(folder: "DataFolder", execution: Execution, *, as_json: bool, subjec
 
 
 def _is_rolled_back(folder: "DataFolder", record: "RunRecord") -> bool:
-    from holdfast.engine.restore.records.journal import Journal
-    from holdfast.engine.restore.records.rollback import is_rolled_back
-    from holdfast.engine.restore.records.run_state import find_plan, run_of
+    from holdfast.restore.records.journal import Journal
+    from holdfast.restore.records.rollback import is_rolled_back
+    from holdfast.restore.records.run_state import find_plan, run_of
 
     run = run_of(record)
     plan = find_plan(folder.services, run, record)
@@ -96,17 +96,17 @@ def update_copy_after_command(folder: "DataFolder", *, has_stored: bool) -> None
 
     `has_stored` covers the credentials, whose changes are not listed. The command's result does not depend on the copy.
     """
-    from holdfast.standalone.copy.settings import has_settings, read_keys, read_settings
-    from holdfast.storage.folder_changes import changes_size
+    from holdfast.adapters.storage.folder_changes import changes_size
+    from holdfast.runtime.encrypted_copy.settings import has_settings, read_keys, read_settings
 
     # A run on a cluster with its own store may change no file here, but still lets a recovered folder take over.
     has_news = has_stored or folder.runner.started or changes_size(folder.root) > folder.known_changes
     if not (has_settings(folder.root) and has_news):
         return
-    from holdfast.standalone.copy.destinations import open_destination, require_response
-    from holdfast.standalone.copy.keeping_up import request_round, update_copy
-    from holdfast.standalone.copy.recovered import is_recovered
-    from holdfast.wiring.folder import USER_RUN_NOTE
+    from holdfast.runtime.encrypted_copy.destinations import open_destination, require_response
+    from holdfast.runtime.encrypted_copy.keeping_up import request_round, update_copy
+    from holdfast.runtime.encrypted_copy.recovered import is_recovered
+    from holdfast.runtime.wiring.folder import USER_RUN_NOTE
 
     is_expected = False
     try:
@@ -128,11 +128,11 @@ def warn_of_newer_copy(session: "Session") -> None:
     """Before a restore is advised or planned in a data folder, say if its copy has a newer state."""
     if not session.options.data:
         return
-    from holdfast.standalone.copy.settings import has_settings
+    from holdfast.runtime.encrypted_copy.settings import has_settings
 
     if not has_settings(session.folder_path):
         return
-    from holdfast.standalone.copy.recovered import find_newer_state, is_recovered
+    from holdfast.runtime.encrypted_copy.recovered import find_newer_state, is_recovered
 
     try:
         newer = find_newer_state(session.folder)
@@ -148,7 +148,7 @@ def warn_of_successor(session: "Session", cluster: str | None) -> bool:
     """Before a diagnosis, say if another folder has replaced this one, and return whether it has."""
     if not session.options.data:
         return False
-    from holdfast.engine.short_ids import resolve_cluster_id
+    from holdfast.catalogue.short_ids import resolve_cluster_id
 
     try:
         services = session.folder.services

@@ -1,4 +1,4 @@
-"""Resolve abbreviated ids (engine/short_ids.py). Commands that change something print the full id."""
+"""Resolve abbreviated ids (catalogue/short_ids.py). Commands that change something print the full id."""
 
 from typing import TYPE_CHECKING, Annotated
 
@@ -9,8 +9,8 @@ from holdfast.cli.output.render import console, echo
 if TYPE_CHECKING:
     from collections.abc import Sequence
 
+    from holdfast.catalogue.rules.assessment import Latest
     from holdfast.cli.context import Session
-    from holdfast.planning.lifecycle.standing import Latest
 
 OptionalCluster = Annotated[str | None, typer.Argument(metavar="ID", help="Cluster id (default: all clusters).")]
 GroupOption = Annotated[
@@ -20,7 +20,7 @@ GroupOption = Annotated[
 
 def resolve_cluster(session: "Session", typed: str) -> str:
     """Resolve a cluster id for read-only commands. Commands that change something require the full id."""
-    from holdfast.engine.short_ids import resolve_cluster_id
+    from holdfast.catalogue.short_ids import resolve_cluster_id
 
     return resolve_cluster_id(session.services, typed)
 
@@ -29,7 +29,7 @@ def resolve_backup(
     session: "Session", cluster: str, typed: str, *, mutating: bool = False, newest: bool = False
 ) -> str:
     """Resolve a backup id like `resolve_backup_id`. If `mutating` is set, also print the full id of a short one."""
-    from holdfast.engine.short_ids import resolve_backup_id
+    from holdfast.catalogue.short_ids import resolve_backup_id
 
     def note_newer(newer: str) -> None:
         echo(
@@ -77,7 +77,7 @@ def resolve_run(
     Commands that change something set `mutating`, which prints the full id if it was abbreviated. If `skip_backups` is
     set, "latest" ignores backup runs.
     """
-    from holdfast.engine.short_ids import resolve_run_id
+    from holdfast.catalogue.short_ids import resolve_run_id
 
     resolved = resolve_run_id(session.services, typed, cluster, restores=skip_backups, mutating=mutating)
     if mutating and resolved[1] != typed:
@@ -92,7 +92,7 @@ def selected_clusters(
     if cluster and group:
         context.fail("pass either a cluster id or --group")
     if group:
-        from holdfast.engine.overview.fleet import clusters_in_group
+        from holdfast.backup.fleet_backup import clusters_in_group
 
         return list(clusters_in_group(session.services, group))
     return [resolve_cluster(session, cluster)] if cluster else None

@@ -8,7 +8,7 @@ from holdfast.cli.options import GlobalOptions
 from holdfast.errors import HoldfastError, InvalidInputError
 
 if TYPE_CHECKING:
-    from holdfast.engine.services import Services
+    from holdfast.runs.services import Services
 
 _NOT_ON_AWS = ("aws_credentials_missing", "aws_region_missing", "stack_missing")
 

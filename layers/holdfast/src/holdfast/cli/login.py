@@ -15,10 +15,10 @@ from botocore.credentials import AssumeRoleCredentialFetcher, Credentials, Defer
 from botocore.exceptions import BotoCoreError, ClientError, HTTPClientError, ParamValidationError, ProfileNotFound
 from botocore.exceptions import ConnectionError as NoConnectionError
 
-from holdfast.aws import AwsErrors, client_config, is_credentials_error
+from holdfast.adapters.aws import AwsErrors, client_config, is_credentials_error
 from holdfast.cli.options import GlobalOptions, Login
 from holdfast.errors import HoldfastError, InvalidInputError, PermanentError
-from holdfast.wiring.session import BotocoreSession
+from holdfast.runtime.wiring.session import BotocoreSession
 
 # The key in `GlobalOptions.logins` for credentials that come from variables.
 _VARIABLES = ""

@@ -11,6 +11,8 @@ from typing import Annotated, Any
 
 import typer
 
+from holdfast.adapters.state.failures import NotRegisteredError
+from holdfast.adapters.system import allow_open_files, leave_pid_1
 from holdfast.cli.commands import Root, subcommand_in
 from holdfast.cli.context import Session, session_of
 from holdfast.cli.errors import INTERRUPTED, OK, run_guarded
@@ -27,8 +29,6 @@ from holdfast.cli.output.text import escape_unencodable_output
 from holdfast.cli.pasted import normalize_pasted
 from holdfast.cli.repeated_options import handle_repeated_options
 from holdfast.errors import HoldfastError
-from holdfast.state.failures import NotRegisteredError
-from holdfast.system import allow_open_files, leave_pid_1
 from holdfast.version import release
 
 app = typer.Typer(
@@ -147,12 +147,12 @@ def main(arguments: Sequence[str], session: Session | None = None) -> int:
         try:
             return command.main(args=arguments, prog_name="holdfast", standalone_mode=False, obj=session)
         except NotRegisteredError as error:
-            from holdfast.engine.registry.lookup import explain_error
+            from holdfast.fleet.registry.lookup import explain_error
 
             raise explain_error(session.services, error) from error.__cause__
         except Exception as error:
             if isinstance(error, HoldfastError) and session.has_open_folder:
-                from holdfast.workstation.debug_log import log_error
+                from holdfast.runtime.workstation.debug_log import log_error
 
                 log_error(error.code, error.message)
             if session.parsed_options.logins:
@@ -165,7 +165,7 @@ def main(arguments: Sequence[str], session: Session | None = None) -> int:
     guarded = partial(run_guarded, as_json=wants_json(arguments, os.environ), debug=wants_debug(arguments))
     with ExitStack() as cleanup:
         if wants_debug(arguments):
-            from holdfast.workstation.debug_log import log_command, logging_to_terminal
+            from holdfast.runtime.workstation.debug_log import log_command, logging_to_terminal
 
             cleanup.enter_context(logging_to_terminal())
             log_command(session.subcommand())

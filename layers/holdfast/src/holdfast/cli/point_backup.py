@@ -71,10 +71,10 @@ def find_and_show(
     session: Session, cluster: str, target: "RecoveryTarget", allow: Sequence[str] | None, *, reads_wal: bool = True
 ) -> "RecoveryPoint":
     """Find a point in the continuous log or a member's write-ahead log, and describe it on stderr."""
-    from holdfast.engine.continuous.merged import await_point
-    from holdfast.engine.continuous.points import SAME_COMMAND
-    from holdfast.engine.restore.source.wal_reading import find_wal_point
-    from holdfast.planning.continuous.merges import merge_overrides
+    from holdfast.continuous.merged import await_point
+    from holdfast.continuous.points import SAME_COMMAND
+    from holdfast.continuous.rules.merges import merge_overrides
+    from holdfast.restore.source.wal_reading import find_wal_point
 
     services, allowed = session.services, merge_overrides(map(str, allow or ()))
     with spinner("finding the point in the log"):
@@ -90,8 +90,8 @@ def backup_to_read(
     session: Session, point: "RecoveryPoint", allow: Sequence[str] | None
 ) -> "tuple[str, RecoveryPoint | None]":
     """Return the point's backup, or else its base and the point."""
-    from holdfast.engine.continuous.merged import backup_of_point
-    from holdfast.planning.continuous.merges import merge_overrides
+    from holdfast.continuous.merged import backup_of_point
+    from holdfast.continuous.rules.merges import merge_overrides
 
     backup, exists = backup_of_point(session.services.reader, point, merge_overrides(map(str, allow or ())))
     return (backup, None) if exists else (point.base, point)
@@ -108,7 +108,7 @@ def stored_backup(
     """Return a backup's full id. A point is merged into a backup first, unless it already has one."""
     if isinstance(source, str):
         return resolve_backup(session, cluster, source, mutating=mutating)
-    from holdfast.engine.continuous.merge_runs import merge_point
+    from holdfast.continuous.merge_runs import merge_point
 
     seed, codes = secrets.token_hex(8), [str(each) for each in allow or ()]
     with spinner("merging the point into a backup"):

@@ -56,7 +56,7 @@ def apply_context(options: GlobalOptions, environment: Mapping[str, str]) -> Glo
 
 
 def contexts_path() -> Path:
-    from holdfast.workstation.project import config_folder
+    from holdfast.runtime.workstation.project import config_folder
 
     return config_folder() / "contexts"
 

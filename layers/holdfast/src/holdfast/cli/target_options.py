@@ -54,13 +54,13 @@ def recovery_target(
     now: datetime,
 ) -> "RecoveryTarget | None":
     """Return the target that the options name, if any. Raises the same errors as `parse_target`."""
-    from holdfast.planning.continuous.targets import parse_target
+    from holdfast.continuous.rules.targets import parse_target
 
     return parse_target(at, revision, before_deletion, namespace, now=now, zone=None)
 
 
 def point_lines(point: "RecoveryPoint") -> list[str]:
     """Describe a point in the local time zone."""
-    from holdfast.planning.continuous.targets import describe_point
+    from holdfast.continuous.rules.targets import describe_point
 
     return describe_point(point, None)

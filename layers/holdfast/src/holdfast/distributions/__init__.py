@@ -13,8 +13,8 @@ from holdfast.errors import RefusedError
 if TYPE_CHECKING:
     from holdfast.distributions.base import Distribution
     from holdfast.models.base import StoredModel
-    from holdfast.planning.node_failures import FailureInfo
-    from holdfast.planning.restores.plan.planner import Planner
+    from holdfast.restore.plan.rules.planner import Planner
+    from holdfast.runs.rules.node_failures import FailureInfo
 
     # Built on first access (`__getattr__`).
     ALL: tuple[Distribution, ...]
@@ -167,8 +167,8 @@ def _all() -> "tuple[Distribution, ...]":
 
 
 def _failures() -> "dict[str, FailureInfo]":
-    from holdfast.planning import node_failures
-    from holdfast.planning.restores.execution import restore_failures
+    from holdfast.restore.execution.rules import restore_failures
+    from holdfast.runs.rules import node_failures
 
     failures = node_failures.FAILURES | restore_failures.FAILURES
     for distribution in _all():

@@ -9,7 +9,7 @@ archives the nodes' keys and configuration.
 
 Command output is untrusted. Parsers raise PermanentError `node_output_unreadable` (naming the command and the bad
 part), `node_output_truncated` or `node_command_failed`. Parsers of etcd's responses also raise the errors in
-planning/etcdctl.py.
+runs/rules/etcdctl.py.
 """
 
 from abc import ABC, abstractmethod
@@ -21,7 +21,10 @@ from typing import TYPE_CHECKING, Literal, Protocol
 
 from pydantic import BaseModel
 
-from holdfast import node
+from holdfast.backup.rules import node_requirements
+from holdfast.backup.rules.version_watch import Release
+from holdfast.common import node_scripts as node
+from holdfast.common.timeouts import BUNDLE_S, RESTORE_FACTS_S, snapshot_timeout_s
 from holdfast.distributions.imports import ImportedFiles, MachineBundles
 from holdfast.errors import PermanentError, RefusedError
 from holdfast.models.base import StoredModel
@@ -32,19 +35,16 @@ from holdfast.models.etcd import EtcdFacts
 from holdfast.models.node import EtcdLayout, NodeEtcd, NodeSurvey
 from holdfast.models.plan import Finding
 from holdfast.models.restore import RestoreFacts, RestorePlan, RestoreStep, StepRecord
-from holdfast.planning import etcdctl
-from holdfast.planning.backups import node_requirements
-from holdfast.planning.backups.version_watch import Release
-from holdfast.planning.edits.splices import FileEdit, edits_variable
-from holdfast.planning.node_failures import FailureInfo
-from holdfast.planning.outages.controls import NodeControls, etcdctl_line
-from holdfast.planning.restores.execution.rounds import Round
-from holdfast.planning.restores.plan.planner import BackupOnlyPlanner, Planner
-from holdfast.planning.runbooks.runbook import RunbookText
-from holdfast.planning.timeouts import BUNDLE_S, RESTORE_FACTS_S, snapshot_timeout_s
+from holdfast.restore.diagnosis.rules.controls import NodeControls, etcdctl_line
+from holdfast.restore.execution.rules.rounds import Round
+from holdfast.restore.plan.rules.edits.splices import FileEdit, edits_variable
+from holdfast.restore.plan.rules.planner import BackupOnlyPlanner, Planner
+from holdfast.restore.runbooks.rules.runbook import RunbookText
+from holdfast.runs.rules import etcdctl
+from holdfast.runs.rules.node_failures import FailureInfo
 
 if TYPE_CHECKING:
-    from holdfast.planning.outages.manual_steps import ManualSteps
+    from holdfast.restore.diagnosis.rules.manual_steps import ManualSteps
 
 
 class StepJournal(Protocol):
@@ -160,7 +160,7 @@ class Distribution(ABC):
     @property
     def manual_steps(self) -> "ManualSteps":
         """The cures for someone who has no stack. They load the whole diagnosis, which a backup does not need."""
-        from holdfast.planning.outages.manual_steps import ManualSteps
+        from holdfast.restore.diagnosis.rules.manual_steps import ManualSteps
 
         return ManualSteps()
 
@@ -191,7 +191,7 @@ class Distribution(ABC):
     bundle_needed: bool = False
     # Whether the bundles' records name every encryption key that a restore needs. Mode `full` implies it.
     bundles_all_keys: bool = False
-    # What accompanies an imported snapshot file, and becomes its secrets bundle (engine/backups/companions.py).
+    # What accompanies an imported snapshot file, and becomes its secrets bundle (backup/companions.py).
     companion: Literal["pki", "token", "archive", "state"] | None = None
 
     def imported_machines(self, imported: ImportedFiles) -> MachineBundles:
@@ -292,7 +292,7 @@ class Distribution(ABC):
         return BackupOnlyPlanner()
 
     def restore_facts(self, survey: NodeSurvey) -> Command:
-        """Return the command for node/restore/facts.sh. The default suits a control plane without static pods.
+        """Return the command for node_scripts/restore/facts.sh. The default suits a control plane without static pods.
 
         For a freshly installed host, `survey` comes from the backup (see `survey_after_restore`).
         """
@@ -333,7 +333,7 @@ class Distribution(ABC):
         return ()
 
     # Maps each script that switches one of the cluster's guards off to the script that switches it on again. If a run
-    # fails between the two, the engine runs the second one (engine/restore/execution/guards.py).
+    # fails between the two, the engine runs the second one (restore/execution/guards.py).
     guard_scripts: Mapping[str, str] = {}
 
     def unreverted_changes(self, plan: RestorePlan, journal: StepJournal) -> tuple[str, ...]:
@@ -374,7 +374,7 @@ def layout_of(survey: NodeSurvey) -> EtcdLayout:
 
 
 def stream_command(layout: EtcdLayout, *functions: str, **values: str) -> Command:
-    """Return the command for node/stream.sh. The caller adds `compression` and `limit_s`."""
+    """Return the command for node_scripts/stream.sh. The caller adds `compression` and `limit_s`."""
     access = {
         "endpoint": layout.client_urls[0].rstrip("/"),
         "ca": layout.ca,

@@ -10,7 +10,7 @@ from holdfast.models.node import NodeSurvey
 from holdfast.models.plan import Finding
 
 if TYPE_CHECKING:  # every command loads this module, and few decode objects
-    from holdfast.objects.stored import StoredObject
+    from holdfast.formats.kubernetes.stored import StoredObject
 
 type Files = Mapping[str, bytes]  # by absolute path
 type LooseFiles = Mapping[str, Callable[[], bytes] | None]  # by name; None if a file is too large

@@ -63,7 +63,7 @@ class Applications(Model):
 
 
 class ServingFaults(StoredModel):
-    """The report of node/restore/serving.sh. A workload is named NAMESPACE/KIND/NAME."""
+    """The report of node_scripts/restore/serving.sh. A workload is named NAMESPACE/KIND/NAME."""
 
     idle: Names = Field(default_factory=Names)  # the workloads that want pods, and have no ready one
     unconfirmed: Names = Field(default_factory=Names)  # those whose pods are ready only according to the restored data

@@ -31,7 +31,7 @@ class Approval(StoredModel):
 
 
 class ProvenApproval(StoredModel):
-    """An approval from CloudShell. It names nobody: `proof` identifies the approver (identity/proof.py).
+    """An approval from CloudShell. It names nobody: `proof` identifies the approver (adapters/identity/proof.py).
 
     `plan_sha256` is the hash of the `plan.json` that the approver read.
     """

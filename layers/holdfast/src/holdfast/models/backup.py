@@ -266,7 +266,7 @@ class BackupEntry(Model):
     raw_size: int = 0  # of the database with its trailer; 0 until the backup is sealed
     live_keys: int = 0  # counted during verification; 0 until then
     # A six-digit hex digest of the resource types that have keys; "" until verification. See `resources_digest` in
-    # planning/backups/suspicion.py.
+    # catalogue/rules/suspicion.py.
     resources: str = ""
     held: bool = False  # retention does not remove it
     accepted: bool = False  # its content suggested data loss, but an operator confirmed that the loss was intended

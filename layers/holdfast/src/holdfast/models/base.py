@@ -50,7 +50,7 @@ Utc = Annotated[AwareDatetime, AfterValidator(_in_utc)]
 ClusterId = Annotated[str, StringConstraints(pattern=r"^[a-z0-9](?:[a-z0-9-]{0,46}[a-z0-9])?$")]
 _BACKUP_ID = r"^\d{8}T\d{6}Z-[rmp]-[0-9a-f]{6}$"
 BackupId = Annotated[str, StringConstraints(pattern=_BACKUP_ID)]
-# How a request refers to a backup: by its id or its name (engine/short_ids.py).
+# How a request refers to a backup: by its id or its name (catalogue/short_ids.py).
 BackupReference = Annotated[str, StringConstraints(pattern=r"^[A-Za-z0-9][A-Za-z0-9._-]{0,79}$")]
 RunId = Annotated[str, StringConstraints(pattern=r"^[A-Za-z0-9_-]{1,80}$")]
 Sha256Hex = Annotated[str, StringConstraints(pattern=r"^[0-9a-f]{64}$")]

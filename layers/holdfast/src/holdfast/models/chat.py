@@ -11,7 +11,7 @@ from holdfast.models.run import ExecutionName
 
 
 class ChatRequest(StoredModel):
-    """A Slack request, built by chat/request.py. Anyone with `response_url` can post as Holdfast."""
+    """A Slack request, built by adapters/slack/request.py. Anyone with `response_url` can post as Holdfast."""
 
     id: str = Field(min_length=1, max_length=128)  # stable across redeliveries
     kind: Literal["command", "button", "dialog"]

@@ -99,7 +99,7 @@ def _unique_endpoints(endpoints: tuple[str, ...], info: ValidationInfo) -> tuple
 
 @dataclass(frozen=True)
 class TransportDemand:
-    """A transport's share of what its cluster demands of AWS (planning/installation/demand.py)."""
+    """A transport's share of what its cluster demands of AWS (fleet/registry/rules/demand.py)."""
 
     services: frozenset[str] = frozenset()  # besides those that every cluster needs
     secrets: int = 0  # read for each connection
@@ -179,7 +179,7 @@ class _Transport(Model):
 
     @property
     def open_tags(self) -> Tags:
-        """The tags by which its machines have yet to be found (engine/nodes/machines.py)."""
+        """The tags by which its machines have yet to be found (backup/preflight/machines.py)."""
         return {} if self.node_names else self.machine_tags
 
     @property
@@ -585,7 +585,7 @@ def _default_window(cron: str | None, rate: str | None) -> int:
     if rate is not None:
         try:
             interval = parse_duration(re.sub(r"(?i)^\s*rate\(|\)\s*$", "", rate))
-        except ValueError:  # planning/schedules reports it
+        except ValueError:  # common/schedules reports it
             return WINDOW_MINUTES
         return 0 if interval < timedelta(hours=1) else WINDOW_MINUTES
     # The first field is the minute; a macro such as @daily has none.
@@ -611,7 +611,7 @@ class ScheduleSpec(Model):
     def _apply_default_window(self) -> Self:
         """Set the default start window without marking the field as set.
 
-        engine/registry/clusters.py checks `model_fields_set` to tell a default from an explicit value.
+        fleet/registry/clusters.py checks `model_fields_set` to tell a default from an explicit value.
         """
         if "flexible_minutes" not in self.model_fields_set:
             object.__setattr__(self, "flexible_minutes", _default_window(self.cron, self.rate))

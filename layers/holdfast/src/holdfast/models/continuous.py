@@ -115,7 +115,7 @@ class CaptureRoute(StoredModel):
 
 
 class CaptureReport(StoredModel):
-    """The report of node/capture.sh. `size` and `sha256` describe its upload."""
+    """The report of node_scripts/capture.sh. `size` and `sha256` describe its upload."""
 
     cluster_id: int = Field(ge=0)
     member_id: int = Field(ge=0)
@@ -157,7 +157,7 @@ class CaptureState(StoredModel):
     revision: int
     chain: Sha256Hex  # the link of `revision`; it vouches for the segments that are not signed yet
     until: Utc  # every write before this time is in the log
-    ended: tuple[TimelineHead, ...] = ()  # of recent timelines; `planning/continuous/heads.py: next_state` keeps them
+    ended: tuple[TimelineHead, ...] = ()  # of recent timelines; `continuous/rules/heads.py: next_state` keeps them
     after: int | None = None  # the revision at which the timeline started; None if that is not known
     overlap: Overlap | None = None
     raft_offset: int | None = None  # etcd's Raft index exceeds its revision by at least this, until it is restored
@@ -273,7 +273,7 @@ class EarlierDeletions(StoredModel):
 class DeletedObjects(StoredModel):
     """What the incident after a point deleted."""
 
-    keys: tuple[str, ...]  # as in planning/object_restore/key_patterns.py
+    keys: tuple[str, ...]  # as in objects/rules/key_patterns.py
     is_widened: bool = False  # there were too many to list, so `keys` match other objects too
     too_young: str = ""  # names those that were created after the point
     earlier: EarlierDeletions | None = None

@@ -73,7 +73,7 @@ class DatabaseSummary(StoredModel):
     # applied. None only if a compaction was in progress and there are no live keys.
     hash_kv: HashKV | None
     # CRC-32C over the name of the bbolt bucket `key`, followed by the records of the live keys.
-    # planning/restores/execution/restored_hash.py uses it to predict the HashKV after a revision bump. None in
+    # restore/execution/rules/restored_hash.py uses it to predict the HashKV after a revision bump. None in
     # reports from older releases, or if a compaction removed the last record.
     living_crc: int | None = None
     # The UID of the namespace kube-system. "" in reports from older releases, or if it is missing or encrypted.
@@ -82,7 +82,7 @@ class DatabaseSummary(StoredModel):
     authorities: tuple[str, ...] = Field(default=(), exclude_if=lambda value: not value)
     # The namespace kube-system is under no prefix. False in reports from releases up to 0.5.0.
     lacks_kube_system: bool = Field(default=False, exclude_if=lambda value: not value)
-    # Names by folder (objects/landmarks.py). Empty in reports from releases up to 0.5.0.
+    # Names by folder (formats/kubernetes/landmarks.py). Empty in reports from releases up to 0.5.0.
     landmarks: dict[str, tuple[str, ...]] = Field(default_factory=dict, exclude_if=lambda value: not value)
     # The workers' addresses by name. None if the Nodes could not be read, and in reports from releases up to 0.8.0.
     workers: dict[str, str] | None = Field(default=None, exclude_if=lambda value: value is None)

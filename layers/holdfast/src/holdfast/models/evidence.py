@@ -150,7 +150,7 @@ class Encryption(StoredModel):
 
 
 class UnrecoverablePeriod(Period):
-    reason: str  # a key of `GAP_CAUSES` in planning/text/log_text.py
+    reason: str  # a key of `GAP_CAUSES` in fleet/status/rules/log_text.py
 
 
 class LogEvidence(StoredModel):

@@ -120,7 +120,7 @@ class FreshnessChange(Model):
     stopped: tuple[ClusterId, ...] = Field(default=(), exclude_if=lambda value: not value)
     # Those of `worse` that are only listed because their findings have lasted another week.
     reminded: tuple[ClusterId, ...] = Field(default=(), exclude_if=lambda value: not value)
-    # The change has nothing new for people (planning/schedules/announcements.py).
+    # The change has nothing new for people (fleet/status/rules/announcements.py).
     is_known: bool = Field(default=False, exclude_if=lambda value: not value)
 
 

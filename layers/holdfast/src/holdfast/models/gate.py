@@ -1,4 +1,4 @@
-"""What a plan assumes about its cluster, and the state of the gate (planning/restores/approvals/gate.py)."""
+"""What a plan assumes about its cluster, and the state of the gate (restore/approvals/rules/gate.py)."""
 
 from pydantic import Field
 

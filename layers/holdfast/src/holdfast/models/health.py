@@ -54,7 +54,7 @@ DataState = Literal["intact", "unchecked", "lost", "unknown"]
 
 
 class TailLine(NamedTuple):
-    """The last of the similar lines in a program's log (node/health_logs.sh)."""
+    """The last of the similar lines in a program's log (node_scripts/health_logs.sh)."""
 
     number: int
     run: int  # grows with each start of the program
@@ -105,7 +105,7 @@ class Proof(StoredModel):
 
 
 class Peer(StoredModel):
-    """An etcd member, as a node sees it (node/health_peers.sh). The ids are "0" unless it has returned its status."""
+    """An etcd member, as a node sees it (health_peers.sh). The ids are "0" unless it has returned its status."""
 
     url: SafeText
     port: Literal["open", "refused", "blocked", "unknown"] = "unknown"
@@ -153,7 +153,7 @@ class TroubledPod(StoredModel):
 
 
 class ClusterState(StoredModel):
-    """The report of node/health_cluster.sh."""
+    """The report of node_scripts/health_cluster.sh."""
 
     nodes: int = 0
     conditions: tuple[NodeCondition, ...] = ()
@@ -162,7 +162,7 @@ class ClusterState(StoredModel):
 
 
 class DataFolder(StoredModel):
-    """A member's files outside the configured place (node/health_data.sh). `path` contains snap/db."""
+    """A member's files outside the configured place (node_scripts/health_data.sh). `path` contains snap/db."""
 
     path: Annotated[str, StringConstraints(pattern=r"^/[^\x00-\x1f\x7f]*$")]
     is_open: bool = False  # a running etcd uses it
@@ -185,7 +185,7 @@ class DataFolder(StoredModel):
 
 
 class HealthProbe(StoredModel):
-    """The report of node/health.sh, which hides the secrets in what it quotes."""
+    """The report of node_scripts/health.sh, which hides the secrets in what it quotes."""
 
     service: Literal["up", "down", "unknown"] = "unknown"
     service_log: SafeText = ""
@@ -223,7 +223,7 @@ class HealthProbe(StoredModel):
     # The revision of the API server's cache of Pods, and etcd's a moment later. Both are 0 if either is unknown.
     cache_revision: int = Field(default=0, exclude_if=lambda value: not value)
     etcd_revision: int = Field(default=0, exclude_if=lambda value: not value)
-    # The ends of the logs, until facts/program_logs.py has turned them into the fields of `programs`.
+    # The ends of the logs, until formats/node_output/program_logs.py has turned them into the fields of `programs`.
     tails: dict[str, tuple[TailLine, ...]] = Field(default_factory=dict, exclude_if=lambda value: not value)
     clock: NodeClock | None = Field(default=None, exclude_if=lambda value: value is None)
 

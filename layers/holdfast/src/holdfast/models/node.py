@@ -11,7 +11,7 @@ from holdfast.models.openshift import OpenShiftView
 from holdfast.models.settings import NodeSettings
 from holdfast.models.text import Lines, SafeText, sanitize
 
-# The name of a step's directory on a node (`step_key` in planning/naming.py).
+# The name of a step's directory on a node (`step_key` in common/naming.py).
 StepKey = Annotated[str, StringConstraints(pattern=r"^[A-Za-z0-9][A-Za-z0-9_.-]{0,150}$")]
 NodePath = Annotated[str, StringConstraints(pattern=r"^/[^\x00-\x1f\x7f]{0,1000}$")]
 # A key in `NodeSurvey.own`: the URL of etcd's HTTP API, if it has its own port.
@@ -92,9 +92,9 @@ class ApiServerLayout(Model):
 
     etcd_servers: tuple[str, ...]
     url: str = ""  # built from its advertised address
-    # Host paths; None if the server's flags name none. node/api.sh falls back on this client certificate if the node
-    # has no working admin.conf. It is the one that the API server presents to kubelets, which older releases of kubeadm
-    # made an administrator's. On RKE1, it is a node's certificate.
+    # Host paths; None if the server's flags name none. node_scripts/api.sh falls back on this client certificate if the
+    # node has no working admin.conf. It is the one that the API server presents to kubelets, which older releases of
+    # kubeadm made an administrator's. On RKE1, it is a node's certificate.
     ca: NodePath | None = None
     client_cert: NodePath | None = None
     client_key: NodePath | None = None
@@ -133,7 +133,8 @@ class Inventory(StoredModel):
     manifests: dict[str, SafeText] = Field(default_factory=dict)
     data_mount: SafeText = ""  # the mount point of etcd's data
     has_stopped_pods: bool = False  # kubelet or a static pod of the control plane was not running
-    # The fingerprints (facts/public_keys.py) of kubeadm's certificate authority, and of the key that signs tokens.
+    # The fingerprints (formats/node_output/public_keys.py) of kubeadm's certificate authority, and of the key that
+    # signs tokens.
     authorities: tuple[SafeText, ...] = Field(default=(), exclude_if=lambda value: not value)
     signing_keys: tuple[SafeText, ...] = Field(default=(), exclude_if=lambda value: not value)
 
@@ -220,7 +221,7 @@ class MemberContents(Model):
     secrets: int | None = None
     cluster_uid: str = ""
     created_at: Utc | None = Field(default=None, exclude_if=lambda value: value is None)  # of that namespace
-    # The names in each folder that was listed in full (objects/landmarks.py). Only in a diagnosis.
+    # The names in each folder that was listed in full (formats/kubernetes/landmarks.py). Only in a diagnosis.
     landmarks: tuple[tuple[str, tuple[str, ...]], ...] = Field(default=(), exclude_if=lambda value: not value)
     # The newest of them, each with its folder and the revision that created it, and the Terminating namespaces.
     created: tuple[tuple[str, str, int], ...] = Field(default=(), exclude_if=lambda value: not value)
@@ -245,7 +246,7 @@ class NodeEtcd(Model):
     etcdctl_version: str = Field(default="", deprecated="etcdctl_version is no longer collected; use status.version")
     notes: tuple[str, ...] = ()  # the tool's messages for failed queries
     contents: MemberContents | None = Field(default=None, exclude_if=lambda value: value is None)  # only on request
-    wal_reach_s: int = Field(default=0, exclude_if=lambda value: not value)  # planning/backups/wal_reach.py
+    wal_reach_s: int = Field(default=0, exclude_if=lambda value: not value)  # runs/rules/wal_reach.py
     abandoned: Abandonment | None = Field(default=None, exclude_if=lambda value: value is None)  # from the history
 
 
@@ -259,7 +260,7 @@ class Certificate(StoredModel):
 
 
 class SnapshotReport(StoredModel):
-    """The one-line JSON report of node/snapshot.sh."""
+    """The one-line JSON report of node_scripts/snapshot.sh."""
 
     member_id: str = ""  # the id of the source member, in hex
     compression: Literal["zstd", "gzip"]
@@ -281,7 +282,7 @@ class SnapshotReport(StoredModel):
 
 
 class BundleReport(StoredModel):
-    """The report of node/bundle.sh."""
+    """The report of node_scripts/bundle.sh."""
 
     compression: Literal["zstd", "gzip"]
     size: int = Field(gt=0)

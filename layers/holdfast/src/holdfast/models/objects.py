@@ -70,5 +70,5 @@ class HistorySummary(StoredModel):
     backups: tuple[BackupId, ...]
     deletions: tuple[Deletion, ...] = ()
     unindexed: tuple[BackupId, ...] = ()
-    # A backup could not list some resource, so a search must read the markers (objects/listed.py).
+    # A backup could not list some resource, so a search must read the markers (formats/kubernetes/listed.py).
     has_gaps: bool = Field(default=False, exclude_if=lambda value: not value)

@@ -5,7 +5,7 @@ from holdfast.models.text import SafeText
 
 
 class OwnerClaim(StoredModel):
-    """Describes the folder to people. The claim's name decides who the owner is (planning/lifecycle/ownership.py)."""
+    """Describes the folder to people. The claim's name decides who the owner is (catalogue/rules/ownership.py)."""
 
     host: SafeText
     path: SafeText

@@ -31,6 +31,7 @@ class RancherPlan(Model):
     place: SafeText
     kubernetes_before: SafeText  # "" if unknown, like the next
     kubernetes_after: SafeText
-    # Rancher's view at planning time: a ManagedCluster, and the Operation that was requested last (rancher/models.py).
+    # Rancher's view at planning time: a ManagedCluster, and the Operation that was requested last
+    # (adapters/rancher/models.py).
     cluster: dict[str, Any]
     last_request: dict[str, Any] | None

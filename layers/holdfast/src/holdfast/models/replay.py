@@ -1,4 +1,4 @@
-"""What a restore asks the backup state machine to replay (engine/continuous/replay.py)."""
+"""What a restore asks the backup state machine to replay (continuous/replay.py)."""
 
 from pydantic import Field
 

@@ -61,7 +61,7 @@ class StepReport(Model):
     name: str
     phase: str
     title: str
-    state: str  # see engine/restore/records/step_states.py
+    state: str  # see restore/records/step_states.py
     nodes: dict[str, str]  # the state on each node
     said: dict[str, SafeText] = Field(default_factory=dict)  # the latest progress line of each running node
     away: tuple[str, ...] = ()  # a sentence about each node that does not respond

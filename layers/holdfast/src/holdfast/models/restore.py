@@ -1,7 +1,7 @@
 """The input, plan and records of a change to a control plane, such as a restore or member replacement.
 
-A plan is data. Each step names its script (node/restore/), its variables per node and its undo script. The same plan is
-displayed, approved by digest, executed and rendered as a runbook.
+A plan is data. Each step names its script (node_scripts/restore/), its variables per node and its undo script. The same
+plan is displayed, approved by digest, executed and rendered as a runbook.
 """
 
 import hashlib
@@ -100,7 +100,7 @@ class ChangeRequest(ExecutionInput):
     # The caller's identity, which the CLI gets from STS. A console user can omit it or set it to any name
     # (docs/reference/iam.md, "Four eyes").
     requested_by: SafeText = ""
-    # A proof of the caller's identity (identity/proof.py), which takes the place of `requested_by`.
+    # A proof of the caller's identity (adapters/identity/proof.py), which takes the place of `requested_by`.
     proof: str = Field(default="", repr=False, exclude_if=lambda value: not value)
     rancher: RancherRequest | None = Field(default=None, exclude_if=lambda value: value is None)
     objects: ObjectRequest | None = Field(default=None, exclude_if=lambda value: value is None)
@@ -206,7 +206,7 @@ class PodFile(Model):
 
 
 class RestoreFacts(StoredModel):
-    """The report of the read-only node/restore/facts.sh, before a restore. Sizes are in bytes."""
+    """The report of the read-only node_scripts/restore/facts.sh, before a restore. Sizes are in bytes."""
 
     pods: tuple[PodFile, ...] = ()  # the manifests below the static pod path
     # etcd's systemd unit; "" when etcd is a static pod.
@@ -252,7 +252,7 @@ class RestoreStep(Model):
     name: StepName
     phase: ChangePhase
     title: str
-    script: str = ""  # a file in node/restore/, without extension; "" if Holdfast runs the step itself
+    script: str = ""  # a file in node_scripts/restore/, without extension; "" if Holdfast runs the step itself
     commands: tuple[NodeCommand, ...] = ()
     one_by_one: bool = False  # run on one node at a time
     # The presigned URL that the script receives: for the snapshot, or for its node's bundle.
@@ -262,9 +262,9 @@ class RestoreStep(Model):
     # The rollback script, run with the same variables; "" if none is needed or possible.
     undo: str = ""
     no_return: bool = False  # the point of no return: once this step starts, the run cannot be rolled back
-    agree: tuple[str, ...] = ()  # checks that compare the nodes' reports (planning/restores/execution/agreement.py)
+    agree: tuple[str, ...] = ()  # checks that compare the nodes' reports (restore/execution/rules/agreement.py)
     # If set, the script runs in rounds. The value names the logic that derives each round's variables from the previous
-    # round's report (planning/restores/execution/rounds.py).
+    # round's report (restore/execution/rules/rounds.py).
     rounds: Literal["", "csrs", "configmaps"] = ""
     by_hand: str = ""  # what a runbook shows instead of the script; "" to show the script itself
 
@@ -273,7 +273,7 @@ class RestorePlan(Model):
     """A run's steps, and the values that the restored database is checked against."""
 
     schema_version: Literal[1] = 1
-    plan_format: int = PLAN_FORMAT  # a plan of another format is not run (engine/restore/records/plan_format.py)
+    plan_format: int = PLAN_FORMAT  # a plan of another format is not run (restore/records/plan_format.py)
     job: Change
     cluster_id: ClusterId
     run_id: RunId
@@ -315,7 +315,7 @@ class RestorePlan(Model):
     hosts: HostPlan | None = Field(default=None, exclude_if=lambda value: value is None)
     # The instance id of each node, if they were found by their tags. No other machine takes part.
     instances: dict[str, str] = Field(default_factory=dict, exclude_if=lambda value: not value)
-    # What the nodes do before the approval, if the cluster is down (planning/restores/approvals/preparation.py).
+    # What the nodes do before the approval, if the cluster is down (restore/approvals/rules/preparation.py).
     preparation: RestoreStep | None = Field(default=None, exclude_if=lambda value: value is None)
 
     rancher: RancherPlan | None = Field(default=None, exclude_if=lambda value: value is None)  # if Rancher restores
@@ -404,7 +404,7 @@ class NodeAnswers(Model):
 
 
 class StartedPoll(Model):
-    """The polling state of the Started phase. It is the stored form of each stage's own (engine/restore/stages).
+    """The polling state of the Started phase. It is the stored form of each stage's own (restore/stages).
 
     A wait of 0 only has the state machine save this state, so that a retry does not repeat the work before it.
     """
@@ -412,7 +412,7 @@ class StartedPoll(Model):
     wait_s: int = Field(ge=0, le=300)
     since: Utc
     nodes: Pending | None = None
-    # With tags: the survey of the candidates, and then its verdict (engine/nodes/machines.py).
+    # With tags: the survey of the candidates, and then its verdict (backup/preflight/machines.py).
     machines: Pending | None = Field(default=None, exclude_if=lambda value: value is None)
     told: Pending | None = None  # the results of the `nodes` stage
     steps: tuple[NodeStep, ...] = ()

@@ -1,4 +1,4 @@
-"""The one-line JSON reports of the restore scripts (node/restore/).
+"""The one-line JSON reports of the restore scripts (node_scripts/restore/).
 
 Member and cluster ids are hexadecimal, as etcdctl prints them. The report of facts.sh, `RestoreFacts`, is in
 models/restore.py.
@@ -110,7 +110,7 @@ class EtcdReadyReport(StoredModel):
 
 
 class KeyCounts(StoredModel):
-    """Report of count_keys: the live keys at a revision, by resource (named as in etcd/format/keyspace.py).
+    """Report of count_keys: the live keys at a revision, by resource (named as in formats/snapshot/keyspace.py).
 
     The script compresses the resources (gzip, base64) if the line would be too long.
     """
@@ -181,7 +181,7 @@ class WarningsReport(StoredModel):
 
 
 class ConfigMapsReport(WarningsReport):
-    """Report of edit_configmaps. `configmaps` has packed sections (node/frames.sh), with commas for line feeds."""
+    """Report of edit_configmaps. `configmaps` has packed sections (frames.sh), with commas for line feeds."""
 
     configmaps: str = ""
     has_failed: bool = False
@@ -217,7 +217,7 @@ class WorkerApiReport(StoredModel):
     ready_server: str = Field(default="", max_length=300)
 
 
-# The report model of each script in node/restore/. Distributions add their own.
+# The report model of each script in node_scripts/restore/. Distributions add their own.
 SHARED_REPORTS: dict[str, type[StoredModel]] = {
     "facts": RestoreFacts,
     "stop_pods": StoppedPods,

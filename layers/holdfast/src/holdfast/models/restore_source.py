@@ -108,7 +108,7 @@ class SourceSearch(Model):
 
 
 class WalPoint(Model):
-    """The polling state while a point is built from a member's write-ahead log (engine/restore/source/wal_point.py)."""
+    """The polling state while a point is built from a member's write-ahead log (restore/source/wal_point.py)."""
 
     log: NodeCopy | None = None  # None while the nodes are inspected
     failed: dict[str, str] = Field(default_factory=dict)  # why each node's log could not be copied

@@ -6,7 +6,7 @@ from pydantic import Field
 
 from holdfast.models.base import StoredModel
 
-# Stands for each byte that node/redact.sh has hidden.
+# Stands for each byte that node_scripts/redact.sh has hidden.
 HIDDEN = "•"
 # "raw" is written as it is. The others are YAML scalars: without quotes in a block or in brackets, or with quotes.
 type Style = Literal["raw", "plain", "flow", "'", '"']
@@ -40,7 +40,7 @@ class SettingsFile(StoredModel):
     path: str
     kind: Literal["pod", "kubeconfig", "kubelet", "etcd", "addresses", "configmap"]
     size: int = 0
-    digest: str = ""  # see node/edits.sh
+    digest: str = ""  # see node_scripts/edits.sh
     settings: tuple[Setting, ...] = ()
     is_unreadable: bool = Field(default=False, exclude_if=lambda value: not value)
     # For a static pod: its name, its containers, and its hostPath volumes as "TYPE PATH", where TYPE may be "-".

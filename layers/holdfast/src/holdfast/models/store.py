@@ -1,4 +1,4 @@
-"""The results of checking a store, which planning/installation/store_findings.py evaluates."""
+"""The results of checking a store, which backup/rules/store_findings.py evaluates."""
 
 from typing import Literal
 

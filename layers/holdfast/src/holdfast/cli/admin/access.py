@@ -34,8 +34,8 @@ def apply(
 ) -> None:
     """Validate an access file and store it, replacing the previous one."""
     from holdfast.cli.files.access_file import load_access_spec
-    from holdfast.engine.evidence.recording import record_configuration
     from holdfast.models.audit import ACCESS
+    from holdfast.runs.audit.recording import record_configuration
 
     session = session_of(context)
     session.require_aws(_SUBJECT)
@@ -57,8 +57,8 @@ def _warn_about_lost_access(session: "Session", spec: "AccessSpec", *, ask: bool
 
     Unless `ask` is set, the file is accepted without a prompt: a pipeline that stores it needs no API access itself.
     """
+    from holdfast.common.access import lost_actions, parse_caller
     from holdfast.errors import RefusedError, TransientError
-    from holdfast.planning.access import lost_actions, parse_caller
 
     try:
         caller = session.services.identity.caller()
@@ -80,7 +80,7 @@ def _warn_about_lost_access(session: "Session", spec: "AccessSpec", *, ask: bool
 @app.command(epilog=GLOBAL_OPTIONS_HELP)
 def show(context: typer.Context) -> None:
     """Show the stored access file."""
-    from holdfast.engine.evidence.access_file import checked_access
+    from holdfast.runs.audit.access_file import checked_access
 
     session = session_of(context)
     session.require_aws(_SUBJECT)

@@ -125,7 +125,7 @@ def _override_note() -> Iterator[str]:
 def _edit_file(edit: Callable[[str], str]) -> None:
     """Edit the file under a lock, so that concurrent commands do not lose changes."""
     from holdfast.cli.files.atomic_write import write_atomically
-    from holdfast.workstation.locks import acquire
+    from holdfast.runtime.workstation.locks import acquire
 
     with acquire(contexts_path().with_name("contexts.lock")):
         load_contexts()  # reports syntax errors with the file's name

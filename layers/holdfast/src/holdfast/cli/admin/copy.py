@@ -12,16 +12,16 @@ from holdfast.cli.admin.recovery_keys import hand_over, set_up_recovery_keys
 from holdfast.cli.context import Session, session_of
 from holdfast.cli.errors import FAILED
 from holdfast.cli.output.render import console, key_value_table, print_note, print_result
+from holdfast.common.text.figures import human_bytes, minute, plural
+from holdfast.common.text.name_lists import summarize
 from holdfast.errors import HoldfastError, RefusedError
-from holdfast.planning.text.figures import human_bytes, minute, plural
-from holdfast.planning.text.name_lists import summarize
 
 if TYPE_CHECKING:
     from rich.console import RenderableType
 
     from holdfast.models.folder_copy import CopyAddress
-    from holdfast.standalone.copy.health import CopyStatus
-    from holdfast.standalone.copy.sending import Result
+    from holdfast.runtime.encrypted_copy.health import CopyStatus
+    from holdfast.runtime.encrypted_copy.sending import Result
 
 _KEY_FILE = Path("~/holdfast-recovery-key.txt")
 
@@ -66,10 +66,10 @@ def copy(
     `holdfast recover` brings it back. Without arguments, shows the copy. Exit code 1 if it needs attention.
     The recovery keys also protect the secrets in a cluster's own store, and can be set without a destination.
     """
-    from holdfast.standalone.copy.health import copy_status
-    from holdfast.standalone.copy.sending import Request, copy_lock, run_round
-    from holdfast.standalone.copy.settings import has_settings
-    from holdfast.standalone.copy.setup import current_settings
+    from holdfast.runtime.encrypted_copy.health import copy_status
+    from holdfast.runtime.encrypted_copy.sending import Request, copy_lock, run_round
+    from holdfast.runtime.encrypted_copy.settings import has_settings
+    from holdfast.runtime.encrypted_copy.setup import current_settings
 
     session = session_of(context)
     if session.options.data is None:
@@ -114,7 +114,7 @@ def copy(
 
 @contextmanager
 def _waiting(session: Session) -> Iterator[None]:
-    from holdfast.standalone.copy.sending import copy_lock
+    from holdfast.runtime.encrypted_copy.sending import copy_lock
 
     with copy_lock(session.folder, wait=False) as is_free:
         if not is_free:
@@ -124,7 +124,7 @@ def _waiting(session: Session) -> Iterator[None]:
 
 @contextmanager
 def _copy_hints() -> Iterator[None]:
-    from holdfast.standalone.copy.health import copy_hint
+    from holdfast.runtime.encrypted_copy.health import copy_hint
 
     try:
         yield
@@ -151,10 +151,10 @@ def _set_up(
     recipients: Sequence[str],
 ) -> None:
     """The key is handed over before the first copy, which may fail or be interrupted."""
-    from holdfast.standalone.copy.health import has_copy, recover_command
-    from holdfast.standalone.copy.recovery_key import default_key_file
-    from holdfast.standalone.copy.settings import read_settings, recovery_keys
-    from holdfast.standalone.copy.setup import current_settings, set_up
+    from holdfast.runtime.encrypted_copy.health import has_copy, recover_command
+    from holdfast.runtime.encrypted_copy.recovery_key import default_key_file
+    from holdfast.runtime.encrypted_copy.settings import read_settings, recovery_keys
+    from holdfast.runtime.encrypted_copy.setup import current_settings, set_up
 
     folder, earlier = session.folder, current_settings(session.folder)
     if destination is None:
@@ -189,7 +189,7 @@ def warn_of_same_disk(address: "CopyAddress", root: Path) -> None:
 
 
 def _confirm_deletion(session: Session, *, is_confirmed: bool) -> None:
-    from holdfast.standalone.copy.health import backups_only_in_copy
+    from holdfast.runtime.encrypted_copy.health import backups_only_in_copy
 
     if not (backups := backups_only_in_copy(session.folder)):
         return
@@ -202,8 +202,8 @@ def _confirm_deletion(session: Session, *, is_confirmed: bool) -> None:
 
 
 def _turn_off(session: Session) -> None:
-    from holdfast.standalone.copy.sending import copy_lock
-    from holdfast.standalone.copy.setup import current_settings, turn_off
+    from holdfast.runtime.encrypted_copy.sending import copy_lock
+    from holdfast.runtime.encrypted_copy.setup import current_settings, turn_off
 
     with _waiting(session), copy_lock(session.folder):
         settings = current_settings(session.folder)
@@ -214,7 +214,7 @@ def _turn_off(session: Session) -> None:
 
 def _view(status: "CopyStatus | None", result: "Result | None") -> "Iterator[RenderableType]":
     from holdfast.cli.overview.status import folder_lines
-    from holdfast.standalone.copy.settings import SETUP_COMMAND
+    from holdfast.runtime.encrypted_copy.settings import SETUP_COMMAND
 
     if status is None:
         yield f"this folder has no encrypted copy. To make one: {SETUP_COMMAND}"

@@ -67,8 +67,8 @@ def _in_bucket(
 
     from holdfast.models.folder_copy import CopyAddress
     from holdfast.models.storage import StoreAddress
-    from holdfast.wiring.account import configured_keys
-    from holdfast.wiring.store_profile import configured_address
+    from holdfast.runtime.wiring.account import configured_keys
+    from holdfast.runtime.wiring.store_profile import configured_address
 
     found, (keys, _) = configured_address(profile), configured_keys(profile)
     try:

@@ -12,8 +12,8 @@ from holdfast.cli.usage.windows import require_posix
 if TYPE_CHECKING:
     from rich.console import RenderableType
 
-    from holdfast.deployment.change_set import Change, ChangeSet
-    from holdfast.deployment.target import Target
+    from holdfast.runtime.deploy.change_set import Change, ChangeSet
+    from holdfast.runtime.deploy.target import Target
 
 # If CloudFormation replaces one of these resources, the new one does not get the old one's data.
 _STATEFUL_TYPES = ("AWS::S3::Bucket", "AWS::DynamoDB::Table", "AWS::KMS::Key")
@@ -49,9 +49,9 @@ def deploy(
 
     from holdfast.cli.connection import aws_session
     from holdfast.cli.learn.local import progress_printer
-    from holdfast.deployment.plan import DeployRequest, plan_deployment
-    from holdfast.deployment.target import resolve_target
-    from holdfast.workstation.home import find
+    from holdfast.runtime.deploy.plan import DeployRequest, plan_deployment
+    from holdfast.runtime.deploy.target import resolve_target
+    from holdfast.runtime.workstation.home import find
 
     session = session_of(context)
     session.require_aws("holdfast deploy")
@@ -90,7 +90,7 @@ def deploy(
 
 def outputs(context: typer.Context) -> None:
     """Show the stack's outputs: buckets, keys, addresses, roles."""
-    from holdfast.aws import client_config
+    from holdfast.adapters.aws import client_config
     from holdfast.cli.connection import aws_session, stack_outputs
 
     session = session_of(context)

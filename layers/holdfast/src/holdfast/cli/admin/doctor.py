@@ -9,15 +9,15 @@ import typer
 from holdfast.cli.context import Session, session_of
 from holdfast.cli.errors import FAILED
 from holdfast.cli.output.render import print_result, spinner, table
+from holdfast.common.text.figures import plural
 from holdfast.errors import HoldfastError
-from holdfast.planning.text.figures import plural
 from holdfast.version import release
 
 if TYPE_CHECKING:
     from rich.console import RenderableType
 
-    from holdfast.engine.overview.doctor import DoctorReport
-    from holdfast.state.base import ClusterRegistry
+    from holdfast.adapters.state.base import ClusterRegistry
+    from holdfast.fleet.status.doctor import DoctorReport
 
 # Connection errors that doctor reports as findings instead of exiting on them.
 _DIAGNOSED_CODES = frozenset(
@@ -30,11 +30,11 @@ def doctor(context: typer.Context) -> None:
 
     Shows how to fix each problem. Exit code 1 if there are problems.
     """
+    from holdfast.catalogue.last_plan import with_known_machines
     from holdfast.cli.connection import account_of
-    from holdfast.engine.catalogue.last_plan import with_known_machines
-    from holdfast.engine.nodes.roles import role_findings
-    from holdfast.engine.overview.doctor import inspect_installation
-    from holdfast.engine.recovery.losses import lost_clusters
+    from holdfast.fleet.recovery.losses import lost_clusters
+    from holdfast.fleet.status.doctor import inspect_installation
+    from holdfast.runs.roles import role_findings
 
     session = session_of(context)
     hint = "For AWS, omit --data or unset HOLDFAST_DATA. To check the folder and the nodes: holdfast cluster check ID"

@@ -18,7 +18,7 @@ from holdfast.cli.output.render import console, echo, print_result, spinner
 from holdfast.errors import HoldfastError, InvalidInputError, RefusedError
 
 if TYPE_CHECKING:
-    from holdfast.engine.recovery.source import Source
+    from holdfast.fleet.recovery.source import Source
     from holdfast.models.audit import Configuration
     from holdfast.models.plan import Finding
     from holdfast.models.recovery import RecoveryPlan
@@ -95,7 +95,7 @@ def recover(
     Exit code 1 if something cannot be recovered.
     """
     from holdfast.cli.admin.recover_view import plan_view, result_view
-    from holdfast.engine.recovery.plan import plan_recovery
+    from holdfast.fleet.recovery.plan import plan_recovery
 
     session, when = session_of(context), recover_earlier.AsOf.parse(as_of)
     if recovery_keys:
@@ -166,7 +166,7 @@ def recover(
     if applied:
         plan, findings = _carry_out(session, plan, source, clusters or (), newest)
         if session.options.data:  # or the next command would repeat the recovery
-            from holdfast.standalone.rebuild import note_up_to_date
+            from holdfast.runtime.data_folder.rebuild import note_up_to_date
 
             note_up_to_date(session.services, session.folder.database)
             if source:
@@ -219,7 +219,7 @@ def _own_file(folder: Path, cluster_id: str) -> "Configuration | None":
 
 def _note_recovered(session: Session, plan: "RecoveryPlan", source: "Source") -> None:
     """Keep a data folder from writing to the stores that it has only read, until the user starts a run."""
-    from holdfast.engine.recovery.source import Folder
+    from holdfast.fleet.recovery.source import Folder
 
     folder = session.services.folder
     for cluster in plan.clusters:
@@ -243,9 +243,9 @@ def _carry_out(
     session: Session, plan: "RecoveryPlan", source: "Source | None", clusters: Sequence[str], newest: int | None
 ) -> "tuple[RecoveryPlan, tuple[Finding, ...]]":
     """Return the plan with what only became known afterwards, and the findings that it did not have."""
-    from holdfast.engine.recovery import execution
-    from holdfast.engine.recovery.interrupted import record_interrupted
-    from holdfast.engine.recovery.plan import plan_recovery
+    from holdfast.fleet.recovery import execution
+    from holdfast.fleet.recovery.interrupted import record_interrupted
+    from holdfast.fleet.recovery.plan import plan_recovery
 
     services, report = session.services, partial(echo, console(stderr=True))
     if source and source.access_keys:
@@ -272,7 +272,7 @@ def _open_source(
     session: Session, snapshots: str, secrets: str | None, profile: str | None, region: str | None, endpoint: str | None
 ) -> "Source":
     from holdfast.cli.connection import account_of
-    from holdfast.engine.recovery.source import Source
+    from holdfast.fleet.recovery.source import Source
 
     bucket, folder = _parse_location("--from", snapshots)
     secrets_bucket, secrets_folder = _parse_location("--from-secrets", secrets) if secrets else ("", "")
@@ -309,7 +309,7 @@ def _open_source(
 
 def _registered_store(session: Session, bucket: str, folder: str) -> "Source | None":
     """A bucket that a registered cluster uses is read with that cluster's address and keys."""
-    from holdfast.engine.recovery.source import Source
+    from holdfast.fleet.recovery.source import Source
 
     services = session.folder.services
     for spec in services.clusters.readable()[0]:
@@ -331,8 +331,8 @@ def _parse_location(option: str, text: str) -> tuple[str, str]:
 def _checked_endpoint(url: str, *, allow_http: bool) -> str | None:
     from pydantic import ValidationError
 
+    from holdfast.backup.rules.store_findings import plain_http_warning
     from holdfast.models.storage import StoreAddress, is_unencrypted
-    from holdfast.planning.installation.store_findings import plain_http_warning
 
     try:
         endpoint = StoreAddress(allow_http=allow_http, endpoint=url).endpoint
@@ -349,7 +349,7 @@ def _checked_endpoint(url: str, *, allow_http: bool) -> str | None:
 def _read_keys(path: Path) -> tuple[bytes, ...]:
     import json
 
-    from holdfast.signing.public_keys import read_trusted
+    from holdfast.adapters.signing.public_keys import read_trusted
 
     hint = "Use the saved output of: holdfast backup signing-key"
     try:

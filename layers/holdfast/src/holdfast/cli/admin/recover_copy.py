@@ -8,6 +8,12 @@ from functools import partial
 from pathlib import Path
 from typing import TYPE_CHECKING
 
+from holdfast.adapters.sqlite import Database
+from holdfast.adapters.storage.folder import FolderBucket
+from holdfast.adapters.storage.versions import History
+from holdfast.catalogue.evidence import mark_foreign
+from holdfast.catalogue.rules.folder_copy import added_backups, is_taken_along, own_backups
+from holdfast.catalogue.rules.ownership import parse_claims
 from holdfast.cli.admin.copy import progress_bar, warn_of_same_disk
 from holdfast.cli.admin.copy_address import missing_keys, parse_address
 from holdfast.cli.admin.recover_earlier import AsOf
@@ -15,33 +21,27 @@ from holdfast.cli.admin.recover_steps import restore_lines
 from holdfast.cli.context import Session
 from holdfast.cli.output.render import print_note, print_result
 from holdfast.cli.overview.status import folder_lines
-from holdfast.database import Database
-from holdfast.engine.catalogue.evidence import mark_foreign
+from holdfast.common.text.figures import human_bytes, minute, moment, plural
+from holdfast.common.text.name_lists import summarize
 from holdfast.errors import HoldfastError, InvalidInputError, PermanentError, RefusedError, none_on
 from holdfast.models.folder_copy import CopiedFile, CopyAddress, CopySettings
 from holdfast.models.plan import Finding, refuse
-from holdfast.planning.lifecycle.folder_copy import added_backups, is_taken_along, own_backups
-from holdfast.planning.lifecycle.ownership import parse_claims
-from holdfast.planning.text.figures import human_bytes, minute, moment, plural
-from holdfast.planning.text.name_lists import summarize
-from holdfast.standalone.copy import fetching, settings
-from holdfast.standalone.copy.destinations import OWNERS, BucketFolder, Destination, open_destination
-from holdfast.standalone.copy.fetching import Fetcher, OpenCopy
-from holdfast.standalone.copy.health import recover_command
-from holdfast.standalone.copy.index import INDEX, REPAIR_HINT, fingerprint
-from holdfast.standalone.copy.last_sound import SoundState, find_last_sound, was_rolled_back
-from holdfast.standalone.copy.ledger import stored_files, stored_state
-from holdfast.standalone.copy.local_files import scan, start_recording
-from holdfast.standalone.copy.newest_state import files_that_can_wait
-from holdfast.standalone.copy.recovered import has_own_history, note_recovered, note_taken_back
-from holdfast.standalone.copy.recovery_key import read_recovery_keys
-from holdfast.storage.folder import FolderBucket
-from holdfast.storage.versions import History
-from holdfast.workstation.data_files import SIGNING_KEY
-from holdfast.workstation.folder_checks import STATE
+from holdfast.runtime.encrypted_copy import fetching, settings
+from holdfast.runtime.encrypted_copy.destinations import OWNERS, BucketFolder, Destination, open_destination
+from holdfast.runtime.encrypted_copy.fetching import Fetcher, OpenCopy
+from holdfast.runtime.encrypted_copy.health import recover_command
+from holdfast.runtime.encrypted_copy.index import INDEX, REPAIR_HINT, fingerprint
+from holdfast.runtime.encrypted_copy.last_sound import SoundState, find_last_sound, was_rolled_back
+from holdfast.runtime.encrypted_copy.ledger import stored_files, stored_state
+from holdfast.runtime.encrypted_copy.local_files import scan, start_recording
+from holdfast.runtime.encrypted_copy.newest_state import files_that_can_wait
+from holdfast.runtime.encrypted_copy.recovered import has_own_history, note_recovered, note_taken_back
+from holdfast.runtime.encrypted_copy.recovery_key import read_recovery_keys
+from holdfast.runtime.workstation.data_files import SIGNING_KEY
+from holdfast.runtime.workstation.folder_checks import STATE
 
 if TYPE_CHECKING:
-    from holdfast.aws import AwsSession
+    from holdfast.adapters.aws import AwsSession
     from holdfast.models.storage import StoreKeys
 
 # How often to start again from a newer index, if the copy's writer is still at work.
@@ -197,7 +197,7 @@ def _identity(root: Path, address: CopyAddress, *, profile: str | None) -> "Stor
     """A folder that is being repaired has the keys of its own copy. A recovery only reads, so a login will do too."""
     from botocore.exceptions import BotoCoreError, ClientError
 
-    from holdfast.wiring.session import BotocoreSession
+    from holdfast.runtime.wiring.session import BotocoreSession
 
     own = none_on("file_failed", lambda: settings.read_settings(root).address)
     if own and (own.location, own.endpoint) == (address.location, address.endpoint) and not profile:

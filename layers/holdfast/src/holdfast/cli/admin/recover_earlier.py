@@ -13,8 +13,8 @@ from holdfast.cli.output.render import print_note
 from holdfast.errors import RefusedError
 
 if TYPE_CHECKING:
-    from holdfast.engine.recovery.source import Source
-    from holdfast.engine.recovery.tampering import Tampering
+    from holdfast.fleet.recovery.source import Source
+    from holdfast.fleet.recovery.tampering import Tampering
     from holdfast.models.plan import Finding
 
 # What a file that was overwritten can cause, if the versions did not reveal it.
@@ -33,7 +33,7 @@ class AsOf:
 
     @classmethod
     def parse(cls, text: str | None) -> "AsOf":
-        from holdfast.planning.continuous.times import parse_time
+        from holdfast.common.times import parse_time
 
         if text is None or text.strip().lower() == "now":
             return cls(is_given=text is not None)
@@ -42,7 +42,7 @@ class AsOf:
 
 def command_as_of(context: typer.Context, moment: datetime | None, clusters: Sequence[str] = ()) -> str:
     """Return the command that the user has typed, for another time or for now, and perhaps for other clusters."""
-    from holdfast.planning.text.figures import exact_time
+    from holdfast.common.text.figures import exact_time
 
     time = exact_time(moment) if moment else "now"
     ids, options = clusters or context.params["clusters"] or (), (*_typed(context), *_typed(context.find_root()))
@@ -69,7 +69,7 @@ def sound_source(
     Without the option, raises RefusedError `recovery_source_changed` after tampering. A recovery replaces nothing, so
     whatever it took from a tampered source would stay.
     """
-    from holdfast.engine.recovery.tampering import find_tampering
+    from holdfast.fleet.recovery.tampering import find_tampering
 
     signing = session.services.signing
     own_key = (signing.key.public_key(),) if signing.key else ()
@@ -95,7 +95,7 @@ def _later_commands(context: typer.Context, found: "Tampering", as_of: datetime)
 
 
 def _report(context: typer.Context, name: str, found: "Tampering", as_of: AsOf) -> None:
-    from holdfast.planning.text.figures import moment
+    from holdfast.common.text.figures import moment
 
     sign, way_back = found.sign, f"recover the last sound state: {command_as_of(context, found.last_sound)}"
     event = f"at {moment(sign.at)}, {sign.evidence}"

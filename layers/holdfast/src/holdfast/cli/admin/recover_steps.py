@@ -4,13 +4,13 @@ from collections.abc import Iterable, Iterator
 from dataclasses import replace
 
 from holdfast.cli.output.commands import INDENT
-from holdfast.engine.restore.inspection.silence import lost_cluster
-from holdfast.engine.restore.inspection.stored_state import newest_with_files
-from holdfast.engine.services import Services
 from holdfast.errors import HoldfastError
 from holdfast.models.cluster import ClusterSpec
-from holdfast.planning.outages.lost_machines import way_back
-from holdfast.planning.restores.hosts.workers import apply_command, update_commands
+from holdfast.restore.diagnosis.rules.lost_machines import way_back
+from holdfast.restore.diagnosis.silence import lost_cluster
+from holdfast.restore.inspection.stored_state import newest_with_files
+from holdfast.restore.plan.rules.hosts.workers import apply_command, update_commands
+from holdfast.runs.services import Services
 
 
 def ownership_lines(services: Services, spec: ClusterSpec) -> Iterator[str]:

@@ -7,10 +7,10 @@ from holdfast.cli.admin.access import access_view
 from holdfast.cli.clusters.check_view import finding_row
 from holdfast.cli.files.spec_folder import spec_text
 from holdfast.cli.output.render import key_value_table, table
+from holdfast.common.text.figures import human_bytes, moment, plural
+from holdfast.common.text.step_labels import JOB_NAMES
 from holdfast.models.plan import Finding
 from holdfast.models.recovery import ClusterRecovery, NeededSecret, Recorded, RecoveryPlan
-from holdfast.planning.text.figures import human_bytes, moment, plural
-from holdfast.planning.text.step_labels import JOB_NAMES
 
 if TYPE_CHECKING:
     from rich.console import RenderableType

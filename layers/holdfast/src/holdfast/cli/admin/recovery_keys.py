@@ -13,17 +13,17 @@ from holdfast.errors import InvalidInputError
 if TYPE_CHECKING:
     from pyrage import x25519
 
-    from holdfast.engine.recovery.source import Source
+    from holdfast.adapters.storage.encrypted import Identity, Recipient
+    from holdfast.fleet.recovery.source import Source
     from holdfast.models.cluster import ClusterSpec
     from holdfast.models.plan import Finding
     from holdfast.models.recovery import RecoveryPlan
-    from holdfast.storage.encrypted import Identity, Recipient
 
 
 def ensure_recovery_key(session: Session, specs: Iterable["ClusterSpec"], *, dry_run: bool = False) -> None:
     """Create a key if one of the clusters has a store, and the folder has none."""
-    from holdfast.standalone.copy.recovery_key import default_key_file
-    from holdfast.standalone.copy.settings import has_settings, recovery_keys
+    from holdfast.runtime.encrypted_copy.recovery_key import default_key_file
+    from holdfast.runtime.encrypted_copy.settings import has_settings, recovery_keys
 
     root = session.folder.root
     if has_settings(root) or recovery_keys(root).recipients:
@@ -38,9 +38,9 @@ def ensure_recovery_key(session: Session, specs: Iterable["ClusterSpec"], *, dry
 
 def set_up_recovery_keys(session: Session, key_file: Path | None, recipients: Sequence[str]) -> None:
     """Set the keys of a folder that has no copy."""
-    from holdfast.standalone.copy.sending import copy_lock
-    from holdfast.standalone.copy.settings import recovery_keys
-    from holdfast.standalone.copy.setup import set_up_keys
+    from holdfast.runtime.encrypted_copy.sending import copy_lock
+    from holdfast.runtime.encrypted_copy.settings import recovery_keys
+    from holdfast.runtime.encrypted_copy.setup import set_up_keys
 
     key_file = key_file and absolute(key_file)
     with copy_lock(session.folder):
@@ -53,7 +53,7 @@ def set_up_recovery_keys(session: Session, key_file: Path | None, recipients: Se
 
 def hand_over(key_file: Path | None, signing_key: str, subject: str) -> None:
     """Say what to do with a new key, and with `signing_key`, what to add to the user's own keys."""
-    from holdfast.standalone.copy.recovery_key import signing_key_line
+    from holdfast.runtime.encrypted_copy.recovery_key import signing_key_line
 
     if key_file:
         print_note(
@@ -74,9 +74,9 @@ class StoreUnlocking:
     @classmethod
     def of(cls, source: "Source", key_files: Sequence[Path]) -> "StoreUnlocking":
         """Raises InvalidInputError `recovery_key_invalid`, also if the source is encrypted for other keys only."""
-        from holdfast.engine.recovery.source import Folder
-        from holdfast.standalone.copy.recovery_key import read_recovery_keys
-        from holdfast.standalone.keyring import has_identities, stored_identities
+        from holdfast.fleet.recovery.source import Folder
+        from holdfast.runtime.data_folder.keyring import has_identities, stored_identities
+        from holdfast.runtime.encrypted_copy.recovery_key import read_recovery_keys
 
         if not key_files:
             return cls()
@@ -96,14 +96,14 @@ class StoreUnlocking:
 
     def decrypting(self, source: "Source") -> "Source":
         """Return the source with plain secrets, for a recovery that copies them."""
-        from holdfast.storage.encrypted import DecryptingReader
+        from holdfast.adapters.storage.encrypted import DecryptingReader
 
         return replace(source, secrets=DecryptingReader(source.secrets, self)) if source.secrets else source
 
     def findings(self, session: Session, source: "Source", plan: "RecoveryPlan") -> Iterator["Finding"]:
-        from holdfast.engine.recovery.source import Folder
+        from holdfast.fleet.recovery.source import Folder
         from holdfast.models.plan import warn
-        from holdfast.standalone.keyring import has_identities
+        from holdfast.runtime.data_folder.keyring import has_identities
 
         store = Folder(source.snapshots, source.folder)
         known = (*self.opened, *(session.folder.keyring.identities() if session.options.data else ()))
@@ -125,8 +125,8 @@ class StoreUnlocking:
 
     def keep(self, session: Session) -> None:
         """Let the folder read the store from now on. Unless it has a copy, it also encrypts for the same keys."""
-        from holdfast.standalone.copy.recovery_key import public_keys
-        from holdfast.standalone.copy.settings import has_settings, recovery_keys, write_recovery_keys
+        from holdfast.runtime.encrypted_copy.recovery_key import public_keys
+        from holdfast.runtime.encrypted_copy.settings import has_settings, recovery_keys, write_recovery_keys
 
         folder = session.folder
         if set(public_keys(self.opened)) <= set(public_keys(folder.keyring.identities())):

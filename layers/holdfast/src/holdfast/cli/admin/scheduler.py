@@ -8,7 +8,7 @@ import typer
 from holdfast.cli.context import session_of
 from holdfast.cli.errors import FAILED
 from holdfast.cli.output.render import print_result
-from holdfast.planning.text.safe_text import printable
+from holdfast.common.text.safe_text import printable
 
 
 def scheduler(
@@ -20,8 +20,8 @@ def scheduler(
     Runs scheduled backups with their retention, continuous capture, drills and freshness checks, and delivers
     notifications. A missed backup is made up once. With --once, the exit code is 1 if something failed.
     """
-    from holdfast.standalone.scheduler import Scheduler
-    from holdfast.standalone.updates import restart
+    from holdfast.runtime.data_folder.scheduler import Scheduler
+    from holdfast.runtime.data_folder.updates import restart
 
     session = session_of(context)
     if session.options.data is None:

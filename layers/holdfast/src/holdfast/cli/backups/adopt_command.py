@@ -8,12 +8,12 @@ import typer
 from holdfast.cli.clusters.cluster import ClusterArgument
 from holdfast.cli.context import Session, session_of
 from holdfast.cli.output.render import print_result, table
-from holdfast.planning.text.figures import human_bytes, moment
+from holdfast.common.text.figures import human_bytes, moment
 
 if TYPE_CHECKING:
     from rich.console import RenderableType
 
-    from holdfast.engine.backups.adoption import ListedSnapshot
+    from holdfast.backup.adoption import ListedSnapshot
 
 
 def adopt(
@@ -32,9 +32,9 @@ def adopt(
 
     Works even if the cluster is down. The backup keeps the snapshot's timestamp.
     """
+    from holdfast.backup.start_backup import start_adoption
+    from holdfast.catalogue.short_ids import LATEST
     from holdfast.cli.backups.run_commands import watch_backup
-    from holdfast.engine.backups.start_backup import start_adoption
-    from holdfast.engine.short_ids import LATEST
 
     session = session_of(context)
     if listed:
@@ -55,8 +55,8 @@ def adopt(
 
 
 def _list(session: Session, cluster: str) -> None:
+    from holdfast.backup.adoption import list_adoption_candidates
     from holdfast.cli.clusters.check_view import wait_indicator
-    from holdfast.engine.backups.adoption import list_adoption_candidates
 
     with wait_indicator() as wait:
         snapshots = list_adoption_candidates(session.services, cluster, f"look-{secrets.token_hex(6)}", wait=wait)

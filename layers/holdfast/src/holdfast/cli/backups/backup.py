@@ -14,18 +14,18 @@ from holdfast.cli.options import GLOBAL_OPTIONS_HELP
 from holdfast.cli.output.render import console, key_value_table, print_note, print_result
 from holdfast.cli.point_backup import BackupOrPoint, split_arguments, stored_backup, target_of
 from holdfast.cli.target_options import AllowUnsignedMergeOption, AtOption, BeforeDeletionOption, RevisionOption
+from holdfast.common.text.figures import human_bytes, human_seconds
+from holdfast.common.text.listing import describe_gaps
 from holdfast.errors import PermanentError
-from holdfast.planning.text.figures import human_bytes, human_seconds
-from holdfast.planning.text.listing import describe_gaps
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Iterator, Sequence
 
     from rich.console import RenderableType
 
-    from holdfast.engine.catalogue.bundle_checks import BundleCheck
-    from holdfast.engine.catalogue.details import UncheckedParts
-    from holdfast.engine.catalogue.signing import SignedManifest
+    from holdfast.catalogue.bundle_checks import BundleCheck
+    from holdfast.catalogue.details import UncheckedParts
+    from holdfast.catalogue.signing import SignedManifest
     from holdfast.models.backup import Manifest, VerificationReport
     from holdfast.models.run import StartedRun
 
@@ -73,9 +73,9 @@ def run_backup(
     Step Functions execution that is named after the run. To stop scheduled backups, set schedule.paused in the cluster
     file.
     """
-    from holdfast.engine.backups.start_backup import start_manual
-    from holdfast.engine.evidence.recording import caller
-    from holdfast.engine.overview.fleet import clusters_in_group
+    from holdfast.backup.fleet_backup import clusters_in_group
+    from holdfast.backup.start_backup import start_manual
+    from holdfast.runs.audit.recording import caller
 
     session = session_of(context)
     if bool(clusters) == bool(group):
@@ -107,7 +107,7 @@ def run_backup(
 def _back_up_in_turn(session: Session, cluster: str, start: "Callable[[], StartedRun]") -> None:
     """Wait for other backups, also for one that starts at the same moment and gets the lease."""
     from holdfast.cli.backups.run_commands import exit_with_result, follow_backup
-    from holdfast.engine.runs import POLL_S, running_backup
+    from holdfast.runs.following import POLL_S, running_backup
 
     while True:
         if other := running_backup(session.services, cluster):
@@ -135,9 +135,9 @@ def run_all(
 
 
 def _run_many(session: Session, clusters: "Sequence[str]", concurrency: int | None, *, wait: bool) -> None:
+    from holdfast.backup.fleet_backup import start_fleet
     from holdfast.cli.backups.fleet import show_started, watch_fleet
     from holdfast.cli.clusters.lost import warn_of_lost
-    from holdfast.engine.overview.fleet import start_fleet
 
     fleet = start_fleet(session.services, clusters, secrets.token_hex(8), concurrency=concurrency)
     if not clusters:
@@ -160,8 +160,8 @@ app.command("unhold", epilog=GLOBAL_OPTIONS_HELP)(backup_holds.unhold_backup)
 @app.command(epilog=GLOBAL_OPTIONS_HELP)
 def show(context: typer.Context, cluster: ClusterArgument, backup: BackupArgument) -> None:
     """Show a backup: its source, contents, verification, holds and locks."""
+    from holdfast.catalogue.details import load_details
     from holdfast.cli.backups.backup_details import details
-    from holdfast.engine.catalogue.details import load_details
 
     session = session_of(context)
     cluster = resolve_cluster(session, cluster)
@@ -208,13 +208,13 @@ def verify(
     from contextlib import nullcontext
     from dataclasses import asdict
 
+    from holdfast.backup.verification import verify_and_record, verify_backup
+    from holdfast.catalogue.bundle_checks import check_bundles, read_bundles
+    from holdfast.catalogue.catalog import load_manifest
+    from holdfast.catalogue.damage import reporting_damage
+    from holdfast.catalogue.details import unchecked_parts
     from holdfast.cli.backups.backup_details import SIGNATURE_LABELS
     from holdfast.cli.backups.live import byte_bar
-    from holdfast.engine.backups.verification import verify_and_record, verify_backup
-    from holdfast.engine.catalogue.bundle_checks import check_bundles, read_bundles
-    from holdfast.engine.catalogue.catalog import load_manifest
-    from holdfast.engine.catalogue.damage import reporting_damage
-    from holdfast.engine.catalogue.details import unchecked_parts
 
     session = session_of(context)
     cluster = cluster if record else resolve_cluster(session, cluster)
@@ -303,10 +303,15 @@ def download_backup(
     allow: AllowUnsignedMergeOption = None,
 ) -> None:
     """Download, decompress and check a backup, for use with `etcdutl snapshot restore`."""
+    from holdfast.backup.download import download, refuse_existing
+    from holdfast.catalogue.catalog import load_manifest
     from holdfast.cli.backups.live import byte_bar
-    from holdfast.engine.backups.download import download, refuse_existing
-    from holdfast.engine.catalogue.catalog import load_manifest
-    from holdfast.engine.nodes.new_hosts import files_for_new_hosts, next_commands, put_files, refuse_existing_files
+    from holdfast.restore.execution.new_hosts import (
+        files_for_new_hosts,
+        next_commands,
+        put_files,
+        refuse_existing_files,
+    )
 
     target = target_of(context, at, revision, before_deletion)
     source, rest = split_arguments(context, target, backup, str(directory) if directory else None, at_most=1)
@@ -345,8 +350,8 @@ def _new_host_facts(files: "Sequence[Path]", commands: "Sequence[str]") -> "Iter
 
 
 def _download_facts(path: Path, signed: "SignedManifest") -> "Iterator[tuple[str, str]]":
+    from holdfast.backup.download import CONVERTED
     from holdfast.cli.backups.backup_details import SIGNATURE_LABELS
-    from holdfast.engine.backups.download import CONVERTED
 
     manifest = signed.manifest
     contents = "objects only, with encrypted Secrets" if manifest.listing else "contains every Secret"
@@ -370,7 +375,7 @@ def signing_key(context: typer.Context) -> None:
 
     Keep a copy of the key where nobody with write access to the bucket can change it.
     """
-    from holdfast.engine.catalogue.signing import public_key_info
+    from holdfast.catalogue.signing import public_key_info
 
     session = session_of(context)
     key = public_key_info(session.services.signing)

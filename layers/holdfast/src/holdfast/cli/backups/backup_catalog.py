@@ -11,16 +11,16 @@ from holdfast.cli.clusters.cluster import ClusterArgument
 from holdfast.cli.context import Session, session_of
 from holdfast.cli.ids import OptionalCluster, resolve_cluster
 from holdfast.cli.output.render import console, echo, print_result, table
-from holdfast.planning.text.figures import age, human_bytes, moment, plural
+from holdfast.common.text.figures import age, human_bytes, moment, plural
 
 if TYPE_CHECKING:
     from rich.console import RenderableType
 
+    from holdfast.catalogue.catalog_index import RebuildResult
+    from holdfast.catalogue.listing import Listing
     from holdfast.cli.output.table import FittedTable
-    from holdfast.engine.catalogue.catalog_index import RebuildResult
-    from holdfast.engine.catalogue.listing import Listing
-    from holdfast.engine.objects.indexing import IndexingResult
     from holdfast.models.backup import BackupEntry, Manifest
+    from holdfast.objects.indexing import IndexingResult
 
 # How many backups `backup recent` shows by default, across all clusters.
 RECENT_LIMIT = 100
@@ -43,7 +43,7 @@ def list_cluster_backups(
     ] = None,
 ) -> None:
     """List the backups of one or all clusters, newest first."""
-    from holdfast.engine.catalogue.listing import backups_of
+    from holdfast.catalogue.listing import backups_of
 
     if not cluster:
         recent_backups(context, objects, limit or RECENT_LIMIT)
@@ -58,8 +58,8 @@ def recent_backups(
     limit: Annotated[int, typer.Option(metavar="N", min=1, help="Show only the newest N backups.")] = RECENT_LIMIT,
 ) -> None:
     """List the newest backups of all clusters."""
+    from holdfast.catalogue.listing import Listing, backups_of_all
     from holdfast.cli.clusters.lost import lost_note
-    from holdfast.engine.catalogue.listing import Listing, backups_of_all
 
     session = session_of(context)
     listing = backups_of_all(session.services, scan_bucket=objects)
@@ -135,8 +135,8 @@ def backup_table(
 
 
 def _state(entry: "BackupEntry") -> str:
+    from holdfast.catalogue.rules.assessment import describe_state
     from holdfast.models.base import is_merged
-    from holdfast.planning.lifecycle.standing import describe_state
 
     return describe_state(entry) + ", merged" * is_merged(entry.backup_id) + ", possibly dirty" * entry.possibly_dirty
 
@@ -158,12 +158,12 @@ def index_backups(
     """
     from tempfile import gettempdir
 
-    from holdfast.engine.catalogue.catalog import list_backups
-    from holdfast.engine.catalogue.catalog_index import rebuild_catalog
-    from holdfast.engine.catalogue.damage import report_indexed_damage
-    from holdfast.engine.catalogue.evidence import carry_over_markers
-    from holdfast.engine.objects import indexing
-    from holdfast.engine.restore.records.markers import rebuild_restore_markers
+    from holdfast.catalogue.catalog import list_backups
+    from holdfast.catalogue.catalog_index import rebuild_catalog
+    from holdfast.catalogue.damage import report_indexed_damage
+    from holdfast.catalogue.evidence import carry_over_markers
+    from holdfast.objects import indexing
+    from holdfast.restore.records.markers import rebuild_restore_markers
 
     def announce(manifest: "Manifest") -> None:
         echo(console(stderr=True), f"indexing {manifest.backup_id} ({human_bytes(manifest.snapshot.size)})")

@@ -3,17 +3,17 @@
 from collections.abc import Iterator
 from typing import TYPE_CHECKING
 
+from holdfast.adapters.storage.base import LockState
+from holdfast.catalogue.details import BackupDetails
 from holdfast.cli.backups.backup_holds import hold_line, lock_table
 from holdfast.cli.output.render import key_value_table, table
-from holdfast.engine.catalogue.details import BackupDetails
+from holdfast.common.naming import backup_prefix, bundle_owner, parse_backup_id
+from holdfast.common.text.figures import duration_and_speed, human_bytes, human_seconds, moment
+from holdfast.formats.wal.report_text import salvage_loss, salvage_source
 from holdfast.models.backup import Manifest, SecretsBundle, SnapshotSource
 from holdfast.models.copies import CopyKind
 from holdfast.models.listing import ApiListing
 from holdfast.models.signature import SignatureState
-from holdfast.planning.naming import backup_prefix, bundle_owner, parse_backup_id
-from holdfast.planning.text.figures import duration_and_speed, human_bytes, human_seconds, moment
-from holdfast.planning.text.salvage import salvage_loss, salvage_source
-from holdfast.storage.base import LockState
 
 if TYPE_CHECKING:
     from rich.console import RenderableType

@@ -9,15 +9,15 @@ from holdfast.cli.clusters.cluster import ClusterArgument
 from holdfast.cli.context import session_of
 from holdfast.cli.ids import resolve_backup
 from holdfast.cli.output.render import console, echo, print_result, table
+from holdfast.common.text.command_lines import as_prose
+from holdfast.common.text.figures import moment, plural
 from holdfast.errors import InvalidInputError
-from holdfast.planning.text.command_lines import as_prose
-from holdfast.planning.text.figures import moment, plural
 
 if TYPE_CHECKING:
+    from holdfast.adapters.storage.base import LockState
+    from holdfast.catalogue.holds import HoldResult, ObjectLockStatus
     from holdfast.cli.output.table import FittedTable
-    from holdfast.engine.catalogue.holds import HoldResult, ObjectLockStatus
     from holdfast.models.backup import Hold
-    from holdfast.storage.base import LockState
 
 BackupIdArgument = Annotated[
     str, typer.Argument(metavar="BACKUP", help="Backup name or id (or its prefix or last 6 characters).")
@@ -40,7 +40,7 @@ def hold_backup(
 
     Retention never removes a held backup. If the buckets have Object Lock, legal holds also block manual deletion.
     """
-    from holdfast.engine.catalogue.holds import hold
+    from holdfast.catalogue.holds import hold
 
     session = session_of(context)
     backup = resolve_backup(session, cluster, backup, mutating=True)
@@ -68,8 +68,8 @@ def hold_backup(
 
 def unhold_backup(context: typer.Context, cluster: ClusterArgument, backup: BackupIdArgument) -> None:
     """Release the hold on a backup. Retention may then remove it."""
-    from holdfast.engine.catalogue.holds import unhold
-    from holdfast.engine.short_ids import LATEST, resolve_backup_id
+    from holdfast.catalogue.holds import unhold
+    from holdfast.catalogue.short_ids import LATEST, resolve_backup_id
 
     session = session_of(context)
     if backup == LATEST:

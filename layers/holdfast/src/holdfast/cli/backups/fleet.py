@@ -8,7 +8,7 @@ import typer
 from holdfast.cli.context import Session
 from holdfast.cli.errors import FAILED, OK, REFUSED
 from holdfast.cli.output.render import RUN_STYLES, console, echo, print_result, table
-from holdfast.planning.text.figures import format_elapsed, moment, plural
+from holdfast.common.text.figures import format_elapsed, moment, plural
 
 if TYPE_CHECKING:
     from rich.console import RenderableType
@@ -29,7 +29,7 @@ def _started_message(fleet: "Fleet") -> str:
 
 
 def show_fleet(session: Session, fleet_id: str) -> None:
-    from holdfast.engine.overview.fleet import poll_fleet
+    from holdfast.backup.fleet_backup import poll_fleet
 
     fleet = poll_fleet(session.services, fleet_id)
     print_result({"fleet": fleet}, lambda: _view(fleet), as_json=session.as_json)
@@ -37,7 +37,7 @@ def show_fleet(session: Session, fleet_id: str) -> None:
 
 def watch_fleet(session: Session, fleet_id: str) -> None:
     """Follow all backups. Exit with 1 if one failed, or with 3 if none failed and some were refused."""
-    from holdfast.engine.overview.fleet import follow_fleet
+    from holdfast.backup.fleet_backup import follow_fleet
 
     session.has_followed_run = True
     screen, reported, fleet = console(stderr=True), set[str](), None

@@ -10,11 +10,11 @@ import typer
 from holdfast.cli.clusters.cluster import ClusterArgument
 from holdfast.cli.context import session_of
 from holdfast.cli.output.render import console, echo, print_result
-from holdfast.planning.text.figures import human_bytes, moment
+from holdfast.common.text.figures import human_bytes, moment
 
 if TYPE_CHECKING:
+    from holdfast.backup.importing import CheckedFile
     from holdfast.cli.context import Session
-    from holdfast.engine.backups.importing import CheckedFile
 
 NameOption = Annotated[
     str | None,
@@ -60,11 +60,11 @@ def import_backup(
     Works even if the cluster is down. The file is checked before anything is stored, and the backup is signed and
     verified like any other.
     """
+    from holdfast.backup.importing import check_file, start_import
     from holdfast.cli.backups.live import byte_bar
     from holdfast.cli.backups.run_commands import watch_backup
-    from holdfast.engine.backups.importing import check_file, start_import
-    from holdfast.engine.evidence.recording import caller, record_manual_run
-    from holdfast.planning.continuous.times import parse_time
+    from holdfast.common.times import parse_time
+    from holdfast.runs.audit.recording import caller, record_manual_run
 
     session, screen = session_of(context), console(stderr=True)
     services = session.services
@@ -100,11 +100,11 @@ def import_backup(
 
 def _show_next_step(session: "Session", cluster: str) -> None:
     """Someone whose only backups are imports has probably come to restore one, so diagnose the cluster."""
+    from holdfast.catalogue.catalog import list_backups
     from holdfast.cli.clusters.check_view import wait_indicator
     from holdfast.cli.restores.member_view import cure_lines
-    from holdfast.engine.catalogue.catalog import list_backups
-    from holdfast.engine.nodes.members import inspect_here_or_in_stack
     from holdfast.errors import HoldfastError
+    from holdfast.restore.diagnosis.members import inspect_here_or_in_stack
 
     services = session.services
     try:
@@ -121,8 +121,8 @@ def _show_next_step(session: "Session", cluster: str) -> None:
 
 
 def _describe(file: "CheckedFile", *, with_warnings: bool) -> Iterator[str]:
-    from holdfast.engine.backups.importing import summarize_names
-    from holdfast.planning.lifecycle.retention import IMPORT_GRACE
+    from holdfast.backup.importing import summarize_names
+    from holdfast.catalogue.rules.retention import IMPORT_GRACE
 
     upload, database = file.upload, file.database
     yield f"{upload.file}: {human_bytes(upload.raw_size)}, revision {database.head.revision}, {database.live_keys} keys"

@@ -15,8 +15,8 @@ from rich.table import Column, Table
 from rich.text import Text
 
 from holdfast.cli.output.render import echo, timestamp_prefix
-from holdfast.engine.runs import Observation
-from holdfast.planning.text.figures import human_bytes, human_seconds
+from holdfast.common.text.figures import human_bytes, human_seconds
+from holdfast.runs.following import Observation
 
 if TYPE_CHECKING:
     from holdfast.models.run import Outcome, Progress

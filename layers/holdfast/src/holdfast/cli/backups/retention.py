@@ -37,7 +37,7 @@ def _print_plan(session: Session, retention: "RetentionPlan") -> None:
 
 
 def _plan(session: Session, cluster: str) -> "RetentionPlan":
-    from holdfast.engine.catalogue.retention import plan_retention
+    from holdfast.catalogue.retention import plan_retention
 
     with spinner(f"checking the backups of {cluster}"):
         return plan_retention(session.services, cluster).plan
@@ -60,10 +60,10 @@ def apply(
 
     Exit code 3 if the plan has changed, or a run is in progress.
     """
+    from holdfast.catalogue.retention import apply_retention, require_digest
     from holdfast.cli.backups.retention_view import applied_lines, removal_bar
-    from holdfast.engine.catalogue.retention import apply_retention, require_digest
-    from holdfast.engine.evidence.recording import caller
-    from holdfast.planning.naming import retention_owner
+    from holdfast.common.naming import retention_owner
+    from holdfast.runs.audit.recording import caller
 
     session = session_of(context)
     if dry_run:
@@ -116,8 +116,8 @@ def accept(
 
     Here, "latest" is the newest verified backup, even if it is suspicious.
     """
-    from holdfast.engine.catalogue.catalog import list_backups
-    from holdfast.engine.catalogue.suspicion import accept_backup
+    from holdfast.catalogue.catalog import list_backups
+    from holdfast.catalogue.suspicion import accept_backup
 
     session = session_of(context)
     backup = resolve_backup(session, cluster, backup, mutating=True, newest=True)

@@ -5,7 +5,7 @@ from contextlib import contextmanager
 from typing import TYPE_CHECKING
 
 from holdfast.cli.output.render import table
-from holdfast.planning.text.figures import human_bytes, plural
+from holdfast.common.text.figures import human_bytes, plural
 
 if TYPE_CHECKING:
     from rich.console import Console, RenderableType

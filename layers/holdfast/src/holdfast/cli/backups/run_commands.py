@@ -34,9 +34,9 @@ def list_runs(
     limit: Annotated[int, typer.Option(metavar="N", min=1, max=1000, help="Show only the newest N runs.")] = 20,
 ) -> None:
     """List the runs of one or all clusters, newest first."""
+    from holdfast.catalogue.short_ids import newest_runs_of_all
     from holdfast.cli.clusters.lost import warn_of_lost
-    from holdfast.engine.runs import public_record
-    from holdfast.engine.short_ids import newest_runs_of_all
+    from holdfast.runs.following import public_record
 
     session = session_of(context)
     if cluster:
@@ -58,8 +58,8 @@ def list_runs(
 def show(context: typer.Context, run: RunArgument, cluster: ClusterOption = None) -> None:
     """Show the phase or result of a run."""
     from holdfast.cli.backups.fleet import show_fleet
-    from holdfast.engine.runs import public_record
-    from holdfast.planning.naming import backup_of_fleet
+    from holdfast.common.naming import backup_of_fleet
+    from holdfast.runs.following import public_record
 
     session = session_of(context)
     if backup_of_fleet(run):
@@ -78,8 +78,8 @@ def watch(context: typer.Context, run: RunArgument, cluster: ClusterOption = Non
     """
     from holdfast.cli.backups.fleet import watch_fleet
     from holdfast.cli.restores.change_watch import watch_change
-    from holdfast.engine.runs import is_change
-    from holdfast.planning.naming import backup_of_fleet
+    from holdfast.common.naming import backup_of_fleet
+    from holdfast.runs.following import is_change
 
     session = session_of(context)
     if backup_of_fleet(run):
@@ -99,7 +99,7 @@ def watch_backup(session: Session, cluster: str, run: str, *, just_started: bool
 
 def follow_backup(session: Session, cluster: str, run: str, *, just_started: bool) -> "RunRecord":
     from holdfast.cli.backups.live import show_run
-    from holdfast.engine.runs import follow
+    from holdfast.runs.following import follow
 
     session.has_followed_run = True
     observations = follow(session.services, cluster, run, sleep=session.sleep, just_started=just_started)
@@ -114,7 +114,7 @@ def follow_backup(session: Session, cluster: str, run: str, *, just_started: boo
 
 
 def exit_with_result(session: Session, record: "RunRecord") -> None:
-    from holdfast.engine.runs import public_record
+    from holdfast.runs.following import public_record
 
     if record.outcome is None:
         raise ValueError("the run ended without an outcome")

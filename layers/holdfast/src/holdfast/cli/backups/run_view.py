@@ -5,8 +5,8 @@ from typing import TYPE_CHECKING
 
 from holdfast.cli.errors import FAILED, OK, REFUSED, show_error
 from holdfast.cli.output.render import RUN_STYLES, key_value_table, table
-from holdfast.planning.text.command_lines import as_prose
-from holdfast.planning.text.figures import duration_and_speed, format_elapsed, human_bytes, human_seconds, moment
+from holdfast.common.text.command_lines import as_prose
+from holdfast.common.text.figures import duration_and_speed, format_elapsed, human_bytes, human_seconds, moment
 
 if TYPE_CHECKING:
     from rich.console import RenderableType

@@ -7,7 +7,7 @@ from holdfast.cli.clusters.schedule_view import continuous_summary, schedule_tex
 
 if TYPE_CHECKING:
     from holdfast.cli.context import Session
-    from holdfast.engine.registry.clusters import ApplyResult
+    from holdfast.fleet.registry.clusters import ApplyResult
     from holdfast.models.cluster import ClusterSpec
 
 
@@ -42,8 +42,8 @@ def scheduler_lines(session: "Session", specs: Sequence["ClusterSpec"]) -> list[
     """Say so if nothing runs what the files schedule in a data folder."""
     if not session.options.data:
         return []
-    from holdfast.standalone.health import SCHEDULER_HINT
-    from holdfast.standalone.scheduler import is_neglected
+    from holdfast.runtime.data_folder.health import SCHEDULER_HINT
+    from holdfast.runtime.data_folder.scheduler import is_neglected
 
     if is_neglected(session.folder):
         return ["warning: nothing runs the schedules, so no backup starts by itself", f"hint: {SCHEDULER_HINT}"]
@@ -57,7 +57,7 @@ def store_lines(session: "Session", specs: Sequence["ClusterSpec"]) -> list[str]
     """Say what a data folder's user must know about a store of their own."""
     if not (session.options.data and any(each.storage and each.storage.bucket for each in specs)):
         return []
-    from holdfast.engine.catalogue.signing import public_key_info
+    from holdfast.catalogue.signing import public_key_info
 
     return [
         "note: the store gets the cluster's keys encrypted, but not the snapshots, which hold its Secrets",

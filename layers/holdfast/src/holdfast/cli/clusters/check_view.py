@@ -9,13 +9,13 @@ from rich.text import Text
 
 from holdfast.cli.output.render import console, key_value_table, table
 from holdfast.cli.output.table import Message
-from holdfast.planning.text.figures import human_bytes
-from holdfast.planning.text.safe_text import one_line
+from holdfast.common.text.figures import human_bytes
+from holdfast.common.text.safe_text import one_line
 
 if TYPE_CHECKING:
     from rich.console import RenderableType
 
-    from holdfast.engine.nodes.check import ClusterCheck
+    from holdfast.backup.preflight.check import ClusterCheck
     from holdfast.models.etcd import MemberStatus
     from holdfast.models.node import NodeSurvey
     from holdfast.models.plan import Finding

@@ -18,12 +18,12 @@ from holdfast.cli.errors import REFUSED
 from holdfast.cli.ids import resolve_cluster
 from holdfast.cli.options import GLOBAL_OPTIONS_HELP
 from holdfast.cli.output.render import console, echo, key_value_table, print_result, table
+from holdfast.common.text.command_lines import as_prose
+from holdfast.common.text.name_lists import summarize
 from holdfast.errors import RefusedError
-from holdfast.planning.text.command_lines import as_prose
-from holdfast.planning.text.name_lists import summarize
 
 if TYPE_CHECKING:
-    from holdfast.engine.registry.clusters import ApplyResult
+    from holdfast.fleet.registry.clusters import ApplyResult
     from holdfast.models.cluster import ClusterSpec
 
 app = typer.Typer(help="Register clusters and their schedules.", no_args_is_help=True)
@@ -62,9 +62,9 @@ def apply(
     All files are checked before any is applied. No cluster is removed.
     """
     from holdfast.cli.files.spec_files import load_clusters
-    from holdfast.engine.registry.clusters import check_storage_for_aws, check_together
-    from holdfast.planning.installation.shared_nodes import SharedNodes
-    from holdfast.planning.schedules.schedule_warnings import schedule_warnings
+    from holdfast.fleet.registry.clusters import check_storage_for_aws, check_together
+    from holdfast.fleet.status.rules.schedule_warnings import schedule_warnings
+    from holdfast.runs.rules.shared_nodes import SharedNodes
 
     session, paths = session_of(context), [*file, *(more_files or ())]
     session.creates_folder = not dry_run
@@ -100,7 +100,7 @@ def apply(
 
 
 def _apply_one(session: Session, spec: "ClusterSpec", *, replace: bool, abandon: str, dry_run: bool) -> None:
-    from holdfast.engine.registry.clusters import apply_cluster, preview_apply
+    from holdfast.fleet.registry.clusters import apply_cluster, preview_apply
 
     abandon, on_aws = _resolve_abandoned_run(session, spec.id, abandon), not session.options.data
     if dry_run:
@@ -122,7 +122,7 @@ def _apply_one(session: Session, spec: "ClusterSpec", *, replace: bool, abandon:
 def _apply_batch(
     session: Session, specs: Sequence["ClusterSpec"], *, replace: bool, dry_run: bool, is_whole_fleet: bool
 ) -> None:
-    from holdfast.engine.registry.batch import apply_all, clusters_without_file
+    from holdfast.fleet.registry.batch import apply_all, clusters_without_file
 
     without_file = clusters_without_file(session.services, specs) if is_whole_fleet else ()
     results = apply_all(session.services, specs, replace=replace, dry_run=dry_run)
@@ -147,7 +147,7 @@ def _apply_batch(
 
 def _later_warnings(spec: "ClusterSpec", applied: "ApplyResult") -> list[str]:
     """Return the warnings that were not already shown before AWS was called."""
-    from holdfast.planning.schedules.schedule_warnings import schedule_warnings
+    from holdfast.fleet.status.rules.schedule_warnings import schedule_warnings
 
     return [each for each in applied.warnings if each not in schedule_warnings(spec)]
 
@@ -181,7 +181,7 @@ _NO_CLUSTERS = "no cluster is registered; to add one: holdfast cluster init ID -
 
 
 def _row(spec: "ClusterSpec") -> tuple[str, str, str, str, str]:
-    from holdfast.planning.lifecycle.retention import summarize_retention
+    from holdfast.catalogue.rules.retention import summarize_retention
 
     return (spec.id, spec.driver, _transport_summary(spec), schedule_summary(spec), summarize_retention(spec.retention))
 
@@ -204,8 +204,8 @@ def _storage_summary(spec: "ClusterSpec") -> str:
 @app.command(epilog=GLOBAL_OPTIONS_HELP)
 def show(context: typer.Context, cluster: ClusterArgument) -> None:
     """Show a cluster and its schedules in EventBridge."""
-    from holdfast.planning.drills.schedule import describe_schedule
-    from holdfast.planning.lifecycle.retention import describe_retention
+    from holdfast.catalogue.rules.retention import describe_retention
+    from holdfast.fleet.drills.rules.schedule import describe_schedule
 
     session = session_of(context)
     spec = session.services.clusters.get(resolve_cluster(session, cluster))
@@ -241,9 +241,9 @@ def check(context: typer.Context, cluster: ClusterArgument) -> None:
 
     On a stack, also checks that its functions reach the nodes. Exit code 3 if a backup would be refused.
     """
+    from holdfast.backup.preflight.check import check_cluster, check_with_stack
     from holdfast.cli.clusters.check_view import check_view, wait_indicator
     from holdfast.distributions import distribution_of
-    from holdfast.engine.nodes.check import check_cluster, check_with_stack
 
     session = session_of(context)
     spec = session.services.clusters.get(resolve_cluster(session, cluster))
@@ -265,7 +265,7 @@ def remove(
     dry_run: DryRunOption = False,
 ) -> None:
     """Remove a cluster and its schedules. Keeps its backups."""
-    from holdfast.engine.registry.clusters import check_removal, removal_warnings, remove_cluster
+    from holdfast.fleet.registry.clusters import check_removal, removal_warnings, remove_cluster
 
     session = session_of(context)
     abandon = _resolve_abandoned_run(session, cluster, abandon)
@@ -306,7 +306,7 @@ def _resolve_abandoned_run(session: Session, cluster: str, typed: str) -> str:
 
 def _prompt(session: Session, cluster: str, abandon: str) -> str:
     """Ask for confirmation, unless the removal would be refused anyway."""
-    from holdfast.engine.registry.unfinished import refuse_unfinished
+    from holdfast.fleet.registry.unfinished import refuse_unfinished
 
     refuse_unfinished(session.services, cluster, abandon=abandon)
     echo(

@@ -37,14 +37,14 @@ from holdfast.cli.context import Session, session_of
 from holdfast.cli.dry_run_option import NOTHING_CHANGED, DryRunOption
 from holdfast.cli.output.render import print_note, print_result, spinner
 from holdfast.cli.usage.examples import EXAMPLES
+from holdfast.common.text.figures import plural
+from holdfast.common.text.name_lists import join_all, summarize
 from holdfast.errors import HoldfastError, InvalidInputError, PermanentError, TransientError, none_on
-from holdfast.planning.installation.own_ssh import own_ssh_refusal
-from holdfast.planning.text.figures import plural
-from holdfast.planning.text.name_lists import join_all, summarize
+from holdfast.fleet.registry.rules.own_ssh import own_ssh_refusal
 
 if TYPE_CHECKING:
-    from holdfast.credentials.writer import SecretWriter
-    from holdfast.engine.registry.new_cluster import Host, NewKey
+    from holdfast.adapters.credentials.writer import SecretWriter
+    from holdfast.fleet.registry.new_cluster import Host, NewKey
     from holdfast.models.cluster import ClusterSpec, SshTransport, SsmTransport
     from holdfast.models.node import NodeSurvey
 
@@ -136,7 +136,7 @@ def init(
     For a cluster without etcd access, --kubeconfig creates a ServiceAccount that can only list and stores its token,
     and --eks creates access entries for the stack's roles.
     """
-    from holdfast.engine.registry.etcd_client import known_transport, refuse_existing
+    from holdfast.fleet.registry.etcd_client import known_transport, refuse_existing
 
     session = session_of(context)
     names = ssh_targets((*(ssh or ()), *(() if ssm else more or ())))
@@ -298,7 +298,7 @@ def _inspect_over_ssm(
     session: Session, path: Path, selection: Selection, driver: str, route: Mapping[str, object]
 ) -> tuple[str, list[_InspectedHost], list[_InspectedHost]]:
     """Return the distribution, the hosts for the control plane, and the workers."""
-    from holdfast.planning.restores.hosts.joined import is_joined_worker
+    from holdfast.restore.plan.rules.hosts.joined import is_joined_worker
 
     nodes = [{"name": instance, "instance": instance} for instance in selection.instances]
     machines = {"tags": selection.tags} if selection.tags else {"nodes": nodes}
@@ -311,7 +311,7 @@ def _inspect_over_ssm(
 
 def _ssm_nodes(hosts: Sequence[_InspectedHost], listed: Mapping[str, str]) -> list[dict[str, str]]:
     """Return the hosts' entries for the cluster file. The instances that are `listed` there keep their names."""
-    from holdfast.engine.registry.new_cluster import node_name
+    from holdfast.fleet.registry.new_cluster import node_name
 
     names = {instance: name for name, instance in listed.items()}
     return [
@@ -337,7 +337,7 @@ class _SshSetup:
 
     def with_key(self, writer: "SecretWriter", secret: str, *, replace: bool) -> "tuple[ClusterSpec, str]":
         """Give the cluster a key of its own. On a data folder, fall back on the user's ssh if that cannot work."""
-        from holdfast.engine.registry.new_cluster import new_key
+        from holdfast.fleet.registry.new_cluster import new_key
 
         if route := next(filter(None, (each.address.unsupported_route for each in self.surveyed)), ""):
             return self.with_own_ssh(route)
@@ -362,7 +362,7 @@ class _SshSetup:
         return spec, f"{added}, and stored the secret {secret}"
 
     def with_own_ssh(self, reason: str = "") -> "tuple[ClusterSpec, str]":
-        from holdfast.wiring.ssh_access import try_own_ssh
+        from holdfast.runtime.wiring.ssh_access import try_own_ssh
 
         user = _common_value("user", {each.name: each.address.user for each in self.surveyed})
         nodes = [_own_ssh_node(each, self.surveyed) for each in self.surveyed]
@@ -397,7 +397,7 @@ def _paths_for_update(transport: "SshTransport", given: Mapping[str, str], file:
 
 def _own_ssh_node(surveyed: _SurveyedHost, all_hosts: Sequence[_SurveyedHost]) -> dict[str, object]:
     """The address only tells machines apart. Behind a proxy, it may be the same for all, or no host name at all."""
-    from holdfast.engine.registry.new_cluster import ssh_node
+    from holdfast.fleet.registry.new_cluster import ssh_node
 
     host, port = surveyed.address.host, surveyed.address.port
     name = ssh_node(surveyed.host, surveyed.survey, host, port)["name"]
@@ -410,8 +410,8 @@ def _update_nodes(
     context: typer.Context, path: Path, names: Sequence[str], given_paths: Mapping[str, str], *, dry_run: bool
 ) -> None:
     from holdfast.cli.files.node_list import with_node_list, with_ssh_paths, with_worker_list
-    from holdfast.engine.registry.listed_workers import is_worker, merged_workers
-    from holdfast.engine.registry.new_cluster import authorize_key, existing_key, new_key, ssh_node
+    from holdfast.fleet.registry.listed_workers import is_worker, merged_workers
+    from holdfast.fleet.registry.new_cluster import authorize_key, existing_key, new_key, ssh_node
     from holdfast.models.cluster import SshTransport
 
     session, cluster = session_of(context), path.stem
@@ -485,7 +485,7 @@ def _write_updated_file(
 ) -> None:
     from holdfast.cli.files.node_list import replace_file
     from holdfast.cli.files.spec_file import parse_cluster_spec
-    from holdfast.engine.registry.etcd_client import known_transport
+    from holdfast.fleet.registry.etcd_client import known_transport
 
     spec = parse_cluster_spec(text, str(path))
     if not dry_run:
@@ -505,8 +505,8 @@ def _write_updated_file(
 def _update_view(
     before: "ClusterSpec", spec: "ClusterSpec", path: Path, *, is_move: bool, is_blank: bool, dry_run: bool
 ) -> Iterator[str]:
+    from holdfast.common.text.advised_restore import advised_restore
     from holdfast.distributions import planner_of
-    from holdfast.planning.restores.checks.advised_restore import advised_restore
 
     old, new = before.transport, spec.transport
     old_names, new_names = old.node_names or old.addresses, new.node_names or new.addresses
@@ -530,9 +530,9 @@ def _survey_for_update(
     context: typer.Context, spec: "ClusterSpec", names: Sequence[str], options: Sequence[str]
 ) -> list[_SurveyedHost]:
     """Log in and survey the hosts. One that fails is left out if it is known to be a worker."""
-    from holdfast.engine.registry.listed_workers import known_workers
-    from holdfast.engine.registry.new_cluster import read_host, survey_host
-    from holdfast.transports.own_ssh import own_ssh
+    from holdfast.adapters.transports.own_ssh import own_ssh
+    from holdfast.fleet.registry.listed_workers import known_workers
+    from holdfast.fleet.registry.new_cluster import read_host, survey_host
 
     ssh, surveyed = context.with_resource(own_ssh(names, options)), []
     workers = cache(lambda: known_workers(session_of(context).services, spec))
@@ -564,7 +564,7 @@ def _survey(
     context: typer.Context, names: Sequence[str], driver: str, options: Sequence[str], *, may_be_blank: bool = False
 ) -> tuple[str, tuple[_SurveyedHost, ...]]:
     """Log in and survey the hosts, and detect the distribution if the user did not specify one."""
-    from holdfast.transports.own_ssh import own_ssh
+    from holdfast.adapters.transports.own_ssh import own_ssh
 
     ssh = context.with_resource(own_ssh(names, options))
     any_route = bool(session_of(context).options.data)
@@ -579,7 +579,7 @@ def _inspect(
     shells: Mapping[str, Callable[[str], bytes]], driver: str, *, may_have_workers: bool = False
 ) -> tuple[str, list[_InspectedHost]]:
     """Survey the hosts, and detect the distribution unless `driver` names it. Workers do not show a distribution."""
-    from holdfast.engine.registry.new_cluster import driver_for, read_host, survey_host
+    from holdfast.fleet.registry.new_cluster import driver_for, read_host, survey_host
 
     with spinner(f"inspecting {plural(len(shells), 'host')}"):
         hosts = [read_host(name, run) for name, run in shells.items()]
@@ -602,8 +602,8 @@ def _check_control_plane(
     `may_be_blank` accepts the replacements of a lost one: hosts of which none has any part of it. For a new cluster,
     they must not be workers either. It also accepts blank machines beside a control plane, as after a reset.
     """
-    from holdfast.engine.registry.new_cluster import omitted_members, require_control_plane, require_member
-    from holdfast.planning.node_facts import is_blank
+    from holdfast.fleet.registry.new_cluster import omitted_members, require_control_plane, require_member
+    from holdfast.runs.rules.node_facts import is_blank
 
     surveys, shells = [each.survey for each in surveyed], {each.name: each.run for each in surveyed}
     if may_be_blank and _are_blank(surveyed) and (is_update or all(map(is_blank, surveys))):
@@ -634,8 +634,8 @@ def _are_blank(surveyed: Sequence[_InspectedHost]) -> bool:
 
 def _jump_host(context: typer.Context, surveyed: Sequence[_SurveyedHost], config: Path | None) -> _JumpHost | None:
     """Log in to the jump host shared by all nodes, if any."""
-    from holdfast.engine.registry.new_cluster import read_host
-    from holdfast.transports.own_ssh import own_ssh
+    from holdfast.adapters.transports.own_ssh import own_ssh
+    from holdfast.fleet.registry.new_cluster import read_host
 
     name = _common_value("jump host", {each.name: each.address.jump for each in surveyed})
     if not name:
@@ -660,7 +660,7 @@ def _common_value(setting: str, by_host: dict[str, str]) -> str:
 def _ssh_transport(
     surveyed: Sequence[_SurveyedHost], jump: _JumpHost | None, secret: str, paths: dict[str, str]
 ) -> dict[str, object]:
-    from holdfast.engine.registry.new_cluster import ssh_node
+    from holdfast.fleet.registry.new_cluster import ssh_node
 
     user = _common_value("user", {each.name: each.address.user for each in surveyed})
     nodes = [ssh_node(each.host, each.survey, each.address.host, each.address.port) for each in surveyed]
@@ -674,7 +674,7 @@ def _ssh_transport(
 
 
 def _etcd_transport(surveyed: Sequence[_SurveyedHost], secret: str) -> dict[str, object]:
-    from holdfast.engine.registry.new_cluster import etcd_endpoints
+    from holdfast.fleet.registry.new_cluster import etcd_endpoints
 
     return {"kind": "etcd", "endpoints": etcd_endpoints([each.survey for each in surveyed]), "credentials": secret}
 
@@ -697,8 +697,8 @@ def _install_key(
     runs_here: bool,
 ) -> None:
     """Authorize the key and try it. If it fails, remove it again. `replace` then removes the cluster's earlier keys."""
-    from holdfast.engine.registry.new_cluster import authorize_key, revoke_key
-    from holdfast.wiring.ssh_access import try_key
+    from holdfast.fleet.registry.new_cluster import authorize_key, revoke_key
+    from holdfast.runtime.wiring.ssh_access import try_key
 
     hosts: list[_SurveyedHost | _JumpHost] = [*surveyed, *filter(None, [jump])]
 
@@ -732,7 +732,7 @@ def _store_certificate(
     from datetime import UTC, datetime
 
     from holdfast.cli.clusters.credentials import DEFAULT_VALIDITY_DAYS
-    from holdfast.engine.registry.etcd_client import certificate_script, store_certificate
+    from holdfast.fleet.registry.etcd_client import certificate_script, store_certificate
 
     data = run(certificate_script(DEFAULT_VALIDITY_DAYS))
     store_certificate(writer, cluster, secret, data, replace=replace, now=lambda: datetime.now(UTC))
@@ -745,8 +745,8 @@ def _preview(spec: "ClusterSpec", path: Path, access: str) -> Iterator[str]:
 
 
 def _view(spec: "ClusterSpec", path: Path, access: str, *, is_blank: bool, count: int) -> Iterator[str]:
+    from holdfast.common.text.import_command import import_command
     from holdfast.distributions import distribution_of
-    from holdfast.planning.text.import_command import import_command
 
     yield f"wrote {path}: {spec.driver}, {count} control-plane node{'s' * (count != 1)} over {spec.transport.kind}"
     yield access

@@ -15,12 +15,12 @@ from holdfast.cli.dry_run_option import NOTHING_CHANGED, DryRunOption
 from holdfast.cli.duration_option import duration_parser
 from holdfast.cli.options import GLOBAL_OPTIONS_HELP
 from holdfast.cli.output.render import print_result
-from holdfast.planning.text.figures import moment
+from holdfast.common.text.figures import moment
 
 if TYPE_CHECKING:
-    from holdfast.credentials.writer import SecretWriter
-    from holdfast.engine.registry.admin_kubeconfig import StoredKubeconfig
-    from holdfast.engine.registry.etcd_client import StoredCertificate
+    from holdfast.adapters.credentials.writer import SecretWriter
+    from holdfast.fleet.registry.admin_kubeconfig import StoredKubeconfig
+    from holdfast.fleet.registry.etcd_client import StoredCertificate
 
 app = typer.Typer(help="Store cluster certificates and kubeconfigs.", no_args_is_help=True)
 
@@ -59,7 +59,7 @@ def etcd(
     The certificate is issued on a control-plane node and stored as a secret. A dry run does not connect to the
     node, because an issued certificate cannot be revoked.
     """
-    from holdfast.engine.registry.etcd_client import certificate_script, store_certificate
+    from holdfast.fleet.registry.etcd_client import certificate_script, store_certificate
 
     session = session_of(context)
     writer, name = _certificate_secret(session, cluster, replace=replace, dry_run=dry_run)
@@ -82,7 +82,7 @@ def script(context: typer.Context, days: DaysOption = DEFAULT_VALIDITY_DAYS) -> 
 
     Run it as root on a control-plane node, and pipe its output into `holdfast credentials put`.
     """
-    from holdfast.engine.registry.etcd_client import certificate_script
+    from holdfast.fleet.registry.etcd_client import certificate_script
 
     text = certificate_script(days)
     if session_of(context).as_json:
@@ -99,7 +99,7 @@ def put(
 
     Takes the output of `holdfast credentials script`, or JSON with ca, cert and key.
     """
-    from holdfast.engine.registry.etcd_client import MAX_SECRET_BYTES, store_certificate
+    from holdfast.fleet.registry.etcd_client import MAX_SECRET_BYTES, store_certificate
 
     session = session_of(context)
     if session.is_interactive():
@@ -145,14 +145,14 @@ def kubeconfig(
     Without --ssh or --admin, the kubeconfig is read from standard input. Run this command again after a restore that
     includes certificates.
     """
-    from holdfast.credentials.kubeconfig import build_kubeconfig
-    from holdfast.engine.registry.admin_kubeconfig import (
+    from holdfast.adapters.credentials.kubeconfig import build_kubeconfig
+    from holdfast.fleet.registry.admin_kubeconfig import (
         kubeconfig_script,
         refuse_other_cluster,
         secret_name,
         store_kubeconfig,
     )
-    from holdfast.engine.registry.etcd_client import MAX_SECRET_BYTES, refuse_existing
+    from holdfast.fleet.registry.etcd_client import MAX_SECRET_BYTES, refuse_existing
 
     session = session_of(context)
     if (admin and host) or (kube_context and not admin):
@@ -192,7 +192,7 @@ def _kubeconfig_view(session: Session, stored: "StoredKubeconfig", *, is_account
 
 
 def _writer(session: Session, *, dry_run: bool) -> "SecretWriter":
-    from holdfast.credentials.writer import DryRunWriter
+    from holdfast.adapters.credentials.writer import DryRunWriter
 
     session.creates_folder = not dry_run
     writer = session.secret_writer()
@@ -201,7 +201,7 @@ def _writer(session: Session, *, dry_run: bool) -> "SecretWriter":
 
 def _certificate_secret(session: Session, cluster: str, *, replace: bool, dry_run: bool) -> "tuple[SecretWriter, str]":
     """Return the writer and the name of the secret. Raises RefusedError `secret_exists`."""
-    from holdfast.engine.registry.etcd_client import refuse_existing, secret_name
+    from holdfast.fleet.registry.etcd_client import refuse_existing, secret_name
 
     writer, name = _writer(session, dry_run=dry_run), secret_name(session.services.clusters, cluster)
     refuse_existing(writer, name, replace=replace)

@@ -14,17 +14,17 @@ from holdfast.cli.context import Session, session_of
 from holdfast.cli.dry_run_option import DryRunOption
 from holdfast.cli.errors import FAILED
 from holdfast.cli.output.render import console, echo, print_result, spinner, table
+from holdfast.common.text.figures import moment, plural
 from holdfast.errors import RefusedError
-from holdfast.planning.text.figures import moment, plural
 
 if TYPE_CHECKING:
     from datetime import datetime
 
     from rich.console import RenderableType
 
-    from holdfast.engine.registry.discover import DiscoveredCluster
-    from holdfast.rancher.base import Rancher
-    from holdfast.rancher.models import SnapshotSettings
+    from holdfast.adapters.rancher.base import Rancher
+    from holdfast.adapters.rancher.models import SnapshotSettings
+    from holdfast.fleet.registry.discover import DiscoveredCluster
 
 DEFAULT_SCHEDULE = "0 */6 * * *"
 
@@ -77,7 +77,7 @@ def discover(
     Lists the clusters and asks for confirmation. Clusters that are already registered are left unchanged.
     """
     from holdfast.cli.files.spec_folder import specs_in, write_spec
-    from holdfast.engine.registry.discover import discover_rancher, register
+    from holdfast.fleet.registry.discover import discover_rancher, register
 
     session = session_of(context)
     session.creates_folder = not dry_run
@@ -130,8 +130,8 @@ def spec_fields_from_options(schedule: str, image: str, *, adopt: bool) -> dict[
     """Validate the options, and return them as fields for new specs. Call this before any prompt or request."""
     from pydantic import TypeAdapter, ValidationError
 
+    from holdfast.common.schedules.schedule import cron_expression
     from holdfast.models.cluster import ImageName
-    from holdfast.planning.schedules.schedule import cron_expression
 
     settings: dict[str, object] = {"transport": {"image": image}} if image else {}
     try:
@@ -183,7 +183,7 @@ def _view(clusters: "Sequence[DiscoveredCluster]") -> "Iterator[RenderableType]"
 
 
 def _row(cluster: "DiscoveredCluster") -> tuple[str, ...]:
-    from holdfast.planning.lifecycle.retention import summarize_retention
+    from holdfast.catalogue.rules.retention import summarize_retention
 
     spec = cluster.spec
     kind = " ".join(each for each in (cluster.distribution, cluster.version, cluster.origin) if each)

@@ -18,7 +18,7 @@ from holdfast.errors import RefusedError
 if TYPE_CHECKING:
     from rich.console import RenderableType
 
-    from holdfast.engine.registry.managed_clusters import ManagedCluster
+    from holdfast.fleet.registry.managed_clusters import ManagedCluster
     from holdfast.models.cluster import ClusterSpec
 
 
@@ -27,7 +27,7 @@ def discover_managed(
 ) -> None:
     from holdfast.cli.clusters.check_view import wait_indicator
     from holdfast.cli.ids import resolve_cluster
-    from holdfast.engine.registry.managed_clusters import find_managed, register_managed
+    from holdfast.fleet.registry.managed_clusters import find_managed, register_managed
     from holdfast.models.cluster import ScheduleSpec
 
     spec = session.services.clusters.get(resolve_cluster(session, admin))

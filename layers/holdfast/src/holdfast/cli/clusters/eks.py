@@ -14,14 +14,14 @@ from holdfast.cli.context import Session
 from holdfast.cli.dry_run_option import NOTHING_CHANGED
 from holdfast.cli.errors import FAILED
 from holdfast.cli.output.render import console, echo, print_result, spinner, table
+from holdfast.common.text.figures import plural
 from holdfast.errors import HoldfastError, PermanentError, RefusedError
-from holdfast.planning.text.figures import plural
 
 if TYPE_CHECKING:
     from rich.console import RenderableType
 
-    from holdfast.engine.registry.eks import FoundCluster
-    from holdfast.installation.base import EksAccount
+    from holdfast.adapters.aws_account.base import EksAccount
+    from holdfast.fleet.registry.eks import FoundCluster
     from holdfast.models.eks import EksRoles
 
 RegionOption = Annotated[
@@ -59,7 +59,7 @@ def init_eks(
 ) -> None:
     """Write the cluster file at `path`. `name` may be an ARN, which is also the name of the context in a kubeconfig."""
     from holdfast.cli.files.spec_folder import write_spec
-    from holdfast.engine.registry.eks import grant_access, inspect_cluster
+    from holdfast.fleet.registry.eks import grant_access, inspect_cluster
     from holdfast.models.eks import CLUSTER_ARN
 
     arn = re.match(CLUSTER_ARN, name := name.strip())
@@ -98,7 +98,7 @@ def discover_eks(
     dry_run: bool,
 ) -> None:
     from holdfast.cli.files.spec_folder import specs_in
-    from holdfast.engine.registry.eks import find_clusters
+    from holdfast.fleet.registry.eks import find_clusters
 
     account, roles = open_eks(session, region, profile)
     registered, unreadable = session.services.clusters.readable()
@@ -135,8 +135,8 @@ def discover_eks(
 
 def _register(session: Session, account: "EksAccount", found: "FoundCluster", folder: Path | None) -> "FoundCluster":
     from holdfast.cli.files.spec_folder import write_spec
-    from holdfast.engine.registry.clusters import apply_cluster
-    from holdfast.engine.registry.eks import failed, grant_access
+    from holdfast.fleet.registry.clusters import apply_cluster
+    from holdfast.fleet.registry.eks import failed, grant_access
 
     is_new = found.state == "new"
     try:

@@ -3,9 +3,9 @@
 from collections.abc import Collection
 
 from holdfast.cli.output.render import console, echo
-from holdfast.engine.recovery.losses import lost_clusters
-from holdfast.engine.services import Services
-from holdfast.planning.text.name_lists import summarize
+from holdfast.common.text.name_lists import summarize
+from holdfast.fleet.recovery.losses import lost_clusters
+from holdfast.runs.services import Services
 
 
 def lost_note(services: Services, registered: Collection[str]) -> tuple[list[str], str]:

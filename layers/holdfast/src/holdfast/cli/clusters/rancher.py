@@ -17,18 +17,18 @@ from holdfast.cli.errors import FAILED
 from holdfast.cli.options import GLOBAL_OPTIONS_HELP
 from holdfast.cli.output.render import console, echo, key_value_table, print_note, print_result, table
 from holdfast.cli.restores.restore import AllowOption, override_codes
-from holdfast.planning.text.figures import age, format_elapsed, human_bytes, moment
+from holdfast.common.text.figures import age, format_elapsed, human_bytes, moment
 
 if TYPE_CHECKING:
     from pathlib import Path
 
     from rich.console import RenderableType
 
-    from holdfast.engine.rancher.rancher_restore import RestoreChoice
+    from holdfast.adapters.rancher.base import Rancher
+    from holdfast.adapters.rancher.models import ManagedCluster, Operation, Progress, RancherSnapshot
     from holdfast.models.plan import Finding
     from holdfast.models.restore_options import Allowance
-    from holdfast.rancher.base import Rancher
-    from holdfast.rancher.models import ManagedCluster, Operation, Progress, RancherSnapshot
+    from holdfast.restore.rancher.rancher_restore import RestoreChoice
 
 app = typer.Typer(help="Save and restore snapshots with Rancher.", no_args_is_help=True)
 
@@ -84,8 +84,8 @@ def _now() -> datetime:
 
 
 def _select(session: Session, cluster: str, url: str, credentials: str, ca: "Path | None") -> _Selection:
-    from holdfast.engine.rancher.rancher_cluster import find_cluster, rancher_access
-    from holdfast.wiring.rancher import rancher_client
+    from holdfast.restore.rancher.rancher_cluster import find_cluster, rancher_access
+    from holdfast.runtime.wiring.rancher import rancher_client
 
     if url:
         rancher = sign_in(session, url, credentials, ca)
@@ -106,7 +106,7 @@ def snapshots(
     ca: CaOption = None,
 ) -> None:
     """List Rancher's snapshots of a cluster, newest first."""
-    from holdfast.engine.rancher import rancher_cluster
+    from holdfast.restore.rancher import rancher_cluster
 
     session = session_of(context)
     selection = _select(session, cluster, rancher, credentials, ca)
@@ -141,9 +141,9 @@ def save(
     dry_run: DryRunOption = False,
 ) -> None:
     """Have Rancher take a snapshot on every etcd server."""
-    from holdfast.engine.rancher.rancher_restore import refuse_if_busy
-    from holdfast.engine.rancher.rancher_work import last_request, request_operation, require_supported
-    from holdfast.rancher.models import Operation
+    from holdfast.adapters.rancher.models import Operation
+    from holdfast.restore.rancher.rancher_restore import refuse_if_busy
+    from holdfast.restore.rancher.rancher_work import last_request, request_operation, require_supported
 
     session = session_of(context)
     selection = _select(session, cluster, rancher, credentials, ca)
@@ -196,10 +196,10 @@ def restore(
     person's approval. With --rancher there is no run, and nothing is recorded.
     """
     from holdfast.cli.clusters.rancher_run import require_confirmation, restore_as_run
-    from holdfast.engine.rancher.rancher_restore import choose_restore
-    from holdfast.engine.rancher.rancher_work import request_operation
-    from holdfast.engine.restore.commands import change_request
     from holdfast.models.rancher_restore import RancherRequest
+    from holdfast.restore.commands import change_request
+    from holdfast.restore.rancher.rancher_restore import choose_restore
+    from holdfast.restore.rancher.rancher_work import request_operation
 
     session = session_of(context)
     wanted = {"snapshot": snapshot, "config": config.value, "replace": replace}
@@ -241,7 +241,7 @@ def watch(
     ca: CaOption = None,
 ) -> None:
     """Follow the snapshot or restore that Rancher is running."""
-    from holdfast.engine.rancher.rancher_work import current_operation
+    from holdfast.restore.rancher.rancher_work import current_operation
 
     session = session_of(context)
     selection = _select(session, cluster, rancher, credentials, ca)
@@ -265,7 +265,7 @@ def _print_preview(
 
 
 def _describe(operation: "Operation") -> str:
-    from holdfast.engine.rancher.rancher_restore import describe_operation
+    from holdfast.restore.rancher.rancher_restore import describe_operation
 
     return describe_operation(operation)
 
@@ -299,7 +299,7 @@ def _plan_view(selection: _Selection, choice: "RestoreChoice", config: RestoreSc
 
 
 def _follow(session: Session, selection: _Selection, operation: "Operation", *, is_own: bool = False) -> None:
-    from holdfast.engine.rancher.rancher_work import follow
+    from holdfast.restore.rancher.rancher_work import follow
 
     started = _now()
     try:

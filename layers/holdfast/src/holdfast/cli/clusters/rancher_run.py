@@ -10,13 +10,13 @@ from holdfast.cli.errors import USAGE
 from holdfast.cli.output.render import print_note, print_result
 from holdfast.cli.restores.approval import ask_and_approve
 from holdfast.cli.restores.change_watch import follow_to_end
-from holdfast.engine.restore.approvals.approval import decline
-from holdfast.engine.restore.approvals.break_glass import needs_second_person
-from holdfast.engine.restore.commands import start_change
-from holdfast.engine.restore.execution.rancher_steps import final_progress, requested_work
-from holdfast.engine.runs import public_record
 from holdfast.errors import HoldfastError, InvalidInputError, RefusedError
 from holdfast.models.restore import ChangeRequest
+from holdfast.restore.approvals.approval import decline
+from holdfast.restore.approvals.break_glass import needs_second_person
+from holdfast.restore.commands import start_change
+from holdfast.restore.execution.rancher_steps import final_progress, requested_work
+from holdfast.runs.following import public_record
 
 
 def restore_as_run(session: Session, request: ChangeRequest, confirmation: str | None) -> None:

@@ -11,8 +11,8 @@ from holdfast.cli.context import Session
 from holdfast.errors import InvalidInputError
 
 if TYPE_CHECKING:
+    from holdfast.adapters.rancher.base import Rancher
     from holdfast.models.credentials import RancherKey
-    from holdfast.rancher.base import Rancher
 
 TOKEN_VARIABLE = "HOLDFAST_RANCHER_TOKEN"  # noqa: S105 - the name of a variable
 _MAX_TOKEN_BYTES = 65_536
@@ -40,9 +40,9 @@ def sign_in(session: Session, url: str, credentials: str, ca: Path | None) -> "R
     Raises InvalidInputError `rancher_url_invalid`, `rancher_token_missing` or `rancher_ca_invalid`, PermanentError
     `secret_malformed`, or an error from reading the secret.
     """
+    from holdfast.adapters.rancher.addresses import rancher_url
     from holdfast.models.credentials import KubernetesAccess
-    from holdfast.rancher.addresses import rancher_url
-    from holdfast.wiring.rancher import rancher_client
+    from holdfast.runtime.wiring.rancher import rancher_client
 
     server = rancher_url(url)
     authority = None if ca is None else _read_ca(ca)
@@ -53,8 +53,8 @@ def sign_in(session: Session, url: str, credentials: str, ca: Path | None) -> "R
 
 
 def _read_token(session: Session) -> "RancherKey":
-    from holdfast.credentials.decoding import decode_text
-    from holdfast.credentials.formats import parse_rancher_key
+    from holdfast.adapters.credentials.decoding import decode_text
+    from holdfast.adapters.credentials.formats import parse_rancher_key
 
     if token := os.environ.get(TOKEN_VARIABLE, ""):
         return parse_rancher_key(f"in {TOKEN_VARIABLE}", token)

@@ -1,4 +1,4 @@
-"""The options and arguments of the commands that use the user's own `ssh` (transports/own_ssh.py runs it)."""
+"""The options and arguments of the commands that use the user's own `ssh` (adapters/transports/own_ssh.py runs it)."""
 
 import getopt
 import os
@@ -14,7 +14,7 @@ import typer
 from holdfast.errors import InvalidInputError, PermanentError, TransientError
 
 if TYPE_CHECKING:
-    from holdfast.transports.own_ssh import OwnSsh
+    from holdfast.adapters.transports.own_ssh import OwnSsh
 
 IdentityOption = Annotated[
     Path | None,
@@ -121,7 +121,7 @@ def open_shell(ssh: "OwnSsh", host: str, *, as_root: bool = True) -> Callable[[s
 
 def run_over_ssh(program: str, host: str, *, config: Path | None = None, identity: Path | None = None) -> bytes:
     """Run `program` as root and return its output, which may contain a secret. Raises the errors of `open_shell`."""
-    from holdfast.transports.own_ssh import own_ssh
+    from holdfast.adapters.transports.own_ssh import own_ssh
 
     targets = ssh_targets([host])
     if len(targets) != 1:

@@ -19,7 +19,7 @@ from holdfast.cli.output.render import print_result
 from holdfast.errors import PermanentError
 
 if TYPE_CHECKING:
-    from holdfast.credentials.writer import SecretWriter
+    from holdfast.adapters.credentials.writer import SecretWriter
     from holdfast.models.cluster import ClusterSpec
     from holdfast.models.credentials import KubernetesAccess
 
@@ -56,8 +56,8 @@ class AdminKubeconfig:
 
     def backup_access(self, session: Session) -> "KubernetesAccess":
         """Create the account for backups, and return its lasting token."""
-        from holdfast.planning.object_restore.provider import HOLDFAST_NAMESPACE
-        from holdfast.planning.service_accounts import BACKUP_ACCOUNT, backup_objects
+        from holdfast.objects.rules.provider import HOLDFAST_NAMESPACE
+        from holdfast.objects.rules.service_accounts import BACKUP_ACCOUNT, backup_objects
 
         self._apply(backup_objects())
         read = ("get", "secret", BACKUP_ACCOUNT, "-n", HOLDFAST_NAMESPACE, "-o", "jsonpath={.data.token}")
@@ -70,8 +70,8 @@ class AdminKubeconfig:
 
     def restore_access(self, session: Session, *, dry_run: bool) -> "KubernetesAccess":
         """Create the account for restores, and return a token that lasts a day. A dry run has no real token."""
-        from holdfast.planning.object_restore.provider import HOLDFAST_NAMESPACE
-        from holdfast.planning.service_accounts import RESTORE_ACCOUNT, restore_objects
+        from holdfast.objects.rules.provider import HOLDFAST_NAMESPACE
+        from holdfast.objects.rules.service_accounts import RESTORE_ACCOUNT, restore_objects
 
         self.check()
         if dry_run:
@@ -100,7 +100,7 @@ class AdminKubeconfig:
         )
 
     def _access(self, token: str) -> "KubernetesAccess":
-        from holdfast.credentials.formats import parse_kubernetes_access
+        from holdfast.adapters.credentials.formats import parse_kubernetes_access
 
         users = [{"name": each.get("name"), "user": {"token": token}} for each in self._config.get("users") or ()]
         return parse_kubernetes_access(str(self.path), json.dumps(self._config | {"users": users}))
@@ -141,10 +141,10 @@ def init_with_account(
     dry_run: bool,
 ) -> None:
     """Create the account for backups, store its token and write the cluster file."""
+    from holdfast.adapters.credentials.kubeconfig import build_kubeconfig
     from holdfast.cli.files.spec_folder import write_spec
-    from holdfast.credentials.kubeconfig import build_kubeconfig
-    from holdfast.planning.object_restore.provider import HOLDFAST_NAMESPACE
-    from holdfast.planning.service_accounts import BACKUP_ACCOUNT
+    from holdfast.objects.rules.provider import HOLDFAST_NAMESPACE
+    from holdfast.objects.rules.service_accounts import BACKUP_ACCOUNT
 
     server, secret = admin.check(), str(spec.transport.api_secret)
     if not dry_run:

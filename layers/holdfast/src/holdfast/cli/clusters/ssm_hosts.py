@@ -61,10 +61,10 @@ def open_shells(session: Session, transport: "SsmTransport") -> dict[str, Callab
 
     Raises the errors of `ManagedNodes.error`, `ssm_tags_match_nothing` and `ssm_tags_match_too_many`.
     """
-    from holdfast.engine.nodes.host_query import query_host
+    from holdfast.adapters.transports.base import expedite
     from holdfast.models.cluster import SsmNode
     from holdfast.models.command import Command
-    from holdfast.transports.base import expedite
+    from holdfast.runs.nodes.host_query import query_host
 
     with spinner("listing the machines in Systems Manager"):
         instances = _usable_instances(session, transport)
@@ -92,7 +92,7 @@ def open_shells(session: Session, transport: "SsmTransport") -> dict[str, Callab
 
 
 def _usable_instances(session: Session, transport: "SsmTransport") -> list[str]:
-    from holdfast.planning.installation.managed_nodes import ACCESS_TAG, ANY_STACK, ManagedNodes
+    from holdfast.runs.rules.managed_nodes import ACCESS_TAG, ANY_STACK, ManagedNodes
 
     services, options, route = session.services, session.options, transport.aws_route
 
@@ -116,8 +116,8 @@ def _usable_instances(session: Session, transport: "SsmTransport") -> list[str]:
 
 def _tagged_machines(session: Session, transport: "SsmTransport") -> "list[TaggedInstance]":
     """Leave out the machines that a backup would ignore, because their agents have long been offline."""
-    from holdfast.engine.nodes.machines import tagged_candidates
-    from holdfast.planning.installation.tagged_machines import KnownCluster
+    from holdfast.backup.preflight.machines import tagged_candidates
+    from holdfast.runs.rules.tagged_machines import KnownCluster
 
     try:
         return tagged_candidates(session.services, transport, KnownCluster())

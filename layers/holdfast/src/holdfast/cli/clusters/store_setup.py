@@ -7,16 +7,16 @@ from collections.abc import Sequence
 
 from pydantic import SecretStr
 
+from holdfast.adapters.storage.probing import StoreProbe
+from holdfast.backup.preflight.check import probe_store
 from holdfast.cli.context import Session
 from holdfast.cli.output.render import print_note
-from holdfast.engine.nodes.check import probe_store
+from holdfast.common.text.name_lists import join_all
 from holdfast.errors import PermanentError, RefusedError
 from holdfast.models.cluster import ClusterSpec
 from holdfast.models.plan import Finding
 from holdfast.models.storage import StorageSpec, StoreKeys
-from holdfast.planning.text.name_lists import join_all
-from holdfast.storage.probing import StoreProbe
-from holdfast.wiring.account import configured_keys
+from holdfast.runtime.wiring.account import configured_keys
 
 _KEY_ERRORS = ("storage_credentials", "storage_access_denied")
 # `cluster check` shows the other warnings, which are advice on the bucket's settings.

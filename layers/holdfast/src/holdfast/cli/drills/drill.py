@@ -61,10 +61,10 @@ def run(
     The cluster is not contacted. Databases over 4 GiB need --here. With --wait or --here, the exit code is 1 if the
     drill failed and 3 if it was inconclusive.
     """
+    from holdfast.catalogue.rules.drill_record_key import new_drill_id
     from holdfast.cli.drills.view import drill_details
-    from holdfast.engine.drills.lookup import wait_for_drill
-    from holdfast.engine.drills.start import drill_request, point_request, start_drill
-    from holdfast.planning.drills.record_key import new_drill_id
+    from holdfast.fleet.drills.lookup import wait_for_drill
+    from holdfast.fleet.drills.start import drill_request, point_request, start_drill
 
     if not here and (work_dir or timeout):
         context.fail("--work-dir and --timeout need --here")
@@ -108,9 +108,9 @@ def _subject(request: "DrillRequest") -> str:
 def _run_here(
     session: Session, request: "DrillRequest", drill_id: str, work_dir: Path | None, timeout: int | None
 ) -> "DrillRecord":
-    from holdfast.engine.drills.drill import Runner, run_drill
-    from holdfast.workstation.etcd_binaries import etcd_folder
-    from holdfast.workstation.signals import termination_as_interrupt
+    from holdfast.fleet.drills.drill import Runner, run_drill
+    from holdfast.runtime.workstation.etcd_binaries import etcd_folder
+    from holdfast.runtime.workstation.signals import termination_as_interrupt
 
     with termination_as_interrupt(), spinner(f"restoring {_subject(request)}") as status:
         runner = Runner(
@@ -137,7 +137,7 @@ def list_drills(
     """List finished drills, newest first."""
     from holdfast.cli.clusters.lost import warn_of_lost
     from holdfast.cli.drills.view import drill_table
-    from holdfast.engine.drills.lookup import newest_drills
+    from holdfast.fleet.drills.lookup import newest_drills
 
     session = session_of(context)
     services = session.services
@@ -171,7 +171,7 @@ def show(
 ) -> None:
     """Show a drill's result, times and checks."""
     from holdfast.cli.drills.view import drill_details
-    from holdfast.engine.drills.lookup import load_log, resolve_drill
+    from holdfast.fleet.drills.lookup import load_log, resolve_drill
 
     session = session_of(context)
     record = resolve_drill(session.services, resolve_cluster(session, cluster), drill)

@@ -8,7 +8,7 @@ import typer
 
 from holdfast.cli.context import Session, session_of
 from holdfast.cli.output.render import console, echo, print_result, spinner, table
-from holdfast.planning.text.figures import human_bytes
+from holdfast.common.text.figures import human_bytes
 
 if TYPE_CHECKING:
     from rich.console import RenderableType
@@ -53,9 +53,9 @@ def add(
     One release is enough for all clusters with the same minor version. Without internet access, pass --file and
     --sha256.
     """
-    from holdfast.engine.drills.tools import MAX_TOOL_BYTES, add_tool
-    from holdfast.planning.drills.tools import Release, parse_checksum, upstream_version
-    from holdfast.testbed.download import download
+    from holdfast.adapters.drill_sandbox.download import download
+    from holdfast.fleet.drills.rules.tools import Release, parse_checksum, upstream_version
+    from holdfast.fleet.drills.tools import MAX_TOOL_BYTES, add_tool
 
     session = session_of(context)
     release = Release(name, upstream_version(version), arch or _drill_arch(session))
@@ -80,8 +80,8 @@ def add(
 @app.command("list")
 def list_stored(context: typer.Context) -> None:
     """List the stored etcd and kube-apiserver releases, and those that drills still need."""
-    from holdfast.engine.drills.tool_needs import missing_tools
-    from holdfast.engine.drills.tools import list_tools
+    from holdfast.fleet.drills.tool_needs import missing_tools
+    from holdfast.fleet.drills.tools import list_tools
 
     session = session_of(context)
     stored = list_tools(session.services.drill_tools)
@@ -93,15 +93,15 @@ def list_stored(context: typer.Context) -> None:
 
 def _drill_arch(session: Session) -> str:
     """Return the architecture of the machine that runs the scheduled drills."""
-    from holdfast.engine.drills.tools import machine_arch
-    from holdfast.planning.drills.tools import FUNCTION_ARCH
+    from holdfast.fleet.drills.rules.tools import FUNCTION_ARCH
+    from holdfast.fleet.drills.tools import machine_arch
 
     return machine_arch() if session.options.data else FUNCTION_ARCH
 
 
 def _listing(stored: "list[StoredTool]", missing: "list[MissingTool]") -> "Iterator[RenderableType]":
-    from holdfast.planning.drills.tools import add_command
-    from holdfast.planning.text.name_lists import join_first
+    from holdfast.common.text.name_lists import join_first
+    from holdfast.fleet.drills.rules.tools import add_command
 
     rows = [(tool.name, tool.version, tool.arch, human_bytes(tool.size), tool.sha256) for tool in stored]
     columns = ("TOOL", "VERSION", "ARCH", "SIZE", "SHA256")

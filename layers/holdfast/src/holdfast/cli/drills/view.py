@@ -5,10 +5,10 @@ from collections.abc import Iterable, Iterator
 from rich.console import RenderableType
 from rich.text import Text
 
+from holdfast.catalogue.rules.drill_results import decryption_caveat, drill_subject
 from holdfast.cli.output.render import key_value_table, table
+from holdfast.common.text.figures import age, human_bytes, human_seconds, moment
 from holdfast.models.drill import DrillEntry, DrillLevel, DrillRecord
-from holdfast.planning.drills.results import decryption_caveat, drill_subject
-from holdfast.planning.text.figures import age, human_bytes, human_seconds, moment
 
 _STYLES = {"passed": "green", "failed": "bold red", "inconclusive": "yellow", "skipped": "yellow"}
 _LEVELS: dict[DrillLevel, str] = {

@@ -47,10 +47,10 @@ def evidence(
         if first or last or clusters or html or json or unsigned:
             context.fail(f"put the options after the subcommand {context.invoked_subcommand}")
         return
-    from holdfast.engine.evidence.issue import request_report
-    from holdfast.engine.evidence.report import build_report
+    from holdfast.fleet.evidence.issue import request_report
+    from holdfast.fleet.evidence.report import build_report
+    from holdfast.fleet.evidence.rules.period import parse_period
     from holdfast.models.evidence import EvidenceEvent
-    from holdfast.planning.evidence.period import parse_period
 
     if not (first and last):
         context.fail("--from and --to are required")
@@ -76,7 +76,7 @@ def sign_off_report(
     json: Json = None,
 ) -> None:
     """Record your review of a report, and reissue it with your sign-off."""
-    from holdfast.engine.evidence.issue import sign_off
+    from holdfast.fleet.evidence.issue import sign_off
 
     session, outputs = session_of(context), _outputs(context, html, json)
     if not outputs:
@@ -98,11 +98,11 @@ def accept(
     reason: Annotated[str, typer.Option(metavar="TEXT", help="Why the gaps are acceptable.")],
 ) -> None:
     """Record why it is acceptable for a cluster to miss backups in a past or future period."""
-    from holdfast.engine.evidence.report import known_clusters
-    from holdfast.engine.evidence.trail import append
+    from holdfast.common.text.figures import minute
+    from holdfast.fleet.evidence.report import known_clusters
+    from holdfast.fleet.evidence.rules.period import parse_period
     from holdfast.models.audit import AcceptedException
-    from holdfast.planning.evidence.period import parse_period
-    from holdfast.planning.text.figures import minute
+    from holdfast.runs.audit.trail import append
 
     session, period = session_of(context), parse_period(first, last)
     reason = _validated_text(context, "--reason", reason)
@@ -131,11 +131,11 @@ def sample(
 ) -> None:
     """Draw a reproducible random sample of the backups that were due in a period."""
     from holdfast.cli.files.report_file import write_report
-    from holdfast.engine.evidence.report import build_report
-    from holdfast.engine.evidence.sample import sample_archive
-    from holdfast.planning.evidence.period import parse_period
-    from holdfast.planning.evidence.sample import draw_sample
-    from holdfast.planning.text.figures import minute
+    from holdfast.common.text.figures import minute
+    from holdfast.fleet.evidence.report import build_report
+    from holdfast.fleet.evidence.rules.period import parse_period
+    from holdfast.fleet.evidence.rules.sample import draw_sample
+    from holdfast.fleet.evidence.sample import sample_archive
 
     session, period = session_of(context), parse_period(first, last)
     _check_output(context, "--zip", archive)
@@ -188,7 +188,7 @@ def _outputs(context: typer.Context, html: Path | None, json: Path | None) -> Ou
 
 def _write_unsigned(report: "EvidenceReport", outputs: Outputs) -> None:
     from holdfast.cli.files.report_file import write_report
-    from holdfast.pages.evidence import evidence_page
+    from holdfast.fleet.pages.evidence import evidence_page
 
     for suffix, path in outputs.items():
         write_report(path, evidence_page(report) if suffix == "html" else f"{report.model_dump_json()}\n")
@@ -196,7 +196,7 @@ def _write_unsigned(report: "EvidenceReport", outputs: Outputs) -> None:
 
 def _download(session: Session, report_id: str, outputs: Outputs) -> "EvidenceReport":
     from holdfast.cli.files.report_file import write_report
-    from holdfast.engine.evidence.issue import load_report, report_file
+    from holdfast.fleet.evidence.issue import load_report, report_file
 
     for suffix, path in outputs.items():
         write_report(path, report_file(session.services, report_id, suffix))
@@ -206,8 +206,8 @@ def _download(session: Session, report_id: str, outputs: Outputs) -> "EvidenceRe
 def _print_report(session: Session, report: "EvidenceReport", outputs: Outputs) -> None:
     import shlex
 
-    from holdfast.planning.text.evidence import summary
-    from holdfast.planning.text.figures import minute
+    from holdfast.common.text.figures import minute
+    from holdfast.fleet.evidence.rules.summary import summary
 
     facts = report.facts
     lines = [f"Period: {minute(facts.period.start)} to {minute(facts.period.end)}", *summary(facts)]

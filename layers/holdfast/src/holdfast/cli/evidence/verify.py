@@ -11,7 +11,7 @@ from holdfast.cli.output.render import print_result
 from holdfast.errors import DamagedError, InvalidInputError
 
 if TYPE_CHECKING:
-    from holdfast.signing.documents import SignedDocument
+    from holdfast.adapters.signing.documents import SignedDocument
 
 _MAX_REPORT_BYTES, _MAX_KEY_BYTES = 512 * 1024**2, 64 * 1024
 _EXPORT_KEY_COMMAND = "holdfast backup signing-key > KEY.pem"
@@ -48,13 +48,13 @@ def verify(
 
 
 def read_signed(file: Path) -> "SignedDocument":
-    from holdfast.signing.documents import verify_document
+    from holdfast.adapters.signing.documents import verify_document
 
     return verify_document(_read(file, _MAX_REPORT_BYTES, "evidence_unsigned"), str(file))
 
 
 def _read_keys(file: Path) -> tuple[bytes, ...]:
-    from holdfast.signing.public_keys import read_trusted
+    from holdfast.adapters.signing.public_keys import read_trusted
 
     content = _read(file, _MAX_KEY_BYTES, "trusted_keys_invalid")
     # PowerShell redirects output as UTF-16.

@@ -8,8 +8,8 @@ from holdfast.cli.files.spec_file import parse_file
 from holdfast.cli.files.spec_problems import FileProblem
 from holdfast.cli.files.spec_source import read_source
 from holdfast.cli.files.yaml_document import Document
+from holdfast.common.access import validation_errors
 from holdfast.models.access import AccessSpec
-from holdfast.planning.access import validation_errors
 
 _NAME_FORMAT = "up to 64 lower-case letters, digits and ._@-"
 _SLACK_ID_FORMAT = "TEAM/USER, for example T024BE7LD/U024BE7LH"

@@ -4,7 +4,7 @@ import os
 import tempfile
 from pathlib import Path
 
-from holdfast.system import sync_file
+from holdfast.adapters.system import sync_file
 
 
 def write_atomically(path: Path, text: str | bytes) -> None:

@@ -14,9 +14,9 @@ from holdfast.cli.files.file_kind import FileKind
 from holdfast.cli.files.spec_problems import FileProblem, describe_errors, empty_sections
 from holdfast.cli.files.spec_source import read_source
 from holdfast.cli.files.yaml_document import Document, YamlError, read_document
+from holdfast.common.schedules.schedule import cron_expression, rate_expression
 from holdfast.errors import InvalidInputError
 from holdfast.models.cluster import ClusterSpec
-from holdfast.planning.schedules.schedule import cron_expression, rate_expression
 
 # The model treats schedules as plain strings; these functions check that EventBridge supports them.
 _SCHEDULE_CHECKS: tuple[tuple[str, str, Callable[[str], str]], ...] = (
@@ -39,7 +39,7 @@ def parse_cluster_spec(text: str, name: str) -> ClusterSpec:
     """Parse a cluster file. `name` identifies it in error messages.
 
     Raises InvalidInputError `cluster_spec_invalid` with one line per error. If the only problem is an invalid schedule,
-    the error has a more specific code from planning/schedules/schedule.py.
+    the error has a more specific code from common/schedules/schedule.py.
     """
     return parse_file(text, name, CLUSTER, check_document=_cluster_errors)
 

@@ -1,4 +1,4 @@
-"""`holdfast demo`: run holdfast.local.demo and print its results."""
+"""`holdfast demo`: run holdfast_emulator.demo and print its results."""
 
 import shlex
 import shutil
@@ -11,14 +11,14 @@ import typer
 
 from holdfast.cli.context import session_of
 from holdfast.cli.output.render import console, key_value_table, print_result
-from holdfast.local.demo.distributions import DEFAULT, DemoDistribution
-from holdfast.planning.text.figures import human_bytes, human_seconds, plural
+from holdfast.common.text.figures import human_bytes, human_seconds, plural
+from holdfast_emulator.demo.distributions import DEFAULT, DemoDistribution
 
 if TYPE_CHECKING:
     from rich.console import RenderableType
 
-    from holdfast.local.demo.figures import DemoFigures, Recovery
-    from holdfast.local.demo.story import DemoResult
+    from holdfast_emulator.demo.figures import DemoFigures, Recovery
+    from holdfast_emulator.demo.story import DemoResult
 
 
 def demo(
@@ -48,9 +48,9 @@ def demo(
     """
     from holdfast.cli.files.spec_file import load_cluster_spec
     from holdfast.cli.learn.demo_view import BriefView, ConsoleView
-    from holdfast.local.demo.in_process import run_in_process, run_shell_in_process
-    from holdfast.local.demo.story import run_demo, run_demo_shell
-    from holdfast.local.demo.user_namespace import WHERE_NODES_RUN
+    from holdfast_emulator.demo.in_process import run_in_process, run_shell_in_process
+    from holdfast_emulator.demo.story import run_demo, run_demo_shell
+    from holdfast_emulator.demo.user_namespace import WHERE_NODES_RUN
 
     session = session_of(context)
     if in_process and (keep or distribution != DEFAULT):

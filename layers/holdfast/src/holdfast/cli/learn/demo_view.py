@@ -4,16 +4,16 @@ from collections.abc import Iterable, Iterator
 from typing import TYPE_CHECKING
 
 from holdfast.cli.output.render import echo, key_value_table
-from holdfast.planning.text.figures import human_seconds
+from holdfast.common.text.figures import human_seconds
 
 if TYPE_CHECKING:
     from rich.console import Console
     from rich.status import Status
 
-    from holdfast.engine.restore.outcomes.follow import ObservedChange
-    from holdfast.engine.runs import Observation
     from holdfast.models.backup import BackupEntry, VerificationReport
     from holdfast.models.restore import RestorePlan
+    from holdfast.restore.outcomes.follow import ObservedChange
+    from holdfast.runs.following import Observation
 
 INDENT = 3
 
@@ -123,8 +123,8 @@ class BriefView(ConsoleView):
 
 def _summary(plan: "RestorePlan") -> Iterator[tuple[str, str]]:
     """The diagnosis comes first, because no `member status` has shown it."""
-    from holdfast.engine.restore.approvals.brief import plan_brief
-    from holdfast.engine.restore.approvals.impact import estimate_impact
+    from holdfast.restore.approvals.brief import plan_brief
+    from holdfast.restore.approvals.impact import estimate_impact
 
     yield from (each for each in estimate_impact(plan) if each[0] == "diagnosis")
     yield from (each for each in plan_brief(plan) if each[0] != "diagnosis")

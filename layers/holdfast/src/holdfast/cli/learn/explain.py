@@ -49,7 +49,7 @@ def replace_doc_paths(text: str) -> str:
 
 
 def _pages() -> Mapping[str, Path]:
-    from holdfast.workstation import project
+    from holdfast.runtime.workstation import project
 
     root = project.editable_clone(project.PACKAGE) or project.BUNDLED
     return dict(_pages_in(root))

@@ -11,12 +11,12 @@ import typer
 from holdfast.cli.context import session_of
 from holdfast.cli.options import GLOBAL_OPTIONS_HELP
 from holdfast.cli.output.render import key_value_table, print_note, print_result
-from holdfast.planning.text.figures import moment
+from holdfast.common.text.figures import moment
 
 if TYPE_CHECKING:
     from rich.console import RenderableType
 
-    from holdfast.local.stack import StackInfo
+    from holdfast_emulator.stack import StackInfo
 
 app = typer.Typer(help="Run Holdfast on a local AWS emulator.", no_args_is_help=True)
 
@@ -51,8 +51,8 @@ def up(
     Needs no AWS account and no Docker. If a stack is already running, shows its addresses. With --data, the next
     start from the same folder has the clusters, credentials, schedules and backups again.
     """
-    from holdfast.local import stack
-    from holdfast.workstation.home import find
+    from holdfast.runtime.workstation.home import find
+    from holdfast_emulator import stack
 
     options = session_of(context).parsed_options
     if data is None and options.data and "data" in options.explicit:
@@ -70,8 +70,8 @@ def up(
 @app.command(epilog=GLOBAL_OPTIONS_HELP)
 def down(context: typer.Context) -> None:
     """Stop the embedded stack. Discards its backups, unless it was started with --data."""
-    from holdfast.local import stack
-    from holdfast.workstation.home import find
+    from holdfast.runtime.workstation.home import find
+    from holdfast_emulator import stack
 
     stopped = stack.down(find())
     print_result(
@@ -84,8 +84,8 @@ def down(context: typer.Context) -> None:
 @app.command(epilog=GLOBAL_OPTIONS_HELP)
 def status(context: typer.Context) -> None:
     """Show whether the embedded stack is running, and its addresses."""
-    from holdfast.local import stack
-    from holdfast.workstation.home import find
+    from holdfast.runtime.workstation.home import find
+    from holdfast_emulator import stack
 
     running = stack.status(find())
     print_result(

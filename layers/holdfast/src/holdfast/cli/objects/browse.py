@@ -29,7 +29,7 @@ from holdfast.cli.objects.views import print_comparison, print_listing, print_ob
 from holdfast.cli.output.render import console, echo, spinner
 from holdfast.cli.point_backup import BackupOrPoint, readable_backup, split_arguments, target_of
 from holdfast.cli.target_options import AllowUnsignedOption, AtOption, BeforeDeletionOption, RevisionOption, point_lines
-from holdfast.objects.kinds import split_objects
+from holdfast.formats.kubernetes.kinds import split_objects
 
 
 def list_objects(
@@ -51,7 +51,7 @@ def list_objects(
     allow: AllowUnsignedOption = None,
 ) -> None:
     """List the Kubernetes objects in a backup."""
-    from holdfast.engine.objects import listing
+    from holdfast.objects import listing
 
     source, _ = split_arguments(
         context, target_of(context, at, revision, before_deletion, namespace), backup, at_most=0
@@ -96,7 +96,7 @@ def get_object(
     allow: AllowUnsignedOption = None,
 ) -> None:
     """Print objects from a backup, or from a point in time, as YAML or JSON."""
-    from holdfast.engine.objects.reveal import record_reveal
+    from holdfast.objects.reveal import record_reveal
 
     namespace = None if all_namespaces else namespace
     target = target_of(context, at, revision, before_deletion, namespace)
@@ -117,8 +117,8 @@ def get_object(
         ) as snapshot:
             found = [snapshot.get(*each, namespace) for each in objects]
     else:
-        from holdfast.engine.continuous.catching_up import await_capture, unseen_notes
-        from holdfast.engine.continuous.points import find_point
+        from holdfast.continuous.catching_up import await_capture, unseen_notes
+        from holdfast.continuous.points import find_point
 
         scope = ("-n", ",".join(namespace)) if namespace else ()
         command = shlex.join(("holdfast", "object", "get", cluster, *names, *scope))
@@ -170,8 +170,8 @@ def diff(
     ] = False,
 ) -> None:
     """Show which objects changed since a backup, and who changed them."""
-    from holdfast.engine.objects.diff import compare
-    from holdfast.engine.objects.snapshot import kind_resolver
+    from holdfast.objects.diff import compare
+    from holdfast.objects.snapshot import kind_resolver
 
     target = target_of(context, at, revision, before_deletion, namespace)
     source, rest = split_arguments(context, target, backup, other, at_most=1)
@@ -206,8 +206,8 @@ def diff(
     backup, point = readable_backup(session, cluster, source, allow)
     open_backup = partial(open_backup_snapshot, session, cluster, decrypt=decrypt, encryption_config=encryption_config)
     if other.strip().lower() == "live":
-        from holdfast.engine.live.connection import connect_to_list
-        from holdfast.engine.objects.live_diff import compare_live, served_kinds
+        from holdfast.objects.live.connection import connect_to_list
+        from holdfast.objects.live_diff import compare_live, served_kinds
 
         spec = session.services.clusters.get(cluster)
         with connect_to_list(session.services, spec) as live, open_backup(backup, point=point, allow=allow) as old:
@@ -221,6 +221,6 @@ def diff(
 
 
 def _reads_wal(session: Session, cluster: str) -> bool:
-    from holdfast.engine.restore.source.wal_point import reads_wal  # reading a backup need not load it
+    from holdfast.restore.source.wal_point import reads_wal  # reading a backup need not load it
 
     return reads_wal(session.services, cluster)

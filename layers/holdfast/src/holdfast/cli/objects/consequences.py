@@ -10,13 +10,13 @@ from holdfast.cli.ids import resolve_backup, resolve_cluster
 from holdfast.cli.objects.options import open_backup_snapshot
 from holdfast.cli.output.render import print_result
 from holdfast.cli.point_backup import readable_backup
-from holdfast.engine.continuous.points import resolve_point
-from holdfast.engine.live.connection import connect_to_list
-from holdfast.engine.objects.snapshot import Snapshot
-from holdfast.engine.restore.present.undoes import REVISION_PREFIX, Comparison, Moment
+from holdfast.continuous.points import resolve_point
 from holdfast.models.continuous import RecoveryTarget
 from holdfast.models.undoes import Undoes
-from holdfast.planning.undoes.section import NOTHING_FOUND, full_list
+from holdfast.objects.live.connection import connect_to_list
+from holdfast.objects.snapshot import Snapshot
+from holdfast.restore.impact.rules.section import NOTHING_FOUND, full_list
+from holdfast.restore.impact.undoes import REVISION_PREFIX, Comparison, Moment
 
 
 def show_consequences(

@@ -20,9 +20,9 @@ from holdfast.cli.objects.options import (
 from holdfast.cli.objects.views import print_names
 from holdfast.cli.options import OUTPUT, OutputFormat
 from holdfast.cli.output.render import print_result, table
-from holdfast.objects.kinds import split_objects
-from holdfast.planning.text.figures import plural
-from holdfast.planning.text.name_lists import summarize
+from holdfast.common.text.figures import plural
+from holdfast.common.text.name_lists import summarize
+from holdfast.formats.kubernetes.kinds import split_objects
 
 if TYPE_CHECKING:
     from rich.console import RenderableType
@@ -47,7 +47,7 @@ def find(
     limit: Annotated[int, typer.Option(metavar="N", min=1, max=100_000, help="Show at most N objects.")] = 200,
 ) -> None:
     """Show which backups contain an object, and when it changed or disappeared."""
-    from holdfast.engine.objects.find import ObjectFinder
+    from holdfast.objects.find import ObjectFinder
 
     pattern = name[0].strip()
     if len(name) > 1 or "/" in pattern:

@@ -25,7 +25,7 @@ from holdfast.errors import HoldfastError
 if TYPE_CHECKING:
     from rich.console import RenderableType
 
-    from holdfast.engine.continuous.past_objects import PastObjects
+    from holdfast.continuous.past_objects import PastObjects
     from holdfast.models.timeline import ObjectHistory
 
 
@@ -40,10 +40,10 @@ def history(
     allow: AllowUnsignedOption = None,
 ) -> None:
     """Show every version of an object in the log: when, by which manager, and which fields."""
-    from holdfast.engine.continuous.catching_up import catch_up_without_waiting, unseen_notes
-    from holdfast.engine.continuous.history import object_history
-    from holdfast.engine.restore.source.wal_point import reads_wal
-    from holdfast.planning.continuous.targets import split_object
+    from holdfast.continuous.catching_up import catch_up_without_waiting, unseen_notes
+    from holdfast.continuous.history import object_history
+    from holdfast.continuous.rules.targets import split_object
+    from holdfast.restore.source.wal_point import reads_wal
 
     kind, own_namespace, object_name = split_object(" ".join(name))
     session = session_of(context)
@@ -81,9 +81,9 @@ def _in_member_log(
     encryption_config: Path | None,
 ) -> "ObjectHistory | None":
     """Return None if that fails, but a continuous log is left from before it was turned off."""
-    from holdfast.engine.continuous.history_points import history_objects
-    from holdfast.engine.continuous.timeline import read_timeline
-    from holdfast.engine.restore.source.wal_reading import open_member_history
+    from holdfast.continuous.history_points import history_objects
+    from holdfast.continuous.timeline import read_timeline
+    from holdfast.restore.source.wal_reading import open_member_history
 
     try:
         with (
@@ -105,7 +105,7 @@ def _in_member_log(
 
 
 def _view(cluster: str, result: "ObjectHistory") -> "Iterator[RenderableType]":
-    from holdfast.planning.continuous.times import format_time
+    from holdfast.common.times import format_time
 
     yield f"{result.kind} {result.name}" + (f" in {result.namespace}" if result.namespace else "") + ", newest first"
     yield ""

@@ -9,16 +9,16 @@ from typing import TYPE_CHECKING, Annotated
 import typer
 
 from holdfast.cli.output.render import console, echo
-from holdfast.planning.text.figures import human_bytes
+from holdfast.common.text.figures import human_bytes
 
 if TYPE_CHECKING:
     from holdfast.cli.context import Session
-    from holdfast.engine.continuous.past_objects import PastObjects
-    from holdfast.engine.objects.snapshot import Filter, Snapshot
+    from holdfast.continuous.past_objects import PastObjects
+    from holdfast.formats.kubernetes.encryption import Keyring
+    from holdfast.formats.kubernetes.kinds import KindName
     from holdfast.models.backup import Manifest
     from holdfast.models.continuous import RecoveryPoint
-    from holdfast.objects.encryption import Keyring
-    from holdfast.objects.kinds import KindName
+    from holdfast.objects.snapshot import Filter, Snapshot
 
 ClusterArgument = Annotated[str, typer.Argument(metavar="ID", help="Cluster id.")]
 BackupArgument = Annotated[
@@ -71,7 +71,7 @@ def object_selection(
     exclude_kinds: list[str] | None,
 ) -> "Callable[[Callable[[str], KindName]], Filter]":
     """Return a function that builds the filter once the kinds are known. An invalid selector is refused at once."""
-    from holdfast.engine.objects.snapshot import Filter
+    from holdfast.objects.snapshot import Filter
 
     Filter.parse(selector=selector)
     return partial(
@@ -87,7 +87,7 @@ def object_selection(
 def load_keyring(encryption_config: Path | None) -> "Keyring | None":
     if encryption_config is None:
         return None
-    from holdfast.engine.objects.encryption_keys import keyring_from_file
+    from holdfast.objects.encryption_keys import keyring_from_file
 
     return keyring_from_file(encryption_config)
 
@@ -107,13 +107,13 @@ def open_backup_snapshot(
 
     The first read of an encrypted value is recorded in the audit trail.
     """
-    from holdfast.engine.objects.reveal import record_reveal
-    from holdfast.engine.objects.stored_backup import open_backup
+    from holdfast.objects.reveal import record_reveal
+    from holdfast.objects.stored_backup import open_backup
 
     file_keyring = load_keyring(encryption_config)
 
     def keys(manifest: "Manifest") -> "Keyring":
-        from holdfast.engine.objects.encryption_keys import keyring_from_bundles
+        from holdfast.objects.encryption_keys import keyring_from_bundles
 
         record_reveal(session.services, cluster, backup, "encrypted objects", action="decrypt")
         return file_keyring or keyring_from_bundles(session.services.secrets_reader, manifest)
@@ -126,7 +126,7 @@ def open_backup_snapshot(
         )
 
     if point:
-        from holdfast.engine.continuous.merged import open_point
+        from holdfast.continuous.merged import open_point
 
         echo(console(stderr=True), f"note: downloading {backup} to merge it with the log")
         load_keys = keys if decrypt or file_keyring else None
@@ -153,8 +153,8 @@ def open_past_objects(
     session: "Session", cluster: str, allow: Sequence[str] | None, *, decrypt: bool, encryption_config: Path | None
 ) -> "PastObjects":
     """Open a cluster's continuous log. Its bases are opened, and audited, like any other backup."""
-    from holdfast.engine.continuous.cluster_log import ClusterLog
-    from holdfast.engine.continuous.past_objects import PastObjects
+    from holdfast.continuous.cluster_log import ClusterLog
+    from holdfast.continuous.past_objects import PastObjects
 
     open_base = partial(open_backup_snapshot, session, cluster, decrypt=decrypt, encryption_config=encryption_config)
     return PastObjects(ClusterLog(session.services, cluster, allow or ()), open_base)

@@ -34,7 +34,7 @@ from holdfast.cli.point_backup import (
     target_of,
 )
 from holdfast.cli.target_options import AllowUnsignedOption, AtOption, BeforeDeletionOption, RevisionOption
-from holdfast.planning.text.figures import plural
+from holdfast.common.text.figures import plural
 
 if TYPE_CHECKING:
     from rich.console import RenderableType
@@ -43,7 +43,7 @@ if TYPE_CHECKING:
     from holdfast.models.continuous import RecoveryTarget
     from holdfast.models.object_restore import ObjectRequest
     from holdfast.models.plan import Finding
-    from holdfast.planning.object_restore.export import ExportedObject
+    from holdfast.objects.rules.export import ExportedObject
 
 
 class OverrideCode(StrEnum):
@@ -129,13 +129,13 @@ def extract(
     """
     from holdfast.cli.files.new_folder import require_empty, write_files
     from holdfast.cli.output.as_yaml import yaml_text
-    from holdfast.engine.object_restore.request import selection_fields
-    from holdfast.engine.object_restore.selection import select, served_versions, unmatched_in
-    from holdfast.engine.objects.reveal import record_reveal
-    from holdfast.planning.object_restore.export import DEPENDENCIES_FOLDER, export, export_warnings
-    from holdfast.planning.object_restore.summary import cli_arguments
-    from holdfast.planning.object_restore.undelete import with_deleted_keys
-    from holdfast.planning.text.listing import gap_warnings
+    from holdfast.common.text.listing import gap_warnings
+    from holdfast.continuous.rules.undelete import with_deleted_keys
+    from holdfast.objects.reveal import record_reveal
+    from holdfast.objects.rules.export import DEPENDENCIES_FOLDER, export, export_warnings
+    from holdfast.objects.rules.summary import cli_arguments
+    from holdfast.restore.objects.request import selection_fields
+    from holdfast.restore.objects.selection import select, served_versions, unmatched_in
 
     point_target = target_of(context, at, revision, before_deletion, namespace)
     origin, names = split_arguments(context, point_target, backup, *(names or ()))
@@ -156,7 +156,7 @@ def extract(
         selected, unmatched, gaps = select(snapshot, request), unmatched_in(snapshot, request), snapshot.gaps
         served = served_versions(snapshot)
         if found and point_target and request.deleted_with:
-            from holdfast.engine.object_restore.plan import omissions
+            from holdfast.restore.objects.plan import omissions
 
             omitted = omissions(session.services, found, point_target, request, selected, snapshot)
     unmatched += selected.unmatched_labels
@@ -188,11 +188,11 @@ def _resolve(
 
     An invalid request is refused before anything is contacted. The id of a cluster to change is never completed.
     """
-    from holdfast.engine.object_restore.request import object_request
+    from holdfast.restore.objects.request import object_request
 
     selection = ("names", "namespace", "all_namespaces", "kind", "selector", "into_namespace")
     if point and point.before_deletion and not into and not any(fields[name] for name in selection):
-        from holdfast.planning.object_restore.undelete import deleted_name
+        from holdfast.continuous.rules.undelete import deleted_name
 
         fields = fields | {"deleted_with": deleted_name(point)}
     _require_valid(fields | {"from_cluster": "another" if into else None}, point)
@@ -204,9 +204,9 @@ def _resolve(
 
 def _require_valid(fields: dict[str, Any], point: "RecoveryTarget | None") -> None:
     """Refuse an invalid request. If it only fails to select the object of --before-deletion, say how to do that."""
-    from holdfast.engine.object_restore.request import object_request
     from holdfast.errors import InvalidInputError, none_on
-    from holdfast.objects.kinds import KindName
+    from holdfast.formats.kubernetes.kinds import KindName
+    from holdfast.restore.objects.request import object_request
 
     try:
         object_request(**fields)
@@ -229,7 +229,7 @@ def _require_valid(fields: dict[str, Any], point: "RecoveryTarget | None") -> No
 def _extract_summary(
     folder: Path, exported: "Sequence[ExportedObject]", warnings: "Sequence[Finding]", subfolders: Sequence[str]
 ) -> "Iterator[RenderableType]":
-    from holdfast.planning.object_restore.side_effects import labels
+    from holdfast.objects.rules.side_effects import labels
 
     named = zip(labels([each.item for each in exported]), exported, strict=True)
     rows = ((label, each.file or "-", each.item.reason or each.item.needed_by) for label, each in named)
@@ -280,7 +280,7 @@ def restore(
     Changes nothing until the plan is approved with `holdfast restore approve`, and never deletes anything.
     Without a selection, --before-deletion restores everything that was deleted together with its object.
     """
-    from holdfast.engine.object_restore.request import parse_timeout, selection_fields
+    from holdfast.restore.objects.request import parse_timeout, selection_fields
 
     point_target = target_of(context, at, revision, before_deletion, namespace)
     origin, names = split_arguments(context, point_target, backup, *(names or ()))
@@ -309,7 +309,7 @@ def undo(
 
     Needs approval like any restore. Objects that the run created stay in place.
     """
-    from holdfast.engine.object_restore.request import backup_of_run, object_request, parse_timeout
+    from holdfast.restore.objects.request import backup_of_run, object_request, parse_timeout
 
     timeout_s, session = parse_timeout(ready_timeout), session_of(context)
     cluster, run = resolve_run(session, run, cluster, skip_backups=True, mutating=not dry_run)
@@ -329,7 +329,7 @@ def _run(
     wait: bool,
 ) -> None:
     from holdfast.cli.restores.restore import show_preview, start_run
-    from holdfast.engine.restore.commands import change_request
+    from holdfast.restore.commands import change_request
 
     origin = {"backup" if isinstance(backup, str) else "target": backup}
     request = change_request(cluster=cluster, **origin, objects=objects, allow=sorted(set(map(str, allow or ()))))

@@ -9,18 +9,18 @@ from holdfast.cli.options import OUTPUT, OutputFormat
 from holdfast.cli.output.as_yaml import yaml_text
 from holdfast.cli.output.render import console, echo, print_result, table
 from holdfast.cli.output.text import json_text
-from holdfast.objects.kinds import qualified_name
-from holdfast.objects.masking import masked
-from holdfast.planning.text.figures import human_bytes, plural
-from holdfast.planning.text.name_lists import join_first, summarize
-from holdfast.planning.text.safe_text import one_line
+from holdfast.common.text.figures import human_bytes, plural
+from holdfast.common.text.name_lists import join_first, summarize
+from holdfast.common.text.safe_text import one_line
+from holdfast.formats.kubernetes.kinds import qualified_name
+from holdfast.formats.kubernetes.masking import masked
 
 if TYPE_CHECKING:
     from rich.console import RenderableType
 
-    from holdfast.engine.objects.diff import Change, Comparison
-    from holdfast.engine.objects.listing import Listing
-    from holdfast.objects.stored import ListingEntry
+    from holdfast.formats.kubernetes.stored import ListingEntry
+    from holdfast.objects.diff import Change, Comparison
+    from holdfast.objects.listing import Listing
 
 # A table measures all its cells before it prints a line, so a long list is split into several tables.
 _MAX_TABLE_ROWS = 10_000

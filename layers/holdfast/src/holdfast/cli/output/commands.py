@@ -2,7 +2,7 @@
 
 from collections.abc import Iterator
 
-from holdfast.planning.text.command_lines import split_commands
+from holdfast.common.text.command_lines import split_commands
 
 INDENT = "  "
 

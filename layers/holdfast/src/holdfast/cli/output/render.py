@@ -22,8 +22,8 @@ from typing import TYPE_CHECKING, Any
 from holdfast.cli.options import OUTPUT, OutputFormat
 from holdfast.cli.output.commands import laid_out
 from holdfast.cli.output.text import json_text
-from holdfast.planning.text.figures import moment
-from holdfast.planning.text.safe_text import one_line, printable
+from holdfast.common.text.figures import moment
+from holdfast.common.text.safe_text import one_line, printable
 
 if TYPE_CHECKING:
     from rich.console import Console, RenderableType

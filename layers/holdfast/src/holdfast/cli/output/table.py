@@ -11,7 +11,7 @@ from rich.measure import Measurement
 from rich.text import Text
 
 from holdfast.cli.output.commands import message_lines
-from holdfast.planning.text.safe_text import printable
+from holdfast.common.text.safe_text import printable
 
 GAP = 2
 # A column with a cell wider than this is treated as prose: it wraps, but is never made narrower than this.

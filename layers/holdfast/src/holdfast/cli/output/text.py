@@ -6,7 +6,7 @@ import unicodedata
 from io import TextIOWrapper
 from typing import TextIO
 
-from holdfast.planning.text.safe_text import UNSAFE_CATEGORIES
+from holdfast.common.text.safe_text import UNSAFE_CATEGORIES
 
 
 def json_text(value: object, *, indent: int | None = None) -> str:

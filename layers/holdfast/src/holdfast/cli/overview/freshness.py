@@ -9,7 +9,7 @@ from holdfast.cli.context import session_of
 from holdfast.cli.errors import FAILED
 from holdfast.cli.ids import GroupOption, selected_clusters
 from holdfast.cli.output.render import print_result, table
-from holdfast.planning.text.figures import age, moment
+from holdfast.common.text.figures import age, moment
 
 if TYPE_CHECKING:
     from rich.console import RenderableType
@@ -37,7 +37,7 @@ def freshness(
 
     Exit code 1 if a cluster needs attention.
     """
-    from holdfast.engine.overview.freshness import check_freshness
+    from holdfast.fleet.status.freshness import check_freshness
 
     session = session_of(context)
     session.refuse_missing_folder()
@@ -56,7 +56,7 @@ def _view(report: "FreshnessReport") -> "Iterator[RenderableType]":
         return
     from rich.text import Text
 
-    from holdfast.planning.text.status_text import expected_age, last_restored
+    from holdfast.fleet.status.rules.status_text import expected_age, last_restored
 
     wide = ("TAKEN", "MISSED", "DRILLED BACKUP")
     columns = ("CLUSTER", "LAST VERIFIED", "AGE", "EXPECTED", "STATE", "FINDINGS", "LAST DRILL", *wide)

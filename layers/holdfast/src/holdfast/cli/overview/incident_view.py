@@ -2,10 +2,10 @@
 
 from collections.abc import Iterator
 
+from holdfast.common.text.figures import plural
+from holdfast.common.text.safe_text import one_line
+from holdfast.common.times import format_time
 from holdfast.models.timeline import IncidentReport
-from holdfast.planning.continuous.times import format_time
-from holdfast.planning.text.figures import plural
-from holdfast.planning.text.safe_text import one_line
 
 
 def incident_lines(report: IncidentReport) -> Iterator[str]:

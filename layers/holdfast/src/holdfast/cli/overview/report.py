@@ -9,7 +9,7 @@ import typer
 from holdfast.cli.context import session_of
 from holdfast.cli.ids import GroupOption, resolve_cluster, selected_clusters
 from holdfast.cli.output.render import print_result, spinner
-from holdfast.planning.text.figures import human_bytes
+from holdfast.common.text.figures import human_bytes
 
 
 def report(
@@ -22,9 +22,9 @@ def report(
 ) -> None:
     """Write an HTML report that shows restorable clusters, recent runs and the last 30 days of backups."""
     from holdfast.cli.files.report_file import write_report
-    from holdfast.engine.overview.report import fleet_report
-    from holdfast.pages.fleet import fleet_page
-    from holdfast.planning.text.status_text import database_only_summary, restorable_summary, tested_summary
+    from holdfast.fleet.pages.fleet import fleet_page
+    from holdfast.fleet.status.report import fleet_report
+    from holdfast.fleet.status.rules.status_text import database_only_summary, restorable_summary, tested_summary
 
     session = session_of(context)
     if html.is_dir() or not html.parent.is_dir():

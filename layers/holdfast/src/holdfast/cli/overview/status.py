@@ -11,7 +11,7 @@ from holdfast.cli.ids import GroupOption, selected_clusters
 from holdfast.cli.options import OutputFormat
 from holdfast.cli.output.render import print_result, table
 from holdfast.cli.overview.freshness import NO_CLUSTERS_MESSAGE, STYLES, finding_lines, last_restored_id
-from holdfast.planning.text.step_labels import JOB_NAMES
+from holdfast.common.text.step_labels import JOB_NAMES
 
 if TYPE_CHECKING:
     from datetime import datetime
@@ -21,7 +21,7 @@ if TYPE_CHECKING:
 
     from holdfast.models.plan import Finding
     from holdfast.models.status import ClusterStatus, FleetStatus
-    from holdfast.standalone.copy.health import CopyStatus
+    from holdfast.runtime.encrypted_copy.health import CopyStatus
 
 
 def status(
@@ -34,7 +34,7 @@ def status(
     Exit code 1 if a cluster needs attention, or if a data folder is missing, has lost its scheduler, drops
     notifications or has a stale copy. For node_exporter's textfile collector, pass -o prometheus.
     """
-    from holdfast.engine.overview.status import fleet_status
+    from holdfast.fleet.status.status import fleet_status
 
     session = session_of(context)
     session.refuse_missing_folder()
@@ -85,8 +85,8 @@ def _folder_health(session: Session) -> "tuple[datetime | None, tuple[Finding, .
     """Return when a data folder's scheduler last ran, and the findings about the folder."""
     if not session.has_open_folder:
         return None, ()
-    from holdfast.standalone.health import folder_findings
-    from holdfast.standalone.scheduler import last_heartbeat
+    from holdfast.runtime.data_folder.health import folder_findings
+    from holdfast.runtime.data_folder.scheduler import last_heartbeat
 
     return last_heartbeat(session.folder), folder_findings(session.folder)
 
@@ -94,7 +94,7 @@ def _folder_health(session: Session) -> "tuple[datetime | None, tuple[Finding, .
 def _copy_status(session: Session) -> "CopyStatus | None":
     if not session.has_open_folder:
         return None
-    from holdfast.standalone.copy.health import copy_status
+    from holdfast.runtime.encrypted_copy.health import copy_status
 
     return copy_status(session.folder)
 
@@ -102,7 +102,7 @@ def _copy_status(session: Session) -> "CopyStatus | None":
 def _copy_lines(session: Session, copy: "CopyStatus | None") -> tuple[str, ...]:
     if not session.has_open_folder:
         return ()
-    from holdfast.standalone.copy.health import only_copy_note
+    from holdfast.runtime.encrypted_copy.health import only_copy_note
 
     line = copy.summary(session.services.clock()) if copy else only_copy_note(session.folder)
     return ("", line) if line else ()
@@ -119,8 +119,8 @@ def _view(fleet: "FleetStatus") -> "Iterator[RenderableType]":
     if not fleet.clusters:
         yield NO_CLUSTERS_MESSAGE
         return
-    from holdfast.planning.text.log_text import log_summary
-    from holdfast.planning.text.status_text import COLUMNS, describe_database_only, headline, objects_only_summary
+    from holdfast.fleet.status.rules.log_text import log_summary
+    from holdfast.fleet.status.rules.status_text import COLUMNS, describe_database_only, headline, objects_only_summary
 
     yield headline(fleet.clusters)
     yield from filter(None, [objects_only_summary(fleet.clusters)])
@@ -151,7 +151,7 @@ def _view(fleet: "FleetStatus") -> "Iterator[RenderableType]":
 def _row(cluster: "ClusterStatus") -> "tuple[str | Text, ...]":
     from rich.text import Text
 
-    from holdfast.planning.text.status_text import status_cells
+    from holdfast.fleet.status.rules.status_text import status_cells
 
     cells = status_cells(cluster)
     coloured = {"state": Text(cells.state, style="bold red" if cluster.lost_data else STYLES[cluster.state])}

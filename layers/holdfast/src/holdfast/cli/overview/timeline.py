@@ -8,7 +8,7 @@ import typer
 from holdfast.cli.context import session_of
 from holdfast.cli.ids import resolve_cluster
 from holdfast.cli.output.render import print_result, spinner, table
-from holdfast.planning.text.figures import age
+from holdfast.common.text.figures import age
 
 if TYPE_CHECKING:
     from rich.console import RenderableType
@@ -31,11 +31,11 @@ def timeline(
     ] = 20,
 ) -> None:
     """Show what was deleted or overwritten, and which points in time can be recovered."""
-    from holdfast.engine.continuous.catching_up import catch_up_without_waiting
-    from holdfast.engine.continuous.timeline import report_timeline
-    from holdfast.engine.overview.incidents import report_incidents
+    from holdfast.common.times import parse_time
+    from holdfast.continuous.catching_up import catch_up_without_waiting
+    from holdfast.continuous.timeline import report_timeline
+    from holdfast.fleet.status.incidents import report_incidents
     from holdfast.models.timeline import IncidentReport
-    from holdfast.planning.continuous.times import parse_time
 
     session = session_of(context)
     cluster, asked_at = resolve_cluster(session, cluster), session.services.clock()
@@ -52,8 +52,8 @@ def timeline(
 
 def _view(report: "TimelineReport", changes: "IncidentReport") -> "Iterator[RenderableType]":
     from holdfast.cli.overview.incident_view import incident_lines
-    from holdfast.planning.continuous.timeline_text import timeline_rows
-    from holdfast.planning.continuous.times import format_time
+    from holdfast.common.times import format_time
+    from holdfast.continuous.rules.timeline_text import timeline_rows
 
     if report.ranges:
         yield table(("FROM", "TO", "STATE", "DETAILS"), timeline_rows(report, None))

@@ -23,9 +23,9 @@ def ask_and_approve(
     Raises InvalidInputError `approval_unattended` without a terminal, and the same errors as `approve`. The answer
     "no" cancels the plan, and raises RefusedError `approval_declined`.
     """
-    from holdfast.engine.restore.approvals.approval import approve, plan_to_approve, recovery_notes
-    from holdfast.engine.restore.commands import abort_change
-    from holdfast.engine.restore.outcomes.follow import wait_for_plan
+    from holdfast.restore.approvals.approval import approve, plan_to_approve, recovery_notes
+    from holdfast.restore.commands import abort_change
+    from holdfast.restore.outcomes.follow import wait_for_plan
 
     services = session.services
 
@@ -60,7 +60,7 @@ def ask_and_approve(
 
 def may_approve(session: Session) -> bool:
     """Return whether the user at this terminal may approve their own run."""
-    from holdfast.engine.restore.approvals.break_glass import needs_second_person
+    from holdfast.restore.approvals.break_glass import needs_second_person
 
     return session.is_interactive() and not session.as_json and not needs_second_person(session.services, "")
 

@@ -18,20 +18,20 @@ from rich.table import Column, Table
 from rich.text import Text
 
 from holdfast.cli.output.render import echo
-from holdfast.engine.restore.approvals.approval import approval_hint, deadline_text
-from holdfast.engine.restore.execution.final_check import FINAL_CHECK
-from holdfast.engine.restore.execution.gate import BACKING_UP, INSPECTING
-from holdfast.engine.restore.execution.phase import WAITING_FOR_BACKUP
-from holdfast.engine.restore.inspection.serving import SERVING_CHECK
-from holdfast.engine.restore.outcomes.follow import ObservedChange
-from holdfast.engine.restore.records.started_stage import BACKING_UP_FIRST, PLANNING
-from holdfast.engine.restore.records.step_states import State, StepState, step_states
-from holdfast.engine.restore.source.point import MERGING
-from holdfast.engine.restore.source.source_search import REPLAYING, SAVING, VERIFYING
+from holdfast.common.text.figures import human_seconds, moment
+from holdfast.common.text.step_labels import STATE_LABELS
 from holdfast.models.restore import CHANGE_PHASES, CONTROL_PLANE_PHASES
-from holdfast.planning.restores.execution.lost_nodes import describe_unreachable
-from holdfast.planning.text.figures import human_seconds, moment
-from holdfast.planning.text.step_labels import STATE_LABELS
+from holdfast.restore.approvals.approval import approval_hint, deadline_text
+from holdfast.restore.execution.final_check import FINAL_CHECK
+from holdfast.restore.execution.gate import BACKING_UP, INSPECTING
+from holdfast.restore.execution.phase import WAITING_FOR_BACKUP
+from holdfast.restore.inspection.serving import SERVING_CHECK
+from holdfast.restore.outcomes.follow import ObservedChange
+from holdfast.restore.records.started_stage import BACKING_UP_FIRST, PLANNING
+from holdfast.restore.records.step_states import State, StepState, step_states
+from holdfast.restore.source.point import MERGING
+from holdfast.restore.source.source_search import REPLAYING, SAVING, VERIFYING
+from holdfast.runs.rules.lost_nodes import describe_unreachable
 
 if TYPE_CHECKING:
     from holdfast.models.restore import StepRecord

@@ -16,18 +16,18 @@ from holdfast.cli.restores.change_live import (
     wait_reason,
 )
 from holdfast.cli.restores.object_view import restored_objects
-from holdfast.engine.restore.approvals.impact import estimate_impact, point_facts, undone_at
-from holdfast.engine.restore.commands import next_steps
-from holdfast.engine.restore.records.step_states import StepState, step_states, unresolved_failures
-from holdfast.planning.text.command_lines import as_prose
-from holdfast.planning.text.figures import format_elapsed, human_seconds, moment
-from holdfast.planning.text.step_labels import STATE_LABELS
+from holdfast.common.text.command_lines import as_prose
+from holdfast.common.text.figures import format_elapsed, human_seconds, moment
+from holdfast.common.text.step_labels import STATE_LABELS
+from holdfast.restore.approvals.impact import estimate_impact, point_facts, undone_at
+from holdfast.restore.commands import next_steps
+from holdfast.restore.records.step_states import StepState, step_states, unresolved_failures
 
 if TYPE_CHECKING:
     from rich.console import RenderableType
 
-    from holdfast.engine.restore.records.run_state import ChangeStatus
     from holdfast.models.restore import StepRecord
+    from holdfast.restore.records.run_state import ChangeStatus
 
 
 def status_view(status: "ChangeStatus", now: datetime | None = None) -> "Iterator[RenderableType]":

@@ -13,10 +13,10 @@ from holdfast.cli.output.render import console, print_result
 from holdfast.cli.restores.approval import may_approve, offer_approval
 
 if TYPE_CHECKING:
-    from holdfast.engine.restore.outcomes.follow import ObservedChange
     from holdfast.models.approval import ApprovalRequest
     from holdfast.models.restore import RestorePlan, StepRecord
     from holdfast.models.run import Outcome, RunRecord
+    from holdfast.restore.outcomes.follow import ObservedChange
 
 
 @dataclass(frozen=True)
@@ -41,8 +41,8 @@ def watch_change(
     With `prompt_for_approval`, a user who may approve the run is prompted as soon as it needs approval.
     """
     from holdfast.cli.restores.object_view import restored_objects
-    from holdfast.engine.object_restore.results import results_of
-    from holdfast.engine.runs import public_record
+    from holdfast.restore.objects.results import results_of
+    from holdfast.runs.following import public_record
 
     prompt = partial(offer_approval, session, cluster, run) if prompt_for_approval and may_approve(session) else None
     ended = follow_to_end(session, cluster, run, execution=execution, just_started=just_started, on_question=prompt)
@@ -67,9 +67,9 @@ def follow_to_end(
 ) -> EndedRun:
     """Show a run's progress until it ends. `on_question` is called as soon as it needs approval."""
     from holdfast.cli.restores.change_live import show_change
-    from holdfast.engine.restore.outcomes.follow import follow_change
-    from holdfast.engine.restore.records.journal import Journal
-    from holdfast.engine.restore.records.run_state import run_of
+    from holdfast.restore.outcomes.follow import follow_change
+    from holdfast.restore.records.journal import Journal
+    from holdfast.restore.records.run_state import run_of
 
     session.has_followed_run = True
     observations = follow_change(

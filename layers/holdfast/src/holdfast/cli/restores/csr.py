@@ -30,7 +30,7 @@ def list_(context: typer.Context, cluster: ClusterArgument, node: NodeOption = N
     """List pending certificate requests, and which of them would be approved."""
     from holdfast.cli.clusters.check_view import wait_indicator
     from holdfast.cli.restores.csr_view import csr_view
-    from holdfast.engine.nodes.csrs import inspect_csrs
+    from holdfast.restore.execution.csrs import inspect_csrs
 
     session = session_of(context)
     cluster = resolve_cluster(session, cluster)
@@ -56,8 +56,8 @@ def approve(
     Requests for client certificates are approved first, then those for serving certificates. Nothing changes until the
     run's plan is approved.
     """
-    from holdfast.engine.nodes.csrs import require_csr_support
-    from holdfast.engine.restore.commands import change_request
+    from holdfast.restore.commands import change_request
+    from holdfast.restore.execution.csrs import require_csr_support
 
     session = session_of(context)
     request = change_request(cluster=cluster, csrs=True, nodes=tuple(node or ()))

@@ -7,7 +7,7 @@ from typing import TYPE_CHECKING
 from rich.text import Text
 
 from holdfast.cli.output.render import table
-from holdfast.planning.text.figures import plural
+from holdfast.common.text.figures import plural
 
 if TYPE_CHECKING:
     from rich.console import RenderableType

@@ -15,9 +15,9 @@ from holdfast.cli.restores.restore import AllowOption, WaitOption, override_code
 from holdfast.cli.usage.windows import require_posix
 
 if TYPE_CHECKING:
-    from holdfast.engine.services import Services
     from holdfast.models.members import MemberReport
-    from holdfast.planning.outages.lost_machines import LostCluster
+    from holdfast.restore.diagnosis.rules.lost_machines import LostCluster
+    from holdfast.runs.services import Services
 
 _BACKUPS_UNUSED = (
     "note: with --ssh, the data folder's backups are not considered. For a registered cluster: holdfast member status "
@@ -57,9 +57,9 @@ def status(
     from holdfast.cli.clusters.check_view import wait_indicator
     from holdfast.cli.folder_runs import warn_of_newer_copy, warn_of_successor
     from holdfast.cli.restores.member_view import member_view
-    from holdfast.engine.nodes.members import inspect_here_or_in_stack, limit_store_waits
     from holdfast.errors import HoldfastError
     from holdfast.models.command import THIS_MACHINE
+    from holdfast.restore.diagnosis.members import inspect_here_or_in_stack, limit_store_waits
 
     session = session_of(context)
     if ssh or (local and cluster is None):
@@ -97,8 +97,8 @@ def _without_cure(report: "MemberReport") -> "MemberReport":
 
 def _inspect_over_ssh(session: Session, hosts: list[str], options: tuple[str, ...]) -> "MemberReport":
     from holdfast.cli.clusters.check_view import wait_indicator
-    from holdfast.engine.registry.unregistered import detect_cluster, detection_command, inspect_unregistered
-    from holdfast.wiring.without_stack import stackless_services
+    from holdfast.fleet.registry.unregistered import detect_cluster, detection_command, inspect_unregistered
+    from holdfast.runtime.wiring.without_stack import stackless_services
 
     ask = session.ask_hidden if session.is_interactive() else None
     with stackless_services(hosts, options) as services:
@@ -116,7 +116,7 @@ def _inspect_over_ssh(session: Session, hosts: list[str], options: tuple[str, ..
 def _has_unread_folder(session: Session) -> bool:
     """The folder is opened only for blank machines. One that is missing or unusable has no backups to point to."""
     from holdfast.errors import HoldfastError
-    from holdfast.workstation.folder_checks import is_missing
+    from holdfast.runtime.workstation.folder_checks import is_missing
 
     if not session.options.data or session.has_open_folder:
         return False
@@ -128,9 +128,9 @@ def _has_unread_folder(session: Session) -> bool:
 
 def _lost_clusters(session: Session, driver: str) -> "list[LostCluster]":
     """A diagnosis creates no data folder, and works without a sound one."""
-    from holdfast.engine.registry.lost_clusters import find_lost_clusters
     from holdfast.errors import HoldfastError
-    from holdfast.workstation.folder_checks import is_missing
+    from holdfast.fleet.registry.lost_clusters import find_lost_clusters
+    from holdfast.runtime.workstation.folder_checks import is_missing
 
     try:
         return [] if is_missing(session.folder_path) else find_lost_clusters(session.services, driver)
@@ -152,7 +152,7 @@ def replace(
 
     Nothing changes until the plan is approved. Refused if the cluster could lose its quorum.
     """
-    from holdfast.engine.restore.commands import change_request
+    from holdfast.restore.commands import change_request
 
     session = session_of(context)
     request = change_request(cluster=cluster, replace=node, allow=override_codes(allow))

@@ -7,9 +7,9 @@ from typing import TYPE_CHECKING
 from rich.text import Text
 
 from holdfast.cli.output.render import table
-from holdfast.planning.text.figures import human_bytes, plural
-from holdfast.planning.text.name_lists import join_all
-from holdfast.planning.text.safe_text import printable
+from holdfast.common.text.figures import human_bytes, plural
+from holdfast.common.text.name_lists import join_all
+from holdfast.common.text.safe_text import printable
 
 if TYPE_CHECKING:
     from rich.console import RenderableType
@@ -56,7 +56,7 @@ def member_view(report: "MemberReport", *, verbose: bool = False) -> "Iterator[R
     elif verdict and verdict.advice:
         yield from ("", *cure_lines(verdict))
     if report.lost_data:  # after the cure, or it would be the first command that a tired operator copies
-        from holdfast.planning.lifecycle.data_loss import intended_loss_hint
+        from holdfast.catalogue.rules.data_loss import intended_loss_hint
 
         yield from ("", intended_loss_hint(report.lost_data))
 

@@ -9,13 +9,13 @@ from rich.cells import cell_len, set_cell_size
 from rich.text import Text
 
 from holdfast.cli.output.table import GAP
-from holdfast.engine.object_restore.results import conclusion, results_of
-from holdfast.planning.object_restore.generated import LEFT_OUT
-from holdfast.planning.object_restore.outside import HELD_BACK
-from holdfast.planning.object_restore.provider import PROVIDER_MANAGED
-from holdfast.planning.object_restore.summary import tally
-from holdfast.planning.text.figures import plural
-from holdfast.planning.text.safe_text import printable
+from holdfast.common.text.figures import plural
+from holdfast.common.text.safe_text import printable
+from holdfast.objects.rules.generated import LEFT_OUT
+from holdfast.objects.rules.outside import HELD_BACK
+from holdfast.objects.rules.provider import PROVIDER_MANAGED
+from holdfast.objects.rules.summary import tally
+from holdfast.restore.objects.results import conclusion, results_of
 
 if TYPE_CHECKING:
     from rich.console import Console, ConsoleOptions, RenderableType, RenderResult

@@ -6,16 +6,16 @@ from typing import TYPE_CHECKING
 
 from rich.text import Text
 
-from holdfast import node
 from holdfast.cli.clusters.check_view import finding_row
 from holdfast.cli.output.render import key_value_table, table
 from holdfast.cli.restores.object_view import planned_objects
 from holdfast.cli.restores.verdict import verdict
+from holdfast.common import node_scripts as node
+from holdfast.common.text.figures import moment
 from holdfast.models.restore import CHANGE_PHASES
 from holdfast.models.text import sanitize
-from holdfast.planning.restores.outcomes.restore_advice import rerun_command
-from holdfast.planning.restores.source.source_choice import NEWER_ON_NODES
-from holdfast.planning.text.figures import moment
+from holdfast.restore.outcomes.rules.restore_advice import rerun_command
+from holdfast.restore.source.rules.source_choice import NEWER_ON_NODES
 
 if TYPE_CHECKING:
     from rich.console import RenderableType

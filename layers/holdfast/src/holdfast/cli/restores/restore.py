@@ -131,8 +131,8 @@ def show_preview(
     """Print the plan without starting a run. Exit with code 3 if it would be refused."""
     from holdfast.cli.clusters.check_view import wait_indicator
     from holdfast.cli.restores.plan_view import plan_screen, preview_note, scripts_of
-    from holdfast.engine.restore.started import preview
-    from holdfast.planning.naming import backup_id, run_id
+    from holdfast.common.naming import backup_id, run_id
+    from holdfast.restore.started import preview
 
     cluster = request.cluster
     spec = session.services.clusters.get(cluster)
@@ -180,8 +180,8 @@ def _restore_request(
 
     Raises InvalidInputError `input_invalid` if more than one of BACKUP, a target and --quorum is given.
     """
-    from holdfast.engine.restore.commands import change_request
     from holdfast.errors import InvalidInputError
+    from holdfast.restore.commands import change_request
 
     fields = {"cluster": cluster, "allow": override_codes(allow), "prevent_dangers": prevent_dangers}
     fields |= {"api_address": api_address, "exact": exact}
@@ -253,7 +253,7 @@ def run(
 def start_run(session: "Session", request: "ChangeRequest", *, wait: bool, dry_run: bool = False) -> None:
     """Start a run, then follow it or print its id. With `dry_run`, only print its plan."""
     from holdfast.cli.restores.change_watch import watch_change
-    from holdfast.engine.restore.commands import start_change, wait_for_record
+    from holdfast.restore.commands import start_change, wait_for_record
 
     if dry_run:
         show_preview(session, request)
@@ -278,8 +278,8 @@ def started_lines(started: "StartedRun") -> "Iterator[str]":
 def status(context: typer.Context, run: RunArgument, cluster: ClusterOption = None) -> None:
     """Show the steps and errors of a run, and what to do next."""
     from holdfast.cli.restores.change_view import status_view
-    from holdfast.engine.restore.records.lost_record import explained_status
-    from holdfast.engine.restore.records.run_state import public_status
+    from holdfast.restore.records.lost_record import explained_status
+    from holdfast.restore.records.run_state import public_status
 
     session = session_of(context)
     run_status = explained_status(session.services, *resolve_run(session, run, cluster, skip_backups=True))
@@ -303,7 +303,7 @@ def approve(
     """
     from holdfast.cli.restores.approval import ask_and_approve
     from holdfast.cli.restores.change_watch import watch_change
-    from holdfast.engine.restore.commands import steps_after_approval
+    from holdfast.restore.commands import steps_after_approval
 
     session = session_of(context)
     cluster, run = resolve_run(session, run, cluster, skip_backups=True, mutating=True)
@@ -336,8 +336,8 @@ def abort(
     dry_run: DryRunOption = False,
 ) -> None:
     """Stop a run and roll back its changes. Not possible after the point of no return."""
-    from holdfast.engine.restore.commands import abort_change
-    from holdfast.engine.restore.execution.remaining_steps import steps_if_aborted
+    from holdfast.restore.commands import abort_change
+    from holdfast.restore.execution.remaining_steps import steps_if_aborted
 
     session = session_of(context)
     services = session.services
@@ -375,7 +375,7 @@ def _print_steps(
 
 def _new_approval_lines(session: "Session", cluster: str, run: str) -> tuple[str, ...]:
     """Return the lines for a run that needs a new approval because its record was lost, or ()."""
-    from holdfast.engine.restore.records.run_state import find_record, needs_new_approval
+    from holdfast.restore.records.run_state import find_record, needs_new_approval
 
     if not needs_new_approval(find_record(session.services, cluster, run)):
         return ()
@@ -404,8 +404,8 @@ def resume(
 ) -> None:
     """Resume a failed run from where it stopped."""
     from holdfast.cli.restores.change_watch import watch_change
-    from holdfast.engine.restore.commands import resume_change
-    from holdfast.engine.restore.execution.remaining_steps import steps_if_resumed
+    from holdfast.restore.commands import resume_change
+    from holdfast.restore.execution.remaining_steps import steps_if_resumed
 
     session = session_of(context)
     cluster, run = resolve_run(session, run, cluster, skip_backups=True, mutating=True)
@@ -426,7 +426,7 @@ def resume(
 
 
 def _resumed_lines(session: "Session", cluster: str, run: str) -> tuple[str, ...]:
-    from holdfast.engine.restore.records.run_state import APPROVAL, find_record
+    from holdfast.restore.records.run_state import APPROVAL, find_record
 
     record = find_record(session.services, cluster, run)
     if record and APPROVAL in record.bound:

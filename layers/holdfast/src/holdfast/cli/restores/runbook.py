@@ -9,7 +9,7 @@ from holdfast.cli.clusters.cluster import ClusterArgument
 from holdfast.cli.context import session_of
 from holdfast.cli.ids import resolve_backup, resolve_cluster
 from holdfast.cli.output.render import print_result
-from holdfast.planning.text.safe_text import printable
+from holdfast.common.text.safe_text import printable
 
 
 def runbook(context: typer.Context, cluster: ClusterArgument, backup: BackupArgument) -> None:
@@ -17,7 +17,7 @@ def runbook(context: typer.Context, cluster: ClusterArgument, backup: BackupArgu
 
     The steps need only a shell, zstd and access to the backups. The runbook is also stored with the backup.
     """
-    from holdfast.engine.catalogue.catalog import load_runbook
+    from holdfast.catalogue.catalog import load_runbook
 
     session = session_of(context)
     cluster = resolve_cluster(session, cluster)

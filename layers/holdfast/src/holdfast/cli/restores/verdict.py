@@ -6,7 +6,7 @@ from typing import TYPE_CHECKING
 from rich.text import Text
 
 from holdfast.cli.output.render import key_value_table
-from holdfast.engine.restore.approvals.brief import plan_brief
+from holdfast.restore.approvals.brief import plan_brief
 
 if TYPE_CHECKING:
     from rich.console import RenderableType

@@ -4,22 +4,22 @@ import shlex
 from collections.abc import Iterator
 from pathlib import Path
 
+from holdfast.backup.inspect import open_file
 from holdfast.cli.files.new_folder import write_files
 from holdfast.cli.output.as_yaml import yaml_text
-from holdfast.engine.backups.inspect import open_file
-from holdfast.engine.continuous.history_points import HistoryPoint
-from holdfast.engine.object_restore.salvaged import SalvagedObjects, export_salvaged
-from holdfast.engine.objects.snapshot import Snapshot
+from holdfast.common.text.figures import plural
+from holdfast.continuous.history_points import HistoryPoint
+from holdfast.continuous.rules.undelete import incident_limits
 from holdfast.errors import PermanentError
-from holdfast.etcd.wal.history import History
+from holdfast.formats.kubernetes.encryption import Keyring
+from holdfast.formats.wal.history import History
 from holdfast.models.base import Model
 from holdfast.models.object_restore import ExtractedObject
 from holdfast.models.plan import Finding, warn
-from holdfast.objects.encryption import Keyring
-from holdfast.planning.object_restore.export import ExportedObject
-from holdfast.planning.object_restore.summary import format_names
-from holdfast.planning.object_restore.undelete import incident_limits
-from holdfast.planning.text.figures import plural
+from holdfast.objects.rules.export import ExportedObject
+from holdfast.objects.rules.summary import format_names
+from holdfast.objects.snapshot import Snapshot
+from holdfast.restore.objects.salvaged import SalvagedObjects, export_salvaged
 
 # The API server must serve these before kubectl reads their resources.
 _DEFINITIONS = "definitions"

@@ -11,7 +11,7 @@ from holdfast.cli.options import GLOBAL_OPTIONS_HELP
 from holdfast.cli.output.render import key_value_table, print_result, table
 from holdfast.cli.snapshots import snapshot_objects, snapshot_salvage
 from holdfast.cli.snapshots.snapshot_file import FileArgument, refuse_cluster_id, standard_input
-from holdfast.planning.text.figures import human_bytes
+from holdfast.common.text.figures import human_bytes
 
 if TYPE_CHECKING:
     from rich.console import RenderableType
@@ -45,7 +45,7 @@ def inspect(
 
     Exit codes: 0 intact, 1 damaged or without a checksum, 2 file missing or not a snapshot.
     """
-    from holdfast.engine.backups.inspect import MissingHashError
+    from holdfast.backup.inspect import MissingHashError
     from holdfast.errors import DamagedError, InvalidInputError
 
     session = session_of(context)
@@ -73,7 +73,7 @@ def inspect(
 
 
 def _read(session: "Session", file: Path, work_dir: Path | None) -> "DatabaseSummary":
-    from holdfast.engine.backups.inspect import inspect_file, inspect_stream
+    from holdfast.backup.inspect import inspect_file, inspect_stream
 
     if str(file) != "-":
         refuse_cluster_id(file)

@@ -13,8 +13,8 @@ from holdfast.cli.output.render import console, echo
 from holdfast.errors import InvalidInputError
 
 if TYPE_CHECKING:
+    from holdfast.backup.inspect import OpenSnapshot
     from holdfast.cli.context import Session
-    from holdfast.engine.backups.inspect import OpenSnapshot
 
 FileArgument = Annotated[
     Path,
@@ -28,7 +28,7 @@ FileArgument = Annotated[
 @contextmanager
 def open_snapshot(session: "Session", file: Path) -> "Iterator[OpenSnapshot]":
     """Open a snapshot, with a warning if it has no trailing hash. Raises the same errors as `open_file`."""
-    from holdfast.engine.backups.inspect import open_file, open_stream
+    from holdfast.backup.inspect import open_file, open_stream
 
     refuse_cluster_id(file)
     with open_stream(standard_input(session)) if str(file) == "-" else open_file(file) as snapshot:

@@ -25,11 +25,11 @@ from holdfast.cli.objects.options import (
 )
 from holdfast.cli.objects.views import print_comparison, print_listing, print_objects
 from holdfast.cli.snapshots.snapshot_file import FileArgument, open_snapshot
-from holdfast.objects.kinds import split_objects
+from holdfast.formats.kubernetes.kinds import split_objects
 
 if TYPE_CHECKING:
-    from holdfast.engine.objects.snapshot import Snapshot
-    from holdfast.objects.encryption import Keyring
+    from holdfast.formats.kubernetes.encryption import Keyring
+    from holdfast.objects.snapshot import Snapshot
 
 
 def list_objects(
@@ -45,7 +45,7 @@ def list_objects(
     encryption_config: EncryptionConfigOption = None,
 ) -> None:
     """List the Kubernetes objects in a snapshot file."""
-    from holdfast.engine.objects import listing
+    from holdfast.objects import listing
 
     selection = object_selection(
         namespace,
@@ -95,8 +95,8 @@ def diff(
     encryption_config: EncryptionConfigOption = None,
 ) -> None:
     """Compare the Kubernetes objects in two snapshot files. Pass the older file first."""
-    from holdfast.engine.objects.diff import compare
-    from holdfast.engine.objects.snapshot import kind_resolver
+    from holdfast.objects.diff import compare
+    from holdfast.objects.snapshot import kind_resolver
 
     selection = object_selection(
         namespace,
@@ -115,7 +115,7 @@ def diff(
 
 @contextmanager
 def _snapshot(session: Session, file: Path, keyring: "Keyring | None") -> "Iterator[Snapshot]":
-    from holdfast.engine.objects.snapshot import Snapshot
+    from holdfast.objects.snapshot import Snapshot
 
     with open_snapshot(session, file) as database:
         yield Snapshot(database.source, load_keys=(lambda: keyring) if keyring else None)

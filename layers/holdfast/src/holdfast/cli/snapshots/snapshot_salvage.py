@@ -19,7 +19,7 @@ if TYPE_CHECKING:
     from rich.console import RenderableType
 
     from holdfast.cli.snapshots.salvage_manifests import Manifests
-    from holdfast.engine.continuous.history_points import HistoryPoint
+    from holdfast.continuous.history_points import HistoryPoint
     from holdfast.models.continuous import RecoveryTarget
     from holdfast.models.salvage import SalvageReport
 
@@ -66,8 +66,8 @@ def salvage(
     A point comes with manifests of the deleted objects.
     """
     require_posix("a salvage")
-    from holdfast.engine.backups.data_folders import salvage_folders
-    from holdfast.engine.backups.download import write_database
+    from holdfast.backup.data_folders import salvage_folders
+    from holdfast.backup.download import write_database
 
     target, as_json = recovery_target(at, revision, before_deletion, now=datetime.now(UTC)), session_of(context).as_json
     if next_incident and (target is None or target.newest):
@@ -105,9 +105,9 @@ def salvage(
 
 def _list_incidents(paths: list[Path], base: Path | None, keys: Path | None, limit: int, *, as_json: bool) -> None:
     from holdfast.cli.overview.incident_view import incident_lines
-    from holdfast.engine.continuous.salvaged_points import salvage_incidents
-    from holdfast.planning.continuous.incident_text import salvage_command
-    from holdfast.planning.continuous.incidents import Incident
+    from holdfast.continuous.rules.incident_text import salvage_command
+    from holdfast.continuous.rules.incidents import Incident
+    from holdfast.continuous.salvaged_points import salvage_incidents
 
     options = (*(("--base", base) if base else ()), *(("--encryption-config", keys) if keys else ()))
     inputs = shlex.join(map(str, (*paths, *options)))
@@ -131,9 +131,9 @@ def _salvage_point(
     next_incident: bool,
     as_json: bool,
 ) -> None:
+    from holdfast.backup.download import write_database
     from holdfast.cli.snapshots.salvage_manifests import write_manifests
-    from holdfast.engine.backups.download import write_database
-    from holdfast.engine.continuous.salvaged_points import salvage_history
+    from holdfast.continuous.salvaged_points import salvage_history
 
     keyring = load_keyring(keys)
     with salvage_history(paths, base, target) as (point, history):
@@ -154,9 +154,9 @@ def _salvage_point(
 
 def _point_report(out: Path, point: "HistoryPoint", manifests: "Manifests") -> "Iterator[RenderableType]":
     from holdfast.cli.snapshots.salvage_manifests import manifest_lines
-    from holdfast.planning.continuous.times import format_time
-    from holdfast.planning.etcd_versions import MIN_REVISION_BUMP
-    from holdfast.planning.text.safe_text import one_line
+    from holdfast.common.text.safe_text import one_line
+    from holdfast.common.times import format_time
+    from holdfast.runs.rules.etcd_versions import MIN_REVISION_BUMP
 
     yield f"wrote {out}, at revision {point.revision}" + (f" of {format_time(point.at, None)}" if point.at else "")
     avoided = (("avoids", f"revision {each.revision}  {each.action} {each.subject}") for each in point.next_changes)
@@ -180,8 +180,8 @@ def _progress_printer() -> Callable[[str, float], None]:
 
 
 def _report(out: Path, report: "SalvageReport", *, best_effort: bool = False) -> "Iterator[RenderableType]":
-    from holdfast.planning.etcd_versions import MIN_REVISION_BUMP
-    from holdfast.planning.text.salvage import salvage_doubts, salvage_loss, salvage_source
+    from holdfast.formats.wal.report_text import salvage_doubts, salvage_loss, salvage_source
+    from holdfast.runs.rules.etcd_versions import MIN_REVISION_BUMP
 
     yield f"wrote {out}, at revision {report.revision}"
     lines = [("source", salvage_source(report)), ("lost", salvage_loss(report)), *salvage_doubts(report)]

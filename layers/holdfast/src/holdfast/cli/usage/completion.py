@@ -16,7 +16,7 @@ from holdfast.cli.context import Session, session_of
 from holdfast.cli.usage.completion_cache import cached_ids
 
 if TYPE_CHECKING:
-    from holdfast.engine.services import Services
+    from holdfast.runs.services import Services
 
 _MAX_RUNS = 20
 _MAX_CLUSTERS = 10
@@ -86,7 +86,7 @@ def _groups(session: Session, _context: typer.Context, _typed: str) -> Iterable[
 
 
 def _backups(session: Session, context: typer.Context, _typed: str) -> Iterator[str]:
-    from holdfast.engine.catalogue.catalog import list_backups
+    from holdfast.catalogue.catalog import list_backups
 
     if cluster := context.params.get("cluster"):
         yield "latest"

@@ -8,7 +8,7 @@ from collections.abc import Callable, Sequence
 from hashlib import sha256
 from pathlib import Path
 
-from holdfast.workstation.project import cache_folder
+from holdfast.runtime.workstation.project import cache_folder
 
 # After FRESH_S, cached ids are still offered but are also refreshed. After USABLE_S, they are no longer offered.
 FRESH_S, USABLE_S = 30.0, 86_400.0

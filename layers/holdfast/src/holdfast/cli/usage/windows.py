@@ -1,7 +1,7 @@
 """Refuse the commands that cannot work on Windows."""
 
+from holdfast.adapters.system import is_windows
 from holdfast.errors import InvalidInputError
-from holdfast.system import is_windows
 
 
 def require_posix(subject: str) -> None:

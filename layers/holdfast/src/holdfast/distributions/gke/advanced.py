@@ -12,7 +12,10 @@ from collections.abc import Callable, Mapping
 from dataclasses import dataclass
 from datetime import datetime
 
-from holdfast import node
+from holdfast.backup.rules import node_findings as checks
+from holdfast.backup.rules.node_requirements import tools_problem
+from holdfast.common import node_scripts as node
+from holdfast.common.timeouts import BUNDLE_S, SURVEY_S, snapshot_timeout_s
 from holdfast.distributions.base import DiscoveredCluster, Distribution, new_kubeconfig_hint
 from holdfast.distributions.gke.releases import KEEP_ALL_SINCE, read_release
 from holdfast.distributions.gke.restore import (
@@ -26,10 +29,10 @@ from holdfast.distributions.gke.restore import (
 from holdfast.distributions.gke.runbook import GkectlRunbookText
 from holdfast.distributions.gke.user_clusters import list_command, read_user_clusters
 from holdfast.errors import PermanentError, RefusedError
-from holdfast.facts.host_files import read_disks
-from holdfast.facts.host_survey import host_fields
-from holdfast.facts.sections import pairs, sections
-from holdfast.facts.unreadable import build_model
+from holdfast.formats.node_output.host_files import read_disks
+from holdfast.formats.node_output.host_survey import host_fields
+from holdfast.formats.node_output.sections import pairs, sections
+from holdfast.formats.node_output.unreadable import build_model
 from holdfast.models.base import StoredModel
 from holdfast.models.cluster import ClusterSpec, GkectlSpec
 from holdfast.models.command import Command, CommandResult
@@ -38,10 +41,7 @@ from holdfast.models.node import TOOLS, NodeSurvey
 from holdfast.models.plan import Finding, info
 from holdfast.models.restore import RestorePlan
 from holdfast.models.restore_reports import FetchReport, ReadyReport
-from holdfast.planning.backups import node_findings as checks
-from holdfast.planning.backups.node_requirements import tools_problem
-from holdfast.planning.node_failures import FailureInfo, failures_by_code
-from holdfast.planning.timeouts import BUNDLE_S, SURVEY_S, snapshot_timeout_s
+from holdfast.runs.rules.node_failures import FailureInfo, failures_by_code
 
 FORMAT = "holdfast-gke-survey-1"
 _USER_CLUSTER = "user_cluster"

@@ -7,7 +7,9 @@ from collections.abc import Callable
 from dataclasses import replace
 from datetime import datetime
 
-from holdfast import node
+from holdfast.backup.rules.node_findings import sort_findings
+from holdfast.backup.rules.oldest_release import check_outdated
+from holdfast.common import node_scripts as node
 from holdfast.distributions.base import DiscoveredCluster
 from holdfast.distributions.gke.upgrades import GkePlanner, upgrade_warnings
 from holdfast.distributions.gke.user_clusters import UserCluster, list_command, read_user_clusters
@@ -17,8 +19,6 @@ from holdfast.models.command import Command, CommandResult
 from holdfast.models.etcd import EtcdFacts
 from holdfast.models.node import NodeSurvey
 from holdfast.models.plan import Finding, info
-from holdfast.planning.backups.node_findings import sort_findings
-from holdfast.planning.backups.oldest_release import check_outdated
 
 _KUBECONFIG = "/etc/kubernetes/admin.conf"
 _MISSING_NODE_ACCESS = """The addresses of its control-plane nodes:

@@ -6,7 +6,10 @@ Holdfast connects to the admin workstation instead of to nodes, and uses `kubect
 from dataclasses import dataclass
 from datetime import datetime
 
-from holdfast import node
+from holdfast.backup.rules import node_findings as checks
+from holdfast.backup.rules import node_requirements
+from holdfast.common import node_scripts as node
+from holdfast.common.timeouts import BUNDLE_S, RESTORE_FACTS_S, SURVEY_S, snapshot_timeout_s
 from holdfast.distributions.base import Distribution, layout_of
 from holdfast.distributions.gke.kubeception_planner import PodsPlanner
 from holdfast.distributions.gke.kubeception_restore import kubectl_access
@@ -29,11 +32,8 @@ from holdfast.models.restore_reports import (
     StartedPods,
     StoppedPods,
 )
-from holdfast.planning.backups import node_findings as checks
-from holdfast.planning.backups import node_requirements
-from holdfast.planning.etcd_versions import can_bump_revision
-from holdfast.planning.node_failures import FailureInfo, failures_by_code
-from holdfast.planning.timeouts import BUNDLE_S, RESTORE_FACTS_S, SURVEY_S, snapshot_timeout_s
+from holdfast.runs.rules.etcd_versions import can_bump_revision
+from holdfast.runs.rules.node_failures import FailureInfo, failures_by_code
 
 _RESUME = "then resume the run."
 _FAILURES: dict[str, FailureInfo] = failures_by_code(

@@ -5,27 +5,27 @@ from dataclasses import dataclass, replace
 from datetime import datetime
 from typing import Unpack
 
+from holdfast.backup.rules.member_choice import quorum_lost
+from holdfast.backup.rules.node_requirements import tools_problem
+from holdfast.catalogue.rules.chosen_backup import ChosenBackup
+from holdfast.common.naming import initial_cluster_token
+from holdfast.common.text.figures import human_bytes
 from holdfast.distributions.gke.kubeception_restore import PodsRestorer, is_api
 from holdfast.distributions.gke.kubeception_survey import ControlPlane, control_plane_of, peer_url
-from holdfast.facts.tools import version_in
+from holdfast.formats.node_output.tools import version_in
 from holdfast.models.cluster import ClusterSpec, GkectlSpec
 from holdfast.models.node import NodeSurvey
 from holdfast.models.plan import Finding, refuse, warn
 from holdfast.models.restore import ChangeRequest, RestoreFacts, RestorePlan
-from holdfast.planning.backups.member_choice import quorum_lost
-from holdfast.planning.backups.node_requirements import tools_problem
-from holdfast.planning.etcd_versions import can_bump_revision
-from holdfast.planning.lifecycle.chosen_backup import ChosenBackup
-from holdfast.planning.naming import initial_cluster_token
-from holdfast.planning.restores.checks import restore_backup_checks as backup_checks
-from holdfast.planning.restores.checks import restore_node_checks as node_checks
-from holdfast.planning.restores.checks import restore_version_checks as version_checks
-from holdfast.planning.restores.checks.safeguards import FROM_A_WORKSTATION
-from holdfast.planning.restores.execution.restore_plan import plan_restore
-from holdfast.planning.restores.inspection.observed_cluster import ObservedCluster
-from holdfast.planning.restores.plan.planner import RunDetails, no_plan_error
-from holdfast.planning.restores.plan.restore_only_planner import RestoreOnlyPlanner, describe_request
-from holdfast.planning.text.figures import human_bytes
+from holdfast.restore.execution.rules.restore_plan import plan_restore
+from holdfast.restore.inspection.rules.observed_cluster import ObservedCluster
+from holdfast.restore.plan.rules.checks import restore_backup_checks as backup_checks
+from holdfast.restore.plan.rules.checks import restore_node_checks as node_checks
+from holdfast.restore.plan.rules.checks import restore_version_checks as version_checks
+from holdfast.restore.plan.rules.checks.safeguards import FROM_A_WORKSTATION
+from holdfast.restore.plan.rules.planner import RunDetails, no_plan_error
+from holdfast.restore.plan.rules.restore_only_planner import RestoreOnlyPlanner, describe_request
+from holdfast.runs.rules.etcd_versions import can_bump_revision
 
 
 @dataclass(frozen=True)

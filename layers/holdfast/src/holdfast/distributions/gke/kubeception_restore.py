@@ -11,14 +11,14 @@ import json
 from dataclasses import dataclass, replace
 from typing import Any
 
+from holdfast.common.timeouts import API_READY_S, DRAIN_S, ETCD_READY_S, PODS_S, TIMEOUT_MARGIN_S, snapshot_timeout_s
 from holdfast.distributions.gke.kubeception_survey import API, CONTAINER, ETCD, ControlPlane
 from holdfast.models.cluster import GkectlSpec
 from holdfast.models.node import NodeSurvey
 from holdfast.models.restore import NodeCommand, RestoreFacts, RestoreStep
-from holdfast.planning import etcdctl
-from holdfast.planning.restores.execution import data_steps
-from holdfast.planning.restores.execution.restore_task import RestoreTask, report_step
-from holdfast.planning.timeouts import API_READY_S, DRAIN_S, ETCD_READY_S, PODS_S, TIMEOUT_MARGIN_S, snapshot_timeout_s
+from holdfast.restore.execution.rules import data_steps
+from holdfast.restore.execution.rules.restore_task import RestoreTask, report_step
+from holdfast.runs.rules import etcdctl
 
 # The timeout for a volume to detach from one node and attach to another.
 _VOLUME_S = 600

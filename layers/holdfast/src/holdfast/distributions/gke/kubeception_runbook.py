@@ -3,8 +3,8 @@
 from collections.abc import Iterable
 
 from holdfast.models.restore import RestorePlan
-from holdfast.planning.runbooks.runbook import RunbookText
-from holdfast.planning.runbooks.runbook_blocks import blocks, revision_bump_block
+from holdfast.restore.runbooks.rules.runbook import RunbookText
+from holdfast.restore.runbooks.rules.runbook_blocks import blocks, revision_bump_block
 
 # Keep the new data too: the operator may still need either copy.
 _SWAP_BACK = """back='

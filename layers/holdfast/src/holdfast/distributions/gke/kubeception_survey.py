@@ -8,10 +8,10 @@ from typing import Any, NamedTuple
 
 from pydantic import Field
 
-from holdfast.facts.host_files import read_disks
-from holdfast.facts.host_survey import host_fields
-from holdfast.facts.sections import pairs, sections
-from holdfast.facts.unreadable import build_model, unreadable
+from holdfast.formats.node_output.host_files import read_disks
+from holdfast.formats.node_output.host_survey import host_fields
+from holdfast.formats.node_output.sections import pairs, sections
+from holdfast.formats.node_output.unreadable import build_model, unreadable
 from holdfast.models.base import StoredModel
 from holdfast.models.cluster import GkectlSpec
 from holdfast.models.command import CommandResult
@@ -99,7 +99,7 @@ def gkectl_settings(survey: NodeSurvey) -> GkectlSpec | None:
 def read_survey(
     node: str, result: CommandResult, gkectl: GkectlSpec | None, asked_at: datetime, read_at: datetime
 ) -> NodeSurvey:
-    """Parse a survey. Raises the same errors as `sections` in facts/sections.py."""
+    """Parse a survey. Raises the same errors as `sections` in formats/node_output/sections.py."""
     context = f"{node}: survey"
     output = sections(context, FORMAT, result)
     disks = read_disks(context, output.get("disks", ""))

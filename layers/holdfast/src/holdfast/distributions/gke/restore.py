@@ -10,6 +10,9 @@ from dataclasses import dataclass
 from datetime import datetime, timedelta
 from typing import Unpack
 
+from holdfast.catalogue.rules.chosen_backup import ChosenBackup
+from holdfast.common.naming import parse_backup_id
+from holdfast.common.timeouts import TIMEOUT_MARGIN_S, snapshot_timeout_s
 from holdfast.distributions.gke.releases import MIN_RELEASE, read_release
 from holdfast.distributions.gke.runbook import quorum_restore_command
 from holdfast.models.backup import SecretsBundle
@@ -17,15 +20,12 @@ from holdfast.models.cluster import ClusterSpec, GkectlSpec
 from holdfast.models.node import NodeSurvey
 from holdfast.models.plan import Finding, refuse, warn
 from holdfast.models.restore import ChangeRequest, NodeCommand, RestorePlan, RestoreStep
-from holdfast.planning.lifecycle.chosen_backup import ChosenBackup
-from holdfast.planning.naming import parse_backup_id
-from holdfast.planning.restores.checks.safeguards import FROM_A_WORKSTATION
-from holdfast.planning.restores.execution.restore_plan import plan_from_backup
-from holdfast.planning.restores.execution.restore_task import report_step
-from holdfast.planning.restores.inspection.observed_cluster import ObservedCluster
-from holdfast.planning.restores.plan.planner import RunDetails, no_plan_error, refusal_error
-from holdfast.planning.restores.plan.restore_only_planner import RestoreOnlyPlanner
-from holdfast.planning.timeouts import TIMEOUT_MARGIN_S, snapshot_timeout_s
+from holdfast.restore.execution.rules.restore_plan import plan_from_backup
+from holdfast.restore.execution.rules.restore_task import report_step
+from holdfast.restore.inspection.rules.observed_cluster import ObservedCluster
+from holdfast.restore.plan.rules.checks.safeguards import FROM_A_WORKSTATION
+from holdfast.restore.plan.rules.planner import RunDetails, no_plan_error, refusal_error
+from holdfast.restore.plan.rules.restore_only_planner import RestoreOnlyPlanner
 
 # Keys in a workstation's NodeSurvey.own: gkectl's version, the kubeconfig's path, and whether that file is readable.
 GKECTL_VERSION, KUBECONFIG, READABLE = "gkectl", "kubeconfig", "readable"

@@ -4,8 +4,8 @@ import shlex
 from collections.abc import Iterable
 
 from holdfast.models.restore import RestorePlan
-from holdfast.planning.runbooks.runbook import RunbookText
-from holdfast.planning.runbooks.runbook_blocks import blocks, shell_code_block
+from holdfast.restore.runbooks.rules.runbook import RunbookText
+from holdfast.restore.runbooks.rules.runbook_blocks import blocks, shell_code_block
 
 _RENAME_KEPT_DATA = """[ ! -e "$keep" ] || mv "$keep" "$keep.until-$(date +%Y%m%d%H%M%S)"
 result "{\\"aside\\":true}"

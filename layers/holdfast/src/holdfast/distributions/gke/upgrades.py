@@ -7,14 +7,14 @@ from collections.abc import Iterable, Iterator, Mapping
 from dataclasses import dataclass
 from datetime import datetime
 
+from holdfast.catalogue.rules.chosen_backup import ChosenBackup
 from holdfast.models.cluster import ClusterSpec
 from holdfast.models.node import NodeSurvey
 from holdfast.models.plan import Finding, refuse, warn
 from holdfast.models.restore import ChangeRequest
-from holdfast.planning.lifecycle.chosen_backup import ChosenBackup
-from holdfast.planning.restores.checks.restore_findings import override_and_sort
-from holdfast.planning.restores.inspection.observed_cluster import ObservedCluster
-from holdfast.planning.restores.plan.member_planner import MemberPlanner
+from holdfast.restore.inspection.rules.observed_cluster import ObservedCluster
+from holdfast.restore.plan.rules.checks.restore_findings import override_and_sort
+from holdfast.restore.plan.rules.member_planner import MemberPlanner
 
 # An upgrade that takes longer than expected also shows as ERROR, even though it is still running.
 _UNFINISHED = {

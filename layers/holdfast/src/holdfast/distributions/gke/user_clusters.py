@@ -4,16 +4,16 @@ from typing import Annotated
 
 from pydantic import StringConstraints
 
-from holdfast import node
+from holdfast.common import node_scripts as node
+from holdfast.common.timeouts import SURVEY_S
 from holdfast.distributions.gke.releases import ALL_ADVANCED_SINCE, read_release
 from holdfast.errors import PermanentError
-from holdfast.facts.etcdctl import last_error_line
-from holdfast.facts.sections import sections
-from holdfast.facts.unreadable import build_model
+from holdfast.formats.node_output.etcdctl import last_error_line
+from holdfast.formats.node_output.sections import sections
+from holdfast.formats.node_output.unreadable import build_model
 from holdfast.models.base import Model
 from holdfast.models.cluster import NodeName
 from holdfast.models.command import Command, CommandResult
-from holdfast.planning.timeouts import SURVEY_S
 
 FORMAT = "holdfast-gke-user-clusters-1"
 _OptionalBool = Annotated[str, StringConstraints(pattern=r"^(?:true|false)?$")]

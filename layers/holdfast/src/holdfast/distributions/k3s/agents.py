@@ -7,10 +7,10 @@ servers that it has cached once that URL changes. Restarting it leaves its pods 
 import shlex
 from collections.abc import Iterable, Mapping
 
+from holdfast.common.timeouts import TIMEOUT_MARGIN_S
 from holdfast.models.hosts import url_host
 from holdfast.models.node import AGENT_URL, NodeSurvey
 from holdfast.models.restore import NodeCommand, RestoreStep
-from holdfast.planning.timeouts import TIMEOUT_MARGIN_S
 
 
 def reconnect_command(product: str, successors: Mapping[str, str]) -> str:

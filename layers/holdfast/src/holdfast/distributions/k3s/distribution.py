@@ -11,7 +11,9 @@ from collections.abc import Iterable
 from dataclasses import replace
 from datetime import datetime
 
-from holdfast import node
+from holdfast.backup.rules.node_requirements import why_unusable
+from holdfast.common import node_scripts as node
+from holdfast.common.timeouts import ETCD_FACTS_S, SURVEY_S, snapshot_timeout_s
 from holdfast.distributions.base import Distribution, layout_of, stream_command
 from holdfast.distributions.k3s import sqlite
 from holdfast.distributions.k3s.failures import FAILURES
@@ -47,10 +49,8 @@ from holdfast.models.restore_reports import (
     ServingReport,
     WarningsReport,
 )
-from holdfast.planning.backups.node_requirements import why_unusable
-from holdfast.planning.outages.controls import ETCDCTL_OF_CONTAINER, NodeControls, etcdctl_line
-from holdfast.planning.outages.manual_steps import ManualSteps
-from holdfast.planning.timeouts import ETCD_FACTS_S, SURVEY_S, snapshot_timeout_s
+from holdfast.restore.diagnosis.rules.controls import ETCDCTL_OF_CONTAINER, NodeControls, etcdctl_line
+from holdfast.restore.diagnosis.rules.manual_steps import ManualSteps
 
 _FUNCTIONS = "k3s/functions/k3s"
 _TOKEN_SCRIPT = "k3s/k3s_token"  # noqa: S105 - a script name, not a secret

@@ -5,7 +5,7 @@ from collections.abc import Iterator, Mapping
 from holdfast.distributions.k3s.survey import PROFILE, PROTECTS_KERNEL, PUBLIC_ADDRESSES, UNIT
 from holdfast.models.node import NodeSurvey
 from holdfast.models.plan import Finding, refuse, warn
-from holdfast.planning.restores.hosts.host_pairs import HostPair
+from holdfast.restore.plan.rules.hosts.host_pairs import HostPair
 
 # What kubelet demands with protect-kernel-defaults, and RKE2 with a CIS profile (rke2: pkg/cli/cmds/profile_linux.go).
 _KERNEL = {"vm.overcommit_memory": "1", "vm.panic_on_oom": "0", "kernel.panic": "10", "kernel.panic_on_oops": "1"}

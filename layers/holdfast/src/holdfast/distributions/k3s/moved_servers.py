@@ -18,8 +18,8 @@ from holdfast.models.hosts import LOCAL_HOSTS, url_host
 from holdfast.models.node import AGENT_URL, NodeSurvey
 from holdfast.models.plan import Finding, info, refuse, warn
 from holdfast.models.restore import RestorePlan
-from holdfast.planning.restores.hosts.differences import kubernetes_name
-from holdfast.planning.restores.hosts.host_pairs import HostPair, advertised_addresses, short_name
+from holdfast.restore.plan.rules.hosts.differences import kubernetes_name
+from holdfast.restore.plan.rules.hosts.host_pairs import HostPair, advertised_addresses, short_name
 
 STALE_JOIN_URL = "join_url_stale"
 ON_NEW_HOSTS: Mapping[DifferenceKind, str] = {

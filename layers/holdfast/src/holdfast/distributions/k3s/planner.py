@@ -5,6 +5,9 @@ from dataclasses import dataclass, replace
 from datetime import datetime
 from typing import Unpack
 
+from holdfast.backup.rules.node_requirements import tools_problem
+from holdfast.catalogue.rules.chosen_backup import ChosenBackup
+from holdfast.common.naming import TOKEN_BUNDLE
 from holdfast.distributions.k3s.agents import reconnect_command, reconnect_step
 from holdfast.distributions.k3s.host_needs import check_hardening, check_public_addresses, check_unit
 from holdfast.distributions.k3s.moved_servers import ON_NEW_HOSTS, MovedServers, outside_urls
@@ -31,25 +34,22 @@ from holdfast.models.node import AGENT_URL, NodeSurvey
 from holdfast.models.plan import Finding, info, refuse, warn
 from holdfast.models.restore import ChangeRequest, NodeCommand, RestorePlan
 from holdfast.models.restore_options import RestoreMode
-from holdfast.planning.backups.node_requirements import tools_problem
-from holdfast.planning.etcd_versions import is_newer, same_minor
-from holdfast.planning.lifecycle.chosen_backup import ChosenBackup
-from holdfast.planning.naming import TOKEN_BUNDLE
-from holdfast.planning.restores.checks.restore_findings import override_and_sort
-from holdfast.planning.restores.checks.safeguards import Scene
-from holdfast.planning.restores.checks.worker_findings import ApiMove
-from holdfast.planning.restores.execution.restore_plan import plan_from_backup
-from holdfast.planning.restores.execution.restore_task import RestoreTask, TaskNode, settings_of
-from holdfast.planning.restores.hosts.differences import WITH_OWN_FILES
-from holdfast.planning.restores.hosts.host_pairs import HostPair, pair_hosts, with_current_names
-from holdfast.planning.restores.inspection.observed_cluster import (
+from holdfast.restore.execution.rules.restore_plan import plan_from_backup
+from holdfast.restore.execution.rules.restore_task import RestoreTask, TaskNode, settings_of
+from holdfast.restore.inspection.rules.observed_cluster import (
     ObservedCluster,
     node_names,
     survey_after_restore,
     with_restored_layout,
 )
-from holdfast.planning.restores.plan.planner import RunDetails, no_plan_error
-from holdfast.planning.restores.plan.restore_only_planner import RestoreOnlyPlanner, describe_request
+from holdfast.restore.plan.rules.checks.restore_findings import override_and_sort
+from holdfast.restore.plan.rules.checks.safeguards import Scene
+from holdfast.restore.plan.rules.checks.worker_findings import ApiMove
+from holdfast.restore.plan.rules.hosts.differences import WITH_OWN_FILES
+from holdfast.restore.plan.rules.hosts.host_pairs import HostPair, pair_hosts, with_current_names
+from holdfast.restore.plan.rules.planner import RunDetails, no_plan_error
+from holdfast.restore.plan.rules.restore_only_planner import RestoreOnlyPlanner, describe_request
+from holdfast.runs.rules.etcd_versions import is_newer, same_minor
 
 _FORM_EMPTY_CLUSTER = (
     "Install the new servers with the backup's token (`token:` in their configuration), let them form an empty "

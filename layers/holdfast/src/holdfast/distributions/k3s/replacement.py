@@ -13,6 +13,7 @@ from dataclasses import dataclass, replace
 from functools import cached_property
 from typing import Unpack
 
+from holdfast.catalogue.rules.chosen_backup import ChosenBackup
 from holdfast.distributions.k3s.host_needs import check_hardening, check_public_addresses, check_unit
 from holdfast.distributions.k3s.moved_servers import STALE_JOIN_URL, MovedServers, outside_urls, split_url
 from holdfast.distributions.k3s.restore import ServerTask, replace_steps
@@ -31,16 +32,15 @@ from holdfast.models.cluster import ClusterSpec
 from holdfast.models.node import NodeSurvey
 from holdfast.models.plan import Finding, info, refuse, warn
 from holdfast.models.restore import ChangeRequest, RestorePlan
-from holdfast.planning.lifecycle.chosen_backup import ChosenBackup
-from holdfast.planning.restores.checks import replace_findings as checks
-from holdfast.planning.restores.checks.restore_backup_checks import check_signature
-from holdfast.planning.restores.checks.restore_node_checks import check_root_access, check_unfinished_restores
-from holdfast.planning.restores.checks.safeguards import check_joined_workers, check_layout_problems, wal_problem
-from holdfast.planning.restores.execution.restore_task import RestoreTask, TaskNode, settings_of
-from holdfast.planning.restores.hosts.host_pairs import HostPair, short_name
-from holdfast.planning.restores.inspection.observed_cluster import ObservedCluster, node_names
-from holdfast.planning.restores.inspection.quorum import healthy_voters
-from holdfast.planning.restores.plan.planner import RunDetails, no_plan_error
+from holdfast.restore.execution.rules.restore_task import RestoreTask, TaskNode, settings_of
+from holdfast.restore.inspection.rules.observed_cluster import ObservedCluster, node_names
+from holdfast.restore.inspection.rules.quorum import healthy_voters
+from holdfast.restore.plan.rules.checks import replace_findings as checks
+from holdfast.restore.plan.rules.checks.restore_backup_checks import check_signature
+from holdfast.restore.plan.rules.checks.restore_node_checks import check_root_access, check_unfinished_restores
+from holdfast.restore.plan.rules.checks.safeguards import check_joined_workers, check_layout_problems, wal_problem
+from holdfast.restore.plan.rules.hosts.host_pairs import HostPair, short_name
+from holdfast.restore.plan.rules.planner import RunDetails, no_plan_error
 
 
 def listed_member(observed: ObservedCluster, node: str, backup: ChosenBackup | None = None) -> str:

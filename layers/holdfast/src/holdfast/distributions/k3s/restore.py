@@ -12,15 +12,15 @@ the plan warns with `revisions_repeat`.
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, field
 
+from holdfast.common.timeouts import API_READY_S, ETCD_READY_S, TIMEOUT_MARGIN_S, UNIT_S, snapshot_timeout_s
 from holdfast.models.restore import NodeCommand, RestoreStep
-from holdfast.planning.edits.addresses import readdressed
-from holdfast.planning.edits.splices import combined
-from holdfast.planning.edits.steps import edit_on, edit_step
-from holdfast.planning.restores.execution import data_steps
-from holdfast.planning.restores.execution.data_steps import data_paths, node_command, unless_empty
-from holdfast.planning.restores.execution.restore_task import RestoreTask, TaskNode, have_settings, report_step
-from holdfast.planning.restores.execution.second_copy import check_alone_step
-from holdfast.planning.timeouts import API_READY_S, ETCD_READY_S, TIMEOUT_MARGIN_S, UNIT_S, snapshot_timeout_s
+from holdfast.restore.execution.rules import data_steps
+from holdfast.restore.execution.rules.data_steps import data_paths, node_command, unless_empty
+from holdfast.restore.execution.rules.restore_task import RestoreTask, TaskNode, have_settings, report_step
+from holdfast.restore.execution.rules.second_copy import check_alone_step
+from holdfast.restore.plan.rules.edits.addresses import readdressed
+from holdfast.restore.plan.rules.edits.splices import combined
+from holdfast.restore.plan.rules.edits.steps import edit_on, edit_step
 
 # The timeout for k3s-killall.sh or rke2-killall.sh, which kills pods one by one and unmounts their volumes.
 ETCD_EXIT_S = 300

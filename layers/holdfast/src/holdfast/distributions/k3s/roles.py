@@ -7,10 +7,10 @@ shows which Holdfast chose.
 from dataclasses import dataclass
 from urllib.parse import urlsplit
 
+from holdfast.catalogue.rules.chosen_backup import ChosenBackup
 from holdfast.distributions.k3s.survey import CLUSTER_INIT, JOIN_URL, JOINS, TOKEN_ORIGIN
 from holdfast.models.node import NodeSurvey
 from holdfast.models.restore import ChangeRequest
-from holdfast.planning.lifecycle.chosen_backup import ChosenBackup
 
 
 def settings_after_restore(server: NodeSurvey, backup: ChosenBackup, request: ChangeRequest) -> dict[str, str]:

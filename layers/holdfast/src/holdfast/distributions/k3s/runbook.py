@@ -2,11 +2,11 @@
 
 from collections.abc import Iterable
 
-from holdfast import node
+from holdfast.common import node_scripts as node
 from holdfast.distributions.k3s.sqlite_restore import restores_sqlite
 from holdfast.models.restore import ChangePhase, RestorePlan
-from holdfast.planning.runbooks.runbook import RunbookText
-from holdfast.planning.runbooks.runbook_blocks import blocks
+from holdfast.restore.runbooks.rules.runbook import RunbookText
+from holdfast.restore.runbooks.rules.runbook_blocks import blocks
 
 _PUT_FILES = "k3s/put_files"
 # Keep the new data too: the operator may still need either copy.

@@ -11,18 +11,18 @@ snapshot, so drills need etcd 3.5. `holdfast backup download` writes two files:
 import re
 from collections.abc import Iterator, Mapping
 
-from holdfast import node
+from holdfast.backup.rules.node_findings import check_member_nodes
+from holdfast.common import node_scripts as node
+from holdfast.common.timeouts import ETCD_FACTS_S, snapshot_timeout_s
 from holdfast.errors import PermanentError
-from holdfast.facts.etcd_log import shows_damaged_sqlite
-from holdfast.facts.sections import pairs, sections
-from holdfast.facts.unreadable import build_model
+from holdfast.formats.kubernetes.cluster_uid import cluster_uid, created_at
+from holdfast.formats.node_output.etcd_log import shows_damaged_sqlite
+from holdfast.formats.node_output.sections import pairs, sections
+from holdfast.formats.node_output.unreadable import build_model
 from holdfast.models.command import Command, CommandResult
 from holdfast.models.etcd import SQLITE_SCHEME, EtcdFacts, Member, MemberStatus
 from holdfast.models.node import EtcdLayout, MemberContents, NodeEtcd, NodeSurvey
 from holdfast.models.plan import Finding, warn
-from holdfast.objects.cluster_uid import cluster_uid, created_at
-from holdfast.planning.backups.node_findings import check_member_nodes
-from holdfast.planning.timeouts import ETCD_FACTS_S, snapshot_timeout_s
 
 FORMAT = "holdfast-k3s-sqlite-1"
 DB_SUBDIR = "/server/db"  # relative to the data directory

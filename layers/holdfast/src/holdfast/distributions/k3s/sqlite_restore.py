@@ -14,6 +14,7 @@ then come from the backup.
 
 from collections.abc import Iterator
 
+from holdfast.common.timeouts import API_READY_S, TIMEOUT_MARGIN_S, UNIT_S, snapshot_timeout_s
 from holdfast.distributions.k3s.restore import (
     ServerTask,
     api_ready,
@@ -27,10 +28,9 @@ from holdfast.distributions.k3s.survey import CLUSTER_INIT, DATASTORE, JOINS
 from holdfast.models.node import NodeSurvey
 from holdfast.models.plan import Finding, refuse, warn
 from holdfast.models.restore import ChangePhase, RestorePlan, RestoreStep
-from holdfast.planning.restores.execution import data_steps
-from holdfast.planning.restores.execution.restore_task import report_step
-from holdfast.planning.restores.inspection.observed_cluster import ObservedCluster
-from holdfast.planning.timeouts import API_READY_S, TIMEOUT_MARGIN_S, UNIT_S, snapshot_timeout_s
+from holdfast.restore.execution.rules import data_steps
+from holdfast.restore.execution.rules.restore_task import report_step
+from holdfast.restore.inspection.rules.observed_cluster import ObservedCluster
 
 _INSTALL = "k3s/install_db"
 

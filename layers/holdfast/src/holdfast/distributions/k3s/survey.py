@@ -6,21 +6,21 @@ from datetime import datetime
 from pathlib import PurePosixPath
 from typing import Literal
 
+from holdfast.backup.rules import node_findings as checks
+from holdfast.backup.rules.node_requirements import disk_space_problem
+from holdfast.common.text.figures import human_bytes
 from holdfast.distributions.k3s.releases import MIN_RELEASE, is_too_old
 from holdfast.distributions.k3s.sqlite import DB_SUBDIR, TOOL_PROBLEM, check_sqlite, sqlite_layout
-from holdfast.facts.etcd_config import http_url_fact, quota_bytes, read_etcd_config, separate_wal_dir
-from holdfast.facts.host_files import NodeFiles, read_disks, read_paths, reported_node_name
-from holdfast.facts.host_survey import host_fields
-from holdfast.facts.sections import pairs, sections
-from holdfast.facts.settings_files import read_settings
-from holdfast.facts.unreadable import build_model
+from holdfast.formats.node_output.etcd_config import http_url_fact, quota_bytes, read_etcd_config, separate_wal_dir
+from holdfast.formats.node_output.host_files import NodeFiles, read_disks, read_paths, reported_node_name
+from holdfast.formats.node_output.host_survey import host_fields
+from holdfast.formats.node_output.sections import pairs, sections
+from holdfast.formats.node_output.settings_files import read_settings
+from holdfast.formats.node_output.unreadable import build_model
 from holdfast.models.command import CommandResult
 from holdfast.models.etcd import EtcdFacts
 from holdfast.models.node import AGENT_URL, ApiServerLayout, EtcdLayout, NodeSurvey
 from holdfast.models.plan import Finding, info
-from holdfast.planning.backups import node_findings as checks
-from holdfast.planning.backups.node_requirements import disk_space_problem
-from holdfast.planning.text.figures import human_bytes
 
 FORMAT = "holdfast-k3s-survey-1"
 # Relative to the data directory. The server keeps etcd's configuration there, and its data unless `etcd-arg` moves it.
@@ -57,7 +57,7 @@ _BUNDLED = ("token", "agent-token", "cred", "tls", "manifests")
 
 
 def read_survey(node: str, result: CommandResult, *, asked_at: datetime, read_at: datetime) -> NodeSurvey:
-    """Parse a survey. Raises the same errors as `sections` in facts/sections.py."""
+    """Parse a survey. Raises the same errors as `sections` in formats/node_output/sections.py."""
     context = f"{node}: survey"
     output = sections(context, FORMAT, result)
     about = pairs(output.get("about", ""))

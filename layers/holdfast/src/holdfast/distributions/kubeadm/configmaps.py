@@ -1,4 +1,4 @@
-"""Put new addresses into kubeadm's ConfigMaps, in rounds of node/restore/edit_configmaps.sh.
+"""Put new addresses into kubeadm's ConfigMaps, in rounds of node_scripts/restore/edit_configmaps.sh.
 
 They may be encrypted in the snapshot, so they are read once the API is back. The journal is not signed, and therefore
 carries only the redacted objects from one round to the next. Whatever is written into them comes from the plan.
@@ -14,19 +14,19 @@ from collections.abc import Iterator, Mapping
 from dataclasses import dataclass
 
 from holdfast.errors import PermanentError
-from holdfast.facts.redacted import RedactedFile, embedded_yaml
-from holdfast.facts.sections import sections
-from holdfast.facts.settings_files import kubeconfig_settings
-from holdfast.facts.yaml_places import Document, child, elements, scalar
+from holdfast.formats.node_output.redacted import RedactedFile, embedded_yaml
+from holdfast.formats.node_output.sections import sections
+from holdfast.formats.node_output.settings_files import kubeconfig_settings
+from holdfast.formats.node_output.yaml_places import Document, child, elements, scalar
 from holdfast.models.addresses import host_of
 from holdfast.models.advice import Task, Urgency
 from holdfast.models.command import CommandResult
 from holdfast.models.hosts import LOCAL_HOSTS
 from holdfast.models.restore_reports import ConfigMapsReport
 from holdfast.models.settings import Setting, SettingsFile
-from holdfast.planning.edits.splices import FileEdit, edits_variable, written
-from holdfast.planning.restores.execution.rounds import Round
-from holdfast.planning.restores.outcomes.tasks import stored_sentences
+from holdfast.restore.execution.rules.rounds import Round
+from holdfast.restore.outcomes.rules.tasks import stored_sentences
+from holdfast.restore.plan.rules.edits.splices import FileEdit, edits_variable, written
 
 _CLUSTER_INFO, _KUBEADM = "kube-public/cluster-info", "kube-system/kubeadm-config"
 # Each ConfigMap, and its entry that has addresses.

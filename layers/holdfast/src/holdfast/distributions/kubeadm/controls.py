@@ -1,7 +1,7 @@
 """The programs on a kubeadm node, for a diagnosis."""
 
 from holdfast.models.node import NodeSurvey
-from holdfast.planning.outages.controls import ETCDCTL_OF_CONTAINER, NodeControls, etcdctl_line
+from holdfast.restore.diagnosis.rules.controls import ETCDCTL_OF_CONTAINER, NodeControls, etcdctl_line
 
 _PKI = "/etc/kubernetes/pki"
 

@@ -22,7 +22,8 @@ from typing import TYPE_CHECKING
 
 from pydantic import BaseModel
 
-from holdfast import node
+from holdfast.common import node_scripts as node
+from holdfast.common.timeouts import SURVEY_S
 from holdfast.distributions.base import Distribution, layout_of, new_kubeconfig_hint, stream_command
 from holdfast.distributions.imports import ImportedFiles, MachineBundles
 from holdfast.distributions.kubeadm import configmaps
@@ -37,16 +38,15 @@ from holdfast.models.node import TOOLS, NodeSurvey
 from holdfast.models.plan import Finding
 from holdfast.models.restore import RestoreFacts, RestorePlan, RestoreStep
 from holdfast.models.restore_reports import ConfigMapsReport
-from holdfast.planning.outages.controls import NodeControls
-from holdfast.planning.restores.checks.host_plan import keep_off_warning
-from holdfast.planning.restores.execution.restore_nodes import FILE_RESTORING_MODES
-from holdfast.planning.restores.execution.restore_task import ReplaceTask, RestoreTask
-from holdfast.planning.restores.execution.rounds import Round
-from holdfast.planning.restores.plan.member_planner import MemberPlanner
-from holdfast.planning.timeouts import SURVEY_S
+from holdfast.restore.diagnosis.rules.controls import NodeControls
+from holdfast.restore.execution.rules.restore_nodes import FILE_RESTORING_MODES
+from holdfast.restore.execution.rules.restore_task import ReplaceTask, RestoreTask
+from holdfast.restore.execution.rules.rounds import Round
+from holdfast.restore.plan.rules.checks.host_plan import keep_off_warning
+from holdfast.restore.plan.rules.member_planner import MemberPlanner
 
 if TYPE_CHECKING:
-    from holdfast.planning.outages.manual_steps import ManualSteps
+    from holdfast.restore.diagnosis.rules.manual_steps import ManualSteps
 
 
 class Kubeadm(Distribution):

@@ -1,4 +1,4 @@
-"""The steps that edit a kubeadm node's files. planning/edits computes the edits."""
+"""The steps that edit a kubeadm node's files. restore/plan/rules/edits computes the edits."""
 
 from collections.abc import Iterator, Mapping, Sequence
 
@@ -6,14 +6,14 @@ from holdfast.distributions.kubeadm import values
 from holdfast.distributions.kubeadm.move_steps import moved_files
 from holdfast.models.restore import ChangePhase, NodeCommand, RestoreStep
 from holdfast.models.settings import NodeSettings
-from holdfast.planning.edits.members import joining, member_files, starting_empty, without_force
-from holdfast.planning.edits.moves import pointing_to_api
-from holdfast.planning.edits.named_files import resolver_edits
-from holdfast.planning.edits.splices import FileEdit, combined
-from holdfast.planning.edits.steps import edit_on, edit_step
-from holdfast.planning.restores.execution.data_steps import Nodes
-from holdfast.planning.restores.execution.restore_task import TaskNode, have_settings
-from holdfast.planning.restores.hosts.host_moves import Relocation
+from holdfast.restore.execution.rules.data_steps import Nodes
+from holdfast.restore.execution.rules.restore_task import TaskNode, have_settings
+from holdfast.restore.plan.rules.edits.members import joining, member_files, starting_empty, without_force
+from holdfast.restore.plan.rules.edits.moves import pointing_to_api
+from holdfast.restore.plan.rules.edits.named_files import resolver_edits
+from holdfast.restore.plan.rules.edits.splices import FileEdit, combined
+from holdfast.restore.plan.rules.edits.steps import edit_on, edit_step
+from holdfast.restore.plan.rules.hosts.host_moves import Relocation
 
 
 def edit_bundles(

@@ -7,9 +7,9 @@ The original is kept in `/var/lib/etcd.holdfast-RUN/settings`.
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass
 
-from holdfast.facts.etcd_config import read_etcd_config
-from holdfast.facts.process import etcd_settings
-from holdfast.facts.units import Service
+from holdfast.formats.node_output.etcd_config import read_etcd_config
+from holdfast.formats.node_output.process import etcd_settings
+from holdfast.formats.node_output.units import Service
 
 DEFAULT_UNIT = "etcd.service"
 # Without these, a stopped unit does not describe a member.

@@ -4,16 +4,16 @@ import shlex
 from collections.abc import Callable, Iterable, Iterator
 
 from holdfast.models.health import CureCommand, Effects
-from holdfast.planning.edits.members import joining, member_files
-from holdfast.planning.edits.splices import combined, edit_command
-from holdfast.planning.etcd_versions import MIN_REVISION_BUMP
-from holdfast.planning.outages.manual_steps import ManualSteps
-from holdfast.planning.outages.node_health import InspectedNode
-from holdfast.planning.outages.repairs import Nodes
-from holdfast.planning.outages.restarts import quietly, stop_containers
-from holdfast.planning.outages.safety import kept_nodes
-from holdfast.planning.outages.subjects.repair import Repair, on_nodes, with_effects
-from holdfast.planning.outages.subjects.reported_node import COMPONENTS, ETCD
+from holdfast.restore.diagnosis.rules.manual_steps import ManualSteps
+from holdfast.restore.diagnosis.rules.node_health import InspectedNode
+from holdfast.restore.diagnosis.rules.repairs import Nodes
+from holdfast.restore.diagnosis.rules.restarts import quietly, stop_containers
+from holdfast.restore.diagnosis.rules.safety import kept_nodes
+from holdfast.restore.diagnosis.rules.subjects.repair import Repair, on_nodes, with_effects
+from holdfast.restore.diagnosis.rules.subjects.reported_node import COMPONENTS, ETCD
+from holdfast.restore.plan.rules.edits.members import joining, member_files
+from holdfast.restore.plan.rules.edits.splices import combined, edit_command
+from holdfast.runs.rules.etcd_versions import MIN_REVISION_BUMP
 
 _IMAGE = "/var/lib/etcd-image"
 

@@ -10,13 +10,13 @@ from dataclasses import dataclass, field, replace
 from pathlib import PurePosixPath
 
 from holdfast.distributions.kubeadm.host_etcd import HostEtcd, split_by_role, with_services
-from holdfast.facts.etcd_config import http_url_fact, quota_bytes, read_etcd_config, separate_wal_dir
-from holdfast.facts.host_files import NodeFiles
-from holdfast.facts.process import etcd_settings, flags
-from holdfast.facts.sections import pairs
-from holdfast.facts.static_pod import StaticPod
-from holdfast.facts.units import Service
-from holdfast.facts.unreadable import build_model
+from holdfast.formats.node_output.etcd_config import http_url_fact, quota_bytes, read_etcd_config, separate_wal_dir
+from holdfast.formats.node_output.host_files import NodeFiles
+from holdfast.formats.node_output.process import etcd_settings, flags
+from holdfast.formats.node_output.sections import pairs
+from holdfast.formats.node_output.static_pod import StaticPod
+from holdfast.formats.node_output.units import Service
+from holdfast.formats.node_output.unreadable import build_model
 from holdfast.models.node import EtcdLayout, EtcdUnit
 
 

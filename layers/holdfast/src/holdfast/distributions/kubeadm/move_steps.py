@@ -1,4 +1,4 @@
-"""The steps that put a kubeadm control plane on other machines (planning/restores/hosts/host_moves.py maps them).
+"""The steps that put a kubeadm control plane on other machines (restore/plan/rules/hosts/host_moves.py maps them).
 
 The files are adapted while they are still in the run's folder, so a failure leaves the machine as it was.
 
@@ -13,17 +13,18 @@ the outcome has one command for those that stay silent, which needs `kubectl`. A
 import shlex
 from collections.abc import Iterable, Mapping
 
+from holdfast.common.timeouts import TIMEOUT_MARGIN_S
 from holdfast.distributions.kubeadm import configmaps
 from holdfast.models.restore import ChangePhase, NodeCommand, RestoreStep
-from holdfast.planning.edits.addresses import current_server
-from holdfast.planning.edits.moves import MovedFiles, is_control_plane, pointing_to_api
-from holdfast.planning.edits.steps import with_edits
-from holdfast.planning.restores.execution.data_steps import Nodes, data_paths, node_command, unless_empty
-from holdfast.planning.restores.execution.member_steps import api_variables
-from holdfast.planning.restores.execution.restore_task import TaskNode, have_settings
-from holdfast.planning.restores.execution.second_copy import check_alone_step
-from holdfast.planning.restores.hosts.differences import kubernetes_name
-from holdfast.planning.restores.hosts.host_identity import (
+from holdfast.restore.execution.rules.data_steps import Nodes, data_paths, node_command, unless_empty
+from holdfast.restore.execution.rules.member_steps import api_variables
+from holdfast.restore.execution.rules.restore_task import TaskNode, have_settings
+from holdfast.restore.execution.rules.second_copy import check_alone_step
+from holdfast.restore.plan.rules.edits.addresses import current_server
+from holdfast.restore.plan.rules.edits.moves import MovedFiles, is_control_plane, pointing_to_api
+from holdfast.restore.plan.rules.edits.steps import with_edits
+from holdfast.restore.plan.rules.hosts.differences import kubernetes_name
+from holdfast.restore.plan.rules.hosts.host_identity import (
     HostMove,
     authorities_of,
     former_hosts,
@@ -31,8 +32,7 @@ from holdfast.planning.restores.hosts.host_identity import (
     missing_ca_keys,
     url_hosts,
 )
-from holdfast.planning.restores.hosts.host_moves import Relocation
-from holdfast.planning.timeouts import TIMEOUT_MARGIN_S
+from holdfast.restore.plan.rules.hosts.host_moves import Relocation
 
 
 def check_alone(run_id: str, relocation: Relocation | None, nodes: Nodes, *, phase: ChangePhase) -> RestoreStep | None:

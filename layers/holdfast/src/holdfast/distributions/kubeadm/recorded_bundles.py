@@ -11,6 +11,7 @@ from collections.abc import Iterator
 from datetime import datetime
 from pathlib import PurePosixPath
 
+from holdfast.common.text.name_lists import join_all
 from holdfast.distributions.imports import (
     Files,
     ImportedFiles,
@@ -35,12 +36,11 @@ from holdfast.distributions.kubeadm.recorded_machines import (
 from holdfast.distributions.kubeadm.recorded_survey import KUBELET_CLIENT, recorded_survey
 from holdfast.distributions.kubeadm.values import API
 from holdfast.errors import InvalidInputError, PermanentError
-from holdfast.facts.certificates import authority_keys
-from holdfast.facts.public_keys import public_keys
+from holdfast.formats.node_output.certificates import authority_keys
+from holdfast.formats.node_output.public_keys import public_keys
 from holdfast.models.imports import MAX_MACHINES
 from holdfast.models.node import Inventory, NodeSurvey
 from holdfast.models.plan import Finding, warn
-from holdfast.planning.text.name_lists import join_all
 
 _ETC = "/etc/kubernetes"
 # These fit only the machine that they were copied from.

@@ -10,9 +10,9 @@ import yaml
 from holdfast.distributions.imports import Leaf
 from holdfast.distributions.kubeadm.recorded_machines import RecordedCluster, RecordedMachine, mounted_files
 from holdfast.distributions.kubeadm.values import API
-from holdfast.facts.yaml_text import items, text_of
+from holdfast.formats.node_output.yaml_text import items, text_of
 from holdfast.models.addresses import host_of
-from holdfast.planning.object_restore.manifest import dig
+from holdfast.objects.rules.manifest import dig
 
 # The common name of each certificate authority, by its file name in the PKI folder.
 AUTHORITIES = {"ca": "kubernetes", "front-proxy-ca": "front-proxy-ca", "etcd/ca": "etcd-ca"}

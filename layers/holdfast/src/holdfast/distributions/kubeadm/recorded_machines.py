@@ -17,15 +17,15 @@ import yaml
 from holdfast.distributions.imports import Files
 from holdfast.distributions.kubeadm.values import API, CONTROLLERS
 from holdfast.errors import PermanentError
-from holdfast.facts.process import flags
-from holdfast.facts.static_pod import StaticPod, read_static_pod
-from holdfast.facts.yaml_text import items, mapping, read_yaml, text_of
+from holdfast.formats.kubernetes.stored import StoredObject
+from holdfast.formats.node_output.process import flags
+from holdfast.formats.node_output.static_pod import StaticPod, read_static_pod
+from holdfast.formats.node_output.yaml_text import items, mapping, read_yaml, text_of
 from holdfast.models.hosts import url_host
-from holdfast.objects.stored import StoredObject
-from holdfast.planning.edits.named_files import is_mounted_file
-from holdfast.planning.etcd_versions import is_newer
-from holdfast.planning.etcdctl import CONTAINER
-from holdfast.planning.object_restore.manifest import Object, dig
+from holdfast.objects.rules.manifest import Object, dig
+from holdfast.restore.plan.rules.edits.named_files import is_mounted_file
+from holdfast.runs.rules.etcd_versions import is_newer
+from holdfast.runs.rules.etcdctl import CONTAINER
 
 RECORDED_KEY = re.compile(
     rb".*/(pods/kube-system/[^/]+|minions/[^/]+|"

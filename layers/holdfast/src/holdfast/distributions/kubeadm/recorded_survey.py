@@ -14,12 +14,13 @@ from holdfast.distributions.kubeadm.recorded_machines import (
     mounted_files,
 )
 from holdfast.distributions.kubeadm.survey import survey_in
-from holdfast.facts.redacted import digest
+from holdfast.formats.node_output.redacted import digest
 from holdfast.models.node import Inventory, NodeSurvey
 from holdfast.models.settings import SettingsFile
 
 KUBELET_CLIENT = f"{KUBELET}/pki/kubelet-client-current.pem"
-# What node/redact.sh hides even in the settings that it shows: a URL's password and query, and special characters.
+# What node_scripts/redact.sh hides even in the settings that it shows: a URL's password and query, and special
+# characters.
 _HIDDEN = re.compile(rb"(?<=://)[^/\s]*@|\?\S*=\S*|[^\t\r\n -_a-~]+")
 
 
@@ -70,7 +71,7 @@ def _label(path: str, own_pods: set[str]) -> str:
 
 
 def _section(text: bytes) -> str:
-    """Return a file in the format of node/redact.sh."""
+    """Return a file in the format of node_scripts/redact.sh."""
     body = text.removeprefix(b"\xef\xbb\xbf")
     shown = _HIDDEN.sub(lambda match: b"`%d`" % len(match[0]), body).decode().replace("\r", "`r")
     return ("" if body == text else "`b") + shown.removesuffix("\n") + "\n"

@@ -2,7 +2,7 @@
 
 from holdfast.models.advice import Task, Urgency
 from holdfast.models.restore import RestorePlan
-from holdfast.planning.restores.checks.key_findings import KEYS_DIFFER
+from holdfast.restore.plan.rules.checks.key_findings import KEYS_DIFFER
 
 # cluster-info still publishes the old authority, and `kubeadm join` trusts nothing else.
 _PUBLISH = "kubeadm init phase bootstrap-token >/dev/null 2>&1; kubeadm token create --print-join-command"

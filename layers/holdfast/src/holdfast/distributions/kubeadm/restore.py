@@ -17,15 +17,15 @@ events may be lost. Then etcd stops cleanly. The swap follows within seconds.
 
 from collections.abc import Iterable, Sequence
 
+from holdfast.common.timeouts import ETCD_READY_S, TIMEOUT_MARGIN_S
 from holdfast.distributions.kubeadm import file_steps, move_steps, steps, values
 from holdfast.models.node import EtcdUnit
 from holdfast.models.restore import ChangePhase, RestoreStep
-from holdfast.planning.restores.execution import data_steps, member_steps
-from holdfast.planning.restores.execution.data_steps import data_paths, node_command
-from holdfast.planning.restores.execution.member_steps import etcd_access_variables, initial_cluster
-from holdfast.planning.restores.execution.renewal import renew_certificates
-from holdfast.planning.restores.execution.restore_task import ReplaceTask, RestoreTask, TaskNode, report_step
-from holdfast.planning.timeouts import ETCD_READY_S, TIMEOUT_MARGIN_S
+from holdfast.restore.execution.rules import data_steps, member_steps
+from holdfast.restore.execution.rules.data_steps import data_paths, node_command
+from holdfast.restore.execution.rules.member_steps import etcd_access_variables, initial_cluster
+from holdfast.restore.execution.rules.renewal import renew_certificates
+from holdfast.restore.execution.rules.restore_task import ReplaceTask, RestoreTask, TaskNode, report_step
 
 OptionalSteps = Iterable[RestoreStep | None]
 

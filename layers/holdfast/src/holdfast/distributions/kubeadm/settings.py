@@ -2,11 +2,11 @@
 
 from collections.abc import Mapping
 
-from holdfast.facts.settings_files import KUBELET_FILES, read_settings
-from holdfast.facts.units import Service
+from holdfast.formats.node_output.settings_files import KUBELET_FILES, read_settings
+from holdfast.formats.node_output.units import Service
 from holdfast.models.node import NodeSurvey
 from holdfast.models.settings import NodeSettings, SettingsFile
-from holdfast.planning.edits.moves import KUBECONFIGS, is_control_plane
+from holdfast.restore.plan.rules.edits.moves import KUBECONFIGS, is_control_plane
 
 
 def read_node_settings(

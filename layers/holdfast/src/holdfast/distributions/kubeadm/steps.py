@@ -15,20 +15,20 @@ after 25 s, which ends a CrashLoopBackOff.
 
 from collections.abc import Iterable
 
-from holdfast.distributions.kubeadm import values
-from holdfast.distributions.kubeadm.values import API, CONTROLLERS
-from holdfast.models.restore import NodeCommand, RestoreStep
-from holdfast.planning.etcdctl import CONTAINER
-from holdfast.planning.restores.execution import member_steps
-from holdfast.planning.restores.execution.data_steps import Nodes, data_paths, node_command, unless_empty
-from holdfast.planning.restores.execution.restore_task import TaskNode, have_settings
-from holdfast.planning.timeouts import (
+from holdfast.common.timeouts import (
     API_READY_S,
     DRAIN_S,
     PODS_S,
     TIMEOUT_MARGIN_S,
     UNIT_S,
 )
+from holdfast.distributions.kubeadm import values
+from holdfast.distributions.kubeadm.values import API, CONTROLLERS
+from holdfast.models.restore import NodeCommand, RestoreStep
+from holdfast.restore.execution.rules import member_steps
+from holdfast.restore.execution.rules.data_steps import Nodes, data_paths, node_command, unless_empty
+from holdfast.restore.execution.rules.restore_task import TaskNode, have_settings
+from holdfast.runs.rules.etcdctl import CONTAINER
 
 
 def nodes_with(nodes: Nodes, containers: Iterable[str], *, desired: bool = False) -> list[TaskNode]:

@@ -1,4 +1,4 @@
-"""Parse the output of node/survey.sh, and check the surveys before a backup.
+"""Parse the output of node_scripts/survey.sh, and check the surveys before a backup.
 
 Before each run, Holdfast reads the flags of kubelet, etcd and the API server on every node, from their manifests, units
 and running processes. `holdfast cluster check` shows the result. It ignores etcd in ordinary pods, such as a virtual
@@ -12,26 +12,26 @@ from collections.abc import Iterator, Mapping
 from datetime import datetime
 from pathlib import PurePosixPath
 
+from holdfast.backup.rules import node_findings as checks
 from holdfast.distributions.kubeadm.member import MemberLookup, cluster_pods, find_member, read_processes
 from holdfast.distributions.kubeadm.settings import read_node_settings
 from holdfast.distributions.kubeadm.values import API, CONTROLLERS
 from holdfast.errors import PermanentError
-from holdfast.facts.host_files import NodeFiles, read_disks, read_paths, reported_node_name
-from holdfast.facts.host_survey import host_fields, topology
-from holdfast.facts.kubelet import kubelet_version, static_pod_path
-from holdfast.facts.process import flags
-from holdfast.facts.redacted import RedactedFile, embedded_yaml
-from holdfast.facts.sections import pairs, sections
-from holdfast.facts.static_pod import StaticPod, read_static_pod
-from holdfast.facts.units import read_services
-from holdfast.facts.unreadable import build_model, unreadable
-from holdfast.facts.yaml_text import MAX_YAML_CHARS, mapping, read_yaml, text_of
+from holdfast.formats.node_output.host_files import NodeFiles, read_disks, read_paths, reported_node_name
+from holdfast.formats.node_output.host_survey import host_fields, topology
+from holdfast.formats.node_output.kubelet import kubelet_version, static_pod_path
+from holdfast.formats.node_output.process import flags
+from holdfast.formats.node_output.redacted import RedactedFile, embedded_yaml
+from holdfast.formats.node_output.sections import pairs, sections
+from holdfast.formats.node_output.static_pod import StaticPod, read_static_pod
+from holdfast.formats.node_output.units import read_services
+from holdfast.formats.node_output.unreadable import build_model, unreadable
+from holdfast.formats.node_output.yaml_text import MAX_YAML_CHARS, mapping, read_yaml, text_of
 from holdfast.models.command import CommandResult
 from holdfast.models.etcd import EtcdFacts
 from holdfast.models.node import ApiServerLayout, NodeSurvey
 from holdfast.models.plan import Finding, warn
-from holdfast.planning.backups import node_findings as checks
-from holdfast.planning.etcdctl import CONTAINER
+from holdfast.runs.rules.etcdctl import CONTAINER
 
 FORMAT = "holdfast-survey-1"
 _MANIFEST_PREFIX = "manifest "
@@ -54,7 +54,7 @@ _PLAIN_PATH = re.compile(r"/[\w./-]+", re.ASCII)  # the survey reports on no oth
 
 
 def read_survey(node: str, result: CommandResult, *, asked_at: datetime, read_at: datetime) -> NodeSurvey:
-    """Parse a survey. Raises the same errors as `sections` in facts/sections.py."""
+    """Parse a survey. Raises the same errors as `sections` in formats/node_output/sections.py."""
     return survey_in(node, sections(f"{node}: survey", FORMAT, result), asked_at=asked_at, read_at=read_at)
 
 

@@ -1,18 +1,18 @@
-"""Facts about kubeadm nodes for a restore, and variables for the node/restore/ scripts (see their headers)."""
+"""Facts about kubeadm nodes for a restore, and variables for the node_scripts/restore/ scripts (see their headers)."""
 
 from collections.abc import Iterable, Iterator
 from pathlib import PurePosixPath
 
-from holdfast import node
+from holdfast.common import node_scripts as node
+from holdfast.common.timeouts import API_READY_S, PODS_S, RESTORE_FACTS_S, UNIT_S, snapshot_timeout_s
 from holdfast.models.command import Command
 from holdfast.models.node import Inventory, NodeSurvey
 from holdfast.models.restore import PodFile, RestoreFacts
 from holdfast.models.settings import NodeSettings
-from holdfast.planning.etcd_versions import can_bump_revision
-from holdfast.planning.etcdctl import CONTAINER
-from holdfast.planning.restores.execution import member_steps
-from holdfast.planning.restores.execution.restore_task import TaskNode
-from holdfast.planning.timeouts import API_READY_S, PODS_S, RESTORE_FACTS_S, UNIT_S, snapshot_timeout_s
+from holdfast.restore.execution.rules import member_steps
+from holdfast.restore.execution.rules.restore_task import TaskNode
+from holdfast.runs.rules.etcd_versions import can_bump_revision
+from holdfast.runs.rules.etcdctl import CONTAINER
 
 API, CONTROLLERS = "kube-apiserver", ("kube-controller-manager", "kube-scheduler")
 # kubeadm's default. On a node without a member, downloads go next to this path.

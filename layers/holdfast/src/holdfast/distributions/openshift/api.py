@@ -12,6 +12,7 @@ from dataclasses import dataclass
 from datetime import UTC, datetime
 from typing import Literal
 
+from holdfast.backup.rules.version_watch import Release as ReportedRelease
 from holdfast.models.node import NodeSurvey
 from holdfast.models.openshift import (
     OPERATORS,
@@ -23,7 +24,6 @@ from holdfast.models.openshift import (
     OpenShiftCluster,
     Operator,
 )
-from holdfast.planning.backups.version_watch import Release as ReportedRelease
 
 GENERATIONS: tuple[Generation, ...] = ("4.4", "4.6", "4.9", "4.11", "4.18")
 _VERSION = re.compile(r"(\d{1,3})\.(\d{1,3})\.(\d{1,4})(-[0-9A-Za-z.-]{1,60})?", re.ASCII)

@@ -3,12 +3,12 @@
 from collections.abc import Iterator
 from datetime import datetime, timedelta
 
+from holdfast.backup.rules import node_findings as checks
 from holdfast.distributions.openshift.api import TOPOLOGIES, TWO_NODE_FENCING, generation_of, reported_cluster
 from holdfast.models.etcd import EtcdFacts
 from holdfast.models.node import NodeSurvey
 from holdfast.models.openshift import OPERATORS, OpenShiftCluster
 from holdfast.models.plan import Finding, info, refuse, warn
-from holdfast.planning.backups import node_findings as checks
 
 # A new cluster's certificates last one day, so a backup from before their first rotation is useless.
 MIN_CLUSTER_AGE = timedelta(hours=24)

@@ -22,6 +22,7 @@ from typing import Any
 
 from pydantic import BaseModel
 
+from holdfast.common.text.name_lists import join_first
 from holdfast.distributions.openshift.csr_request import read_requests
 from holdfast.models.csr import (
     CLIENT_SIGNER,
@@ -36,8 +37,7 @@ from holdfast.models.csr import (
 )
 from holdfast.models.restore import StepRecord
 from holdfast.models.text import sanitize
-from holdfast.planning.restores.execution.rounds import Round
-from holdfast.planning.text.name_lists import join_first
+from holdfast.restore.execution.rules.rounds import Round
 
 BOOTSTRAPPER = "system:serviceaccount:openshift-machine-config-operator:node-bootstrapper"
 BOOTSTRAPPER_GROUPS = frozenset(

@@ -10,7 +10,8 @@ The steps are part of every restore. They can also run alone, to renew expired c
 from collections.abc import Iterable, Iterator
 from datetime import datetime
 
-from holdfast import node
+from holdfast.common import node_scripts as node
+from holdfast.common.timeouts import TIMEOUT_MARGIN_S
 from holdfast.distributions.openshift.csr import verdicts_of
 from holdfast.distributions.openshift.hosts import hosts
 from holdfast.models.cluster import ClusterSpec
@@ -19,11 +20,10 @@ from holdfast.models.csr import CLIENT_SIGNER, SERVING_SIGNER, CsrPage, Verdict
 from holdfast.models.node import NodeSurvey
 from holdfast.models.plan import Finding, info, refuse
 from holdfast.models.restore import ChangePhase, ChangeRequest, NodeCommand, RestorePlan, RestoreStep
-from holdfast.planning.restores.checks import restore_node_checks as node_checks
-from holdfast.planning.restores.checks.restore_findings import override_and_sort
-from holdfast.planning.restores.inspection.observed_cluster import ObservedCluster
-from holdfast.planning.restores.plan.planner import refusal_error
-from holdfast.planning.timeouts import TIMEOUT_MARGIN_S
+from holdfast.restore.inspection.rules.observed_cluster import ObservedCluster
+from holdfast.restore.plan.rules.checks import restore_node_checks as node_checks
+from holdfast.restore.plan.rules.checks.restore_findings import override_and_sort
+from holdfast.restore.plan.rules.planner import refusal_error
 
 # API_TIMEOUT_S is how long a round waits for the API. A wave ends after QUIET_S without new requests, or after
 # QUIET_UNREADY_S if it is waiting for nodes. WAVE_TIMEOUT_S is the time limit for a whole wave.

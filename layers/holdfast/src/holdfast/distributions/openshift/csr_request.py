@@ -20,7 +20,7 @@ from cryptography.utils import CryptographyDeprecationWarning
 from cryptography.x509.oid import NameOID
 from pydantic import BeforeValidator, Field, ValidationError
 
-from holdfast.facts.unreadable import unreadable
+from holdfast.formats.node_output.unreadable import unreadable
 from holdfast.models.base import StoredModel, Utc
 from holdfast.models.csr import RequestContents, SigningRequest
 

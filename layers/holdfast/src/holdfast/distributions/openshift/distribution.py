@@ -10,7 +10,10 @@ from datetime import datetime
 
 from pydantic import BaseModel
 
-from holdfast import node
+from holdfast.backup.rules.node_requirements import why_unusable
+from holdfast.backup.rules.version_watch import Release
+from holdfast.common import node_scripts as node
+from holdfast.common.timeouts import BUNDLE_S, RESTORE_FACTS_S, snapshot_timeout_s
 from holdfast.distributions.base import Distribution, StepJournal, layout_of
 from holdfast.distributions.openshift.api import reported_releases
 from holdfast.distributions.openshift.backup_findings import backup_script_problem, node_findings
@@ -44,13 +47,10 @@ from holdfast.models.openshift_member_reports import MEMBER_REPORTS
 from holdfast.models.openshift_restore_reports import OPENSHIFT_RESTORE_REPORTS
 from holdfast.models.plan import Finding, refuse
 from holdfast.models.restore import PodFile, RestoreFacts, RestorePlan, StepRecord
-from holdfast.planning import etcdctl
-from holdfast.planning.backups.node_requirements import why_unusable
-from holdfast.planning.backups.version_watch import Release
-from holdfast.planning.outages.controls import NodeControls
-from holdfast.planning.outages.manual_steps import ManualSteps
-from holdfast.planning.restores.execution.rounds import Round
-from holdfast.planning.timeouts import BUNDLE_S, RESTORE_FACTS_S, snapshot_timeout_s
+from holdfast.restore.diagnosis.rules.controls import NodeControls
+from holdfast.restore.diagnosis.rules.manual_steps import ManualSteps
+from holdfast.restore.execution.rules.rounds import Round
+from holdfast.runs.rules import etcdctl
 
 NAME = "openshift"
 # Each tuple is a script, followed by the function files that it needs.

@@ -1,12 +1,12 @@
 """Error codes of the OpenShift scripts.
 
-See also planning/node_failures.py and restore_failures.py. Most backup codes correspond to messages
+See also runs/rules/node_failures.py and restore_failures.py. Most backup codes correspond to messages
 from the vendor's script, which scripts/openshift_backup.sh recognizes. If a restore or replacement script fails, it
 does no damage and can be run again.
 """
 
 from holdfast.errors import DamagedError, PermanentError, RefusedError, TransientError
-from holdfast.planning.node_failures import failures_by_code
+from holdfast.runs.rules.node_failures import failures_by_code
 
 _FORCE_HINT = "`holdfast backup run CLUSTER --force` skips that check; such a backup is never verified."
 _TRANSIENT: dict[str, str] = {

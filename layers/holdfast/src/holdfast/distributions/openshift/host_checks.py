@@ -6,6 +6,10 @@ release, as the vendor requires.
 
 from collections.abc import Iterator
 
+from holdfast.backup.rules.node_requirements import tools_problem
+from holdfast.backup.rules.version_watch import reported_release
+from holdfast.catalogue.rules.chosen_backup import ChosenBackup
+from holdfast.common.text.figures import human_bytes
 from holdfast.distributions.openshift.api import (
     TOPOLOGIES,
     TWO_NODE_FENCING,
@@ -17,12 +21,8 @@ from holdfast.distributions.openshift.api import (
 from holdfast.distributions.openshift.hosts import cluster_of, common_generation, host_of, hosts, recovery_host
 from holdfast.models.node import NodeSurvey
 from holdfast.models.plan import Finding, refuse
-from holdfast.planning.backups.node_requirements import tools_problem
-from holdfast.planning.backups.version_watch import reported_release
-from holdfast.planning.lifecycle.chosen_backup import ChosenBackup
-from holdfast.planning.restores.checks.restore_node_checks import DISK_SPACE_FACTOR, WAL_BYTES
-from holdfast.planning.restores.inspection.observed_cluster import ObservedCluster
-from holdfast.planning.text.figures import human_bytes
+from holdfast.restore.inspection.rules.observed_cluster import ObservedCluster
+from holdfast.restore.plan.rules.checks.restore_node_checks import DISK_SPACE_FACTOR, WAL_BYTES
 
 # Expected entries in the data directory (revision.json from 4.18 on). Any others make the vendor's script fail.
 _EXPECTED_ENTRIES = ("member", "revision.json")

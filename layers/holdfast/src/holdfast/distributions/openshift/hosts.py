@@ -10,17 +10,17 @@ from datetime import datetime, timedelta
 from typing import Literal
 from urllib.parse import urlsplit
 
+from holdfast.backup.rules.corruption import corrupt_members
+from holdfast.catalogue.rules.chosen_backup import ChosenBackup
 from holdfast.distributions.openshift.api import reported_cluster
 from holdfast.distributions.openshift.survey import DATA_DIR
 from holdfast.models.cluster import ClusterSpec, SshTransport
 from holdfast.models.etcd import MemberStatus
 from holdfast.models.node import NodeSurvey
 from holdfast.models.openshift import ClusterNode, EtcdPod, Generation, Machine, OpenShiftCluster, OpenShiftHost
-from holdfast.planning.backups.corruption import corrupt_members
-from holdfast.planning.lifecycle.chosen_backup import ChosenBackup
-from holdfast.planning.restores.execution.restore_task import TaskNode
-from holdfast.planning.restores.inspection.observed_cluster import ObservedCluster
-from holdfast.planning.restores.inspection.quorum import healthy_voters, tally
+from holdfast.restore.execution.rules.restore_task import TaskNode
+from holdfast.restore.inspection.rules.observed_cluster import ObservedCluster
+from holdfast.restore.inspection.rules.quorum import healthy_voters, tally
 
 QUORUM_RESTORE = "quorum-restore.sh"
 

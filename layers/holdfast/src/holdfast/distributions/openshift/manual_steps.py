@@ -4,9 +4,9 @@ import shlex
 from dataclasses import dataclass
 
 from holdfast.models.health import CureCommand
-from holdfast.planning.outages.manual_steps import ManualSteps
-from holdfast.planning.outages.repairs import Nodes
-from holdfast.planning.outages.subjects.repair import Repair
+from holdfast.restore.diagnosis.rules.manual_steps import ManualSteps
+from holdfast.restore.diagnosis.rules.repairs import Nodes
+from holdfast.restore.diagnosis.rules.subjects.repair import Repair
 
 _CONFIGURATION = "/etc/kubernetes"
 

@@ -9,6 +9,7 @@ Each step rechecks its preconditions before changing anything, because hours may
 
 from collections.abc import Iterable
 
+from holdfast.common.timeouts import ETCD_READY_S, TIMEOUT_MARGIN_S
 from holdfast.distributions.openshift import shared_steps as shared
 from holdfast.distributions.openshift.shared_steps import (
     OC_S,
@@ -21,8 +22,7 @@ from holdfast.distributions.openshift.shared_steps import (
     node_command,
 )
 from holdfast.models.restore import RestoreStep
-from holdfast.planning.restores.execution.restore_task import report_step
-from holdfast.planning.timeouts import ETCD_READY_S, TIMEOUT_MARGIN_S
+from holdfast.restore.execution.rules.restore_task import report_step
 
 OptionalSteps = Iterable[RestoreStep | None]
 

@@ -14,6 +14,8 @@ from dataclasses import dataclass
 from datetime import datetime
 from typing import Unpack
 
+from holdfast.catalogue.rules.chosen_backup import ChosenBackup
+from holdfast.common.naming import parse_backup_id
 from holdfast.distributions.openshift.api import generation_of, read_release
 from holdfast.distributions.openshift.csr_plan import csr_findings, plan_csrs
 from holdfast.distributions.openshift.hosts import (
@@ -39,12 +41,10 @@ from holdfast.models.openshift import Generation, OpenShiftCluster
 from holdfast.models.plan import Finding
 from holdfast.models.restore import ChangeRequest, RestorePlan
 from holdfast.models.restore_options import RestoreMode
-from holdfast.planning.lifecycle.chosen_backup import ChosenBackup
-from holdfast.planning.naming import parse_backup_id
-from holdfast.planning.restores.execution.restore_plan import plan_from_backup
-from holdfast.planning.restores.hosts.differences import host_differences
-from holdfast.planning.restores.inspection.observed_cluster import ObservedCluster
-from holdfast.planning.restores.plan.planner import Cause, Planner, RunDetails, no_plan_error, refusal_error
+from holdfast.restore.execution.rules.restore_plan import plan_from_backup
+from holdfast.restore.inspection.rules.observed_cluster import ObservedCluster
+from holdfast.restore.plan.rules.hosts.differences import host_differences
+from holdfast.restore.plan.rules.planner import Cause, Planner, RunDetails, no_plan_error, refusal_error
 
 _UNSUPPORTED_TOPOLOGY_CODES = ("topology_unsupported", "openshift_topology_unsupported")
 

@@ -3,6 +3,7 @@
 from collections.abc import Iterator
 from datetime import datetime
 
+from holdfast.backup.rules.corruption import corrupt_members, has_unattributed_corruption
 from holdfast.distributions.openshift.api import REPLACEABLE_TOPOLOGIES, read_release, reported_topology
 from holdfast.distributions.openshift.host_checks import topology
 from holdfast.distributions.openshift.hosts import (
@@ -21,8 +22,11 @@ from holdfast.models.cluster import ClusterSpec
 from holdfast.models.openshift import OpenShiftCluster
 from holdfast.models.plan import Finding, info, refuse, warn
 from holdfast.models.restore import ChangeRequest, RestoreFacts, RestorePlan
-from holdfast.planning.backups.corruption import corrupt_members, has_unattributed_corruption
-from holdfast.planning.restores.checks.replace_findings import (
+from holdfast.restore.execution.rules.restore_nodes import task_node
+from holdfast.restore.execution.rules.restore_task import TaskNode
+from holdfast.restore.inspection.rules.observed_cluster import ObservedCluster, node_names
+from holdfast.restore.inspection.rules.quorum import healthy_voters
+from holdfast.restore.plan.rules.checks.replace_findings import (
     check_disk_space,
     forecast_quorum,
     joining_members,
@@ -31,13 +35,9 @@ from holdfast.planning.restores.checks.replace_findings import (
     unreachable_peer,
     unreachable_target,
 )
-from holdfast.planning.restores.checks.restore_findings import override_and_sort
-from holdfast.planning.restores.checks.restore_node_checks import check_root_access, check_unfinished_restores
-from holdfast.planning.restores.execution.restore_nodes import task_node
-from holdfast.planning.restores.execution.restore_task import TaskNode
-from holdfast.planning.restores.inspection.observed_cluster import ObservedCluster, node_names
-from holdfast.planning.restores.inspection.quorum import healthy_voters
-from holdfast.planning.restores.plan.planner import no_plan_error
+from holdfast.restore.plan.rules.checks.restore_findings import override_and_sort
+from holdfast.restore.plan.rules.checks.restore_node_checks import check_root_access, check_unfinished_restores
+from holdfast.restore.plan.rules.planner import no_plan_error
 
 _RESTORE_HINT = (
     "Recover more voting members. If that fails, restore from a surviving member's data: holdfast restore plan ID "

@@ -3,6 +3,8 @@
 from collections.abc import Iterator, Mapping
 from datetime import datetime
 
+from holdfast.backup.rules.encryption_keys import bundled_keys, needed_keys
+from holdfast.catalogue.rules.chosen_backup import ChosenBackup
 from holdfast.distributions.openshift import host_checks
 from holdfast.distributions.openshift.hosts import (
     QUORUM_RESTORE,
@@ -12,16 +14,14 @@ from holdfast.distributions.openshift.hosts import (
     quorum_host,
     recovery_host,
 )
+from holdfast.formats.kubernetes.key_names import missing_keys
 from holdfast.models.cluster import ClusterSpec
 from holdfast.models.plan import Finding, info, refuse
 from holdfast.models.restore import ChangeRequest
-from holdfast.objects.key_names import missing_keys
-from holdfast.planning.backups.encryption_keys import bundled_keys, needed_keys
-from holdfast.planning.lifecycle.chosen_backup import ChosenBackup
-from holdfast.planning.restores.checks import restore_node_checks as node_checks
-from holdfast.planning.restores.checks.restore_findings import override_and_sort
-from holdfast.planning.restores.checks.safeguards import Scene, with_safeguards
-from holdfast.planning.restores.inspection.observed_cluster import ObservedCluster
+from holdfast.restore.inspection.rules.observed_cluster import ObservedCluster
+from holdfast.restore.plan.rules.checks import restore_node_checks as node_checks
+from holdfast.restore.plan.rules.checks.restore_findings import override_and_sort
+from holdfast.restore.plan.rules.checks.safeguards import Scene, with_safeguards
 
 EXEMPTIONS: Mapping[str, str] = {
     "workers": "the vendor's script runs only where a control plane is, and Holdfast installs none",

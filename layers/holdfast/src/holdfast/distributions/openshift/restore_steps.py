@@ -7,6 +7,7 @@ never deleted. contributing/openshift-internals.md gives the source for each com
 
 from collections.abc import Iterator, Sequence
 
+from holdfast.common.timeouts import API_READY_S, NODE_READY_S, PODS_S, TIMEOUT_MARGIN_S, snapshot_timeout_s
 from holdfast.distributions.openshift import shared_steps as shared
 from holdfast.distributions.openshift.csr_plan import csr_steps
 from holdfast.distributions.openshift.shared_steps import (
@@ -22,8 +23,7 @@ from holdfast.distributions.openshift.shared_steps import (
     node_command,
 )
 from holdfast.models.restore import RestoreStep
-from holdfast.planning.restores.execution.restore_task import TaskNode, report_step
-from holdfast.planning.timeouts import API_READY_S, NODE_READY_S, PODS_S, TIMEOUT_MARGIN_S, snapshot_timeout_s
+from holdfast.restore.execution.rules.restore_task import TaskNode, report_step
 
 
 def restore_steps(task: OpenShiftTask) -> tuple[RestoreStep, ...]:
@@ -122,7 +122,7 @@ def quorum_steps(task: QuorumTask) -> tuple[RestoreStep, ...]:
 _CONTROL_PLANE = ("etcd", "kube-apiserver", "kube-controller-manager", "kube-scheduler")
 _RESTORE, _DISABLE, _QUORUM = "cluster-restore.sh", "disable-etcd.sh", "quorum-restore.sh"
 # A manual restore downloads nothing: the user has copied the snapshot and the decompressed archive to the host
-# (planning/runbooks/runbook_prepare.py).
+# (restore/runbooks/rules/runbook_prepare.py).
 _MANUAL_FETCH = """make_stage
 if [ ! -f "$stage/$snapshot" ] || ! snapshot_is "$stage/$snapshot" "$sha256"; then
     snapshot_is /root/holdfast/snapshot.db "$sha256" ||

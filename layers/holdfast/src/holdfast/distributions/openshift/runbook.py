@@ -3,9 +3,9 @@
 from collections.abc import Iterable, Iterator
 
 from holdfast.models.restore import NodeCommand, RestorePlan
-from holdfast.planning.runbooks.runbook import RunbookText
-from holdfast.planning.runbooks.runbook_blocks import blocks
-from holdfast.planning.runbooks.runbook_rollback import first_no_return
+from holdfast.restore.runbooks.rules.runbook import RunbookText
+from holdfast.restore.runbooks.rules.runbook_blocks import blocks
+from holdfast.restore.runbooks.rules.runbook_rollback import first_no_return
 
 # Progress markers and old data are kept in a folder named after the run. Rename it, or the next restore would use them.
 _RENAME_KEPT_DATA = """[ ! -e "$keep" ] || move "$keep" "$keep.until-$(date +%Y%m%d%H%M%S)"

@@ -7,14 +7,14 @@ from collections.abc import Sequence
 from dataclasses import dataclass
 from typing import Literal, get_args
 
+from holdfast.common.timeouts import PODS_S, TIMEOUT_MARGIN_S, snapshot_timeout_s
 from holdfast.distributions.base import StepJournal, guards_left_off
 from holdfast.distributions.openshift import survey
 from holdfast.distributions.openshift.survey import DATA_DIR
 from holdfast.models.backup import Compression
 from holdfast.models.openshift import Generation
 from holdfast.models.restore import ChangePhase, NodeCommand, RestorePlan, RestoreStep
-from holdfast.planning.restores.execution.restore_task import TaskNode
-from holdfast.planning.timeouts import PODS_S, TIMEOUT_MARGIN_S, snapshot_timeout_s
+from holdfast.restore.execution.rules.restore_task import TaskNode
 
 # The survey makes a dozen API queries. It starts no new query after QUERIES_S, and each times out after 15 s.
 OPENSHIFT_SURVEY_S = 120

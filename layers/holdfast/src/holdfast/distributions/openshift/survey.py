@@ -8,19 +8,19 @@ from datetime import datetime
 
 from holdfast.distributions.openshift.api import api_error, read_cluster
 from holdfast.errors import PermanentError
-from holdfast.facts.etcd_config import http_url_fact, quota_bytes, separate_wal_dir
-from holdfast.facts.host_files import NodeFiles, read_disks, read_paths, reported_node_name
-from holdfast.facts.host_survey import host_fields, topology
-from holdfast.facts.kubelet import kubelet_version
-from holdfast.facts.process import etcd_settings
-from holdfast.facts.redacted import RedactedFile
-from holdfast.facts.sections import pairs, sections
-from holdfast.facts.static_pod import StaticPod, read_static_pod
-from holdfast.facts.unreadable import build_model
+from holdfast.formats.node_output.etcd_config import http_url_fact, quota_bytes, separate_wal_dir
+from holdfast.formats.node_output.host_files import NodeFiles, read_disks, read_paths, reported_node_name
+from holdfast.formats.node_output.host_survey import host_fields, topology
+from holdfast.formats.node_output.kubelet import kubelet_version
+from holdfast.formats.node_output.process import etcd_settings
+from holdfast.formats.node_output.redacted import RedactedFile
+from holdfast.formats.node_output.sections import pairs, sections
+from holdfast.formats.node_output.static_pod import StaticPod, read_static_pod
+from holdfast.formats.node_output.unreadable import build_model
 from holdfast.models.command import CommandResult
 from holdfast.models.node import ApiServerLayout, EtcdLayout, NodeSurvey
 from holdfast.models.openshift import Generation, OpenShiftHost, OpenShiftView
-from holdfast.planning import etcdctl
+from holdfast.runs.rules import etcdctl
 
 MANIFESTS = "/etc/kubernetes/manifests"
 RESOURCES = "/etc/kubernetes/static-pod-resources"
@@ -136,7 +136,7 @@ class _Member:
 
 
 def read_survey(node: str, result: CommandResult, *, asked_at: datetime, read_at: datetime) -> NodeSurvey:
-    """Parse a survey. Raises the same errors as `sections` in facts/sections.py."""
+    """Parse a survey. Raises the same errors as `sections` in formats/node_output/sections.py."""
     source = f"{node}: survey"
     output = sections(source, FORMAT, result)
     about = pairs(output.get("about", ""))

@@ -4,7 +4,8 @@ from collections.abc import Mapping
 from datetime import datetime
 from pathlib import PurePosixPath
 
-from holdfast import node
+from holdfast.common import node_scripts as node
+from holdfast.common.timeouts import RESTORE_FACTS_S, SURVEY_S
 from holdfast.distributions.base import Distribution, layout_of, stream_command
 from holdfast.distributions.rke1.cluster_file import cluster_file
 from holdfast.distributions.rke1.failures import FAILURES
@@ -22,13 +23,12 @@ from holdfast.models.node import TOOLS, EtcdLayout, NodeSurvey
 from holdfast.models.plan import Finding
 from holdfast.models.restore import RestoreFacts, RestorePlan, RestoreStep
 from holdfast.models.restore_reports import ActiveReport, PutBackReport, ReadyReport, StartedPods, StoppedPods
-from holdfast.planning.etcd_versions import can_bump_revision
-from holdfast.planning.etcdctl import CONTAINER
-from holdfast.planning.outages.controls import ETCDCTL_OF_CONTAINER, NodeControls, etcdctl_line
-from holdfast.planning.outages.manual_steps import ManualSteps
-from holdfast.planning.restores.execution.restore_nodes import DATA_DIR
-from holdfast.planning.restores.execution.restore_task import RestoreTask
-from holdfast.planning.timeouts import RESTORE_FACTS_S, SURVEY_S
+from holdfast.restore.diagnosis.rules.controls import ETCDCTL_OF_CONTAINER, NodeControls, etcdctl_line
+from holdfast.restore.diagnosis.rules.manual_steps import ManualSteps
+from holdfast.restore.execution.rules.restore_nodes import DATA_DIR
+from holdfast.restore.execution.rules.restore_task import RestoreTask
+from holdfast.runs.rules.etcd_versions import can_bump_revision
+from holdfast.runs.rules.etcdctl import CONTAINER
 
 REPORTS: dict[str, type[StoredModel]] = {
     "rke1/stop_containers": StoppedPods,

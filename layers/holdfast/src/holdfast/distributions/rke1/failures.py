@@ -1,7 +1,7 @@
 """Error codes of the RKE1 scripts."""
 
 from holdfast.errors import PermanentError
-from holdfast.planning.node_failures import failures_by_code
+from holdfast.runs.rules.node_failures import failures_by_code
 
 FAILURES = failures_by_code(
     {

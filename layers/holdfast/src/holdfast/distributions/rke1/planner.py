@@ -8,6 +8,8 @@ from dataclasses import dataclass, replace
 from datetime import datetime
 from typing import Unpack
 
+from holdfast.catalogue.rules.chosen_backup import ChosenBackup
+from holdfast.common.naming import initial_cluster_token
 from holdfast.distributions.rke1.new_hosts import download_command, rke_restore_commands
 from holdfast.distributions.rke1.survey import END_OF_LIFE, RANCHER
 from holdfast.models.cluster import ClusterSpec
@@ -16,15 +18,13 @@ from holdfast.models.node import NodeSurvey
 from holdfast.models.plan import Finding, refuse, warn
 from holdfast.models.restore import ChangeRequest, RestorePlan
 from holdfast.models.restore_options import RestoreMode
-from holdfast.planning.lifecycle.chosen_backup import ChosenBackup
-from holdfast.planning.naming import initial_cluster_token
-from holdfast.planning.restores.checks.safeguards import Scene
-from holdfast.planning.restores.execution.restore_plan import plan_restore
-from holdfast.planning.restores.execution.restore_task import MemberRestorer
-from holdfast.planning.restores.hosts.differences import WITH_OWN_FILES
-from holdfast.planning.restores.inspection.observed_cluster import ObservedCluster
-from holdfast.planning.restores.plan.planner import RunDetails, refusal_error
-from holdfast.planning.restores.plan.restore_only_planner import RestoreOnlyPlanner, describe_request
+from holdfast.restore.execution.rules.restore_plan import plan_restore
+from holdfast.restore.execution.rules.restore_task import MemberRestorer
+from holdfast.restore.inspection.rules.observed_cluster import ObservedCluster
+from holdfast.restore.plan.rules.checks.safeguards import Scene
+from holdfast.restore.plan.rules.hosts.differences import WITH_OWN_FILES
+from holdfast.restore.plan.rules.planner import RunDetails, refusal_error
+from holdfast.restore.plan.rules.restore_only_planner import RestoreOnlyPlanner, describe_request
 
 _USE_RKE = "restore the Holdfast backup with rke: see docs/distributions/rke1.md."
 _REPLACE_HINT = "Replace the host with rke: edit cluster.yml, then run rke up. See docs/distributions/rke1.md."

@@ -11,11 +11,11 @@ policies. The scripts in scripts/restore/ stop and start the containers by name.
 
 from collections.abc import Iterable, Sequence
 
+from holdfast.common.timeouts import API_READY_S, DRAIN_S, TIMEOUT_MARGIN_S
 from holdfast.models.restore import NodeCommand, RestoreStep
-from holdfast.planning.restores.execution import data_steps, member_steps
-from holdfast.planning.restores.execution.data_steps import node_command, unless_empty
-from holdfast.planning.restores.execution.restore_task import RestoreTask, TaskNode, report_step
-from holdfast.planning.timeouts import API_READY_S, DRAIN_S, TIMEOUT_MARGIN_S
+from holdfast.restore.execution.rules import data_steps, member_steps
+from holdfast.restore.execution.rules.data_steps import node_command, unless_empty
+from holdfast.restore.execution.rules.restore_task import RestoreTask, TaskNode, report_step
 
 # RKE1's container names (rancher/rke: services/services.go).
 ETCD, API, CONTROLLERS = "etcd", "kube-apiserver", ("kube-controller-manager", "kube-scheduler")

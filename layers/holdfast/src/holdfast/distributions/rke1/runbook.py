@@ -3,12 +3,12 @@
 import shlex
 from collections.abc import Iterable
 
+from holdfast.common.naming import bundle_key
 from holdfast.distributions.rke1.new_hosts import STATE_FILE, rke_restore_commands
 from holdfast.models.restore import RestorePlan
 from holdfast.models.storage import Buckets
-from holdfast.planning.naming import bundle_key
-from holdfast.planning.runbooks.runbook import RunbookText, nodes_of
-from holdfast.planning.runbooks.runbook_blocks import is_in_folder, shell_code_block
+from holdfast.restore.runbooks.rules.runbook import RunbookText, nodes_of
+from holdfast.restore.runbooks.rules.runbook_blocks import is_in_folder, shell_code_block
 
 
 class Rke1RunbookText(RunbookText):

@@ -14,18 +14,18 @@ from datetime import datetime
 from pathlib import PurePosixPath
 from urllib.parse import urlsplit
 
-from holdfast.facts.etcd_config import http_url_fact, quota_bytes, separate_wal_dir
-from holdfast.facts.host_files import NodeFiles, read_disks, read_paths, reported_node_name
-from holdfast.facts.host_survey import host_fields, topology
-from holdfast.facts.process import etcd_settings, flags
-from holdfast.facts.sections import pairs, sections
-from holdfast.facts.unreadable import build_model
+from holdfast.backup.rules import node_findings as checks
+from holdfast.backup.rules.oldest_release import check_outdated
+from holdfast.formats.node_output.etcd_config import http_url_fact, quota_bytes, separate_wal_dir
+from holdfast.formats.node_output.host_files import NodeFiles, read_disks, read_paths, reported_node_name
+from holdfast.formats.node_output.host_survey import host_fields, topology
+from holdfast.formats.node_output.process import etcd_settings, flags
+from holdfast.formats.node_output.sections import pairs, sections
+from holdfast.formats.node_output.unreadable import build_model
 from holdfast.models.command import CommandResult
 from holdfast.models.etcd import EtcdFacts
 from holdfast.models.node import ApiServerLayout, EtcdLayout, NodeSurvey
 from holdfast.models.plan import Finding, info
-from holdfast.planning.backups import node_findings as checks
-from holdfast.planning.backups.oldest_release import check_outdated
 
 FORMAT = "holdfast-rke1-survey-1"
 RANCHER = "rancher"  # key in NodeSurvey.own: "runs" if Rancher's agent is running
@@ -72,7 +72,7 @@ def read_container(text: str) -> Container | None:
 
 
 def read_survey(node: str, result: CommandResult, *, asked_at: datetime, read_at: datetime) -> NodeSurvey:
-    """Parse a survey. Raises the same errors as `sections` in facts/sections.py."""
+    """Parse a survey. Raises the same errors as `sections` in formats/node_output/sections.py."""
     context = f"{node}: survey"
     by_section = sections(context, FORMAT, result)
     about = pairs(by_section.get("about", ""))
@@ -145,7 +145,7 @@ def _apiserver_layout(container: Container, etcd: EtcdLayout | None, ssl: str) -
     """Return the API server's layout.
 
     The server listens on all addresses, and its certificate covers etcd's advertised address and 127.0.0.1. The hosts
-    have no admin certificate, so Holdfast uses kubelet's. For what that may not do, node/api.sh reads the
+    have no admin certificate, so Holdfast uses kubelet's. For what that may not do, node_scripts/api.sh reads the
     administrator's from the cluster.
     """
     path = flags(container.arguments).get("encryption-provider-config", "")

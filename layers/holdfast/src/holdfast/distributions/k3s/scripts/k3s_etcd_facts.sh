@@ -1,5 +1,5 @@
 # shellcheck shell=sh disable=SC2034,SC2154 # variables are shared with the caller
-# Report this server's etcd member and cluster in the format of node/etcd_facts.sh. Needs frames.sh and
+# Report this server's etcd member and cluster in the format of node_scripts/etcd_facts.sh. Needs frames.sh and
 # functions/k3s.sh. Variables: data, http_url, wal_folder.
 true # library: key_count
 

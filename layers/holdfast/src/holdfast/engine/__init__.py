@@ -1,1 +1,0 @@
-"""Holdfast's use cases. They depend only on interfaces and pure planning code; wiring/ supplies the adapters."""

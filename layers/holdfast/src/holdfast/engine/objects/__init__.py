@@ -1,1 +1,0 @@
-"""The Kubernetes objects in backups and snapshot files."""

@@ -1,1 +1,0 @@
-"""Checks and plans for restores and member replacements."""
