@@ -60,7 +60,7 @@ REST := -m 'slow and not exhaustive'
 # What is not shared out between the parts of `test-all` runs in the first.
 once = $(if $(filter-out 1,$(PART)),,$1)
 # The unit tests, except those that run shells, nodes and stacks.
-QUICK = $(filter-out tests/unit/node tests/unit/transports tests/unit/local %__pycache__,$(wildcard tests/unit/*))
+QUICK = tests/unit $(addprefix --ignore=tests/unit/,common/node_scripts adapters/transports emulator runtime/workstation)
 
 .PHONY: help setup system tools platform requirements proto iam-page openapi cluster-schema commands-page parts golden lint lint-quick lint-types lint-template check format test test-rest test-all test-release suite slow-checks before-tests before-rest compile-tests programs packages optional-axe page-test newest-etcd simulate e2e demo demo-aws recording samples picture local bench build package clean
 

@@ -46,7 +46,7 @@ gc.set_threshold(50_000)
 
 # These tests mostly wait. On a small machine, each folder runs in one process, alongside the CPU-heavy groups. A larger
 # machine has enough processes to run the folders' files in parallel.
-_BACKGROUND_GROUPS = (("unit/node/",), ("contract/",)) if (os.process_cpu_count() or 1) <= 4 else ()
+_BACKGROUND_GROUPS = (("unit/common/node_scripts/",), ("contract/",)) if (os.process_cpu_count() or 1) <= 4 else ()
 # Prefixes of the slow tests, in the order in which they start. Each group runs in one process, and shares its stack.
 # All other files follow and fill the gaps.
 GROUPS = (
@@ -96,12 +96,12 @@ GROUPS = (
 _MOSTLY_IDLE = (
     "tests/scenario/",
     "tests/contract/",
-    "tests/unit/node/",
-    "tests/unit/transports/",
-    "tests/unit/local/",
-    "tests/unit/storage/",
-    "tests/unit/engine/test_outage_diagnosis",
-    "tests/unit/engine/test_standing",
+    "tests/unit/common/node_scripts/",
+    "tests/unit/adapters/transports/",
+    "tests/unit/emulator/",
+    "tests/unit/adapters/storage/",
+    "tests/unit/restore/diagnosis/test_outage_diagnosis",
+    "tests/unit/catalogue/test_assessment",
 )
 _GROUP_OF = {f"tests/{prefix}": group[0] for group in GROUPS for prefix in group}
 _MEMORY_PER_PROCESS = 2 << 30

@@ -14,6 +14,7 @@ from pathlib import Path
 TESTS = Path(__file__).parents[1]
 LINK = re.compile(r"\[`?([^\]`]+)`?\]\(([^)]+\.py)\)")
 _FOLDER_CONTRACT = re.compile(r"contract/test_\w+_contract\.py::\w+\[(.*-)?(folder|file)[]-]")
+_IN_MEMORY = re.compile(r"template/|unit/(?!common/node_scripts/|adapters/transports/|emulator/|runtime/workstation/)")
 _DURATION = re.compile(r"^(\d+\.\d+)s (?:setup|call|teardown) +tests/([^\s\[]+)(.*)$")
 
 
@@ -27,7 +28,7 @@ def rules() -> dict[str, bool]:
 @cache
 def _cited_in_memory() -> frozenset[str]:
     cited = (f"{file}::{name}" for name, file in LINK.findall((TESTS / "guarantees.md").read_text()))
-    return frozenset(each for each in cited if re.match(r"template/|unit/(?!node/|transports/|local/)", each))
+    return frozenset(each for each in cited if _IN_MEMORY.match(each))
 
 
 def _listed_as_slow(test: str) -> bool | None:

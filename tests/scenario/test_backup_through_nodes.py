@@ -206,7 +206,7 @@ def test_snapshot_restarts_after_the_node_reboots(one: Scene) -> None:
         if not rebooted and state.pending and state.pending.stage == "snapshot":
             node = one.cluster.node(state.pending.steps[0].node)
             rebooted.append(node.name)
-            # Wait for the pid file, or the step gets a minute of grace (tests/unit/transports/test_steps.py).
+            # Wait for the pid file, or the step gets a minute of grace (tests/unit/adapters/transports/test_steps.py).
             pid_file = node.path("/var/lib/holdfast/steps") / state.pending.steps[0].key / "process"
             wait_for(pid_file.exists, "the step's process")
             node.reboot()

@@ -154,7 +154,7 @@ def test_failed_run_kills_the_running_vendor_script(scene: OpenShiftScene) -> No
 @pytest.mark.exhaustive
 @newest_only
 def test_script_that_falsely_reports_success_produces_no_backup(scene: OpenShiftScene) -> None:
-    """unit/node/test_openshift_backup.py covers the other kinds of false success."""
+    """unit/common/node_scripts/test_openshift_backup.py covers the other kinds of false success."""
     services = scene.services()
     text = f'{SCRIPT}.real "$@" >/tmp/said || exit; truncate -s -512 "$1"/snapshot_*.db; cat /tmp/said'
     with replaced_script(scene.cluster.nodes[0], text):

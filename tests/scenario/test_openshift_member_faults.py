@@ -1,7 +1,7 @@
 """Replacing an OpenShift etcd member, with a fault injected at one step after another.
 
 The hosts are test machines with real members and an operator double (builders/openshift_replace_scene.py).
-unit/engine/test_restore_openshift_faults.py covers every fault at every step in memory.
+unit/restore/test_restore_openshift_faults.py covers every fault at every step in memory.
 
 Before the member is removed, a run rolls back automatically or on abort. Afterwards it can be resumed. After every
 fault the lease is free, the error names the step and the next command, and a surviving member still has its data.

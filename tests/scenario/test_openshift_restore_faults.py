@@ -1,7 +1,7 @@
 """OpenShift restores with a fault injected at one step after another, for the newest and oldest vendor procedure.
 
 The hosts are doubles with a real etcd (builders/openshift_scene.py). One step of each kind of script fails here;
-unit/engine/test_restore_openshift_faults.py covers every fault at every step in memory. Steps that both procedures
+unit/restore/test_restore_openshift_faults.py covers every fault at every step in memory. Steps that both procedures
 share fail in the newer one.
 
 Before the point of no return, a run rolls back automatically or with the suggested abort. After it, one run is resumed

@@ -1,6 +1,6 @@
 """A three-member restore on real nodes (builders/restore_scene.py), with a fault injected at each step in turn.
 
-unit/engine/test_restore_kubeadm_faults.py covers every fault at every step in memory.
+unit/restore/test_restore_kubeadm_faults.py covers every fault at every step in memory.
 
 Before the point of no return, a run rolls back automatically or with the suggested abort. After it, the run is resumed
 and fails again at the next step, until the cluster matches the backup. After every fault the lease is free, the error

@@ -18,7 +18,7 @@ WITHOUT_A_SERVER = {
     ),
     "test_a_secret_leaves_no_trace": (
         "test_secrets_reach_the_script_and_nothing_else",
-        "unit/transports/test_steps.py",
+        "unit/adapters/transports/test_steps.py",
     ),
     "test_an_unpinned_host_is_refused_with_its_fingerprint": (
         "test_a_host_whose_key_is_not_the_pinned_one_is_refused",
@@ -26,15 +26,15 @@ WITHOUT_A_SERVER = {
     ),
     "test_every_operation_rejects_an_unknown_authority": (
         "test_every_operation_rejects_an_untrusted_certificate",
-        "unit/storage/test_s3_stores.py",
+        "unit/adapters/storage/test_s3_stores.py",
     ),
     "test_removal_deletes_all_versions_of_the_backup_only": (
         "test_removing_from_a_versioned_bucket_leaves_no_version_and_no_marker",
-        "unit/storage/test_s3_faults.py",
+        "unit/adapters/storage/test_s3_faults.py",
     ),
     "test_workloads_that_do_not_become_ready_fail_the_run_with_the_reasons_from_kubernetes": (
         "test_a_workload_is_ready_only_with_the_restored_version",
-        "unit/planning/test_object_safeguards.py",
+        "unit/objects/rules/test_object_safeguards.py",
     ),
 }
 

@@ -44,9 +44,9 @@ def test_each_line_names_a_folder_a_file_or_a_test() -> None:
         ("scenario/test_every_driver.py::test_anything", False),
         ("contract/test_new_contract.py::test_anything[folder-1]", False),
         ("contract/test_new_contract.py::test_a_folder[dynamodb]", True),
-        ("unit/planning/test_new.py::test_anything", False),
-        ("unit/engine/test_restore_gate.py::test_anything", True),
-        ("unit/engine/test_restore_gate.py::test_any_other_change_needs_a_new_plan[cited]", False),
+        ("unit/backup/test_new.py::test_anything", False),
+        ("unit/restore/execution/test_restore_gate.py::test_anything", True),
+        ("unit/restore/execution/test_restore_gate.py::test_any_other_change_needs_a_new_plan[cited]", False),
     ],
 )
 def test_the_longest_line_decides_and_a_guarantees_test_stays(test: str, *, expected: bool) -> None:

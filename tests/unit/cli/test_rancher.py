@@ -1,6 +1,6 @@
 """`holdfast rancher`: restores and snapshots with a simulated planner that can progress, hang, skip and fail.
 
-The restores here use --rancher URL. tests/unit/engine/test_rancher_runs.py has those that are runs.
+The restores here use --rancher URL. tests/unit/restore/rancher/test_rancher_runs.py has those that are runs.
 """
 
 import json

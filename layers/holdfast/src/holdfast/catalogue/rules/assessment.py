@@ -1,7 +1,7 @@
 """Decide which backups count. A backup's standing is the list of its doubts; a good backup has none.
 
-`latest`, retention, recovery, freshness, drills and restore plans all ask this module, and tests/unit/test_standing.py
-forbids them to compare a backup's state themselves.
+`latest`, retention, recovery, freshness, drills and restore plans all ask this module, and
+tests/unit/test_assessment_owner.py forbids them to compare a backup's state themselves.
 
 Facts choose `latest`: damage, a wipe, a future date, and having been undone by a restore. A fall in size is only a
 guess. It counts as `data_loss` for `FALL_HOLD`, and afterwards as `shrunk`, which does not affect `latest`.
