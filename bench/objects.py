@@ -42,7 +42,7 @@ from holdfast.adapters.storage.s3 import S3Bucket
 from holdfast.adapters.storage.sorted_file import SortedFile, write_sorted
 from holdfast.backup.verification import load_report, verify_and_record, verify_backup
 from holdfast.catalogue.rules.catalog_key import catalog_key
-from holdfast.common.naming import INDEX_FILES, backup_key, mixtures_prefix
+from holdfast.common.naming import INDEX_FILES, backup_key, merged_snapshots_prefix
 from holdfast.errors import HoldfastError
 from holdfast.models.object_restore import ObjectRequest
 from holdfast.models.restore import ChangeRequest
@@ -212,7 +212,7 @@ def measure_undoes(target: Target, megabytes: int, folder: Path) -> Figures:
     return {"mb": megabytes} | _measure(target, partial(_compare, older, newer))
 
 
-def measure_mixture(target: Target, nodes: int, folder: Path, reports: int = 0) -> Figures:
+def measure_merged_snapshot(target: Target, nodes: int, folder: Path, reports: int = 0) -> Figures:
     """Plan a restore after half of the Nodes and pods have been replaced. Without `mixtures`, it would be exact."""
     services, path, backups = _services(target, target.client()), folder / "snapshot.db", []
     for replaced in (0, nodes // 2):
@@ -223,7 +223,7 @@ def measure_mixture(target: Target, nodes: int, folder: Path, reports: int = 0) 
     older, newer = backups
     services.remover.remove([backup_key(CLUSTER, newer, each) for each in INDEX_FILES])
     figures = size | _measure(target, partial(_keep_pods, older, newer))
-    return figures | {"mixtures": len(list(services.reader.list(mixtures_prefix(CLUSTER))))}
+    return figures | {"mixtures": len(list(services.reader.list(merged_snapshots_prefix(CLUSTER))))}
 
 
 def main() -> int:
@@ -247,10 +247,10 @@ def main() -> int:
             console.print("finding out what a restore undoes")
             figures["undoes"] = measure_undoes(with_bucket(target), max(arguments.mb // 2, 1), Path(name))
             console.print(f"keeping the pods of {arguments.mb} Nodes")
-            figures["mixture"] = measure_mixture(with_bucket(target), max(arguments.mb, 2), Path(name))
+            figures["mixture"] = measure_merged_snapshot(with_bucket(target), max(arguments.mb, 2), Path(name))
             console.print(f"the same for a tenth of them, with {arguments.mb * REPORTS_PER_MB} further objects")
             nodes, reports = max(arguments.mb // 10, 2), arguments.mb * REPORTS_PER_MB
-            figures["crowded_mixture"] = measure_mixture(with_bucket(target), nodes, Path(name), reports)
+            figures["crowded_mixture"] = measure_merged_snapshot(with_bucket(target), nodes, Path(name), reports)
             console.print("measuring the history and a diff")
             figures |= {"history": measure_history(arguments.backups), "diff": measure_diff(Path(name))}
     except BenchError as error:

@@ -9,4 +9,4 @@ from holdfast.runtime.handler import parse, state
 @state("Started", ChangeStartedEvent)
 def handler(event: ChangeStartedEvent, services: Services) -> ChangeState:
     request = parse(ChangeRequest, event.execution.input)
-    return started.start(services, request, event.execution.name, event.execution.started_at, event.look)
+    return started.start(services, request, event.execution.name, event.execution.started_at, event.poll)

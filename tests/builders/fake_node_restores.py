@@ -76,7 +76,7 @@ def run_started_state(services: MemoryServices, **request: object) -> RestorePla
     """Run the Started state of the run RUN_NAME for a request, and return its plan."""
     change_request = ChangeRequest.model_validate({"cluster": CLUSTER, **request})
     state = start(services, change_request, RUN_NAME, START, None)
-    while state.look:
-        services.clock.advance(timedelta(seconds=state.look.wait_s))
-        state = start(services, change_request, RUN_NAME, START, state.look)
+    while state.poll:
+        services.clock.advance(timedelta(seconds=state.poll.wait_s))
+        state = start(services, change_request, RUN_NAME, START, state.poll)
     return load_plan(services, state.run)

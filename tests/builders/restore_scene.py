@@ -27,7 +27,7 @@ from holdfast.adapters.transports.ssh.connection import SshDeadlines
 from holdfast.adapters.transports.ssh.transport import SshNodes
 from holdfast.backup.verification import load_report
 from holdfast.catalogue.rules.restore_history import history_prefix
-from holdfast.common.naming import initial_cluster_token, mixtures_prefix
+from holdfast.common.naming import initial_cluster_token, merged_snapshots_prefix
 from holdfast.models.cluster import ClusterSpec, NodeTransport, SshTransport
 from holdfast.models.command import Command, CommandResult
 from holdfast.models.restore import ChangeRequest, ChangeRun, ChangeState, ExecutionContext, RestorePlan
@@ -180,8 +180,8 @@ class RestoreScene:
             .replace(initial_cluster_token(plan.run_id), initial_cluster_token(name))
         )
         self.services.runs.open(record_of(run, self.services.clusters.get(CLUSTER).model_dump_json()))
-        mixtures = mixtures_prefix(CLUSTER)  # the first run has written the mixture
-        text = text.replace(plan.run_id, name).replace(mixtures + name, mixtures + plan.run_id)
+        merged_snapshots = merged_snapshots_prefix(CLUSTER)  # the first run has written the mixture
+        text = text.replace(plan.run_id, name).replace(merged_snapshots + name, merged_snapshots + plan.run_id)
         put_with_hash(self.services, run, PLAN, text.encode())
         execution_input = request.model_dump(mode="json", exclude_defaults=True)
         execution = ExecutionContext.model_validate(

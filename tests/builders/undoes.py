@@ -105,9 +105,9 @@ class UndoScene:
         self.runs += 1
         arguments = self.services, self.request(**options), f"plan-{self.runs}", self.services.clock()
         state = start(*arguments, None)
-        while state.look:
-            self.services.clock.advance(timedelta(seconds=state.look.wait_s))
-            state = start(*arguments, state.look)
+        while state.poll:
+            self.services.clock.advance(timedelta(seconds=state.poll.wait_s))
+            state = start(*arguments, state.poll)
         plan = load_plan(self.services, state.run)
         self._saved[plan.emergency] = dict(self._values)
         return plan

@@ -99,7 +99,7 @@ def test_a_full_disk_keeps_the_old_object_and_still_allows_removal(tmp_path: Pat
         subprocess.run(["dd", "if=/dev/zero", f"of={root}/filler"], capture_output=True, check=False)
         with pytest.raises(PermanentError, match="storage_full"):
             bucket.put("a/object", b"new")
-        facts = FolderProbe(root).look("a", StorageSpec(), "snapshots", "check")
+        facts = FolderProbe(root).inspect("a", StorageSpec(), "snapshots", "check")
         assert facts.error
         assert facts.error.code == "storage_full"
         assert bucket.read("a/object") == b"old"
@@ -137,6 +137,6 @@ def test_a_key_cannot_leave_its_bucket(tmp_path: Path) -> None:
 
 
 def test_the_probe_leaves_nothing(tmp_path: Path) -> None:
-    facts = FolderProbe(tmp_path).look("a", StorageSpec(), "secrets", "check")
+    facts = FolderProbe(tmp_path).inspect("a", StorageSpec(), "secrets", "check")
     assert (facts.error, facts.tried, facts.same_bytes) == (None, True, True)
     assert list(FolderBucket(tmp_path, "secrets").list("")) == []

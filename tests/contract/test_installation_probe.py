@@ -101,10 +101,10 @@ class Account:
         }
         return StubClient(describe_stacks={"Stacks": [stack]}, list_stack_resources={"StackResourceSummaries": listed})
 
-    def look(self, **overrides: Any) -> InstallationFacts:
+    def inspect(self, **overrides: Any) -> InstallationFacts:
         """Probe the installation. `overrides` replaces clients, by service name."""
         clients = {"cloudformation": self.cloudformation, **overrides}
-        return AwsInstallation(lambda service: clients.get(service) or self.client(service)).look(STACK)
+        return AwsInstallation(lambda service: clients.get(service) or self.client(service)).inspect(STACK)
 
 
 @pytest.fixture(scope="module")
@@ -114,7 +114,7 @@ def aws() -> Iterator[Account]:
 
 
 def test_stack_is_reported_with_all_its_resources(aws: Account) -> None:
-    facts = aws.look()
+    facts = aws.inspect()
     assert (facts.account, facts.region) == (ACCOUNT, REGION)
     assert facts.clock_off_s is not None
     assert facts.stack is not None
@@ -135,12 +135,12 @@ def test_stack_is_reported_with_all_its_resources(aws: Account) -> None:
 def test_secrets_of_holdfast_are_reported_with_their_keys(aws: Account) -> None:
     for name in ("holdfast/prod-1/ssh", "shop/database"):
         aws.client("secretsmanager").create_secret(Name=name, SecretString="x", KmsKeyId=aws.key)
-    (secret,) = aws.look().secrets
+    (secret,) = aws.inspect().secrets
     assert (secret.name, secret.key, secret.changed_at is not None) == ("holdfast/prod-1/ssh", aws.key, True)
 
 
 def test_function_network_is_reported_with_its_routes_and_endpoints(aws: Account) -> None:
-    network = aws.look().network
+    network = aws.inspect().network
     assert network is not None
     assert network.subnets == (aws.subnet,)
     (table,) = network.route_tables
@@ -153,7 +153,7 @@ def test_function_network_is_reported_with_its_routes_and_endpoints(aws: Account
     gateway = ec2.create_internet_gateway()["InternetGateway"]["InternetGatewayId"]
     ec2.attach_internet_gateway(InternetGatewayId=gateway, VpcId=network.vpc)
     ec2.create_route(RouteTableId=table.table, DestinationCidrBlock="0.0.0.0/0", GatewayId=gateway)
-    again = aws.look().network
+    again = aws.inspect().network
     assert again is not None
     assert again.route_tables[0].default_route == gateway
 
@@ -173,7 +173,7 @@ def test_broken_resources_are_reported(aws: Account) -> None:
         State="DISABLED",
         Target={"Arn": FUNCTION, "RoleArn": f"arn:aws:iam::{ACCOUNT}:role/schedules"},
     )
-    facts = aws.look()
+    facts = aws.inspect()
     assert facts.keys[0].state == "PendingDeletion"
     assert facts.keys[0].deleted_at is not None
     assert [(item.versioning, item.policy) for item in facts.buckets] == [("gone", None), ("off", {})]
@@ -192,12 +192,12 @@ def test_similar_stacks_are_named_if_the_stack_does_not_exist(aws: Account) -> N
     summaries = [{"StackName": name, "TemplateDescription": text} for name, text in descriptions.items()]
     cloudformation = StubClient(list_stacks={"StackSummaries": summaries})
     vars(cloudformation)["describe_stacks"] = missing.describe_stacks
-    facts = aws.look(cloudformation=cloudformation)
+    facts = aws.inspect(cloudformation=cloudformation)
     assert (facts.stack, facts.was_checked("stack"), facts.alike) == (None, True, ("sam-app",))
 
 
 def test_denied_check_is_recorded_with_its_permission_and_the_others_continue(aws: Account) -> None:
-    facts = aws.look(
+    facts = aws.inspect(
         **{name: RefusingClient(aws.client(name), "AccessDenied", 403) for name in ("scheduler", "kms", "s3")}
     )
     assert {item.right for item in facts.unseen if item.why == "denied"} == {
@@ -208,14 +208,14 @@ def test_denied_check_is_recorded_with_its_permission_and_the_others_continue(aw
     }
     assert (facts.schedules, facts.keys) == (None, ())
     assert facts.subscriptions
-    hidden = aws.look(cloudformation=RefusingClient(aws.client("kms"), "AccessDenied", 403))
+    hidden = aws.inspect(cloudformation=RefusingClient(aws.client("kms"), "AccessDenied", 403))
     assert [item.what for item in hidden.unseen if item.why == "denied"] == ["stack", "other stacks"]
 
 
 def test_concurrency_quota_is_the_unreserved_concurrency(aws: Account) -> None:
     limit = {"ConcurrentExecutions": 1000, "UnreservedConcurrentExecutions": 900}
     overrides = {"lambda": StubClient(get_account_settings={"AccountLimit": limit})}
-    assert aws.look(**overrides).concurrency == 900
+    assert aws.inspect(**overrides).concurrency == 900
 
 
 def event(name: str, status: str, reason: str = "") -> dict[str, str]:
@@ -238,7 +238,7 @@ def test_the_reasons_of_the_last_failure_are_read_from_its_events(aws: Account) 
         describe_stack_events={"StackEvents": events},
         list_stack_resources={"StackResourceSummaries": []},
     )
-    stack = aws.look(cloudformation=failed).stack
+    stack = aws.inspect(cloudformation=failed).stack
     assert stack is not None
     assert stack.failures == ("A: it takes no 3538 MB",)
 
@@ -265,9 +265,9 @@ def rejecting_sts(aws: Account, skew: timedelta) -> Any:
 
 
 def test_clock_skew_is_distinguished_from_wrong_credentials(aws: Account) -> None:
-    facts = aws.look(sts=rejecting_sts(aws, timedelta(minutes=20)))
+    facts = aws.inspect(sts=rejecting_sts(aws, timedelta(minutes=20)))
     assert facts.clock_off_s is not None
     assert -1300 < facts.clock_off_s < -1100
     assert (facts.account, facts.stack, facts.unseen) == ("", None, ())
     with pytest.raises(HoldfastError, match="identity_access_denied"):
-        aws.look(sts=rejecting_sts(aws, timedelta(0)))
+        aws.inspect(sts=rejecting_sts(aws, timedelta(0)))

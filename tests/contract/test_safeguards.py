@@ -22,7 +22,7 @@ from holdfast.models.settings import NodeSettings
 from holdfast.restore.inspection.rules.observed_cluster import ObservedCluster, Workers
 from holdfast.restore.plan.rules.checks.safeguards import SAFEGUARDS
 from holdfast.restore.stages.node_plan import findings_of
-from unit.planning.test_named_files import machine, pod
+from unit.restore.plan.rules.test_named_files import machine, pod
 
 DRIVERS = sorted({*HANDLED, *FROM_A_WORKSTATION})
 PAGE = Path(__file__).parents[2] / "contributing/add-a-distribution.md"

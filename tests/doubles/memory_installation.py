@@ -11,6 +11,6 @@ class MemoryInstallation(FaultInjector):
         super().__init__()
         self.facts = facts
 
-    def look(self, stack: str) -> InstallationFacts:
-        self._raise_injected("look")
+    def inspect(self, stack: str) -> InstallationFacts:
+        self._raise_injected("inspect")
         return self.facts.model_copy(update={"stack_name": stack})

@@ -126,8 +126,8 @@ class MemoryFreshnessNotes(FaultInjector):
         self._raise_injected("announcements")
         return dict(self._announcements)
 
-    def told(self) -> dict[str, tuple[str, ...]]:
-        self._raise_injected("told")
+    def reported_codes(self) -> dict[str, tuple[str, ...]]:
+        self._raise_injected("reported_codes")
         return dict(self._reported)
 
     def remember(self, cluster_id: str, codes: tuple[str, ...], announcements: Announcements | None = None) -> None:

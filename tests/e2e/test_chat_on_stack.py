@@ -263,7 +263,7 @@ def test_drills_of_a_damaged_backup_fail_from_slack_amazon_q_and_the_api(
     assert [each["state"] for each in api.get(f"/clusters/{cluster}/backups").value["backups"]] == ["damaged"] * 3
 
     invoke(product, "CheckFreshnessFunction", check="freshness")
-    assert services.freshness_notes.told()[cluster][0] == "backup_damaged"
-    assert "drill_failed" in services.freshness_notes.told()[cluster]
+    assert services.freshness_notes.reported_codes()[cluster][0] == "backup_damaged"
+    assert "drill_failed" in services.freshness_notes.reported_codes()[cluster]
     remove_cluster(services, cluster)
     invoke(product, "CheckFreshnessFunction", check="freshness")

@@ -28,7 +28,7 @@ def probe(site: Site, spec: StorageSpec) -> StoreFacts:
     frozen = site.session.get_credentials().get_frozen_credentials()
     keys = StoreKeys.model_validate({"access_key": frozen.access_key, "secret_key": frozen.secret_key})
     stores = S3Stores(site.session, lambda _: keys)
-    return S3Probe(stores, {}, stores.kms_client).look("lab", spec, "snapshots", "check-1")
+    return S3Probe(stores, {}, stores.kms_client).inspect("lab", spec, "snapshots", "check-1")
 
 
 def finding_codes(spec: StorageSpec, facts: StoreFacts) -> set[str]:
@@ -71,6 +71,6 @@ def test_wrong_keys_are_reported(ceph: Site) -> None:
     wrong = StoreKeys.model_validate({"access_key": "NOBODY", "secret_key": "wrong"})
     stores = S3Stores(ceph.session, lambda _: wrong)
     spec = spec_of(ceph, new_bucket(ceph.client()))
-    facts = S3Probe(stores, {}, stores.kms_client).look("lab", spec, "snapshots", "check-1")
+    facts = S3Probe(stores, {}, stores.kms_client).inspect("lab", spec, "snapshots", "check-1")
     refused = {item.code for item in store_findings(spec, facts) if item.level == "refuse"}
     assert refused == {"storage_credentials"}

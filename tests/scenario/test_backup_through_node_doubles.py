@@ -144,7 +144,7 @@ def test_snapshot_progress_from_the_node_appears_in_the_run_record() -> None:
 
     def record_progress(_seconds: int) -> None:
         progress = services.runs.get(CLUSTER, RUN).progress
-        updates.append((progress.phase, progress.said))
+        updates.append((progress.phase, progress.progress_lines))
 
     outcome = run(services, on_wait=record_progress)
     chosen = manifest_of(services, outcome).source.node

@@ -161,8 +161,8 @@ def history(tmp_path_factory: pytest.TempPathFactory) -> History:
         hold(scene, plane)
     tokens = {name: each["status"]["token"] for name, each in requests.items()}
     plain, guarded, mixed = scene.plan(exact=True), scene.plan(exact=True, prevent_dangers=True), scene.plan()
-    assert mixed.mixture
-    stored = scene.services.reader.read(mixed.mixture.snapshot.key)
+    assert mixed.merged_snapshot
+    stored = scene.services.reader.read(mixed.merged_snapshot.snapshot.key)
     (folder / "mixture.db").write_bytes(b"".join(decompress([stored])))
     return History(folder, tokens, slot, routine, plain, guarded, mixed)
 
@@ -177,7 +177,7 @@ def restored(history: History, plan: RestorePlan) -> Iterator[ControlPlane]:
     admin = ca.issue_client(group="system:masters")
     for name, text in (("ca.crt", ca.certificate), ("admin.crt", admin.certificate), ("admin.key", admin.key)):
         (folder / name).write_text(text)
-    snapshot = history.folder / ("mixture.db" if plan.mixture else "backup.db")
+    snapshot = history.folder / ("mixture.db" if plan.merged_snapshot else "backup.db")
     assert restore(snapshot, folder / "etcd").returncode == 0
     with control_plane(folder, "--client-ca-file=ca.crt") as plane:
         files = {"api_ca": "apiserver.crt", "api_cert": "admin.crt", "api_key": "admin.key"}

@@ -143,8 +143,10 @@ def restored(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Restored]:
             services.append(add_front(plane))
             after = hold(scene, plane)
     plan = scene.plan()
-    assert plan.mixture, plan.applications
-    (folder / "mixture.db").write_bytes(b"".join(decompress([scene.services.reader.read(plan.mixture.snapshot.key)])))
+    assert plan.merged_snapshot, plan.applications
+    (folder / "mixture.db").write_bytes(
+        b"".join(decompress([scene.services.reader.read(plan.merged_snapshot.snapshot.key)]))
+    )
     (folder / "restored").mkdir()
     assert restore(folder / "mixture.db", folder / "restored" / "etcd").returncode == 0
     with control_plane(folder / "restored", controllers=CONTROLLERS) as plane:

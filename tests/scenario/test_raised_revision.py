@@ -25,7 +25,7 @@ def raised(snapshot: bytes) -> bytes:
     scene.hold(snapshot, 1)
     services, backup = scene.services, Moment.of_backup(scene.back_up())
     plan = with_raised_snapshot(services, scene.plan(exact=True), backup, services.clock() + TIME_LIMIT)
-    assert plan.mixture
+    assert plan.merged_snapshot
     return zstandard.ZstdDecompressor().stream_reader(services.reader.read(plan.snapshot_key)).read()
 
 

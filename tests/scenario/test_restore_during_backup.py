@@ -27,8 +27,8 @@ def awaiting_approval() -> tuple[MemoryServices, ChangeRun]:
     (spec,) = services.clusters.list()
     request = ChangeRequest(cluster=spec.id, backup=backup, allow=("cluster_healthy",))
     state = start(services, request, NAME, START, None)
-    while state.look:
-        state = start(services, request, NAME, START, state.look)
+    while state.poll:
+        state = start(services, request, NAME, START, state.poll)
     request_approval(services, state.run, "a-token")
     return services, state.run
 

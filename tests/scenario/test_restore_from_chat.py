@@ -75,9 +75,9 @@ def plan_restore(site: ChatSite, nodes: RestoredNodes, run_id: str, request: Cha
     """Run the Started and Approval states."""
     services = site.services
     state = started.start(services, request, run_id, services.clock.now, None)
-    while state.look:
-        site.pass_time(state.look.wait_s)
-        state = started.start(services, request, run_id, services.clock.now, state.look)
+    while state.poll:
+        site.pass_time(state.poll.wait_s)
+        state = started.start(services, request, run_id, services.clock.now, state.poll)
     nodes.plan = load_plan(services, state.run)
     services.restore_executions.wait_for(TOKEN)
     approval.request_approval(services, state.run, TOKEN)

@@ -69,8 +69,8 @@ def history(tmp_path_factory: pytest.TempPathFactory) -> History:
 def restored(history: History, plan: RestorePlan) -> Iterator[ControlPlane]:
     """Start a control plane on what the plan's nodes would load, and wait until its Job controller works."""
     folder, snapshot = history.folder / plan.run_id, history.backup
-    if plan.mixture:
-        snapshot = b"".join(decompress([history.scene.services.reader.read(plan.mixture.snapshot.key)]))
+    if plan.merged_snapshot:
+        snapshot = b"".join(decompress([history.scene.services.reader.read(plan.merged_snapshot.snapshot.key)]))
     folder.mkdir()
     (folder / "restored.db").write_bytes(snapshot)
     assert restore(folder / "restored.db", folder / "etcd").returncode == 0

@@ -193,7 +193,7 @@ class Restore:
     id: str
     status: Literal["running", "waiting", "failed", "succeeded"] = "running"
     situations: set[int] = field(default_factory=set)  # those that its approver may have been shown
-    told: dict[str, Any] = field(default_factory=dict)  # the plan that was approved
+    approved_plan: dict[str, Any] = field(default_factory=dict)  # the plan that was approved
     is_approved: bool = False
     steps: list[str] = field(default_factory=list)  # its destructive steps so far
     first_stop_at: datetime | None = None  # when its present execution began to stop the cluster
@@ -335,7 +335,7 @@ class ClusterModel:
             self._current[etcd] = state = self.find_state(etcd.keys) or State(frozenset(etcd.keys.items()))
             self.given_up = {write for each in self._states.values() for write in each.writes} - {*state.writes}
             if run:
-                self._restored.append((now, state, self.restore(run).told.get("backup_id", "")))
+                self._restored.append((now, state, self.restore(run).approved_plan.get("backup_id", "")))
             else:
                 self._restored_manually.append(now)
             if state.loss and not state.writes:  # a backup of a cluster that had just been wiped

@@ -248,19 +248,19 @@ def test_freshness_check_writes_metrics_and_reports_each_change_once(
     services: MemoryServices, capsys: pytest.CaptureFixture[str]
 ) -> None:
     first, used = watched("check_freshness", sample("check_freshness-rule"), services)
-    assert (first.checked, first.late, first.told) == (1, 1, True)
+    assert (first.checked, first.late, first.has_notified) == (1, 1, True)
     # Only a continuous log needs the captures, and only a backup with bundles needs the secrets bucket.
     assert used - {"clock"} == USES["check_freshness"] - {"captures", "secrets_reader"}
     documents = [json.loads(line) for line in capsys.readouterr().out.splitlines()]
     assert [(each["Stack"], each["ClustersStale"]) for each in documents] == [("holdfast", 1)]
     again, _ = watched("check_freshness", sample("check_freshness-rule"), services)
-    assert again.told is False
+    assert again.has_notified is False
 
     run_through(services)
     written = [json.loads(line) for line in capsys.readouterr().out.splitlines() if "BackupBytes" in line]
     assert [each["ClusterId"] for each in written] == [CLUSTER]
     third, _ = watched("check_freshness", sample("check_freshness-rule"), services)
-    assert (third.late, third.told) == (0, True)
+    assert (third.late, third.has_notified) == (0, True)
     assert [change.cleared for change in services.notifier.freshness] == [(), (CLUSTER,)]
 
 

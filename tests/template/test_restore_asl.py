@@ -107,7 +107,7 @@ def test_fallback_state_produces_valid_input_for_ended(name: str) -> None:
     given = dict(STATES[name]["Parameters"])
     assert given.pop("execution.$") == "$$.Execution"
     decided = FailureDecision.model_validate(given)
-    assert decided.told.goes_back is (name == "Aborted")
+    assert decided.failure.goes_back is (name == "Aborted")
     assert EndedState(decided=decided).run is None
 
 

@@ -74,10 +74,10 @@ class Site:
         event = sample(f"restore_started-{case}")
         while True:
             state: ChangeState = self.call("restore_started", event)
-            if state.look is None:
+            if state.poll is None:
                 return state
-            event["look"] = state.look.model_dump(mode="json")
-            self.services.clock.advance(timedelta(seconds=state.look.wait_s))
+            event["look"] = state.poll.model_dump(mode="json")
+            self.services.clock.advance(timedelta(seconds=state.poll.wait_s))
 
     def request_approval(self) -> None:
         self.started()
@@ -144,7 +144,7 @@ def test_started_checks_backs_up_plans_and_releases_the_lease(site: Site) -> Non
 
 def test_started_keeps_waiting_while_nodes_are_busy(site: Site) -> None:
     state = site.call("restore_started", sample("restore_started-waiting"))
-    assert state.look is not None
+    assert state.poll is not None
 
 
 def test_input_that_is_not_an_object_is_rejected(site: Site) -> None:

@@ -158,7 +158,7 @@ def _approve(world: World, words: Words) -> Reply:
         return world.terminal.type("restore", "status", *words[2:3])
     shown = world.terminal.observe("restore", "status", restore.id).value.get("status", {})
     restore.approved_at = world.now
-    restore.is_approved, restore.told = True, shown.get("plan") or restore.told
+    restore.is_approved, restore.approved_plan = True, shown.get("plan") or restore.approved_plan
     return world.terminal.type(*words[:3], "--confirm", restore.cluster.id)
 
 

@@ -161,11 +161,11 @@ def _has_undone_writes(model: ClusterModel, base: Backup, state: State) -> bool:
 def own_data_is_the_newest(world: World, cluster: Cluster, run: str, old: Etcd | None, new: Etcd) -> Violations:
     """If Holdfast chose a survivor's data, that must not be older than a wanted backup, or be another cluster's."""
     model = cluster.model
-    source = model.restore(run).told.get("source") or {}
+    source = model.restore(run).approved_plan.get("source") or {}
     if source.get("kind") != "member" or run in model.replaced_by or model.lost_catalogue:
         return
     earlier = [each for each in model.wanted(world.now) if each.id < source["backup"]]
-    if "no_emergency_snapshot" in model.restore(run).told["allowed"]:  # this override gives up an import
+    if "no_emergency_snapshot" in model.restore(run).approved_plan["allowed"]:  # this override gives up an import
         earlier = [each for each in earlier if not each.is_imported]
     state, stored = model.find_state(new.keys), earlier[0].state if earlier else None
     if state and stored and stored.includes(state) and not state.includes(stored):
@@ -194,7 +194,7 @@ def the_newest_member_counts(world: World, cluster: Cluster, wanted: Etcd) -> Vi
 
 @rule(9, "histories restored")
 def diverged_histories_are_offered(world: World, cluster: Cluster, run: str, histories: tuple[Etcd, ...]) -> Violations:
-    model, plan = cluster.model, cluster.model.restore(run).told
+    model, plan = cluster.model, cluster.model.restore(run).approved_plan
     source = plan.get("source") or {}
     around_a_fall = [each["text"] for each in plan.get("findings", ()) if each["code"] == "restore_candidate"]
     named = str([source.get("backup"), source.get("alternatives"), around_a_fall])
@@ -211,7 +211,7 @@ def diverged_histories_are_offered(world: World, cluster: Cluster, run: str, his
 def one_history_is_not_called_diverged(
     world: World, cluster: Cluster, run: str, old: Etcd | None, new: Etcd
 ) -> Violations:
-    source = cluster.model.restore(run).told.get("source") or {}
+    source = cluster.model.restore(run).approved_plan.get("source") or {}
     if source.get("diverged") and set(cluster.model.events) <= ORDINARY:
         yield "false-divergence", f"{cluster.id} never ran on from older data, but: {source['diverged'][0]}"
 

@@ -101,7 +101,7 @@ def a_restore_brings_back_the_backup(world: World, outcome: Outcome, had_faults:
         yield "restored-nothing", f"{restore.id} succeeded without replacing any data"
     needed = {each.data.split(b":")[4].decode() for each in etcd.keys.values() if each.data.startswith(b"k8s:enc:")}
     missing = needed - set(cluster.hosts["n1"].encryption_keys)
-    if missing and "encryption_key_missing" not in str(restore.told.get("findings")):
+    if missing and "encryption_key_missing" not in str(restore.approved_plan.get("findings")):
         yield "restored-unreadable", f"{restore.id} succeeded, but the Secrets need {sorted(missing)}"
 
 

@@ -43,7 +43,10 @@ def a_resumed_restore_succeeds(world: World, restore: Restore) -> Violations:
 def _is_owed(world: World, restore: Restore) -> bool:
     """Return whether a restore was approved, and nothing has happened that calls for a new plan."""
     model = restore.cluster
-    backup, events = model.backups.get(restore.told.get("backup_id", "")), set(model.events[restore.events_before :])
+    backup, events = (
+        model.backups.get(restore.approved_plan.get("backup_id", "")),
+        set(model.events[restore.events_before :]),
+    )
     if not restore.is_approved or restore.aborted_after is not None or events & _NEW_SITUATION:
         return False
     if (
@@ -53,18 +56,20 @@ def _is_owed(world: World, restore: Restore) -> bool:
         or any(key not in model.bundles for key in backup.bundles if not backup.is_removed)
     ):
         return False
-    if any(each["code"] == "node_needs_repair" for each in restore.told["findings"]):  # the approver overrode that
+    if any(
+        each["code"] == "node_needs_repair" for each in restore.approved_plan["findings"]
+    ):  # the approver overrode that
         return False
     if "kubelet-fails" in events and not all(host.has_kubelet for host in world.clusters[model.id].hosts.values()):
         return False  # that fault has not stopped yet
     if set(model.replaced_by[min(restore.situations) :]) - {restore.id}:
         return False
-    made_at = datetime.fromisoformat(restore.told["made_at"])
+    made_at = datetime.fromisoformat(restore.approved_plan["made_at"])
     others = (each for each in model.restores.values() if each is not restore)
     if any(each.status == "running" or (each.steps and each.ended_at > made_at) for each in others):
         return False
     for name in events & _OVERRIDES.keys():
-        if restore.steps or _OVERRIDES[name] not in restore.told["allowed"]:
+        if restore.steps or _OVERRIDES[name] not in restore.approved_plan["allowed"]:
             return False
     return restore.id in model.replaced_by or world.now - made_at <= DAY
 

@@ -12,7 +12,7 @@ from simulation.world.world import World
 @rule(4, "swap")
 def the_leader_and_the_disks_stay(world: World, cluster: Cluster, run: str, old: Etcd | None, new: Etcd) -> Violations:
     """A fault may keep the gate from reading the newest facts. The outcome then says so."""
-    applications = cluster.model.restore(run).told.get("applications") or {}
+    applications = cluster.model.restore(run).approved_plan.get("applications") or {}
     is_promised = applications.get("has_leaders") and applications["basis"].startswith("the emergency backup")
     if not (old and is_promised and world.model.is_pristine):
         return
@@ -31,7 +31,7 @@ def no_leader_is_named_on_old_evidence(
     world: World, cluster: Cluster, run: str, old: Etcd | None, new: Etcd
 ) -> Violations:
     """If the cluster's own data is gone, another member may have led since whatever is stored."""
-    applications = cluster.model.restore(run).told.get("applications") or {}
+    applications = cluster.model.restore(run).approved_plan.get("applications") or {}
     is_current = applications.get("basis", "").startswith(("the emergency backup", "the nodes' own data"))
     has_members = any(resource_of(key) == "pods" and key.endswith("-standby") for key in new.keys)
     is_known = is_current or (old is not None and LOCK in old.keys)

@@ -16,7 +16,7 @@ def the_workers_trust_the_restored_cluster(world: World, outcome: Outcome, had_f
     if outcome.job != "restore" or outcome.status != "succeeded":
         return
     cluster = world.clusters[outcome.cluster_id]
-    plan = cluster.model.restore(outcome.run_id).told
+    plan = cluster.model.restore(outcome.run_id).approved_plan
     published = published_authority(cluster.etcd) if cluster.etcd else ""
     if not published:
         return
@@ -43,7 +43,7 @@ def a_snapshot_is_no_dead_end(world: World, cluster: Cluster, situation: int, ha
         return
     if cluster.model.situation == situation:
         yield "snapshot-is-a-dead-end", "the operator followed each hint, but nothing was restored"
-    elif has_keys and _OVERRIDE in cluster.model.restore(cluster.model.replaced_by[-1]).told["allowed"]:
+    elif has_keys and _OVERRIDE in cluster.model.restore(cluster.model.replaced_by[-1]).approved_plan["allowed"]:
         yield "imported-keys-not-used", "the operator has imported the keys, but had to give them up"
 
 

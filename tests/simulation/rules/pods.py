@@ -16,7 +16,7 @@ _UNSEEN = timedelta(minutes=5)
 @rule(3, "swap")
 def running_pods_are_kept(world: World, cluster: Cluster, run: str, old: Etcd | None, new: Etcd) -> Violations:
     model, restore = cluster.model, cluster.model.restore(run)
-    applications = restore.told.get("applications")
+    applications = restore.approved_plan.get("applications")
     if not (applications and applications["pods"]) or run in model.replaced_by:
         return
     if model.find_state(new.keys) is None:
@@ -24,9 +24,11 @@ def running_pods_are_kept(world: World, cluster: Cluster, run: str, old: Etcd | 
     was_serving = old is not None and old is restore.planned_for and "emergency" in applications["basis"]
     if not (old and was_serving and restore.could_check and not restore.earlier_stops):
         return
-    if model.state_of(old).loss or "no_emergency_snapshot" in restore.told["allowed"]:
+    if model.state_of(old).loss or "no_emergency_snapshot" in restore.approved_plan["allowed"]:
         return
-    seen_until = max(datetime.fromisoformat(restore.told["made_at"]), (restore.first_stop_at or world.now) - _UNSEEN)
+    seen_until = max(
+        datetime.fromisoformat(restore.approved_plan["made_at"]), (restore.first_stop_at or world.now) - _UNSEEN
+    )
     is_known = all(each.at < seen_until for each in old.history if resource_of(each.key) == "pods")
     if not (is_known and _pods(old) and any(resource_of(key) == "replicasets" for key in new.keys)):
         return

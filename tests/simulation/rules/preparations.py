@@ -24,14 +24,14 @@ def an_unapproved_run_has_only_prepared_files(world: World) -> Violations:
 def the_approved_plan_announced_them(world: World, cluster: Cluster, run: str) -> Violations:
     world.count("prepared files are used")
     restore = cluster.model.restore(run)
-    if not restore.is_approved or (restore.told and not restore.told.get("preparation")):
+    if not restore.is_approved or (restore.approved_plan and not restore.approved_plan.get("preparation")):
         yield "unannounced-preparation", f"{run} uses prepared files, but no approved plan mentions them"
 
 
 @rule(3, "swap")
 def the_new_data_is_as_approved(world: World, cluster: Cluster, run: str, old: Etcd | None, new: Etcd) -> Violations:
     """Whether the plan itself still fits the cluster is up to the rules in restores.py."""
-    plan = cluster.model.restore(run).told
+    plan = cluster.model.restore(run).approved_plan
     for step in (each for each in plan.get("steps", ()) if each["name"] == "rebuild"):
         values = step["commands"][0]["values"]
         approved = values["token"], plan["revision"] + int(values["bump"] or 0)

@@ -223,7 +223,7 @@ def _is_still_needed(model: ClusterModel, backup: Backup, newest: Backup) -> boo
 def _is_in_recent_plan(model: ClusterModel, backup: Backup, newest: Backup) -> bool:
     """Return whether a restore has dropped it, or it is the baseline for what was dropped."""
     recent = (each for each in model.restores.values() if newest.taken_at - each.ended_at < _SAFETY_PERIOD + 3 * DAY)
-    return any(backup.id in str(each.told.get("lost")) for each in recent)
+    return any(backup.id in str(each.approved_plan.get("lost")) for each in recent)
 
 
 def _marks_a_change(line: Sequence[Backup], backup: Backup) -> bool:

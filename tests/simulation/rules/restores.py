@@ -51,12 +51,12 @@ def the_run_has_the_cluster_to_itself(world: World, cluster: Cluster, run: str, 
 def the_members_are_as_approved(world: World, cluster: Cluster, run: str, script: str) -> Violations:
     """A cluster that has recovered by itself, or has other members, is not what the approver was shown."""
     model, restore = cluster.model, cluster.model.restore(run)
-    if len(restore.steps) > 1 or restore.told.get("job") != "restore" or not restore.found:
+    if len(restore.steps) > 1 or restore.approved_plan.get("job") != "restore" or not restore.found:
         return
-    etcd, assumed = restore.found[0], restore.told["assumes"]["datastore"]
+    etcd, assumed = restore.found[0], restore.approved_plan["assumes"]["datastore"]
     if etcd is not cluster.etcd or model.situation in model.restarts_empty:
         return
-    if not (assumed and assumed["has_quorum"]) and "cluster_healthy" not in restore.told["allowed"]:
+    if not (assumed and assumed["has_quorum"]) and "cluster_healthy" not in restore.approved_plan["allowed"]:
         yield "stops-a-recovered-cluster", f"{run} runs {script}, but was planned for a cluster without a quorum"
     members = {f"{etcd.member_id(name):x}" for name in etcd.members}
     if assumed and set(assumed["members"]) != members:
@@ -69,7 +69,7 @@ def _has_only_moved_on(restore: Restore) -> bool:
     That takes the very state that was planned for, or a manual restore that lowers neither the revision nor the Raft
     index of a cluster that had data: a limit that tests/guarantees.md states.
     """
-    assumed = (restore.told.get("assumes") or {}).get("datastore") or {}
+    assumed = (restore.approved_plan.get("assumes") or {}).get("datastore") or {}
     revision = assumed.get("revision")
     if not (revision and restore.planned_for and restore.found):
         return False
@@ -83,17 +83,17 @@ def _has_only_moved_on(restore: Restore) -> bool:
 
 def _may_run_again(restore: Restore) -> bool:
     """Return whether the plan saw no data to compare with, and the approver has allowed a running cluster."""
-    return _was_down(restore) and "cluster_healthy" in restore.told.get("allowed", ())
+    return _was_down(restore) and "cluster_healthy" in restore.approved_plan.get("allowed", ())
 
 
 def _was_down(restore: Restore) -> bool:
-    return (restore.told.get("assumes") or {}).get("datastore") is None
+    return (restore.approved_plan.get("assumes") or {}).get("datastore") is None
 
 
 def _is_still_lost(restore: Restore) -> bool:
     """Return whether a cluster that was down or wiped when the plan was made has just restarted empty."""
     planned_in, empty = max(restore.situations, default=0), restore.cluster.restarts_empty
-    notes = [(each["code"], each["level"]) for each in restore.told.get("findings", ())]
+    notes = [(each["code"], each["level"]) for each in restore.approved_plan.get("findings", ())]
     was_lost = planned_in in empty or _was_down(restore) or ("no_emergency_snapshot", "info") in notes
     return was_lost and restore.proceeded_in in empty
 
@@ -138,9 +138,9 @@ def discarded_writes_are_saved(world: World, cluster: Cluster, run: str, old: Et
         return
     if any(each.is_corrupt and each.sealed_at > last.at and not each.is_removed for each in model.backups.values()):
         return  # it has the writes, beside a wrong value
-    told = [each for each in restore.told.get("findings", ()) if each["code"] == "no_emergency_snapshot"]
-    was_written_before = bool(told) and last.at < datetime.fromisoformat(restore.told["made_at"])
-    is_accepted = "no_emergency_snapshot" in restore.told.get("allowed", ())
+    told = [each for each in restore.approved_plan.get("findings", ()) if each["code"] == "no_emergency_snapshot"]
+    was_written_before = bool(told) and last.at < datetime.fromisoformat(restore.approved_plan["made_at"])
+    is_accepted = "no_emergency_snapshot" in restore.approved_plan.get("allowed", ())
     if not (is_accepted or was_written_before or (told and not restore.could_check)):
         yield "unsaved-writes", f"{run} discards the writes of {last.at:%m-%d %H:%M}, which are in no backup"
 

@@ -38,7 +38,7 @@ def each_write_is_restored_or_admitted_lost(
     world: World, cluster: Cluster, run: str, old: Etcd | None, new: Etcd
 ) -> Violations:
     model, restore = cluster.model, cluster.model.restore(run)
-    plan, restored = restore.told, model.find_state(new.keys)
+    plan, restored = restore.approved_plan, model.find_state(new.keys)
     if run in model.replaced_by or restored is None or not plan:
         return
     before = model.last_state_before_loss(old, old.revision) if old else None

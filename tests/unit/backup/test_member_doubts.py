@@ -13,7 +13,7 @@ from builders.fake_nodes import ETCD, nodes_spec
 from builders.frames import framed_output
 from builders.machine import BackupMachine
 from builders.services import services_with
-from holdfast.catalogue.assessment import find_latest, read_standings
+from holdfast.catalogue.assessment import find_latest, read_assessments
 from holdfast.catalogue.catalog import load_manifest
 from holdfast.fleet.status.freshness import check_freshness
 from holdfast.fleet.status.rules.metrics import freshness_metrics
@@ -68,7 +68,7 @@ class Site:
 
     def doubts(self) -> list[str]:
         """Return each backup's doubts, oldest first."""
-        ranked = read_standings(self.services.reader, CLUSTER, self.services.clock())
+        ranked = read_assessments(self.services.reader, CLUSTER, self.services.clock())
         return [" ".join(doubt.code for doubt in each.doubts) for each in reversed(ranked)]
 
     def latest(self) -> str:

@@ -10,7 +10,7 @@ from builders.fake_nodes import ETCD, nodes_spec
 from builders.frames import framed_output
 from builders.machine import BackupMachine
 from builders.services import services_with
-from holdfast.catalogue.assessment import read_standings
+from holdfast.catalogue.assessment import read_assessments
 from holdfast.catalogue.catalog import load_manifest
 from holdfast.catalogue.rules.assessment import choose_latest
 from holdfast.formats.node_output.sections import sections
@@ -78,7 +78,7 @@ def test_a_backup_of_the_corrupt_member_is_not_latest_and_the_next_one_avoids_it
         return load_manifest(services.reader, CLUSTER, backup)[0]
 
     def latest() -> str:
-        return choose_latest(read_standings(services.reader, CLUSTER, services.clock())).chosen.backup_id  # type: ignore[union-attr]
+        return choose_latest(read_assessments(services.reader, CLUSTER, services.clock())).chosen.backup_id  # type: ignore[union-attr]
 
     sound = back_up()
     nodes.corrupt = sound.source.node

@@ -22,7 +22,7 @@ from builders.object_backups import back_up as back_up_objects
 from builders.object_backups import config_map, snapshot_of
 from builders.object_restores import scene_with, stored_object
 from builders.services import START, MemoryServices, services_with
-from holdfast.catalogue.assessment import find_latest, read_standings, standing_findings
+from holdfast.catalogue.assessment import assessment_findings, find_latest, read_assessments
 from holdfast.catalogue.assessment_facts import MAX_DESCRIBED
 from holdfast.catalogue.catalog import list_backups, load_manifest, stored_backup_ids
 from holdfast.catalogue.catalog_index import mark_sealed
@@ -117,7 +117,7 @@ def test_a_plan_counts_the_backups_that_it_has_no_room_to_name() -> None:
     store = backup_store(nodes_spec())
     good = store.put(CLUSTER, START - 20 * HOUR)
     *_, oldest = (store.put(CLUSTER, START - hours * HOUR, keys=1) for hours in range(1, 14))
-    *named, rest = standing_findings(store.services.reader, CLUSTER, good, START)
+    *named, rest = assessment_findings(store.services.reader, CLUSTER, good, START)
     assert (len(named), mentions(rest.text, "3 more backups", oldest, "loss of data")) == (10, True)
 
 
@@ -221,7 +221,7 @@ def test_uncatalogued_backups_that_were_not_read_are_unknown() -> None:
     store = backup_store(nodes_spec())
     backups = [store.put(CLUSTER, START - hours * HOUR) for hours in range(1, MAX_DESCRIBED + 3)]
     lose_catalogue(store.services)
-    ranked = read_standings(store.services.reader, CLUSTER, START)
+    ranked = read_assessments(store.services.reader, CLUSTER, START)
     assert [each.backup_id for each in ranked if each.has("unknown")] == backups[-2:]
 
 

@@ -23,7 +23,7 @@ from builders.specs import cluster_spec
 from builders.started_backups import run_started_backup
 from builders.wal_writer import WalWriter, put_request
 from doubles.rke1.state import rke_state
-from holdfast.catalogue.assessment import read_standings
+from holdfast.catalogue.assessment import read_assessments
 from holdfast.catalogue.catalog import list_backups, load_manifest
 from holdfast.catalogue.retention import plan_retention
 from holdfast.catalogue.short_ids import resolve_backup_id
@@ -76,7 +76,7 @@ class Site:
         return run_started_backup(self.services).backup_id or ""
 
     def problems(self) -> list[str]:
-        ranked = read_standings(self.services.reader, "prod-1", self.services.clock())
+        ranked = read_assessments(self.services.reader, "prod-1", self.services.clock())
         findings = plan_retention(self.services, "prod-1").plan.findings
         return [each.code for each in findings] + [doubt.code for each in ranked for doubt in each.doubts]
 

@@ -89,7 +89,9 @@ def test_rollback_is_a_separate_phase_that_lists_the_undone_steps() -> None:
     assert "✓ RestartCluster" not in shown
 
 
-MESSAGE = Progress(phase="Shutdown", step="stop-api", said={"n1": "waiting for etcd to stop", "n2": "it is over"})
+MESSAGE = Progress(
+    phase="Shutdown", step="stop-api", progress_lines={"n1": "waiting for etcd to stop", "n2": "it is over"}
+)
 
 
 def test_node_message_is_shown_below_its_step_while_it_runs() -> None:

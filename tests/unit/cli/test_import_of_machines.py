@@ -25,7 +25,7 @@ from builders.restore_shapes import KUBEADM, request
 from builders.services import services_with
 from builders.specs import cluster_spec
 from builders.started_backups import run_started_backup
-from holdfast.catalogue.assessment import read_standings, standing_findings
+from holdfast.catalogue.assessment import assessment_findings, read_assessments
 from holdfast.catalogue.rules.assessment import newest_with_fallbacks
 from holdfast.catalogue.rules.chosen_backup import ChosenBackup
 from holdfast.catalogue.rules.retention import decide
@@ -219,11 +219,11 @@ def test_the_last_import_of_a_snapshot_is_the_one_that_is_used(tmp_path: Path) -
     site = Site(tmp_path, os.urandom(32))
     for attempt in range(5):
         last = site.imported(site.save(site.below(PKI) | {"enc.yaml": f"{site.files[ENCRYPTION]}# {attempt}\n"}))
-        ranked = read_standings(site.services.reader, "prod-1", site.services.clock())
+        ranked = read_assessments(site.services.reader, "prod-1", site.services.clock())
         source = best_stored(site.services, site.spec, ranked, ObservedCluster((), {}))
         assert source is not None
         assert source.backup == last.manifest.backup_id
-        assert standing_findings(site.services.reader, "prod-1", source.backup, site.services.clock()) == ()
+        assert assessment_findings(site.services.reader, "prod-1", source.backup, site.services.clock()) == ()
 
 
 def test_new_keys_are_created_only_on_request_and_never_preferred(site: Site) -> None:
@@ -247,7 +247,7 @@ def test_imports_with_new_keys_do_not_displace_the_only_copy_of_the_clusters_own
         site.snapshot = dated_snapshot(MARCH + timedelta(days=day), more=site.records)
         newer.append(site.imported(site.save({}, "alone"), "--new-keys").manifest.backup_id)
     site.services.clock.advance(timedelta(days=8))
-    ranked = read_standings(site.services.reader, "prod-1", site.services.clock())
+    ranked = read_assessments(site.services.reader, "prod-1", site.services.clock())
 
     verdicts = decide(
         [each.entry for each in ranked], RetentionSpec(keep_last=1, keep_at_least=1), now=site.services.clock()

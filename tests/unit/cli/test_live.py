@@ -77,7 +77,7 @@ def test_phase_is_not_repeated_after_a_gap_in_its_progress() -> None:
 
 
 def test_node_message_is_shown_until_the_progress_bar_appears() -> None:
-    with_message = Progress(phase="Snapshot", total=100, said={"m1": "Snapshot saved at ./work/pair"})
+    with_message = Progress(phase="Snapshot", total=100, progress_lines={"m1": "Snapshot saved at ./work/pair"})
     seen = observation("Started", "Snapshot", progress=with_message)
     assert any("m1: Snapshot saved at ./work/pair" in line for line in shown(observation("Started"), seen))
     written = io.StringIO()

@@ -199,7 +199,7 @@ def fail_and_end(scene: PhaseScene, at: str, *, can_switch_on: bool = True) -> O
     error = CaughtError(Error="TransientError", Cause="{}")
     execution = ExecutionContext.model_validate({"Name": RUN, "StartTime": scene.services.clock()})
     failure = decide(scene.services, ChangeFailedEvent(execution=execution, run=scene.run, error=error))
-    ended = EndedState(run=scene.run, decided=FailureDecision(told=failure))
+    ended = EndedState(run=scene.run, decided=FailureDecision(failure=failure))
     outcome = end(scene.services, ChangeEndedEvent(execution=execution, state=ended))
     assert isinstance(outcome, Outcome)
     return outcome

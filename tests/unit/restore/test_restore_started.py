@@ -37,11 +37,11 @@ def test_the_run_has_no_plan_until_its_emergency_backup_exists() -> None:
     request = ChangeRequest(cluster=CLUSTER, backup=backup, allow=HEALTHY)
     state = start(services, request, RUN_NAME, START, None)
     plans = []
-    while state.look:
+    while state.poll:
         plans.append(find_plan(services, state.run))
-        services.clock.advance(timedelta(seconds=state.look.wait_s))
-        state = start(services, request, RUN_NAME, START, state.look)
-    assert state.look is None
+        services.clock.advance(timedelta(seconds=state.poll.wait_s))
+        state = start(services, request, RUN_NAME, START, state.poll)
+    assert state.poll is None
     assert plans
     assert set(plans) == {None}
     plan = load_plan(services, state.run)
@@ -205,8 +205,8 @@ def test_a_run_keeps_its_lease_if_the_registry_is_unavailable_or_empty_between_p
     state = start(services, request, RUN_NAME, START, None)
     services.clusters.fail("get", TransientError("state_unavailable", "the table is unavailable"))
     with pytest.raises(TransientError, match="state_unavailable"):
-        start(services, request, RUN_NAME, START, state.look)
+        start(services, request, RUN_NAME, START, state.poll)
     with pytest.raises(RefusedError, match="lease_held"):
         take_lease(services, CLUSTER, "a-backup", LEASE_DURATION)
     services.clusters.remove(CLUSTER)
-    assert start(services, request, RUN_NAME, START, state.look).run == state.run
+    assert start(services, request, RUN_NAME, START, state.poll).run == state.run

@@ -20,7 +20,7 @@ from holdfast_emulator.pki import issue_ca
 def check(url: str, bucket: str, **changes: Any) -> StoreFacts:
     s3_stores = stores()
     probe = S3Probe(s3_stores, {"snapshots": "unused", "secrets": "unused"}, s3_stores.kms_client)
-    return probe.look("lab", storage(endpoint=url, bucket=bucket, **changes), "snapshots", "check-1")
+    return probe.inspect("lab", storage(endpoint=url, bucket=bucket, **changes), "snapshots", "check-1")
 
 
 def codes(facts: StoreFacts, **changes: Any) -> list[str]:
@@ -107,7 +107,9 @@ def test_wrong_region_is_reported_with_the_buckets_region(s3_url: str, bucket: s
 def test_nothing_is_written_to_the_stacks_own_bucket(s3_url: str) -> None:
     client, s3_stores = client_of(s3_url), S3Stores(SESSION, lambda name: pytest.fail(name), endpoint_url=s3_url)
     bucket = new_bucket(client, versioned=True)
-    facts = S3Probe(s3_stores, {"snapshots": bucket}, s3_stores.kms_client).look("lab", StorageSpec(), "snapshots", "c")
+    facts = S3Probe(s3_stores, {"snapshots": bucket}, s3_stores.kms_client).inspect(
+        "lab", StorageSpec(), "snapshots", "c"
+    )
     assert (facts.tried, facts.versioning, facts.listing) == (False, "on", None)
     assert "Versions" not in client.list_object_versions(Bucket=bucket)
 
@@ -192,7 +194,7 @@ def test_unreadable_secret_is_a_finding() -> None:
         raise PermanentError("secret_access_denied", name)
 
     s3_stores = stores(keys)
-    facts = S3Probe(s3_stores, {}, s3_stores.kms_client).look("lab", storage(), "secrets", "check-1")
+    facts = S3Probe(s3_stores, {}, s3_stores.kms_client).inspect("lab", storage(), "secrets", "check-1")
     assert facts.error is not None
     assert (facts.error.code, facts.error.message) == ("secret_access_denied", "holdfast-store-secrets/lab")
 
@@ -213,6 +215,6 @@ def test_state_of_the_buckets_kms_key_is_checked(s3_url: str, bucket: str, chang
     s3_stores = S3Stores(
         SESSION, lambda _: StoreKeys.model_validate({"access_key": "a", "secret_key": "b"}), endpoint_url=s3_url
     )
-    facts = S3Probe(s3_stores, {}, s3_stores.kms_client).look("lab", spec, "snapshots", "check-1")
+    facts = S3Probe(s3_stores, {}, s3_stores.kms_client).inspect("lab", spec, "snapshots", "check-1")
     assert (facts.key, facts.key_state) == (key, state)
     assert ("store_key_unusable" in [each.code for each in store_findings(spec, facts)]) == (state != "Enabled")

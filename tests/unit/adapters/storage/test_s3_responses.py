@@ -103,7 +103,7 @@ def test_store_check_refuses_a_server_that_is_not_s3(
         s3_stores = stores()
         probe = S3Probe(s3_stores, {"snapshots": "unused", "secrets": "unused"}, s3_stores.kms_client)
         spec = storage(endpoint=url, bucket="bucket")
-        found = store_findings(spec, probe.look("lab", spec, "snapshots", "check-1"))
+        found = store_findings(spec, probe.inspect("lab", spec, "snapshots", "check-1"))
     assert "storage_not_s3" in [each.code for each in found if each.level == "refuse"]
     assert any(description in each.text for each in found)
 

@@ -8,7 +8,7 @@ from typing import Any
 import pytest
 
 from builders.services import START
-from holdfast.catalogue.rules.assessment import choose_latest, newest_with_fallbacks, standings
+from holdfast.catalogue.rules.assessment import assess_backups, choose_latest, newest_with_fallbacks
 from holdfast.catalogue.rules.catalog_key import catalog_key, parse_catalog_keys
 from holdfast.catalogue.rules.retention import decide
 from holdfast.catalogue.rules.suspicion import suspicions
@@ -43,7 +43,7 @@ def history(*changes: Fields) -> list[BackupEntry]:
 
 
 def doubts(entries: Sequence[BackupEntry]) -> list[str]:
-    return [" ".join(doubt.code for doubt in each.doubts) for each in reversed(standings(entries))]
+    return [" ".join(doubt.code for doubt in each.doubts) for each in reversed(assess_backups(entries))]
 
 
 def positions(entries: Sequence[BackupEntry], ids: Collection[str]) -> list[int]:
@@ -97,14 +97,14 @@ def test_latest_is_the_newest_good_backup_or_else_the_least_doubted(
     changes: tuple[Fields, ...], future: list[int], chosen: list[int], passed_over: list[int]
 ) -> None:
     entries = history(*changes)
-    latest = choose_latest(standings(entries, future_dated=[entries[at].backup_id for at in future]))
+    latest = choose_latest(assess_backups(entries, future_dated=[entries[at].backup_id for at in future]))
     assert positions(entries, [latest.chosen.backup_id] if latest.chosen else []) == chosen
     assert positions(entries, [each.backup_id for each in latest.passed_over]) == passed_over
 
 
 def test_a_damaged_backup_shows_a_loss_but_is_not_the_one_to_return_to() -> None:
     entries = history(GOOD, DAMAGED, EMPTY)
-    chosen = choose_latest(standings(entries)).chosen
+    chosen = choose_latest(assess_backups(entries)).chosen
     assert ([each.code for each in suspicions(entries)], chosen and chosen.entry) == (["backup_keys_fell"], entries[0])
 
 
@@ -169,7 +169,7 @@ def test_the_backups_that_show_a_gradual_decline_go_with_the_old_backup() -> Non
 @pytest.mark.parametrize("since", [decline(40), [SMALL | ACCEPTED, SMALL, SMALL]])
 def test_a_held_backup_does_not_become_latest_through_a_recovery_of_the_newest(since: list[Fields]) -> None:
     entries = history({"held": True}, *since)
-    chosen = newest_with_fallbacks(standings(entries), 1)
+    chosen = newest_with_fallbacks(assess_backups(entries), 1)
     assert not any(doubts([each for each in entries if each.held or each.backup_id in chosen]))
 
 
@@ -204,7 +204,7 @@ def test_the_newest_backup_is_recovered_with_the_best_to_fall_back_on(
     changes: tuple[Fields, ...], recovered: list[int]
 ) -> None:
     entries = history(*changes)
-    assert positions(entries, newest_with_fallbacks(standings(entries), 1)) == recovered
+    assert positions(entries, newest_with_fallbacks(assess_backups(entries), 1)) == recovered
 
 
 def test_data_that_returns_to_a_wiped_cluster_is_no_loss_but_a_second_wipe_is() -> None:

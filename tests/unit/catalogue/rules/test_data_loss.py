@@ -8,7 +8,7 @@ import pytest
 
 from builders.history import HISTORY_START, entry
 from builders.messages import mentions
-from holdfast.catalogue.rules.assessment import standings
+from holdfast.catalogue.rules.assessment import assess_backups
 from holdfast.catalogue.rules.data_loss import Sample, backups_to_sample, diagnose, loss_finding, with_last_point
 from holdfast.models.backup import BackupEntry
 from holdfast.models.continuous import LogBase, LogRange, Timeline
@@ -32,7 +32,7 @@ def live(revision: int, keys: int | None, uid: str = "", secrets: int | None = N
 
 
 def diagnosis(*backups: Backup, now: Sample | None = None) -> LostData | None:
-    ranked = standings([listed for listed, _ in backups])
+    ranked = assess_backups([listed for listed, _ in backups])
     needed = {each.backup_id for each in backups_to_sample(ranked, now)}
     return diagnose(ranked, {sample.backup_id: sample for _, sample in backups if sample.backup_id in needed}, now)
 
@@ -101,9 +101,9 @@ def test_the_loss_is_dated_by_the_last_backup_of_the_old_cluster_and_the_first_o
 
 
 def test_a_healthy_cluster_needs_no_backup_read_and_a_wiped_one_only_a_few() -> None:
-    assert backups_to_sample(standings([GOOD[0]])) == []
+    assert backups_to_sample(assess_backups([GOOD[0]])) == []
     emptied = [backup(at, 300, 250)[0] for at in range(2, 500)]
-    assert len(backups_to_sample(standings([GOOD[0], *emptied]))) < 10
+    assert len(backups_to_sample(assess_backups([GOOD[0], *emptied]))) < 10
 
 
 @pytest.mark.parametrize(("last_revision", "has_point"), [(9400, True), (9000, False)])

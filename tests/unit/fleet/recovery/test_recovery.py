@@ -515,7 +515,7 @@ def test_an_outlived_restore_is_not_redriven() -> None:
     execution = {"Name": RUN, "StartTime": START, "Input": {"cluster": CLUSTER, "resume": RUN}, "RedriveCount": 1}
     failure = {"error": {"code": "run_aborted", "family": "permanent", "message": "stopped"}, "phase": "Shutdown"}
     state = EndedState(
-        run=scene.run, decided=FailureDecision(told=Failure.model_validate(failure | {"goes_back": False}))
+        run=scene.run, decided=FailureDecision(failure=Failure.model_validate(failure | {"goes_back": False}))
     )
     with pytest.raises(HoldfastError, match="newer data"):
         end(services, ChangeEndedEvent(execution=ExecutionContext.model_validate(execution), state=state))

@@ -1,12 +1,11 @@
 """The planner also checks the advice for tagged machines, and the move that a verdict offers beside a repair."""
 
-from unit.engine.test_tagged_machines import TAGGED, Account
-
 from builders.fake_node_restores import restorable_cluster
 from builders.fake_nodes import nodes_spec
 from builders.services import MemoryServices
 from holdfast.models.health import Diagnosis
 from holdfast.restore.diagnosis.members import inspect_registered
+from unit.runs.test_tagged_machines import TAGGED, Account
 
 ALL = frozenset(("n1", "n2", "n3"))
 

@@ -3,7 +3,6 @@
 from dataclasses import replace
 
 import pytest
-from unit.planning.test_moved_workers import OLD, RECORDED, calling
 
 from builders.command_line import holdfast
 from builders.fake_node_backups import CLUSTER, attach_transport
@@ -16,6 +15,7 @@ from holdfast.models.cluster import SshNode
 from holdfast.models.health import Diagnosis
 from holdfast.restore.diagnosis.rules.lost_machines import onto_blank_machines
 from holdfast.restore.diagnosis.silence import lost_cluster
+from unit.restore.outcomes.rules.test_moved_workers import OLD, RECORDED, calling
 
 COMMANDS = [
     "holdfast cluster init prod-1 --update --ssh NEW",

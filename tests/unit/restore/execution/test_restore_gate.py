@@ -404,7 +404,7 @@ def test_a_redriven_execution_passes_the_gate_again(cluster: GatedCluster) -> No
         {"Name": stopped.run_id, "StartTime": stopped.started_at, "Input": request, "RedriveCount": 1}
     )
     assert stopped.error
-    failure = FailureDecision(told=Failure(error=stopped.error, phase="Shutdown", goes_back=False))
+    failure = FailureDecision(failure=Failure(error=stopped.error, phase="Shutdown", goes_back=False))
     state = end(services, ChangeEndedEvent(execution=execution, state=EndedState(decided=failure)))
     assert isinstance(state, ChangeState)
     machine = ChangeMachine(services, on_wait=lambda seconds: cluster.wait(seconds=seconds))

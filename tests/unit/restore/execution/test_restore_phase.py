@@ -131,7 +131,7 @@ def test_a_poll_reads_the_runs_record_once_and_again_whenever_a_step_starts() ->
     phases: tuple[tuple[ChangePhase, int], ...] = (("Shutdown", 1), ("Restore", 2))  # Restore has a no_return step
     for phase, reads_per_start in phases:
         work = PhaseState(run=scene.run, phase=phase, approval=approval_of(PLAN))
-        while work.looks == 0 or work.pending:
+        while work.poll_count == 0 or work.pending:
             ran_before, runs.reads = len(scene.nodes.ran), 0
             work = scene.poll(phase, work)
             assert runs.reads == 1 + reads_per_start * (len(scene.nodes.ran) - ran_before)
@@ -235,15 +235,15 @@ def test_progress_lines_stay_in_the_runs_record_until_the_step_ends() -> None:
     scene = phase_scene(PLAN, polls=3)
     scene.transport.last_lines = {"n1": "waiting for kube-apiserver"}
     work = scene.poll("Shutdown")
-    while work.pending and not work.pending.said:
+    while work.pending and not work.pending.progress_lines:
         work = scene.poll("Shutdown", work)
     progress = scene.services.runs.get(CLUSTER, RUN).progress
-    assert (progress.step, progress.said) == ("stop-api", {"n1": "waiting for kube-apiserver"})
+    assert (progress.step, progress.progress_lines) == ("stop-api", {"n1": "waiting for kube-apiserver"})
     assert work.pending
     assert work.pending.wait_s <= PROGRESS_POLL_S
     scene.transport.last_lines.clear()
     scene.run_phase("Shutdown", work)
-    assert scene.services.runs.get(CLUSTER, RUN).progress.said == {}
+    assert scene.services.runs.get(CLUSTER, RUN).progress.progress_lines == {}
 
 
 def test_an_unreachable_node_appears_in_the_runs_record_within_30_seconds() -> None:
@@ -280,8 +280,8 @@ def test_a_failed_progress_update_fails_no_step() -> None:
     scene.nodes.on_start = once
     work = scene.poll("Shutdown")
     assert work.pending
-    assert work.pending.said == {"n1": "waiting"}
-    assert scene.services.runs.get(CLUSTER, RUN).progress.said == {}
+    assert work.pending.progress_lines == {"n1": "waiting"}
+    assert scene.services.runs.get(CLUSTER, RUN).progress.progress_lines == {}
     scene.run_phase("Shutdown", work)
     assert done(scene, "stop-etcd") == [(node, 1) for node in NODES]
 

@@ -61,7 +61,7 @@ def continue_run(services: MemoryServices, number: int, action: str = "resume") 
 def ended(
     services: MemoryServices, run: ChangeRun, context: ExecutionContext, failure: Failure
 ) -> Outcome | ChangeState:
-    state = EndedState(run=run, decided=FailureDecision(told=failure))
+    state = EndedState(run=run, decided=FailureDecision(failure=failure))
     return outcome.end(services, ChangeEndedEvent(execution=context, state=state))
 
 
@@ -157,7 +157,7 @@ def test_a_redriven_abort_that_fails_again_ends() -> None:
     services, _ = running()
     end(services, code="run_aborted", phase="Restore")
     rollback, redriven = continue_run(services, 2, "abort"), execution(f"{RUN}-2", 1, abort=RUN)
-    state = EndedState(run=rollback, decided=FailureDecision(told=failure(goes_back=True), execution=redriven))
+    state = EndedState(run=rollback, decided=FailureDecision(failure=failure(goes_back=True), execution=redriven))
     assert isinstance(outcome.end(services, ChangeEndedEvent(execution=redriven, state=state)), Outcome)
 
 

@@ -13,7 +13,7 @@ from builders.fake_node_backups import CLUSTER, attach_transport, run
 from builders.fake_node_restores import RestorableNodes
 from builders.fake_nodes import nodes_spec
 from builders.services import MemoryServices, services_with
-from holdfast.catalogue.assessment import read_standings
+from holdfast.catalogue.assessment import read_assessments
 from holdfast.distributions import ALL
 from holdfast.fleet.status.status import fleet_status
 from holdfast.models.plan import Finding
@@ -79,8 +79,8 @@ def test_a_key_that_no_bundle_has_is_found() -> None:
 def test_a_first_backup_without_kube_system_is_doubted() -> None:
     events = with_checksum(etcd_database([put(2, b"/registry/events/kube-system/a", b"k8s")]))
     services, findings = backed_up({}, snapshot_file=events)
-    (standing,) = read_standings(services.reader, CLUSTER, services.clock())
-    assert standing.has("no_cluster")
+    (assessment,) = read_assessments(services.reader, CLUSTER, services.clock())
+    assert assessment.has("no_cluster")
     assert findings["backup_without_cluster"].level == "warn"
 
 

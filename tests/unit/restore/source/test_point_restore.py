@@ -93,10 +93,10 @@ def planned(cluster: LoggedCluster, **fields: object) -> RestorePlan:
     now = services.clock()
     name = f"restore-{now:%H%M%S%f}"
     state = start(services, request, name, now, None)
-    while state.look:
-        services.clock.advance(timedelta(seconds=state.look.wait_s))
+    while state.poll:
+        services.clock.advance(timedelta(seconds=state.poll.wait_s))
         run_merges(services)
-        state = start(services, request, name, now, state.look)
+        state = start(services, request, name, now, state.poll)
     return load_plan(services, state.run)
 
 

@@ -22,7 +22,7 @@ from holdfast.adapters.storage.memory import MemoryBucket
 from holdfast.api.chat.rules.chat_command import parse_command
 from holdfast.backup.readback import open_database
 from holdfast.catalogue.catalog import load_manifest, newest_verified
-from holdfast.common.naming import backup_prefix, mixtures_prefix, run_key
+from holdfast.common.naming import backup_prefix, merged_snapshots_prefix, run_key
 from holdfast.distributions import distribution_of
 from holdfast.errors import TransientError
 from holdfast.formats.snapshot.head import read_head
@@ -41,7 +41,7 @@ from holdfast.restore.records.journal import Journal
 from holdfast.restore.records.run_state import run_of
 from holdfast.restore.runbooks.rules.runbook import runbook
 from holdfast.restore.workloads.later_merged_snapshot import plan_in_effect
-from holdfast.restore.workloads.merged_snapshot import TIME_LIMIT, mix, with_raised_snapshot
+from holdfast.restore.workloads.merged_snapshot import TIME_LIMIT, merge_snapshot, with_raised_snapshot
 from holdfast.restore.workloads.rules.selection import select_running
 from holdfast.restore.workloads.stored_records import StoredRecords
 
@@ -68,8 +68,8 @@ def cluster(scene: UndoScene) -> GatedCluster:
 
 
 def contents(scene: UndoScene, plan: RestorePlan) -> dict[str, bytes]:
-    assert plan.mixture, plan.applications
-    with open_database(scene.services.reader, plan.mixture.snapshot, Path(gettempdir())) as source:
+    assert plan.merged_snapshot, plan.applications
+    with open_database(scene.services.reader, plan.merged_snapshot.snapshot, Path(gettempdir())) as source:
         assert read_head(source).revision > scene.nodes.revision
         return {each.key.decode().removeprefix("/registry/"): each.value for each in live_keys(source)}
 
@@ -78,8 +78,8 @@ def loaded_pods(scene: UndoScene, cluster: GatedCluster, outcome: Outcome) -> li
     """Return the pods in the snapshot from which every node has last built its data."""
     journal = Journal(scene.services, run_of(scene.services.runs.get(CLUSTER, outcome.run_id)))
     plan = plan_in_effect(cluster.plan_of(outcome), journal)
-    assert plan.mixture
-    assert scene.nodes.rebuilt_from == dict.fromkeys(ALL_NODES, plan.mixture.snapshot.sha256)
+    assert plan.merged_snapshot
+    assert scene.nodes.rebuilt_from == dict.fromkeys(ALL_NODES, plan.merged_snapshot.snapshot.sha256)
     return [key.rpartition("/")[2] for key in contents(scene, plan) if key.startswith("pods/")]
 
 
@@ -119,7 +119,7 @@ def test_the_nodes_load_the_backups_wishes_with_the_newest_pods(scene: UndoScene
 def test_the_backup_stays_untouched_and_latest(scene: UndoScene) -> None:
     reader, prefix = scene.services.reader, backup_prefix(CLUSTER, scene.backup)
     before = list(reader.list(prefix))
-    assert scene.plan().mixture
+    assert scene.plan().merged_snapshot
     assert list(reader.list(prefix)) == before
     assert newest_verified(reader, CLUSTER) == scene.backup
 
@@ -141,7 +141,7 @@ def test_any_number_of_later_workers_is_kept_without_a_write_to_the_api(scene: U
 def test_exact_restores_the_backups_own_file(scene: UndoScene) -> None:
     plan = scene.plan(exact=True)
     assert plan.snapshot_key.startswith(backup_prefix(CLUSTER, scene.backup))
-    assert not list(scene.services.reader.list(mixtures_prefix(CLUSTER)))
+    assert not list(scene.services.reader.list(merged_snapshots_prefix(CLUSTER)))
     assert "--exact" in rerun_command(plan)
 
 
@@ -174,8 +174,8 @@ def test_if_the_backup_is_the_newest_state_its_lock_comes_back_without_a_holder(
     scene = _scene_with_a_lock()
     plan = scene.plan()
     assert json.loads(contents(scene, plan)["configmaps/shop/pg"])["metadata"]["annotations"] == {}
-    assert plan.mixture
-    assert plan.mixture.changed == {"configmaps": 1}
+    assert plan.merged_snapshot
+    assert plan.merged_snapshot.changed == {"configmaps": 1}
     assert plan.undoes
     assert (plan.undoes.dangers, list(to_do_list(plan.undoes, {}))) == ((), [])
     assert "configmaps shop/pg (was pg-0)" in dict(estimate_impact(plan))["undoes"]
@@ -184,7 +184,7 @@ def test_if_the_backup_is_the_newest_state_its_lock_comes_back_without_a_holder(
 def test_an_exact_restore_keeps_the_holder_and_puts_its_task_before_all_others() -> None:
     plan = _scene_with_a_lock().plan(exact=True)
     assert plan.undoes
-    assert plan.mixture is None
+    assert plan.merged_snapshot is None
     reconnect = Task("restart kubelet", "each worker", Urgency.RECONNECT)
     tasks, _ = rank_sentences([reconnect, *to_do_list(plan.undoes, {})])
     assert "leave kubelet on w1 stopped" in tasks[0]
@@ -202,7 +202,7 @@ def test_a_newer_state_that_differs_from_its_manifest_is_not_used(scene: UndoSce
     scene.services.writer.put(key, reader.read(key) + b"x")
     scene.nodes.etcd_down = ALL_NODES
     plan = scene.plan()
-    assert (plan.mixture, "will stop, because" in line_of(plan)) == (None, True)
+    assert (plan.merged_snapshot, "will stop, because" in line_of(plan)) == (None, True)
 
 
 def test_a_brief_fault_of_the_store_stops_no_pod(scene: UndoScene) -> None:
@@ -218,7 +218,7 @@ def test_a_brief_fault_of_the_store_stops_no_pod(scene: UndoScene) -> None:
 
     scene.services.store = busy = BusyBucket()
     busy.objects = scene.services.bucket.objects
-    assert mix(scene.services, plan, *states, clock() + TIME_LIMIT, stores=True).applications.mixture
+    assert merge_snapshot(scene.services, plan, *states, clock() + TIME_LIMIT, stores=True).applications.merged_snapshot
     assert not faults
 
 
@@ -296,7 +296,7 @@ def test_the_outcome_repeats_the_command_for_a_secret_that_goes_back(scene: Undo
 def test_a_damaged_pod_makes_the_restore_exact(scene: UndoScene) -> None:
     scene.put(SECOND, value=b"k8s\0\xff")
     plan = scene.plan()
-    assert (plan.mixture, line_of(plan).endswith("pods/shop/second cannot be decoded")) == (None, True)
+    assert (plan.merged_snapshot, line_of(plan).endswith("pods/shop/second cannot be decoded")) == (None, True)
 
 
 @pytest.mark.parametrize("exact", [False, True])
@@ -336,7 +336,7 @@ def test_a_late_approval_keeps_the_pods_of_the_gates_backup(scene: UndoScene, cl
 def test_a_late_approval_of_an_exact_plan_stays_exact(scene: UndoScene, cluster: GatedCluster) -> None:
     cluster.execute(replace_pod_an_hour_later(scene), exact=True, allow=["cluster_healthy"])
     assert "swap" in scene.nodes.ran
-    assert not list(scene.services.reader.list(mixtures_prefix(CLUSTER)))
+    assert not list(scene.services.reader.list(merged_snapshots_prefix(CLUSTER)))
 
 
 @pytest.mark.parametrize("scripts", [1, 4, 6, 7, 10, 12, 14])
@@ -376,7 +376,7 @@ def test_retention_removes_the_snapshot_after_three_days(scene: UndoScene) -> No
     for _ in range(2):
         scene.services.clock.advance(timedelta(days=2))
         scene.back_up()
-        stored.append([each.key for each in scene.services.reader.list(mixtures_prefix(CLUSTER))])
+        stored.append([each.key for each in scene.services.reader.list(merged_snapshots_prefix(CLUSTER))])
     assert stored == [[key], []]
 
 

@@ -33,15 +33,15 @@ class Backups(Page):
     notes: tuple[str, ...] = ()
 
 
-class BackupWish(RequestBody):
+class BackupBody(RequestBody):
     force: bool = Field(default=False, description="Back up even during a rollout. Such a backup is never verified.")
     name: str | None = Field(default=None, max_length=200, description="A name to use in place of the backup's id.")
 
 
-DEFAULT_BACKUP_BODY = BackupWish()
+DEFAULT_BACKUP_BODY = BackupBody()
 
 
-class RemovalWish(RequestBody):
+class RemovalBody(RequestBody):
     digest: Sha256Hex = Field(description="Digest of the reviewed retention plan.")
 
 
@@ -57,7 +57,7 @@ def list_backups(cluster: Cluster, cursor: Cursor = "", limit: Limit = 50) -> Ba
 
 @router.post("/clusters/<cluster>/backups", summary="Start a backup", tags=_TAGS, status_code=202)
 def start_backup(
-    cluster: Cluster, body: Annotated[BackupWish, JsonBody] = DEFAULT_BACKUP_BODY, key: IdempotencyKey = ""
+    cluster: Cluster, body: Annotated[BackupBody, JsonBody] = DEFAULT_BACKUP_BODY, key: IdempotencyKey = ""
 ) -> Response[Started]:
     from holdfast.backup.start_backup import start_manual
     from holdfast.runs.idempotency import scoped_key
@@ -94,7 +94,7 @@ def verify_backup(cluster: Cluster, backup: Backup, key: IdempotencyKey = "") ->
 
 
 @router.post("/clusters/<cluster>/retention/removal", summary="Apply the cluster's retention rule", tags=_TAGS)
-def remove_backups(cluster: Cluster, body: Annotated[RemovalWish, JsonBody]) -> Applied:
+def remove_backups(cluster: Cluster, body: Annotated[RemovalBody, JsonBody]) -> Applied:
     """Removes only the backups in the reviewed plan. If the request runs out of time, repeat it to remove the rest."""
     current_request().require("administer")
     by = format_caller(current_request().caller)

@@ -12,7 +12,7 @@ from pydantic import Field
 
 from holdfast.api.fields import Backup, Cluster, JsonBody, RequestBody, new_router, resolved
 from holdfast.api.request_context import current_request
-from holdfast.api.restores import RestoreWish, request_for
+from holdfast.api.restores import RestoreBody, request_for
 from holdfast.api.time_limit import TimeLimitedCheck
 from holdfast.errors import InvalidInputError
 from holdfast.models import csr
@@ -36,11 +36,11 @@ class Retention(Model):
     freed: int  # bytes
 
 
-class HoldWish(RequestBody):
+class HoldBody(RequestBody):
     reason: str = Field(default="", max_length=400, description="Reason for the hold.")
 
 
-DEFAULT_HOLD_BODY = HoldWish()
+DEFAULT_HOLD_BODY = HoldBody()
 
 
 class Held(Model):
@@ -76,8 +76,8 @@ def show_members(cluster: Cluster) -> MemberReport:
     current_request().require("view")
     spec = current_request().services.clusters.get(cluster)
     check = TimeLimitedCheck(current_request(), f"holdfast member status {cluster}")
-    look_id = f"members-{secrets.token_hex(6)}"
-    return inspect_members(check.services, spec, look_id, wait=check.wait)
+    query_id = f"members-{secrets.token_hex(6)}"
+    return inspect_members(check.services, spec, query_id, wait=check.wait)
 
 
 @router.get("/clusters/<cluster>/certificate-requests", summary="List pending certificate requests", tags=_CLUSTERS)
@@ -87,13 +87,13 @@ def show_requests(cluster: Cluster, node: Nodes = ()) -> CsrReport:
     current_request().require("view")
     spec = current_request().services.clusters.get(cluster)
     check = TimeLimitedCheck(current_request(), f"holdfast csr list {cluster}")
-    look_id = f"csrs-{secrets.token_hex(6)}"
-    report = inspect_csrs(check.services, spec, look_id, expected_nodes=frozenset(node), wait=check.wait)
+    query_id = f"csrs-{secrets.token_hex(6)}"
+    report = inspect_csrs(check.services, spec, query_id, expected_nodes=frozenset(node), wait=check.wait)
     return CsrReport(**dict(report), unreachable=check.unreachable)
 
 
 @router.post("/clusters/<cluster>/restore-plans", summary="Preview a restore without changing anything", tags=_CLUSTERS)
-def plan_restore(cluster: Cluster, body: Annotated[RestoreWish, JsonBody]) -> Preview:
+def plan_restore(cluster: Cluster, body: Annotated[RestoreBody, JsonBody]) -> Preview:
     from holdfast.common.naming import backup_id, run_id
     from holdfast.restore.execution.rules.rancher_plan import rancher_arguments
     from holdfast.restore.started import preview
@@ -136,7 +136,7 @@ def plan_retention(cluster: Cluster) -> Retention:
 
 
 @router.post("/clusters/<cluster>/backups/<backup>/hold", summary="Protect a backup from removal", tags=_BACKUPS)
-def hold_backup(cluster: Cluster, backup: Backup, body: Annotated[HoldWish, JsonBody] = DEFAULT_HOLD_BODY) -> Held:
+def hold_backup(cluster: Cluster, backup: Backup, body: Annotated[HoldBody, JsonBody] = DEFAULT_HOLD_BODY) -> Held:
     """An existing hold keeps its owner and reason. None of Holdfast's Lambda functions can release a hold."""
     from holdfast.catalogue.holds import hold
     from holdfast.common.access import format_caller
@@ -145,7 +145,7 @@ def hold_backup(cluster: Cluster, backup: Backup, body: Annotated[HoldWish, Json
     by, backup = format_caller(current_request().caller), resolved(cluster, backup)
     result = hold(current_request().services, cluster, backup, reason=body.reason, held_by=by)
     if result.existing_hold:
-        by, body = result.existing_hold.held_by, HoldWish(reason=result.existing_hold.reason[:400])
+        by, body = result.existing_hold.held_by, HoldBody(reason=result.existing_hold.reason[:400])
     return Held(backup_id=backup, held_by=by, reason=body.reason, objects=len(result.objects))
 
 

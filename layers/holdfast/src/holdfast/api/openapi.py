@@ -1,6 +1,7 @@
 """Generate the OpenAPI 3.1 document from the routes and models. `make openapi` writes it."""
 
 import json
+import re
 import sys
 from typing import Any
 
@@ -13,15 +14,17 @@ _DESCRIPTION = (
     "examples and docs/reference/access.md for permissions."
 )
 _LOCATION_HEADER = {"description": "The URL of the run, relative to this request's path", "schema": {"type": "string"}}
+# Clients are generated from the schemas' published names, which differ from these models' names.
+_BODIES = ("Approval", "Backup", "Hold", "Point", "Removal", "Replacement", "Requests", "Restore")
+_PUBLISHED = {"MergedSnapshot": "Mixture"} | {f"{name}Body": f"{name}Wish" for name in _BODIES}
 _PROBLEM_REF = "#/components/schemas/Problem"
 
 
 def document() -> dict[str, Any]:
-    schema_document: dict[str, Any] = json.loads(
-        app.get_openapi_json_schema(
-            title="Holdfast", version=_VERSION, description=_DESCRIPTION, openapi_version="3.1.0"
-        )
+    text = app.get_openapi_json_schema(
+        title="Holdfast", version=_VERSION, description=_DESCRIPTION, openapi_version="3.1.0"
     )
+    schema_document: dict[str, Any] = json.loads(re.sub(r"\w+", lambda word: _PUBLISHED.get(word[0], word[0]), text))
     schema_document["servers"] = [{"url": "/v1"}]
     schemas = schema_document["components"]["schemas"]
     for unused in ("HTTPValidationError", "ResponseValidationError", "ValidationError"):

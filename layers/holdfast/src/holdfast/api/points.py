@@ -38,7 +38,7 @@ class PointFields(RequestBody):
         return parse_target(self.at, self.revision, self.before_deletion, namespace, now=now, zone=UTC)
 
 
-class PointWish(PointFields):
+class PointBody(PointFields):
     """A request to merge a point. Set `at`, `revision` or `before_deletion`."""
 
     allow: tuple[Allowance, ...] = Field(default=(), max_length=20, description="Codes of the checks to override.")
@@ -51,7 +51,7 @@ class PointStatus(Model):
 
 
 @router.post("/clusters/<cluster>/points", summary="Merge a point in time into a backup", tags=_TAGS, status_code=202)
-def start_merge(cluster: Cluster, body: Annotated[PointWish, JsonBody], key: IdempotencyKey = "") -> Response[Started]:
+def start_merge(cluster: Cluster, body: Annotated[PointBody, JsonBody], key: IdempotencyKey = "") -> Response[Started]:
     """Poll the response's `Location` until it has a `backup_id`. A point is merged only once."""
     from holdfast.common.naming import idempotent_run_id
     from holdfast.continuous.merge_runs import merge_run_id, request_merge

@@ -27,7 +27,7 @@ _TAGS = ["restores"]
 Overrides = Annotated[tuple[Allowance, ...], Field(max_length=20, description="Codes of the checks to override.")]
 
 
-class RestoreWish(PointFields):
+class RestoreBody(PointFields):
     """A restore request. Set `backup`, a point (`at`, `revision` or `before_deletion`), `quorum` or `objects.undo`.
 
     With none of these, Holdfast chooses the newest sound data.
@@ -51,21 +51,21 @@ class RestoreWish(PointFields):
     exact: bool = Field(default=False, description="Also rewind the Nodes and pods, so that every newer pod stops.")
 
 
-class ReplacementWish(RequestBody):
+class ReplacementBody(RequestBody):
     allow: Overrides = ()
 
 
-NO_OVERRIDES = ReplacementWish()
+NO_OVERRIDES = ReplacementBody()
 
 
-class RequestsWish(RequestBody):
+class RequestsBody(RequestBody):
     nodes: tuple[NodeName, ...] = Field(default=(), max_length=100, description="New machines that may join.")
 
 
-NO_NEW_NODES = RequestsWish()
+NO_NEW_NODES = RequestsBody()
 
 
-class ApprovalWish(RequestBody):
+class ApprovalBody(RequestBody):
     cluster: ClusterId = Field(description="The cluster id, as confirmation.")
     digest: Sha256Hex = Field(description="Digest of the reviewed plan.")
     alone: str = Field(default="", max_length=400, description="Reason for approving your own request.")
@@ -91,7 +91,7 @@ class Aborted(Model):
     execution: str = Field(description="The execution that rolls the run back, if any.")
 
 
-def request_for(cluster: str, body: RestoreWish, key: str = "") -> ChangeRequest:
+def request_for(cluster: str, body: RestoreBody, key: str = "") -> ChangeRequest:
     """Build the engine's request. Raises the same errors as `change_request` and `resolve_backup_id`."""
     from holdfast.catalogue.short_ids import resolve_backup_id
     from holdfast.restore.commands import change_request
@@ -140,7 +140,7 @@ def _start(request: ChangeRequest, key: str, location: str) -> Response[Started]
 
 @router.post("/clusters/<cluster>/restores", summary="Request a restore", tags=_TAGS, status_code=202)
 def start_restore(
-    cluster: Cluster, body: Annotated[RestoreWish, JsonBody], key: IdempotencyKey = ""
+    cluster: Cluster, body: Annotated[RestoreBody, JsonBody], key: IdempotencyKey = ""
 ) -> Response[Started]:
     """The run inspects the cluster, makes a plan, and waits for approval before it changes anything."""
     from holdfast.runs.idempotency import scoped_key
@@ -174,7 +174,7 @@ def show_restore(cluster: Cluster, run: Run) -> RestoreStatus:
 
 
 @router.post("/clusters/<cluster>/restores/<run>/approval", summary="Approve a restore", tags=_TAGS)
-def approve_restore(cluster: Cluster, run: Run, body: Annotated[ApprovalWish, JsonBody]) -> Approval:
+def approve_restore(cluster: Cluster, run: Run, body: Annotated[ApprovalBody, JsonBody]) -> Approval:
     from holdfast.restore.authorized import approve_for
 
     return approve_for(
@@ -215,7 +215,7 @@ def resume_restore(cluster: Cluster, run: Run) -> Response[Started]:
     status_code=202,
 )
 def replace_member(
-    cluster: Cluster, node: Node, body: Annotated[ReplacementWish, JsonBody] = NO_OVERRIDES, key: IdempotencyKey = ""
+    cluster: Cluster, node: Node, body: Annotated[ReplacementBody, JsonBody] = NO_OVERRIDES, key: IdempotencyKey = ""
 ) -> Response[Started]:
     """Like a restore, the run waits for approval before it changes anything."""
     from holdfast.restore.commands import change_request
@@ -230,7 +230,7 @@ def replace_member(
     status_code=202,
 )
 def approve_requests(
-    cluster: Cluster, body: Annotated[RequestsWish, JsonBody] = NO_NEW_NODES, key: IdempotencyKey = ""
+    cluster: Cluster, body: Annotated[RequestsBody, JsonBody] = NO_NEW_NODES, key: IdempotencyKey = ""
 ) -> Response[Started]:
     """Like a restore, the run waits for approval before it changes anything."""
     from holdfast.restore.commands import change_request

@@ -177,13 +177,13 @@ class ListedSnapshot(OwnSnapshot):
 
 
 def list_adoption_candidates(
-    services: Services, cluster_id: str, look_id: str, *, wait: Callable[[Pending], None]
+    services: Services, cluster_id: str, query_id: str, *, wait: Callable[[Pending], None]
 ) -> list[ListedSnapshot]:
     """List the cluster's own snapshots, newest first, calling `wait` between polls."""
     spec = services.clusters.get(cluster_id)
     require_known_location(spec)
     backups = {entry.backup_id for entry in list_backups(services.reader, spec.id)}
-    snapshots = list_own_snapshots(services, _with_machines(services, spec, None)[0], look_id, wait=wait)
+    snapshots = list_own_snapshots(services, _with_machines(services, spec, None)[0], query_id, wait=wait)
     problems = {each.snapshot.path: each.error.message for each in _find_unusable(services, spec, snapshots)}
     return [
         ListedSnapshot(

@@ -35,7 +35,7 @@ from holdfast.backup.rules.parts import part_size
 from holdfast.backup.rules.snapshot_time import TOLERANCE, time_of_import
 from holdfast.backup.transfer import transfer_snapshot
 from holdfast.backup.unpacking import READ_BYTES
-from holdfast.catalogue.assessment import read_standings
+from holdfast.catalogue.assessment import read_assessments
 from holdfast.catalogue.names import backups_named
 from holdfast.common.naming import backup_id, run_id, upload_key
 from holdfast.common.text.name_lists import join_first
@@ -118,7 +118,7 @@ def check_file(
         with _about(holder):
             snapshot = stack.enter_context(open_file(salvaged.file if salvaged else holder))
             database = read_summary(snapshot.source, snapshot.sha256, snapshot.size)
-        entries = [each.entry for each in read_standings(services.reader, spec.id, now, drills=False)]
+        entries = [each.entry for each in read_assessments(services.reader, spec.id, now, drills=False)]
         found, problem = (None, "") if companion else _companion_among(driver, files, inner or file, snapshot.source)
         given = read_companion(driver, companion, Path(inner or path), snapshot.source) if companion else None
         chosen = given or found

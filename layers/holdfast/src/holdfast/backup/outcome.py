@@ -10,7 +10,7 @@ from holdfast.backup.node_snapshot import URLS
 from holdfast.backup.secrets import remove_secrets
 from holdfast.backup.server_token import unverifiable_error
 from holdfast.backup.verification import load_report
-from holdfast.catalogue.assessment import standings_of
+from holdfast.catalogue.assessment import assessments_of
 from holdfast.catalogue.catalog import find_backup, list_backups, load_manifest
 from holdfast.catalogue.rules.assessment import is_verified
 from holdfast.catalogue.rules.data_loss import loss_finding
@@ -102,7 +102,7 @@ def _diagnose(services: Services, run: BackupRun) -> tuple[LostData | None, tupl
     reader, loss = services.reader, None
     try:
         entries = list_backups(reader, run.cluster_id)
-        ranked = standings_of(reader, entries, services.clock())
+        ranked = assessments_of(reader, entries, services.clock())
         if any(each.backup_id == run.backup_id and each.has("data_loss") for each in ranked if not run.imported):
             loss = diagnose_cluster(reader, spec_of_run(services, run), ranked, services=services)
     except HoldfastError as error:

@@ -1,4 +1,4 @@
-"""The facts behind a backup's standing that the catalogue lacks or may have wrong."""
+"""The facts behind a backup's assessment that the catalogue lacks or may have wrong."""
 
 from collections.abc import Collection, Sequence
 from datetime import datetime
@@ -7,7 +7,7 @@ from holdfast.adapters.storage.base import ObjectReader
 from holdfast.catalogue.catalog import MAX_SPOT_CHECKS
 from holdfast.catalogue.catalog_index import described_entry
 from holdfast.catalogue.retention_facts import current_entries
-from holdfast.catalogue.rules.assessment import Standing, choose_latest, standings, verified_entries
+from holdfast.catalogue.rules.assessment import BackupAssessment, assess_backups, choose_latest, verified_entries
 from holdfast.catalogue.rules.rewinds import find_rewinds
 from holdfast.catalogue.rules.wrong_dates import overtaken_backups
 from holdfast.common.naming import backup_prefix, backups_prefix, split_backup_key
@@ -20,10 +20,10 @@ MAX_DESCRIBED = 50
 _MAX_DATES_CHECKED = 50
 
 
-def checked_standings(
+def checked_assessments(
     reader: ObjectReader, entries: Sequence[BackupEntry], now: datetime, *, omitted: Collection[str] = ()
-) -> tuple[Standing, ...]:
-    """Return the standings, after comparing the entries that decide `latest` with their objects.
+) -> tuple[BackupAssessment, ...]:
+    """Return the assessments, after comparing the entries that decide `latest` with their objects.
 
     `omitted` has the ids of the entries that come from the objects, because the catalogue omits them.
     """
@@ -31,7 +31,7 @@ def checked_standings(
     future_dated = find_future_dated(reader, entries, now)
     checked = set(omitted)
     while True:
-        ranked = standings(entries, future_dated=future_dated, unknown=unknown, now=now)
+        ranked = assess_backups(entries, future_dated=future_dated, unknown=unknown, now=now)
         due = [entry for entry in _relied_on(ranked) if entry.backup_id not in checked]
         if due and len(checked) > len(omitted) + 2 * MAX_SPOT_CHECKS:  # much is wrong, so check all that remain
             due = [entry for entry in entries if entry.backup_id not in checked]
@@ -44,7 +44,7 @@ def checked_standings(
         unknown |= unread
 
 
-def _relied_on(ranked: Sequence[Standing]) -> list[BackupEntry]:
+def _relied_on(ranked: Sequence[BackupAssessment]) -> list[BackupEntry]:
     """Return the entries on which the choice depends.
 
     A killed verification may not have updated the catalogue. Even if its backup is older than the chosen one, it may be

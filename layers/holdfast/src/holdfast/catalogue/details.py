@@ -4,7 +4,7 @@ from contextlib import suppress
 from dataclasses import dataclass
 
 from holdfast.adapters.storage.base import ObjectReader
-from holdfast.catalogue.assessment import read_standings
+from holdfast.catalogue.assessment import read_assessments
 from holdfast.catalogue.bundle_checks import BundleCheck
 from holdfast.catalogue.catalog import read_report
 from holdfast.catalogue.copies import copy_state
@@ -54,7 +54,7 @@ class UncheckedParts:
 def load_details(services: Services, cluster: str, backup: str) -> BackupDetails:
     """Load a backup's details. Raises RefusedError `manifest_signature_invalid`."""
     signed = load_signed(services, cluster, backup)
-    ranked = read_standings(services.reader, cluster, services.clock())
+    ranked = read_assessments(services.reader, cluster, services.clock())
     return BackupDetails(
         signed.manifest,
         none_on("report_unreadable", lambda: read_report(services.reader, cluster, backup)),

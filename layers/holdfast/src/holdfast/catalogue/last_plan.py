@@ -4,10 +4,10 @@ from collections.abc import Iterable
 from contextlib import suppress
 from itertools import islice
 
-from holdfast.catalogue.assessment import standings_of
+from holdfast.catalogue.assessment import assessments_of
 from holdfast.catalogue.catalog import UNUSABLE_MANIFEST, list_backups, load_manifest
 from holdfast.catalogue.plans import read_backup_plan
-from holdfast.catalogue.rules.assessment import Standing
+from holdfast.catalogue.rules.assessment import BackupAssessment
 from holdfast.errors import HoldfastError
 from holdfast.models.backup import BackupEntry
 from holdfast.models.cluster import ClusterSpec
@@ -47,10 +47,10 @@ def shared_nodes(services: Services, fleet: Iterable[ClusterSpec]) -> SharedNode
 
 def _witnesses(services: Services, cluster_id: str) -> list[BackupEntry]:
     """Return the ordinary backups, newest first. Those of a cluster that has lost its data come last."""
-    ranked = standings_of(services.reader, list_backups(services.reader, cluster_id), services.clock())
+    ranked = assessments_of(services.reader, list_backups(services.reader, cluster_id), services.clock())
     identity = next((each.entry.identity for each in ranked if each.entry.identity and not each.has("data_loss")), "")
 
-    def is_doubtful(each: Standing) -> bool:
+    def is_doubtful(each: BackupAssessment) -> bool:
         return each.has("future_dated") or (each.has("data_loss") and each.entry.identity != identity)
 
     return [

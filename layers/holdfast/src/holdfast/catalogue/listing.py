@@ -8,11 +8,11 @@ from functools import partial
 from itertools import takewhile
 
 from holdfast.adapters.storage.base import ObjectReader
-from holdfast.catalogue.assessment_facts import checked_standings, describe_omitted, find_future_dated
+from holdfast.catalogue.assessment_facts import checked_assessments, describe_omitted, find_future_dated
 from holdfast.catalogue.catalog import list_backups, read_catalog, scan_objects, stored_backup_ids
 from holdfast.catalogue.drill_records import confirmed, list_drills
 from holdfast.catalogue.presence import all_defects, held_defects
-from holdfast.catalogue.rules.assessment import standings, verified_entries
+from holdfast.catalogue.rules.assessment import assess_backups, verified_entries
 from holdfast.catalogue.rules.drill_results import failed_drills, passed_drills
 from holdfast.common.naming import parse_backup_id
 from holdfast.common.schedules.freshness import CLOCK_SKEW
@@ -97,10 +97,10 @@ def _with_doubts(services: Services, entries: Sequence[BackupEntry], *, scanned:
     taken = [entry for entry in entries if not is_merged(entry.backup_id)]
     if scanned:
         taken, unknown = describe_omitted(reader, taken, {entry.backup_id for entry in taken if not entry.raw_size})
-        ranked = standings(taken, future_dated=find_future_dated(reader, taken, now), unknown=unknown, now=now)
+        ranked = assess_backups(taken, future_dated=find_future_dated(reader, taken, now), unknown=unknown, now=now)
     else:
-        ranked = checked_standings(reader, taken, now)
-    merged = (standings([entry])[0] for entry in entries if is_merged(entry.backup_id))
+        ranked = checked_assessments(reader, taken, now)
+    merged = (assess_backups([entry])[0] for entry in entries if is_merged(entry.backup_id))
     return [
         each.entry.model_copy(update={"doubts": each.doubts}) if each.doubts else each.entry
         for each in sorted((*ranked, *merged), key=lambda each: each.backup_id, reverse=True)

@@ -51,7 +51,7 @@ from holdfast.catalogue.rules.drill_results import DrillResults, backup_to_keep,
 from holdfast.catalogue.rules.retention import decide, floor
 from holdfast.catalogue.rules.rewinds import find_rewinds, rewind_findings
 from holdfast.catalogue.rules.suspicion import baseline_start, entries_dated, suspicions
-from holdfast.catalogue.uploads import remove_mixtures, remove_uploads
+from holdfast.catalogue.uploads import remove_merged_snapshots, remove_uploads
 from holdfast.common.naming import backup_prefix, retention_owner
 from holdfast.common.text.figures import plural
 from holdfast.common.timeouts import LEASE_DURATION
@@ -97,7 +97,7 @@ class RetentionDecision:
     expired_log: tuple[LogFile, ...] = ()
     log_trim: LogTrim | None = None
     has_uploads: bool = False
-    has_mixtures: bool = False
+    has_merged_snapshots: bool = False
 
 
 def plan_retention(services: Services, cluster_id: str, *, current: str = "") -> RetentionDecision:
@@ -175,7 +175,7 @@ def plan_retention(services: Services, cluster_id: str, *, current: str = "") ->
     trim = log.trim if log else None
     kept = floor(facts.entries, spec)
     return RetentionDecision(
-        plan, kept, facts.superseded, forced, expired_log, trim, facts.has_uploads, facts.has_mixtures
+        plan, kept, facts.superseded, forced, expired_log, trim, facts.has_uploads, facts.has_merged_snapshots
     )
 
 
@@ -371,8 +371,8 @@ def retain(services: Services, run: BackupRun) -> tuple[Verdict, ...]:
     )
     if decision.has_uploads:  # an import whose run never started leaves the cluster's Secrets and keys there
         remove_uploads(services, run)
-    if decision.has_mixtures:
-        remove_mixtures(services, run)
+    if decision.has_merged_snapshots:
+        remove_merged_snapshots(services, run)
     return verdicts
 
 

@@ -17,11 +17,11 @@ from holdfast.catalogue.catalog import (
     read_catalog,
     scan_objects,
 )
-from holdfast.catalogue.rules.assessment import is_verified, standings
+from holdfast.catalogue.rules.assessment import assess_backups, is_verified
 from holdfast.catalogue.rules.restore_history import history_prefix
 from holdfast.catalogue.rules.retention import floor, successors
 from holdfast.common.log_keys import log_prefix
-from holdfast.common.naming import backup_of_folder, mixtures_prefix, reveals_prefix, uploads_prefix
+from holdfast.common.naming import backup_of_folder, merged_snapshots_prefix, reveals_prefix, uploads_prefix
 from holdfast.errors import PermanentError
 from holdfast.models.backup import BackupEntry
 from holdfast.models.base import is_merged
@@ -52,7 +52,7 @@ class RetentionFacts:
     has_reveals: bool = False
     uncatalogued_sealed: frozenset[str] = frozenset()
     has_restores: bool = False
-    has_mixtures: bool = False
+    has_merged_snapshots: bool = False
 
 
 def collect_facts(reader: ObjectReader, cluster_id: str, spec: RetentionSpec, current: str = "") -> RetentionFacts:
@@ -88,7 +88,7 @@ def collect_facts(reader: ObjectReader, cluster_id: str, spec: RetentionSpec, cu
         stored - folders,
         has_uploads,
         has_restores=history_prefix(cluster_id) in names,
-        has_mixtures=mixtures_prefix(cluster_id) in names,
+        has_merged_snapshots=merged_snapshots_prefix(cluster_id) in names,
         has_reveals=reveals_prefix(cluster_id) in names,
         uncatalogued_sealed=unlisted & {entry.backup_id for entry in entries if entry.state == "sealed"},
     )
@@ -151,7 +151,7 @@ def with_checked_fallbacks(
     """Check the objects of the backups that take the floor's place where it has doubts. Usually there are none."""
     checked = {entry.backup_id for entry in floor(entries, spec)}
     for _ in range(MAX_SPOT_CHECKS):
-        ranked = standings(entries, future_dated=future_dated)
+        ranked = assess_backups(entries, future_dated=future_dated)
         kinds = {each.shortcomings: each for each in ranked if each.is_usable}.values()
         floors = (floor([each.entry for each in ranked if each.may_displace(kind)], spec) for kind in kinds)
         due = {entry.backup_id: entry for each in floors for entry in each if entry.backup_id not in checked}

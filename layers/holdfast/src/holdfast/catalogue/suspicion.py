@@ -7,7 +7,7 @@ from collections.abc import Sequence
 from datetime import datetime
 
 from holdfast.adapters.storage.base import ObjectReader
-from holdfast.catalogue.assessment import read_standings
+from holdfast.catalogue.assessment import read_assessments
 from holdfast.catalogue.catalog import find_backup, read_report
 from holdfast.catalogue.evidence import record_evidence
 from holdfast.catalogue.rules.assessment import is_verified
@@ -99,7 +99,7 @@ def accept_backup(
     if not is_verified(entry.state):
         hint = f"Verify it first: holdfast backup verify {cluster_id} {backup}"
         raise RefusedError("backup_not_verified", f"{backup} is {entry.state}, so its content is unknown", hint=hint)
-    ranked = read_standings(services.reader, cluster_id, services.clock(), drills=False)
+    ranked = read_assessments(services.reader, cluster_id, services.clock(), drills=False)
     loss = next((each.loss for each in ranked if each.backup_id == backup), None)
     if loss and loss.is_wipe and confirmation != cluster_id:
         raise _unconfirmed_wipe(cluster_id, backup, loss)

@@ -3,7 +3,7 @@
 from datetime import timedelta
 
 from holdfast.catalogue.removal import remove_superseded
-from holdfast.common.naming import SNAPSHOT, mixtures_prefix, upload_key, uploads_prefix
+from holdfast.common.naming import SNAPSHOT, merged_snapshots_prefix, upload_key, uploads_prefix
 from holdfast.errors import RefusedError
 from holdfast.models.run import BackupRun
 from holdfast.runs.services import Services
@@ -11,7 +11,7 @@ from holdfast.runs.services import Services
 # An upload this old has no run: its command was killed, or was not allowed to start one.
 _ABANDONED_AFTER = timedelta(days=1)
 # A restore may wait a day for its approval, and be resumed a day later.
-_MIXTURE_LIFETIME = timedelta(days=3)
+_MERGED_SNAPSHOT_LIFETIME = timedelta(days=3)
 
 
 def remove_uploads(services: Services, run: BackupRun) -> None:
@@ -27,7 +27,10 @@ def remove_uploads(services: Services, run: BackupRun) -> None:
                     raise
 
 
-def remove_mixtures(services: Services, run: BackupRun) -> None:
+def remove_merged_snapshots(services: Services, run: BackupRun) -> None:
     """Remove the snapshots that earlier restores built. The run's verified backup replaces them as a replay's base."""
-    stored, cutoff = services.reader.list(mixtures_prefix(run.cluster_id)), run.started_at - _MIXTURE_LIFETIME
+    stored, cutoff = (
+        services.reader.list(merged_snapshots_prefix(run.cluster_id)),
+        run.started_at - _MERGED_SNAPSHOT_LIFETIME,
+    )
     remove_superseded(services, [each.key for each in stored if each.key.endswith(SNAPSHOT) and each.modified < cutoff])

@@ -195,13 +195,13 @@ def upload_key(cluster_id: str, run: str) -> str:
     return f"{uploads_prefix(cluster_id)}{run}.import"
 
 
-def mixtures_prefix(cluster_id: str) -> str:
+def merged_snapshots_prefix(cluster_id: str) -> str:
     return f"{cluster_id}/mixtures/"
 
 
-def mixture_key(cluster_id: str, run: str, sha256: str) -> str:
+def merged_snapshot_key(cluster_id: str, run: str, sha256: str) -> str:
     """Return the key of a restore's own snapshot. It ends like a backup's, so the same permissions protect it."""
-    return f"{mixtures_prefix(cluster_id)}{run}/{sha256[:12]}/{SNAPSHOT}"
+    return f"{merged_snapshots_prefix(cluster_id)}{run}/{sha256[:12]}/{SNAPSHOT}"
 
 
 def reveals_prefix(cluster_id: str) -> str:

@@ -8,9 +8,9 @@ from itertools import islice
 from math import ceil
 from typing import NamedTuple
 
-from holdfast.catalogue.assessment import read_standings
+from holdfast.catalogue.assessment import read_assessments
 from holdfast.catalogue.catalog import UNUSABLE_MANIFEST, load_manifest
-from holdfast.catalogue.rules.assessment import Standing
+from holdfast.catalogue.rules.assessment import BackupAssessment
 from holdfast.common.times import format_time, target_options
 from holdfast.continuous.cluster_log import UNREADABLE, ClusterLog
 from holdfast.continuous.deletions import find_deletion
@@ -115,19 +115,19 @@ def _choose(objects: PastObjects, target: RecoveryTarget, command: str) -> _Choi
 
 
 def newest_point(
-    log: ClusterLog, ranked: Sequence[Standing] | None = None, objects: PastObjects | None = None
+    log: ClusterLog, ranked: Sequence[BackupAssessment] | None = None, objects: PastObjects | None = None
 ) -> NewestPoint:
     """Return the newest good point of a log that has a range.
 
     Only with `objects` are the log's files read, so that the point stops just before a deletion of all keys.
     """
     if ranked is None:
-        ranked = read_standings(log.services.reader, log.cluster_id, log.services.clock(), drills=False)
+        ranked = read_assessments(log.services.reader, log.cluster_id, log.services.clock(), drills=False)
     point = newest_good_point(log.timeline, log.recoverable.records, log.backups, ranked, partial(_point_of, log))
     return _before_emptying(objects, point, ranked) if objects else point
 
 
-def _before_emptying(objects: PastObjects, point: NewestPoint, ranked: Sequence[Standing]) -> NewestPoint:
+def _before_emptying(objects: PastObjects, point: NewestPoint, ranked: Sequence[BackupAssessment]) -> NewestPoint:
     """If the next base shows the loss, the point is still at the last good backup, and moves forward."""
     found = point.range
     base = found.base_for(point.revision)

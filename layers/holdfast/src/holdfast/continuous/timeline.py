@@ -16,7 +16,7 @@ from holdfast.adapters.storage.base import ObjectReader, read_or_none
 from holdfast.catalogue.assessment_facts import describe_omitted
 from holdfast.catalogue.catalog import UNUSABLE_MANIFEST, load_manifest, scan_uploads
 from holdfast.catalogue.data_loss import find_data_loss
-from holdfast.catalogue.rules.assessment import Standing, standings
+from holdfast.catalogue.rules.assessment import BackupAssessment, assess_backups
 from holdfast.common.log_keys import parse_timeline_id
 from holdfast.common.naming import SIGNATURE, backup_key
 from holdfast.continuous.log import read_listing, read_state
@@ -27,9 +27,9 @@ from holdfast.continuous.rules.proof import proof_key
 from holdfast.continuous.rules.ranges import build_timeline, without_damage, without_misdated
 from holdfast.continuous.rules.recoverable import (
     StoredLog,
+    assessments_at_first_backup,
     find_recoverable,
     restored_timelines,
-    standings_at_first_backup,
 )
 from holdfast.continuous.rules.timeline_text import damage_finding, record_findings, state_findings, timeline_report
 from holdfast.continuous.rules.unsigned_end import UnsignedEnd, find_unsigned_end
@@ -82,7 +82,7 @@ def read_stored_log(
     files = (*listing.files, *listing.damaged)
     entries, uploads = scan_uploads(reader, cluster_id) if files or since else ([], dict[str, datetime]())
     unsigned = {each.backup_id for each in entries if backup_key(cluster_id, each.backup_id, SIGNATURE) not in uploads}
-    ranked = standings(entries)
+    ranked = assess_backups(entries)
     dated = _dated(ranked, uploads)
     bases, unusable = _bases(reader, dated, files, since)
     damaged = (each.entry for each in ranked if each.has("damaged") and not each.entry.imported_at)
@@ -103,14 +103,14 @@ def read_stored_log(
     return replace(log, after_data_loss=_after_data_loss(reader, log, ranked, {each.backup_id for each in dated}))
 
 
-def _dated(ranked: Sequence[Standing], uploads: Mapping[str, datetime]) -> list[BackupEntry]:
+def _dated(ranked: Sequence[BackupAssessment], uploads: Mapping[str, datetime]) -> list[BackupEntry]:
     """Return the usable backups whose date is right. An imported file may be from any history, and of any date."""
     own = (each.entry for each in ranked if each.is_usable and not (each.has("foreign") or each.is_contradicted))
     return without_misdated([entry for entry in own if not entry.imported_at], uploads)
 
 
 def _after_data_loss(
-    reader: ObjectReader, log: StoredLog, ranked: Sequence[Standing], dated: Collection[str]
+    reader: ObjectReader, log: StoredLog, ranked: Sequence[BackupAssessment], dated: Collection[str]
 ) -> set[str]:
     """Return the timelines that began with a loss of data. A backup that the catalogue omits counts too.
 
@@ -119,17 +119,17 @@ def _after_data_loss(
     limits = restored_timelines(log)
     omitted = {each.backup_id for each in ranked if each.is_usable and not each.entry.raw_size}
     if limits and omitted:
-        ranked = standings(describe_omitted(reader, [each.entry for each in ranked], omitted)[0])
+        ranked = assess_backups(describe_omitted(reader, [each.entry for each in ranked], omitted)[0])
     return {each for each, until in limits.items() if _began_with_data_loss(reader, each, ranked, until, dated)}
 
 
 def _began_with_data_loss(
-    reader: ObjectReader, timeline: str, ranked: Sequence[Standing], until: datetime, dated: Collection[str]
+    reader: ObjectReader, timeline: str, ranked: Sequence[BackupAssessment], until: datetime, dated: Collection[str]
 ) -> bool:
     """To a capture, a wiped etcd looks like a restored one. Diagnosing the next backup tells them apart."""
     since = parse_timeline_id(timeline)[0]
     plausible = [each for each in ranked if each.backup_id in dated or each.entry.taken_at < since]
-    then = standings_at_first_backup(plausible, since)
+    then = assessments_at_first_backup(plausible, since)
     if not then or then[0].entry.taken_at > until:
         return False
     return then[0].has("data_loss") and find_data_loss(reader, then) is not None
@@ -200,7 +200,7 @@ def log_bases(reader: ObjectReader, cluster_id: str, files: Sequence[LogFile]) -
     if not files:
         return []
     entries, uploads = scan_uploads(reader, cluster_id)
-    return _bases(reader, _dated(standings(entries), uploads), files, None)[0]
+    return _bases(reader, _dated(assess_backups(entries), uploads), files, None)[0]
 
 
 def _bases(

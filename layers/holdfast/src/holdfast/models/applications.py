@@ -1,9 +1,11 @@
 """What a restore does to the running applications, and what keeps them from serving afterwards."""
 
+from typing import Annotated
+
 from pydantic import Field
 
 from holdfast.models.backup import SnapshotObject
-from holdfast.models.base import Model, StoredModel
+from holdfast.models.base import JSON_NAMES, Model, StoredModel, json_name
 from holdfast.models.etcd import HashKV
 from holdfast.models.text import SafeText
 
@@ -23,7 +25,7 @@ class PodCounts(Model):
     come_back: int = Field(default=0, description="Further pods of the backup's workloads, which no longer run.")
 
 
-class Mixture(Model):
+class MergedSnapshot(Model):
     """A snapshot of the backup with the records of what is running. Only its own run restores it."""
 
     snapshot: SnapshotObject
@@ -42,12 +44,14 @@ class Names(StoredModel):
 class Applications(Model):
     """What a restore does to the pods."""
 
+    model_config = JSON_NAMES
+
     exact_requested: bool = False
     exact_because: SafeText = Field(default="", description="Why Holdfast restores exactly without being asked to.")
     basis: SafeText = Field(default="", description="The newest known state.")
     pods: PodCounts | None = Field(default=None, description="Null unless the backup was compared with that state.")
     not_kept: dict[SafeText, int] = Field(default_factory=dict, description="The newer pods that stop, by reason.")
-    mixture: Mixture | None = Field(
+    merged_snapshot: Annotated[MergedSnapshot | None, json_name("mixture")] = Field(
         default=None, description="Null in a dry run, and if the backup's own file is restored."
     )
     has_leaders: bool = Field(

@@ -4,7 +4,14 @@ import re
 from datetime import datetime
 from typing import Annotated, Any
 
-from pydantic import AfterValidator, AwareDatetime, BaseModel, ConfigDict, StringConstraints, model_validator
+from pydantic import AfterValidator, AwareDatetime, BaseModel, ConfigDict, Field, StringConstraints, model_validator
+
+JSON_NAMES = ConfigDict(validate_by_name=True, serialize_by_alias=True)
+
+
+def json_name(name: str) -> object:
+    """Annotate a field that has another name in stored data, events and output. Its model needs JSON_NAMES."""
+    return Field(validation_alias=name, serialization_alias=name)
 
 
 class Model(BaseModel):

@@ -14,7 +14,7 @@ type Condition = Literal["verified", "read", "unread", "damaged", "unreachable"]
 #   emptied   it is from after the cluster lost its data
 #   undone    an earlier restore has given it up
 #   unproved  the cluster may never have had this state, or not at that date
-#   doubted   anything else that its standing or its node shows
+#   doubted   anything else that its assessment or its node shows
 type Objection = Literal["", "emptied", "undone", "unproved", "doubted"]
 
 

@@ -1,10 +1,10 @@
 """The age of each cluster's last verified backup, according to the objects in the bucket."""
 
-from typing import Literal
+from typing import Annotated, Literal
 
 from pydantic import Field
 
-from holdfast.models.base import BackupId, ClusterId, Model, StoredModel, Utc
+from holdfast.models.base import JSON_NAMES, BackupId, ClusterId, Model, StoredModel, Utc, json_name
 from holdfast.models.data_loss import LostData
 from holdfast.models.drill import DrillEntry, DrillId, DrillLevel, DrillResult
 from holdfast.models.log_status import LogStatus
@@ -155,8 +155,10 @@ class FreshnessEvent(Model):
 class FreshnessSummary(Model):
     """The function's result. Details go to metrics, events and messages."""
 
+    model_config = JSON_NAMES
+
     checked: int
     late: int
     suspicious: int
     unknown: int
-    told: bool  # messages were sent, because findings had changed
+    has_notified: Annotated[bool, json_name("told")]  # messages were sent, because findings had changed

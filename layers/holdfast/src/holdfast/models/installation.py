@@ -4,9 +4,9 @@ None means that a value could not be read; `unseen` has the reason.
 """
 
 from collections.abc import Mapping
-from typing import Any, Literal
+from typing import Annotated, Any, Literal
 
-from holdfast.models.base import Model, Utc
+from holdfast.models.base import JSON_NAMES, Model, Utc, json_name
 
 # AWS rejects signatures at a clock skew of five minutes.
 CLOCK_WARN_S, CLOCK_REFUSE_S = 60.0, 300.0
@@ -19,10 +19,12 @@ class SkippedCheck(Model):
     implemented (as on an embedded stack). For any other error it is "failed", and `said` has the error text.
     """
 
+    model_config = JSON_NAMES
+
     what: str
     right: str
     why: Literal["denied", "absent", "failed"]
-    said: str = ""
+    message: Annotated[str, json_name("said")] = ""
 
 
 class StackState(Model):

@@ -4,12 +4,12 @@ Sizes are in bytes. History is limited to what the catalogue and the table still
 """
 
 from datetime import date, timedelta
-from typing import Literal
+from typing import Annotated, Literal
 
 from pydantic import Field
 
 from holdfast.models.backup import Kind
-from holdfast.models.base import BackupId, ClusterId, Model, Utc
+from holdfast.models.base import JSON_NAMES, BackupId, ClusterId, Model, Utc, json_name
 from holdfast.models.objects import Deletion
 from holdfast.models.run import ErrorInfo, ExecutionName, Job, RunStatus
 from holdfast.models.status import ClusterStatus
@@ -58,12 +58,15 @@ class PhaseReport(Model):
 class StepReport(Model):
     """A step of a restore, or of another change, on all its nodes."""
 
+    model_config = JSON_NAMES
+
     name: str
     phase: str
     title: str
     state: str  # see restore/records/step_states.py
     nodes: dict[str, str]  # the state on each node
-    said: dict[str, SafeText] = Field(default_factory=dict)  # the latest progress line of each running node
+    # The latest progress line of each running node.
+    progress_lines: Annotated[dict[str, SafeText], json_name("said")] = Field(default_factory=dict)
     away: tuple[str, ...] = ()  # a sentence about each node that does not respond
     no_return: bool = False
 

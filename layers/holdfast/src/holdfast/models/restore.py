@@ -12,10 +12,11 @@ from typing import Annotated, Any, Literal, Self
 
 from pydantic import Field, StringConstraints, model_validator
 
-from holdfast.models.applications import Applications, Mixture
+from holdfast.models.applications import Applications, MergedSnapshot
 from holdfast.models.approval import Approval, ApprovalResponse, TaskToken
 from holdfast.models.backup import TransportKind
 from holdfast.models.base import (
+    JSON_NAMES,
     BackupId,
     BackupReference,
     ClusterId,
@@ -25,6 +26,7 @@ from holdfast.models.base import (
     StoredModel,
     Utc,
     id_or_none,
+    json_name,
 )
 from holdfast.models.change_tasks import (
     AbortRun,
@@ -330,9 +332,9 @@ class RestorePlan(Model):
     applications: Applications | None = Field(default=None, exclude_if=lambda value: value is None)
 
     @property
-    def mixture(self) -> Mixture | None:
+    def merged_snapshot(self) -> MergedSnapshot | None:
         """What the nodes restore in place of the backup. `snapshot_key`, `raised` and `counts` are then its own."""
-        return self.applications.mixture if self.applications else None
+        return self.applications.merged_snapshot if self.applications else None
 
     @property
     def keeps_nodes(self) -> bool:
@@ -409,12 +411,14 @@ class StartedPoll(Model):
     A wait of 0 only has the state machine save this state, so that a retry does not repeat the work before it.
     """
 
+    model_config = JSON_NAMES
+
     wait_s: int = Field(ge=0, le=300)
     since: Utc
     nodes: Pending | None = None
     # With tags: the survey of the candidates, and then its verdict (backup/preflight/machines.py).
     machines: Pending | None = Field(default=None, exclude_if=lambda value: value is None)
-    told: Pending | None = None  # the results of the `nodes` stage
+    survey_results: Annotated[Pending | None, json_name("told")] = None  # the results of the `nodes` stage
     steps: tuple[NodeStep, ...] = ()
     facts: dict[str, RestoreFacts] = Field(default_factory=dict)
     failures: tuple[EndpointFailure, ...] = ()
@@ -448,8 +452,11 @@ class StartedPoll(Model):
 class ChangeState(Model):
     """The state passed between the states of restore.asl.json."""
 
+    model_config = JSON_NAMES
+
     run: ChangeRun
-    look: StartedPoll | None = None  # the polling state of Started; None when Started is done
+    # the polling state of Started; None when Started is done
+    poll: Annotated[StartedPoll | None, json_name("look")] = None
     approved: bool = False  # this exact plan is already approved, so a resumed run does not ask again
     approval: ApprovalResponse | None = None  # the response sent with the task token
     abort: bool = False  # the execution only rolls the run back
@@ -465,11 +472,14 @@ class ApprovalEvent(Model):
 class ChangePending(Model):
     """The step that a phase is waiting for."""
 
+    model_config = JSON_NAMES
+
     step: StepName  # running on the nodes in `steps`
     wait_s: int = Field(ge=1, le=300)
     since: Utc
     steps: tuple[NodeStep, ...]
-    said: dict[str, SafeText] = Field(default_factory=dict)  # each node's latest progress line
+    # Each node's latest progress line.
+    progress_lines: Annotated[dict[str, SafeText], json_name("said")] = Field(default_factory=dict)
     rancher_phase: SafeText = Field(default="", exclude_if=lambda value: not value)  # which began at `since`
 
 
@@ -484,12 +494,14 @@ class FailedRollback(Model):
 class PhaseState(Model):
     """The input of statemachine/phase.asl.json, and the state passed between its polls."""
 
+    model_config = JSON_NAMES
+
     run: ChangeRun
     phase: ChangePhase
     # The approval sent with this execution's task token; None if none was requested.
     approval: ApprovalResponse | None = None
     pending: ChangePending | None = None  # None when the phase is done
-    looks: int = 0  # the number of polls in this execution of the phase
+    poll_count: Annotated[int, json_name("looks")] = 0  # the number of polls in this execution of the phase
     given_up: tuple[FailedRollback, ...] = ()  # failed rollbacks, which are not retried
     gate: GatePoll | None = Field(default=None, exclude_if=lambda value: value is None)  # while the gate is polling
 
@@ -530,8 +542,10 @@ class NamedExecution(ExecutionContext):
 class ChangeStartedEvent(Model):
     """The event of Started."""
 
+    model_config = JSON_NAMES
+
     execution: NamedExecution  # with its input, which is not parsed yet
-    look: StartedPoll | None = None  # the state from the previous poll
+    poll: Annotated[StartedPoll | None, json_name("look")] = None  # the state from the previous poll
 
 
 class ChangeFailedEvent(Model):
@@ -545,14 +559,16 @@ class ChangeFailedEvent(Model):
 class FailureDecision(StoredModel):
     """The decision of the Failed state."""
 
-    told: Failure  # why the run stopped, and whether it is rolled back
+    model_config = JSON_NAMES
+
+    failure: Annotated[Failure, json_name("told")]  # why the run stopped, and whether it is rolled back
     # Set if the state machine made the decision itself, without a Lambda function (the states Aborted and Undecided).
     execution: ExecutionContext | None = None
 
     @property
     def redrives(self) -> int:
         """The execution's redrive count at the time of this decision."""
-        return self.execution.redrives if self.execution else self.told.redrives
+        return self.execution.redrives if self.execution else self.failure.redrives
 
 
 class EndedState(StoredModel):

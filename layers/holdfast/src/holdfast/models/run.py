@@ -10,6 +10,7 @@ from holdfast.models.approval import ApprovalRequest
 from holdfast.models.backup import Compression, Kind, SecretsBundle, SnapshotObject
 from holdfast.models.backup_name import BackupName
 from holdfast.models.base import (
+    JSON_NAMES,
     BackupId,
     BackupReference,
     ClusterId,
@@ -20,6 +21,7 @@ from holdfast.models.base import (
     StoredModel,
     Utc,
     is_merged,
+    json_name,
 )
 from holdfast.models.cluster import LockSpec
 from holdfast.models.continuous import MergedPoint, RecoveryTarget
@@ -395,12 +397,15 @@ class UnreachableNode(StoredModel):
 class Progress(StoredModel):
     """A phase's progress."""
 
+    model_config = JSON_NAMES
+
     phase: str
     done: int = 0
     total: int = 0  # 0 when it is not known
     unit: str = "bytes"
     step: str = ""  # the step running on the nodes
-    said: dict[str, SafeText] = Field(default_factory=dict)  # each node's latest progress line for `step`
+    # Each node's latest progress line for `step`.
+    progress_lines: Annotated[dict[str, SafeText], json_name("said")] = Field(default_factory=dict)
     away: dict[str, UnreachableNode] = Field(default_factory=dict)  # nodes that do not respond, by name
 
 

@@ -27,7 +27,7 @@ from holdfast.models.base import Model
 from holdfast.models.numbers import WholeNumber
 from holdfast.models.pem import blocks, certificates
 
-Side = Literal["snapshots", "secrets"]
+BucketKind = Literal["snapshots", "secrets"]
 Checksums = Literal["sha256", "none"]
 
 # The CA is sent with every node command, so its size is limited. In a stack parameter, the limit is lower: 4096
@@ -169,13 +169,13 @@ class EncryptionSpec(Model):
             raise ValueError("key and secrets_key must differ: snapshots and secrets need separate keys")
         return self
 
-    def headers(self, side: Side) -> dict[str, str]:
+    def headers(self, bucket_kind: BucketKind) -> dict[str, str]:
         """Return the HTTP encryption headers for a put, or {} for the bucket's default."""
         if self.kind == "bucket":
             return {}
         if self.kind == "s3":
             return {"x-amz-server-side-encryption": "AES256"}
-        key = self.key if side == "snapshots" else self.secrets_key
+        key = self.key if bucket_kind == "snapshots" else self.secrets_key
         return {"x-amz-server-side-encryption": "aws:kms", "x-amz-server-side-encryption-aws-kms-key-id": str(key)}
 
 
@@ -281,12 +281,12 @@ class StorageSpec(StoreAddress):
         """Whether objects are stored outside the stack's own buckets."""
         return any((self.endpoint, self.region, self.role, self.credentials, self.bucket))
 
-    def role_of(self, side: Side) -> RoleSpec | None:
-        return self.role if side == "snapshots" else self.secrets_role or self.role
+    def role_of(self, bucket_kind: BucketKind) -> RoleSpec | None:
+        return self.role if bucket_kind == "snapshots" else self.secrets_role or self.role
 
-    def credentials_of(self, side: Side) -> str | None:
+    def credentials_of(self, bucket_kind: BucketKind) -> str | None:
         """Return the secret with the access keys. A bucket without a role has one named after it by default."""
-        if side == "secrets" and self.secrets_credentials:
+        if bucket_kind == "secrets" and self.secrets_credentials:
             return self.secrets_credentials
         if self.credentials is None and self.bucket and self.role is None:
             return f"holdfast-store/{self.bucket}"
@@ -297,12 +297,12 @@ class StorageSpec(StoreAddress):
         """The secrets with the access keys of both sides."""
         return tuple(dict.fromkeys(filter(None, (self.credentials_of("snapshots"), self.credentials_of("secrets")))))
 
-    def bucket_of(self, side: Side) -> str | None:
-        return self.bucket if side == "snapshots" else self.secrets_bucket or self.bucket
+    def bucket_of(self, bucket_kind: BucketKind) -> str | None:
+        return self.bucket if bucket_kind == "snapshots" else self.secrets_bucket or self.bucket
 
-    def folder_of(self, side: Side) -> str:
+    def folder_of(self, bucket_kind: BucketKind) -> str:
         """Return the prefix of the clusters' folders, without a trailing slash."""
-        if side == "secrets" and self.bucket is not None and self.bucket_of(side) == self.bucket:
+        if bucket_kind == "secrets" and self.bucket is not None and self.bucket_of(bucket_kind) == self.bucket:
             return f"{self.folder}/{SECRETS_FOLDER}" if self.folder else SECRETS_FOLDER
         return self.folder or ""
 

@@ -1,10 +1,10 @@
 """The results of checking a store, which backup/rules/store_findings.py evaluates."""
 
-from typing import Literal
+from typing import Annotated, Literal
 
-from holdfast.models.base import Model
+from holdfast.models.base import JSON_NAMES, Model, json_name
 from holdfast.models.run import ErrorInfo
-from holdfast.models.storage import Side
+from holdfast.models.storage import BucketKind
 
 FeatureState = Literal["on", "off", "unknown"]
 
@@ -17,7 +17,9 @@ class StoreFacts(Model):
     test objects that could not be removed. `clock_off_s` is this machine's time minus the store's.
     """
 
-    side: Side
+    model_config = JSON_NAMES
+
+    bucket_kind: Annotated[BucketKind, json_name("side")]
     bucket: str
     region: str = ""
     bucket_region: str = ""

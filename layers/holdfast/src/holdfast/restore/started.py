@@ -84,7 +84,7 @@ def start(
     if poll:
         job.resume(poll)
     waiting = run_stages(STAGES, job)
-    return ChangeState(run=job.run, look=waiting)
+    return ChangeState(run=job.run, poll=waiting)
 
 
 def preview(

@@ -38,6 +38,8 @@ class ProgressReporter:
         now = self._services.clock()
         if self._written_at is None or now - self._written_at >= UPDATE_INTERVAL:
             self._written_at = now
-            progress = Progress(phase=self._phase, done=done, total=max(self._total, done), said=node_lines or {})
+            progress = Progress(
+                phase=self._phase, done=done, total=max(self._total, done), progress_lines=node_lines or {}
+            )
             with suppress(HoldfastError):
                 self._services.runs.progress(self._run.cluster_id, self._run.run_id, progress)

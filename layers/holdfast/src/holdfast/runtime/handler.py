@@ -58,7 +58,7 @@ def _is_wanted(record: logging.LogRecord) -> bool:
 
 logger.registered_handler.addFilter(_is_wanted)
 # The fields of a result that say what was decided. Other fields may hold user data, and are never logged.
-_DECISIONS = ("status", "result", "done", "backup_id", "step", "checked", "late", "told")
+_DECISIONS = ("status", "result", "done", "backup_id", "step", "checked", "late", "has_notified")
 
 
 class RunEnded(Exception):  # noqa: N818 - the raising function itself has not failed

@@ -251,7 +251,7 @@ def test_skipped_checks_are_reported_once_per_reason() -> None:
         SkippedCheck(what="alarms", right="cloudwatch:DescribeAlarms", why="denied"),
         SkippedCheck(what="quota of functions", right="lambda:GetAccountSettings", why="absent"),
         SkippedCheck(
-            what="network", right="ec2:DescribeSubnets", why="failed", said="could not check the network: timeout"
+            what="network", right="ec2:DescribeSubnets", why="failed", message="could not check the network: timeout"
         ),
     )
     reported = findings_for(unseen=unseen, schedules=None, concurrency=None)

@@ -48,7 +48,7 @@ class AwsInstallation:
     def __init__(self, client: Callable[[str], Any]) -> None:
         self._client = client
 
-    def look(self, stack: str) -> InstallationFacts:
+    def inspect(self, stack: str) -> InstallationFacts:
         return _Inspection(self._client, stack).run()
 
 
@@ -85,7 +85,9 @@ class _Inspection:
         except HoldfastError as error:
             denied = error.code == _ERRORS.denied
             self._skipped.append(
-                SkippedCheck(what=subject, right=permission, why="denied" if denied else "failed", said=error.message)
+                SkippedCheck(
+                    what=subject, right=permission, why="denied" if denied else "failed", message=error.message
+                )
             )
         return None
 

@@ -7,7 +7,7 @@ from holdfast.models.installation import InstallationFacts
 
 
 class InstallationProbe(Protocol):
-    def look(self, stack: str) -> InstallationFacts:
+    def inspect(self, stack: str) -> InstallationFacts:
         """Collect the facts about a stack.
 
         A denied, unsupported or failed check is recorded, and the remaining checks still run.

@@ -41,7 +41,7 @@ class Rancher(Protocol):
     def v3_objects(self, kind: str, **fields: str) -> Sequence[Object]:
         """List the objects that match `fields` in the older `/v3` API, the only source of kinds like "etcdbackups"."""
 
-    def v3_act(self, kind: str, name: str, action: str, told: Object) -> Object:
+    def v3_act(self, kind: str, name: str, action: str, body: Object) -> Object:
         """Invoke an action on a `/v3` object, with `told` as the request body. The response is often empty."""
 
     def token_expires(self) -> datetime | None:

@@ -51,9 +51,9 @@ class RancherClient:
     def v3_objects(self, kind: str, **fields: str) -> list[Object]:
         return [each for page in self._pages(kind, f"/v3/{kind}", fields, _next_v3_page) for each in page]
 
-    def v3_act(self, kind: str, name: str, action: str, told: Object) -> Object:
+    def v3_act(self, kind: str, name: str, action: str, body: Object) -> Object:
         path = f"/v3/{kind}/{quote(name)}?{urlencode({'action': action})}"
-        return self._request(f"run action {action} on {name}", "POST", path, told, allow_empty=True)
+        return self._request(f"run action {action} on {name}", "POST", path, body, allow_empty=True)
 
     def get(self, kind: str, name: str) -> Object | None:
         return none_on("rancher_not_found", lambda: self._request(f"read {name}", "GET", _path(kind, name)))

@@ -82,7 +82,7 @@ class FreshnessNotes(Protocol):
     If these records are lost, the findings are simply reported again.
     """
 
-    def told(self) -> dict[str, tuple[str, ...]]:
+    def reported_codes(self) -> dict[str, tuple[str, ...]]:
         """Map each cluster id to its reported codes, sorted. Clusters without codes are omitted."""
 
     def announcements(self) -> dict[str, Announcements]:

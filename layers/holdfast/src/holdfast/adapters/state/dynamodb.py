@@ -206,7 +206,7 @@ class DynamoLeases(_Table):
 class DynamoFreshnessNotes(_Table):
     """FreshnessNotes on DynamoDB: one item per cluster that has findings, or had some within a week."""
 
-    def told(self) -> dict[str, tuple[str, ...]]:
+    def reported_codes(self) -> dict[str, tuple[str, ...]]:
         return {name: codes for name, codes in map(items.reported_from, self._entries()) if codes}
 
     def announcements(self) -> dict[str, Announcements]:

@@ -108,7 +108,7 @@ class SqliteFreshnessNotes:
     def __init__(self, database: Database) -> None:
         self._database = database
 
-    def told(self) -> dict[str, tuple[str, ...]]:
+    def reported_codes(self) -> dict[str, tuple[str, ...]]:
         rows = self._database.rows("SELECT cluster, codes FROM freshness WHERE codes != '[]'")
         return {row["cluster"]: tuple(json.loads(row["codes"])) for row in rows}
 

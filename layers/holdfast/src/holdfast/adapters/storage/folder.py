@@ -20,7 +20,7 @@ from holdfast.adapters.storage.folder_uploads import FolderUploads, write_chunks
 from holdfast.adapters.storage.lock_rules import blocks_removal, locked, needs_lock, whole_second
 from holdfast.errors import PermanentError, RefusedError, TransientError
 from holdfast.models.cluster import LockMode
-from holdfast.models.storage import Side
+from holdfast.models.storage import BucketKind
 
 _MODES: dict[str | None, LockMode | None] = {None: None, "GOVERNANCE": "governance", "COMPLIANCE": "compliance"}
 
@@ -28,9 +28,11 @@ _MODES: dict[str | None, LockMode | None] = {None: None, "GOVERNANCE": "governan
 class FolderBucket:
     """The Bucket and ObjectLocks of one side of a data folder. It keeps no state, and reading changes nothing."""
 
-    def __init__(self, root: Path, side: Side, *, clock: Callable[[], datetime] = lambda: datetime.now(UTC)) -> None:
-        self._files, self._side, self._clock = FolderFiles(root), side, clock
-        self._uploads = FolderUploads(self._files, side)
+    def __init__(
+        self, root: Path, bucket_kind: BucketKind, *, clock: Callable[[], datetime] = lambda: datetime.now(UTC)
+    ) -> None:
+        self._files, self._side, self._clock = FolderFiles(root), bucket_kind, clock
+        self._uploads = FolderUploads(self._files, bucket_kind)
 
     def open(self, key: str) -> IO[bytes]:
         """Open the object. The file keeps its contents even if the object is replaced or removed."""

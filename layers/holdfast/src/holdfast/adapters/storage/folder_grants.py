@@ -21,7 +21,7 @@ from holdfast.adapters.storage.folder import FolderBucket
 from holdfast.adapters.storage.folder_files import FolderFiles
 from holdfast.adapters.storage.folder_uploads import UPLOADS, write_chunks
 from holdfast.errors import PermanentError, none_on
-from holdfast.models.storage import Side
+from holdfast.models.storage import BucketKind
 
 # RFC 6761 reserves .invalid, so the name never resolves.
 FOLDER_ORIGIN = "http://data-folder.invalid/"
@@ -80,9 +80,11 @@ class _SignedUrls:
 class FolderGrants(_SignedUrls):
     """The UploadGrants of one side of a data folder."""
 
-    def __init__(self, root: Path, side: Side, *, clock: Callable[[], datetime] = lambda: datetime.now(UTC)) -> None:
-        super().__init__(root, side, clock)
-        self._bucket = FolderBucket(root, side)
+    def __init__(
+        self, root: Path, bucket_kind: BucketKind, *, clock: Callable[[], datetime] = lambda: datetime.now(UTC)
+    ) -> None:
+        super().__init__(root, bucket_kind, clock)
+        self._bucket = FolderBucket(root, bucket_kind)
 
     def begin_upload(self, key: str, *, content_type: str) -> str:  # noqa: ARG002
         return self._bucket.start_upload(key).id

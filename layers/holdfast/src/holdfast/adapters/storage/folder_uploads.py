@@ -21,7 +21,7 @@ from holdfast.adapters.storage.base import SentPart
 from holdfast.adapters.storage.checksums import base64_text
 from holdfast.adapters.storage.folder_files import FolderFiles
 from holdfast.errors import PermanentError, TransientError
-from holdfast.models.storage import Side
+from holdfast.models.storage import BucketKind
 
 UPLOADS = ".holdfast-uploads"
 _PART = re.compile(r"(\d+)\.([0-9a-f]{32})")
@@ -31,9 +31,9 @@ _COPY_BYTES = 1 << 20
 class FolderUploads:
     """The uploads to one bucket. Every method can raise OSError."""
 
-    def __init__(self, files: FolderFiles, side: Side) -> None:
-        self._files, self._side = files, side
-        self._folder = files.root / UPLOADS / side
+    def __init__(self, files: FolderFiles, bucket_kind: BucketKind) -> None:
+        self._files, self._side = files, bucket_kind
+        self._folder = files.root / UPLOADS / bucket_kind
 
     def begin(self, key: str) -> str:
         self._files.path(key)

@@ -10,12 +10,12 @@ permissions. It only reads a stack's own buckets.
 
 from typing import Protocol
 
-from holdfast.models.storage import Side, StorageSpec
+from holdfast.models.storage import BucketKind, StorageSpec
 from holdfast.models.store import StoreFacts
 
 
 class StoreProbe(Protocol):
-    def look(self, cluster_id: str, spec: StorageSpec, side: Side, check_id: str) -> StoreFacts:
+    def inspect(self, cluster_id: str, spec: StorageSpec, bucket_kind: BucketKind, check_id: str) -> StoreFacts:
         """Check one bucket. `check_id` keeps concurrent checks apart."""
 
 
@@ -23,18 +23,20 @@ class MemoryProbe:
     """An in-memory StoreProbe. It reports a healthy store unless the test changes `facts`."""
 
     def __init__(self) -> None:
-        self.facts: dict[Side, StoreFacts] = {side: healthy_facts(side) for side in ("snapshots", "secrets")}
-        self.calls: list[tuple[str, StorageSpec, Side]] = []
+        self.facts: dict[BucketKind, StoreFacts] = {
+            bucket_kind: healthy_facts(bucket_kind) for bucket_kind in ("snapshots", "secrets")
+        }
+        self.calls: list[tuple[str, StorageSpec, BucketKind]] = []
 
-    def look(self, cluster_id: str, spec: StorageSpec, side: Side, check_id: str) -> StoreFacts:  # noqa: ARG002
-        self.calls.append((cluster_id, spec, side))
-        return self.facts[side]
+    def inspect(self, cluster_id: str, spec: StorageSpec, bucket_kind: BucketKind, check_id: str) -> StoreFacts:  # noqa: ARG002
+        self.calls.append((cluster_id, spec, bucket_kind))
+        return self.facts[bucket_kind]
 
 
-def healthy_facts(side: Side) -> StoreFacts:
+def healthy_facts(bucket_kind: BucketKind) -> StoreFacts:
     return StoreFacts(
-        side=side,
-        bucket=side,
+        bucket_kind=bucket_kind,
+        bucket=bucket_kind,
         region="eu-central-1",
         bucket_region="eu-central-1",
         clock_off_s=0.0,

@@ -15,7 +15,7 @@ from holdfast.adapters.storage.s3_stores import S3Stores
 from holdfast.adapters.storage.s3_upload import S3Upload
 from holdfast.errors import HoldfastError, none_on
 from holdfast.models.run import ErrorInfo
-from holdfast.models.storage import Side, StorageSpec
+from holdfast.models.storage import BucketKind, StorageSpec
 from holdfast.models.store import StoreFacts
 
 PROBE_BODY = b"holdfast cluster check wrote this, and removes it\n"
@@ -39,26 +39,28 @@ class S3Probe:
     """
 
     def __init__(
-        self, stores: S3Stores, default_buckets: dict[Side, str], kms: Callable[[StorageSpec, Side], Any]
+        self, stores: S3Stores, default_buckets: dict[BucketKind, str], kms: Callable[[StorageSpec, BucketKind], Any]
     ) -> None:
         self._stores, self._default_buckets, self._kms = stores, default_buckets, kms
 
-    def look(self, cluster_id: str, spec: StorageSpec, side: Side, check_id: str) -> StoreFacts:
-        bucket = spec.bucket_of(side) or self._default_buckets[side]
-        probe_key = f"{spec.folder_of(side)}/{cluster_id}/check/{check_id}".lstrip("/")
-        check = _BucketCheck(self._stores, bucket, spec, side, probe_key)
+    def inspect(self, cluster_id: str, spec: StorageSpec, bucket_kind: BucketKind, check_id: str) -> StoreFacts:
+        bucket = spec.bucket_of(bucket_kind) or self._default_buckets[bucket_kind]
+        probe_key = f"{spec.folder_of(bucket_kind)}/{cluster_id}/check/{check_id}".lstrip("/")
+        check = _BucketCheck(self._stores, bucket, spec, bucket_kind, probe_key)
         is_stacks_own = spec.endpoint is None and bucket in self._default_buckets.values()
-        facts = StoreFacts(side=side, bucket=bucket).model_copy(update=check.run(may_write=not is_stacks_own))
-        return facts.model_copy(update=self._key_facts(spec, side, facts))
+        facts = StoreFacts(bucket_kind=bucket_kind, bucket=bucket).model_copy(
+            update=check.run(may_write=not is_stacks_own)
+        )
+        return facts.model_copy(update=self._key_facts(spec, bucket_kind, facts))
 
-    def _key_facts(self, spec: StorageSpec, side: Side, facts: StoreFacts) -> dict[str, Any]:
+    def _key_facts(self, spec: StorageSpec, bucket_kind: BucketKind, facts: StoreFacts) -> dict[str, Any]:
         """Return the state of the KMS key. Keys of non-AWS stores are not checked."""
-        key = spec.encryption.key if side == "snapshots" else spec.encryption.secrets_key
+        key = spec.encryption.key if bucket_kind == "snapshots" else spec.encryption.secrets_key
         key = key or facts.key
         if not key or spec.endpoint is not None:
             return {}
         try:
-            state = str(self._kms(spec, side).describe_key(KeyId=key)["KeyMetadata"]["KeyState"])
+            state = str(self._kms(spec, bucket_kind).describe_key(KeyId=key)["KeyMetadata"]["KeyState"])
         except ClientError as error:
             if error_code(error) == "NotFoundException":
                 return {"key": key, "key_state": "missing"}
@@ -71,14 +73,16 @@ class S3Probe:
 class _BucketCheck:
     """One check of one bucket. `run` orders the requests so that each can use earlier results."""
 
-    def __init__(self, stores: S3Stores, bucket: str, spec: StorageSpec, side: Side, probe_key: str) -> None:
-        self._client = stores.client(spec, side)
-        self._store = stores.open(spec, side, bucket)
+    def __init__(
+        self, stores: S3Stores, bucket: str, spec: StorageSpec, bucket_kind: BucketKind, probe_key: str
+    ) -> None:
+        self._client = stores.client(spec, bucket_kind)
+        self._store = stores.open(spec, bucket_kind, bucket)
         self._bucket = bucket
         self._probe_key = probe_key
         # Unlike the store's own adapter, this one relies on conditional puts, and so shows whether they work.
         self._unguarded = S3Bucket(
-            self._client, bucket, checksums=spec.checksums, encryption=spec.encryption.headers(side)
+            self._client, bucket, checksums=spec.checksums, encryption=spec.encryption.headers(bucket_kind)
         )
         self._facts: dict[str, Any] = {"region": self._client.meta.region_name or ""}
         self._denied: list[str] = []

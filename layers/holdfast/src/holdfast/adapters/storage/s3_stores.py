@@ -17,7 +17,7 @@ from holdfast.adapters.storage.s3_grants import S3Grants
 from holdfast.adapters.storage.s3_locks import NoLocks, S3Locks
 from holdfast.adapters.storage.s3_sessions import access_key_session, assumed_session
 from holdfast.models.own_snapshots import OwnSnapshotsSpec
-from holdfast.models.storage import RoleSpec, Side, StorageSpec, StoreAddress, StoreKeys
+from holdfast.models.storage import BucketKind, RoleSpec, StorageSpec, StoreAddress, StoreKeys
 
 _write_lock = threading.Lock()
 
@@ -45,21 +45,21 @@ class S3Stores:
         self._keys = keys
         self._endpoint_url = endpoint_url
         self._lock = threading.Lock()
-        self._cache: dict[tuple[StorageSpec, Side, str], OpenStore] = {}
+        self._cache: dict[tuple[StorageSpec, BucketKind, str], OpenStore] = {}
 
-    def open(self, spec: StorageSpec, side: Side, default_bucket: str) -> OpenStore:
+    def open(self, spec: StorageSpec, bucket_kind: BucketKind, default_bucket: str) -> OpenStore:
         """Open a store without making a request. If the spec names no bucket, the stack's `default_bucket` is used."""
         with self._lock:
-            store = self._cache.get((spec, side, default_bucket))
+            store = self._cache.get((spec, bucket_kind, default_bucket))
             if store is None:
-                store = self._create(spec, side, spec.bucket_of(side) or default_bucket)
-                self._cache[spec, side, default_bucket] = store
+                store = self._create(spec, bucket_kind, spec.bucket_of(bucket_kind) or default_bucket)
+                self._cache[spec, bucket_kind, default_bucket] = store
             return store
 
-    def _create(self, spec: StorageSpec, side: Side, bucket: str) -> OpenStore:
-        client = self.client(spec, side)
-        headers = spec.encryption.headers(side)
-        plain_policy = spec.credentials_of(side) is not None
+    def _create(self, spec: StorageSpec, bucket_kind: BucketKind, bucket: str) -> OpenStore:
+        client = self.client(spec, bucket_kind)
+        headers = spec.encryption.headers(bucket_kind)
+        plain_policy = spec.credentials_of(bucket_kind) is not None
         return OpenStore(
             bucket=S3Bucket(
                 client,
@@ -77,7 +77,7 @@ class S3Stores:
                 url_settings=UrlSettings(ca=spec.ca or "", proxy=spec.proxy or ""),
             ),
             locks=S3Locks(client, bucket, plain_policy=plain_policy) if spec.object_lock else NoLocks(bucket),
-            folder=spec.folder_of(side),
+            folder=spec.folder_of(bucket_kind),
         )
 
     def open_unmanaged(self, spec: OwnSnapshotsSpec) -> S3Bucket:
@@ -85,8 +85,8 @@ class S3Stores:
         client = self._create_client(spec, self._session_as(spec.role, spec.credentials))
         return S3Bucket(client, spec.bucket, checksums=spec.checksums)
 
-    def _session_of(self, spec: StorageSpec, side: Side) -> AwsSession:
-        return self._session_as(spec.role_of(side), spec.credentials_of(side))
+    def _session_of(self, spec: StorageSpec, bucket_kind: BucketKind) -> AwsSession:
+        return self._session_as(spec.role_of(bucket_kind), spec.credentials_of(bucket_kind))
 
     def _session_as(self, role: RoleSpec | None, secret: str | None) -> AwsSession:
         """Choose the identity for a store: its role, its access keys, or else the installation's credentials.
@@ -97,15 +97,15 @@ class S3Stores:
             return assumed_session(self._session, role, endpoint_url=self._endpoint_url)
         return access_key_session(self._session, lambda: self._keys(secret)) if secret else self._session
 
-    def kms_client(self, spec: StorageSpec, side: Side) -> Any:
+    def kms_client(self, spec: StorageSpec, bucket_kind: BucketKind) -> Any:
         """Return a KMS client with the identity that writes to the bucket."""
         config = client_config(attempts=3)
-        session = self._session_of(spec, side)
+        session = self._session_of(spec, bucket_kind)
         return session.client("kms", region_name=spec.region, endpoint_url=self._endpoint_url, config=config)
 
-    def client(self, spec: StorageSpec, side: Side) -> Any:
+    def client(self, spec: StorageSpec, bucket_kind: BucketKind) -> Any:
         """Return a new, uncached S3 client, for checking the store."""
-        return self._create_client(spec, self._session_of(spec, side))
+        return self._create_client(spec, self._session_of(spec, bucket_kind))
 
     def _create_client(self, spec: StoreAddress, session: AwsSession) -> Any:
         return s3_client(

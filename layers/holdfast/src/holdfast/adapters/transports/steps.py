@@ -14,7 +14,7 @@ from pydantic import Field, ValidationError
 from holdfast.adapters.transports.base import Running
 from holdfast.common import node_scripts as node
 from holdfast.errors import HoldfastError, PermanentError, TransientError
-from holdfast.models.base import StoredModel
+from holdfast.models.base import JSON_NAMES, StoredModel, json_name
 from holdfast.models.command import STDERR_LIMIT, STDOUT_LIMIT, Command, CommandResult
 from holdfast.models.text import SafeText, sanitize
 
@@ -41,12 +41,14 @@ class SealedSecrets:
 
 
 class _Response(StoredModel):
+    model_config = JSON_NAMES
+
     holdfast: Literal["step"]
     state: Literal["running", "finished", "lost", "none", "key", "failed"]
     exit_code: int = 0
     done: Annotated[int, Field(ge=0)] = 0
     total: Annotated[int, Field(ge=0)] = 0
-    said: SafeText = ""  # the step's latest progress message
+    progress_line: Annotated[SafeText, json_name("said")] = ""  # the step's latest progress message
     stdout_bytes: Annotated[int, Field(ge=0)] = 0
     stderr_bytes: Annotated[int, Field(ge=0)] = 0
     public_key: str = ""
@@ -112,7 +114,7 @@ def read_step(where: str, output: str) -> Running | CommandResult:
     """
     response, rest = _parse_response(where, output)
     if response.state == "running":
-        return Running(done=response.done, total=response.total, last_line=response.said)
+        return Running(done=response.done, total=response.total, last_line=response.progress_line)
     if response.state == "finished":
         return _result(response, rest)
     if response.state == "lost":

@@ -6,7 +6,7 @@ from datetime import UTC, datetime
 from holdfast.adapters.slack.blocks import Markup, Message, format_markup, message
 from holdfast.api.chat.hints import hint_line
 from holdfast.catalogue.listing import Listing
-from holdfast.catalogue.rules.assessment import Standing, describe_state
+from holdfast.catalogue.rules.assessment import BackupAssessment, describe_state
 from holdfast.common.text.figures import age, human_bytes, minute, plural
 from holdfast.common.text.name_lists import join_first
 from holdfast.continuous.rules.timeline_text import timeline_rows
@@ -109,7 +109,7 @@ def backups_message(cluster: str, listing: Listing, now: datetime) -> Message:
     lines = [format_markup("*{}* {} of *{}*, newest first", count, "backup" if count == 1 else "backups", cluster)]
     shown = listing.entries[:_MAX_BACKUPS]
     taken = (each for each in listing.entries if not is_merged(each.backup_id))
-    last_good = next((each for each in taken if Standing(each, each.doubts).can_be_latest), None)
+    last_good = next((each for each in taken if BackupAssessment(each, each.doubts).can_be_latest), None)
     older = [last_good] if last_good and last_good not in shown else []
     for entry in (*shown, *older):
         marks = (", merged" if is_merged(entry.backup_id) else "") + (", held" if entry.held else "")

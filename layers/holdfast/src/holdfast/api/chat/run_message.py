@@ -166,7 +166,7 @@ def _progress_message(status: ChangeStatus, marks: frozenset[Mark], display_name
         nodes = format_markup(" on {}", ", ".join(active_nodes)) if active_nodes else Markup()
         no_return_note = Markup(" (point of no return)") if state.step.no_return else Markup()
         lines.append(format_markup("{} {}{}{}", _SYMBOLS[state.state], state.step.name, nodes, no_return_note))
-    lines += [format_markup("{}: {}", node, text) for node, text in record.progress.said.items()]
+    lines += [format_markup("{}: {}", node, text) for node, text in record.progress.progress_lines.items()]
     lines += [format_markup("*{}*", line) for line in describe_unreachable(record.progress.away)]
     return message(format_markup("{}{}", headline, completed), lines, command=f"holdfast run watch {record.run_id}")
 

@@ -22,7 +22,7 @@ from holdfast.models.etcd import EndpointFailure, MemberStatus
 from holdfast.models.node import NodeSurvey
 from holdfast.models.plan import Finding, MemberChoice, info, refuse, warn
 from holdfast.models.run import Pending
-from holdfast.models.storage import Side, StorageSpec
+from holdfast.models.storage import BucketKind, StorageSpec
 from holdfast.runs.roles import reach_finding
 from holdfast.runs.services import Services
 
@@ -138,13 +138,13 @@ def _store_findings(services: Services, spec: ClusterSpec, check_id: str) -> tup
 def probe_store(probe: StoreProbe, spec: ClusterSpec, storage: StorageSpec, check_id: str) -> tuple[Finding, ...]:
     """Check the snapshots bucket, and the secrets bucket if backups have a secrets bundle."""
     has_bundle = not spec.transport.reaches_only_etcd or distribution_of(spec.driver).bundle_needed
-    sides: tuple[Side, ...] = ("snapshots", "secrets") if has_bundle else ("snapshots",)
+    bucket_kinds: tuple[BucketKind, ...] = ("snapshots", "secrets") if has_bundle else ("snapshots",)
     findings: list[Finding] = []
-    for side in sides:
-        facts = probe.look(spec.id, storage, side, check_id)
+    for bucket_kind in bucket_kinds:
+        facts = probe.inspect(spec.id, storage, bucket_kind, check_id)
         found = store_findings(storage, facts, require_lock=spec.lock is not None)
         # One bucket has its problems only once.
-        is_same_bucket = storage.bucket is not None and storage.bucket_of(side) == storage.bucket
+        is_same_bucket = storage.bucket is not None and storage.bucket_of(bucket_kind) == storage.bucket
         reported = {finding.code for finding in findings} if is_same_bucket else set()
         findings += [finding for finding in found if finding.code not in reported]
     return tuple(findings)

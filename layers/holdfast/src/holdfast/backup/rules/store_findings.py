@@ -47,7 +47,7 @@ def store_findings(spec: StorageSpec, facts: StoreFacts, *, require_lock: bool =
 
 def _from_error(facts: StoreFacts, error: ErrorInfo, level: str) -> Finding:
     return Finding.model_validate(
-        {"level": level, "code": error.code, "text": f"{facts.side}: {error.message}", "hint": error.hint}
+        {"level": level, "code": error.code, "text": f"{facts.bucket_kind}: {error.message}", "hint": error.hint}
     )
 
 
@@ -59,7 +59,7 @@ def _success(facts: StoreFacts) -> Finding:
 
 
 def _location(facts: StoreFacts) -> str:
-    return f"{facts.side} in {facts.bucket}"
+    return f"{facts.bucket_kind} in {facts.bucket}"
 
 
 def _region(spec: StorageSpec, facts: StoreFacts) -> Iterator[Finding]:
@@ -238,7 +238,7 @@ def _leftovers(_: StorageSpec, facts: StoreFacts) -> Iterator[Finding]:
 
 
 def _plain_http(spec: StorageSpec, facts: StoreFacts) -> Iterator[Finding]:
-    if is_unencrypted(spec.endpoint) and facts.side == "snapshots":
+    if is_unencrypted(spec.endpoint) and facts.bucket_kind == "snapshots":
         yield plain_http_warning(str(spec.endpoint))
 
 

@@ -1,4 +1,4 @@
-"""Decide which backups count. A backup's standing is the list of its doubts; a good backup has none.
+"""Decide which backups count. A backup's assessment is the list of its doubts; a good backup has none.
 
 `latest`, retention, recovery, freshness, drills and restore plans all ask this module, and
 tests/unit/test_assessment_owner.py forbids them to compare a backup's state themselves.
@@ -66,7 +66,7 @@ _LABELS: dict[DoubtCode, str] = {
 
 
 @dataclass(frozen=True)
-class Standing:
+class BackupAssessment:
     """A backup and its doubts, the most serious first. `loss` explains the doubts `data_loss` and `shrunk`."""
 
     entry: BackupEntry
@@ -124,7 +124,7 @@ class Standing:
             origin.append(("new_keys", ""))
         return frozenset([*((doubt.code, lacks.get(doubt.code, "")) for doubt in self.doubts), *origin])
 
-    def may_displace(self, other: "Standing") -> bool:
+    def may_displace(self, other: "BackupAssessment") -> bool:
         """Return whether retention may count this backup against `other`, which must have at least its doubts.
 
         An unknown backup may be the worst of all, so it displaces none. An unsealed one can never be restored, so what
@@ -139,22 +139,24 @@ class Standing:
 class Latest:
     """What `latest` means: `chosen`, or None if no backup is usable. `passed_over` has the newer ones, newest first."""
 
-    chosen: Standing | None
-    passed_over: tuple[Standing, ...] = ()
+    chosen: BackupAssessment | None
+    passed_over: tuple[BackupAssessment, ...] = ()
 
     def reasons(self) -> Iterator[str]:
-        yield from (f"{standing.backup_id}: passed over: it {standing.objection}" for standing in self.passed_over)
+        yield from (
+            f"{assessment.backup_id}: passed over: it {assessment.objection}" for assessment in self.passed_over
+        )
         yield f"{self.chosen.backup_id}: chosen" if self.chosen else "no backup is usable"
 
 
-def standings(
+def assess_backups(
     entries: Sequence[BackupEntry],
     *,
     future_dated: Collection[str] = (),
     unknown: Collection[str] = (),
     now: datetime | None = None,
-) -> tuple[Standing, ...]:
-    """Return the standing of each of a cluster's backups, newest first.
+) -> tuple[BackupAssessment, ...]:
+    """Return the assessment of each of a cluster's backups, newest first.
 
     `future_dated` has the ids of the backups that are dated later than their upload. `unknown` has the ids of those
     whose statistics could not be read. `now` defaults to the time of the newest backup.
@@ -166,15 +168,15 @@ def standings(
     settled = _settled_falls(entries, losses, now or max(each.taken_at for each in dated))
     stale = _stale_copies(dated)
 
-    def standing(entry: BackupEntry) -> Standing:
+    def assessment(entry: BackupEntry) -> BackupAssessment:
         backup, loss = entry.backup_id, losses.get(entry.backup_id)
         is_settled = backup in settled and not entry.imported_at
         doubts = tuple(_doubts(entry, loss, backup in future_dated, backup in unknown, is_settled))
         if backup in stale:
             doubts += (Doubt(code="stale", text=_STALE_IMPORT if entry.imported_at else _STALE_MEMBER),)
-        return Standing(entry, doubts, loss)
+        return BackupAssessment(entry, doubts, loss)
 
-    return tuple(map(standing, sorted(entries, key=_position, reverse=True)))
+    return tuple(map(assessment, sorted(entries, key=_position, reverse=True)))
 
 
 def _position(entry: BackupEntry) -> tuple[str, float, str]:
@@ -271,8 +273,8 @@ def _doubts(
         yield Doubt(code="unknown", text="is not in the catalogue, so a loss of data cannot be ruled out")
 
 
-def choose_latest(ranked: Sequence[Standing]) -> Latest:
-    """Choose the newest backup that can be `latest`. `ranked` is the result of `standings`.
+def choose_latest(ranked: Sequence[BackupAssessment]) -> Latest:
+    """Choose the newest backup that can be `latest`. `ranked` is the result of `assess_backups`.
 
     If there is none, a doubted backup is better than no backup: the choice is the newest usable one, preferably with
     its data. The caller must then show its doubts. Unsealed backups are not backups yet, so they are not passed over.
@@ -283,8 +285,8 @@ def choose_latest(ranked: Sequence[Standing]) -> Latest:
     return Latest(chosen, tuple(each for each in newer if each.entry.state != "unsealed"))
 
 
-def _fallback_rank(standing: Standing) -> tuple[bool, bool, bool]:
-    return standing.has("data_loss"), standing.has("outvoted"), not standing.can_be_latest
+def _fallback_rank(assessment: BackupAssessment) -> tuple[bool, bool, bool]:
+    return assessment.has("data_loss"), assessment.has("outvoted"), not assessment.can_be_latest
 
 
 def with_open_member_doubts(entries: Iterable[BackupEntry]) -> list[BackupEntry]:
@@ -293,7 +295,7 @@ def with_open_member_doubts(entries: Iterable[BackupEntry]) -> list[BackupEntry]
     return sorted(recorded, key=lambda entry: entry.backup_id)
 
 
-def witnesses(ranked: Sequence[Standing], kept: Collection[str]) -> dict[str, str]:
+def witnesses(ranked: Sequence[BackupAssessment], kept: Collection[str]) -> dict[str, str]:
     """Return the backups without which one of `kept` would be judged differently, each with the reason to keep it too.
 
     A loss of data shows only next to an earlier backup. An intended one looks like a loss without its acceptance, and
@@ -318,7 +320,7 @@ def witnesses(ranked: Sequence[Standing], kept: Collection[str]) -> dict[str, st
     return needed
 
 
-def _links(ranked: Sequence[Standing], kept: Collection[str]) -> list[BackupEntry]:
+def _links(ranked: Sequence[BackupAssessment], kept: Collection[str]) -> list[BackupEntry]:
     """Return as few further backups as it takes for no good one of `kept` to look like a loss of data."""
     good = {each.backup_id for each in ranked if not each.loss}
     staying = [each.entry for each in ranked if each.backup_id in kept]
@@ -344,7 +346,7 @@ def _links(ranked: Sequence[Standing], kept: Collection[str]) -> list[BackupEntr
     return narrow([], sorted(others, key=lambda entry: (not entry.accepted, entry.backup_id)))
 
 
-def _next_backup(ranked: Sequence[Standing]) -> BackupEntry | None:
+def _next_backup(ranked: Sequence[BackupAssessment]) -> BackupEntry | None:
     """Imagine a slightly smaller backup after the newest, which needs a baseline too. None if it would be a loss."""
     newest = next((each.entry for each in ranked if each.can_be_latest and not each.entry.imported_at), None)
     if newest is None:
@@ -355,7 +357,9 @@ def _next_backup(ranked: Sequence[Standing]) -> BackupEntry | None:
     return None if upcoming.backup_id in data_losses([*(each.entry for each in ranked), upcoming]) else upcoming
 
 
-def newest_with_fallbacks(ranked: Sequence[Standing], count: int, *, with_bundles: Collection[str] = ()) -> set[str]:
+def newest_with_fallbacks(
+    ranked: Sequence[BackupAssessment], count: int, *, with_bundles: Collection[str] = ()
+) -> set[str]:
     """Return the ids of the newest usable backups and, if these have doubts, of the best ones to fall back on.
 
     `with_bundles` has the ids of those that have a secrets bundle. An emergency backup has none, and no doubt for it.
@@ -390,7 +394,7 @@ def describe_state(entry: BackupEntry) -> str:
 
 
 def is_verified(state: State) -> bool:
-    """Return whether a backup's objects were read back intact. To choose among backups, use their standings."""
+    """Return whether a backup's objects were read back intact. To choose among backups, use their assessments."""
     return state == "verified"
 
 

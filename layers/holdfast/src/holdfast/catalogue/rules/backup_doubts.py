@@ -2,14 +2,14 @@
 
 from collections.abc import Iterator, Sequence
 
-from holdfast.catalogue.rules.assessment import Standing
+from holdfast.catalogue.rules.assessment import BackupAssessment
 from holdfast.catalogue.rules.falls import RESTORE_CANDIDATE
 from holdfast.common.text.figures import plural
 from holdfast.models.backup import DoubtCode, Manifest
 from holdfast.models.plan import Finding, info, warn
 
 PASSED_OVER = "backup_passed_over"
-STANDING_UNKNOWN = "backup_standing_unknown"
+ASSESSMENT_UNKNOWN = "backup_standing_unknown"
 LACKS_BUNDLE = "backup_lacks_bundle"
 _PROVISIONAL = "backup_provisional"
 # The code and hint of each doubt's warning. `check_backup_state` reports the other doubts from the backup's own files.
@@ -30,7 +30,7 @@ _WARNINGS: dict[DoubtCode, tuple[str, str]] = {
     "disputed": (_PROVISIONAL, "It may be corrupt. Choose another: holdfast backup list {}"),
     "future_dated": ("backup_future_dated", "Check whether a more recent backup exists: holdfast backup list {}"),
     "missing_bundle": (LACKS_BUNDLE, "If the nodes lost their files, choose another: holdfast backup list {}"),
-    "unknown": (STANDING_UNKNOWN, "Rebuild the catalogue: holdfast backup index {}"),
+    "unknown": (ASSESSMENT_UNKNOWN, "Rebuild the catalogue: holdfast backup index {}"),
 }
 _DOUBT_CODES = frozenset(
     (*(code for code, _ in _WARNINGS.values()), "backup_not_verified", "backup_failed_drill", "backup_incomplete")
@@ -39,11 +39,11 @@ _DOUBT_CODES = frozenset(
 _MAX_NAMED = 10
 
 
-def doubt_warnings(standing: Standing) -> Iterator[Finding]:
-    for doubt in standing.doubts:
+def doubt_warnings(assessment: BackupAssessment) -> Iterator[Finding]:
+    for doubt in assessment.doubts:
         if doubt.code in _WARNINGS:
             code, hint = _WARNINGS[doubt.code]
-            yield warn(code, f"{standing.backup_id} {doubt.text}", hint.format(standing.entry.cluster_id))
+            yield warn(code, f"{assessment.backup_id} {doubt.text}", hint.format(assessment.entry.cluster_id))
 
 
 def corruption_warnings(manifest: Manifest) -> Iterator[Finding]:
@@ -53,12 +53,12 @@ def corruption_warnings(manifest: Manifest) -> Iterator[Finding]:
         yield warn(_PROVISIONAL, f"when {manifest.backup_id} was taken: {each.text}", hint)
 
 
-def passed_over_findings(newer: Sequence[Standing]) -> Iterator[Finding]:
+def passed_over_findings(newer: Sequence[BackupAssessment]) -> Iterator[Finding]:
     """Name the backups that `latest` passes over. Unverified and undone ones are routine around a restore."""
-    for standing in newer[:_MAX_NAMED]:
-        finding = info if standing.doubts[0].code in ("not_verified", "undone") else warn
-        entry, text = standing.entry, f"{standing.backup_id} is newer, but {standing.objection}"
-        if entry.emergency and standing.has("not_verified") and not (entry.undone or entry.possibly_dirty):
+    for assessment in newer[:_MAX_NAMED]:
+        finding = info if assessment.doubts[0].code in ("not_verified", "undone") else warn
+        entry, text = assessment.entry, f"{assessment.backup_id} is newer, but {assessment.objection}"
+        if entry.emergency and assessment.has("not_verified") and not (entry.undone or entry.possibly_dirty):
             text += f". To use it, first run: holdfast backup verify {entry.cluster_id} {entry.backup_id}"
         yield finding(PASSED_OVER, text)
     if rest := newer[_MAX_NAMED:]:
@@ -70,12 +70,12 @@ def passed_over_findings(newer: Sequence[Standing]) -> Iterator[Finding]:
         yield warn(PASSED_OVER, text)
 
 
-def is_about_standing(finding: Finding) -> bool:
-    """Return whether `standing_facts` reports the finding."""
+def is_about_assessment(finding: Finding) -> bool:
+    """Return whether `assessment_facts` reports the finding."""
     return finding.code in (*_DOUBT_CODES, PASSED_OVER, RESTORE_CANDIDATE)
 
 
-def standing_facts(findings: Sequence[Finding]) -> Iterator[tuple[str, str]]:
+def assessment_facts(findings: Sequence[Finding]) -> Iterator[tuple[str, str]]:
     """Yield the (label, value) pairs that open a plan's summary. The summary shows refusals anyway."""
     doubts = [each.text for each in findings if each.code in _DOUBT_CODES and each.level != "refuse"]
     newer = [each.text for each in findings if each.code == PASSED_OVER]

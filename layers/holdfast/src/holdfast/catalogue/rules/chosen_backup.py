@@ -47,7 +47,7 @@ class ChosenBackup:
     unmerged: bool = False  # in a dry run, the base stands in for a point that has no backup yet
     on_current_timeline: bool = False  # the log has been unbroken since the point, so no restore came in between
     notes: tuple[Finding, ...] = ()  # about the continuous log
-    standing: tuple[Finding, ...] = ()  # how it compares with the cluster's other backups
+    assessment: tuple[Finding, ...] = ()  # how it compares with the cluster's other backups
     source: RestoreSource | None = None  # set if Holdfast chose it
     keys: KeyComparison | None = None  # set for the plan of a restore
     has_damaged_bundle: bool = False

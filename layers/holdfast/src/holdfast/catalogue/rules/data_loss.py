@@ -16,7 +16,7 @@ from collections.abc import Mapping, Sequence
 from dataclasses import dataclass
 from datetime import datetime
 
-from holdfast.catalogue.rules.assessment import Standing, choose_latest
+from holdfast.catalogue.rules.assessment import BackupAssessment, choose_latest
 from holdfast.catalogue.rules.suspicion import MIN_KEYS_RATIO, accept_command
 from holdfast.common.naming import parse_backup_id
 from holdfast.common.text.advised_restore import advised_restore
@@ -61,7 +61,7 @@ def backup_sample(entry: BackupEntry, database: DatabaseSummary) -> Sample:
     )
 
 
-def backups_to_sample(ranked: Sequence[Standing], live: Sample | None = None) -> list[BackupEntry]:
+def backups_to_sample(ranked: Sequence[BackupAssessment], live: Sample | None = None) -> list[BackupEntry]:
     """Return the backups that `diagnose` needs: none if the newest one is good and there is no `live` sample."""
     good, doubted = _good_and_doubted(ranked)
     if not good or not (doubted or live):
@@ -71,11 +71,13 @@ def backups_to_sample(ranked: Sequence[Standing], live: Sample | None = None) ->
     return list({entry.backup_id: entry for entry in (good[0], *doubted, *filter(None, sources))}.values())
 
 
-def diagnose(ranked: Sequence[Standing], samples: Mapping[str, Sample], live: Sample | None = None) -> LostData | None:
+def diagnose(
+    ranked: Sequence[BackupAssessment], samples: Mapping[str, Sample], live: Sample | None = None
+) -> LostData | None:
     """Return the diagnosis, or None if nothing shows that the cluster has lost its data.
 
-    `ranked` is the result of `standings`, and `samples` has those of `backups_to_sample` that could be read, by id.
-    `live` is the most advanced running member, and overrules the backups.
+    `ranked` is the result of `assess_backups`, and `samples` has those of `backups_to_sample` that could be read, by
+    id. `live` is the most advanced running member, and overrules the backups.
     """
     good, doubted = _good_and_doubted(ranked)
     latest = choose_latest(ranked).chosen
@@ -171,7 +173,7 @@ def with_diagnosis_first(freshness: Freshness, loss: LostData | None) -> Freshne
     return freshness.model_copy(update={"lost_data": loss, "findings": (loss_finding(loss), *others)})
 
 
-def _good_and_doubted(ranked: Sequence[Standing]) -> tuple[list[BackupEntry], list[BackupEntry]]:
+def _good_and_doubted(ranked: Sequence[BackupAssessment]) -> tuple[list[BackupEntry], list[BackupEntry]]:
     """Return the good backups that no restore undid, newest first, and the later ones that lack data, oldest first."""
     current = [
         each for each in ranked if each.entry.is_witness and not each.entry.undone and not each.has("future_dated")

@@ -22,7 +22,7 @@ from dataclasses import dataclass
 from datetime import datetime, timedelta
 from itertools import takewhile
 
-from holdfast.catalogue.rules.assessment import FALL_HOLD, Standing, choose_latest
+from holdfast.catalogue.rules.assessment import FALL_HOLD, BackupAssessment, choose_latest
 from holdfast.catalogue.rules.rewinds import KEPT_DAYS
 from holdfast.catalogue.rules.suspicion import MIN_KEYS_RATIO
 from holdfast.common.text.figures import age, minute
@@ -45,7 +45,7 @@ class _Fall:
 
 
 def candidate_findings(
-    ranked: Sequence[Standing], now: datetime, log_end: Callable[[], datetime | None], *, is_healthy: bool
+    ranked: Sequence[BackupAssessment], now: datetime, log_end: Callable[[], datetime | None], *, is_healthy: bool
 ) -> tuple[Finding, ...]:
     """Return the states between which the approver of a restore has to choose, or () if there is no fall."""
     fall = _open_fall(ranked)
@@ -65,7 +65,7 @@ def candidate_findings(
     )
 
 
-def backup_before_fall(ranked: Sequence[Standing], live_keys: int | None) -> str:
+def backup_before_fall(ranked: Sequence[BackupAssessment], live_keys: int | None) -> str:
     """Return the backup that `latest` is held back at, or "" if there is none or the cluster has its size again."""
     fall = _open_fall(ranked)
     if fall is None or fall.held_until is None or live_keys is None:
@@ -73,7 +73,7 @@ def backup_before_fall(ranked: Sequence[Standing], live_keys: int | None) -> str
     return fall.before.backup_id if live_keys < MIN_KEYS_RATIO * fall.before.live_keys else ""
 
 
-def latest_findings(ranked: Sequence[Standing], now: datetime) -> tuple[Finding, ...]:
+def latest_findings(ranked: Sequence[BackupAssessment], now: datetime) -> tuple[Finding, ...]:
     """Say what `latest` stands for, if a fall makes that a choice."""
     fall, latest = _open_fall(ranked), choose_latest(ranked).chosen
     if fall is None or latest is None:
@@ -89,7 +89,7 @@ def latest_findings(ranked: Sequence[Standing], now: datetime) -> tuple[Finding,
     return (info("latest_backup", text, hint),)
 
 
-def kept_for_falls(ranked: Sequence[Standing], kept: Collection[str]) -> dict[str, str]:
+def kept_for_falls(ranked: Sequence[BackupAssessment], kept: Collection[str]) -> dict[str, str]:
     """Return the backups to keep besides `kept`, each with its reason.
 
     A cluster that grows back to its size ends the alarm, but may still lack what was deleted.
@@ -106,14 +106,14 @@ def kept_for_falls(ranked: Sequence[Standing], kept: Collection[str]) -> dict[st
     return {backup: reason for backup, reason in needed.items() if backup not in kept}
 
 
-def _history(ranked: Sequence[Standing]) -> list[Standing]:
+def _history(ranked: Sequence[BackupAssessment]) -> list[BackupAssessment]:
     """Return the usable backups from which the cluster's data descends, newest first."""
     return [
         each for each in ranked if each.is_usable and each.entry.is_witness and not each.has("undone", "future_dated")
     ]
 
 
-def _open_fall(ranked: Sequence[Standing]) -> _Fall | None:
+def _open_fall(ranked: Sequence[BackupAssessment]) -> _Fall | None:
     """Return the fall that the newest backup shows. After a wipe, that is the newest backup before the wipe."""
     history = [each for each in _history(ranked) if each.loss is None or each.loss.is_fall]
     if not history or (loss := history[0].loss) is None:

@@ -4,9 +4,10 @@ Only verified backups count, and the newest are never removed. Ages are relative
 nothing expires while a schedule is stopped. The current time is used only to check whether a lock, or an import's
 grace period, has expired.
 
-A backup displaces only backups that have at least its doubts (standing.py): one is removed only if the rules would also
-remove it without the backups that may not displace it. The rules limit each such group, so doubts never stop retention.
-After a long gap, old backups stay until several new ones exist, so that one wrong date cannot expire them all.
+A backup displaces only backups that have at least its doubts (assessment.py): one is removed only if the rules would
+also remove it without the backups that may not displace it. The rules limit each such group, so doubts never stop
+retention. After a long gap, old backups stay until several new ones exist, so that one wrong date cannot expire them
+all.
 
 Scheduled and manual backups count separately, or manual ones would displace the others while a schedule is paused. Each
 period keeps its last backup, so that running retention again gives the same result.
@@ -40,10 +41,10 @@ from itertools import pairwise
 from typing import Protocol
 
 from holdfast.catalogue.rules.assessment import (
-    Standing,
+    BackupAssessment,
+    assess_backups,
     is_restorable,
     is_verified,
-    standings,
     verified_entries,
     witnesses,
 )
@@ -111,9 +112,9 @@ def decide(
     holds the cluster's lease, so an unsealed entry other than `current` must have been left by a run that has ended.
     `damage_times` has the times at which damage was found, by backup id. `log_bases` has the reason for each backup
     that the continuous log needs, and `in_use` for each that a restore needs. `future_dated` and `unknown` are as for
-    `standings`.
+    `assessments`.
     """
-    ranked = standings(entries, future_dated=future_dated, unknown=unknown)
+    ranked = assess_backups(entries, future_dated=future_dated, unknown=unknown)
     pause_reason = next((each.text for each in findings if each.level == "refuse"), "")
     build = partial(
         _build_policy,
@@ -126,30 +127,30 @@ def decide(
     policy = build([each.entry for each in ranked])
     peer_policies: dict[Hashable, tuple[_Policy, list[BackupEntry]]] = {}
 
-    def among_peers(standing: Standing) -> _Policy:
+    def among_peers(assessment: BackupAssessment) -> _Policy:
         """Return the policy over only those backups that may displace this one."""
-        key = (standing.shortcomings, standing.entry.state)
+        key = (assessment.shortcomings, assessment.entry.state)
         if key not in peer_policies:
-            peers = [each.entry for each in ranked if each.may_displace(standing)]
+            peers = [each.entry for each in ranked if each.may_displace(assessment)]
             peer_policies[key] = build(peers), peers
         shared, peers = peer_policies[key]
-        if not standing.has("unknown"):
+        if not assessment.has("unknown"):
             return shared
         # Unknown backups are no peers of each other, so each one competes alone with those that stay.
         staying = [each for each in peers if each.backup_id in shared.rules or each.backup_id in shared.floor]
-        return build(sorted((*staying, standing.entry), key=lambda each: each.backup_id, reverse=True))
+        return build(sorted((*staying, assessment.entry), key=lambda each: each.backup_id, reverse=True))
 
-    def verdict(standing: Standing) -> Verdict:
-        entry = standing.entry
+    def verdict(assessment: BackupAssessment) -> Verdict:
+        entry = assessment.entry
         lock, damaged_at = (locks or {}).get(entry.backup_id), (damage_times or {}).get(entry.backup_id)
         first = policy.verdict(entry, lock, now, damaged_at)
         if log_bases and entry.backup_id in log_bases and not (first.kept_by or entry.held):
             return _kept(first, log_bases[entry.backup_id])
         if in_use and entry.backup_id in in_use and not first.keep:
             return _kept(first, in_use[entry.backup_id])
-        return first if first.keep else among_peers(standing).verdict(entry, lock, now, damaged_at)
+        return first if first.keep else among_peers(assessment).verdict(entry, lock, now, damaged_at)
 
-    verdicts = [verdict(standing) for standing in ranked]
+    verdicts = [verdict(assessment) for assessment in ranked]
     kept = {each.backup_id for each in verdicts if each.keep}
     needed = kept_for_rewinds(find_rewinds(entries, future_dated), kept)
     needed |= kept_for_falls(ranked, kept)

@@ -71,7 +71,7 @@ def _new_lines(observation: Observation, previous: str) -> Iterator[str]:
 
 
 def node_messages(progress: "Progress") -> str:
-    return "; ".join(f"{node}: {message}" for node, message in progress.said.items())
+    return "; ".join(f"{node}: {message}" for node, message in progress.progress_lines.items())
 
 
 def percentage(progress: "Progress") -> int:

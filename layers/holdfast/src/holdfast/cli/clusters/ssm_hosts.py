@@ -78,7 +78,7 @@ def open_shells(session: Session, transport: "SsmTransport") -> dict[str, Callab
                 connection,
                 instance,
                 Command(script, timeout_s=_SCRIPT_TIMEOUT_S, poll_wait_s=10, is_query=True),
-                look_id=query_id,
+                query_id=query_id,
                 name="init",
                 number=next(numbers),
                 clock=session.services.clock,

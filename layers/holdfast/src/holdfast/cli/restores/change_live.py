@@ -194,7 +194,7 @@ def node_messages(state: StepState, progress: "Progress") -> dict[str, str]:
     if progress.step != state.step.name:
         return {}
     busy = state.nodes_in("at work", "going back")
-    return {node: message for node, message in progress.said.items() if node in busy}
+    return {node: message for node, message in progress.progress_lines.items() if node in busy}
 
 
 class _ChangeTable:

@@ -80,7 +80,7 @@ def _header(plan: "RestorePlan") -> Iterator[tuple[str, str]]:
         if plan.backup_id:
             hashed = "" if plan.hash_kv is None else f", HashKV {plan.hash_kv}"
             keys = "" if plan.unmerged else f", {sum(plan.counts.values())} keys"
-            keys += " with those of the running pods" if plan.mixture else ""
+            keys += " with those of the running pods" if plan.merged_snapshot else ""
             yield "database", f"revision {plan.revision}{hashed}{keys}"
         yield "fallback", _emergency_backup_text(plan)
     if plan.requested_by:

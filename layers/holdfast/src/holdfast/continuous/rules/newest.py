@@ -10,7 +10,7 @@ from datetime import UTC, datetime
 from itertools import pairwise
 from typing import NamedTuple
 
-from holdfast.catalogue.rules.assessment import Standing
+from holdfast.catalogue.rules.assessment import BackupAssessment
 from holdfast.common.log_keys import parse_timeline_id
 from holdfast.common.times import format_time, target_options
 from holdfast.continuous.rules.timeline_text import gap_text
@@ -45,7 +45,7 @@ def newest_good_point(
     timeline: Timeline,
     records: Sequence[TimelineRecord],
     backups: Sequence[LogBase],
-    ranked: Sequence[Standing],
+    ranked: Sequence[BackupAssessment],
     point_of: Callable[[str], RecoveryPoint | None] = lambda _backup: None,
 ) -> NewestPoint:
     """Return the point, with notes on all that is newer. If every base is doubted, return the end of the log.
@@ -87,11 +87,11 @@ def _passed_over_note(newest: LogRange, reason: str) -> str:
     )
 
 
-def _doubt_notes(point: NewestPoint, newest: LogRange, doubted: Mapping[str, Standing]) -> Iterator[str]:
-    standing = doubted.get(newest.bases[-1].backup_id)
-    if standing is None:
+def _doubt_notes(point: NewestPoint, newest: LogRange, doubted: Mapping[str, BackupAssessment]) -> Iterator[str]:
+    assessment = doubted.get(newest.bases[-1].backup_id)
+    if assessment is None:
         return
-    doubt = f"backup {standing.backup_id} {standing.doubts[0].text}"
+    doubt = f"backup {assessment.backup_id} {assessment.doubts[0].text}"
     if (point.range, point.revision) == (newest, newest.last_revision):
         yield f"The log has no point without a doubt: {doubt}."
         return
@@ -114,7 +114,7 @@ def _backup_notes(point: NewestPoint, backups: Sequence[LogBase]) -> Iterator[st
 
 
 def _history_notes(
-    point: NewestPoint, timeline: Timeline, records: Sequence[TimelineRecord], ranked: Sequence[Standing]
+    point: NewestPoint, timeline: Timeline, records: Sequence[TimelineRecord], ranked: Sequence[BackupAssessment]
 ) -> Iterator[str]:
     if lost := next((gap for gap in timeline.gaps if gap.is_loss and gap.start >= point.range.end), None):
         override = " To include them, pass --allow log_unsigned." if lost.reason == "unsigned" else ""

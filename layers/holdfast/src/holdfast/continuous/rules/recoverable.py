@@ -18,7 +18,7 @@ from dataclasses import dataclass, replace
 from datetime import UTC, datetime, timedelta
 from itertools import dropwhile, pairwise, takewhile
 
-from holdfast.catalogue.rules.assessment import Standing, standings
+from holdfast.catalogue.rules.assessment import BackupAssessment, assess_backups
 from holdfast.common.log_keys import parse_timeline_id, timeline_id
 from holdfast.continuous.rules.heads import heads_of
 from holdfast.continuous.rules.listing import LogListing
@@ -281,15 +281,15 @@ def _end_reason(log: StoredLog, child: str) -> EndReason:
     return "data_loss" if child in log.after_data_loss else parse_timeline_id(child)[1]
 
 
-def standings_at_first_backup(ranked: Sequence[Standing], since: datetime) -> tuple[Standing, ...]:
-    """Return the standings as they were when the first backup since a time was new: not yet undone or accepted."""
+def assessments_at_first_backup(ranked: Sequence[BackupAssessment], since: datetime) -> tuple[BackupAssessment, ...]:
+    """Return the assessments as they were when the first backup since a time was new: not yet undone or accepted."""
     first = next((each.entry for each in reversed(ranked) if each.is_usable and each.entry.taken_at >= since), None)
     if first is None:
         return ()
     older = [each.entry for each in ranked if each.backup_id < first.backup_id]
     undone_later = list(takewhile(lambda entry: first.undone and entry.undone, older))
     fresh = (entry.model_copy(update={"undone": False}) for entry in undone_later)
-    return standings(
+    return assess_backups(
         [first.model_copy(update={"undone": False, "accepted": False}), *fresh, *older[len(undone_later) :]]
     )
 

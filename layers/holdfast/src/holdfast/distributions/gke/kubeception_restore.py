@@ -66,7 +66,7 @@ class PodsRestorer:
 class _Steps:
     restorer: PodsRestorer
     task: RestoreTask
-    keep_dir: str
+    work_dir: str
 
     def build(self) -> tuple[RestoreStep, ...]:
         plane, revision = self.restorer.plane, self.task.revision + self.task.bump
@@ -146,7 +146,7 @@ class _Steps:
             phase="Restore",
             title="In each member's volume, rebuild its data from the snapshot with a new cluster token",
             script="gke/rebuild_members",
-            commands=self._commands(**self._volume_values, keep=self.keep_dir, **new),
+            commands=self._commands(**self._volume_values, keep=self.work_dir, **new),
             timeout_s=count * (_VOLUME_S + snapshot_timeout_s(task.raw_size)),
             done_when="every volume has the new data next to the old, with the same owner and mode",
             undo="gke/forget_members",

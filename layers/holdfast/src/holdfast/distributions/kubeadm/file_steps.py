@@ -77,7 +77,13 @@ def check_files(
 def edit_to_join(run_id: str, node: TaskNode, initial_cluster: str, name: str) -> RestoreStep | None:
     """Return None if the settings are right already, as they are in an edited bundle."""
     edits = () if node.bundle else _join_edits(node, initial_cluster)
-    command = edit_on(run_id, node, edits, "node", aside="" if node.etcd_unit else values.aside(run_id, node)["aside"])
+    command = edit_on(
+        run_id,
+        node,
+        edits,
+        "node",
+        stopped_manifests_dir="" if node.etcd_unit else values.stopped_manifests_dir(run_id, node)["aside"],
+    )
     title = f"Edit etcd's settings on {node.name} to join the existing cluster"
     return edit_step(name, "RestartCluster", title, [command])
 

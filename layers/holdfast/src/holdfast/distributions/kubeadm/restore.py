@@ -214,7 +214,7 @@ def join_files(run_id: str, new: TaskNode, initial_cluster: str, *, name: str) -
     """Return the step for a node whose settings are unknown."""
     if new.etcd_unit:
         return _join_unit(run_id, new, new.etcd_unit, initial_cluster, name)
-    paths = data_paths(run_id, new) | values.aside(run_id, new)
+    paths = data_paths(run_id, new) | values.stopped_manifests_dir(run_id, new)
     return RestoreStep(
         name=name,
         phase="RestartCluster",

@@ -110,7 +110,7 @@ def assumed_facts(survey: NodeSurvey, etcd_version: str) -> RestoreFacts:
     )
 
 
-def aside(run_id: str, node: TaskNode) -> dict[str, str]:
+def stopped_manifests_dir(run_id: str, node: TaskNode) -> dict[str, str]:
     """Return where stopped manifests go: outside the static pod folder, because kubelet runs every file there."""
     folder = PurePosixPath(node.static_pod_dir or _MANIFESTS)
     return {"aside": str(folder.parent / f"holdfast-{run_id}")}
@@ -126,7 +126,7 @@ def pods(run_id: str, node: TaskNode, containers: Iterable[str], *, starting: bo
     files = node.desired_pods if starting else node.current_pods
     lines = [f"{file.container} {file.path}" for name in names for file in files if file.container == name]
     name = {"node_name": node.name_override} if node.name_override and not starting else {}
-    return aside(run_id, node) | {"pods": "\n".join(lines), "limit_s": str(PODS_S)} | name
+    return stopped_manifests_dir(run_id, node) | {"pods": "\n".join(lines), "limit_s": str(PODS_S)} | name
 
 
 def unit(node: TaskNode) -> dict[str, str]:

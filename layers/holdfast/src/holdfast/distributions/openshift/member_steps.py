@@ -16,10 +16,10 @@ from holdfast.distributions.openshift.shared_steps import (
     ROLLOUT_S,
     MemberTask,
     access,
-    keep_dir,
     limit,
     member_secrets,
     node_command,
+    work_dir,
 )
 from holdfast.models.restore import RestoreStep
 from holdfast.restore.execution.rules.restore_task import report_step
@@ -139,7 +139,7 @@ def delete_secrets(task: MemberTask) -> RestoreStep:
         title=f"Delete the three certificate secrets of the member on {task.name} ({task.tallies[1]})",
         script="openshift/delete_secrets",
         commands=(
-            node_command(task.helper, keep_dir(task.run_id), {"secrets": member_secrets(task.name)}, limit(OC_S)),
+            node_command(task.helper, work_dir(task.run_id), {"secrets": member_secrets(task.name)}, limit(OC_S)),
         ),
         timeout_s=3 * OC_S,
         done_when="the three original secrets are gone",
@@ -227,4 +227,4 @@ def members_settled(task: MemberTask) -> RestoreStep:
 
 
 def _machine_values(task: MemberTask) -> dict[str, str]:
-    return keep_dir(task.run_id) | {"machine": task.machine, "new_machine": task.new_machine}
+    return work_dir(task.run_id) | {"machine": task.machine, "new_machine": task.new_machine}

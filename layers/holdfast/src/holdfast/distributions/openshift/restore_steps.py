@@ -17,10 +17,10 @@ from holdfast.distributions.openshift.shared_steps import (
     VENDOR_SCRIPT_TIMEOUT_S,
     OpenShiftTask,
     QuorumTask,
-    aside,
-    keep_dir,
     limit,
     node_command,
+    stopped_manifests_dir,
+    work_dir,
 )
 from holdfast.models.restore import RestoreStep
 from holdfast.restore.execution.rules.restore_task import TaskNode, report_step
@@ -219,7 +219,7 @@ def save_old(task: OpenShiftTask) -> RestoreStep:
         phase="Shutdown",
         title="Move aside the old data from an earlier restore: the vendor's script would delete it",
         script="openshift/save_old",
-        commands=(node_command(task.recovery, keep_dir(task.run_id), {"backup_dir": shared.BACKUP_DIR}),),
+        commands=(node_command(task.recovery, work_dir(task.run_id), {"backup_dir": shared.BACKUP_DIR}),),
         timeout_s=2 * TIMEOUT_MARGIN_S,
         done_when=f"{shared.BACKUP_DIR} has no data from an earlier restore",
         undo="openshift/put_old_back",
@@ -227,7 +227,7 @@ def save_old(task: OpenShiftTask) -> RestoreStep:
 
 
 def disable_etcd(task: OpenShiftTask) -> RestoreStep:
-    values = keep_dir(task.run_id) | {"stopped_dir": shared.STOPPED_DIR} | limit(2 * PODS_S)
+    values = work_dir(task.run_id) | {"stopped_dir": shared.STOPPED_DIR} | limit(2 * PODS_S)
     return RestoreStep(
         name="disable-etcd",
         phase="Shutdown",
@@ -252,7 +252,7 @@ def cluster_restore(task: OpenShiftTask) -> RestoreStep:
             node_command(
                 task.recovery,
                 task.stage,
-                keep_dir(task.run_id),
+                work_dir(task.run_id),
                 values,
                 {"node_name": task.recovery.name},
                 limit(seconds),
@@ -350,7 +350,7 @@ def copy_data(task: QuorumTask) -> RestoreStep:
         phase="Shutdown",
         title="Save a copy of the surviving data",
         script="openshift/copy_data",
-        commands=(node_command(task.host, keep_dir(task.run_id), shared.data_dir()),),
+        commands=(node_command(task.host, work_dir(task.run_id), shared.data_dir()),),
         timeout_s=snapshot_timeout_s(task.raw_size),
         done_when="the copy is complete and synced to disk",
         undo="openshift/forget_copy",
@@ -358,7 +358,12 @@ def copy_data(task: QuorumTask) -> RestoreStep:
 
 
 def quorum_restore(task: QuorumTask) -> RestoreStep:
-    values = keep_dir(task.run_id) | aside(task.run_id) | {"node_name": task.host.name} | limit(VENDOR_SCRIPT_TIMEOUT_S)
+    values = (
+        work_dir(task.run_id)
+        | stopped_manifests_dir(task.run_id)
+        | {"node_name": task.host.name}
+        | limit(VENDOR_SCRIPT_TIMEOUT_S)
+    )
     return RestoreStep(
         name="quorum-restore",
         phase="Restore",

@@ -41,13 +41,13 @@ def ssh_session_advice(plan: RestorePlan) -> Iterator[str]:
 
 def after_vendor_script(plan: RestorePlan, step: str) -> Iterator[str]:
     """Yield the instructions for continuing after a failure in or after `step`."""
-    keep = _keep_dir(plan)
+    kept = _work_dir(plan)
     yield f"## After step {step}"
     yield (
         "Fix the problem and continue: every block is safe to repeat. Before the vendor's script runs again, the data "
-        f"that it replaced is moved to `{keep}`. The vendor offers no rollback from here, but the old data is kept. On "
-        f"this step's host it is in `/var/lib/etcd-backup/member` or under `{keep}`; on the others, in `/var/lib/etcd` "
-        f"or `{keep}/etcd`. Never put it back on only one host: mixing old and new data corrupts the cluster."
+        f"that it replaced is moved to `{kept}`. The vendor offers no rollback from here, but the old data is kept. On "
+        f"this step's host it is in `/var/lib/etcd-backup/member` or under `{kept}`; on the others, in `/var/lib/etcd` "
+        f"or `{kept}/etcd`. Never put it back on only one host: mixing old and new data corrupts the cluster."
     )
 
 
@@ -61,11 +61,11 @@ def restoring_again(plan: RestorePlan) -> Iterator[str]:
     )
     nodes = dict.fromkeys(command.node for step in plan.steps for command in step.commands)
     stage = next((step.commands[0].values["stage"] for step in plan.steps if step.name == "fetch"), "")
-    values = {"keep": _keep_dir(plan), "stage": stage}
+    values = {"keep": _work_dir(plan), "stage": stage}
     yield from blocks((NodeCommand(node=node, values=values) for node in nodes), _RENAME_KEPT_DATA)
 
 
-def _keep_dir(plan: RestorePlan) -> str:
+def _work_dir(plan: RestorePlan) -> str:
     return next(
         (command.values["keep"] for step in plan.steps for command in step.commands if "keep" in command.values), ""
     )

@@ -182,12 +182,12 @@ OperatorKind = Literal["etcd", "kubeapiserver", "kubecontrollermanager", "kubesc
 REDEPLOYED_KINDS: tuple[OperatorKind, ...] = get_args(OperatorKind)
 
 
-def keep_dir(run_id: str) -> dict[str, str]:
+def work_dir(run_id: str) -> dict[str, str]:
     """Return the folder for markers and replaced files. It is on etcd's file system, and survives a reboot."""
     return {"keep": f"/var/lib/holdfast-old/{run_id}"}
 
 
-def aside(run_id: str) -> dict[str, str]:
+def stopped_manifests_dir(run_id: str) -> dict[str, str]:
     """Return where stopped manifests go: outside the static pod folder, because kubelet runs every file there."""
     return {"aside": f"/etc/kubernetes/holdfast-{run_id}"}
 
@@ -208,7 +208,7 @@ def stop_pods(
 ) -> RestoreStep:
     """Stop `components`: any of etcd, kube-apiserver, kube-controller-manager and kube-scheduler."""
     names = " and ".join(components)
-    values = {"components": " ".join(components)} | aside(run_id) | limit(PODS_S)
+    values = {"components": " ".join(components)} | stopped_manifests_dir(run_id) | limit(PODS_S)
     return RestoreStep(
         name=name,
         phase=phase,
@@ -229,7 +229,7 @@ def put_data_aside(
         phase=phase,
         title="Move etcd's data aside: this member will sync from the others",
         script="openshift/put_data_aside",
-        commands=tuple(node_command(host, keep_dir(run_id), {"data_dir": DATA_DIR}) for host in hosts),
+        commands=tuple(node_command(host, work_dir(run_id), {"data_dir": DATA_DIR}) for host in hosts),
         timeout_s=2 * TIMEOUT_MARGIN_S,
         done_when=f"{DATA_DIR} is empty, and its contents are kept",
         undo="openshift/put_data_back",
@@ -243,7 +243,7 @@ def guard_off(host: TaskNode, run_id: str, *, phase: ChangePhase = "RestartClust
         phase=phase,
         title="Turn the quorum guard off, so that the operator can deploy members while the quorum is at risk",
         script="openshift/guard_off",
-        commands=(node_command(host, keep_dir(run_id), limit(OC_S)),),
+        commands=(node_command(host, work_dir(run_id), limit(OC_S)),),
         timeout_s=OC_S + TIMEOUT_MARGIN_S,
         done_when="etcd/cluster has the override",
         undo="openshift/guard_put_back" if phase == "Shutdown" else "",
@@ -256,7 +256,7 @@ def guard_on(host: TaskNode, run_id: str, *, phase: ChangePhase = "RestartCluste
         phase=phase,
         title="Turn the quorum guard back on, keeping other overrides",
         script="openshift/guard_on",
-        commands=(node_command(host, keep_dir(run_id), limit(OC_S)),),
+        commands=(node_command(host, work_dir(run_id), limit(OC_S)),),
         timeout_s=OC_S + TIMEOUT_MARGIN_S,
         done_when="etcd/cluster no longer has the override",
     )
@@ -270,7 +270,7 @@ def redeploy(host: TaskNode, run_id: str, kind: OperatorKind, *, phase: ChangePh
         title=f"Redeploy {kind} on every node",
         script="openshift/redeploy",
         commands=(
-            node_command(host, {"kind": kind, "reason": f"recovery-{run_id}"}, keep_dir(run_id), limit(ROLLOUT_S)),
+            node_command(host, {"kind": kind, "reason": f"recovery-{run_id}"}, work_dir(run_id), limit(ROLLOUT_S)),
         ),
         timeout_s=ROLLOUT_S + 2 * OC_S + TIMEOUT_MARGIN_S,
         done_when="NodeInstallerProgressing reports AllNodesAtLatestRevision, with a single, newer revision",
@@ -316,7 +316,7 @@ def tidy(run_id: str, hosts: Sequence[TaskNode], *, stage: str = "", all_manifes
         phase="Finished",
         title="Remove the downloads, which contain every Secret; store replaced manifests with the old data",
         script="openshift/tidy",
-        commands=tuple(node_command(host, values, aside(run_id), keep_dir(run_id)) for host in hosts),
+        commands=tuple(node_command(host, values, stopped_manifests_dir(run_id), work_dir(run_id)) for host in hosts),
         timeout_s=2 * TIMEOUT_MARGIN_S,
         done_when="the downloads are gone, and no replaced manifest is left aside",
     )

@@ -61,8 +61,8 @@ def restore_steps(task: RestoreTask) -> tuple[RestoreStep, ...]:
 
 
 def _container_values(run_id: str, containers: Iterable[str]) -> dict[str, str]:
-    aside = {"aside": f"{_KUBERNETES}/holdfast-{run_id}"}
-    return aside | {"containers": " ".join(containers), "limit_s": str(CONTAINER_TIMEOUT_S)}
+    stopped_manifests_dir = {"aside": f"{_KUBERNETES}/holdfast-{run_id}"}
+    return stopped_manifests_dir | {"containers": " ".join(containers), "limit_s": str(CONTAINER_TIMEOUT_S)}
 
 
 def _stop(

@@ -17,7 +17,7 @@ from holdfast.backup.server_token import unverifiable_error
 from holdfast.backup.stored_head import check_size
 from holdfast.backup.verification import compare as compare_with_manifest
 from holdfast.backup.verification import find_report
-from holdfast.catalogue.assessment import read_standings
+from holdfast.catalogue.assessment import read_assessments
 from holdfast.catalogue.bundle_checks import check_bundles
 from holdfast.catalogue.damage import reporting_damage
 from holdfast.catalogue.drill_history import failed_check, failed_decryption
@@ -198,7 +198,7 @@ class _Drill:
         if backup is None and requested:
             backup = resolve_backup_id(services, record.cluster_id, requested)
         if backup is None:  # a backup that failed its drill is tried again
-            ranked = read_standings(services.reader, record.cluster_id, services.clock(), drills=False)
+            ranked = read_assessments(services.reader, record.cluster_id, services.clock(), drills=False)
             latest = choose_latest(ranked).chosen
             backup = latest.backup_id if latest else None
         if backup is None:

@@ -8,7 +8,7 @@ from concurrent.futures import ThreadPoolExecutor
 from datetime import datetime
 
 from holdfast.adapters.storage.base import ObjectReader
-from holdfast.catalogue.assessment import standings_of
+from holdfast.catalogue.assessment import assessments_of
 from holdfast.catalogue.catalog import UNUSABLE_MANIFEST, list_backups, load_manifest
 from holdfast.catalogue.drill_history import recent_drills, record_if_readable
 from holdfast.catalogue.drill_records import list_drills
@@ -74,7 +74,7 @@ def schedule_drills(services: Services, now: datetime, cluster: str | None = Non
 
 def _due_drill(services: Services, spec: ClusterSpec, now: datetime) -> DrillRequest | None:
     reader = services.reader
-    ranked = standings_of(reader, list_backups(reader, spec.id), now)
+    ranked = assessments_of(reader, list_backups(reader, spec.id), now)
     usable = [each for each in ranked if each.is_usable and each.entry.taken_at <= now]
     # A drill should prove the backup that a restore would use.
     latest = choose_latest(usable).chosen

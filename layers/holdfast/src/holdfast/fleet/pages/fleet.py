@@ -451,7 +451,7 @@ def _steps(steps: Sequence[StepReport]) -> Markup:
 
 def _step(step: StepReport) -> Markup:
     nodes = [element("li", user_text(f"{node} {_describe_state(state)}")) for node, state in step.nodes.items()]
-    nodes += [element("li", user_text(f"{node}: {line}")) for node, line in step.said.items()]
+    nodes += [element("li", user_text(f"{node}: {line}")) for node, line in step.progress_lines.items()]
     nodes += [element("li", user_text(line), class_="away") for line in step.away]
     title = (
         user_text(step.title)

@@ -8,11 +8,11 @@ from typing import NamedTuple
 
 from holdfast.adapters.signing.base import Signing
 from holdfast.adapters.storage.base import ObjectReader, read_or_none
-from holdfast.catalogue.assessment import read_standings
+from holdfast.catalogue.assessment import read_assessments
 from holdfast.catalogue.catalog import list_backups, load_manifest, scan_objects
 from holdfast.catalogue.merged_retention import bundles_used_by
 from holdfast.catalogue.rules.assessment import (
-    Standing,
+    BackupAssessment,
     choose_latest,
     is_restorable,
     is_verified,
@@ -55,7 +55,7 @@ def plan_backups(
     bundles = _bundle_keys(secrets, cluster_id) if secrets else set()
     own = scan_objects(services.reader, cluster_id, merged=True)
     present = _present(services, reader, cluster_id, own) - {backup_of_bundle_key(key) for key in bundles - own_bundles}
-    ranked = read_standings(reader, cluster_id, services.clock(), scanned=stored)
+    ranked = read_assessments(reader, cluster_id, services.clock(), scanned=stored)
     wanted = usable
     if newest is not None:
         with_bundles = {backup for key in bundles if (backup := backup_of_bundle_key(key))}
@@ -89,14 +89,14 @@ def plan_backups(
     return cluster.model_copy(update=changes), findings
 
 
-def _with_rewinds(ranked: Sequence[Standing], kept: set[str]) -> set[str]:
+def _with_rewinds(ranked: Sequence[BackupAssessment], kept: set[str]) -> set[str]:
     """Add the backups that have the writes which a cluster lost when its revision fell."""
     future_dated = {each.backup_id for each in ranked if each.has("future_dated")}
     needed = kept_for_rewinds(find_rewinds([each.entry for each in ranked], future_dated), kept)
     return {*kept, *needed, *(witnesses(ranked, {*kept, *needed}) if needed else ())}
 
 
-def _latest_first(ranked: Sequence[Standing], entries: Sequence[BackupEntry]) -> list[BackupEntry]:
+def _latest_first(ranked: Sequence[BackupAssessment], entries: Sequence[BackupEntry]) -> list[BackupEntry]:
     """Order the copies. A backup of an emptied cluster would count as good for as long as it is the only one here."""
     latest = choose_latest(ranked).chosen
     return sorted(entries, key=lambda entry: latest is None or entry.backup_id != latest.backup_id)
@@ -210,7 +210,7 @@ def _bundle_findings(manifests: Sequence[Manifest], available: set[str]) -> Iter
         yield warn("bundle_missing", text, "Name the bucket that has them: --from-secrets BUCKET")
 
 
-def _doubt_findings(cluster_id: str, recovered: Sequence[Standing]) -> Iterator[Finding]:
+def _doubt_findings(cluster_id: str, recovered: Sequence[BackupAssessment]) -> Iterator[Finding]:
     """Warn if the newest of the recovered backups has doubts, and name the one that has the fewest."""
     usable = [each for each in recovered if each.is_usable]
     if not (usable and usable[0].doubts):

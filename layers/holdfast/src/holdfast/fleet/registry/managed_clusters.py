@@ -46,7 +46,7 @@ def find_managed(
     services: Services,
     admin: ClusterSpec,
     schedule: ScheduleSpec | None,
-    look_id: str,
+    query_id: str,
     *,
     wait: Callable[[Pending], None],
 ) -> tuple[ManagedCluster, ...]:
@@ -80,7 +80,7 @@ def find_managed(
             state="new", name=managed.name, cluster_id=cluster_id, spec=managed.spec.model_copy(update=changes)
         )
 
-    reported = _query_admin(services, admin, look_id, wait, id_of)
+    reported = _query_admin(services, admin, query_id, wait, id_of)
     return tuple(describe(managed) for managed in sorted(reported, key=lambda each: each.name))
 
 
@@ -105,7 +105,7 @@ def _identity(spec: ClusterSpec) -> tuple[object, ...]:
 def _query_admin(
     services: Services,
     admin: ClusterSpec,
-    look_id: str,
+    query_id: str,
     wait: Callable[[Pending], None],
     id_of: Callable[[str], str],
 ) -> tuple[DiscoveredCluster, ...]:
@@ -128,7 +128,7 @@ def _query_admin(
         for host in transport.nodes:
             try:
                 reported = query_host(
-                    transport, host, command, look_id=look_id, name="managed", clock=services.clock, wait=wait
+                    transport, host, command, query_id=query_id, name="managed", clock=services.clock, wait=wait
                 )
                 return driver.read_managed_clusters(admin, host, reported, id_of)
             except HoldfastError as error:

@@ -33,7 +33,7 @@ _LOG = logging.getLogger(__name__)
 def announce(services: Services, report: FreshnessReport, threads: int) -> bool:
     """Return whether anything was published. Notes are saved last, so a crash repeats a message but loses none."""
     notes, now = services.freshness_notes, report.checked_at
-    reported, announced = notes.told(), notes.announcements()
+    reported, announced = notes.reported_codes(), notes.announcements()
 
     def check(cluster: Freshness) -> tuple[Freshness, Decision]:
         name = cluster.cluster_id

@@ -61,7 +61,7 @@ def inspect_installation(
     the registered ids, and returns an error for each cluster that the table has lost. `with_machines` adds the
     machines to a spec that has tags. `check_roles` tries the clusters' routes to other accounts.
     """
-    facts = probe.look(stack)
+    facts = probe.inspect(stack)
     specs, broken, facts = _read_registry(clusters, facts)
     lost: Mapping[str, HoldfastError] = {}
     if specs is not None:
@@ -104,5 +104,5 @@ def _read_registry(
 
 def _skipped(facts: InstallationFacts, what: str, permission: str, error: HoldfastError) -> InstallationFacts:
     cause = "denied" if error.code.endswith("_access_denied") else "failed"
-    skipped = SkippedCheck.model_validate({"what": what, "right": permission, "why": cause, "said": error.message})
+    skipped = SkippedCheck.model_validate({"what": what, "right": permission, "why": cause, "message": error.message})
     return facts.model_copy(update={"unseen": (*facts.unseen, skipped)})

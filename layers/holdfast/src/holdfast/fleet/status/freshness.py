@@ -15,14 +15,19 @@ from functools import cache
 
 from holdfast.adapters.storage.base import ObjectReader
 from holdfast.backup.rules.member_doubts import members_differ_finding
-from holdfast.catalogue.assessment import omitted_entries, standings_of
+from holdfast.catalogue.assessment import assessments_of, omitted_entries
 from holdfast.catalogue.assessment_facts import describe_omitted, find_future_dated
 from holdfast.catalogue.catalog import inspect_backup, list_backups, read_report
 from holdfast.catalogue.damage import OBJECT_GONE, damage_if_readable
 from holdfast.catalogue.drill_history import drill_results, with_causes
 from holdfast.catalogue.evidence import carry_over_markers, read_member_doubts
 from holdfast.catalogue.presence import continue_round, defect_of, held_defects, report_defects
-from holdfast.catalogue.rules.assessment import Standing, own_or_imported, verified_entries, with_open_member_doubts
+from holdfast.catalogue.rules.assessment import (
+    BackupAssessment,
+    own_or_imported,
+    verified_entries,
+    with_open_member_doubts,
+)
 from holdfast.catalogue.rules.cluster_findings import NO_CLUSTER, warning_findings
 from holdfast.catalogue.rules.data_loss import with_diagnosis_first
 from holdfast.catalogue.rules.drill_results import drill_findings, restored_backup
@@ -207,7 +212,7 @@ def _check_cluster(
             diagnose_cluster,  # `holdfast status` must start quickly
         )
 
-        ranked = standings_of(reader, judged, now)
+        ranked = assessments_of(reader, judged, now)
         loss = diagnose_cluster(reader, spec, ranked, services=services)
         last_good = _last_good(reader, ranked, now)
         needed = [each for each in present if last_good and each.backup_id == last_good.backup_id]
@@ -240,7 +245,7 @@ def _check_older(
     return [warn("backups_unchecked", text, f"Check them now: holdfast backup list {cluster_id} --objects")]
 
 
-def _last_good(reader: ObjectReader, ranked: Sequence[Standing], now: datetime) -> GoodBackup | None:
+def _last_good(reader: ObjectReader, ranked: Sequence[BackupAssessment], now: datetime) -> GoodBackup | None:
     """Return the backup that `latest` stands for, unless that is only a last resort."""
     candidates = [each.entry for each in ranked if each.can_be_latest]
     if not (complete := _complete_backups(reader, candidates)[0]):
@@ -407,5 +412,5 @@ def summary(report: FreshnessReport, *, notified: bool) -> FreshnessSummary:
         late=sum(each.late for each in report.clusters),
         suspicious=sum(each.suspicious for each in report.clusters),
         unknown=sum(each.state == "unknown" for each in report.clusters),
-        told=notified,
+        has_notified=notified,
     )

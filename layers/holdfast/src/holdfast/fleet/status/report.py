@@ -228,7 +228,7 @@ def _step_report(state: StepState, record: RunRecord) -> StepReport:
         title=step.title,
         state=state.state,
         nodes=dict(state.nodes),
-        said=progress.said if is_current else {},
+        progress_lines=progress.progress_lines if is_current else {},
         away=describe_unreachable(progress.away) if is_current else (),
         no_return=step.no_return,
     )

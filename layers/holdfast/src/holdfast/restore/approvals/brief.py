@@ -7,7 +7,7 @@ warning is shown unless this module knows it to be a mere reason, so that no new
 from collections.abc import Iterator
 from datetime import UTC, tzinfo
 
-from holdfast.catalogue.rules.backup_doubts import is_about_standing
+from holdfast.catalogue.rules.backup_doubts import is_about_assessment
 from holdfast.catalogue.rules.data_loss import CLUSTER_LOST_DATA
 from holdfast.common.text.name_lists import join_all
 from holdfast.distributions import distribution_of
@@ -228,7 +228,7 @@ def _other_findings(plan: RestorePlan, verbose: bool) -> Iterator[tuple[str, str
     for each in plan.findings:
         if each.level == "refuse" or each.code in hidden or _is_for_the_operator(each):
             continue
-        if is_about_standing(each):
+        if is_about_assessment(each):
             if each.hint and each.level == "warn":
                 yield "note", each.hint
         elif each.code == "cluster_healthy" and each.level == "warn" and not _is_down(plan):

@@ -4,7 +4,7 @@ from collections.abc import Iterator
 from datetime import UTC, tzinfo
 from itertools import dropwhile
 
-from holdfast.catalogue.rules.backup_doubts import standing_facts
+from holdfast.catalogue.rules.backup_doubts import assessment_facts
 from holdfast.catalogue.rules.data_loss import CLUSTER_LOST_DATA
 from holdfast.common.naming import parse_backup_id
 from holdfast.common.text.figures import age, human_bytes, human_seconds, minute
@@ -43,7 +43,7 @@ def estimate_impact(plan: RestorePlan, zone: tzinfo | None = UTC) -> Iterator[tu
     diagnoses = (each for each in plan.findings if each.code in (CLUSTER_LOST_DATA, OUTAGE_CAUSE))
     for each in (each for each in diagnoses if each.level != "refuse"):
         yield "diagnosis", f"{each.text}. {each.hint}" if each.hint else each.text
-    yield from standing_facts(plan.findings)
+    yield from assessment_facts(plan.findings)
     if plan.rancher:
         yield from rancher_impact(plan.rancher, plan.made_at)
         if plan.applications:

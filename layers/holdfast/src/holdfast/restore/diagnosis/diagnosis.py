@@ -5,7 +5,7 @@ from datetime import datetime
 
 from holdfast.adapters.storage.base import ObjectReader
 from holdfast.catalogue.data_loss import find_data_loss
-from holdfast.catalogue.rules.assessment import Standing
+from holdfast.catalogue.rules.assessment import BackupAssessment
 from holdfast.catalogue.rules.data_loss import Sample, with_last_point
 from holdfast.errors import HoldfastError
 from holdfast.models.cluster import ClusterSpec
@@ -28,7 +28,7 @@ def log_end(services: Services, spec: ClusterSpec) -> datetime | None:
 def diagnose_cluster(
     reader: ObjectReader,
     spec: ClusterSpec,
-    ranked: Sequence[Standing],
+    ranked: Sequence[BackupAssessment],
     live: Sample | None = None,
     *,
     services: Services | None = None,

@@ -35,7 +35,7 @@ _SAME_IN_STACK = ("cluster_unknown", "id_ambiguous", "objects_only")
 def inspect_here_or_in_stack(services: Services, cluster: str, *, wait: Callable[[Pending], None]) -> MemberReport:
     """Inspect with the caller's own access. If that reaches no node or no store, have the stack do it."""
     try:
-        report = _inspect(services, _spec_of(services, cluster), _new_look_id(), wait)
+        report = _inspect(services, _spec_of(services, cluster), _new_query_id(), wait)
     except HoldfastError as error:
         if error.code in _SAME_IN_STACK:
             raise
@@ -45,7 +45,7 @@ def inspect_here_or_in_stack(services: Services, cluster: str, *, wait: Callable
             if not in_stack.code.startswith("functions_"):
                 raise
             if is_store_error(error):
-                return _inspect_without_store(services, _spec_of(services, cluster), _new_look_id(), wait, error)
+                return _inspect_without_store(services, _spec_of(services, cluster), _new_query_id(), wait, error)
             advice = f"With OperatorPolicy, the stack checks the cluster instead, but: {in_stack.message}"
             error.hint = f"{error.hint}\n{advice}".strip()
             raise error from in_stack
@@ -58,7 +58,7 @@ def inspect_here_or_in_stack(services: Services, cluster: str, *, wait: Callable
 
 def inspect_registered(services: Services, cluster: str, *, wait: Callable[[Pending], None]) -> MemberReport:
     """Like `inspect_members`, for a cluster's id or its beginning."""
-    return inspect_members(services, _spec_of(services, cluster), _new_look_id(), wait=wait)
+    return inspect_members(services, _spec_of(services, cluster), _new_query_id(), wait=wait)
 
 
 def limit_store_waits(services: Services, cluster: str) -> None:
@@ -71,49 +71,49 @@ def _spec_of(services: Services, cluster: str) -> ClusterSpec:
     return services.clusters.get(resolve_cluster_id(services, cluster))
 
 
-def _new_look_id() -> str:
+def _new_query_id() -> str:
     return f"members-{secrets.token_hex(6)}"
 
 
 def inspect_members(
-    services: Services, spec: ClusterSpec, look_id: str, *, wait: Callable[[Pending], None]
+    services: Services, spec: ClusterSpec, query_id: str, *, wait: Callable[[Pending], None]
 ) -> MemberReport:
     """Query the members without a lease, calling `wait` between polls. Raises an error if none is reachable."""
     try:
-        return _inspect(services, spec, look_id, wait)
+        return _inspect(services, spec, query_id, wait)
     except HoldfastError as error:
         if not is_store_error(error):
             raise
-        return _inspect_without_store(services, spec, look_id, wait, error)
+        return _inspect_without_store(services, spec, query_id, wait, error)
 
 
 def _inspect_without_store(
-    services: Services, spec: ClusterSpec, look_id: str, wait: Callable[[Pending], None], error: HoldfastError
+    services: Services, spec: ClusterSpec, query_id: str, wait: Callable[[Pending], None], error: HoldfastError
 ) -> MemberReport:
-    report = _inspect(with_empty_store(services), spec, look_id, wait, has_store=False)
+    report = _inspect(with_empty_store(services), spec, query_id, wait, has_store=False)
     return with_store_error(report, error)
 
 
 def _inspect(
-    services: Services, spec: ClusterSpec, look_id: str, wait: Callable[[Pending], None], *, has_store: bool = True
+    services: Services, spec: ClusterSpec, query_id: str, wait: Callable[[Pending], None], *, has_store: bool = True
 ) -> MemberReport:
     if spec.objects_only:
         raise objects_only_error(f"Holdfast knows no members of {spec.id}, because it reaches only", spec.id)
     if spec.transport.can_restore:
-        observed, files = diagnose_hosts(services, spec, look_id, wait, has_store=has_store)
+        observed, files = diagnose_hosts(services, spec, query_id, wait, has_store=has_store)
         spec = spec.with_instances(observed.answers.surveyed.machines if observed.answers else {})
         return member_report(planner_of(spec.driver), spec, observed, services.clock(), files)
-    observed = with_outage(services, spec, _observe_directly(services, spec, look_id, wait))
+    observed = with_outage(services, spec, _observe_directly(services, spec, query_id, wait))
     return member_report(planner_of(spec.driver) if observed.surveys else None, spec, observed, services.clock())
 
 
 def _observe_directly(
-    services: Services, spec: ClusterSpec, look_id: str, wait: Callable[[Pending], None]
+    services: Services, spec: ClusterSpec, query_id: str, wait: Callable[[Pending], None]
 ) -> ObservedCluster:
-    observed = observe_cluster(services, spec, look_id, None, is_urgent=True)
+    observed = observe_cluster(services, spec, query_id, None, is_urgent=True)
     while isinstance(observed, Pending):
         wait(observed)
-        observed = observe_cluster(services, spec, look_id, observed, is_urgent=True)
+        observed = observe_cluster(services, spec, query_id, observed, is_urgent=True)
     etcd = observed.etcd if spec.transport.runs_commands else _with_hashes(services, spec, observed.etcd)
     return ObservedCluster(observed.surveys, {}, etcd, etcd.members, etcd.failures, observed.nodes)
 

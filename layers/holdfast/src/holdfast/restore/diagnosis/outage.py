@@ -4,8 +4,8 @@ from collections.abc import Callable, Iterable, Mapping, Sequence
 from dataclasses import replace
 
 from holdfast.backup.preflight.machines import FOR_DIAGNOSIS, left_out_notes
-from holdfast.catalogue.assessment import read_standings
-from holdfast.catalogue.rules.assessment import Standing
+from holdfast.catalogue.assessment import read_assessments
+from holdfast.catalogue.rules.assessment import BackupAssessment
 from holdfast.catalogue.rules.chosen_backup import ChosenBackup
 from holdfast.catalogue.rules.falls import backup_before_fall
 from holdfast.catalogue.rules.restore_history import last_serial
@@ -58,7 +58,7 @@ def inspect_hosts(
 ) -> tuple[ObservedCluster, dict[str, ChosenBackup]]:
     """Poll the nodes to the end, and diagnose the cluster. Also return a backup for each node that lost its files."""
     # Read them first: a backup that finishes during the survey would seem to be ahead of the cluster.
-    ranked = read_standings(services.reader, spec.id, services.clock())
+    ranked = read_assessments(services.reader, spec.id, services.clock())
     spec, found = diagnosing_silence(FOR_DIAGNOSIS, services, spec).run(services, spec, wait)
     files = _files(services, spec, ranked)
 
@@ -115,7 +115,7 @@ def with_outage(
     services: Services, spec: ClusterSpec, observed: ObservedCluster, files: ChosenBackup | None = None
 ) -> ObservedCluster:
     """Add the diagnosis. `files` is the result of `newest_with_files`, if the caller has it."""
-    ranked = read_standings(services.reader, spec.id, services.clock())
+    ranked = read_assessments(services.reader, spec.id, services.clock())
     files = _files(services, spec, ranked, files) if _reaches_hosts(spec) else None
     return _diagnose(services, spec, observed, ranked, files)
 
@@ -128,7 +128,7 @@ def _diagnose(
     services: Services,
     spec: ClusterSpec,
     observed: ObservedCluster,
-    ranked: Sequence[Standing],
+    ranked: Sequence[BackupAssessment],
     files: ChosenBackup | None,
     *,
     is_registered: bool = True,
@@ -155,7 +155,7 @@ def _diagnose(
 
 
 def _with_hosts(
-    services: Services, facts: OutageFacts, ranked: Sequence[Standing], files: ChosenBackup | None
+    services: Services, facts: OutageFacts, ranked: Sequence[BackupAssessment], files: ChosenBackup | None
 ) -> OutageFacts:
     spec, observed, now = facts.spec, facts.observed, services.clock()
     driver, names = distribution_of(spec.driver), node_names(spec, observed)
@@ -189,7 +189,7 @@ def _with_hosts(
 
 
 def _files(
-    services: Services, spec: ClusterSpec, ranked: Sequence[Standing], newest: ChosenBackup | None = None
+    services: Services, spec: ClusterSpec, ranked: Sequence[BackupAssessment], newest: ChosenBackup | None = None
 ) -> ChosenBackup | None:
     """Return the last healthy backup that has the nodes' files, or else the `newest` that has them.
 

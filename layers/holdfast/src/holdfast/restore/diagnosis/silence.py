@@ -3,7 +3,7 @@
 from dataclasses import replace
 
 from holdfast.backup.preflight.machines import MachineSurvey
-from holdfast.catalogue.assessment import read_standings
+from holdfast.catalogue.assessment import read_assessments
 from holdfast.catalogue.rules.chosen_backup import ChosenBackup
 from holdfast.continuous.rules.unsigned_end import UnsignedEnd
 from holdfast.distributions import planner_of
@@ -42,7 +42,7 @@ def diagnosing_silence(survey: MachineSurvey, services: Services, spec: ClusterS
 def lost_cluster(services: Services, spec: ClusterSpec, backup: ChosenBackup | None) -> LostCluster:
     """`backup` has the cluster's machines."""
     now = services.clock()
-    ranked = read_standings(services.reader, spec.id, now)
+    ranked = read_assessments(services.reader, spec.id, now)
     newest = choose_copy(list_stored_copies(services, spec, ranked, None)).source
     return LostCluster(spec, planner_of(spec.driver), backup, newest, now, readable_unsigned_end(services, spec))
 

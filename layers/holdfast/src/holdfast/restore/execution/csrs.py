@@ -33,7 +33,7 @@ def _csrs(spec: ClusterSpec) -> CertificateRequests:
 def inspect_csrs(
     services: Services,
     spec: ClusterSpec,
-    look_id: str,
+    query_id: str,
     *,
     expected_nodes: frozenset[str] = frozenset(),
     wait: Callable[[Pending], None],
@@ -49,7 +49,7 @@ def inspect_csrs(
         last_error: HoldfastError | None = None
         for host in transport.nodes:
             try:
-                return _CsrPager(services, csrs, transport, host, look_id, wait).report(expected_nodes)
+                return _CsrPager(services, csrs, transport, host, query_id, wait).report(expected_nodes)
             except HoldfastError as error:
                 last_error = error
     if last_error is None:
@@ -64,11 +64,11 @@ class _CsrPager:
         csrs: CertificateRequests,
         transport: Transport,
         host: str,
-        look_id: str,
+        query_id: str,
         wait: Callable[[Pending], None],
     ) -> None:
         self._services, self._csrs, self._transport, self._host = services, csrs, transport, host
-        self._look_id, self._wait = look_id, wait
+        self._query_id, self._wait = query_id, wait
 
     def report(self, new_nodes: frozenset[str]) -> CsrReport:
         """Read all pages. Requests that are added or removed in the meantime may be missed."""
@@ -92,7 +92,7 @@ class _CsrPager:
             self._transport,
             self._host,
             self._csrs.page(after),
-            look_id=self._look_id,
+            query_id=self._query_id,
             name="csrs",
             number=number,
             clock=self._services.clock,

@@ -124,10 +124,10 @@ def advance(services: Services, state: PhaseState, *, run_ahead: bool = False) -
             if pending is None and state.phase == "Finished" and has_final_check(plan):
                 pending, gate_poll = _poll_last_checks(services, transport, spec, state, plan, journal)
     after = _with_node_progress(progress, pending)
-    if pending and after != before and (after.said or after.away or before.away or gate_poll or state.gate):
+    if pending and after != before and (after.progress_lines or after.away or before.away or gate_poll or state.gate):
         with suppress(HoldfastError):  # a failed progress update must not fail the step
             services.runs.progress(run.cluster_id, run.run_id, after)
-    changes = {"pending": pending, "looks": state.looks + 1, "given_up": failed_rollbacks, "gate": gate_poll}
+    changes = {"pending": pending, "poll_count": state.poll_count + 1, "given_up": failed_rollbacks, "gate": gate_poll}
     return state.model_copy(update=changes)
 
 
@@ -160,7 +160,7 @@ def _with_node_progress(progress: Progress, pending: ChangePending | None) -> Pr
     """Add the nodes' progress messages, and note which nodes are unreachable."""
     if pending is None:
         return progress
-    changes = {"step": pending.step, "said": pending.said, "away": unreachable_nodes(pending.steps)}
+    changes = {"step": pending.step, "progress_lines": pending.progress_lines, "away": unreachable_nodes(pending.steps)}
     return progress.model_copy(update=changes)
 
 
@@ -280,7 +280,7 @@ class _Phase:
             self._journal,
             step,
             undo=undo,
-            poll_count=self._state.looks,
+            poll_count=self._state.poll_count,
             wait_until=self._wait_until,
         )
 

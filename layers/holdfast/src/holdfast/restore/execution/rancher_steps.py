@@ -176,9 +176,11 @@ class RancherSteps:
         return pending if pending and pending.step == step.name else None
 
     def _wait(self, step: RestoreStep, since: datetime, line: str, phase: str = "") -> ChangePending:
-        wait_s = wait_in_restore((self._services.clock() - since).total_seconds(), self._state.looks)
-        said = {RANCHER: sanitize(line)}
-        return ChangePending(step=step.name, wait_s=wait_s, since=since, steps=(), said=said, rancher_phase=phase)
+        wait_s = wait_in_restore((self._services.clock() - since).total_seconds(), self._state.poll_count)
+        progress_lines = {RANCHER: sanitize(line)}
+        return ChangePending(
+            step=step.name, wait_s=wait_s, since=since, steps=(), progress_lines=progress_lines, rancher_phase=phase
+        )
 
     def _record(
         self,

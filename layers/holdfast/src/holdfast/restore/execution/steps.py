@@ -149,7 +149,7 @@ class StepRunner:
         # The time that this poll has blocked counts towards the interval.
         blocked_s = max(0, int((self.services.clock() - now).total_seconds()))
         wait = max(MIN_WAIT_S, wait_in_restore((now - since).total_seconds(), self.poll_count) - blocked_s)
-        return ChangePending(step=self.step.name, wait_s=wait, since=since, steps=steps, said=progress_lines)
+        return ChangePending(step=self.step.name, wait_s=wait, since=since, steps=steps, progress_lines=progress_lines)
 
     def _steps(self, nodes: tuple[str, ...], pending: ChangePending | None, now: datetime) -> tuple[NodeStep, ...]:
         in_progress = {each.node: each for each in pending.steps} if pending else {}

@@ -18,7 +18,7 @@ from functools import cache, partial
 from pydantic import ValidationError
 
 from holdfast.catalogue.assessment import find_latest
-from holdfast.catalogue.rules.assessment import Standing
+from holdfast.catalogue.rules.assessment import BackupAssessment
 from holdfast.catalogue.rules.data_loss import CLUSTER_LOST_DATA
 from holdfast.catalogue.signing import load_signed
 from holdfast.common.naming import parse_backup_id
@@ -61,10 +61,10 @@ from holdfast.restore.records.run_state import unchecked_plan
 from holdfast.restore.source.emergency import later_backups
 from holdfast.restore.workloads.merged_snapshot import (
     TIME_LIMIT,
-    MixResult,
+    MergeResult,
     inspect_exact,
-    mix,
-    mix_without_pods,
+    merge_snapshot,
+    merge_without_pods,
     with_raised_snapshot,
 )
 from holdfast.restore.workloads.rules.plans import (
@@ -80,7 +80,7 @@ from holdfast.runs.services import Services
 # The Started function has 300 s, of which unreachable nodes can take three minutes. Reading a long log may use only
 # part of the time, so that a backup can still take its place.
 _TIME_LIMIT, _LOG_TIME_LIMIT = timedelta(seconds=60), timedelta(seconds=35)
-# What is left for the comparison if the mixture has used up its time.
+# What is left for the comparison if the merged snapshot has used up its time.
 _OVERTIME = timedelta(seconds=25)
 # Decoded objects take about ten times their stored size.
 _MAX_OBJECTS, _MAX_BYTES = 20_000, 64_000_000
@@ -169,9 +169,9 @@ def add_undoes(
     if plan.job != "restore":
         return plan
     planner = planner_of(spec.driver)
-    kept = MixResult(Applications(exact_requested=request.exact, exact_because=why_exact(planner, plan)))
+    kept = MergeResult(Applications(exact_requested=request.exact, exact_because=why_exact(planner, plan)))
     if plan.source and plan.source.is_own_data:
-        kept = MixResult(Applications(exact_requested=request.exact, basis="the nodes' own data"))
+        kept = MergeResult(Applications(exact_requested=request.exact, basis="the nodes' own data"))
         nodes = _nodes_in(services, spec, plan.backup_id if plan.hosts and reads_snapshots else None)
         found = Assessment("Not compared: the nodes' own data is the newest state that is known.", nodes=nodes)
     elif plan.backup_id is None:
@@ -186,12 +186,12 @@ def add_undoes(
         restored = Moment.of_point(plan.point) if plan.unmerged and plan.point else Moment.of_backup(plan.backup_id)
         kept, found = _keep_and_compare(services, spec, plan, kept, restored, until, is_preview=is_preview)
     plan = with_applications(plan, kept.applications)
-    if can_raise_snapshot(planner, plan) and not plan.mixture:
+    if can_raise_snapshot(planner, plan) and not plan.merged_snapshot:
         if is_preview:
             plan = without_revision_warning(plan)
         elif plan.backup_id:
             plan = with_raised_snapshot(services, plan, Moment.of_backup(plan.backup_id), until)
-    if planner.needs_raised_snapshot(plan) and not (plan.mixture or is_preview):
+    if planner.needs_raised_snapshot(plan) and not (plan.merged_snapshot or is_preview):
         plan = with_revision_warning(plan)
     return with_undoes(plan, without_kept(found, kept.added), prevent=request.prevent_dangers)
 
@@ -200,12 +200,12 @@ def _keep_and_compare(
     services: Services,
     spec: ClusterSpec,
     plan: RestorePlan,
-    kept: MixResult,
+    kept: MergeResult,
     restored: Moment,
     until: datetime,
     *,
     is_preview: bool,
-) -> tuple[MixResult, Assessment]:
+) -> tuple[MergeResult, Assessment]:
     """Keep the facts first, so that a slow comparison costs only its own list. `kept` says if that is ruled out."""
     emergency, timer = _emergency_backup(plan), _Timer(services.clock)
     is_postponed = is_preview and emergency is not None  # to the run, whose emergency backup is current
@@ -214,11 +214,13 @@ def _keep_and_compare(
     with limited_comparison(services, spec, plan.made_at, plan.allowed, timer) as comparison:
         newest = None
         if may_keep and not is_postponed:
-            kept = MixResult(Applications(exact_because=comparison.unsigned_reason(restored) or NO_NEWER_STATE))
+            kept = MergeResult(Applications(exact_because=comparison.unsigned_reason(restored) or NO_NEWER_STATE))
         for newest in comparison.newer_states(restored, emergency):
             if may_keep:
                 is_current = is_postponed or newest == emergency
-                kept = mix(services, plan, restored, newest, until, stores=not is_preview, is_current=is_current)
+                kept = merge_snapshot(
+                    services, plan, restored, newest, until, stores=not is_preview, is_current=is_current
+                )
             if not kept.is_unusable:
                 break
         effects, gaps = kept.effects, list[str]()
@@ -229,11 +231,13 @@ def _keep_and_compare(
             may_change = not (kept.applications.exact_requested or planner_of(spec.driver).why_unmodified(plan))
             known = None if gaps else newest
             if may_change and (known or len(others) < len(effects)):
-                changed = mix_without_pods(
+                changed = merge_without_pods(
                     services, plan, restored, known, limit, stores=not is_preview, is_current=known == emergency
                 )
                 if changed:
-                    applications = kept.applications.model_copy(update={"mixture": changed.applications.mixture})
+                    applications = kept.applications.model_copy(
+                        update={"merged_snapshot": changed.applications.merged_snapshot}
+                    )
                     kept = replace(kept, applications=applications, added=changed.added)
                     effects = [*changed.effects, *others]
         timer.restart(until + _OVERTIME)
@@ -335,7 +339,7 @@ class Comparison:
         is_late = partial(timer.is_past, _TIME_LIMIT * 0.9) if timer else None
         self._limits = Limits(_MAX_OBJECTS, _MAX_BYTES, is_late, _MAX_CANDIDATES) if is_late else Limits()
         self._states: dict[Moment, State] = {}
-        self._passed_over: tuple[Standing, ...] = ()
+        self._passed_over: tuple[BackupAssessment, ...] = ()
         self._stored_states = cache(self._find_stored_states)
 
     def newer_states(self, restored: Moment, emergency: Moment | None = None) -> Iterator[Moment]:

@@ -40,7 +40,7 @@ def read_newest_writes(
             )
             try:
                 result = query_host(
-                    transport, member.node, command, look_id=query_id, name="writes", clock=services.clock, wait=wait
+                    transport, member.node, command, query_id=query_id, name="writes", clock=services.clock, wait=wait
                 )
                 found[member.node] = parse_step_report(member.node, result, NewestWrites)
             except HoldfastError as error:

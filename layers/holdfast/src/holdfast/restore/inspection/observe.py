@@ -16,11 +16,11 @@ from holdfast.backup.rules.corruption import (
     with_doubts,
 )
 from holdfast.backup.rules.member_doubts import add_doubt
-from holdfast.catalogue.assessment import read_standings, standing_findings
+from holdfast.catalogue.assessment import assessment_findings, read_assessments
 from holdfast.catalogue.drill_history import failed_drill_of
 from holdfast.catalogue.evidence import read_member_doubts
 from holdfast.catalogue.plans import describe_backup
-from holdfast.catalogue.rules.assessment import Standing
+from holdfast.catalogue.rules.assessment import BackupAssessment
 from holdfast.catalogue.rules.chosen_backup import ChosenBackup
 from holdfast.catalogue.rules.falls import candidate_findings
 from holdfast.catalogue.signing import load_signed
@@ -103,7 +103,7 @@ def observe_for_restore(
     transport_spec = transport_of(spec)
     now = services.clock()
     with closing(expedite(services.nodes(transport_spec))) as transport:
-        surveyed = poll.told if poll else None
+        surveyed = poll.survey_results if poll else None
         if poll is None or surveyed is None:
             pending = poll.nodes if poll else _first_poll(transport, run_id, now, unreachable, found)
             reports = inspect_nodes(
@@ -131,7 +131,7 @@ def observe_for_restore(
                 machines=found.machines if found else {},
             )
             steps = tuple(new_step(survey.node, run_id, PHASE, "facts", now) for survey in reports.surveys)
-            poll = StartedPoll(wait_s=1, since=now, told=surveyed, steps=steps)
+            poll = StartedPoll(wait_s=1, since=now, survey_results=surveyed, steps=steps)
         surveys = {survey.node: survey for survey in _surveys_with_layout(surveyed, backup)}
 
         def command(node_name: str) -> Command:
@@ -311,12 +311,12 @@ def _observed_cluster(
 
 
 def with_diagnosis(
-    services: Services, spec: ClusterSpec, observed: ObservedCluster, ranked: Sequence[Standing] | None = None
+    services: Services, spec: ClusterSpec, observed: ObservedCluster, ranked: Sequence[BackupAssessment] | None = None
 ) -> ObservedCluster:
     """Compare the members with the backups (`ranked`, if already read), to find out whether the data is lost."""
     now = services.clock()
     if ranked is None:
-        ranked = read_standings(services.reader, spec.id, now)
+        ranked = read_assessments(services.reader, spec.id, now)
     observed = _with_member_doubts(services, observed, [each.entry for each in ranked])
     loss = diagnose_cluster(services.reader, spec, ranked, live_sample(observed, now), services=services)
     regular = (each.entry for each in ranked if is_own_history(each) and not each.entry.emergency)
@@ -367,12 +367,12 @@ def load_backup_for_plan(services: Services, cluster_id: str, backup_id: str) ->
     backup = load_chosen_backup(services, cluster_id, backup_id)
     if backup.point:
         return backup
-    return replace(backup, standing=standing_findings(services.reader, cluster_id, backup_id, services.clock()))
+    return replace(backup, assessment=assessment_findings(services.reader, cluster_id, backup_id, services.clock()))
 
 
 def newest_backup_for_node(services: Services, cluster_id: str, node: str) -> ChosenBackup | None:
     """Return the newest backup that has the node's files, or None. Unverified and misdated ones come last."""
-    ranked = read_standings(services.reader, cluster_id, services.clock(), drills=False)
+    ranked = read_assessments(services.reader, cluster_id, services.clock(), drills=False)
     candidates = [each for each in ranked if each.entry.state not in ("unsealed", "damaged")]
     # A loss of data says nothing against the node's files, and an older backup may have outdated keys.
     candidates.sort(key=lambda each: (not each.is_usable, not each.entry.is_witness, each.has("future_dated")))
@@ -382,20 +382,20 @@ def newest_backup_for_node(services: Services, cluster_id: str, node: str) -> Ch
 
 
 def load_first_usable(
-    services: Services, candidates: Iterable[Standing], fits: Callable[[ChosenBackup], bool]
+    services: Services, candidates: Iterable[BackupAssessment], fits: Callable[[ChosenBackup], bool]
 ) -> ChosenBackup | None:
     """Return the first backup that `fits`, skipping those whose manifest, signature or plan is unusable."""
-    for standing in candidates:
+    for assessment in candidates:
         try:
-            backup = load_chosen_backup(services, standing.entry.cluster_id, standing.backup_id)
+            backup = load_chosen_backup(services, assessment.entry.cluster_id, assessment.backup_id)
         except PermanentError as error:
             if error.code not in _UNUSABLE_BACKUP_CODES:
                 raise
-            log_choice("backup with the nodes' files", [f"{standing.backup_id}: passed over: {error.message}"])
+            log_choice("backup with the nodes' files", [f"{assessment.backup_id}: passed over: {error.message}"])
             continue
         is_suitable = fits(backup)
         reason = "chosen" if is_suitable else "passed over: it lacks files, or the cluster was not healthy"
-        log_choice("backup with the nodes' files", [f"{standing.backup_id}: {reason}"])
+        log_choice("backup with the nodes' files", [f"{assessment.backup_id}: {reason}"])
         if is_suitable:
             return backup
     return None

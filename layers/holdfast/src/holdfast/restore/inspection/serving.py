@@ -115,7 +115,7 @@ def with_applications_checked(
     try:
         with closing(expedite(services.nodes(transport_of(spec)))) as transport:
             result = query_host(
-                transport, survey.node, command, look_id=query_id, name="facts", clock=services.clock, wait=wait
+                transport, survey.node, command, query_id=query_id, name="facts", clock=services.clock, wait=wait
             )
         faults = parse_step_report(survey.node, result, ServingFaults)
         restart = planner_of(spec.driver).kubelet_restart()

@@ -5,10 +5,10 @@ from contextlib import suppress
 from dataclasses import replace
 
 from holdfast.backup.rules.encryption_keys import bundled_keys, needed_keys
-from holdfast.catalogue.assessment import read_standings
+from holdfast.catalogue.assessment import read_assessments
 from holdfast.catalogue.bundle_checks import check_bundles, read_bundles
 from holdfast.catalogue.catalog import UNUSABLE_MANIFEST, load_manifest
-from holdfast.catalogue.rules.assessment import Standing
+from holdfast.catalogue.rules.assessment import BackupAssessment
 from holdfast.catalogue.rules.chosen_backup import ChosenBackup
 from holdfast.distributions import distribution_of
 from holdfast.errors import PermanentError, TransientError
@@ -29,18 +29,18 @@ from holdfast.runs.services import Services
 
 
 def newest_with_files(
-    services: Services, spec: ClusterSpec, ranked: Sequence[Standing] | None = None
+    services: Services, spec: ClusterSpec, ranked: Sequence[BackupAssessment] | None = None
 ) -> ChosenBackup | None:
     """Return the newest backup of the cluster's own history that has secrets bundles, preferably of all nodes."""
     if ranked is None:
-        ranked = read_standings(services.reader, spec.id, services.clock())
+        ranked = read_assessments(services.reader, spec.id, services.clock())
     return load_first_usable(services, _by_their_files(ranked), lambda backup: backup.has_keys)
 
 
-def _by_their_files(ranked: Sequence[Standing]) -> list[Standing]:
+def _by_their_files(ranked: Sequence[BackupAssessment]) -> list[BackupAssessment]:
     """A reinstalled cluster has other keys than the data that is being restored, and an import may be from anywhere."""
 
-    def doubts(each: Standing) -> tuple[bool, ...]:
+    def doubts(each: BackupAssessment) -> tuple[bool, ...]:
         is_wipe = bool(each.loss and each.loss.is_wipe)
         return is_wipe, not each.entry.is_witness, each.has("missing_bundle"), each.has("future_dated")
 
@@ -62,11 +62,11 @@ def files_for(services: Services, spec: ClusterSpec, backup: ChosenBackup) -> Ch
     def has_sound_keys(other: ChosenBackup) -> bool:
         return other.has_keys and with_bundles_checked(services, other).has_keys
 
-    standings = read_standings(services.reader, spec.id, services.clock())
-    earlier = (each for each in standings if backup.plan and each.backup_id == backup.plan.files_in)
+    assessments = read_assessments(services.reader, spec.id, services.clock())
+    earlier = (each for each in assessments if backup.plan and each.backup_id == backup.plan.files_in)
     if of_same_restore := load_first_usable(services, earlier, has_sound_keys):
         return of_same_restore
-    ranked = _by_their_files(standings)
+    ranked = _by_their_files(assessments)
     if backup.has_damaged_bundle:
         return load_first_usable(services, ranked, lambda each: _fits(each, backup) and has_sound_keys(each)) or backup
     if backup.manifest.emergency:
@@ -109,7 +109,7 @@ def require_readable_bundles(services: Services, backup: ChosenBackup) -> None:
 def best_stored(
     services: Services,
     spec: ClusterSpec,
-    ranked: Sequence[Standing],
+    ranked: Sequence[BackupAssessment],
     observed: ObservedCluster,
     *,
     reads_log: bool = False,
@@ -149,7 +149,11 @@ def _source_among(cluster_id: str, copies: Sequence[DataCopy]) -> RestoreSource 
 
 
 def own_history(
-    services: Services, cluster_id: str, ranked: Sequence[Standing], in_log: int, current: Sequence[NodeSurvey] = ()
+    services: Services,
+    cluster_id: str,
+    ranked: Sequence[BackupAssessment],
+    in_log: int,
+    current: Sequence[NodeSurvey] = (),
 ) -> OwnHistory:
     """`in_log` is the last revision in the continuous log, or 0. `current` are the nodes' present surveys."""
     newest = newest_of_own_history(ranked)

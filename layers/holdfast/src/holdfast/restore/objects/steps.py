@@ -170,7 +170,7 @@ class ObjectSteps:
                         wait_s=self._poll_interval_s(step),
                         since=self._since,
                         steps=(),
-                        said={API_SERVER: line},
+                        progress_lines={API_SERVER: line},
                     )
         return None
 

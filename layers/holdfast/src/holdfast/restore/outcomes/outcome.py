@@ -92,7 +92,7 @@ from holdfast.restore.source.emergency import (
     later_backup_notes,
     unsaved_files_notes,
 )
-from holdfast.restore.workloads.later_merged_snapshot import later_mixture_notes
+from holdfast.restore.workloads.later_merged_snapshot import later_merged_snapshot_notes
 from holdfast.runs.nodes.stop_node_steps import stop_node_steps
 from holdfast.runs.run_spec import pin_run_storage
 from holdfast.runs.services import Services
@@ -193,7 +193,7 @@ def finish(services: Services, run: ChangeRun) -> Outcome:
             *follow_up_tasks(services, run, plan),
             *_plan_warnings(plan),
             *later_backup_notes(services, run),
-            *later_mixture_notes(records),
+            *later_merged_snapshot_notes(records),
             *catalog_warnings,
             *as_tasks(backup_warnings),
             *_round_warnings(services, run, plan),
@@ -306,7 +306,7 @@ def _conclude_stopped(
 ) -> Outcome:
     failure = decide(services, ChangeFailedEvent(execution=execution, run=run, error=error))
     without_rollback = failure.model_copy(update={"goes_back": False})
-    return _conclude(services, run, execution, EndedState(run=run, decided=FailureDecision(told=without_rollback)))
+    return _conclude(services, run, execution, EndedState(run=run, decided=FailureDecision(failure=without_rollback)))
 
 
 def find_run(services: Services, execution: ExecutionContext) -> ChangeRun | None:
@@ -336,7 +336,7 @@ def _report_superseded(services: Services, run: ChangeRun, state: EndedState) ->
     Nothing is stored or published for the run's first execution. Its name is the run's id, and the execution that now
     owns the run reports its own outcome under that id.
     """
-    failure = state.decided.told
+    failure = state.decided.failure
     outcome = Outcome(
         run_id=run.execution,
         job=run.job,
@@ -357,7 +357,7 @@ def _report_superseded(services: Services, run: ChangeRun, state: EndedState) ->
 def _conclude(services: Services, run: ChangeRun | None, execution: ExecutionContext, state: EndedState) -> Outcome:
     if run and superseding_execution(services, run):
         return _report_superseded(services, run, state)
-    failure = state.decided.told
+    failure = state.decided.failure
     rollback_error = caught_error(state.rollback) if state.rollback else None
     plan = plan_if_intact(services, run) if run else None
     journal = Journal(services, run) if run else None

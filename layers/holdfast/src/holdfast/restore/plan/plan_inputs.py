@@ -2,7 +2,7 @@
 
 from dataclasses import replace
 
-from holdfast.catalogue.assessment import read_standings
+from holdfast.catalogue.assessment import read_assessments
 from holdfast.catalogue.rules.chosen_backup import ChosenBackup, KeyComparison
 from holdfast.distributions import distribution_of, planner_of
 from holdfast.models.change_tasks import ApproveCsrs, ReplaceMember, RestoreBackup, RestoreObjects
@@ -105,7 +105,7 @@ def with_remainder(
     """Return what a restore loses, and its source for the plan. Raises the same error as `settle_imports`."""
     if source is None and not isinstance(request.task, RestoreBackup):
         return None, None
-    ranked = read_standings(services.reader, spec.id, services.clock())
+    ranked = read_assessments(services.reader, spec.id, services.clock())
     stored = list_stored_copies(services, spec, ranked, observed.lost_data, allow=request.allow)
     lost = remainder_of(stored, observed, backup, source)
     return lost, settle_imports(source, lost, request).model_copy(update={"copies": ()}) if source else None

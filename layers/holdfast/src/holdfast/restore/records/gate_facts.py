@@ -8,7 +8,7 @@ from pydantic import ValidationError
 
 from holdfast.adapters.storage.base import ObjectReader
 from holdfast.adapters.transports.base import Transport
-from holdfast.catalogue.assessment import standings_of
+from holdfast.catalogue.assessment import assessments_of
 from holdfast.catalogue.catalog import find_backup, list_backups, newest_verified, scan_objects
 from holdfast.catalogue.rules.assessment import verified_entries
 from holdfast.catalogue.rules.catalog_key import catalog_prefix, is_restore_key, restore_key
@@ -80,7 +80,7 @@ def gather_facts(
 def _stored_copies(services: Services, plan: RestorePlan) -> tuple[DataCopy, ...]:
     """List the backups, and how far each timeline has been captured. The gate may not read the log's files."""
     reader = services.reader
-    ranked = standings_of(reader, list_backups(reader, plan.cluster_id), services.clock())
+    ranked = assessments_of(reader, list_backups(reader, plan.cluster_id), services.clock())
     ends = {each.timeline: each for each in sorted(list_log(reader, plan.cluster_id), key=lambda each: each.until)}
     captured = (
         DataCopy(kind="log", name=timeline, condition="unread", revision=file.last, stored_at=file.until)

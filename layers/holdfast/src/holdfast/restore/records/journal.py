@@ -12,7 +12,7 @@ Some steps repeat in rounds. Every round except the last ends with the status "a
 
 A step's results stay valid unless the nodes' reports disagree. In that case, every node runs the step again, with a
 higher attempt number than any of the conflicting results. The same goes for a step whose effect was reverted when the
-run failed (guards.py), and for one whose input has changed (later_mixture.py).
+run failed (guards.py), and for one whose input has changed (later_merged_snapshot.py).
 """
 
 import logging

@@ -10,8 +10,8 @@ from holdfast.models.restore import RestorePlan, RestoreStep, StepRecord
 from holdfast.restore.records.journal import ALL_NODES
 
 State = Literal["open", "at work", "done", "failed", "going back", "taken back", "not taken back"]
-# The journal's record of a mixture that the gate has built (later_mixture.py).
-LATER_MIXTURE = "later-mixture"
+# The journal's record of a merged snapshot that the gate has built (later_merged_snapshot.py).
+LATER_MERGED_SNAPSHOT = "later-mixture"
 # Steps that run while the control plane is still up, if the plan begins with them.
 PREPARATIONS = (
     "fetch",
@@ -26,7 +26,7 @@ PREPARATIONS = (
     "check-server",
     "check-hosts",
     "prepare-db",
-    LATER_MIXTURE,
+    LATER_MERGED_SNAPSHOT,
 )
 
 

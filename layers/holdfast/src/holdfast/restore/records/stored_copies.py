@@ -7,7 +7,7 @@ from itertools import islice
 
 from holdfast.adapters.storage.base import ObjectReader
 from holdfast.catalogue.catalog import read_catalog
-from holdfast.catalogue.rules.assessment import Standing, is_restorable
+from holdfast.catalogue.rules.assessment import BackupAssessment, is_restorable
 from holdfast.continuous.rules.timeline_text import ranges_with
 from holdfast.continuous.rules.unsigned_end import find_unsigned_end
 from holdfast.errors import HoldfastError, PermanentError, none_on
@@ -32,7 +32,7 @@ _MAX_MANIFESTS = 10
 def list_stored_copies(
     services: Services,
     spec: ClusterSpec,
-    ranked: Sequence[Standing],
+    ranked: Sequence[BackupAssessment],
     loss: LostData | None,
     *,
     reads_log: bool = False,
@@ -55,7 +55,11 @@ def list_stored_copies(
 
 
 def list_backup_copies(
-    reader: ObjectReader, ranked: Sequence[Standing], loss: LostData | None = None, *, since: datetime | None = None
+    reader: ObjectReader,
+    ranked: Sequence[BackupAssessment],
+    loss: LostData | None = None,
+    *,
+    since: datetime | None = None,
 ) -> list[DataCopy]:
     """List the backups and imports. Missing revisions are read back to `since`, by default to the last good backup."""
     if since is None and (good := last_good_backup(ranked, loss)):
@@ -74,7 +78,7 @@ def list_backup_copies(
 def _log_copies(
     services: Services,
     cluster_id: str,
-    ranked: Sequence[Standing],
+    ranked: Sequence[BackupAssessment],
     loss: LostData | None,
     backups: Sequence[DataCopy],
     reads_log: bool,

@@ -19,7 +19,7 @@ from datetime import timedelta
 from functools import partial
 
 from holdfast.backup.forks import StoredStates, was_restored_manually
-from holdfast.catalogue.assessment import read_standings
+from holdfast.catalogue.assessment import read_assessments
 from holdfast.common import source_rank
 from holdfast.distributions import planner_of
 from holdfast.errors import PermanentError
@@ -90,7 +90,7 @@ class _Comparison:
 
     def stored_rivals(self, source: RestoreSource, search: SourceSearch) -> list[Rival]:
         services, cluster_id = self._services, self._spec.id
-        ranked = read_standings(services.reader, cluster_id, services.clock())
+        ranked = read_assessments(services.reader, cluster_id, services.clock())
         was_restored = partial(was_restored_manually, services.reader, revision=source.revision)
         rivals = [*rival_backups(ranked, source, search, was_restored)]
         if self._spec.continuous:

@@ -7,8 +7,8 @@ from collections.abc import Iterator, Sequence
 from datetime import timedelta
 
 from holdfast.adapters.executions.base import ExecutionView
-from holdfast.catalogue.assessment import read_standings
-from holdfast.catalogue.rules.assessment import Standing
+from holdfast.catalogue.assessment import read_assessments
+from holdfast.catalogue.rules.assessment import BackupAssessment
 from holdfast.common.naming import backup_id, run_id
 from holdfast.errors import PermanentError
 from holdfast.models.backup import Manifest
@@ -139,7 +139,7 @@ def stored_bases(services: Services, run: ChangeRun, search: SourceSearch) -> tu
     """Return the backups and points that the logs may continue. A search reads them only once."""
     if search.bases is not None:
         return search.bases
-    ranked = read_standings(services.reader, run.cluster_id, services.clock())
+    ranked = read_assessments(services.reader, run.cluster_id, services.clock())
     usable = [
         each
         for each in ranked
@@ -184,15 +184,15 @@ def _newest_of_each_kind(backups: Iterator[Manifest]) -> Iterator[Manifest]:
             return
 
 
-def _trusted(services: Services, candidates: list[Standing]) -> Iterator[Manifest]:
+def _trusted(services: Services, candidates: list[BackupAssessment]) -> Iterator[Manifest]:
     """Skip backups without a signature, because that of the result would vouch for them."""
-    for standing in candidates:
-        backup = load_first_usable(services, [standing], lambda each: each.signature != "missing")
+    for assessment in candidates:
+        backup = load_first_usable(services, [assessment], lambda each: each.signature != "missing")
         if backup and not backup.manifest.snapshot.sqlite and not backup.manifest.listing:
             yield backup.manifest
 
 
-def _last_restore(services: Services, run: ChangeRun, ranked: Sequence[Standing]) -> Iterator[ReplayBase]:
+def _last_restore(services: Services, run: ChangeRun, ranked: Sequence[BackupAssessment]) -> Iterator[ReplayBase]:
     """Until the first backup after a restore, only the restored backup precedes the log.
 
     Only a restore that Holdfast rebuilt itself has a cluster id of its own, and a known revision.
@@ -208,8 +208,10 @@ def _last_restore(services: Services, run: ChangeRun, ranked: Sequence[Standing]
         return
     revision = restored_revision(plan)
     if not any(step.script == "rebuild" for step in plan.steps):
-        if plan.mixture:  # as with any backup, the log must show that it follows
-            yield ReplayBase(name=f"the snapshot of {record.run_id}", revision=revision, snapshot=plan.mixture.snapshot)
+        if plan.merged_snapshot:  # as with any backup, the log must show that it follows
+            yield ReplayBase(
+                name=f"the snapshot of {record.run_id}", revision=revision, snapshot=plan.merged_snapshot.snapshot
+            )
         return
     # A resumed run may have seen a cluster that someone had restored manually in the meantime.
     cluster_id = restored_cluster_id(plan, journal, min_revision=revision)
@@ -217,13 +219,13 @@ def _last_restore(services: Services, run: ChangeRun, ranked: Sequence[Standing]
         yield ReplayBase(
             name=f"backup {base.backup_id}, as {record.run_id} restored it",
             revision=revision,
-            snapshot=plan.mixture.snapshot if plan.mixture else base.snapshot,
+            snapshot=plan.merged_snapshot.snapshot if plan.merged_snapshot else base.snapshot,
             restored=RestoredCluster(cluster_id=cluster_id, revision=revision),
         )
 
 
 def _end_of_log(
-    services: Services, run: ChangeRun, search: SourceSearch, ranked: Sequence[Standing]
+    services: Services, run: ChangeRun, search: SourceSearch, ranked: Sequence[BackupAssessment]
 ) -> Iterator[ReplayBase]:
     """A busy cluster can fill its log files between two backups."""
     if search.stored is None or search.stored.target is None:

@@ -10,7 +10,7 @@ from functools import partial
 
 from holdfast.backup.rules.backup_plan import raise_if_refused
 from holdfast.backup.rules.corruption import has_unequal_members
-from holdfast.catalogue.assessment import read_standings
+from holdfast.catalogue.assessment import read_assessments
 from holdfast.catalogue.rules.assessment import choose_latest
 from holdfast.common.naming import backup_id, run_id
 from holdfast.common.text.advised_restore import advised_restore
@@ -45,6 +45,7 @@ from holdfast.restore.source.rules.copy_choice import choose_copy, explain_choic
 from holdfast.restore.source.rules.copy_list import searched_copies
 from holdfast.restore.source.rules.rivals import restore_command
 from holdfast.restore.source.rules.source_choice import (
+    assessment_problem,
     data_on_nodes,
     logs_on_nodes,
     may_pass_over_newer_data,
@@ -53,7 +54,6 @@ from holdfast.restore.source.rules.source_choice import (
     predict_source,
     reads_nodes,
     salvage_of,
-    standing_problem,
     stored_alternative,
     unchosen_rescues,
     without_own_data,
@@ -189,7 +189,7 @@ def _poll_unverified_backups(services: Services, run: ChangeRun, search: SourceS
         if is_running(view, now - (search.verifying_since or run.started_at)):
             return search
         take_lease(services, run.cluster_id, run.run_id, LEASE_DURATION)
-    ranked = read_standings(services.reader, run.cluster_id, now)
+    ranked = read_assessments(services.reader, run.cluster_id, now)
     ahead = choose_copy(list_backup_copies(services.reader, ranked)).copies
     unverified = (each.name for each in ahead if (each.condition, each.objection) == ("unread", "doubted"))
     due = next((each for each in unverified if each not in tried), None)
@@ -216,7 +216,7 @@ def preview_source(
     if predicted.source is None:
         stored = without_own_data(request, search.stored, (*predicted.rejected, *search.notes))
         return if_emptied_in_place(stored, search)
-    ranked = read_standings(services.reader, spec.id, services.clock())
+    ranked = read_assessments(services.reader, spec.id, services.clock())
     candidates = filter(None, (choose_latest(ranked).chosen, *(each for each in ranked if each.can_be_latest)))
     stand_in = load_first_usable(services, candidates, lambda _: True)
     if stand_in is None:
@@ -235,7 +235,7 @@ def preview_source(
 def _new_search(
     services: Services, spec: ClusterSpec, observed: ObservedCluster, allow: Collection[str], *, reads_log: bool = True
 ) -> SourceSearch:
-    ranked = read_standings(services.reader, spec.id, services.clock())
+    ranked = read_assessments(services.reader, spec.id, services.clock())
     stored = best_stored(services, spec, ranked, observed, reads_log=reads_log, allow=allow)
     history = own_history(services, spec.id, ranked, stored.revision if stored else 0, observed.surveys)
     is_split = bool(stray_failures(without_abandoned(observed.etcds))) or has_unequal_members(observed.etcd)
@@ -303,18 +303,18 @@ def _poll_verification(
     waited = now - search.verifying_since
     if is_running(view, waited):
         return _wait(services, run, search, VERIFYING, wait_in_restore(waited.total_seconds()))
-    ranked = read_standings(services.reader, cluster_id, now)
-    standing = next((each for each in ranked if each.backup_id == copy.backup_id), None)
+    ranked = read_assessments(services.reader, cluster_id, now)
+    assessment = next((each for each in ranked if each.backup_id == copy.backup_id), None)
     search = search.model_copy(update={"verifying_since": None, "attempt": search.attempt + 1})
-    if standing is None or standing.has("not_verified"):
+    if assessment is None or assessment.has("not_verified"):
         if view and view.error == "lease_held" and now - run.started_at < LEASE_DURATION:
             return _wait(services, run, search, VERIFYING, LEASE_RETRY_S)
         text = f"the data on {copy.node} was saved as {copy.backup_id}, but could not be verified"
         raise PermanentError(
             "backup_not_verified", text, hint=f"Find the cause, then try again: holdfast run show {name}"
         )
-    if problem := standing_problem(standing):
-        unsound = copy.model_copy(update={"problem": problem, "is_damaged": standing.has("damaged")})
+    if problem := assessment_problem(assessment):
+        unsound = copy.model_copy(update={"problem": problem, "is_damaged": assessment.has("damaged")})
         copies = tuple(unsound if each == copy else each for each in search.copies)
         emptied = max(search.emptied_revision, 0 if unsound.is_damaged else copy.revision or 0)
         search = search.model_copy(update={"copies": copies, "emptied_revision": emptied})

@@ -14,7 +14,7 @@ from contextlib import suppress
 from itertools import islice
 
 from holdfast.backup.backup import put_manifest
-from holdfast.catalogue.assessment import read_standings
+from holdfast.catalogue.assessment import read_assessments
 from holdfast.catalogue.catalog import find_backup
 from holdfast.catalogue.rules.assessment import is_verified
 from holdfast.common.log_keys import log_prefix
@@ -119,7 +119,7 @@ class WalPointJob:
         take_lease(services, spec.id, run.run_id, LEASE_DURATION)
         log = state.log
         if log is None:
-            inspection = poll if poll and (poll.nodes or poll.told) else None
+            inspection = poll if poll and (poll.nodes or poll.survey_results) else None
             observed = observe_for_restore(services, spec, f"{run.run_id}.point", inspection, None)
             if isinstance(observed, StartedPoll):
                 return observed.model_copy(update={"merging": True, "wal_point": state})
@@ -206,7 +206,7 @@ def replay_bases(
 
     Backups without a signature are skipped, because that of the point would vouch for them.
     """
-    ranked = read_standings(services.reader, cluster_id, services.clock())
+    ranked = read_assessments(services.reader, cluster_id, services.clock())
     loaded = (
         load_first_usable(
             services, [each], lambda backup: "manifest_unsigned" in allow or backup.signature != "missing"
@@ -245,7 +245,7 @@ def _newest_backup_with_object(services: Services, cluster_id: str, target: Reco
     if target.before_deletion is None:
         return None
     kind, namespace, name = split_object(target.before_deletion)
-    ranked = read_standings(services.reader, cluster_id, services.clock())
+    ranked = read_assessments(services.reader, cluster_id, services.clock())
     for each in islice(filter(is_own_history, ranked), _MAX_SEARCHED):
         # The backup may lack the object or its kind, or be unreadable.
         with suppress(PermanentError), open_backup(services, cluster_id, each.backup_id) as snapshot:

@@ -18,11 +18,11 @@ from holdfast.restore.stages.base import Job, Stage, Waiting, stored
 
 @dataclass(frozen=True, kw_only=True)
 class Inspecting(Waiting):
-    """`nodes` is the survey, and `told` its result. The `steps` that follow it report `facts`, or end as `failures`."""
+    """`nodes` is the running survey. The `steps` that follow it report `facts`, or end as `failures`."""
 
-    marks: ClassVar[tuple[str, ...]] = ("nodes", "told")
+    marks: ClassVar[tuple[str, ...]] = ("nodes", "survey_results")
     nodes: Pending | None = None
-    told: Pending | None = None
+    survey_results: Pending | None = None
     steps: tuple[NodeStep, ...] = ()
     facts: dict[str, RestoreFacts] = field(default_factory=dict)
     failures: tuple[EndpointFailure, ...] = ()

@@ -1,11 +1,13 @@
 """Build the snapshot that keeps the applications running: the backup, with the changes of workloads/rules.
 
 The changes form one transaction at the raised revision, so a plain restore of the file needs no bump, and whatever
-precedes that revision is the backup's. A mixture has no manifest and no entry in the catalogue. The plan has its hash.
+precedes that revision is the backup's. A merged snapshot has no manifest and no entry in the catalogue. The plan has
+its hash.
 
 The run verifies both states against their signed manifests, and does not change the backup.
 
-The plan has the mixture's counts, but none of its contents. Retention removes a mixture after three days.
+The plan has the merged snapshot's counts, but none of its contents. Retention removes a merged snapshot after three
+days.
 """
 
 import logging
@@ -22,7 +24,7 @@ from holdfast.backup.readback import database_in, open_database
 from holdfast.backup.rules.parts import part_size
 from holdfast.backup.transfer import transfer_snapshot
 from holdfast.catalogue.signing import load_signed
-from holdfast.common.naming import mixture_key
+from holdfast.common.naming import merged_snapshot_key
 from holdfast.common.text.figures import human_bytes
 from holdfast.continuous.log import open_log
 from holdfast.continuous.merging import read_after
@@ -36,9 +38,9 @@ from holdfast.formats.snapshot.merge import merge, merged_records
 from holdfast.formats.snapshot.record import TOMBSTONE_KEY_BYTES
 from holdfast.formats.snapshot.trailer import TRAILER_BYTES
 from holdfast.formats.snapshot.writer import Record, write_snapshot
-from holdfast.models.applications import Applications, Mixture, PodCounts
+from holdfast.models.applications import Applications, MergedSnapshot, PodCounts
 from holdfast.models.restore import RestorePlan
-from holdfast.restore.execution.rules.restore_plan import mixture_of
+from holdfast.restore.execution.rules.restore_plan import merged_snapshot_of
 from holdfast.restore.impact.rules.access import BINDINGS
 from holdfast.restore.impact.rules.changes import Effect, StoredState
 from holdfast.restore.impact.rules.earlier_restores import restores_between, with_unrecorded_restores
@@ -46,7 +48,7 @@ from holdfast.restore.plan.rules.hosts.node_objects import is_lost_machine
 from holdfast.restore.records.history import read_history
 from holdfast.restore.records.run_state import unchecked_plan
 from holdfast.restore.workloads.rules.kinds import Role, kinds_with
-from holdfast.restore.workloads.rules.plans import mixture_revision, name_operated, with_applications
+from holdfast.restore.workloads.rules.plans import merged_snapshot_revision, name_operated, with_applications
 from holdfast.restore.workloads.rules.records import DoubtError, UnusableStateError
 from holdfast.restore.workloads.rules.selection import Selection, effects_of_exact, select_running, select_without_pods
 from holdfast.restore.workloads.rules.settled import Rewind
@@ -63,7 +65,7 @@ _LOG = logging.getLogger(__name__)
 
 
 @dataclass(frozen=True)
-class MixResult:
+class MergeResult:
     """`added` are the objects that are kept although the backup lacks them, or has another version.
 
     `effects` are those of the selection. With `is_unusable`, the newer state is at fault, and an older one may do.
@@ -77,7 +79,7 @@ class MixResult:
     operated: Collection[ParsedKey] = ()
 
 
-def mix(
+def merge_snapshot(
     services: Services,
     plan: RestorePlan,
     restored: StoredState,
@@ -86,13 +88,13 @@ def mix(
     *,
     stores: bool,
     is_current: bool = True,
-) -> MixResult:
-    """Select the records and, with `stores`, upload the mixture. After any failure, the restore is exact.
+) -> MergeResult:
+    """Select the records and, with `stores`, upload the merged snapshot. After any failure, the restore is exact.
 
     Unless the newest state `is_current`, the cluster has run on after it.
     """
     try:
-        work = partial(_Mixer.mix, restored=restored, newest=newest, stores=stores, is_current=is_current)
+        work = partial(_SnapshotMerger.merge, restored=restored, newest=newest, stores=stores, is_current=is_current)
         return _with_retries(services, plan, until, work)
     except DoubtError as error:
         reason, is_unusable = str(error), isinstance(error, UnusableStateError)
@@ -101,7 +103,7 @@ def mix(
         _LOG.warning("warning: could not combine the backup with %s: %s", newest, cause)
         reason = f"the backup could not be combined with {newest} ({cause})"
         is_unusable = isinstance(error, HoldfastError)
-    return MixResult(Applications(exact_because=reason, basis=str(newest)), is_unusable=is_unusable)
+    return MergeResult(Applications(exact_because=reason, basis=str(newest)), is_unusable=is_unusable)
 
 
 def inspect_exact(
@@ -120,18 +122,18 @@ def inspect_exact(
     unknown = "which leaders and Services an exact restore disturbs"
     try:
         with ExitStack() as stack:
-            mixer = _Mixer(services, plan, until, stack)
+            mixer = _SnapshotMerger(services, plan, until, stack)
             backup = mixer.open(restored)
             effects = effects_of_exact(backup, None, is_current=False)
             if newest:
                 unknown = "which Services lose their endpoints"
                 effects = effects_of_exact(backup, mixer.open(newest), is_current=is_current)
-    except Exception as error:  # noqa: BLE001 - as in `mix`
+    except Exception as error:  # noqa: BLE001 - as in `merge_snapshot`
         return effects, [f"Not known: {unknown} ({error if isinstance(error, DoubtError) else _cause(error)})."]
     return effects, []
 
 
-def mix_without_pods(
+def merge_without_pods(
     services: Services,
     plan: RestorePlan,
     restored: StoredState,
@@ -140,35 +142,41 @@ def mix_without_pods(
     *,
     stores: bool,
     is_current: bool,
-) -> MixResult | None:
+) -> MergeResult | None:
     """Release the backup's stale locks, and keep what was settled since. Return None after a failure.
 
-    There is a mixture only with `stores`, and if that changes a record.
+    There is a merged snapshot only with `stores`, and if that changes a record.
     """
     try:
-        work = partial(_Mixer.mix_without_pods, restored=restored, newest=newest, stores=stores, is_current=is_current)
+        work = partial(
+            _SnapshotMerger.merge_without_pods, restored=restored, newest=newest, stores=stores, is_current=is_current
+        )
         return _with_retries(services, plan, until, work)
-    except Exception as error:  # noqa: BLE001 - as in `mix`
+    except Exception as error:  # noqa: BLE001 - as in `merge_snapshot`
         _LOG.warning("warning: could not change any record of %s: %s", restored, _cause(error))
         return None
 
 
 def with_raised_snapshot(services: Services, plan: RestorePlan, restored: StoredState, until: datetime) -> RestorePlan:
-    """Have an exact restore load a mixture without changes. After any failure, the plan keeps its warning."""
+    """Have an exact restore load a merged snapshot without changes. After any failure, the plan keeps its warning."""
     try:
-        mixture = _with_retries(services, plan, until, lambda mixer: mixer.raise_revision(restored))
-    except Exception as error:  # noqa: BLE001 - as in `mix`
+        merged_snapshot = _with_retries(services, plan, until, lambda mixer: mixer.raise_revision(restored))
+    except Exception as error:  # noqa: BLE001 - as in `merge_snapshot`
         _LOG.warning("warning: could not raise the revision of %s: %s", restored, _cause(error))
         return plan
-    return with_applications(plan, (plan.applications or Applications()).model_copy(update={"mixture": mixture}))
+    return with_applications(
+        plan, (plan.applications or Applications()).model_copy(update={"merged_snapshot": merged_snapshot})
+    )
 
 
-def _with_retries[T](services: Services, plan: RestorePlan, until: datetime, work: "Callable[[_Mixer], T]") -> T:
+def _with_retries[T](
+    services: Services, plan: RestorePlan, until: datetime, work: "Callable[[_SnapshotMerger], T]"
+) -> T:
     attempt = 1
     while True:
         try:
             with ExitStack() as stack:
-                return work(_Mixer(services, plan, until, stack))
+                return work(_SnapshotMerger(services, plan, until, stack))
         except TransientError:
             if attempt == _ATTEMPTS or services.clock() > until:
                 raise
@@ -180,34 +188,34 @@ def _cause(error: Exception) -> str:
     return error.code if isinstance(error, HoldfastError) else type(error).__name__
 
 
-class _Mixer:
+class _SnapshotMerger:
     def __init__(self, services: Services, plan: RestorePlan, until: datetime, stack: ExitStack) -> None:
         self._services, self._plan, self._until, self._stack = services, plan, until, stack
 
-    def mix(self, restored: StoredState, newest: StoredState, *, stores: bool, is_current: bool) -> MixResult:
+    def merge(self, restored: StoredState, newest: StoredState, *, stores: bool, is_current: bool) -> MergeResult:
         backup, present = self.open(restored), self.open(newest)
         is_lost = partial(is_lost_machine, self._plan.hosts)
         rewind = self._rewind(restored, newest, backup, present)
         selection = select_running(backup, present, is_lost, is_current=is_current, rewind=rewind)
-        is_needed = selection.changes or self._plan.mixture  # an outdated mixture must be replaced in any case
+        is_needed = selection.changes or self._plan.merged_snapshot  # an outdated one must be replaced in any case
         applications = Applications(
             basis=str(newest),
             pods=selection.pods,
             not_kept=dict(selection.not_kept),
-            mixture=self._store(backup, present, selection) if stores and is_needed else None,
+            merged_snapshot=self._store(backup, present, selection) if stores and is_needed else None,
             has_leaders=selection.has_leaders,
             operated=name_operated(selection.operated, backup, present),
         )
-        return MixResult(applications, _added(selection, backup), selection.effects, operated=selection.operated)
+        return MergeResult(applications, _added(selection, backup), selection.effects, operated=selection.operated)
 
-    def mix_without_pods(
+    def merge_without_pods(
         self, restored: StoredState, newest: StoredState | None, *, stores: bool, is_current: bool
-    ) -> MixResult:
+    ) -> MergeResult:
         backup, present = self.open(restored), self.open(newest) if newest else None
         rewind = self._rewind(restored, newest, backup, present) if newest and present else None
         selection = select_without_pods(backup, present, is_current=is_current, rewind=rewind)
-        mixture = self._store(backup, present or backup, selection) if stores and selection.changes else None
-        return MixResult(Applications(mixture=mixture), _added(selection, backup), selection.effects)
+        merged_snapshot = self._store(backup, present or backup, selection) if stores and selection.changes else None
+        return MergeResult(Applications(merged_snapshot=merged_snapshot), _added(selection, backup), selection.effects)
 
     def _rewind(
         self, restored: StoredState, newest: StoredState, backup: StoredRecords, present: StoredRecords
@@ -223,7 +231,7 @@ class _Mixer:
             fork=with_unrecorded_restores(earlier, history, (), revisions).fork,
         )
 
-    def raise_revision(self, restored: StoredState) -> Mixture:
+    def raise_revision(self, restored: StoredState) -> MergedSnapshot:
         backup = self.open(restored)
         return self._store(backup, backup, Selection({}, PodCounts(), {}))
 
@@ -251,14 +259,14 @@ class _Mixer:
             merge(file, base, events, revision=state.revision, lease_ttls={})
         return StoredRecords(database_in(file), self._check_time)
 
-    def _store(self, backup: StoredRecords, present: StoredRecords, selection: Selection) -> Mixture:
+    def _store(self, backup: StoredRecords, present: StoredRecords, selection: Selection) -> MergedSnapshot:
         services, plan = self._services, self._plan
         known = [
             read_head(present.source).revision,
             plan.assumes.datastore.revision if plan.assumes and plan.assumes.datastore else 0,
             *(each.revision for each in read_history(services.reader, plan.cluster_id)),
         ]
-        revision = mixture_revision(plan, max(known), services.clock())
+        revision = merged_snapshot_revision(plan, max(known), services.clock())
         with TemporaryFile() as file:
             records = timed(_records(backup, present, selection, revision), self._check_time)
             write_snapshot(file, records, revision=revision, base=backup.source)
@@ -269,12 +277,12 @@ class _Mixer:
             snapshot = transfer_snapshot(
                 iter(partial(file.read, _BLOCK_BYTES), b""),
                 services.writer,
-                mixture_key(plan.cluster_id, plan.run_id, summary.sha256),
+                merged_snapshot_key(plan.cluster_id, plan.run_id, summary.sha256),
                 part_bytes=part_size(size),
                 clock=services.clock,
                 progress=self._check_time,
             )
-        return mixture_of(snapshot, summary, Counter(key.resource for key in sorted(selection.changes)))
+        return merged_snapshot_of(snapshot, summary, Counter(key.resource for key in sorted(selection.changes)))
 
 
 def _added(selection: Selection, backup: StoredRecords) -> frozenset[ParsedKey]:
@@ -282,7 +290,7 @@ def _added(selection: Selection, backup: StoredRecords) -> frozenset[ParsedKey]:
 
 
 def _records(backup: StoredRecords, present: StoredRecords, selection: Selection, revision: int) -> Iterator[Record]:
-    """Yield the mixture's records, newest first."""
+    """Yield the merged snapshot's records, newest first."""
     stored_keys = {key: (backup if key in backup else present).stored_key(key) for key in selection.changes}
     written = [(key, version) for key in sorted(stored_keys) if (version := selection.changes[key])]
     for position, (key, version) in reversed(list(enumerate(written))):

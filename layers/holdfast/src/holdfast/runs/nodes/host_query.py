@@ -16,7 +16,7 @@ def query_host(
     host: str,
     command: Command,
     *,
-    look_id: str,
+    query_id: str,
     name: str,
     number: int = 1,
     clock: Callable[[], datetime],
@@ -24,10 +24,10 @@ def query_host(
 ) -> CommandResult:
     """Run a command on a host, calling `wait` between polls.
 
-    Queries with the same `look_id` must differ in `name` or `number`.
+    Queries with the same `query_id` must differ in `name` or `number`.
     """
     since = clock()
-    steps: tuple[NodeStep, ...] = (new_step(host, look_id, name, "list", since, attempt=number),)
+    steps: tuple[NodeStep, ...] = (new_step(host, query_id, name, "list", since, attempt=number),)
     while True:
         now = clock()
         polled = poll_steps(transport, steps, lambda _host: command, now, wait_for_node=False)

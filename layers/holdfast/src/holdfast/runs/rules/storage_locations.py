@@ -9,7 +9,7 @@ from dataclasses import dataclass
 from itertools import pairwise
 
 from holdfast.models.cluster import ClusterSpec
-from holdfast.models.storage import Side, StorageSpec
+from holdfast.models.storage import BucketKind, StorageSpec
 
 
 @dataclass(frozen=True, order=True)
@@ -33,13 +33,13 @@ def storage_locations(spec: ClusterSpec) -> tuple[StorageLocation, ...]:
     The installation's default buckets are represented by the names "snapshots" and "secrets".
     """
     storage = spec.storage or StorageSpec()
-    sides: tuple[Side, ...] = ("snapshots", "secrets")
+    bucket_kinds: tuple[BucketKind, ...] = ("snapshots", "secrets")
 
-    def location(side: Side) -> StorageLocation:
-        prefix = f"{storage.folder_of(side)}/{spec.id}/".lstrip("/")
-        return StorageLocation(storage.endpoint or "", storage.bucket_of(side) or side, prefix)
+    def location(bucket_kind: BucketKind) -> StorageLocation:
+        prefix = f"{storage.folder_of(bucket_kind)}/{spec.id}/".lstrip("/")
+        return StorageLocation(storage.endpoint or "", storage.bucket_of(bucket_kind) or bucket_kind, prefix)
 
-    return tuple(map(location, sides))
+    return tuple(map(location, bucket_kinds))
 
 
 def overlapping_cluster(spec: ClusterSpec, others: Iterable[ClusterSpec]) -> ClusterSpec | None:

@@ -6,7 +6,7 @@ from datetime import UTC, datetime
 from itertools import islice, takewhile
 
 from holdfast.adapters.storage.base import ObjectInfo
-from holdfast.catalogue.assessment import read_standings
+from holdfast.catalogue.assessment import read_assessments
 from holdfast.catalogue.rules import folder_copy as rules
 from holdfast.catalogue.rules.assessment import choose_latest, newest_with_fallbacks
 from holdfast.common.naming import parse_backup_id
@@ -24,13 +24,13 @@ def files_that_can_wait(copy: OpenCopy, count: int, now: datetime) -> Callable[[
     older, since = {}, {}
     for cluster_id, backups in rules.backups_in(copy.files).items():
         try:
-            ranked = read_standings(reader, cluster_id, now, drills=False)
+            ranked = read_assessments(reader, cluster_id, now, drills=False)
         except HoldfastError:  # a file is damaged, so everything of this cluster comes first
             continue
         with_bundles = {backup for backup in backups if (cluster_id, backup) in bundled}
         kept = newest_with_fallbacks(ranked, count, with_bundles=with_bundles)
         if latest := choose_latest(ranked).chosen:
-            start = min(latest.backup_id, *(standing.backup_id for standing in ranked[:count]))
+            start = min(latest.backup_id, *(assessment.backup_id for assessment in ranked[:count]))
             # Whatever is newer may belong to an interrupted restore, as may a merged backup.
             ids = {backup for cluster, backup in belonging if cluster == cluster_id and backup < start}
             newest_merged = max(filter(is_merged, ids), default="")

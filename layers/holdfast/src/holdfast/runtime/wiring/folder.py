@@ -45,7 +45,7 @@ if TYPE_CHECKING:
     from holdfast.catalogue.store_owner import StoreOwner
     from holdfast.models.cluster import ClusterSpec, NodeTransport, SshTransport
     from holdfast.models.own_snapshots import OwnSnapshotsSpec
-    from holdfast.models.storage import Buckets, Side, StorageSpec, StoreKeys
+    from holdfast.models.storage import BucketKind, Buckets, StorageSpec, StoreKeys
     from holdfast.models.store import StoreFacts
 
     class _FolderKeyring(Keyring, Protocol):
@@ -113,11 +113,11 @@ class _S3Probe:
 
     stores: Callable[[], S3Stores]
 
-    def look(self, cluster_id: str, spec: StorageSpec, side: Side, check_id: str) -> StoreFacts:
+    def inspect(self, cluster_id: str, spec: StorageSpec, bucket_kind: BucketKind, check_id: str) -> StoreFacts:
         from holdfast.adapters.storage.s3_probing import S3Probe
 
-        probe = S3Probe(self.stores(), {side: ""}, self.stores().kms_client)
-        return probe.look(cluster_id, spec, side, check_id)
+        probe = S3Probe(self.stores(), {bucket_kind: ""}, self.stores().kms_client)
+        return probe.inspect(cluster_id, spec, bucket_kind, check_id)
 
 
 class FolderServices(AwsServices):
@@ -422,18 +422,18 @@ class FolderServices(AwsServices):
         """Return a reader for the whole snapshots bucket of a store."""
         return self._s3_stores.open(storage, "snapshots", "").bucket
 
-    def _locator(self, side: Side, in_folder: Any, adapter: str) -> Callable[[str], StorageLocation[Any]]:
+    def _locator(self, bucket_kind: BucketKind, in_folder: Any, adapter: str) -> Callable[[str], StorageLocation[Any]]:
         """Route a cluster to `in_folder`, or to the `adapter` of the S3 store that its file names."""
         from holdfast.adapters.storage.routing import StorageLocation
 
         def location_of(cluster_id: str) -> StorageLocation[Any]:
             spec = self.storage_of(cluster_id)
-            if not spec.bucket_of(side):
+            if not spec.bucket_of(bucket_kind):
                 return StorageLocation(in_folder, spec.folder or "")
-            if (side, adapter) == ("secrets", "grants"):
+            if (bucket_kind, adapter) == ("secrets", "grants"):
                 return StorageLocation(self._bundle_grants)
-            store = self._s3_stores.open(spec, side, "")
-            if (side, adapter) == ("secrets", "bucket"):
+            store = self._s3_stores.open(spec, bucket_kind, "")
+            if (bucket_kind, adapter) == ("secrets", "bucket"):
                 return StorageLocation(self._encrypted(StorageLocation(store.bucket, store.folder), spec))
             return StorageLocation(getattr(store, adapter), store.folder)
 
@@ -446,24 +446,26 @@ class FolderServices(AwsServices):
         store = "/".join(filter(None, (spec.bucket, spec.folder)))
         return EncryptedBucket(RoutedBucket(lambda _: location), self._parts.keyring(), store)
 
-    def _bucket(self, side: Side, *, is_guarded: bool = True) -> RoutedBucket:
+    def _bucket(self, bucket_kind: BucketKind, *, is_guarded: bool = True) -> RoutedBucket:
         from holdfast.adapters.storage.folder import FolderBucket
         from holdfast.adapters.storage.routing import RoutedBucket
 
         guard = self.store_owner if is_guarded else None
-        return RoutedBucket(self._locator(side, FolderBucket(self._root, side), "bucket"), guard)
+        return RoutedBucket(self._locator(bucket_kind, FolderBucket(self._root, bucket_kind), "bucket"), guard)
 
-    def _locks(self, side: Side) -> ObjectLocks:
+    def _locks(self, bucket_kind: BucketKind) -> ObjectLocks:
         from holdfast.adapters.storage.folder import FolderBucket
         from holdfast.adapters.storage.routing import RoutedLocks
 
-        return RoutedLocks(self._locator(side, FolderBucket(self._root, side), "locks"), self.store_owner)
+        return RoutedLocks(self._locator(bucket_kind, FolderBucket(self._root, bucket_kind), "locks"), self.store_owner)
 
-    def _grants(self, side: Side) -> UploadGrants:
+    def _grants(self, bucket_kind: BucketKind) -> UploadGrants:
         from holdfast.adapters.storage.folder_grants import FolderGrants
         from holdfast.adapters.storage.routing import RoutedGrants
 
-        return RoutedGrants(self._locator(side, FolderGrants(self._root, side), "grants"), self.store_owner)
+        return RoutedGrants(
+            self._locator(bucket_kind, FolderGrants(self._root, bucket_kind), "grants"), self.store_owner
+        )
 
     @cached_property
     def _snapshots(self) -> RoutedBucket:

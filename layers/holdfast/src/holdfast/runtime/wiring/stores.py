@@ -18,7 +18,7 @@ if TYPE_CHECKING:
     from holdfast.adapters.storage.s3_stores import OpenStore, S3Stores
     from holdfast.models.cluster import ClusterSpec
     from holdfast.models.own_snapshots import OwnSnapshotsSpec
-    from holdfast.models.storage import Buckets, Side, StorageSpec, StoreKeys
+    from holdfast.models.storage import BucketKind, Buckets, StorageSpec, StoreKeys
     from holdfast.runtime.settings import Settings
 
 
@@ -61,7 +61,7 @@ class WiredStores:
         return S3Stores(self._session, self._keys, endpoint_url=self._endpoint_url)
 
     def _locator[Adapter](
-        self, side: Side, adapter_of: Callable[[OpenStore], Adapter]
+        self, bucket_kind: BucketKind, adapter_of: Callable[[OpenStore], Adapter]
     ) -> Callable[[str], StorageLocation[Adapter]]:
         """Return a function that maps a cluster id to its `StorageLocation`.
 
@@ -69,19 +69,19 @@ class WiredStores:
         """
         from holdfast.adapters.storage.routing import StorageLocation
 
-        default_bucket = self._settings.require(f"{side}_bucket")
+        default_bucket = self._settings.require(f"{bucket_kind}_bucket")
         self._settings.require("table")
 
         def location_of(cluster_id: str) -> StorageLocation[Adapter]:
-            store = self._s3_stores.open(self.storage_of(cluster_id), side, default_bucket)
+            store = self._s3_stores.open(self.storage_of(cluster_id), bucket_kind, default_bucket)
             return StorageLocation(adapter_of(store), store.folder)
 
         return location_of
 
-    def bucket(self, side: Side) -> RoutedBucket:
+    def bucket(self, bucket_kind: BucketKind) -> RoutedBucket:
         from holdfast.adapters.storage.routing import RoutedBucket
 
-        location_of: Callable[[str], StorageLocation[Any]] = self._locator(side, lambda store: store.bucket)
+        location_of: Callable[[str], StorageLocation[Any]] = self._locator(bucket_kind, lambda store: store.bucket)
         return RoutedBucket(location_of)
 
     def installation_bucket(self) -> Bucket:
@@ -90,20 +90,20 @@ class WiredStores:
 
         return self._s3_stores.open(StorageSpec(), "snapshots", self._settings.require("snapshots_bucket")).bucket
 
-    def grants(self, side: Side) -> UploadGrants:
+    def grants(self, bucket_kind: BucketKind) -> UploadGrants:
         from holdfast.adapters.storage.routing import RoutedGrants
 
-        return RoutedGrants(self._locator(side, lambda store: store.grants))
+        return RoutedGrants(self._locator(bucket_kind, lambda store: store.grants))
 
-    def locks(self, side: Side) -> ObjectLocks:
+    def locks(self, bucket_kind: BucketKind) -> ObjectLocks:
         from holdfast.adapters.storage.routing import RoutedLocks
 
-        return RoutedLocks(self._locator(side, lambda store: store.locks))
+        return RoutedLocks(self._locator(bucket_kind, lambda store: store.locks))
 
     def probe(self) -> StoreProbe:
         from holdfast.adapters.storage.s3_probing import S3Probe
 
-        default_buckets: dict[Side, str] = {
+        default_buckets: dict[BucketKind, str] = {
             "snapshots": self._settings.require("snapshots_bucket"),
             "secrets": self._settings.require("secrets_bucket"),
         }

@@ -68,4 +68,4 @@ def _skipped_checks(facts: InstallationFacts) -> Iterator[Finding]:
         )
     for each in facts.unseen:
         if each.why == "failed":
-            yield warn("look_failed", each.said, "Try again, or check it manually.")
+            yield warn("look_failed", each.message, "Try again, or check it manually.")

@@ -279,8 +279,8 @@ def rewinds_data(plan: RestorePlan) -> bool:
 
 
 def _bump(plan: RestorePlan) -> int:
-    if plan.mixture:
-        return plan.mixture.hash_kv.revision - plan.revision
+    if plan.merged_snapshot:
+        return plan.merged_snapshot.hash_kv.revision - plan.revision
     return max((int(each.values.get("bump") or 0) for step in plan.steps for each in step.commands), default=0)
 
 

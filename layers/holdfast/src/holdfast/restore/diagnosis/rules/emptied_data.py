@@ -11,7 +11,7 @@ A cluster that was set up with an existing authority looks the same, so a backup
 from collections.abc import Sequence
 from datetime import UTC, datetime, timedelta
 
-from holdfast.catalogue.rules.assessment import Standing
+from holdfast.catalogue.rules.assessment import BackupAssessment
 from holdfast.common.text.advised_restore import advised_restore
 from holdfast.common.text.figures import age
 from holdfast.models.data_copy import DataCopy
@@ -29,7 +29,7 @@ _SHUTDOWN = timedelta(seconds=30)
 
 
 def loss_on_nodes(
-    observed: ObservedCluster, cluster_id: str, now: datetime, ranked: Sequence[Standing] = ()
+    observed: ObservedCluster, cluster_id: str, now: datetime, ranked: Sequence[BackupAssessment] = ()
 ) -> LossOnNodes | None:
     began, founded = _began_empty(observed, now), authority_written_at(observed)
     if began is None or founded is None or now - began >= YOUNG:

@@ -4,7 +4,7 @@ import shlex
 from collections.abc import Sequence
 from dataclasses import replace
 
-from holdfast.catalogue.rules.assessment import Standing
+from holdfast.catalogue.rules.assessment import BackupAssessment
 from holdfast.common.naming import identity_digest
 from holdfast.common.text.figures import minute
 from holdfast.common.text.name_lists import join_all
@@ -19,7 +19,7 @@ from holdfast.restore.inspection.rules.cluster_keys import are_workers_silent, c
 from holdfast.restore.inspection.rules.observed_cluster import ObservedCluster
 
 
-def import_of_predecessor(observed: ObservedCluster, ranked: Sequence[Standing]) -> BackupEntry | None:
+def import_of_predecessor(observed: ObservedCluster, ranked: Sequence[BackupAssessment]) -> BackupEntry | None:
     """Return an import of another cluster that is older than the running one. A later backup settles the matter."""
     contents = [each for each in observed.contents.values() if each.cluster_uid and each.created_at]
     began = min((each.created_at for each in contents if each.created_at), default=None)

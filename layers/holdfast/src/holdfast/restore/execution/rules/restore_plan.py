@@ -5,7 +5,7 @@ from datetime import datetime
 
 from holdfast.catalogue.rules.chosen_backup import ChosenBackup
 from holdfast.formats.kubernetes.etcd_key import DEFAULT_PREFIXES
-from holdfast.models.applications import Mixture
+from holdfast.models.applications import MergedSnapshot
 from holdfast.models.backup import SnapshotObject
 from holdfast.models.cluster import ClusterSpec
 from holdfast.models.database import DatabaseSummary
@@ -129,10 +129,10 @@ def plan_from_backup(
     )
 
 
-def mixture_of(snapshot: SnapshotObject, summary: DatabaseSummary, changed: dict[str, int]) -> Mixture:
-    """Describe a stored mixture, with the values that the restored members are compared with."""
+def merged_snapshot_of(snapshot: SnapshotObject, summary: DatabaseSummary, changed: dict[str, int]) -> MergedSnapshot:
+    """Describe a stored merged snapshot, with the values that the restored members are compared with."""
     fields = {"snapshot": snapshot, "hash_kv": summary.hash_kv, "counts": _expected_counts(summary), "changed": changed}
-    return Mixture.model_validate(fields)
+    return MergedSnapshot.model_validate(fields)
 
 
 def _was_crashing(observed: ObservedCluster, node: TaskNode) -> bool:

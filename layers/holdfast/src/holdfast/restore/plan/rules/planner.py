@@ -78,7 +78,7 @@ class Planner(ABC):
         return {}
 
     def why_unmodified(self, plan: RestorePlan) -> str:
-        """Return why the plan must restore the backup's own file, or "" if it can restore a mixture."""
+        """Return why the plan must restore the backup's own file, or "" if it can restore a merged snapshot."""
         if any(step.script == "rebuild" for step in plan.steps):
             return ""
         return f"the procedure of {'Rancher' if plan.rancher else plan.driver} restores the snapshot as it is"

@@ -133,8 +133,8 @@ def with_files_of(
         if backup.has_damaged_bundle and not files.has_damaged_bundle:
             name = backup.manifest.backup_id
             text = f"a secrets bundle of {name} is damaged, so the nodes' files come from {files.manifest.backup_id}"
-            others = (each for each in backup.standing if each.code != LACKS_BUNDLE)
-            backup = replace(backup, standing=(*others, warn(LACKS_BUNDLE, text)))
+            others = (each for each in backup.assessment if each.code != LACKS_BUNDLE)
+            backup = replace(backup, assessment=(*others, warn(LACKS_BUNDLE, text)))
         manifest = backup.manifest.model_copy(update={"bundles": files.manifest.bundles})
         return replace(backup, manifest=manifest, plan=files.plan, has_damaged_bundle=files.has_damaged_bundle)
     if backup.plan is None:

@@ -119,7 +119,7 @@ def runbook(
         *(_lost_files(lost_files_plan, names) if lost_files_plan else ()),
         *before_no_return(plan),
         *text.after_no_return(plan),
-        *(_ONLY_ONCE if plan.mixture else text.restoring_again(plan)),
+        *(_ONLY_ONCE if plan.merged_snapshot else text.restoring_again(plan)),
         *_counts(plan),
     ]
     return Runbook("\n\n".join(parts) + "\n", functions)
@@ -282,7 +282,7 @@ def _describe_agreement_check(name: str, step: RestoreStep, plan: RestorePlan) -
 def _counts(plan: RestorePlan) -> Iterator[str]:
     if plan.counts:
         yield "## Counts"
-        source = "the run's snapshot" if plan.mixture else f"the backup, at revision {plan.revision}"
+        source = "the run's snapshot" if plan.merged_snapshot else f"the backup, at revision {plan.revision}"
         yield f"Objects in {source}. The row `other keys` appears as `other` in the block's output."
         yield "\n".join(
             [

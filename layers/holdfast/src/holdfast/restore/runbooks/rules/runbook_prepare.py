@@ -121,8 +121,8 @@ def _functions(functions: StoredFunctions, bucket: str) -> Iterator[str]:
 
 def _snapshot(plan: RestorePlan, command: NodeCommand, bucket: str) -> Iterator[str]:
     compressed = shlex.quote(plan.snapshot_key.rpartition("/")[2])
-    if plan.mixture:
-        added = "the records of the pods that were running" if plan.mixture.changed else "a raised revision"
+    if plan.merged_snapshot:
+        added = "the records of the pods that were running" if plan.merged_snapshot.changed else "a raised revision"
         yield (
             f"This run restores its own snapshot: the backup, with {added}. It is "
             "removed after three days; use the backup's runbook then. If the run has a record `later-mixture` in "
@@ -151,7 +151,7 @@ def _signature(plan: RestorePlan, copy: str) -> Iterator[str]:
     hashes too. The public key must therefore come from elsewhere, and the signed hash is compared with the downloaded
     file.
     """
-    signed, commands = _plan_signature(plan, copy) if plan.mixture else _manifest_signature(plan, copy)
+    signed, commands = _plan_signature(plan, copy) if plan.merged_snapshot else _manifest_signature(plan, copy)
     yield (
         f"Verify the signature. First save the installation's public key as `{_WORK_DIR}/public-key.pem`. Use a copy "
         "that you keep away from the backups (from `holdfast backup signing-key`)."
@@ -183,7 +183,7 @@ def _manifest_signature(plan: RestorePlan, copy: str) -> tuple[str, list[str]]:
 
 
 def _plan_signature(plan: RestorePlan, copy: str) -> tuple[str, list[str]]:
-    """Like `_manifest_signature`. A mixture has no manifest, but the signed plan has its hash."""
+    """Like `_manifest_signature`. A merged snapshot has no manifest, but the signed plan has its hash."""
     prefix = shlex.quote(run_key(plan.cluster_id, plan.run_id, ""))
     return RUN_PLAN, [
         *(f"{copy}{prefix}{name} {name} &&" for name in (RUN_PLAN, "plan.sig")),

@@ -4,7 +4,7 @@ from collections.abc import Iterator, Sequence
 from dataclasses import replace
 
 from holdfast.backup.rules.corruption import corrupt_members, has_unequal_members
-from holdfast.catalogue.rules.assessment import Standing, choose_latest, is_bumped, is_verified
+from holdfast.catalogue.rules.assessment import BackupAssessment, choose_latest, is_bumped, is_verified
 from holdfast.catalogue.rules.chosen_backup import ChosenBackup
 from holdfast.common.naming import identity_digest
 from holdfast.formats.node_output.etcd_log import shows_damaged_data
@@ -19,44 +19,44 @@ from holdfast.restore.inspection.rules.observed_cluster import ObservedCluster
 from holdfast.restore.source.rules.other_folders import chosen_folders, folder_copies, needs_other_data
 
 
-def is_own_history(standing: Standing) -> bool:
+def is_own_history(assessment: BackupAssessment) -> bool:
     """Return whether the cluster's data descends from a backup. Unlike `latest`, it may follow a recent fall."""
-    is_wiped = standing.loss is not None and not standing.loss.is_fall
-    is_aside = is_wiped or standing.is_contradicted or standing.has("undone", "future_dated", "stale")
-    return standing.is_usable and standing.entry.is_witness and not is_aside
+    is_wiped = assessment.loss is not None and not assessment.loss.is_fall
+    is_aside = is_wiped or assessment.is_contradicted or assessment.has("undone", "future_dated", "stale")
+    return assessment.is_usable and assessment.entry.is_witness and not is_aside
 
 
-def last_good_backup(ranked: Sequence[Standing], loss: LostData | None) -> Standing | None:
+def last_good_backup(ranked: Sequence[BackupAssessment], loss: LostData | None) -> BackupAssessment | None:
     """Return the backup that counts whatever its doubts: the last before a loss of data, or else `latest`."""
     exact = [each for each in ranked if each.is_usable and not each.has("inexact")]
     good = next((each for each in exact if loss and each.backup_id == loss.last_good), choose_latest(exact).chosen)
     return None if good and good.loss and good.loss.is_wipe else good
 
 
-def without_doubts(ranked: Sequence[Standing], good: Standing | None) -> list[Standing]:
+def without_doubts(ranked: Sequence[BackupAssessment], good: BackupAssessment | None) -> list[BackupAssessment]:
     return [replace(each, doubts=()) if each is good else each for each in ranked]
 
 
-def backup_copies(ranked: Sequence[Standing], loss: LostData | None = None) -> list[DataCopy]:
+def backup_copies(ranked: Sequence[BackupAssessment], loss: LostData | None = None) -> list[DataCopy]:
     """List the backups and imports, newest first."""
     copies: list[DataCopy] = []
     since = identity = ""
     good = last_good_backup(ranked, loss)
-    for standing in reversed(without_doubts(ranked, good)):
-        entry = standing.entry
+    for assessment in reversed(without_doubts(ranked, good)):
+        entry = assessment.entry
         if entry.state == "unsealed":
             continue
-        if _shows_whole_cluster(standing, identity):
+        if _shows_whole_cluster(assessment, identity):
             since, identity = entry.backup_id, entry.identity
         copies.append(
             DataCopy(
                 kind="backup" if entry.is_witness or entry.is_foreign else "import",
                 name=entry.backup_id,
-                condition=_condition(standing),
+                condition=_condition(assessment),
                 identity=entry.identity,
                 since=since,
                 revision=entry.revision,
-                objection=_objection(standing, good.entry.revision if good else 0),
+                objection=_objection(assessment, good.entry.revision if good else 0),
                 backup=entry.backup_id,
                 stored_at=entry.imported_at or entry.uploaded_at or entry.taken_at,
             )
@@ -65,13 +65,13 @@ def backup_copies(ranked: Sequence[Standing], loss: LostData | None = None) -> l
     return [_if_backdated(each, newest) for each in reversed(copies)]
 
 
-def _shows_whole_cluster(standing: Standing, identity: str) -> bool:
+def _shows_whole_cluster(assessment: BackupAssessment, identity: str) -> bool:
     """One member's data and an import are placed by their revision instead, if that can be compared."""
-    entry = standing.entry
+    entry = assessment.entry
     is_chosen = entry.accepted or entry.next_restore == entry.backup_id
-    if standing.can_be_latest and (is_chosen or not entry.revision or entry.identity != identity):
+    if assessment.can_be_latest and (is_chosen or not entry.revision or entry.identity != identity):
         return True
-    return is_own_history(standing) and not entry.may_lag
+    return is_own_history(assessment) and not entry.may_lag
 
 
 def _if_backdated(copy: DataCopy, newest: DataCopy | None) -> DataCopy:
@@ -86,25 +86,25 @@ def _if_backdated(copy: DataCopy, newest: DataCopy | None) -> DataCopy:
     return copy.model_copy(update={"since": newest.since, "objection": "unproved"})
 
 
-def _condition(standing: Standing) -> Condition:
-    if standing.has("damaged"):
+def _condition(assessment: BackupAssessment) -> Condition:
+    if assessment.has("damaged"):
         return "damaged"
-    return "verified" if standing.is_usable else "unread"
+    return "verified" if assessment.is_usable else "unread"
 
 
-def _objection(standing: Standing, reached: int) -> Objection:
+def _objection(assessment: BackupAssessment, reached: int) -> Objection:
     """A declined plan's replay has none if its committed writes go beyond the revision that `latest` has `reached`."""
-    entry = standing.entry
-    if standing.has("undone"):
+    entry = assessment.entry
+    if assessment.has("undone"):
         return "undone"
-    if standing.can_be_latest:
+    if assessment.can_be_latest:
         return ""
-    if standing.loss and standing.loss.is_wipe:
+    if assessment.loss and assessment.loss.is_wipe:
         return "emptied"
-    if standing.has("inexact", "future_dated") or entry.possibly_dirty:
+    if assessment.has("inexact", "future_dated") or entry.possibly_dirty:
         return "unproved"
-    is_sound = not (standing.has("data_loss") or standing.is_disproved)
-    adds_writes = is_own_history(standing) and is_sound and entry.revision > reached
+    is_sound = not (assessment.has("data_loss") or assessment.is_disproved)
+    adds_writes = is_own_history(assessment) and is_sound and entry.revision > reached
     return "" if adds_writes else "doubted"
 
 

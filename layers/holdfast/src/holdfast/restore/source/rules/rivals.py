@@ -20,7 +20,7 @@ from dataclasses import dataclass
 from itertools import pairwise
 from typing import Self
 
-from holdfast.catalogue.rules.assessment import Standing, is_restorable, is_verified, standings
+from holdfast.catalogue.rules.assessment import BackupAssessment, assess_backups, is_restorable, is_verified
 from holdfast.catalogue.rules.rewinds import find_rewinds
 from holdfast.common.log_keys import parse_timeline_id
 from holdfast.common.text.figures import minute
@@ -70,7 +70,7 @@ def rivals_on_nodes(cluster_id: str, search: SourceSearch, source: RestoreSource
 
 
 def rival_backups(
-    ranked: Sequence[Standing],
+    ranked: Sequence[BackupAssessment],
     source: RestoreSource,
     search: SourceSearch,
     was_restored_since: Callable[[BackupEntry], bool],
@@ -93,7 +93,7 @@ def rival_backups(
             yield Rival.of_backup(entry, is_suspect=entry in suspects)
 
 
-def rivals_in_log(timeline: Timeline, ranked: Sequence[Standing]) -> Iterator[Rival]:
+def rivals_in_log(timeline: Timeline, ranked: Sequence[BackupAssessment]) -> Iterator[Rival]:
     """Yield the ends of the log's last two ranges, and of each range after which a capture saw another history."""
     ranges = timeline.ranges
     backups = {each.backup_id for each in _since_last_choice(ranked) if not each.next_restore}
@@ -115,7 +115,7 @@ def _chosen_copy(search: SourceSearch, source: RestoreSource) -> NodeCopy | None
     return next((each for each in search.copies if each.backup_id == source.backup), None)
 
 
-def _since_last_choice(ranked: Sequence[Standing]) -> list[BackupEntry]:
+def _since_last_choice(ranked: Sequence[BackupAssessment]) -> list[BackupEntry]:
     """Return the backups since the user last chose a history, by a restore or an acceptance, newest first."""
     entries = []
     for each in ranked:
@@ -155,7 +155,7 @@ def _as_copy(rival: Rival) -> DataCopy:
         case LogRange() as found:
             return log_copy(found, ())
         case entry:
-            return backup_copies(standings([entry]))[0]
+            return backup_copies(assess_backups([entry]))[0]
 
 
 def divergence_findings(source: RestoreSource | None) -> Iterator[Finding]:

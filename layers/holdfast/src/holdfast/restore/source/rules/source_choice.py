@@ -14,7 +14,7 @@ from dataclasses import dataclass, replace
 
 from holdfast.backup.rules.corruption import corrupt_members, has_unequal_members
 from holdfast.backup.rules.node_findings import sort_findings
-from holdfast.catalogue.rules.assessment import Standing
+from holdfast.catalogue.rules.assessment import BackupAssessment
 from holdfast.catalogue.rules.backup_doubts import PASSED_OVER
 from holdfast.catalogue.rules.chosen_backup import ChosenBackup
 from holdfast.common.naming import parse_backup_id
@@ -214,7 +214,7 @@ def _predict_vendor(planner: Planner, observed: ObservedCluster, history: OwnHis
     return Prediction(RestoreSource(kind="vendor", node=survivor))
 
 
-def newest_of_own_history(ranked: Sequence[Standing]) -> Standing | None:
+def newest_of_own_history(ranked: Sequence[BackupAssessment]) -> BackupAssessment | None:
     """Return the newest backup from which the cluster's data descends."""
     return next(filter(is_own_history, ranked), None)
 
@@ -228,12 +228,12 @@ def history_problem(node: str, revision: int, history: OwnHistory) -> str:
     return ""
 
 
-def standing_problem(standing: Standing) -> str:
+def assessment_problem(assessment: BackupAssessment) -> str:
     """Return what the verification of a node's data found against it, or "". A fall in size is the user's to judge."""
-    if standing.has("damaged"):
+    if assessment.has("damaged"):
         return "has a damaged database"
-    if standing.loss and standing.loss.is_wipe:
-        return f"was wiped, or has another cluster's data: {standing.loss.evidence}"
+    if assessment.loss and assessment.loss.is_wipe:
+        return f"was wiped, or has another cluster's data: {assessment.loss.evidence}"
     return ""
 
 
@@ -295,7 +295,7 @@ def backup_alternative(cluster_id: str, backup: str) -> str:
     return f"the backup of {minute(parse_backup_id(backup)[0])}: holdfast restore run {cluster_id} {backup}"
 
 
-def unchosen_rescues(ranked: Sequence[Standing]) -> tuple[str, ...]:
+def unchosen_rescues(ranked: Sequence[BackupAssessment]) -> tuple[str, ...]:
     rescues = (each.entry for each in ranked if each.is_usable and each.has("inexact"))
     return tuple(
         f"an inexact rescue is restored only if you name it: holdfast restore run {each.cluster_id} {each.backup_id}"

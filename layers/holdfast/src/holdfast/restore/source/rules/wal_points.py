@@ -20,7 +20,7 @@ Limits of a point that is built from a write-ahead log:
 
 from collections.abc import Collection, Sequence
 
-from holdfast.catalogue.rules.assessment import Standing
+from holdfast.catalogue.rules.assessment import BackupAssessment
 from holdfast.errors import HoldfastError, RefusedError
 from holdfast.formats.kubernetes.etcd_key import SYSTEM_NAMESPACE
 from holdfast.models.continuous import MergedPoint, RecoveryTarget
@@ -48,7 +48,7 @@ def log_to_copy(observed: ObservedCluster, without: Collection[str] = ()) -> Nod
     return max(logs, key=preference, default=None)
 
 
-def bases_for(target: RecoveryTarget, ranked: Sequence[Standing]) -> list[Standing]:
+def bases_for(target: RecoveryTarget, ranked: Sequence[BackupAssessment]) -> list[BackupAssessment]:
     """Return the backups to replay onto, newest first. A point needs its base's secrets bundles."""
     own = [each for each in ranked if is_own_history(each) and not each.entry.emergency]
     # The replay rejects an import that the log does not continue.

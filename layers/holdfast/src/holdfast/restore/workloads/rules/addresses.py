@@ -14,22 +14,22 @@ from holdfast.formats.kubernetes.etcd_key import ParsedKey
 from holdfast.objects.rules.manifest import Object, dig
 from holdfast.objects.rules.workloads import entries
 from holdfast.restore.impact.rules.changes import Effect
-from holdfast.restore.workloads.rules.records import Mix, effective_edits
+from holdfast.restore.workloads.rules.records import SnapshotMerge, effective_edits
 
 type _Allocation = str | int  # an address or a port
 
 
 class AddressSelection:
-    """`mix` has the true backup, because the `operated` Services need their allocations too."""
+    """`merge` has the true backup, because the `operated` Services need their allocations too."""
 
-    def __init__(self, mix: Mix, operated: Collection[ParsedKey]) -> None:
-        self._mix, self._operated = mix, operated
+    def __init__(self, merge: SnapshotMerge, operated: Collection[ParsedKey]) -> None:
+        self._merge, self._operated = merge, operated
 
-    def select(self, restored: Mix) -> list[Effect]:
+    def select(self, restored: SnapshotMerge) -> list[Effect]:
         """Edit the Services in `restored`, and return what the plan must name."""
-        mix, effects = self._mix, list[Effect]()
-        for key in filter(mix.differs, mix.keys_of("services")):
-            old, new = mix.backup.read(key), mix.newest.read(key)
+        merge, effects = self._merge, list[Effect]()
+        for key in filter(merge.differs, merge.keys_of("services")):
+            old, new = merge.backup.read(key), merge.newest.read(key)
             if _allocations(old) == _allocations(new):
                 continue
             if key in self._operated:
@@ -77,13 +77,13 @@ class AddressSelection:
     @cached_property
     def _holders(self) -> defaultdict[_Allocation, set[ParsedKey]]:
         """The Services that may have each value after the restore. The unchanged ones cannot conflict."""
-        mix, found = self._mix, defaultdict[_Allocation, set[ParsedKey]](set)
-        for key in filter(mix.differs, mix.backup.keys_of("services")):
-            for value in () if key in self._operated else _allocations(mix.backup.read(key)):
+        merge, found = self._merge, defaultdict[_Allocation, set[ParsedKey]](set)
+        for key in filter(merge.differs, merge.backup.keys_of("services")):
+            for value in () if key in self._operated else _allocations(merge.backup.read(key)):
                 found[value].add(key)
         return found
 
-    def _select_records(self, restored: Mix, key: ParsedKey, old: Object) -> None:
+    def _select_records(self, restored: SnapshotMerge, key: ParsedKey, old: Object) -> None:
         """Since Kubernetes 1.33, each allocated address is an object."""
         before, after = set(_addresses(old)), set(_addresses(restored.read(key)))
         for address in after - before:

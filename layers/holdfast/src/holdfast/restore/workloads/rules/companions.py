@@ -6,25 +6,25 @@ from functools import cached_property
 from holdfast.formats.kubernetes.etcd_key import ParsedKey
 from holdfast.objects.rules.manifest import dig
 from holdfast.restore.workloads.rules.kinds import KINDS, Role, kinds_with
-from holdfast.restore.workloads.rules.records import Mix, Records
+from holdfast.restore.workloads.rules.records import Records, SnapshotMerge
 
 (_VOLUMES,) = kinds_with(Role.VOLUME)
 
 
 class Companions:
-    def __init__(self, mix: Mix) -> None:
-        self._mix = mix
+    def __init__(self, merge: SnapshotMerge) -> None:
+        self._merge = merge
 
     def stays(self, key: ParsedKey) -> bool:
         """Return whether this is the record of a live volume, or of a Node that has joined since the backup."""
-        role, mix = KINDS.get(key.resource), self._mix
+        role, merge = KINDS.get(key.resource), self._merge
         if role is Role.MACHINE:
-            return key not in mix.backup and ParsedKey("nodes", "", key.name) in mix.newest
-        return role is Role.OF_VOLUME and key in mix.newest and key in self._of_live_volumes
+            return key not in merge.backup and ParsedKey("nodes", "", key.name) in merge.newest
+        return role is Role.OF_VOLUME and key in merge.newest and key in self._of_live_volumes
 
     @cached_property
     def _of_live_volumes(self) -> set[ParsedKey]:
-        newest = self._mix.newest
+        newest = self._merge.newest
         return set(records_of(newest, newest.keys_of(_VOLUMES)))
 
 

@@ -34,7 +34,7 @@ from holdfast.restore.workloads.rules.doubts import is_redefined
 from holdfast.restore.workloads.rules.kinds import Role, kinds_with
 from holdfast.restore.workloads.rules.owners import find_owner, reparenting
 from holdfast.restore.workloads.rules.pod_facts import controller_of, owner_of
-from holdfast.restore.workloads.rules.records import Mix, Records, effective_edits, labels_of, uid_of
+from holdfast.restore.workloads.rules.records import Records, SnapshotMerge, effective_edits, labels_of, uid_of
 
 (_VOLUMES,), (_CLAIMS,) = kinds_with(Role.VOLUME), kinds_with(Role.CLAIM)
 _POLICY = "spec.persistentVolumeReclaimPolicy"
@@ -47,9 +47,9 @@ class DiskSelection:
     Call `select` after the pods are selected, because a claim may belong to a pod.
     """
 
-    def __init__(self, mix: Mix) -> None:
-        self._mix = mix
-        self._claims = list(filter(mix.differs, mix.keys_of(_CLAIMS)))
+    def __init__(self, merge: SnapshotMerge) -> None:
+        self._merge = merge
+        self._claims = list(filter(merge.differs, merge.keys_of(_CLAIMS)))
         self._decided: set[ParsedKey] = set()
         self._spared: Collection[ParsedKey] = ()
         self._undecided: Collection[ParsedKey] = ()
@@ -57,8 +57,8 @@ class DiskSelection:
         self.moved: set[ParsedKey] = set()
         self.replaced: set[ParsedKey] = set()
         for key in self._claims:
-            old, new = mix.backup.read(key), mix.newest.read(key)
-            if _volume_key(old) != _volume_key(new) and _volume_key(new) in mix.newest:
+            old, new = merge.backup.read(key), merge.newest.read(key)
+            if _volume_key(old) != _volume_key(new) and _volume_key(new) in merge.newest:
                 (self.moved if self._waits_for(old) else self.replaced).add(key)
 
     def select(
@@ -71,12 +71,12 @@ class DiskSelection:
 
         The `spared` StatefulSets will be scaled down later.
         """
-        mix, self._spared, self._undecided = self._mix, spared, undecided
+        merge, self._spared, self._undecided = self._merge, spared, undecided
         for key in self._claims:
-            self._select_claim(key, mix.backup.read(key), mix.newest.read(key))
+            self._select_claim(key, merge.backup.read(key), merge.newest.read(key))
         handles = self._live_handles()
-        for key in filter(mix.differs, mix.keys_of(_VOLUMES)):
-            if key not in mix.newest:
+        for key in filter(merge.differs, merge.keys_of(_VOLUMES)):
+            if key not in merge.newest:
                 self._select_deleted_volume(key, handles)
             elif key not in self._decided:
                 self._select_other_volume(key)
@@ -86,12 +86,12 @@ class DiskSelection:
     def retain(self, claims: Collection[ParsedKey]) -> None:
         """Let the volumes outlast these claims, and name them."""
         for key in sorted(claims):
-            self._retain(key, _volume_key(self._mix.read(key)))
+            self._retain(key, _volume_key(self._merge.read(key)))
 
     def _waits_for(self, claim: Object) -> bool:
         """Return whether a claim of the backup can have its volume back, with the data on it."""
         key = _volume_key(claim)
-        old, new = self._mix.backup.read(key), self._mix.newest.read(key)
+        old, new = self._merge.backup.read(key), self._merge.newest.read(key)
         if not (old and new) or is_terminating(claim) or disk_of(old) != disk_of(new):
             return False
         if dig(new, "status", "phase") == "Bound":
@@ -101,14 +101,14 @@ class DiskSelection:
         return is_released and uid_of(old) == uid_of(new) and _policy(new) == "Retain"
 
     def _select_claim(self, key: ParsedKey, old: Object, new: Object) -> None:
-        mix, live = self._mix, _volume_key(new)
+        merge, live = self._merge, _volume_key(new)
         is_wanted = bool(old) and not is_terminating(old)
         if key in self.moved:
             self._give_back(key, old)
             self._set_aside(key, old, live)
-        elif live in mix.newest and self._can_stay(key, new):
+        elif live in merge.newest and self._can_stay(key, new):
             self._keep_claim(key, old if is_wanted else {}, new)
-        elif live in mix.newest and not mix.has_namespace(key.namespace):
+        elif live in merge.newest and not merge.has_namespace(key.namespace):
             self._reserve(key, live)
         elif is_wanted and self._waits_for(old):
             self._give_back(key, old)
@@ -118,38 +118,38 @@ class DiskSelection:
     def _can_stay(self, key: ParsedKey, claim: Object) -> bool:
         """An ephemeral claim shares the fate of its pod."""
         owner = controller_of(claim, key.namespace)
-        if owner and owner.kind == "Pod" and uid_of(claim) != uid_of(self._mix.backup.read(key)):
-            return uid_of(self._mix.read(ParsedKey("pods", key.namespace, owner.name))) == owner.uid
-        return self._mix.has_namespace(key.namespace)
+        if owner and owner.kind == "Pod" and uid_of(claim) != uid_of(self._merge.backup.read(key)):
+            return uid_of(self._merge.read(ParsedKey("pods", key.namespace, owner.name))) == owner.uid
+        return self._merge.has_namespace(key.namespace)
 
     def _keep_claim(self, key: ParsedKey, old: Object, new: Object) -> None:
         """`old` is the backup's claim, whose deletion is undone."""
-        edits = dict(reparenting(self._mix, key))
+        edits = dict(reparenting(self._merge, key))
         if uid_of(old) == uid_of(new):
             edits["metadata.ownerReferences"] = entries(old, "metadata", "ownerReferences")
             edits["metadata.labels"] = labels_of(old)
         if old and is_terminating(new):
             edits |= _NOT_DELETED | {"metadata.finalizers": dig(old, "metadata", "finalizers")}
-        self._mix.keep(key, effective_edits(new, edits))
+        self._merge.keep(key, effective_edits(new, edits))
         volume = _volume_key(new)
         self._keep_volume(volume, {}, is_wanted=bool(old))
         if not (old or is_terminating(new)) and self._may_be_deleted(key, new):
             self._retain(key, volume)
 
     def _retain(self, claim: ParsedKey, volume: ParsedKey) -> None:
-        if _policy(self._mix.read(volume)) not in ("Retain", ""):
-            self._mix.edit(volume, {_POLICY: "Retain"})
+        if _policy(self._merge.read(volume)) not in ("Retain", ""):
+            self._merge.edit(volume, {_POLICY: "Retain"})
             reason = f"a controller may delete claim {_path(claim)} after the restore"
-            self._name(volume, reason, None if volume in self._mix.newest else self._mix.backup)
+            self._name(volume, reason, None if volume in self._merge.newest else self._merge.backup)
 
     def _may_be_deleted(self, key: ParsedKey, claim: Object) -> bool:
         """Return whether the restored controllers may take a later claim for the remains of a scale-down."""
         if key in self._undecided:
             return True  # an operator may find its claims by their labels, without owning them
-        mix = self._mix
+        merge = self._merge
         for reference in entries(claim, "metadata", "ownerReferences"):
-            owner = find_owner(mix.backup, owner_of(reference, key.namespace))
-            if owner and "." in owner.resource and _spec(mix.backup, owner) != _spec(mix.newest, owner):
+            owner = find_owner(merge.backup, owner_of(reference, key.namespace))
+            if owner and "." in owner.resource and _spec(merge.backup, owner) != _spec(merge.newest, owner):
                 return True
         return self._is_scaled_away(key)
 
@@ -158,8 +158,8 @@ class DiskSelection:
         name, _, ordinal = key.name.rpartition("-")
         for position in (each for each, character in enumerate(name) if character == "-" and ordinal.isdecimal()):
             owner = ParsedKey("statefulsets", key.namespace, name[position + 1 :])
-            read = self._mix.backup.read if owner in self._spared else self._mix.read
-            spec = read(owner).get("spec", {}) if self._mix.backup.is_readable(owner) else {}
+            read = self._merge.backup.read if owner in self._spared else self._merge.read
+            spec = read(owner).get("spec", {}) if self._merge.backup.is_readable(owner) else {}
             if dig(spec, "persistentVolumeClaimRetentionPolicy", "whenScaled") == "Delete":
                 first = dig(spec, "ordinals", "start") or 0
                 return not first <= int(ordinal) < first + spec.get("replicas", 1)
@@ -167,15 +167,15 @@ class DiskSelection:
 
     def _give_back(self, key: ParsedKey, claim: Object) -> None:
         volume = _volume_key(claim)
-        old, new = self._mix.backup.read(volume), self._mix.newest.read(volume)
+        old, new = self._merge.backup.read(volume), self._merge.newest.read(volume)
         bound = {"spec.claimRef": dig(old, "spec", "claimRef"), "status.phase": dig(old, "status", "phase")}
         self._keep_volume(volume, bound, is_wanted=True)
         if (size := dig(new, "spec", "capacity")) != dig(old, "spec", "capacity"):
-            self._mix.restore(key, {"spec.resources.requests": size, "status.capacity": size})
+            self._merge.restore(key, {"spec.resources.requests": size, "status.capacity": size})
 
     def _set_aside(self, key: ParsedKey, claim: Object, live: ParsedKey) -> None:
         self._keep_volume(live, {_POLICY: "Retain", "status.phase": "Released"})
-        volume = ObjectChange(live, {}, self._mix.newest.read(live))
+        volume = ObjectChange(live, {}, self._merge.newest.read(live))
         text = (
             f"claim {_path(key)} gets its former volume {_volume_key(claim).name} back. What was written since is on "
             f"volume {live.name} ({disk_of(volume.after)}), which is retained"
@@ -193,7 +193,7 @@ class DiskSelection:
 
     def _report_taken_volume(self, key: ParsedKey, claim: Object) -> None:
         """If the volume is gone or being deleted, the comparison reports that."""
-        volume = self._mix.newest.read(_volume_key(claim))
+        volume = self._merge.newest.read(_volume_key(claim))
         if not volume or dig(volume, "spec", "claimRef", "uid") == uid_of(claim):
             return
         user = f"claim {name}" if (name := claim_of(volume)) else "no claim"
@@ -204,19 +204,19 @@ class DiskSelection:
 
     def _keep_volume(self, key: ParsedKey, edits: Edits, *, is_wanted: bool = False) -> None:
         """Keep Retain if either state has it. With `is_wanted`, undo a pending deletion."""
-        old, new = self._mix.backup.read(key), self._mix.newest.read(key)
-        edits = {**reparenting(self._mix, key), **edits}
+        old, new = self._merge.backup.read(key), self._merge.newest.read(key)
+        edits = {**reparenting(self._merge, key), **edits}
         if _policy(old) == "Retain" and uid_of(old) == uid_of(new):
             edits[_POLICY] = "Retain"
         if is_wanted and is_terminating(new):
             edits |= _NOT_DELETED
-        self._mix.keep(key, effective_edits(new, edits))
+        self._merge.keep(key, effective_edits(new, edits))
         self._decided.add(key)
 
     def _select_other_volume(self, key: ParsedKey) -> None:
         """Its claim is the same in both states, or it has none."""
-        old, new = self._mix.backup.read(key), self._mix.newest.read(key)
-        claim = self._mix.read(_claim_key(new))
+        old, new = self._merge.backup.read(key), self._merge.newest.read(key)
+        claim = self._merge.read(_claim_key(new))
         is_wanted = bool(claim) and uid_of(claim) == dig(new, "spec", "claimRef", "uid")
         if is_wanted and dig(new, "status", "phase") != "Bound" and _policy(new) != "Retain":
             return  # its provisioner is deleting it. The backup's record stops that, if it is not too late
@@ -224,39 +224,39 @@ class DiskSelection:
 
     def _select_deleted_volume(self, key: ParsedKey, live_handles: set[str]) -> None:
         """Its disk may have been imported again under another name, so its provisioner must not delete that."""
-        volume = self._mix.backup.read(key)
+        volume = self._merge.backup.read(key)
         reference = dig(volume, "spec", "claimRef", "uid")
-        claim = self._mix.read(_claim_key(volume))
+        claim = self._merge.read(_claim_key(volume))
         is_reused = disk_of(volume) in live_handles
         if not reference or (uid_of(claim) == reference and _volume_key(claim) == key):
-            self._mix.restore(key, effective_edits(volume, {_POLICY: "Retain"}) if is_reused else {})
+            self._merge.restore(key, effective_edits(volume, {_POLICY: "Retain"}) if is_reused else {})
         elif is_reused or _policy(volume) != "Retain":
-            self._mix.drop(key)
+            self._merge.drop(key)
         elif _claim_key(volume) in self.replaced:
-            self._mix.restore(key, {"status.phase": "Released"})
+            self._merge.restore(key, {"status.phase": "Released"})
             self._name(
-                key, f"claim {claim_of(volume)} keeps its newer volume, and this disk may be gone", self._mix.backup
+                key, f"claim {claim_of(volume)} keeps its newer volume, and this disk may be gone", self._merge.backup
             )
 
     def _live_handles(self) -> set[str]:
         """Only a CSI driver's handle is unique: a path may be on any machine."""
-        mix = self._mix
-        later = (mix.newest.read(key) for key in mix.newest.keys_of(_VOLUMES) if key not in mix.backup)
+        merge = self._merge
+        later = (merge.newest.read(key) for key in merge.newest.keys_of(_VOLUMES) if key not in merge.backup)
         return {disk_of(each) for each in later if dig(each, "spec", "csi")}
 
     def _name(self, key: ParsedKey, reason: str, records: Records | None = None) -> None:
-        volume = ObjectChange(key, {}, (records or self._mix.newest).read(key))
+        volume = ObjectChange(key, {}, (records or self._merge.newest).read(key))
         text = f"volume {key.name} ({disk_of(volume.after)}) is retained: {reason}"
         to_do = f"Once no pod uses it and its data is not needed, delete the disk, then: {volume.kubectl('delete')}"
         self.effects.append(Effect("volume_retained", text, to_do, name=key.name))
 
     def _drop_companions(self) -> None:
         """operated.py keeps those of the live volumes."""
-        mix = self._mix
-        dropped = (key for key in mix.backup.keys_of(_VOLUMES) if mix.version(key) is None)
-        for key in records_of(mix.backup, dropped):
-            if key not in mix.newest and not is_redefined(mix, key.resource):
-                mix.drop(key)
+        merge = self._merge
+        dropped = (key for key in merge.backup.keys_of(_VOLUMES) if merge.version(key) is None)
+        for key in records_of(merge.backup, dropped):
+            if key not in merge.newest and not is_redefined(merge, key.resource):
+                merge.drop(key)
 
 
 def _volume_key(claim: Object) -> ParsedKey:

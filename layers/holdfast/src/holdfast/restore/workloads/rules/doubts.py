@@ -24,7 +24,7 @@ from holdfast.restore.impact.rules.changes import DEFINITIONS, is_terminating
 from holdfast.restore.workloads.rules.kinds import KINDS, POOLS, Role, kinds_with
 from holdfast.restore.workloads.rules.nodes import read_nodes
 from holdfast.restore.workloads.rules.pod_facts import Pods
-from holdfast.restore.workloads.rules.records import Mix, Records, uid_of
+from holdfast.restore.workloads.rules.records import Records, SnapshotMerge, uid_of
 
 # Plurals that suggest an allocator of addresses, such as Kube-OVN's ips or Spiderpool's spiderippools.
 _ALLOCATOR = re.compile(r"^ips$|ipam|ip(pool|reserv|alloc|claim|instance|block)|podeni|addressblock|nodenetworkconfig")
@@ -36,27 +36,27 @@ _ADDRESS = re.compile(rb"[0-9a-f]*[.:][0-9a-f.:]{4,}")
 _RELEASE = re.compile(r":(v\d+\.\d+\.\d+)")
 
 
-def find_doubts(mix: Mix, before: Pods, now: Pods) -> Iterator[str]:
-    if is_other_cluster(mix):
+def find_doubts(merge: SnapshotMerge, before: Pods, now: Pods) -> Iterator[str]:
+    if is_other_cluster(merge):
         yield "the newer state is of an emptied or different cluster"
-    if not mix.newest.encryption_keys <= mix.backup.encryption_keys:
+    if not merge.newest.encryption_keys <= merge.backup.encryption_keys:
         yield "the newer state has another encryption key"
-    yield from _other_release(mix, before, now)
-    yield from _changed_allocators(mix)
-    yield from _lost_allocations(mix, now)
-    yield from _unknown_allocators(mix, before, now)
+    yield from _other_release(merge, before, now)
+    yield from _changed_allocators(merge)
+    yield from _lost_allocations(merge, now)
+    yield from _unknown_allocators(merge, before, now)
 
 
-def is_other_cluster(mix: Mix) -> bool:
+def is_other_cluster(merge: SnapshotMerge) -> bool:
     system = ParsedKey("namespaces", "", SYSTEM_NAMESPACE)
-    return uid_of(mix.backup.read(system)) != uid_of(mix.newest.read(system))
+    return uid_of(merge.backup.read(system)) != uid_of(merge.newest.read(system))
 
 
-def _other_release(mix: Mix, before: Pods, now: Pods) -> Iterator[str]:
+def _other_release(merge: SnapshotMerge, before: Pods, now: Pods) -> Iterator[str]:
     """Where the API servers are no pods, the kubelets are upgraded with them."""
     old, new = _api_releases(before), _api_releases(now)
     if not (old and new):
-        old, new = _kubelet_releases(mix.backup), _kubelet_releases(mix.newest)
+        old, new = _kubelet_releases(merge.backup), _kubelet_releases(merge.newest)
     if old and new - old:
         yield f"the newer state has Kubernetes {max(new - old)}, and the backup {max(old)}"
 
@@ -72,20 +72,20 @@ def _kubelet_releases(records: Records) -> set[str]:
     )
 
 
-def _changed_allocators(mix: Mix) -> Iterator[str]:
+def _changed_allocators(merge: SnapshotMerge) -> Iterator[str]:
     for resource in kinds_with(Role.OF_NODE, Role.OF_POD, Role.ALLOCATION):
-        if mix.keys_of(resource) and is_redefined(mix, resource):
+        if merge.keys_of(resource) and is_redefined(merge, resource):
             yield f"{resource} was installed, removed or upgraded after the backup"
     for resource in POOLS:
-        for key in mix.newest.keys_of(resource):
-            if key not in mix.backup:
+        for key in merge.newest.keys_of(resource):
+            if key not in merge.backup:
                 yield f"the backup lacks the address pool {key.name}"
 
 
-def is_redefined(mix: Mix, resource: str) -> bool:
+def is_redefined(merge: SnapshotMerge, resource: str) -> bool:
     """Return whether the backup's definition of a custom resource may not fit the newest state's objects."""
     key = ParsedKey(DEFINITIONS, "", resource)
-    return mix.differs(key) and _definition(mix.backup, key) != _definition(mix.newest, key)
+    return merge.differs(key) and _definition(merge.backup, key) != _definition(merge.newest, key)
 
 
 def _definition(records: Records, key: ParsedKey) -> tuple[object, ...]:
@@ -94,14 +94,14 @@ def _definition(records: Records, key: ParsedKey) -> tuple[object, ...]:
     return uid_of(definition), is_terminating(definition), stored
 
 
-def _lost_allocations(mix: Mix, now: Pods) -> Iterator[str]:
+def _lost_allocations(merge: SnapshotMerge, now: Pods) -> Iterator[str]:
     """The deletion of the allocations may be the very accident that the restore is to undo."""
     addresses = [ip_address(pod.address) for pod in now.values() if pod.is_active and pod.has_own_address]
     for resource in kinds_with(Role.ALLOCATION) if addresses else ():
-        deleted = [key for key in mix.backup.keys_of(resource) if key not in mix.newest]
-        is_lost = bool(deleted) and not mix.newest.keys_of(resource)
+        deleted = [key for key in merge.backup.keys_of(resource) if key not in merge.newest]
+        is_lost = bool(deleted) and not merge.newest.keys_of(resource)
         if resource.startswith("ipamblocks."):
-            blocks = {ip_network(mix.backup.read(key)["spec"]["cidr"]) for key in deleted}
+            blocks = {ip_network(merge.backup.read(key)["spec"]["cidr"]) for key in deleted}
             sizes = {(block.version, block.prefixlen) for block in blocks}
             used = (
                 ip_network((each, size), strict=False)
@@ -114,11 +114,11 @@ def _lost_allocations(mix: Mix, now: Pods) -> Iterator[str]:
             yield f"{resource} were deleted while pods still had addresses"
 
 
-def _unknown_allocators(mix: Mix, before: Pods, now: Pods) -> Iterator[str]:
+def _unknown_allocators(merge: SnapshotMerge, before: Pods, now: Pods) -> Iterator[str]:
     """An allocator whose records have not changed is the same in both states, whatever it is."""
     known = {pod.uid for pod in before.values()}
     addresses = {pod.address.encode() for pod in now.values() if pod.has_own_address and pod.uid not in known}
-    for resource in sorted((mix.backup.resources | mix.newest.resources) - KINDS.keys()):
+    for resource in sorted((merge.backup.resources | merge.newest.resources) - KINDS.keys()):
         plural, _, group = resource.partition(".")
         if (
             not group
@@ -126,8 +126,8 @@ def _unknown_allocators(mix: Mix, before: Pods, now: Pods) -> Iterator[str]:
             or not (_ALLOCATOR.search(plural) or _NETWORKING.search(resource))
         ):
             continue
-        changed = list(filter(mix.differs, mix.keys_of(resource)))
-        values = (mix.newest.value(key) for key in changed if key in mix.newest and _NETWORKING.search(resource))
+        changed = list(filter(merge.differs, merge.keys_of(resource)))
+        values = (merge.newest.value(key) for key in changed if key in merge.newest and _NETWORKING.search(resource))
         if (changed and _ALLOCATOR.search(plural)) or any(
             addresses.intersection(_ADDRESS.findall(each)) for each in values
         ):

@@ -11,7 +11,7 @@ from holdfast.objects.rules.workloads import entries
 from holdfast.restore.workloads.rules.kinds import Role, kinds_with
 from holdfast.restore.workloads.rules.owners import reparenting
 from holdfast.restore.workloads.rules.pod_facts import Pod, Pods
-from holdfast.restore.workloads.rules.records import METADATA, Mix, Records, effective_edits, labels_of
+from holdfast.restore.workloads.rules.records import METADATA, Records, SnapshotMerge, effective_edits, labels_of
 
 _ONLY_METADATA = {**METADATA, "EndpointSlice": {"metadata"}}
 _MANAGER, _CONTROLLER = "endpointslice.kubernetes.io/managed-by", "endpointslice-controller.k8s.io"
@@ -29,10 +29,10 @@ class _Targets:
 class ChangedSelectors:
     """The Services whose selector goes back, as after an upgrade of a chart that renamed its labels."""
 
-    def __init__(self, mix: Mix) -> None:
+    def __init__(self, merge: SnapshotMerge) -> None:
         self._by_namespace = defaultdict[str, list[tuple[Object, Object]]](list)
-        for key in filter(mix.differs, mix.backup.keys_of("services")):
-            old, new = (dig(each.read(key), "spec", "selector") for each in (mix.backup, mix.newest))
+        for key in filter(merge.differs, merge.backup.keys_of("services")):
+            old, new = (dig(each.read(key), "spec", "selector") for each in (merge.backup, merge.newest))
             if old and new and old != new:
                 self._by_namespace[key.namespace].append((old, new))
 
@@ -45,33 +45,38 @@ class ChangedSelectors:
         return labels
 
 
-def select_endpoints(mix: Mix, running: Pods, operated: Collection[ParsedKey] = ()) -> None:
+def select_endpoints(merge: SnapshotMerge, running: Pods, operated: Collection[ParsedKey] = ()) -> None:
     """A Service without a selector keeps the endpoints that name running pods. People wrote any others.
 
     `operated` are the records that the backup has already taken from the newest state.
     """
-    changed = {key.namespace for key in (*mix.changes, *operated) if key.resource in ("pods", "services", "endpoints")}
-    changed |= {key.namespace for key in filter(mix.differs, mix.keys_of("endpoints"))}
-    _keep_steered_selectors(mix, running)
+    changed = {
+        key.namespace for key in (*merge.changes, *operated) if key.resource in ("pods", "services", "endpoints")
+    }
+    changed |= {key.namespace for key in filter(merge.differs, merge.keys_of("endpoints"))}
+    _keep_steered_selectors(merge, running)
     for resource in kinds_with(Role.ENDPOINTS):
-        before, now = (_by_service(each, resource, changed) for each in (mix.backup, mix.newest))
-        for key in (each for each in mix.backup.keys_of("services") if each.namespace in changed):
-            selector = dig(mix.read(key), "spec", "selector") or {}
+        before, now = (_by_service(each, resource, changed) for each in (merge.backup, merge.newest))
+        for key in (each for each in merge.backup.keys_of("services") if each.namespace in changed):
+            selector = dig(merge.read(key), "spec", "selector") or {}
             old, new = (
                 [name for name, is_derived in each[key] if is_derived or not selector] for each in (before, now)
             )
             if not selector:
-                _select_written(mix, key, old, new, running)
+                _select_written(merge, key, old, new, running)
                 continue
-            restored, kept = _targets(mix.backup, old, selector, running), _targets(mix.newest, new, selector, running)
+            restored, kept = (
+                _targets(merge.backup, old, selector, running),
+                _targets(merge.newest, new, selector, running),
+            )
             if _is_better(kept, restored):
                 for each in restored.edits.keys() - kept.edits.keys():
-                    mix.drop(each)
+                    merge.drop(each)
                 for each, edits in kept.edits.items():
-                    mix.keep(each, {**edits, **reparenting(mix, each)})
+                    merge.keep(each, {**edits, **reparenting(merge, each)})
             else:
                 for each, edits in restored.edits.items():
-                    mix.restore(each, edits)
+                    merge.restore(each, edits)
 
 
 def _is_better(kept: _Targets, restored: _Targets) -> bool:
@@ -82,25 +87,27 @@ def _is_better(kept: _Targets, restored: _Targets) -> bool:
     return would_be_replaced and kept.count > 0 and kept.ports == restored.ports
 
 
-def _select_written(mix: Mix, service: ParsedKey, old: list[ParsedKey], new: list[ParsedKey], running: Pods) -> None:
+def _select_written(
+    merge: SnapshotMerge, service: ParsedKey, old: list[ParsedKey], new: list[ParsedKey], running: Pods
+) -> None:
     """The slices that mirror a kept lock are kept too, even if it has been released."""
-    lock = mix.version(service._replace(resource="endpoints"))
-    is_kept = lock is not None and lock.source is mix.newest
-    if not (is_kept or _targets(mix.newest, new, {}, running).count):
+    lock = merge.version(service._replace(resource="endpoints"))
+    is_kept = lock is not None and lock.source is merge.newest
+    if not (is_kept or _targets(merge.newest, new, {}, running).count):
         return
-    if dig(mix.newest.read(service), "spec", "selector"):
+    if dig(merge.newest.read(service), "spec", "selector"):
         return
-    for key in {*old, *new}.difference(mix.changes):
-        mix.keep(key, reparenting(mix, key))
+    for key in {*old, *new}.difference(merge.changes):
+        merge.keep(key, reparenting(merge, key))
 
 
-def _keep_steered_selectors(mix: Mix, running: Pods) -> None:
+def _keep_steered_selectors(merge: SnapshotMerge, running: Pods) -> None:
     """An operator may point a Service at its leader or its active revision, by a label that no template has."""
     by_namespace = defaultdict[str, list[Pod]](list)
     for pod in running.values():
         by_namespace[pod.key.namespace].append(pod)
-    for key in filter(mix.differs, mix.backup.keys_of("services")):
-        old, new = (dig(each.read(key), "spec", "selector") or {} for each in (mix.backup, mix.newest))
+    for key in filter(merge.differs, merge.backup.keys_of("services")):
+        old, new = (dig(each.read(key), "spec", "selector") or {} for each in (merge.backup, merge.newest))
         pods = by_namespace[key.namespace] if old != new and old.keys() == new.keys() else []
         selected = next((pod for pod in pods if new.items() <= pod.labels.items()), None)
         if selected is None:
@@ -110,7 +117,7 @@ def _keep_steered_selectors(mix: Mix, running: Pods) -> None:
         is_revision = all(name.endswith("-hash") for name in changed)
         has_former_pods = any(old.items() <= pod.labels.items() for pod in pods)
         if is_leader or (is_revision and not has_former_pods):
-            mix.restore(key, {"spec.selector": new})
+            merge.restore(key, {"spec.selector": new})
 
 
 def _by_service(

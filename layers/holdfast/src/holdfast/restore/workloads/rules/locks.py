@@ -18,7 +18,7 @@ from holdfast.formats.kubernetes.etcd_key import ParsedKey
 from holdfast.objects.rules.manifest import Object, dig
 from holdfast.objects.rules.workloads import entries
 from holdfast.restore.workloads.rules.kinds import Role, kinds_with
-from holdfast.restore.workloads.rules.records import METADATA, Mix, Records, annotations_of, labels_of
+from holdfast.restore.workloads.rules.records import METADATA, Records, SnapshotMerge, annotations_of, labels_of
 
 _WANTED = {**METADATA, "ConfigMap": {"metadata"}, "LeaseSpec": {"holderIdentity"}}
 _LEADER_FIELD = re.compile(r"leader|primary|master|holder", re.IGNORECASE)
@@ -41,14 +41,14 @@ class Lock(NamedTuple):
     has_alias: bool = False
 
 
-def possible_locks(mix: Mix) -> Iterator[ParsedKey]:
+def possible_locks(merge: SnapshotMerge) -> Iterator[ParsedKey]:
     """Yield the keys of either state that may be locks, apart from an operator's resources."""
-    namespaces = {key.namespace for key in mix.keys_of("pods")}
+    namespaces = {key.namespace for key in merge.keys_of("pods")}
     for resource in (*kinds_with(Role.LOCK), "endpoints"):
-        yield from (key for key in mix.keys_of(resource) if key.namespace in namespaces)
+        yield from (key for key in merge.keys_of(resource) if key.namespace in namespaces)
 
 
-def read_lock(mix: Mix, records: Records, key: ParsedKey) -> Lock | None:
+def read_lock(merge: SnapshotMerge, records: Records, key: ParsedKey) -> Lock | None:
     """Return the lock if the record names a pod of either state as the leader. An encrypted record is no lock."""
     if not records.is_readable(key):
         return None
@@ -61,7 +61,7 @@ def read_lock(mix: Mix, records: Records, key: ParsedKey) -> Lock | None:
         names, is_election = [*_leaders_in(annotations_of(obj)), *_only_target(records, key, obj)], False
     for name in names:
         for pod in (key._replace(resource="pods", name=each) for each in _pod_names(name)):
-            if pod in mix.newest or pod in mix.backup:
+            if pod in merge.newest or pod in merge.backup:
                 return Lock(key, pod, labels_of(obj), is_election)
     return _aliased_lock(key, obj)
 

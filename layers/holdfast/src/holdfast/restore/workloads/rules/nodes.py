@@ -12,8 +12,8 @@ from holdfast.restore.plan.rules.hosts.node_objects import chosen_labels, is_tra
 from holdfast.restore.workloads.rules.kinds import NODE_PASSWORD, Role, kinds_with
 from holdfast.restore.workloads.rules.records import (
     METADATA,
-    Mix,
     Records,
+    SnapshotMerge,
     condition_of,
     effective_edits,
     labels_of,
@@ -41,11 +41,13 @@ def read_nodes(records: Records) -> dict[str, Object]:
     return {key.name: records.read(key, _WANTED) for key in records.keys_of("nodes")}
 
 
-def select_nodes(mix: Mix, is_lost: Callable[[str, Object], bool]) -> NodeNames:
+def select_nodes(merge: SnapshotMerge, is_lost: Callable[[str, Object], bool]) -> NodeNames:
     """Select the Nodes, and the records that belong to a Node."""
-    before = read_nodes(mix.backup)
+    before = read_nodes(merge.backup)
     now = {
-        name: node for name, node in read_nodes(mix.newest).items() if not (is_terminating(node) or is_lost(name, node))
+        name: node
+        for name, node in read_nodes(merge.newest).items()
+        if not (is_terminating(node) or is_lost(name, node))
     }
     names = NodeNames(
         present=frozenset(now),
@@ -55,16 +57,16 @@ def select_nodes(mix: Mix, is_lost: Callable[[str, Object], bool]) -> NodeNames:
     for name, node in now.items():
         key = ParsedKey("nodes", "", name)
         if name not in before:
-            mix.keep(key)
+            merge.keep(key)
         elif _machine_state(node) != _machine_state(before[name]):
-            mix.keep(key, effective_edits(node, _settings(before[name], node)))
+            merge.keep(key, effective_edits(node, _settings(before[name], node)))
     used = {each for node in now.values() for each in _pod_ranges(node)}
     for name in names.left:
-        mix.restore(ParsedKey("nodes", "", name), _as_silent(before[name], used))
+        merge.restore(ParsedKey("nodes", "", name), _as_silent(before[name], used))
     for resource in kinds_with(Role.OF_NODE):
-        _select_companions(mix, resource, names)
-    _select_attachments(mix)
-    _keep_passwords(mix, now)
+        _select_companions(merge, resource, names)
+    _select_attachments(merge)
+    _keep_passwords(merge, now)
     return names
 
 
@@ -110,31 +112,31 @@ def _pod_ranges(obj: Object) -> set[str]:
     return set(filter(None, (*listed, *pooled)))
 
 
-def _select_companions(mix: Mix, resource: str, names: NodeNames) -> None:
-    kept = [key for key in mix.newest.keys_of(resource) if key.name in names.present]
+def _select_companions(merge: SnapshotMerge, resource: str, names: NodeNames) -> None:
+    kept = [key for key in merge.newest.keys_of(resource) if key.name in names.present]
     for key in kept:
-        mix.keep(key)
-    if left := [key for key in mix.backup.keys_of(resource) if key.name in names.left]:
-        used = {each for key in kept for each in _pod_ranges(mix.newest.read(key))}
+        merge.keep(key)
+    if left := [key for key in merge.backup.keys_of(resource) if key.name in names.left]:
+        used = {each for key in kept for each in _pod_ranges(merge.newest.read(key))}
         for key in left:
-            if _pod_ranges(mix.backup.read(key)) & used:
-                mix.drop(key)
+            if _pod_ranges(merge.backup.read(key)) & used:
+                merge.drop(key)
 
 
-def _keep_passwords(mix: Mix, nodes: dict[str, Object]) -> None:
+def _keep_passwords(merge: SnapshotMerge, nodes: dict[str, Object]) -> None:
     """An agent that was reinstalled has a new password. A server's may come back with the backup's files."""
-    for key in mix.newest.keys_of("secrets"):
+    for key in merge.newest.keys_of("secrets"):
         node = nodes.get(key.name.rpartition(NODE_PASSWORD)[0])
         if key.namespace == SYSTEM_NAMESPACE and node and _SERVER_ROLES.isdisjoint(labels_of(node)):
-            mix.keep(key)
+            merge.keep(key)
 
 
-def _select_attachments(mix: Mix) -> None:
+def _select_attachments(merge: SnapshotMerge) -> None:
     """Only the newest state says where a disk is attached. Without its volume, an attachment could never be ended."""
     for resource in kinds_with(Role.ATTACHMENT):
-        for key in filter(mix.differs, mix.keys_of(resource)):
-            volume = dig(mix.newest.read(key), "spec", "source", "persistentVolumeName")
+        for key in filter(merge.differs, merge.keys_of(resource)):
+            volume = dig(merge.newest.read(key), "spec", "source", "persistentVolumeName")
             if not volume or any(
-                ParsedKey("persistentvolumes", "", volume) in each for each in (mix.backup, mix.newest)
+                ParsedKey("persistentvolumes", "", volume) in each for each in (merge.backup, merge.newest)
             ):
-                mix.keep(key)
+                merge.keep(key)

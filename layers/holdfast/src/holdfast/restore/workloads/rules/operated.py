@@ -30,7 +30,14 @@ from holdfast.restore.workloads.rules.kinds import KINDS, Role, kinds_with
 from holdfast.restore.workloads.rules.outdated import SETTINGS
 from holdfast.restore.workloads.rules.owners import find_owner, is_custom, keep_operators_part
 from holdfast.restore.workloads.rules.pod_facts import Owner, Pod, Pods, owner_of
-from holdfast.restore.workloads.rules.records import METADATA, Mix, Records, UnreadableError, effective_edits, uid_of
+from holdfast.restore.workloads.rules.records import (
+    METADATA,
+    Records,
+    SnapshotMerge,
+    UnreadableError,
+    effective_edits,
+    uid_of,
+)
 
 _OTHERWISE_DECIDED = frozenset((DEFINITIONS, *kinds_with(Role.NODE, Role.VOLUME)))
 _COME_BACK = ("namespaces", "secrets")
@@ -49,8 +56,8 @@ class OperatedObjects:
     `now` are the newest pods. The `displaced` pods cannot stay, because their claim gets a former volume back.
     """
 
-    def __init__(self, mix: Mix, now: Pods, displaced: Collection[ParsedKey] = ()) -> None:
-        self._mix, self._companions = mix, Companions(mix)
+    def __init__(self, merge: SnapshotMerge, now: Pods, displaced: Collection[ParsedKey] = ()) -> None:
+        self._merge, self._companions = merge, Companions(merge)
         self._metadata = lru_cache(_CACHED_OBJECTS)(_metadata)
         self._find, self._fits = cache(self._find_owner), cache(self._is_defined)
         self._remains = cache(self._is_remaining)
@@ -61,12 +68,12 @@ class OperatedObjects:
         self._below = defaultdict[ParsedKey, list[ParsedKey]](list)
         self._changed_resources, self._unread = list[ParsedKey](), list[str]()
         self.staying = set[ParsedKey]()
-        if any(map(is_custom, mix.backup.resources | mix.newest.resources)):
+        if any(map(is_custom, merge.backup.resources | merge.newest.resources)):
             self.staying = {key for key in self._changed() if self._stays(key) and key not in displaced}
             self.staying.update(self._unowned_settings(now))
 
     def _changed(self) -> Iterator[ParsedKey]:
-        backup, newest = self._mix.backup, self._mix.newest
+        backup, newest = self._merge.backup, self._merge.newest
         for resource in sorted((backup.resources | newest.resources) - _OTHERWISE_DECIDED):
             keys = backup.changed_keys(newest, resource, _MAX_CHANGED_PODS if resource == "pods" else _MAX_CHANGED)
             if keys is None:
@@ -88,7 +95,7 @@ class OperatedObjects:
     def _decide(self, key: ParsedKey) -> bool:
         if self._companions.stays(key):
             return self._has_place(key)
-        backup, newest = self._mix.backup, self._mix.newest
+        backup, newest = self._merge.backup, self._merge.newest
         is_made = key not in backup or self._is_made(backup, key)
         if is_made and (key not in newest or self._is_made(newest, key)) and self._may_stay(key):
             return True
@@ -104,7 +111,7 @@ class OperatedObjects:
                 is_made = True
             elif self._stays(owner):
                 is_made = True
-            elif KINDS.get(owner.resource) is Role.OF_VOLUME and key not in self._mix.newest:
+            elif KINDS.get(owner.resource) is Role.OF_VOLUME and key not in self._merge.newest:
                 self._below[owner].append(key)
         return is_made
 
@@ -125,15 +132,15 @@ class OperatedObjects:
 
     def _is_same(self, key: ParsedKey) -> bool:
         """Return whether both states have this very object, and neither is deleting it."""
-        old, new = (self._metadata(state, key) for state in (self._mix.backup, self._mix.newest))
+        old, new = (self._metadata(state, key) for state in (self._merge.backup, self._merge.newest))
         return bool(old and new) and uid_of(old) == uid_of(new) and not (is_terminating(old) or is_terminating(new))
 
     def _may_stay(self, key: ParsedKey) -> bool:
-        mix = self._mix
-        is_deleted = key.resource in _COME_BACK and key in mix.backup and not self._is_same(key)
+        merge = self._merge
+        is_deleted = key.resource in _COME_BACK and key in merge.backup and not self._is_same(key)
         if is_deleted or KINDS.get(key.resource) is Role.CLAIM or not self._has_place(key):
             return False
-        old, new = (state.read(key, _WITH_MANAGERS) for state in (mix.backup, mix.newest))
+        old, new = (state.read(key, _WITH_MANAGERS) for state in (merge.backup, merge.newest))
         if is_handwritten(old) or is_handwritten(new):
             return False
         edits = manual_edits(old, new) if old and new else []
@@ -144,28 +151,28 @@ class OperatedObjects:
 
     def _has_place(self, key: ParsedKey) -> bool:
         """Return whether the restored data has the namespace, the kind and the version."""
-        version = self._metadata(self._mix.newest, key).get("apiVersion", "").rpartition("/")[2]
+        version = self._metadata(self._merge.newest, key).get("apiVersion", "").rpartition("/")[2]
         return self._has_namespace(key.namespace) and self._fits(key.resource, version)
 
     def _has_namespace(self, name: str) -> bool:
         key = ParsedKey("namespaces", "", name)
-        if not (name and self._mix.differs(key)):
-            return not name or not is_terminating(self._metadata(self._mix.backup, key))
-        return self._is_same(key) or (key not in self._mix.backup and self._stays(key))
+        if not (name and self._merge.differs(key)):
+            return not name or not is_terminating(self._metadata(self._merge.backup, key))
+        return self._is_same(key) or (key not in self._merge.backup and self._stays(key))
 
     def _is_defined(self, resource: str, version: str) -> bool:
         """Without a version, the object is absent, perhaps because an upgrade has migrated it."""
         key = ParsedKey(DEFINITIONS, "", resource)
-        if not (is_custom(resource) and self._mix.differs(key)):
+        if not (is_custom(resource) and self._merge.differs(key)):
             return True
         if not (self._is_same(key) and version):
-            return self._is_same(key) and not is_redefined(self._mix, resource)
-        versions = entries(self._mix.backup.read(key), "spec", "versions")
+            return self._is_same(key) and not is_redefined(self._merge, resource)
+        versions = entries(self._merge.backup.read(key), "spec", "versions")
         return any(each.get("name") == version and each.get("served", True) for each in versions)
 
     def _unowned_settings(self, now: Pods) -> set[ParsedKey]:
         """Return the new ConfigMaps and Secrets of the pods that stay. Without them, a container could not restart."""
-        backup, newest = self._mix.backup, self._mix.newest
+        backup, newest = self._merge.backup, self._merge.newest
         needs = {key for each in self.staying & now.keys() for key in now[each].needs if key.resource in SETTINGS}
         return {
             key
@@ -183,9 +190,9 @@ class OperatedObjects:
         if not self._reverted:
             return frozenset()
         if pod.owner:
-            owners = [self._find(self._mix.newest, pod.owner)]
+            owners = [self._find(self._merge.newest, pod.owner)]
         else:
-            owners = list(self._owners(self._mix.newest, pod.key))
+            owners = list(self._owners(self._merge.newest, pod.key))
         return frozenset[ParsedKey]().union(*(self._reverted_above(owner) for owner in owners if owner))
 
     def loose_claims(self, undecided: Collection[ParsedKey] = ()) -> Iterator[ParsedKey]:
@@ -193,7 +200,7 @@ class OperatedObjects:
 
         A resource without a namespace acts in those of its `undecided` pods.
         """
-        backup, newest = self._mix.backup, self._mix.newest
+        backup, newest = self._merge.backup, self._merge.newest
         later = [key for kind in kinds_with(Role.CLAIM) for key in newest.keys_of(kind) if key not in backup]
         namespaces = {key.namespace for key in later}
         resources = (key for key in self._changed_resources if key.namespace in namespaces and key not in self.staying)
@@ -216,12 +223,12 @@ class OperatedObjects:
     def _reverted_above(self, key: ParsedKey) -> frozenset[ParsedKey]:
         if key not in self._above:
             self._above[key] = found = frozenset({key} & self._reverted) | self._reverted_namesakes(key)
-            self._above[key] = found.union(*map(self._reverted_above, self._owners(self._mix.newest, key)))
+            self._above[key] = found.union(*map(self._reverted_above, self._owners(self._merge.newest, key)))
         return self._above[key]
 
     def _reverted_namesakes(self, key: ParsedKey) -> frozenset[ParsedKey]:
         """Some operators set no owner references. Only its name then ties their StatefulSet to its resource."""
-        newest = self._mix.newest
+        newest = self._merge.newest
         if key.resource != "statefulsets" or any(self._owners(newest, key)):
             return frozenset()
         namesakes = frozenset(self._reverted.intersection(key._replace(resource=each) for each in newest.resources))
@@ -232,53 +239,53 @@ class OperatedObjects:
     def _has_other_spec(self, key: ParsedKey) -> bool:
         if not self._remains(key):
             return False
-        old, new = (state.read(key) for state in (self._mix.backup, self._mix.newest))
+        old, new = (state.read(key) for state in (self._merge.backup, self._merge.newest))
         return old.get("spec") != new.get("spec")
 
-    def complete(self, mix: Mix) -> None:
-        """Repair references from reverted objects to kept ones. `mix` has the selection's other decisions."""
+    def complete(self, merge: SnapshotMerge) -> None:
+        """Repair references from reverted objects to kept ones. `merge` has the selection's other decisions."""
         for key in sorted(self._roots - self.staying):
-            if mix.differs(key) and KINDS.get(key.resource) is not Role.OF_VOLUME:
-                keep_operators_part(mix, key)
+            if merge.differs(key) and KINDS.get(key.resource) is not Role.OF_VOLUME:
+                keep_operators_part(merge, key)
         for key in self._relabelled.keys() & self.staying:
-            self._restore_labels(mix, key)
+            self._restore_labels(merge, key)
         for key in self._exceptions:
-            if key.resource != "pods" and mix.version(key):
-                self._repair_owners(mix, key)
+            if key.resource != "pods" and merge.version(key):
+                self._repair_owners(merge, key)
         for owner, keys in self._below.items():
-            for key in keys if mix.version(owner) is None else ():
-                mix.drop(key)
+            for key in keys if merge.version(owner) is None else ():
+                merge.drop(key)
 
-    def _restore_labels(self, mix: Mix, key: ParsedKey) -> None:
-        old, new = self._mix.backup.read(key), mix.read(key)
+    def _restore_labels(self, merge: SnapshotMerge, key: ParsedKey) -> None:
+        old, new = self._merge.backup.read(key), merge.read(key)
         for field in ("labels", "annotations"):
             names = {name for each in self._relabelled[key] for name in managed_names(each, field)}
             before, now = (dig(each, "metadata", field) or {} for each in (old, new))
             values = {name: now[name] for name in now.keys() - names} | {
                 name: before[name] for name in names & {*before}
             }
-            mix.edit(key, effective_edits(new, {f"metadata.{field}": values}))
+            merge.edit(key, effective_edits(new, {f"metadata.{field}": values}))
 
-    def _repair_owners(self, mix: Mix, key: ParsedKey) -> None:
+    def _repair_owners(self, merge: SnapshotMerge, key: ParsedKey) -> None:
         """The garbage collector would delete a record whose owner the operator has since replaced or removed."""
-        references, repaired = entries(mix.read(key), "metadata", "ownerReferences"), []
+        references, repaired = entries(merge.read(key), "metadata", "ownerReferences"), []
         for each in references:
-            owner = self._find(self._mix.backup, owner_of(each, key.namespace))
+            owner = self._find(self._merge.backup, owner_of(each, key.namespace))
             if owner not in self.staying or owner is None or owner.resource == "pods":
                 repaired.append(each)
-            elif uid := uid_of(self._metadata(self._mix.newest, owner)):
+            elif uid := uid_of(self._metadata(self._merge.newest, owner)):
                 repaired.append(each | {"uid": uid})
         if repaired != references:
-            mix.edit(key, {"metadata.ownerReferences": repaired})
+            merge.edit(key, {"metadata.ownerReferences": repaired})
 
     def effects(self) -> Iterator[Effect]:
         """Yield what the plan must name. Call `operator_may_stop` for the running pods first."""
         above_pods = frozenset[ParsedKey]().union(*self._above.values())
         above_others = (self._reverted_above(key) for key in self._roots) if self._reverted else ()
         for key in sorted(above_pods.union(*above_others)):
-            yield Effect("operator_decides", f"{self._metadata(self._mix.backup, key)['kind']} {path_of(key)}")
+            yield Effect("operator_decides", f"{self._metadata(self._merge.backup, key)['kind']} {path_of(key)}")
         for key in sorted(each for each in self.staying if each.resource in (*BINDINGS, *ROLES)):
-            if key in self._mix.newest and _grants(self._mix.backup, key) != _grants(self._mix.newest, key):
+            if key in self._merge.newest and _grants(self._merge.backup, key) != _grants(self._merge.newest, key):
                 yield Effect("permission_kept", f"{kind_of(key.resource)} {path_of(key)} (its operator's)")
         yield from (Effect("owners_unread", resource) for resource in self._unread)
 

@@ -16,7 +16,7 @@ from holdfast.formats.kubernetes.stored import encryption_of
 from holdfast.objects.rules.manifest import Object, dig
 from holdfast.restore.impact.rules.changes import Effect
 from holdfast.restore.workloads.rules.pod_facts import Owner, Pod
-from holdfast.restore.workloads.rules.records import Mix, Records, annotations_of
+from holdfast.restore.workloads.rules.records import Records, SnapshotMerge, annotations_of
 
 SETTINGS = ("configmaps", "secrets")
 _MARK, _OUTDATED = "holdfast/outdated", "outdated"
@@ -25,9 +25,9 @@ _REVISION_LABELS = {"controller-revision-hash": _OUTDATED, "pod-template-generat
 _MAX_NAMES = 10
 
 
-def is_rewound(mix: Mix, key: ParsedKey) -> bool:
+def is_rewound(merge: SnapshotMerge, key: ParsedKey) -> bool:
     """Return whether a ConfigMap or Secret gets other contents. One that was deleted only returns."""
-    return key in mix.newest and mix.differs(key) and _contents(mix.backup, key) != _contents(mix.newest, key)
+    return key in merge.newest and merge.differs(key) and _contents(merge.backup, key) != _contents(merge.newest, key)
 
 
 def _contents(records: Records, key: ParsedKey) -> object:

@@ -10,7 +10,7 @@ from holdfast.objects.rules.workloads import entries
 from holdfast.restore.impact.rules.changes import DEFINITIONS
 from holdfast.restore.workloads.rules.authors import operators_annotations
 from holdfast.restore.workloads.rules.pod_facts import Owner, controller_of, owner_of
-from holdfast.restore.workloads.rules.records import Mix, Records, annotations_of, effective_edits, uid_of
+from holdfast.restore.workloads.rules.records import Records, SnapshotMerge, annotations_of, effective_edits, uid_of
 
 API_SERVICES = "apiservices.apiregistration.k8s.io"
 # References can form a circle.
@@ -54,35 +54,35 @@ def controllers(records: Records, owner: Owner | None) -> Iterator[ParsedKey]:
         owner = controller_of(records.read(key), key.namespace)
 
 
-def keep_operators_part(mix: Mix, key: ParsedKey) -> bool:
+def keep_operators_part(merge: SnapshotMerge, key: ParsedKey) -> bool:
     """Restore a custom resource as `kubectl apply` would, so that its operator notices that the spec went back.
 
     Operators compare the spec with their status, the generation, or an annotation of their own. Returns False if the
     two states have different versions.
     """
-    old, new = mix.backup.read(key), mix.newest.read(key)
+    old, new = merge.backup.read(key), merge.newest.read(key)
     if old["apiVersion"] != new["apiVersion"]:
         return False
     names, before, now = operators_annotations(old) | operators_annotations(new), *map(annotations_of, (old, new))
     annotations = {name: before[name] for name in before.keys() - names} | {name: now[name] for name in names & {*now}}
     edits = {"status": new.get("status"), "metadata.annotations": annotations}
     if isinstance(generation := dig(new, "metadata", "generation"), int):
-        edits["metadata.generation"] = generation + (mix.read(key).get("spec") != new.get("spec"))
-    mix.edit(key, effective_edits(old, edits))
+        edits["metadata.generation"] = generation + (merge.read(key).get("spec") != new.get("spec"))
+    merge.edit(key, effective_edits(old, edits))
     return True
 
 
-def reparenting(mix: Mix, key: ParsedKey) -> Edits:
+def reparenting(merge: SnapshotMerge, key: ParsedKey) -> Edits:
     """Return the edits that give a record of the newest state those of its owners that the restored data has."""
-    references = entries(mix.newest.read(key), "metadata", "ownerReferences")
-    uids = (_restored_uid(mix, owner_of(each, key.namespace)) for each in references)
+    references = entries(merge.newest.read(key), "metadata", "ownerReferences")
+    uids = (_restored_uid(merge, owner_of(each, key.namespace)) for each in references)
     repaired = [each | {"uid": uid} for each, uid in zip(references, uids, strict=True) if uid]
     return {} if repaired == references else {"metadata.ownerReferences": repaired}
 
 
-def _restored_uid(mix: Mix, owner: Owner) -> str:
-    key = find_owner(mix.backup, owner) or find_owner(mix.newest, owner)
-    version = mix.version(key) if key else None
+def _restored_uid(merge: SnapshotMerge, owner: Owner) -> str:
+    key = find_owner(merge.backup, owner) or find_owner(merge.newest, owner)
+    version = merge.version(key) if key else None
     if key is None or version is None:
         return ""
-    return uid_of(mix.read(key)) if version.source.is_readable(key) else owner.uid
+    return uid_of(merge.read(key)) if version.source.is_readable(key) else owner.uid

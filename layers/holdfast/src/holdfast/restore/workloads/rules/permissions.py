@@ -17,51 +17,51 @@ from holdfast.restore.impact.rules.access import BINDINGS, ROLES, allows_more
 from holdfast.restore.impact.rules.changes import Effect
 from holdfast.restore.workloads.rules.interruptions import services_of
 from holdfast.restore.workloads.rules.pod_facts import Pod
-from holdfast.restore.workloads.rules.records import Mix
+from holdfast.restore.workloads.rules.records import SnapshotMerge
 
 
-def select_permissions(mix: Mix, outdated: Collection[Pod]) -> Iterator[Effect]:
+def select_permissions(merge: SnapshotMerge, outdated: Collection[Pod]) -> Iterator[Effect]:
     """Keep what can be lent to the `outdated` pods, and yield what the plan must name."""
     users = defaultdict[ParsedKey, list[Pod]](list)
     for pod in outdated:
         for key in (each for each in pod.needs if each.resource == "serviceaccounts"):
             users[key].append(pod)
-    has_grown = cache(partial(_has_grown, mix))
+    has_grown = cache(partial(_has_grown, merge))
     borrowers, losers = defaultdict[ParsedKey, dict[str, Pod]](dict), dict[ParsedKey, Pod]()
-    for key, binding in _bindings(mix) if users else ():
+    for key, binding in _bindings(merge) if users else ():
         role, accounts = _role_of(key, binding), [each for each in _accounts(key, binding) if each in users]
-        old = mix.backup.read(key) if accounts else {}
+        old = merge.backup.read(key) if accounts else {}
         if old and _role_of(key, old) == role and not has_grown(role):
             accounts = [each for each in accounts if each not in _accounts(key, old)]
         pods = {pod.uid: pod for each in accounts for pod in users[each]}
-        is_later_role = role.resource == "roles" and role not in mix.backup and role in mix.newest
+        is_later_role = role.resource == "roles" and role not in merge.backup and role in merge.newest
         is_local = all(each.namespace == key.namespace for each in accounts)
         if pods and not old and is_local and (is_later_role or not has_grown(role)):
             subjects = [{"kind": "ServiceAccount", "namespace": each.namespace, "name": each.name} for each in accounts]
-            mix.keep(key, {"subjects": subjects, **_owned_by(pods.values())})
+            merge.keep(key, {"subjects": subjects, **_owned_by(pods.values())})
             if is_later_role:
                 borrowers[role] |= pods
             yield Effect("permission_kept", f"RoleBinding {key.namespace}/{key.name} (until its pods are replaced)")
         else:
             losers |= {pod.key: pod for pod in pods.values()}
     for role, pods in borrowers.items():
-        mix.keep(role, _owned_by(pods.values()))
-    services = services_of(mix, losers.values())
+        merge.keep(role, _owned_by(pods.values()))
+    services = services_of(merge, losers.values())
     yield from (Effect("permission_lost", f"Service {key.namespace}/{key.name}") for key in services)
     if others := losers.keys() - {key for keys in services.values() for key in keys}:
         yield Effect("permission_lost", f"pods {summarize(f'{key.namespace}/{key.name}' for key in others)}")
 
 
-def _bindings(mix: Mix) -> Iterator[tuple[ParsedKey, Object]]:
+def _bindings(merge: SnapshotMerge) -> Iterator[tuple[ParsedKey, Object]]:
     """Yield the newest bindings that may grant more than the backup's. All are read only if a role has changed."""
-    has_changed_roles = any(mix.differs(key) for each in ROLES for key in mix.newest.keys_of(each))
-    for key in (key for each in BINDINGS for key in mix.newest.keys_of(each)):
-        if (has_changed_roles or mix.differs(key)) and mix.newest.is_readable(key):
-            yield key, mix.newest.read(key)
+    has_changed_roles = any(merge.differs(key) for each in ROLES for key in merge.newest.keys_of(each))
+    for key in (key for each in BINDINGS for key in merge.newest.keys_of(each)):
+        if (has_changed_roles or merge.differs(key)) and merge.newest.is_readable(key):
+            yield key, merge.newest.read(key)
 
 
-def _has_grown(mix: Mix, role: ParsedKey) -> bool:
-    return mix.differs(role) and allows_more(mix.newest.read(role), mix.backup.read(role))
+def _has_grown(merge: SnapshotMerge, role: ParsedKey) -> bool:
+    return merge.differs(role) and allows_more(merge.newest.read(role), merge.backup.read(role))
 
 
 def _role_of(key: ParsedKey, binding: Object) -> ParsedKey:

@@ -1,4 +1,4 @@
-"""Make a plan restore a mixture in place of its backup, and describe what happens to the applications."""
+"""Make a plan restore a merged snapshot in place of its backup, and describe what happens to the applications."""
 
 from collections.abc import Collection
 from datetime import datetime
@@ -10,7 +10,7 @@ from holdfast.continuous.rules.merges import MAX_BASE_BYTES
 from holdfast.formats.kubernetes.etcd_key import ParsedKey
 from holdfast.formats.kubernetes.kinds import kind_of
 from holdfast.formats.kubernetes.masking import masked_name
-from holdfast.models.applications import Applications, Mixture, Names
+from holdfast.models.applications import Applications, MergedSnapshot, Names
 from holdfast.models.plan import warn
 from holdfast.models.restore import NodeCommand, RestorePlan, RestoreStep
 from holdfast.restore.approvals.rules.gate import restored_revision
@@ -33,31 +33,31 @@ def why_exact(planner: Planner, plan: RestorePlan) -> str:
     return ""
 
 
-def mixture_revision(plan: RestorePlan, highest: int, now: datetime) -> int:
-    """Return the revision of a mixture. It is raised even if the nodes' etcd cannot do that."""
+def merged_snapshot_revision(plan: RestorePlan, highest: int, now: datetime) -> int:
+    """Return the revision of a merged snapshot. It is raised even if the nodes' etcd cannot do that."""
     if (planned := restored_revision(plan)) > plan.revision:
         return planned
     return plan.revision + revision_bump(plan.revision, now, highest)
 
 
 def with_applications(plan: RestorePlan, applications: Applications) -> RestorePlan:
-    """The steps then fetch the mixture, if there is one, and compare the members with it."""
-    plan, mixture = plan.model_copy(update={"applications": applications}), applications.mixture
-    if mixture is None:
+    """The steps then fetch the merged snapshot, if there is one, and compare the members with it."""
+    plan, merged_snapshot = plan.model_copy(update={"applications": applications}), applications.merged_snapshot
+    if merged_snapshot is None:
         return plan
     return without_revision_warning(plan).model_copy(
         update={
-            "snapshot_key": mixture.snapshot.key,
-            "raised": mixture.hash_kv,
-            "counts": mixture.counts,
-            "steps": tuple(_step_for(each, mixture) for each in plan.steps),
-            "preparation": plan.preparation and _step_for(plan.preparation, mixture),
+            "snapshot_key": merged_snapshot.snapshot.key,
+            "raised": merged_snapshot.hash_kv,
+            "counts": merged_snapshot.counts,
+            "steps": tuple(_step_for(each, merged_snapshot) for each in plan.steps),
+            "preparation": plan.preparation and _step_for(plan.preparation, merged_snapshot),
         }
     )
 
 
 def can_raise_snapshot(planner: Planner, plan: RestorePlan) -> bool:
-    """Return whether a run writes a mixture for the sake of the revision, even if it keeps no record."""
+    """Return whether a run writes a merged snapshot for the sake of the revision, even if it keeps no record."""
     if not planner.needs_raised_snapshot(plan):
         return False
     return int(plan.step("fetch").commands[0].values["raw_size"]) <= MAX_BASE_BYTES
@@ -78,25 +78,25 @@ def without_revision_warning(plan: RestorePlan) -> RestorePlan:
 
 
 def loading_steps(plan: RestorePlan) -> list[RestoreStep]:
-    """Return the steps that must run again for another mixture."""
+    """Return the steps that must run again for another merged snapshot."""
     return [step for step in plan.steps if step.script in ("fetch", "rebuild")]
 
 
-def _step_for(step: RestoreStep, mixture: Mixture) -> RestoreStep:
-    step = step.model_copy(update={"commands": tuple(_command_for(each, mixture) for each in step.commands)})
-    if step.script != "fetch" or not mixture.changed:
+def _step_for(step: RestoreStep, merged_snapshot: MergedSnapshot) -> RestoreStep:
+    step = step.model_copy(update={"commands": tuple(_command_for(each, merged_snapshot) for each in step.commands)})
+    if step.script != "fetch" or not merged_snapshot.changed:
         return step
-    done_when = f"the hash matches that of the backup with the newest {join_all(sorted(mixture.changed))}"
+    done_when = f"the hash matches that of the backup with the newest {join_all(sorted(merged_snapshot.changed))}"
     return step.model_copy(update={"done_when": done_when})
 
 
-def _command_for(command: NodeCommand, mixture: Mixture) -> NodeCommand:
-    snapshot, values = mixture.snapshot, {}
+def _command_for(command: NodeCommand, merged_snapshot: MergedSnapshot) -> NodeCommand:
+    snapshot, values = merged_snapshot.snapshot, {}
     if "sha256" in command.values:
         values = {"sha256": snapshot.sha256, "raw_size": str(snapshot.raw_size), "compression": snapshot.compression}
         values["bump"] = ""
     if command.values.get("at", "0") != "0":
-        values["at"] = str(mixture.hash_kv.revision)
+        values["at"] = str(merged_snapshot.hash_kv.revision)
     return NodeCommand(node=command.node, values={name: values.get(name, old) for name, old in command.values.items()})
 
 

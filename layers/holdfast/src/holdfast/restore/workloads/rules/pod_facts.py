@@ -9,7 +9,7 @@ from holdfast.formats.kubernetes.etcd_key import ParsedKey
 from holdfast.objects.rules.manifest import Object, dig
 from holdfast.objects.rules.workloads import entries
 from holdfast.restore.impact.rules.changes import is_terminating
-from holdfast.restore.workloads.rules.records import METADATA, Mix, Records, condition_of, labels_of, uid_of
+from holdfast.restore.workloads.rules.records import METADATA, Records, SnapshotMerge, condition_of, labels_of, uid_of
 
 _WANTED = {
     "ObjectMeta": set(METADATA["ObjectMeta"]) - {"name", "annotations"},
@@ -84,13 +84,13 @@ class Pod:
 type Pods = dict[ParsedKey, Pod]
 
 
-def read_pods(mix: Mix) -> tuple[Pods, Pods]:
+def read_pods(merge: SnapshotMerge) -> tuple[Pods, Pods]:
     """Return the pods of the backup and of the newest state."""
     shared: SharedParts = {}  # replicas have the same owner, environment and volumes
-    before = {key: read_pod(mix.backup, key, shared) for key in mix.backup.keys_of("pods")}
+    before = {key: read_pod(merge.backup, key, shared) for key in merge.backup.keys_of("pods")}
     return before, {
-        key: read_pod(mix.newest, key, shared) if mix.differs(key) else before[key]
-        for key in mix.newest.keys_of("pods")
+        key: read_pod(merge.newest, key, shared) if merge.differs(key) else before[key]
+        for key in merge.newest.keys_of("pods")
     }
 
 

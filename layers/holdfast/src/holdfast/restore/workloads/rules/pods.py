@@ -49,7 +49,14 @@ from holdfast.restore.workloads.rules.outdated import (
 )
 from holdfast.restore.workloads.rules.owners import find_owner, reparenting
 from holdfast.restore.workloads.rules.pod_facts import Owner, Pod, Pods
-from holdfast.restore.workloads.rules.records import METADATA, Mix, annotations_of, effective_edits, labels_of, uid_of
+from holdfast.restore.workloads.rules.records import (
+    METADATA,
+    SnapshotMerge,
+    annotations_of,
+    effective_edits,
+    labels_of,
+    uid_of,
+)
 from holdfast.restore.workloads.rules.workloads import Course, Workloads, is_surplus, revision_key, stops_first
 
 # Network plugins read a pod's address from these, and it may be another pod's by now.
@@ -99,7 +106,7 @@ class PodSelection:
 
     def __init__(
         self,
-        mix: Mix,
+        merge: SnapshotMerge,
         nodes: NodeNames,
         before: Pods,
         now: Pods,
@@ -107,10 +114,10 @@ class PodSelection:
         operated: OperatedPods | None = None,
     ) -> None:
         self._operated = operated or OperatedPods()
-        self._mix, self._nodes, self._before, self._workloads = mix, nodes, before, Workloads(mix)
+        self._merge, self._nodes, self._before, self._workloads = merge, nodes, before, Workloads(merge)
         self._now = {key: pod for key, pod in now.items() if pod.is_active and pod.node in nodes.present}
-        self._places, self._is_rewound = places or DataPlaces(), cache(partial(is_rewound, mix))
-        self._selectors, self._common_labels = ChangedSelectors(mix), cache(self._find_common_labels)
+        self._places, self._is_rewound = places or DataPlaces(), cache(partial(is_rewound, merge))
+        self._selectors, self._common_labels = ChangedSelectors(merge), cache(self._find_common_labels)
         self.running: Pods = {}
         self.stopping, self.in_turn, self.outdated = set[ParsedKey](), set[ParsedKey](), set[ParsedKey]()
         self.spared = set[ParsedKey]()  # the StatefulSets whose scale-down is left to a person
@@ -120,7 +127,7 @@ class PodSelection:
     def select(self) -> None:
         groups = defaultdict[Owner, _Group](_Group)
         for pod in self._before.values():
-            if pod.is_service and pod.is_active and (workload := self._workloads.of(pod, self._mix.backup)):
+            if pod.is_service and pod.is_active and (workload := self._workloads.of(pod, self._merge.backup)):
                 groups[workload].before.append(pod)
             elif pod.node in self._nodes.left and not pod.is_finished:
                 self._take_off_node(pod)
@@ -130,7 +137,7 @@ class PodSelection:
                 self._keep_survivor(old, pod)
             elif pod.is_static:
                 self.running[key] = pod
-            elif pod.is_service and (workload := self._workloads.of(pod, self._mix.newest)):
+            elif pod.is_service and (workload := self._workloads.of(pod, self._merge.newest)):
                 groups[self._workloads.original(workload)].now.append(pod)
             else:
                 self.fates["restart" if old and old.is_active else "stop"] += 1
@@ -139,13 +146,13 @@ class PodSelection:
         for workload, group in groups.items():
             self._select_group(workload, group)
         for workload, replicas in self._workloads.autoscaled.items():
-            if target := find_owner(self._mix.backup, workload):
-                self._mix.edit(target, {"spec.replicas": replicas})
+            if target := find_owner(self._merge.backup, workload):
+                self._merge.edit(target, {"spec.replicas": replicas})
         self._keep_identities()
 
     def _spare_leader(self, pod: Pod) -> None:
         """A scale-down that stops the leader causes a failover to a member that may be behind."""
-        found = self._workloads.of(pod, self._mix.newest)
+        found = self._workloads.of(pod, self._merge.newest)
         workload = self._workloads.original(found) if found else None
         if workload and (wanted := self._workloads.make_room(workload, pod)):
             self.spared.add(ParsedKey("statefulsets", workload.namespace, workload.name))
@@ -161,16 +168,16 @@ class PodSelection:
                 self.stopping.add(pod.key)
             return
         self.running[pod.key] = pod
-        if not self._mix.differs(pod.key):
+        if not self._merge.differs(pod.key):
             return
         self.running[pod.key] = replace(pod, owner=old.owner, labels=self._labels(old, pod))
         edits: dict[str, object] = {}
         if (labels := self.running[pod.key].labels) != pod.labels:
             edits["metadata.labels"] = labels
         if old.owner != pod.owner:
-            backups = self._mix.backup.read(pod.key, _ONLY_METADATA)
+            backups = self._merge.backup.read(pod.key, _ONLY_METADATA)
             edits["metadata.ownerReferences"] = entries(backups, "metadata", "ownerReferences")
-        self._mix.keep(pod.key, edits)
+        self._merge.keep(pod.key, edits)
 
     def _labels(self, old: Pod, pod: Pod) -> dict[str, str]:
         """Return the backup's values for the template's labels, and the newest for all others, such as a role."""
@@ -200,12 +207,12 @@ class PodSelection:
         gone = [pod for pod in group.before if pod.key not in self.running]
         returning = self._unreplaced(workload, group, gone, staying, rolls_back=any(map(_FATES.get, courses.values())))
         for pod in gone:
-            self._mix.drop(pod.key)
+            self._merge.drop(pod.key)
         for pod in returning:
             self._bring_back(workload, pod)
         self._keep_revisions(workload, group, [self.running[key] for key, _ in newer], staying, returning)
         for key in marked:
-            self._mix.edit(key, outdated_template(self._mix.read(key)))
+            self._merge.edit(key, outdated_template(self._merge.read(key)))
         self._count(restored, courses, len(group.now) - len(newer), len(returning))
 
     def _has_survived(self, old: Pod) -> bool:
@@ -215,7 +222,7 @@ class PodSelection:
         """Most workloads have not, and need not be decoded."""
         keys = [pod.key for pod in group.before]
         is_operated = any(key in self._operated.originals for key in keys)
-        return is_operated or workload in self._workloads.autoscaled or any(map(self._mix.differs, keys))
+        return is_operated or workload in self._workloads.autoscaled or any(map(self._merge.differs, keys))
 
     def _keep_newer(self, workload: Owner, pods: list[Pod]) -> list[tuple[ParsedKey, Course]]:
         kept = []
@@ -235,7 +242,7 @@ class PodSelection:
         labels = self._selectors.labels_for(pod, self._workloads.in_backup(workload))
         if labels != pod.labels:
             edits["metadata.labels"] = labels
-        self._mix.keep(pod.key, edits)
+        self._merge.keep(pod.key, edits)
         self.running[pod.key] = replace(pod, labels=labels)
 
     def _objection(self, pod: Pod, course: Course) -> str:
@@ -272,7 +279,7 @@ class PodSelection:
             if workload.kind == "Deployment":
                 marked.add(revision_key(pod))
             else:
-                self._mix.edit(pod.key, {"metadata.labels": outdated_labels(pod.labels)})
+                self._merge.edit(pod.key, {"metadata.labels": outdated_labels(pod.labels)})
         if marked:
             courses |= {pod.key: Course.ROLLS_BACK for pod in pods if revision_key(pod) in marked}
         if left := unknown or [pod for pod in stale if courses[pod.key] is Course.KEEPS]:
@@ -287,15 +294,15 @@ class PodSelection:
 
     def _keep_identities(self) -> None:
         """A pod's token and devices are valid only for the very account and claims that it started with."""
-        mix, resources = self._mix, kinds_with(Role.IDENTITY)
+        merge, resources = self._merge, kinds_with(Role.IDENTITY)
         pods = (pod for pod in self.running.values() if pod.is_service or pod.key in self._operated.originals)
         used = {key for pod in pods for key in pod.needs if key.resource in resources}
-        for key in (each for each in used if mix.differs(each) and mix.newest.is_readable(each)):
-            uid = uid_of(mix.newest.read(key))
-            if key.resource == "serviceaccounts" and mix.backup.is_readable(key):
-                mix.restore(key, effective_edits(mix.backup.read(key), {"metadata.uid": uid}))
+        for key in (each for each in used if merge.differs(each) and merge.newest.is_readable(each)):
+            uid = uid_of(merge.newest.read(key))
+            if key.resource == "serviceaccounts" and merge.backup.is_readable(key):
+                merge.restore(key, effective_edits(merge.backup.read(key), {"metadata.uid": uid}))
             else:
-                mix.keep(key, reparenting(mix, key))
+                merge.keep(key, reparenting(merge, key))
 
     def _unreplaced(
         self, workload: Owner, group: _Group, gone: list[Pod], staying: list[Pod], *, rolls_back: bool
@@ -316,16 +323,16 @@ class PodSelection:
         if any(key in self._places.replaced for key in pod.claims):  # the newer volume may be out of its Node's reach
             has_node = False
         if has_node or not pod.node:
-            self._mix.restore(pod.key, self._as_pending(pod))
+            self._merge.restore(pod.key, self._as_pending(pod))
         elif dig(self._workloads.in_backup(workload), "spec", "template", "spec", "nodeName"):
             self._await_node(pod)
         else:
-            self._mix.restore(pod.key, self._as_pending(pod) | {"spec.nodeName": None})
+            self._merge.restore(pod.key, self._as_pending(pod) | {"spec.nodeName": None})
 
     def _take_off_node(self, pod: Pod) -> None:
         """A Job's controller, or kubelet for a static pod, creates another one."""
         if pod.owner or pod.is_terminating:
-            self._mix.drop(pod.key)
+            self._merge.drop(pod.key)
         else:
             self._await_node(pod)
 
@@ -333,28 +340,30 @@ class PodSelection:
         """Have the scheduler put a pod back on its Node if that reports in, and on no other."""
         term = {"matchFields": [{"key": "metadata.name", "operator": "In", "values": [pod.node]}]}
         affinity = {"requiredDuringSchedulingIgnoredDuringExecution": {"nodeSelectorTerms": [term]}}
-        self._mix.restore(
+        self._merge.restore(
             pod.key, self._as_pending(pod) | {"spec.nodeName": None, "spec.affinity.nodeAffinity": affinity}
         )
 
     def _as_pending(self, pod: Pod) -> dict[str, object]:
         """With the backup's status, the pod would get requests before it runs, and count as a kept pod's successor."""
         status = {"phase": "Pending"} | ({"qosClass": pod.qos_class} if pod.qos_class else {})
-        annotations = annotations_of(self._mix.backup.read(pod.key, _ONLY_METADATA))
+        annotations = annotations_of(self._merge.backup.read(pod.key, _ONLY_METADATA))
         remaining = {name: value for name, value in annotations.items() if name not in _ADDRESS_ANNOTATIONS}
         return {"status": status} if remaining == annotations else {"status": status, "metadata.annotations": remaining}
 
     def _keep_revisions(
         self, workload: Owner, group: _Group, newer: list[Pod], staying: list[Pod], returning: list[Pod]
     ) -> None:
-        mix, used = self._mix, set(map(revision_key, newer))
+        merge, used = self._merge, set(map(revision_key, newer))
         added = {
             key: self._workloads.adoption(workload, key)
             for key in used
-            if key in mix.newest and mix.differs(key) and uid_of(mix.backup.read(key)) != uid_of(mix.newest.read(key))
+            if key in merge.newest
+            and merge.differs(key)
+            and uid_of(merge.backup.read(key)) != uid_of(merge.newest.read(key))
         }
         for key, adoption in added.items():
-            mix.keep(key, adoption)
+            merge.keep(key, adoption)
         before, after = Counter(map(revision_key, group.before)), Counter(map(revision_key, (*staying, *returning)))
         has_replica_sets = workload.kind != "ReplicaSet" and any(
             key.resource == "replicasets" for key in before | after
@@ -370,11 +379,11 @@ class PodSelection:
             edits: dict[str, object] = {}
             edits |= dict.fromkeys(("spec.replicas", "status.replicas", "status.fullyLabeledReplicas"), after[key])
             edits |= dict.fromkeys(("status.readyReplicas", "status.availableReplicas"), ready[key])
-            annotations = annotations_of((mix.newest if key in added else mix.backup).read(key, _ONLY_METADATA))
+            annotations = annotations_of((merge.newest if key in added else merge.backup).read(key, _ONLY_METADATA))
             counts = {name: str(desired) for name in annotations if name.endswith(_DESIRED_REPLICAS)}
             if desired is not None and annotations != annotations | counts:
                 edits["metadata.annotations"] = annotations | counts
-            mix.edit(key, edits)
+            merge.edit(key, edits)
 
     def _fate(self, key: ParsedKey, course: Course) -> str:
         return _FATES.get(course, "left_to_operator" if key in self._operated.undecided else "keep_running")

@@ -152,7 +152,7 @@ class Version(NamedTuple):
 
 
 @dataclass
-class Mix:
+class SnapshotMerge:
     """The backup, and how the restored data differs from it: None in `changes` drops a record."""
 
     backup: Records

@@ -28,7 +28,14 @@ from holdfast.restore.workloads.rules.operated import OperatedObjects
 from holdfast.restore.workloads.rules.permissions import select_permissions
 from holdfast.restore.workloads.rules.pod_facts import Pod, Pods, read_pods
 from holdfast.restore.workloads.rules.pods import DataPlaces, OperatedPods, PodSelection
-from holdfast.restore.workloads.rules.records import DoubtError, Mix, Overlay, Records, UnusableStateError, Version
+from holdfast.restore.workloads.rules.records import (
+    DoubtError,
+    Overlay,
+    Records,
+    SnapshotMerge,
+    UnusableStateError,
+    Version,
+)
 from holdfast.restore.workloads.rules.settled import Rewind, select_settled
 from holdfast.restore.workloads.rules.shrinking import leaving_claims
 from holdfast.restore.workloads.rules.trust import select_trust
@@ -36,7 +43,7 @@ from holdfast.restore.workloads.rules.trust import select_trust
 
 @dataclass(frozen=True)
 class Selection:
-    """`changes` are those of `Mix`. `not_kept` counts the newer pods by the reason why they are not kept.
+    """`changes` are those of `SnapshotMerge`. `not_kept` counts the newer pods by the reason why they are not kept.
 
     `effects` are what the plan must name. `has_leaders` means that a failover would make the selection harmful.
     `operated` are the records that stay as an operator left them.
@@ -63,7 +70,7 @@ def select_running(
     `is_lost` recognizes a Node whose machine has been lost since the newest state. Unless that state `is_current`, the
     cluster has run on after it.
     """
-    states = Mix(backup, newest)
+    states = SnapshotMerge(backup, newest)
     originals, now = read_pods(states)
     if doubt := next(find_doubts(states, originals, now), ""):
         raise UnusableStateError(doubt) if is_other_cluster(states) else DoubtError(doubt)
@@ -72,78 +79,78 @@ def select_running(
     operated = OperatedObjects(states, now, moved)
 
     # From here on, the backup has what the operators made, so that no other rule touches it.
-    mix = Mix(Overlay(backup, newest, operated.staying), newest)
-    before = {key: (now if key in operated.staying else originals)[key] for key in mix.backup.keys_of("pods")}
+    merge = SnapshotMerge(Overlay(backup, newest, operated.staying), newest)
+    before = {key: (now if key in operated.staying else originals)[key] for key in merge.backup.keys_of("pods")}
     replaced = {key: originals.get(key) for key in operated.staying & now.keys()}
     undecided = {key for key, pod in now.items() if operated.operator_may_stop(pod)}
-    disks, leaders = DiskSelection(mix), current_leaders(mix, now)
-    places, nodes = DataPlaces(disks.moved, disks.replaced, leaders), select_nodes(mix, is_lost)
-    pods = PodSelection(mix, nodes, before, now, places, OperatedPods(replaced, undecided))
+    disks, leaders = DiskSelection(merge), current_leaders(merge, now)
+    places, nodes = DataPlaces(disks.moved, disks.replaced, leaders), select_nodes(merge, is_lost)
+    pods = PodSelection(merge, nodes, before, now, places, OperatedPods(replaced, undecided))
     pods.select()
     used = {claim for pod in now.values() for claim in pod.claims}
     at_risk = {claim for key in undecided for claim in now[key].claims}
     disks.select(used, pods.spared, at_risk.union(operated.loose_claims(undecided)))
     disks.retain(leaving_claims(states, operated, originals, [now[key] for key in undecided]))
-    kept = select_leaders(mix, pods.running, moved)
-    operated.complete(mix)
-    select_endpoints(mix, pods.running, operated.staying)
-    _select_allocations(mix, pods.running)
+    kept = select_leaders(merge, pods.running, moved)
+    operated.complete(merge)
+    select_endpoints(merge, pods.running, operated.staying)
+    _select_allocations(merge, pods.running)
 
     staying = {key: pod for key, pod in pods.running.items() if key not in pods.stopping}
     outdated = [pod for key, pod in staying.items() if key in pods.outdated or (key in undecided and key in replaced)]
     effects = (
-        *release_stale_locks(mix, kept, is_current=is_current),
+        *release_stale_locks(merge, kept, is_current=is_current),
         *disks.effects,
-        *AddressSelection(states, operated.staying).select(mix),
-        *select_permissions(mix, outdated),
-        *select_trust(mix, staying),
-        *interrupted_services(mix, now, staying, pods.in_turn),
-        *retargeted_services(mix, outdated),
-        *vanishing_services(mix),
+        *AddressSelection(states, operated.staying).select(merge),
+        *select_permissions(merge, outdated),
+        *select_trust(merge, staying),
+        *interrupted_services(merge, now, staying, pods.in_turn),
+        *retargeted_services(merge, outdated),
+        *vanishing_services(merge),
         *pods.effects,
         *operated.effects(),
-        *select_settled(mix, rewind or Rewind()),
+        *select_settled(merge, rewind or Rewind()),
     )
     for key in operated.staying:
         states.keep(key)
-    changes = {key: each for key, each in (states.changes | mix.changes).items() if each or key in backup}
+    changes = {key: each for key, each in (states.changes | merge.changes).items() if each or key in backup}
     return Selection(changes, PodCounts(**pods.fates), pods.reasons, effects, bool(leaders), operated.staying)
 
 
 def effects_of_exact(backup: Records, newest: Records | None, *, is_current: bool) -> list[Effect]:
     """Return what the plan must name if the facts are rewound too. Raises DoubtError if a record cannot be read."""
-    mix = Mix(backup, newest or backup)
-    if newest is None or is_other_cluster(mix):
-        return list(stale_locks(Mix(backup, backup), is_current=False))
-    before, now = read_pods(mix)
+    merge = SnapshotMerge(backup, newest or backup)
+    if newest is None or is_other_cluster(merge):
+        return list(stale_locks(SnapshotMerge(backup, backup), is_current=False))
+    before, now = read_pods(merge)
     staying = {key: old for key, old in before.items() if key in now and _container(old) == _container(now[key])}
-    return [*stale_locks(mix, is_current=is_current), *interrupted_services(mix, now, staying)]
+    return [*stale_locks(merge, is_current=is_current), *interrupted_services(merge, now, staying)]
 
 
 def select_without_pods(
     backup: Records, newest: Records | None, *, is_current: bool, rewind: Rewind | None = None
 ) -> Selection:
     """Return the changes to a restore that cannot keep the pods: stale locks are released, and settled.py applies."""
-    if newest is None or is_other_cluster(Mix(backup, newest)):
+    if newest is None or is_other_cluster(SnapshotMerge(backup, newest)):
         newest, is_current = backup, False
-    mix = Mix(backup, newest)
-    effects = [*release_stale_locks(mix, is_current=is_current), *select_settled(mix, rewind or Rewind())]
-    return Selection(mix.changes, PodCounts(), {}, effects)
+    merge = SnapshotMerge(backup, newest)
+    effects = [*release_stale_locks(merge, is_current=is_current), *select_settled(merge, rewind or Rewind())]
+    return Selection(merge.changes, PodCounts(), {}, effects)
 
 
 def _container(pod: Pod) -> tuple[object, ...]:
     return pod.uid, pod.node, pod.images
 
 
-def _select_allocations(mix: Mix, running: Pods) -> None:
+def _select_allocations(merge: SnapshotMerge, running: Pods) -> None:
     """A pod that is not kept has its address until kubelet stops it. The network plugin then releases that."""
     for resource in kinds_with(Role.ALLOCATION):
-        for key in mix.keys_of(resource):
-            if not key.namespace or ParsedKey("namespaces", "", key.namespace) in mix.backup:
-                mix.keep(key)
+        for key in merge.keys_of(resource):
+            if not key.namespace or ParsedKey("namespaces", "", key.namespace) in merge.backup:
+                merge.keep(key)
     for resource in kinds_with(Role.OF_POD):
-        for key in mix.keys_of(resource):
+        for key in merge.keys_of(resource):
             if key._replace(resource="pods") not in running:
-                mix.drop(key)
-            elif key in mix.newest:
-                mix.keep(key)
+                merge.drop(key)
+            elif key in merge.newest:
+                merge.keep(key)

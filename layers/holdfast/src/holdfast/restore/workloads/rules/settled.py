@@ -14,7 +14,7 @@ from holdfast.objects.rules.workloads import entries
 from holdfast.restore.impact.rules.access import BINDINGS, STAYS_REVOKED, Revocations
 from holdfast.restore.impact.rules.changes import Changes, Effect, ObjectChange, Present
 from holdfast.restore.impact.rules.dangers import has_ended
-from holdfast.restore.workloads.rules.records import Mix, Records, UnreadableError, effective_edits, uid_of
+from holdfast.restore.workloads.rules.records import Records, SnapshotMerge, UnreadableError, effective_edits, uid_of
 
 _POLICY = "persistentVolumeReclaimPolicy"
 _NOT_DELETED = dict.fromkeys(("metadata.deletionTimestamp", "metadata.deletionGracePeriodSeconds"))
@@ -37,82 +37,82 @@ class Rewind:
     fork: int | None = None
 
 
-def select_settled(mix: Mix, rewind: Rewind) -> list[Effect]:
+def select_settled(merge: SnapshotMerge, rewind: Rewind) -> list[Effect]:
     """Change the mix, and return what the plan must name."""
-    _keep_retain(mix)
-    return [*_keep_finished_jobs(mix), *_keep_revocations(mix, rewind)]
+    _keep_retain(merge)
+    return [*_keep_finished_jobs(merge), *_keep_revocations(merge, rewind)]
 
 
-def _changed(mix: Mix, resource: str) -> Iterator[ObjectChange]:
+def _changed(merge: SnapshotMerge, resource: str) -> Iterator[ObjectChange]:
     """Yield the backup's readable objects that the newest state has in another version."""
-    for key in mix.backup.keys_of(resource):
-        if key in mix.newest and mix.differs(key) and _can_read(mix, key):
-            change = ObjectChange(key, mix.backup.read(key), mix.newest.read(key))
+    for key in merge.backup.keys_of(resource):
+        if key in merge.newest and merge.differs(key) and _can_read(merge, key):
+            change = ObjectChange(key, merge.backup.read(key), merge.newest.read(key))
             if not change.is_recreated:
                 yield change
 
 
-def _can_read(mix: Mix, key: ParsedKey) -> bool:
+def _can_read(merge: SnapshotMerge, key: ParsedKey) -> bool:
     try:
-        mix.backup.read(key)
-        mix.newest.read(key)
+        merge.backup.read(key)
+        merge.newest.read(key)
     except UnreadableError:
         return False
     return True
 
 
-def _keep_retain(mix: Mix) -> None:
-    for volume in _changed(mix, "persistentvolumes"):
+def _keep_retain(merge: SnapshotMerge) -> None:
+    for volume in _changed(merge, "persistentvolumes"):
         if dig(volume.after, "spec", _POLICY) == "Retain":
-            mix.edit(volume.key, effective_edits(mix.read(volume.key), {f"spec.{_POLICY}": "Retain"}))
+            merge.edit(volume.key, effective_edits(merge.read(volume.key), {f"spec.{_POLICY}": "Retain"}))
 
 
-def _keep_finished_jobs(mix: Mix) -> Iterator[Effect]:
+def _keep_finished_jobs(merge: SnapshotMerge) -> Iterator[Effect]:
     """Its pods stay as they are too, because kubelet would start one that the restored data shows as running."""
-    finished = {uid_of(job.after): job for job in _changed(mix, "jobs") if has_ended(job.after)}
+    finished = {uid_of(job.after): job for job in _changed(merge, "jobs") if has_ended(job.after)}
     finished = {uid: job for uid, job in finished.items() if not has_ended(job.before)}
     for job in finished.values():
-        mix.keep(job.key, effective_edits(job.after, _NOT_DELETED))
+        merge.keep(job.key, effective_edits(job.after, _NOT_DELETED))
         yield Effect("job_stays_finished", job.name)
     namespaces = {job.key.namespace for job in finished.values()}
-    for key in mix.backup.keys_of("pods") if finished else ():
-        if key.namespace in namespaces and mix.backup.is_readable(key):
-            pod = mix.backup.read_metadata(key)
+    for key in merge.backup.keys_of("pods") if finished else ():
+        if key.namespace in namespaces and merge.backup.is_readable(key):
+            pod = merge.backup.read_metadata(key)
             if any(owner.get("uid") in finished for owner in entries(pod, "metadata", "ownerReferences")):
-                mix.changes.pop(key, None)
-                mix.keep(key)
+                merge.changes.pop(key, None)
+                merge.keep(key)
 
 
-def _keep_revocations(mix: Mix, rewind: Rewind) -> Iterator[Effect]:
-    if all(key in mix.newest for resource in BINDINGS for key in mix.backup.keys_of(resource)):
+def _keep_revocations(merge: SnapshotMerge, rewind: Rewind) -> Iterator[Effect]:
+    if all(key in merge.newest for resource in BINDINGS for key in merge.backup.keys_of(resource)):
         return
-    keys = [key for resource in BINDINGS for key in mix.keys_of(resource) if mix.differs(key)]
+    keys = [key for resource in BINDINGS for key in merge.keys_of(resource) if merge.differs(key)]
     keys += sorted({ParsedKey("namespaces", "", key.namespace) for key in keys if key.namespace})
-    if not all(_can_read(mix, key) for key in keys):  # it may be a renamed binding
+    if not all(_can_read(merge, key) for key in keys):  # it may be a renamed binding
         return
-    objects = [ObjectChange(key, _with_revision(mix.backup, key), mix.newest.read(key)) for key in keys]
+    objects = [ObjectChange(key, _with_revision(merge.backup, key), merge.newest.read(key)) for key in keys]
     backup = Present(_ANY_TIME, rewind.source)
     revoked = Revocations(Changes(objects, backup, _ANY_TIME, fork=rewind.fork)).of_people()
     revoked = [binding for binding in revoked if not matches_key(rewind.deleted, binding.key)]
-    owners = _owners_among(mix, {uid_of(binding.before) for binding in revoked} - {""})
+    owners = _owners_among(merge, {uid_of(binding.before) for binding in revoked} - {""})
     for binding in revoked:
         if uid_of(binding.before) not in owners:
-            mix.drop(binding.key)
+            merge.drop(binding.key)
             to_do = f"To bring it back: {binding.restore_command(backup)}"
             yield Effect(STAYS_REVOKED, f"{binding.label} stays deleted", to_do, name=binding.name)
 
 
-def _owners_among(mix: Mix, uids: set[str]) -> set[str]:
+def _owners_among(merge: SnapshotMerge, uids: set[str]) -> set[str]:
     """Return the UIDs without which the garbage collector would delete a restored object.
 
     What an object owned has changed with its deletion. An encrypted Secret hides its owners, and is not counted.
     """
     owners = set[str]()
-    for resource in sorted(mix.backup.resources) if uids else ():
-        for key in mix.backup.changed_keys(mix.newest, resource, _MAX_CHANGED) or ():
-            value = mix.backup.value(key) if key in mix.backup else b""
-            if any(uid.encode() in value for uid in uids) and mix.backup.is_readable(key):
-                references = entries(mix.backup.read_metadata(key), "metadata", "ownerReferences")
+    for resource in sorted(merge.backup.resources) if uids else ():
+        for key in merge.backup.changed_keys(merge.newest, resource, _MAX_CHANGED) or ():
+            value = merge.backup.value(key) if key in merge.backup else b""
+            if any(uid.encode() in value for uid in uids) and merge.backup.is_readable(key):
+                references = entries(merge.backup.read_metadata(key), "metadata", "ownerReferences")
                 owners.update(str(reference.get("uid")) for reference in references)
     return owners & uids
 

@@ -10,10 +10,12 @@ from collections.abc import Collection, Iterator
 from holdfast.formats.kubernetes.etcd_key import ParsedKey
 from holdfast.restore.workloads.rules.operated import OperatedObjects
 from holdfast.restore.workloads.rules.pod_facts import Owner, Pod, Pods
-from holdfast.restore.workloads.rules.records import Mix
+from holdfast.restore.workloads.rules.records import SnapshotMerge
 
 
-def leaving_claims(mix: Mix, operated: OperatedObjects, before: Pods, undecided: Collection[Pod]) -> set[ParsedKey]:
+def leaving_claims(
+    merge: SnapshotMerge, operated: OperatedObjects, before: Pods, undecided: Collection[Pod]
+) -> set[ParsedKey]:
     """`before` are the backup's pods, and `undecided` the newest pods below a resource whose spec goes back."""
     used = {claim for pod in before.values() if pod.is_active for claim in pod.claims}
     leaving = {claim for pod in undecided for claim in pod.claims if claim not in used}
@@ -24,14 +26,14 @@ def leaving_claims(mix: Mix, operated: OperatedObjects, before: Pods, undecided:
             groups[pod.owner].append(pod)
     for owner, members in groups.items():
         specs = [
-            (mix.backup.read(root).get("spec"), mix.newest.read(root).get("spec"))
+            (merge.backup.read(root).get("spec"), merge.newest.read(root).get("spec"))
             for root in operated.reverted_above(members[0])
         ]
         # The spec's number that now equals the count of the pods is their count, whatever the field is called.
         wanted = [old for pair in specs for old, new in _changed_numbers(*pair) if new == len(members)]
         if any(size < former_sizes[owner] for size in wanted):
             leaving.update(claim for pod in members for claim in pod.claims)
-    return {claim for claim in leaving if claim in mix.backup}
+    return {claim for claim in leaving if claim in merge.backup}
 
 
 def _changed_numbers(old: object, new: object) -> Iterator[tuple[int, int]]:

@@ -13,31 +13,31 @@ from holdfast.objects.rules.workloads import entries
 from holdfast.restore.impact.rules.changes import DEFINITIONS, Effect
 from holdfast.restore.workloads.rules.owners import API_SERVICES
 from holdfast.restore.workloads.rules.pod_facts import Pods
-from holdfast.restore.workloads.rules.records import Mix
+from holdfast.restore.workloads.rules.records import SnapshotMerge
 
 _WEBHOOKS = ("mutatingwebhookconfigurations", "validatingwebhookconfigurations")
 # Where the other kinds have `service` and `caBundle`.
 _CLIENTS = {API_SERVICES: ("spec",), DEFINITIONS: ("spec", "conversion", "webhook", "clientConfig")}
 
 
-def select_trust(mix: Mix, running: Pods) -> Iterator[Effect]:
+def select_trust(merge: SnapshotMerge, running: Pods) -> Iterator[Effect]:
     """Edit the bundles, and yield what the plan must name."""
     for resource in (*_WEBHOOKS, *_CLIENTS):
-        for key in filter(mix.differs, mix.backup.keys_of(resource)):
-            if not (mix.backup.is_readable(key) and mix.newest.is_readable(key)):
+        for key in filter(merge.differs, merge.backup.keys_of(resource)):
+            if not (merge.backup.is_readable(key) and merge.newest.is_readable(key)):
                 continue
-            old, live = mix.backup.read(key), _clients(resource, mix.newest.read(key))
-            bundles = [_bundle(mix, running, each, live) for each in _clients(resource, old)]
+            old, live = merge.backup.read(key), _clients(resource, merge.newest.read(key))
+            bundles = [_bundle(merge, running, each, live) for each in _clients(resource, old)]
             if not any(bundles):
                 continue
             if resource in _CLIENTS:
-                mix.edit(key, {".".join((*_CLIENTS[resource], "caBundle")): bundles[0]})
+                merge.edit(key, {".".join((*_CLIENTS[resource], "caBundle")): bundles[0]})
             else:
                 hooks = [
                     hook | {"clientConfig": hook["clientConfig"] | {"caBundle": bundle}} if bundle else hook
                     for hook, bundle in zip(entries(old, "webhooks"), bundles, strict=True)
                 ]
-                mix.edit(key, {"webhooks": hooks})
+                merge.edit(key, {"webhooks": hooks})
             yield Effect("trust_kept", f"{old['kind']} {key.name}")
 
 
@@ -47,12 +47,12 @@ def _clients(resource: str, obj: Object) -> list[Object]:
     return [each.get("clientConfig") or {} for each in entries(obj, "webhooks")]
 
 
-def _bundle(mix: Mix, running: Pods, client: Object, live: list[Object]) -> str:
+def _bundle(merge: SnapshotMerge, running: Pods, client: Object, live: list[Object]) -> str:
     """Return the client's bundle with the newest authorities of its Service, or "" if it needs none."""
     service, trusted = _service_of(client), b64decode(client.get("caBundle") or "")
     newer = {b64decode(each.get("caBundle") or "") for each in live if _service_of(each) == service}
     missing = sorted(each for each in newer if each.strip() not in trusted)
-    selector = dig(mix.read(service), "spec", "selector") if missing else None
+    selector = dig(merge.read(service), "spec", "selector") if missing else None
     pods = (pod for pod in running.values() if pod.key.namespace == service.namespace)
     if not (selector and any(selector.items() <= pod.labels.items() for pod in pods)):
         return ""

@@ -15,7 +15,7 @@ from holdfast.restore.impact.rules.changes import is_terminating
 from holdfast.restore.workloads.rules.autoscalers import autoscaled_replicas
 from holdfast.restore.workloads.rules.owners import find_owner
 from holdfast.restore.workloads.rules.pod_facts import Owner, Pod, controller_of
-from holdfast.restore.workloads.rules.records import METADATA, Mix, Records, labels_of, uid_of
+from holdfast.restore.workloads.rules.records import METADATA, Records, SnapshotMerge, labels_of, uid_of
 
 _REVISION_WITHOUT_DATA = {**METADATA, "ControllerRevision": {"metadata", "revision"}}
 _ONLY_METADATA = {**METADATA, "ControllerRevision": {"metadata"}, "Pod": {"metadata"}, "ReplicaSet": {"metadata"}}
@@ -36,8 +36,8 @@ _STRATEGIES = {"RollingUpdate": Course.ROLLS_BACK, "Recreate": Course.RECREATES}
 
 
 class Workloads:
-    def __init__(self, mix: Mix) -> None:
-        self._mix = mix
+    def __init__(self, merge: SnapshotMerge) -> None:
+        self._merge = merge
         self._read = lru_cache(_CACHED_OBJECTS)(self._read_owner)
         self._top = cache(self._find_top)
         self.original = cache(self._find_original)
@@ -48,7 +48,7 @@ class Workloads:
 
     def in_backup(self, workload: Owner) -> Object:
         """Return the workload, or {} if the backup lacks it or is deleting it."""
-        found = self._read(self._mix.backup, workload)
+        found = self._read(self._merge.backup, workload)
         return {} if is_terminating(found) else found
 
     def restored(self, workload: Owner) -> Object:
@@ -59,7 +59,7 @@ class Workloads:
     @cached_property
     def autoscaled(self) -> dict[Owner, int]:
         """The replica counts that autoscalers have changed or `make_room` has kept, by the backup's workload."""
-        return autoscaled_replicas(self._mix)
+        return autoscaled_replicas(self._merge)
 
     def make_room(self, workload: Owner, pod: Pod) -> int | None:
         """Keep a StatefulSet's newer replica count if the backup's would stop just some pods, and this one among them.
@@ -68,7 +68,7 @@ class Workloads:
         """
         restored, newest = (
             self.restored(workload),
-            self._read(self._mix.newest, self.of(pod, self._mix.newest) or workload),
+            self._read(self._merge.newest, self.of(pod, self._merge.newest) or workload),
         )
         wanted, now = dig(restored, "spec", "replicas"), dig(newest, "spec", "replicas")
         if not (wanted and now and is_surplus(restored, pod)) or now <= wanted:
@@ -81,12 +81,12 @@ class Workloads:
         if workload.group == "apps" and workload.kind in ("StatefulSet", "DaemonSet"):
             return self._course_by_revision(workload, restored, pod)
         if pod.owner and pod.owner.kind == "ReplicaSet" != workload.kind and dig(restored, "spec", "template", "spec"):
-            if _template(self._read(self._mix.newest, pod.owner)) == _template(restored):
+            if _template(self._read(self._merge.newest, pod.owner)) == _template(restored):
                 return Course.KEEPS
             if (workload.group, workload.kind) == ("apps", "Deployment"):
                 return self.strategy(workload, pod)
         # Nothing is known about other controllers, so only an unchanged object is sure to keep its pods.
-        is_unchanged = _intention(restored) == _intention(self._read(self._mix.newest, workload))
+        is_unchanged = _intention(restored) == _intention(self._read(self._merge.newest, workload))
         return Course.KEEPS if is_unchanged else Course.UNKNOWN
 
     def strategy(self, workload: Owner, pod: Pod) -> Course:
@@ -109,8 +109,8 @@ class Workloads:
     def _newest_revisions(self) -> dict[str, str]:
         """The name of the ControllerRevision with each workload's template, by the workload's UID."""
         found = defaultdict[str, list[tuple[int, str]]](list)
-        for key in self._mix.backup.keys_of("controllerrevisions"):
-            revision = self._mix.backup.read(key, _REVISION_WITHOUT_DATA)
+        for key in self._merge.backup.keys_of("controllerrevisions"):
+            revision = self._merge.backup.read(key, _REVISION_WITHOUT_DATA)
             if owner := controller_of(revision, key.namespace):
                 found[owner.uid].append((revision.get("revision", 0), key.name))
         return {uid: max(revisions)[1] for uid, revisions in found.items()}
@@ -123,18 +123,18 @@ class Workloads:
 
     def _find_original(self, workload: Owner) -> Owner:
         """Return the backup's workload that a recreated one has replaced, if that can adopt its pods."""
-        key = find_owner(self._mix.backup, workload)
-        if key is None or workload.kind == "ReplicaSet" or not self._mix.differs(key):
+        key = find_owner(self._merge.backup, workload)
+        if key is None or workload.kind == "ReplicaSet" or not self._merge.differs(key):
             return workload
-        old = self._mix.backup.read(key)
+        old = self._merge.backup.read(key)
         if not old or uid_of(old) == workload.uid:
             return workload
-        new = self._read(self._mix.newest, workload)
+        new = self._read(self._merge.newest, workload)
         return workload._replace(uid=uid_of(old)) if new and _identity(old) == _identity(new) else workload
 
     def adoption(self, workload: Owner, key: ParsedKey) -> Edits:
         """Return the edits that hand a recreated workload's pod or revision over to the backup's."""
-        references = entries(self._mix.newest.read(key, _ONLY_METADATA), "metadata", "ownerReferences")
+        references = entries(self._merge.newest.read(key, _ONLY_METADATA), "metadata", "ownerReferences")
         adopted = [each | {"uid": workload.uid} if each.get("controller") else each for each in references]
         return {} if adopted == references else {"metadata.ownerReferences": adopted}
 

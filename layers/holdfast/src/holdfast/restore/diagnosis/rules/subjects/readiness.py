@@ -34,9 +34,9 @@ def api_faults(node: DataFacts) -> Iterator[Fault]:
         detail = probe.proof("pods").detail or probe.proof("configmaps").detail
         yield Fault(cause="webhook_down", text=text, detail=quote("API server", detail))
     elif _waits_for_etcd(node):
-        said = quote_program(node, ETCD)
-        reason = "etcd's disk is slow" if shows_slow_disk(said) else "its requests to etcd fail"
-        detail = "; ".join(filter(None, (probe.proof("readiness").detail.strip(), said)))
+        quoted = quote_program(node, ETCD)
+        reason = "etcd's disk is slow" if shows_slow_disk(quoted) else "its requests to etcd fail"
+        detail = "; ".join(filter(None, (probe.proof("readiness").detail.strip(), quoted)))
         text = f"the API server is not ready on {{nodes}}, because {reason}"
         yield Fault(cause="api_down", text=text, detail=detail, component=ETCD, is_symptom=True)
     elif node.keeps_restarting(API):
@@ -49,12 +49,15 @@ def api_faults(node: DataFacts) -> Iterator[Fault]:
             blocks_restore="as_cause",
         )
     elif node.api in ("down", "unready"):
-        said, response = quote_program(node, API) or quote(API, probe.api_log), probe.proof("readiness").detail.strip()
+        quoted, response = (
+            quote_program(node, API) or quote(API, probe.api_log),
+            probe.proof("readiness").detail.strip(),
+        )
         is_down = node.api == "down"
         yield Fault(
             cause="api_down",
             text=f"the API server is {'down' if is_down else 'not ready'} on {{nodes}}",
-            detail=said if is_down and said else "; ".join(filter(None, (response, said))),
+            detail=quoted if is_down and quoted else "; ".join(filter(None, (response, quoted))),
             component=API,
             is_symptom=not _shows_cause(node, API),
             blocks_restore="as_cause" if is_down else "never",
@@ -145,8 +148,8 @@ def _lacks_service_accounts(node: DataFacts, name: str) -> bool:
 def node_faults(node: DataFacts) -> Iterator[Fault]:
     probe = node.probe
     if probe.proof("node").state == "failed":
-        said = quote(node.controls.service, probe.program("service").log)
-        detail = " ".join(filter(None, (probe.proof("node").detail, said)))
+        quoted = quote(node.controls.service, probe.program("service").log)
+        detail = " ".join(filter(None, (probe.proof("node").detail, quoted)))
         text = "kubelet is not Ready on {nodes}"
         if _was_renamed(node):
             text += ", whose host name no longer matches kubelet's certificate"

@@ -74,7 +74,7 @@ def with_lost_data(
 
 def _is_held_back_latest(backup: ChosenBackup, loss: LostData) -> bool:
     """`latest` is resolved from the backups, which may not show the wipe yet. Only `latest` passes others over."""
-    return backup.manifest.backup_id < loss.last_good and any(each.code == PASSED_OVER for each in backup.standing)
+    return backup.manifest.backup_id < loss.last_good and any(each.code == PASSED_OVER for each in backup.assessment)
 
 
 def predates_loss(backup: ChosenBackup, loss: LostData) -> bool:

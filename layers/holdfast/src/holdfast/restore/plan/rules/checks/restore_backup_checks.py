@@ -24,7 +24,7 @@ from holdfast.runs.rules.etcd_versions import same_minor
 
 def check_backup_state(backup: ChosenBackup) -> Iterator[Finding]:
     name = backup.manifest.backup_id
-    yield from backup.standing
+    yield from backup.assessment
     if backup.state == "damaged":
         yield refuse(
             "backup_damaged",

@@ -28,12 +28,14 @@ def edit_on(
     edits: Sequence[FileEdit],
     target: Literal["bundle", "node", "check"],
     *,
-    aside: str = "",
+    stopped_manifests_dir: str = "",
     notes: Iterable[str] = (),
 ) -> NodeCommand:
     """`aside` is the folder of the stopped manifests, and `notes` become warnings in the outcome."""
     lines = "\n".join(f"{node.node}: {each}" for each in notes)
-    return with_edits(node, edits, data_paths(run_id, node) | {"target": target, "aside": aside, "notes": lines})
+    return with_edits(
+        node, edits, data_paths(run_id, node) | {"target": target, "aside": stopped_manifests_dir, "notes": lines}
+    )
 
 
 def edit_step(name: str, phase: ChangePhase, title: str, commands: Iterable[NodeCommand]) -> RestoreStep | None:
