@@ -5,9 +5,8 @@ from typing import Protocol
 
 from builders.waiting import wait_for
 from holdfast.adapters.etcd import methods
-from holdfast.adapters.etcd.client import GrpcEtcdCluster
+from holdfast.adapters.etcd.client import GrpcEtcdCluster, fetch_metrics
 from holdfast.adapters.etcd.connection import open_channel
-from holdfast.adapters.etcd.metrics import fetch_metrics
 from holdfast.adapters.etcd.rpc_pb2 import CompactionRequest
 from holdfast.models.credentials import EtcdTls
 from holdfast_emulator.etcd_writer import EtcdWriter

@@ -20,7 +20,7 @@ from holdfast.backup.preflight.check import check_cluster
 from holdfast.backup.verification import load_report
 from holdfast.catalogue.catalog import find_backup, load_manifest
 from holdfast.common.naming import parse_backup_id
-from holdfast.distributions.k3s.token import token_key
+from holdfast.distributions.k3s.distribution import token_key
 from holdfast.models.backup import Manifest
 from holdfast.models.run import Outcome
 from holdfast_emulator.machines.k3s import PASSWORD

@@ -28,7 +28,7 @@ from holdfast.backup.preflight.check import check_cluster
 from holdfast.catalogue.catalog import load_manifest
 from holdfast.catalogue.rules.drill_record_key import new_drill_id
 from holdfast.common.naming import RUNBOOK, RUNBOOK_FUNCTIONS, backup_key
-from holdfast.distributions.k3s.token import token_key
+from holdfast.distributions.k3s.distribution import token_key
 from holdfast.fleet.drills.drill import Runner, run_drill
 from holdfast.formats.snapshot.live import live_keys
 from holdfast.formats.snapshot.source import BytesSource

@@ -25,7 +25,7 @@ from holdfast.adapters.transports.ssh.transport import SshNodes
 from holdfast.adapters.transports.steps import assignments
 from holdfast.catalogue.catalog import load_manifest
 from holdfast.common import node_scripts as scripts
-from holdfast.distributions.k3s.token import token_key
+from holdfast.distributions.k3s.distribution import token_key
 from holdfast.errors import PermanentError
 from holdfast.models.backup import Manifest
 from holdfast.models.cluster import SshTransport

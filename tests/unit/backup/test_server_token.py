@@ -14,7 +14,7 @@ from builders.specs import cluster_spec
 from holdfast.backup.preflight.check import check_cluster
 from holdfast.backup.verification import verify_and_record
 from holdfast.catalogue.catalog import find_backup, load_manifest
-from holdfast.distributions.k3s.token import token_key
+from holdfast.distributions.k3s.distribution import token_key
 from holdfast.errors import RefusedError
 
 PASSWORD = "s:e/cret"

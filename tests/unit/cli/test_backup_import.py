@@ -30,7 +30,7 @@ from holdfast.catalogue.short_ids import resolve_backup_id
 from holdfast.catalogue.signing import load_signed
 from holdfast.catalogue.suspicion import mark_restored
 from holdfast.common.naming import parse_backup_id
-from holdfast.distributions.k3s.token import token_bundle, token_key
+from holdfast.distributions.k3s.distribution import token_bundle, token_key
 from holdfast.models.backup import Manifest
 from holdfast_emulator.pki import issue_ca
 

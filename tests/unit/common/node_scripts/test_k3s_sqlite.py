@@ -15,7 +15,7 @@ import zstandard
 from builders.k3s_sqlite import kine_file
 from builders.node_snapshot import PART_BYTES, PendingUpload
 from builders.shell import NodeProgram, ScriptResult, Shell, toolbox
-from holdfast.distributions.k3s.token import token_key
+from holdfast.distributions.k3s.distribution import token_key
 from holdfast_emulator.machines.kine import Kine
 
 TOKEN = "a token"

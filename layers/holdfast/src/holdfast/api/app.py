@@ -4,8 +4,9 @@ API Gateway allows 29 seconds per request, so an unresponsive node is not retrie
 credentials, never their values. Cluster files and plans do contain node addresses and paths.
 """
 
+import re
 import time
-from collections.abc import Callable
+from collections.abc import Callable, Mapping
 from typing import Any
 
 from aws_lambda_powertools.event_handler import APIGatewayRestResolver, Response
@@ -28,7 +29,6 @@ from holdfast.api import (
     runs,
 )
 from holdfast.api.body import with_decoded_body
-from holdfast.api.path import require_canonical_path, subjects_in_path
 from holdfast.api.problems import as_json, invalid_input_error, problem_response, to_lambda_response
 from holdfast.api.request_context import (
     RequestContext,
@@ -49,6 +49,10 @@ from holdfast.runtime.handler import logger, metrics, services
 app = APIGatewayRestResolver(enable_validation=True, serializer=as_json)
 for module in (access, clusters, report, backups, points, drills, runs, restores, live_routes, objects, continuous):
     app.include_router(module.router)
+
+# Names of clusters, nodes, backups and runs need no other characters.
+_PATH = re.compile(r"(/[A-Za-z0-9._-]+)+")
+_SUBJECTS = re.compile(r"/clusters/([^/]+)(?:/(?:runs|restores|points)/([^/]+))?")
 
 
 def _known_error(error: HoldfastError) -> Response[str]:
@@ -119,3 +123,24 @@ def respond(
 @metrics.log_metrics
 def handler(event: dict[str, Any], context: LambdaContext) -> dict[str, Any]:
     return respond(event, context, services())
+
+
+def require_canonical_path(event: Mapping[str, Any]) -> None:
+    """Raise InvalidInputError `route_unknown` for a trailing slash, a double slash or encoded characters.
+
+    The router would accept such a path, but an IAM policy that denies the route would not match it.
+    """
+    path = str(event.get("path") or "")
+    raw_path = str((event.get("requestContext") or {}).get("path") or path)
+    if event.get("httpMethod") != "GET" and not (_PATH.fullmatch(path) and _PATH.fullmatch(raw_path)):
+        raise InvalidInputError(
+            "route_unknown",
+            "the path has a trailing slash, a double slash or encoded characters",
+            hint="Use the path exactly as it is listed in docs/reference/api.md.",
+        )
+
+
+def subjects_in_path(event: Mapping[str, Any]) -> tuple[str, str]:
+    """Return the ids of the cluster and the run that the request is about. Each may be empty."""
+    match = _SUBJECTS.match(str(event.get("path") or ""))
+    return (match[1], match[2] or "") if match else ("", "")

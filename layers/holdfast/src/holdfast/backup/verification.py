@@ -9,9 +9,9 @@ from pathlib import Path
 
 from holdfast.adapters.signing.base import Signing
 from holdfast.adapters.storage.base import ObjectReader
-from holdfast.backup.content_warnings import content_warnings
 from holdfast.backup.forks import find_fork
 from holdfast.backup.readback import open_database
+from holdfast.backup.rules.encryption_keys import kubernetes_labels, unbundled_keys
 from holdfast.backup.server_token import unverifiable_error
 from holdfast.catalogue.assessment import omitted_entries
 from holdfast.catalogue.bundle_checks import check_bundles
@@ -19,12 +19,13 @@ from holdfast.catalogue.catalog import list_backups, load_manifest, read_report
 from holdfast.catalogue.catalog_index import mark_verified
 from holdfast.catalogue.damage import doubtful_backups, record_damage, withdraw_damage, withdrawable_damage
 from holdfast.catalogue.listed_once import with_catalog_listed_once
+from holdfast.catalogue.rules.cluster_findings import NO_CLUSTER, RESTORE_BLOCKED
 from holdfast.catalogue.signing import signature_state
 from holdfast.common.naming import VERIFIED, backup_key
 from holdfast.errors import DamagedError, HoldfastError, PermanentError, RefusedError, none_on
 from holdfast.formats.snapshot.inventory import read_summary
 from holdfast.formats.snapshot.source import PageSource
-from holdfast.models.backup import BackupEntry, Manifest, VerificationReport
+from holdfast.models.backup import BackupEntry, ClusterWarning, Manifest, VerificationReport
 from holdfast.models.base import is_merged
 from holdfast.models.database import DatabaseSummary
 from holdfast.models.run import BackupRun
@@ -240,3 +241,28 @@ def load_report(reader: ObjectReader, cluster_id: str, backup: str) -> Verificat
 def find_report(reader: ObjectReader, cluster_id: str, backup: str) -> VerificationReport | None:
     """Return the stored report, or None if it is missing or unreadable."""
     return none_on("report_unreadable", lambda: read_report(reader, cluster_id, backup))
+
+
+def content_warnings(manifest: Manifest, database: DatabaseSummary) -> Iterator[ClusterWarning]:
+    if database.lacks_kube_system and manifest.source.driver != "other" and not manifest.listing:
+        yield ClusterWarning(
+            code=NO_CLUSTER,
+            text="the database has no namespace kube-system, so it cannot bring a cluster back",
+            hint="Back up the etcd in the API server's --etcd-servers. For any other etcd, set `driver: other`.",
+        )
+    if (missing := unbundled_keys(manifest, kubernetes_labels(database))) and _should_have_keys(manifest):
+        yield ClusterWarning(
+            code=RESTORE_BLOCKED,
+            text=f"a restore would be refused (encryption_key_missing): no node has the key {', '.join(missing)}",
+            hint="Add the key to the encryption configuration again, or delete the objects that need it.",
+        )
+
+
+def _should_have_keys(manifest: Manifest) -> bool:
+    if manifest.merge or manifest.imported or manifest.nodes_without_bundle:
+        return False
+    from holdfast.distributions import ALL  # this loads every driver
+
+    drivers = (each for each in ALL if each.name == manifest.source.driver)
+    has_keys = any(each.bundles_all_keys or "full" in each.planner.modes for each in drivers)
+    return has_keys and bool(manifest.bundles) and all(each.lists_all_keys for each in manifest.bundles)

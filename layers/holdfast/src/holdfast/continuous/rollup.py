@@ -14,7 +14,7 @@ The hash covers events only. Someone who can overwrite a segment before its roll
 lease durations, so check the revision and the next changes that a plan shows.
 """
 
-from collections.abc import Sequence
+from collections.abc import Iterable, Sequence
 from dataclasses import replace
 from datetime import timedelta
 from functools import cached_property, partial
@@ -32,7 +32,6 @@ from holdfast.continuous.rules.recoverable import StoredLog, find_recoverable
 from holdfast.continuous.rules.rollups import replaced_segments, segment_groups, undone_segments, without_replaced
 from holdfast.continuous.signatures import sign_rollup
 from holdfast.continuous.timeline import Trust, read_stored_log
-from holdfast.continuous.uploads import remove_uploads
 from holdfast.errors import DamagedError, HoldfastError, RefusedError, none_on
 from holdfast.formats.snapshot.log_file import encode_log_file, header_end, log_damaged
 from holdfast.models.continuous import LogFile, LogHeader, LogRange, TimelineHead
@@ -43,6 +42,10 @@ from holdfast.runs.services import Services
 _GRACE = timedelta(minutes=20)
 # Locks expire oldest first, so after this many, the newer segments are locked too.
 _MAX_REFUSALS = 3
+# A capture reads its upload within a minute, so an older one was abandoned.
+_ABANDONED_AFTER = timedelta(minutes=5)
+# The function's time is limited, and an earlier release may have left a month of versions.
+_TIME_LIMIT = timedelta(minutes=5)
 
 
 def roll_up(services: Services, cluster_id: str) -> RolledUp:
@@ -229,3 +232,18 @@ def _joined(headers: Sequence[LogHeader], after: int, chain_before: str) -> LogH
         "leases": {lease: ttl for header in headers for lease, ttl in header.leases.items()},
     }
     return max(headers, key=lambda header: header.until).model_copy(update=changes)
+
+
+def remove_uploads(services: Services, keys: Iterable[str]) -> None:
+    """Remove all versions of these uploads. One that a capture has yet to read waits for the next call.
+
+    A capture can only empty an upload, which leaves its events in an old version.
+    """
+    deadline = services.clock() + _TIME_LIMIT
+    for key in keys:
+        if services.clock() >= deadline:
+            return
+        upload = none_on("object_not_found", partial(services.reader.head, key))
+        if upload and (not upload.size or services.clock() - upload.modified >= _ABANDONED_AFTER):
+            # The default retention of a cluster's own bucket may lock it.
+            none_on("object_locked", partial(services.remover.remove, [key]))

@@ -1,11 +1,14 @@
 """`EtcdCluster` over gRPC with mutual TLS. Each operation opens and closes its own channel."""
 
+import socket
 import time
 from collections.abc import Callable, Iterator, Sequence
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import contextmanager
 from datetime import UTC, datetime
 from functools import partial
+from http import HTTPStatus
+from http.client import HTTPConnection, HTTPException
 
 import grpc
 from google.protobuf.message import Message
@@ -13,16 +16,24 @@ from google.protobuf.message import Message
 from holdfast.adapters.etcd import methods
 from holdfast.adapters.etcd import rpc_pb2 as rpc
 from holdfast.adapters.etcd.base import EtcdDeadlines, Watch
-from holdfast.adapters.etcd.connection import Dial, open_channel
+from holdfast.adapters.etcd.connection import Dial, expected_server_name, open_channel, resolve_address
 from holdfast.adapters.etcd.failures import failure_of
-from holdfast.adapters.etcd.handshake import connection_failure
+from holdfast.adapters.etcd.handshake import connection_failure, tls_context
 from holdfast.adapters.etcd.messages import alarms_from, alarms_in_statuses, members_from, status_from
-from holdfast.adapters.etcd.metrics import fetch_metrics
 from holdfast.adapters.etcd.stream import snapshot_stream
 from holdfast.adapters.etcd.watch import GrpcWatch
-from holdfast.errors import HoldfastError, InvalidInputError, PermanentError, RefusedError, combine_errors
+from holdfast.errors import (
+    HoldfastError,
+    InvalidInputError,
+    PermanentError,
+    RefusedError,
+    TransientError,
+    combine_errors,
+)
 from holdfast.models.credentials import EtcdTls
 from holdfast.models.etcd import Alarm, EndpointFailure, EtcdFacts, HashKV, Member, MemberStatus
+
+_MAX_BYTES = 8 << 20
 
 
 class GrpcEtcdCluster:
@@ -205,3 +216,23 @@ def _clusters_differ(cluster_ids: set[str]) -> HoldfastError:
         f"the endpoints belong to different etcd clusters: {', '.join(sorted(cluster_ids))}",
         hint="List the endpoints of one cluster only. A restored member may still use an old address.",
     )
+
+
+def fetch_metrics(endpoint: str, tls: EtcdTls, server_name: str | None, timeout_s: float, dial: Dial | None) -> str:
+    """Raises TransientError `etcd_unreachable`, as when the member serves HTTP on another port."""
+    name = expected_server_name(endpoint, server_name)
+    try:
+        with (
+            resolve_address(endpoint, dial) as address,
+            socket.create_connection(address, timeout=timeout_s) as plain,
+            tls_context(tls, "http/1.1").wrap_socket(plain, server_hostname=name) as secure,
+        ):
+            connection = HTTPConnection(*address)
+            connection.sock = secure
+            connection.request("GET", "/metrics")
+            with connection.getresponse() as response:
+                if response.status != HTTPStatus.OK:
+                    raise HTTPException(f"HTTP status {response.status}")
+                return response.read(_MAX_BYTES).decode(errors="replace")
+    except (OSError, HTTPException) as error:
+        raise TransientError("etcd_unreachable", f"{endpoint}: cannot read its metrics: {error}") from error

@@ -1,7 +1,8 @@
 """Execute each Slack command or button click once, in the user's name, and reply."""
 
-from collections.abc import Callable
+from collections.abc import Callable, Iterator
 from datetime import UTC, datetime
+from itertools import groupby
 from typing import NamedTuple
 
 from holdfast.adapters.slack.blocks import Markup, Message, format_markup, message
@@ -16,12 +17,11 @@ from holdfast.api.chat.approvals import (
     pending_plan,
     section_lines,
 )
-from holdfast.api.chat.diagnosis import diagnosis_message
 from holdfast.api.chat.drills import await_result, started_message
 from holdfast.api.chat.hints import hint_line
 from holdfast.api.chat.live_message import follow, post_first_message, update_from_outcome
 from holdfast.api.chat.queries import QUERIES, require_exact_cluster_id, run_query
-from holdfast.api.chat.rules.chat_command import ChatCommand, parse_command
+from holdfast.api.chat.rules.chat_command import ChatCommand, parse_command, works_in_chat
 from holdfast.api.chat.run_message import DENY, STEPS, steps_message
 from holdfast.backup.start_backup import start_manual
 from holdfast.catalogue.short_ids import LATEST, resolve_backup_id
@@ -29,6 +29,7 @@ from holdfast.common.access import format_caller, person_of
 from holdfast.common.naming import parse_backup_id
 from holdfast.common.text.figures import age, minute
 from holdfast.common.text.log_query import log_query
+from holdfast.common.text.name_lists import join_all
 from holdfast.common.times import target_options
 from holdfast.continuous.rules.targets import parse_target
 from holdfast.continuous.rules.undelete import deleted_name
@@ -37,6 +38,8 @@ from holdfast.fleet.drills.on_request import request_drill
 from holdfast.fleet.registry.lookup import explain_error
 from holdfast.fleet.status.rules.notices import notice_of
 from holdfast.models.chat import ChatEvent, ChatRequest
+from holdfast.models.health import Diagnosis
+from holdfast.models.members import MemberReport
 from holdfast.models.restore import ChangeRequest
 from holdfast.models.run import StartedRun
 from holdfast.objects.rules.summary import cli_arguments
@@ -320,3 +323,21 @@ _BUTTONS: dict[str, Callable[[Services, ChatRequest, ApprovalTarget], RequestRes
     APPROVE: _fill_dialog,
     DENY: _deny,
 }
+
+
+def diagnosis_message(report: MemberReport) -> Message:
+    verdict = report.verdict
+    summary = verdict.summary if verdict else f"{report.healthy} of {report.voters} voters are healthy"
+    title = format_markup("{}: {}", report.cluster_id, summary)
+    lines = [format_markup("*{}*", title), *(_details(verdict) if verdict else ())]
+    return message(title, lines, command=f"holdfast member status {report.cluster_id}")
+
+
+def _details(verdict: Diagnosis) -> Iterator[Markup]:
+    yield from (format_markup("{}", text) for text in (*verdict.evidence, *verdict.notes, verdict.advice) if text)
+    for nodes, commands in groupby(verdict.commands, key=lambda command: command.nodes):
+        if nodes:
+            yield format_markup("*On {}, as root:*", join_all(nodes))
+        for command in commands:
+            where = "" if nodes or works_in_chat(command.line) else " (on the command line)"
+            yield format_markup("`{}`{}", command.line, where)

@@ -9,11 +9,11 @@ from rich.text import Text
 from holdfast.cli.clusters.check_view import finding_row
 from holdfast.cli.output.render import key_value_table, table
 from holdfast.cli.restores.object_view import planned_objects
-from holdfast.cli.restores.verdict import verdict
 from holdfast.common import node_scripts as node
 from holdfast.common.text.figures import moment
 from holdfast.models.restore import CHANGE_PHASES
 from holdfast.models.text import sanitize
+from holdfast.restore.approvals.brief import plan_brief
 from holdfast.restore.outcomes.rules.restore_advice import rerun_command
 from holdfast.restore.source.rules.source_choice import NEWER_ON_NODES
 
@@ -216,3 +216,14 @@ def preview_note(plan: "RestorePlan", *, refused: bool, nodes: tuple[str, ...] =
         yield f"Nothing was changed. The {subject} would be refused: {', '.join(codes)}"
         return
     yield f"Nothing was changed. To start it: {rerun_command(plan)}" + "".join(f" --node {node}" for node in nodes)
+
+
+def verdict(plan: "RestorePlan", *, verbose: bool = False) -> "Iterator[RenderableType]":
+    refusals = [finding for finding in plan.findings if finding.level == "refuse"]
+    if refusals:
+        codes = ", ".join(dict.fromkeys(finding.code for finding in refusals))
+        yield Text.assemble(("refused", "bold red"), f": {codes}")
+    else:
+        yield Text.assemble(("possible", "bold green"), ": no check blocks it")
+    reasons = (f"{finding.text}\n  {finding.hint}" if finding.hint else finding.text for finding in refusals)
+    yield key_value_table([*(("why", text) for text in reasons), *plan_brief(plan, None, verbose=verbose)])

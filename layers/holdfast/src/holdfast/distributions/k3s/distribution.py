@@ -7,6 +7,11 @@ own files such as `/etc/resolv.conf`, and files of 8 MiB or more are left out. S
 path or one with a space: copy those to a new server yourself.
 """
 
+import gzip
+import hashlib
+import io
+import re
+import tarfile
 from collections.abc import Iterable
 from dataclasses import replace
 from datetime import datetime
@@ -30,7 +35,6 @@ from holdfast.distributions.k3s.survey import (
     read_survey,
     server_unit,
 )
-from holdfast.distributions.k3s.token import token_bundle, token_key
 from holdfast.distributions.k3s.view import server_rows
 from holdfast.models.advice import Task, Urgency
 from holdfast.models.base import StoredModel
@@ -75,6 +79,9 @@ REPORTS: dict[str, type[StoredModel]] = {
     "k3s/install_db": ReadyReport,
     "k3s/start_on_db": ReadyReport,
 }
+# The token's path in a token-only bundle (scripts/functions/k3s.sh: brought_token).
+PATH = "server-token"
+_FULL_TOKEN = re.compile(r"K10[^:]*::[^:]*:(.+)", re.DOTALL)
 
 
 class K3s(Distribution):
@@ -226,3 +233,24 @@ class K3s(Distribution):
         values = dict(command.values) | {"product": self.name, "data": "", "token_file": tokens[0] if tokens else ""}
         script = node.program("own_snapshot", _FUNCTIONS, _TOKEN_SCRIPT, "sending")
         return Command(script, values, timeout_s=command.timeout_s)
+
+
+def token_key(token: str) -> str:
+    """Return the etcd key that exists only in a database that uses this token.
+
+    The key's name contains the hash of the token's password. Source: k3s `pkg/cluster/encrypt.go`, unchanged since the
+    first release with etcd.
+    """
+    match = _FULL_TOKEN.fullmatch(token)
+    return f"/bootstrap/{hashlib.sha256((match[1] if match else token).encode()).hexdigest()[:12]}"
+
+
+def token_bundle(token: str) -> bytes:
+    """Return a reproducible gzipped tar that contains the token."""
+    body = f"{token}\n".encode()
+    entry = tarfile.TarInfo(PATH)
+    entry.size, entry.mode = len(body), 0o600
+    packed = io.BytesIO()
+    with tarfile.open(fileobj=packed, mode="w") as archive:
+        archive.addfile(entry, io.BytesIO(body))
+    return gzip.compress(packed.getvalue(), mtime=0)

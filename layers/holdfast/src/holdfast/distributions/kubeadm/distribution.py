@@ -28,10 +28,10 @@ from holdfast.distributions.base import Distribution, layout_of, new_kubeconfig_
 from holdfast.distributions.imports import ImportedFiles, MachineBundles
 from holdfast.distributions.kubeadm import configmaps
 from holdfast.distributions.kubeadm.controls import node_controls
-from holdfast.distributions.kubeadm.rejoin import rejoin_actions
 from holdfast.distributions.kubeadm.restore import replace_steps, restore_steps
 from holdfast.distributions.kubeadm.survey import node_findings, read_survey
 from holdfast.distributions.kubeadm.values import assumed_facts, certificates, facts_command, mounts
+from holdfast.models.advice import Task, Urgency
 from holdfast.models.command import Command, CommandResult
 from holdfast.models.etcd import EtcdFacts
 from holdfast.models.node import TOOLS, NodeSurvey
@@ -43,10 +43,27 @@ from holdfast.restore.execution.rules.restore_nodes import FILE_RESTORING_MODES
 from holdfast.restore.execution.rules.restore_task import ReplaceTask, RestoreTask
 from holdfast.restore.execution.rules.rounds import Round
 from holdfast.restore.plan.rules.checks.host_plan import keep_off_warning
+from holdfast.restore.plan.rules.checks.key_findings import KEYS_DIFFER
 from holdfast.restore.plan.rules.member_planner import MemberPlanner
 
 if TYPE_CHECKING:
     from holdfast.restore.diagnosis.rules.manual_steps import ManualSteps
+
+# cluster-info still publishes the old authority, and `kubeadm join` trusts nothing else.
+_PUBLISH = "kubeadm init phase bootstrap-token >/dev/null 2>&1; kubeadm token create --print-join-command"
+# Unlike `kubeadm reset`, this leaves the worker's pods running.
+_FORGET = (
+    "systemctl stop kubelet && "
+    "rm -f /etc/kubernetes/kubelet.conf /etc/kubernetes/pki/ca.crt /var/lib/kubelet/pki/kubelet-client-*"
+)
+_RESTART = "renew the tokens and restart kube-system. Do the same for other pods that call the API"
+# The controller manager signs a new token for a Secret that has none.
+_RENEW = (
+    "export KUBECONFIG=/etc/kubernetes/admin.conf; kubectl get secrets -A --no-headers "
+    "--field-selector type=kubernetes.io/service-account-token | while read -r namespace name _; do "
+    """kubectl patch secret -n "$namespace" "$name" -p '{"data":{"token":null}}'; done; """
+    "kubectl -n kube-system rollout restart daemonsets,deployments"
+)
 
 
 class Kubeadm(Distribution):
@@ -156,3 +173,18 @@ class Kubeadm(Distribution):
 
     def replace_steps(self, task: ReplaceTask) -> tuple[RestoreStep, ...]:
         return replace_steps(task)
+
+
+def rejoin_actions(plan: RestorePlan) -> tuple[str, ...]:
+    if not any(each.code == KEYS_DIFFER for each in plan.findings):
+        return ()
+    node = plan.step("write-watch").commands[0].node
+    return (
+        Task(f"get a join command; as root, run: {_PUBLISH}", node, Urgency.RECONNECT),
+        Task(
+            f"as root, run this, and that join command once the Node is NotReady: {_FORGET}",
+            "each worker",
+            Urgency.RECONNECT,
+        ),
+        Task(f"{_RESTART}; as root, run: {_RENEW}", node, Urgency.RECONNECT),
+    )

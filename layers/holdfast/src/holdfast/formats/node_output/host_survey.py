@@ -6,7 +6,6 @@ from email.utils import parsedate_to_datetime
 from ipaddress import ip_address
 from typing import Any, Literal
 
-from holdfast.formats.node_output.clock import clock_offset_s
 from holdfast.formats.node_output.disk import FileSystem
 from holdfast.formats.node_output.host_files import Disks
 from holdfast.formats.node_output.inventory import read_inventory
@@ -15,6 +14,7 @@ from holdfast.formats.node_output.own_snapshots import read_own_snapshots
 from holdfast.formats.node_output.sections import pairs
 from holdfast.formats.node_output.static_pod import StaticPod
 from holdfast.formats.node_output.tools import tool_versions
+from holdfast.formats.node_output.unreadable import unreadable
 
 # Surveys are part of a run's state, whose size Step Functions limits.
 _MAX_ADDRESSES = 16
@@ -79,3 +79,18 @@ def topology(*, has_member: bool, has_apiserver: bool) -> Literal["stacked", "ex
     if has_member:
         return "stacked" if has_apiserver else "external-etcd"
     return "control-plane" if has_apiserver else "none"
+
+
+def clock_offset_s(source: str, reported_time: str, asked_at: datetime, read_at: datetime) -> float:
+    """Return the smallest clock offset, in seconds, that is consistent with the node's reported time.
+
+    `reported_time` is the Unix time that the node reported. The node read its clock between `asked_at` and `read_at`.
+    Raises PermanentError `node_output_unreadable` if `reported_time` is not a number.
+    """
+    if not reported_time.isdecimal() or len(reported_time) > 12:
+        raise unreadable(source, "the reported time is not a number of seconds")
+    earliest, latest = asked_at.timestamp(), read_at.timestamp()
+    node_time = int(reported_time)
+    if node_time + 1 < earliest:
+        return node_time + 1 - earliest
+    return max(0.0, node_time - latest)

@@ -1,5 +1,6 @@
 """Create and inspect a CloudFormation change set, then execute or discard it."""
 
+import logging
 import time
 import uuid
 from collections.abc import Callable, Iterator, Mapping, Sequence
@@ -13,16 +14,19 @@ from botocore.exceptions import ClientError
 
 from holdfast.adapters.aws import error_code, find_stack, outputs_of, tag_list
 from holdfast.common.text.figures import plural
-from holdfast.errors import HoldfastError, PermanentError
+from holdfast.errors import HoldfastError, PermanentError, TransientError
 from holdfast.runtime.deploy.decisions import ChangeKind
 from holdfast.runtime.deploy.target import ERRORS, Target
-from holdfast.runtime.deploy.waiting import POLL_S, patiently
 from holdfast.runtime.workstation.stack_build import CAPABILITIES, failure_reasons
 
 # CloudFormation's messages for an empty change set.
 _NO_CHANGES = ("didn't contain changes", "No updates are to be performed")
 _DONE = ("CREATE_COMPLETE", "UPDATE_COMPLETE")
 _DELETION_LIMIT_S = 3600
+POLL_S = 2.0
+_LOG = logging.getLogger(__name__)
+# Each attempt has botocore's own retries. With the pauses, this lasts for more than ten minutes.
+_ATTEMPTS, _LONGEST_PAUSE_S = 25, 30.0
 
 
 @dataclass(frozen=True)
@@ -239,3 +243,20 @@ def _delete(client: Any, stack_id: str, sleep: Callable[[float], None]) -> None:
     raise PermanentError(
         "deploy_failed", text, hint="Check its events in the CloudFormation console, and deploy again."
     )
+
+
+def patiently[T](action: str, call: Callable[[], T], sleep: Callable[[float], None]) -> T:
+    """Repeat a call through throttling and dropped connections. `action` completes "could not …" in an error."""
+
+    def attempt() -> T:
+        with ERRORS.translate(action):
+            return call()
+
+    for failures in range(_ATTEMPTS - 1):
+        try:
+            return attempt()
+        except TransientError as error:
+            if not failures:
+                _LOG.warning("warning: %s. Retrying.", error.message)
+            sleep(min(POLL_S * 2**failures, _LONGEST_PAUSE_S))
+    return attempt()

@@ -12,15 +12,17 @@ from collections.abc import Callable, Iterator
 from contextlib import AbstractContextManager, contextmanager
 from dataclasses import replace
 from datetime import UTC, datetime
-from typing import Any
+from typing import Any, Literal
+
+from pydantic import ValidationError
 
 from holdfast.adapters.transports.base import CAPTURE_KEY_PREFIX, Capability, Running
 from holdfast.adapters.transports.failures import unknown_node, unsupported_operation
 from holdfast.adapters.transports.ssm.commands import Invocation, RunCommand, State
-from holdfast.adapters.transports.ssm.handle import Handle, Phase, read_handle
 from holdfast.adapters.transports.ssm.sealing import seal
 from holdfast.adapters.transports.steps import STEPS_DIR, cancel_script, key_script, read_key, read_step, start_script
 from holdfast.errors import HoldfastError, PermanentError, TransientError
+from holdfast.models.base import StoredModel
 from holdfast.models.cluster import SsmTransport
 from holdfast.models.command import Command, CommandResult
 
@@ -51,6 +53,9 @@ case $0 in /*/amazon/ssm/*/orchestration/"${SSM_COMMAND_ID:-none}"/*) (
     while IFS= read -r mark; do rm -rf -- "${mark%/.holdfast}"; done
 ) </dev/null >/dev/null 2>&1 ;; esac
 """
+# What the last command does. "key" requests the node's public key, or the step's state if it has already started.
+# "step" starts or finds the step.
+Phase = Literal["key", "step"]
 
 
 class SsmNodes:
@@ -297,3 +302,27 @@ def _best_effort() -> Iterator[None]:
     except HoldfastError as error:
         if error.code == "node_access_denied":
             raise
+
+
+class Handle(StoredModel):
+    """The last command sent for a step.
+
+    `command` is its id, and `sent` is when it was sent. `away_since` is when delivery started failing, or 0. Both times
+    are Unix timestamps. `failures` counts consecutive commands that the agent could not run.
+    """
+
+    phase: Phase
+    command: str
+    sent: int
+    away_since: int = 0
+    failures: int = 0
+
+    def text(self) -> str:
+        return self.model_dump_json(exclude_defaults=True)
+
+
+def read_handle(text: str) -> Handle:
+    try:
+        return Handle.model_validate_json(text)
+    except ValidationError as error:
+        raise PermanentError("ssm_handle_unreadable", "the step's handle is not a valid SSM handle") from error

@@ -27,8 +27,8 @@ from dataclasses import dataclass
 from functools import cached_property
 
 from holdfast.common.text.figures import human_bytes
-from holdfast.models.health import Check, NodeHealth, ProgramEvidence
-from holdfast.restore.diagnosis.rules.node_state import NodeState
+from holdfast.models.health import Check, Fault, NodeHealth, ProgramEvidence
+from holdfast.restore.diagnosis.rules.chain import NodeFacts, faults_of
 from holdfast.restore.diagnosis.rules.subjects.reported_node import ETCD
 from holdfast.runs.rules.node_facts import ETCD_CLUSTERS_DIFFER
 
@@ -37,6 +37,13 @@ _OK, _UNKNOWN, _ABSENT = (
     Check(state="unknown", text="unknown"),
     Check(state="absent", text="-"),
 )
+
+
+@dataclass(frozen=True, eq=False)
+class NodeState(NodeFacts):
+    @cached_property
+    def faults(self) -> tuple[Fault, ...]:
+        return faults_of(self)
 
 
 @dataclass(frozen=True, eq=False)
