@@ -270,7 +270,6 @@ class SnapshotReport(StoredModel):
     object_sha256: Sha256Hex
     parts: int = Field(ge=1, le=10_000)
     # The MD5 of the parts' MD5s. Empty when the node could not compute it.
-    parts_md5: str = Field(default="", pattern=r"^(?:[0-9a-f]{32})?$")  # set by older releases only
     # "NUMBER:MD5 " for each part, in any order. Empty if there are too many parts for a step's output.
     part_md5s: str = Field(default="", pattern=r"^(?:[0-9]{1,5}:(?:[0-9a-f]{32})? )*$", exclude=True)
     started: int  # Unix time on the node's clock, like `finished`

@@ -65,7 +65,7 @@ _SLACK_S = 2
 def read_logs(probe: HealthProbe, *, etcd_responds: bool, service_is_etcd: bool = False) -> HealthProbe:
     """Return the report with each program's fields in place of the tails."""
     clock = probe.clock
-    if clock is None:  # the step was started by an earlier release
+    if clock is None:  # a stored report may lack it
         return probe
     programs = {
         name: _read_program(program, sorted(probe.tails.get(program.source, ())), clock)

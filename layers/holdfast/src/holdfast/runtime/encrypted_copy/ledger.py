@@ -11,7 +11,7 @@ from holdfast.models.folder_copy import CopiedFile, CopyState, IndexHead
 _STATE = "copy"
 # Names the folder that has taken the copy over from this one.
 REPLACED_NOTE = "copy taken by"
-# Not among the tables of database.py, so that a folder without a copy is the same as in earlier releases.
+# Only a folder with a copy has these tables.
 _TABLES = (
     (
         "copied_files (name TEXT PRIMARY KEY, size INTEGER, modified_ns INTEGER, digest TEXT, recipients TEXT,"
