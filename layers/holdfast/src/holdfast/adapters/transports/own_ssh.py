@@ -17,29 +17,27 @@ import re
 import secrets
 import shlex
 import subprocess
-import sys
 import tempfile
-import threading
 from collections.abc import Callable, Iterator, Mapping, Sequence
 from concurrent.futures import Future, ThreadPoolExecutor, wait
-from contextlib import contextmanager, nullcontext
+from contextlib import contextmanager
 from itertools import chain
 from pathlib import Path
-from typing import IO
 
 from pydantic import SecretStr
 
 from holdfast.adapters.system import socket_parent
 from holdfast.adapters.transports.base import Capability, Running
-from holdfast.adapters.transports.bounded_process import MAX_OUTPUT_BYTES, OutputLimitError, run_bounded
+from holdfast.adapters.transports.bounded_process import MAX_OUTPUT_BYTES, OutputLimitError
+from holdfast.adapters.transports.ssh_client import SSH_FAILED, SshClient, close_master, run_program, user_settings
 from holdfast.adapters.transports.steps import assignments
 from holdfast.common import node_scripts as scripts
 from holdfast.errors import HoldfastError, PermanentError
-from holdfast.models.command import STDERR_LIMIT, THIS_MACHINE, Command, CommandResult
+from holdfast.models.command import THIS_MACHINE, Command, CommandResult
 from holdfast.models.text import sanitize
 
-_SSH_FAILED = 255
 _LOGIN_TIMEOUT_S = 30
+_PERSISTS_S = 600
 # Separates what a login shell prints from the step's output.
 _MARKER = "holdfast-step-output\n"
 # `sh -s` reads the program from standard input. The quoting suits any login shell.
@@ -63,7 +61,7 @@ class OwnSsh:
         """`sockets` is a folder for shared connections. Without it, each program needs a login of its own."""
         self.targets: Mapping[str, str] = {}
         self._options, self._pool, self._sockets = options, pool, sockets
-        self._defaults: dict[str, list[str]] = {}
+        self._clients: dict[str, SshClient] = {}
         self._passwords: dict[str, SecretStr] = {}
         self._steps: dict[tuple[str, str], Future[CommandResult]] = {}
         self._failures: dict[str, HoldfastError] = {}
@@ -79,7 +77,7 @@ class OwnSsh:
 
     def settings(self, target: str) -> dict[str, str]:
         """Return the user's settings for a host, by their names in lower case."""
-        return _settings(self._options, target)
+        return user_settings(self._options, target)
 
     def authenticate(
         self,
@@ -94,7 +92,7 @@ class OwnSsh:
         Raises PermanentError `node_unreachable`, `node_access_denied`, `node_sudo_refused` or `ssh_missing`.
         """
         if target != THIS_MACHINE:
-            self._defaults[target] = self._missing_settings(target, may_prompt)
+            self._clients[target] = self._new_client(target, may_prompt)
         shell = _AS_ROOT if as_root else _AS_USER
         timeout_s = None if may_prompt else _LOGIN_TIMEOUT_S
         result = self._send(target, shell, f"echo {_MARKER}", timeout_s, prompts=may_prompt)
@@ -149,13 +147,9 @@ class OwnSsh:
     def close(self) -> None:
         """Do nothing: `own_ssh` closes the connections, which serve several polls."""
 
-    def _missing_settings(self, target: str, may_prompt: bool) -> list[str]:
-        options, has_master = unset_options(self._options, target, may_prompt=may_prompt)
-        settings = ["ControlMaster=no"] if has_master else []  # which uses the open connection
-        if self._sockets and not has_master:
-            socket = f"{self._sockets}/{secrets.token_hex(8)}"
-            settings = ["ControlMaster=auto", f"ControlPath={socket}", "ControlPersist=600"]
-        return [*options, *(word for each in settings for word in ("-o", each))]
+    def _new_client(self, target: str, may_prompt: bool) -> SshClient:
+        socket = f"{self._sockets}/{secrets.token_hex(8)}" if self._sockets else ""
+        return SshClient(self._options, target, socket, persists_s=_PERSISTS_S, may_prompt=may_prompt)
 
     def _find_password(self, target: str, ask: Callable[[str], str]) -> SecretStr:
         """Try the previous host's first. Each is sent alone: sudo would take a program's lines for further attempts."""
@@ -187,14 +181,11 @@ class OwnSsh:
         self, target: str, shell: str, text: str, timeout_s: int | None, *, prompts: bool = False
     ) -> CommandResult:
         """Errors are permanent, because someone is waiting, and can run the command again."""
-        options = (*self._options, *self._defaults.get(target, ()), *(() if prompts else ("-o", "BatchMode=yes")))
         try:
             if target == THIS_MACHINE:
-                return _run(["/bin/sh", "-c", shell], text, timeout_s)
-            # BatchMode does not reach a jump host's ssh, so that one must not find the terminal.
-            return _run(
-                ["ssh", *options, "-T", "--", target, shell], text, timeout_s, has_terminal=prompts, is_shown=prompts
-            )
+                return run_program(["/bin/sh", "-c", shell], text, timeout_s)
+            client = self._clients.get(target) or self._new_client(target, prompts)
+            return client.run(shell, text, timeout_s, prompts=prompts)
         except subprocess.TimeoutExpired:
             message = f"{target}: timed out after {timeout_s} s"
             raise PermanentError("node_step_timeout", message, hint="Check the node's load and disk.") from None
@@ -208,7 +199,7 @@ class OwnSsh:
         text = f"{target}: {sanitize(' '.join(errors.strip().splitlines()[-2:]), 300) or 'no command was run'}"
         login = () if target == THIS_MACHINE else ("ssh", *self._options, target)
         hint = f"Test the login: {shlex.join((*login, 'sudo', '-n', 'true'))}"
-        if result.exit_code != _SSH_FAILED:
+        if result.exit_code != SSH_FAILED:
             code = "node_work_dir" if "mktemp" in errors else "node_sudo_refused"
             user = "USER" if target == THIS_MACHINE else self.settings(target).get("user", "USER")
             sudoers = f"add this line to /etc/sudoers.d/holdfast there:\n  {user} ALL=(root) NOPASSWD: /bin/sh\n"
@@ -225,68 +216,6 @@ class OwnSsh:
         return PermanentError("node_unreachable" if is_down else "node_access_denied", text, hint=hint)
 
 
-def _settings(options: Sequence[str], target: str) -> dict[str, str]:
-    lines = _run(["ssh", *options, "-G", "-T", "--", target], "").stdout.splitlines()
-    return {name: value for name, _, value in reversed([line.partition(" ") for line in lines])}
-
-
-def unset_options(options: Sequence[str], target: str, *, may_prompt: bool = False) -> tuple[list[str], bool]:
-    """Return the options for what the user has not set, and whether they have an open connection to share.
-
-    Only what would disturb a command is overridden.
-    """
-    own = _settings(options, target)
-    settings = ["RemoteCommand=none", "ClearAllForwardings=yes"]
-    if own.get("connecttimeout", "none") == "none":
-        # The timeout also runs while the user answers a jump host's prompt.
-        has_proxy = any(own.get(each, "none") != "none" for each in ("proxyjump", "proxycommand"))
-        settings.append(f"ConnectTimeout={120 if has_proxy and may_prompt else 10}")
-    if own.get("serveraliveinterval", "0") == "0":
-        settings.append("ServerAliveInterval=5")
-    has_master = "controlpath" in own and _run(["ssh", *options, "-O", "check", "--", target], "").exit_code == 0
-    return [word for each in settings for word in ("-o", each)], has_master
-
-
-def _run(
-    arguments: Sequence[str],
-    text: str,
-    timeout_s: int | None = None,
-    *,
-    has_terminal: bool = True,
-    is_shown: bool = False,
-) -> CommandResult:
-    # A pipe would stay open for as long as the shared connection.
-    with tempfile.TemporaryFile() as log, _shown_while_waiting(log) if is_shown and os.name != "nt" else nullcontext():
-        try:
-            exit_code, output = run_bounded(arguments, text.encode(), log, timeout_s, new_session=not has_terminal)
-        except FileNotFoundError:
-            raise PermanentError("ssh_missing", "ssh is not installed", hint="Install OpenSSH's client.") from None
-        log.seek(0)
-        errors = log.read()[-STDERR_LIMIT:].decode(errors="replace")
-    return CommandResult(exit_code, output.decode(errors="replace"), errors)
-
-
-@contextmanager
-def _shown_while_waiting(log: IO[bytes]) -> Iterator[None]:
-    """Show what a slow login prints: ssh may be waiting for a touch of a security key, or a visit to a web page."""
-    done = threading.Event()
-
-    def relay() -> None:
-        shown = 0
-        while not done.wait(1):
-            text = os.pread(log.fileno(), STDERR_LIMIT, shown)
-            shown += len(text)
-            sys.stderr.writelines(f"{sanitize(line, 500)}\n" for line in text.decode(errors="replace").splitlines())
-
-    thread = threading.Thread(target=relay)
-    thread.start()
-    try:
-        yield
-    finally:
-        done.set()
-        thread.join()
-
-
 @contextmanager
 def own_ssh(targets: Sequence[str], options: Sequence[str] = ()) -> Iterator[OwnSsh]:
     """Share one connection for each host, so that the user authenticates once. The user's own stay open."""
@@ -299,5 +228,4 @@ def own_ssh(targets: Sequence[str], options: Sequence[str] = ()) -> Iterator[Own
                 yield OwnSsh(options, pool, folder)
             finally:
                 for socket in Path(folder).iterdir():
-                    _run(["ssh", "-F", "/dev/null", "-S", str(socket), "-O", "exit", "any"], "")
-                    socket.unlink(missing_ok=True)
+                    close_master(socket)

@@ -8,30 +8,28 @@ Nothing may prompt, because a scheduler has no terminal.
 import os
 import select
 import shlex
-import shutil
 import socket
 import subprocess
 import tempfile
 import threading
 from collections.abc import Hashable, Sequence
 from contextlib import suppress
-from typing import cast
+from typing import Literal, cast
 
 import paramiko
 
 from holdfast.adapters.system import end_connection, socket_parent
-from holdfast.adapters.transports.own_ssh import unset_options
 from holdfast.adapters.transports.ssh.connection import SshDeadlines
 from holdfast.adapters.transports.ssh.failures import unreachable
 from holdfast.adapters.transports.ssh.pool import ConnectionPool
 from holdfast.adapters.transports.ssh.transport import SshNodes
+from holdfast.adapters.transports.ssh_client import SSH_FAILED, SshClient
 from holdfast.adapters.transports.steps import STEPS_DIR
 from holdfast.errors import HoldfastError, PermanentError
 from holdfast.models.cluster import SshTransport
 from holdfast.models.hosts import url_host
 from holdfast.models.text import sanitize
 
-_SSH_FAILED = 255
 _READY = b"holdfast-ready\n"
 _LOGIN_TIMEOUT_S = 60
 _EXIT_S = 2
@@ -76,13 +74,11 @@ class OpenSshConnection:
     def __init__(
         self, node: str, options: Sequence[str], target: str, environment: dict[str, str] | None = None
     ) -> None:
-        defaults, has_master = unset_options(options, target)
-        self._folder = tempfile.mkdtemp(dir=socket_parent())
-        sharing = () if has_master else ("-o", f"ControlPath={self._folder}/socket", "-o", "ControlPersist=no")
-        self._ssh, self._target = ("ssh", "-o", "BatchMode=yes", *sharing, *options, *defaults, "-T"), target
+        self._folder = tempfile.TemporaryDirectory(dir=socket_parent(), ignore_cleanup_errors=True)
+        self._client = SshClient(options, target, f"{self._folder.name}/socket")
         self._environment = environment
         self._last: _Channel | None = None
-        self._master = self._start("no" if has_master else "yes")
+        self._master = self._start("yes")
         self._master.settimeout(_LOGIN_TIMEOUT_S)
         try:
             self._master.exec_command(f"echo {_READY.decode().strip()}; cat >/dev/null")
@@ -101,10 +97,8 @@ class OpenSshConnection:
                 raise EOFError("the connection was closed")
             output = output[-len(_READY) :] + data
 
-    def _start(self, as_master: str, *options: str) -> "_Channel":
-        program, *rest = self._ssh
-        arguments = (program, "-o", f"ControlMaster={as_master}", *rest, *options, "--", self._target)
-        self._last = _Channel(arguments, self._environment)
+    def _start(self, master: Literal["yes", "no"], *options: str) -> "_Channel":
+        self._last = _Channel(self._client.arguments(*options, master=master), self._environment)
         return self._last
 
     def open_session(self, timeout: float | None = None) -> "_Channel":  # noqa: ARG002 - nothing is sent yet
@@ -126,7 +120,7 @@ class OpenSshConnection:
 
     def close(self) -> None:
         self._master.close()
-        shutil.rmtree(self._folder, ignore_errors=True)
+        self._folder.cleanup()
 
 
 class _Channel:
@@ -164,7 +158,7 @@ class _Channel:
     @property
     def has_failed(self) -> bool:
         """Whether ssh itself has failed or was killed, as opposed to the command."""
-        return self.closed and self._process is not None and not 0 <= self._process.returncode < _SSH_FAILED
+        return self.closed and self._process is not None and not 0 <= self._process.returncode < SSH_FAILED
 
     @property
     def eof_received(self) -> bool:
