@@ -62,7 +62,7 @@ once = $(if $(filter-out 1,$(PART)),,$1)
 # The unit tests, except those that run shells, nodes and stacks.
 QUICK = tests/unit $(addprefix --ignore=tests/unit/,common/node_scripts adapters/transports emulator runtime/workstation)
 
-.PHONY: help setup system tools platform requirements proto iam-page openapi cluster-schema commands-page parts golden lint lint-quick lint-types lint-template check format test test-rest test-all test-release suite slow-checks before-tests before-rest compile-tests programs packages optional-axe page-test newest-etcd simulate e2e demo demo-aws recording samples picture local bench build package clean
+.PHONY: help setup system tools platform requirements proto iam-page openapi cluster-schema commands-page parts golden lint lint-quick lint-types lint-template check format test test-rest test-all test-release suite slow-checks before-tests before-rest compile-tests programs packages newest-python optional-axe page-test newest-etcd simulate e2e demo demo-aws recording samples picture local bench build package clean
 
 help: ## list the targets
 	@awk -F ':.*## ' '/^[a-z0-9-]+:.*## / {printf "  make %-14s %s\n", $$1, $$2}' Makefile
@@ -196,7 +196,7 @@ before-tests: OPTIONAL =
 before-tests: system tools compile-tests lint-quick $(SAM)
 
 before-rest: OPTIONAL += $(CEPH) $(BROWSER) $(NETWORK)
-before-rest: system tools compile-tests programs packages optional-axe $(SAM) $(AWS_CLI)
+before-rest: system tools compile-tests programs packages newest-python optional-axe $(SAM) $(AWS_CLI)
 
 # Compile the modules once, or all test processes would do so at the same time. The test run reports any errors.
 compile-tests: setup
@@ -215,6 +215,12 @@ programs: system
 
 packages: setup ## download the packages of the stack and the layers, which the tests install without a network
 	@PYTHONPATH=tests $(BIN)/python -m builders.packages
+
+# The command line also runs on the newest Python. tests/unit/test_wheel.py installs the wheel beside these dependencies.
+newest-python: $(UV)
+	@$(UV) venv --quiet --allow-existing --python 3.15 .tools/newest-python \
+		&& $(UV) pip install --quiet --no-build -p .tools/newest-python/bin/python -r pyproject.toml -c requirements/development.txt \
+		|| echo "NOT TESTED on Python 3.15, for the reason above" >&2
 
 # npm installs next to package.json, so use a copy to keep the checkout clean.
 $(AXE): tests/page/package.json tests/page/package-lock.json | system

@@ -48,8 +48,8 @@ jobs:
         with:
           persist-credentials: false
       - run: brew install etcd uv
-      - run: uv build --wheel --python 3.14
-      - run: uv tool install --python 3.14 --constraints requirements/development.txt --no-build dist/*.whl
+      - run: uv build --wheel
+      - run: uv tool install --python 3.15 --constraints requirements/development.txt --no-build dist/*.whl
       - run: PATH="$(uv tool dir --bin):$PATH" .ci/own_etcd.sh
 
   full:

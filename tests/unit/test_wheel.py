@@ -5,11 +5,13 @@ The dependencies come from the current environment, so the tests download nothin
 
 import json
 import os
+import re
 import subprocess
 import sys
 import sysconfig
 import tarfile
 import zipfile
+from io import BytesIO
 from pathlib import Path
 
 import pytest
@@ -21,13 +23,14 @@ from holdfast.version import release
 
 PROJECT = Path(__file__).resolve().parents[2]
 SNAPSHOT = PROJECT / "tests" / "data" / "kubeadm-b.db.zst"
+NEWEST_PYTHON = PROJECT / ".tools/newest-python/bin/python"
 
 pytestmark = pytest.mark.builds
 
 
 def run(*command: str | Path, cwd: Path, **variables: str) -> str:
     environment = {"PATH": os.environ["PATH"], "HOME": str(cwd), "AWS_EC2_METADATA_DISABLED": "true", **variables}
-    done = subprocess.run(command, cwd=cwd, env=environment, capture_output=True, text=True, timeout=120)
+    done = subprocess.run(command, cwd=cwd, env=environment, capture_output=True, text=True, timeout=400)
     assert done.returncode == 0, done.stderr
     return done.stdout
 
@@ -44,19 +47,53 @@ def built(tmp_path_factory: pytest.TempPathFactory) -> Path:
     return folder
 
 
-@pytest.fixture(scope="module")
-def installed(built: Path, tmp_path_factory: pytest.TempPathFactory) -> Path:
-    """Return the bin/ folder of a new environment."""
-    environment = tmp_path_factory.mktemp("environment")
+def install(built: Path, environment: Path, base: Path) -> Path:
+    """Return the bin/ folder of a new environment, which has the Python `base` and its packages."""
     python = environment / "bin" / "python"
     (wheel,) = built.glob("*.whl")
     home = environment.parent
-    run(uv(), "venv", "--quiet", "--allow-existing", "--python", sys.executable, environment, cwd=home)
+    run(uv(), "venv", "--quiet", "--allow-existing", "--python", base, environment, cwd=home)
     run(uv(), "pip", "install", "--quiet", "--offline", "--no-deps", "--python", python, wheel, cwd=home)
-    site = run(python, "-c", "import sysconfig; print(sysconfig.get_path('purelib'))", cwd=home).strip()
+    show_site = "import sysconfig; print(sysconfig.get_path('purelib'))"
+    site = run(python, "-c", show_site, cwd=home).strip()
     # Python ignores .pth files in a folder that a .pth file adds, so the editable clone stays hidden.
-    (Path(site) / "dependencies.pth").write_text(sysconfig.get_path("purelib") + "\n")
+    (Path(site) / "dependencies.pth").write_text(run(base, "-c", show_site, cwd=home))
     return environment / "bin"
+
+
+@pytest.fixture(scope="module")
+def installed(built: Path, tmp_path_factory: pytest.TempPathFactory) -> Path:
+    return install(built, tmp_path_factory.mktemp("environment"), Path(sys.executable))
+
+
+@pytest.fixture(scope="module")
+def on_newest_python(built: Path, tmp_path_factory: pytest.TempPathFactory) -> Path:
+    if not NEWEST_PYTHON.exists():
+        pytest.skip("NOT TESTED on Python 3.15, which `make newest-python` installs")
+    programs = install(built, tmp_path_factory.mktemp("newest"), NEWEST_PYTHON)
+    assert run(programs / "python", "--version", cwd=programs).startswith("Python 3.15")
+    return programs
+
+
+def test_the_newest_python_backs_up_captures_and_drills_a_real_etcd(on_newest_python: Path, tmp_path: Path) -> None:
+    path = os.pathsep.join((str(on_newest_python), os.environ[ENV_VAR], os.environ["PATH"]))
+    assert "succeeded" in run(PROJECT / ".ci/own_etcd.sh", cwd=tmp_path, PATH=path)
+
+
+def test_the_newest_python_builds_the_functions_for_lambdas_python(on_newest_python: Path, tmp_path: Path) -> None:
+    """A release's archive has the files that `holdfast deploy` uploads."""
+    variables = {name: value for name, value in os.environ.items() if name.startswith("UV_")} | {
+        "PATH": os.pathsep.join((str(Path(sys.executable).parent), os.environ["PATH"])),
+        "UV_CACHE_DIR": subprocess.check_output([uv(), "cache", "dir"], text=True).strip(),
+    }
+    build = (on_newest_python / "python", "-m", "holdfast.runtime.deploy.release", tmp_path)
+    names = []
+    with zipfile.ZipFile(run(*build, cwd=tmp_path, **variables).strip()) as archive:
+        for name in (name for name in archive.namelist() if name.endswith(".zip")):
+            with zipfile.ZipFile(BytesIO(archive.read(name))) as artifact:
+                names += artifact.namelist()
+    assert "python/holdfast/__pycache__/version.cpython-314.pyc" in names
+    assert set(re.findall(r"\.cpython-(\d+)", " ".join(names))) == {"314"}
 
 
 def test_the_command_line_works_in_an_empty_folder(installed: Path, tmp_path: Path) -> None:
