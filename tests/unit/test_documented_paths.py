@@ -11,13 +11,15 @@ PAGES = (
     "CONTRIBUTING.md",
     "contributing/architecture.md",
     "contributing/decisions.md",
+    "contributing/runs.md",
+    "contributing/stored-data.md",
     "contributing/add-a-distribution.md",
     "tests/README.md",
 )
 # `backup/backup.py`, `backup/backup.py: seal`, `transports/`
 PATH = re.compile(r"`((?:[\w.-]+/)+(?:[\w.-]+\.(?:py|sh|json|md|yaml))?)(?:: (\w+))?`")
-# Keys in a bucket, and a folder inside each distribution
-ELSEWHERE = ("runs/", "scripts/")
+# A folder inside each distribution
+ELSEWHERE = ("scripts/",)
 
 
 def paths(page: str) -> list[tuple[str, str]]:
@@ -44,6 +46,8 @@ def test_each_resource_that_the_contributors_guide_names_is_in_the_template() ->
     assert names <= set(re.findall(r"(\w+):", (ROOT / "template.yaml").read_text()))
 
 
-def test_the_architecture_names_most_packages() -> None:
-    named = {path.split("/")[0] for path, _ in paths("contributing/architecture.md")}
-    assert {"engine", "planning", "distributions", "transports", "storage", "statemachine", "functions"} <= named
+def test_each_file_that_a_package_recommends_exists() -> None:
+    pages = {path: path.read_text() for path in PACKAGE.parent.rglob("__init__.py")}
+    starts = [path.parent / name for path, text in pages.items() for name in re.findall(r"tart with ([\w./]+\w)", text)]
+    assert len(starts) > 50
+    assert [start for start in starts if not start.exists()] == []

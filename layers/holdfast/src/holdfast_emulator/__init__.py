@@ -1,1 +1,1 @@
-"""Start, deploy and stop the embedded AWS stack. `plugin` runs inside LocalStack's own Python environment."""
+"""The emulation of AWS, the demo and the test machines. Start with stack.py."""

@@ -1,1 +1,1 @@
-"""The HTTP API: routes call the engine and return either its results or problem documents."""
+"""The HTTP API: a route calls a feature, and returns its result or a problem document. Start with app.py."""

@@ -1,1 +1,1 @@
-"""Taking, sealing, verifying and reading backups."""
+"""Take, seal, verify, adopt and import backups. Start with backup.py."""

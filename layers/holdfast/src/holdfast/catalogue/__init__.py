@@ -1,1 +1,1 @@
-"""Listing, signing, keeping and removing backups."""
+"""List, sign, lock, keep and remove stored backups. Start with catalog.py."""

@@ -1,4 +1,6 @@
-"""The registry of distributions. To add one, see contributing/add-a-distribution.md.
+"""What differs between distributions, and their registry. Start with base.py.
+
+To add one, see contributing/add-a-distribution.md.
 
 Other modules never refer to a specific distribution: they call `distribution_of`. Each distribution is imported on
 first use, because most Lambda functions need at most one, and start faster without the rest.

@@ -1,0 +1,1 @@
+"""What concerns all clusters: their registry, status, drills, evidence and recovery. Start with registry/."""

@@ -1,1 +1,1 @@
-"""Frozen pydantic models. Within Holdfast, they import only each other and the errors."""
+"""Frozen pydantic models of stored data, events and output. Start with cluster.py, backup.py and restore.py."""

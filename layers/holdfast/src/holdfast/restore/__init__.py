@@ -1,1 +1,1 @@
-"""Restores and member replacements: the states of restore.asl.json, and the code that they share."""
+"""Restore a cluster or its objects, or replace a member. Start with started.py."""

@@ -1,1 +1,1 @@
-"""Inspect a Holdfast installation in an AWS account."""
+"""Inspect a Holdfast installation in an AWS account. Start with base.py."""

@@ -1,4 +1,4 @@
-"""Access to etcd: the contract (base.py), its gRPC client, a test double (memory.py) and its files (format/, wal/)."""
+"""Access to a running etcd through its gRPC API. Start with base.py."""
 
 import os
 

@@ -1,1 +1,1 @@
-"""The caller's identity, under which approvals are recorded."""
+"""The caller's identity, under which approvals are recorded. Start with base.py."""

@@ -1,1 +1,1 @@
-"""Notifications about runs: EventBridge and SNS in aws.py, doubles in memory.py."""
+"""Notifications about runs, through EventBridge, SNS and webhooks. Start with base.py."""

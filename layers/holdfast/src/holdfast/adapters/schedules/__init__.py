@@ -1,1 +1,1 @@
-"""Schedules that start backups: EventBridge Scheduler in eventbridge.py, and a test double in memory.py."""
+"""Schedules that start backups, in EventBridge Scheduler or a data folder. Start with base.py."""

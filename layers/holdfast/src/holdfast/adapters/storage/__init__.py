@@ -1,1 +1,1 @@
-"""Object storage for backups: the contract (base.py), its S3 implementation (s3.py) and a test double (memory.py)."""
+"""Object storage for backups, in S3 or a folder. Start with base.py."""

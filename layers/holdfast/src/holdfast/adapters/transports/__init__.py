@@ -1,1 +1,1 @@
-"""How a command or a file reaches a node."""
+"""How a command or a file reaches a node. Start with base.py."""

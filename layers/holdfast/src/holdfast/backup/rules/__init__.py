@@ -1,1 +1,1 @@
-"""Checks and plans for backups."""
+"""Decide whether a backup may be taken, from which member, and whether the members agree. Start with preflight.py."""

@@ -1,1 +1,1 @@
-"""Decisions about stored backups: retention, the catalogue and replicas."""
+"""Decide which stored backups count, and which retention removes. Start with assessment.py."""

@@ -1,1 +1,1 @@
-"""Backup schedules, and whether they were met."""
+"""Cron expressions and rates: when a schedule fires, and whether it was met. Start with schedule.py."""

@@ -1,1 +1,1 @@
-"""Format numbers, names and messages for people."""
+"""Format numbers, names and messages for people. Start with figures.py."""

@@ -1,1 +1,1 @@
-"""Decisions about the continuous log."""
+"""Decide what a capture stores, and which points the continuous log can recover. Start with recoverable.py."""

@@ -1,1 +1,4 @@
-"""kubeadm clusters, which have static pods, one certificate folder, and their configuration in a ConfigMap."""
+"""kubeadm clusters, which have static pods, one certificate folder, and their configuration in a ConfigMap.
+
+Start with distribution.py.
+"""

@@ -1,1 +1,1 @@
-"""The audit trail, and the evidence reports that are built from it."""
+"""Build and sign the evidence reports, from the audit trail in runs/audit. Start with report.py."""

@@ -1,1 +1,1 @@
-"""Render self-contained HTML pages."""
+"""Render self-contained HTML pages. All functions are pure. Start with fleet.py."""

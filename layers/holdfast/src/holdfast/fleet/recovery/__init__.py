@@ -1,1 +1,1 @@
-"""Recovering Holdfast itself: its table, its stack or its region."""
+"""Recovering Holdfast itself: its table, its stack or its region. Start with plan.py."""

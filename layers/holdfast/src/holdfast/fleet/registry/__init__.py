@@ -1,1 +1,1 @@
-"""Registering and discovering clusters."""
+"""Registering and discovering clusters. Start with clusters.py."""

@@ -1,1 +1,1 @@
-"""Views of the whole fleet and of the installation."""
+"""`holdfast status`, `report` and `doctor`, and the hourly check of freshness. Start with status.py."""

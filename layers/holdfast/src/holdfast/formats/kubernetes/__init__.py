@@ -1,6 +1,6 @@
-"""Decode the Kubernetes objects that API servers store in etcd. All functions are pure; bad data raises DamagedError.
+"""Decode the Kubernetes objects that API servers store in etcd. Bad data raises DamagedError. Start with stored.py.
 
-    etcd_key    the parts of a key: resource, namespace, name
+etcd_key    the parts of a key: resource, namespace, name
     stored      the encoding of a value (protobuf, JSON, CBOR, encrypted), and its kind and metadata
     wire, messages, decoder    protobuf: the wire format, the message schemas, and decoding to JSON
     cbor        custom resources stored as CBOR

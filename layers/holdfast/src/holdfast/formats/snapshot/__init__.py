@@ -1,6 +1,8 @@
 """Pure parsers for the snapshot file. They take bytes, and return values or raise DamagedError.
 
-    trailer    the SHA-256 at the end of every snapshot
+Start with inventory.py.
+
+trailer    the SHA-256 at the end of every snapshot
     compression, zstd_frames, gzip_members    the frames of each compression format
     seekable   a compressed snapshot with random access
     source     random access to the bytes of a database

@@ -1,6 +1,8 @@
 """Rebuild etcd's last state from a database and the write-ahead logs (WAL) of stopped members.
 
-    log        the files of one member's log, and its unbroken runs of entries
+Start with salvage.py.
+
+log        the files of one member's log, and its unbroken runs of entries
     requests   the request in an entry
     store      etcd's state machine: a base with requests applied to it
     alignment  the proof that a base and a run share a history, and the entry at which they meet

@@ -1,1 +1,1 @@
-"""Access to the objects of a running cluster through its Kubernetes API."""
+"""Access to the objects of a running cluster through its Kubernetes API. Start with cluster.py."""

@@ -1,1 +1,1 @@
-"""Decisions about restoring single Kubernetes objects through the API server."""
+"""Decisions about restoring single Kubernetes objects through the API server. Start with decisions.py."""

@@ -1,1 +1,1 @@
-"""Show a plan, and record who approves it."""
+"""Show a plan, and record who approves it. Start with approval.py."""

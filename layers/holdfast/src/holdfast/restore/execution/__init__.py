@@ -1,1 +1,1 @@
-"""Run a plan's steps through the gate."""
+"""Run a plan's steps through the gate. Start with phase.py."""

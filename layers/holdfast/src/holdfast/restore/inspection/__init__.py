@@ -1,1 +1,1 @@
-"""Ask the nodes for their state, and diagnose it."""
+"""Query the nodes for the facts that a diagnosis and a plan need. Start with observe.py."""

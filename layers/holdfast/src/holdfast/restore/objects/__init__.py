@@ -1,1 +1,1 @@
-"""Extracting individual Kubernetes objects from a backup, and restoring them through the API server."""
+"""Restore single Kubernetes objects through the API server. Start with plan.py."""

@@ -1,1 +1,1 @@
-"""End a run, and report it."""
+"""End a run, and report it. Start with outcome.py."""

@@ -1,1 +1,1 @@
-"""Gather what a plan is made from."""
+"""Gather what a plan is made from. Start with plan_inputs.py."""

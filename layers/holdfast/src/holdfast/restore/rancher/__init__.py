@@ -1,1 +1,1 @@
-"""Snapshots and restores performed by Rancher."""
+"""Snapshots and restores performed by Rancher. Start with rancher_restore.py."""

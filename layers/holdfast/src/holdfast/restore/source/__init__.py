@@ -1,1 +1,1 @@
-"""Save, replay and compare the copies of a cluster's data, and build points."""
+"""Find the data to restore: save, replay and compare the copies of a cluster's data. Start with source_search.py."""

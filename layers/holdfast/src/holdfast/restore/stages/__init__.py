@@ -1,1 +1,1 @@
-"""The stages that plan a restore, one in each file. started.py lists them, and runner.py executes the list."""
+"""The stages that plan a restore, one in each file. Start with ../started.py, which lists them."""

@@ -1,1 +1,4 @@
-"""The state that a restore replaces: its emergency backup, the facts that stay, and what is undone."""
+"""Keep the applications running: merge the live pods, Nodes and volumes into the backup.
+
+Start with merged_snapshot.py.
+"""

@@ -1,0 +1,1 @@
+"""Write and read the audit trail. Start with recording.py."""

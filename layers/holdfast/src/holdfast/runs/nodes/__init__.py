@@ -1,1 +1,1 @@
-"""Querying a cluster's nodes and running steps on them."""
+"""Querying a cluster's nodes and running steps on them. Start with node_steps.py."""

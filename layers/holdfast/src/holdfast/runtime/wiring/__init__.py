@@ -1,4 +1,4 @@
-"""The only package that imports concrete adapters. Adapters that depend on a cluster's storage are in stores.py."""
+"""Build the adapters that the features use. No other package imports their implementations. Start with services.py."""
 
 from holdfast.runtime.wiring.services import AwsServices
 

@@ -1,1 +1,4 @@
-"""Files, builds and programs on the user's machine. Data folders, deployments and the embedded stack share them."""
+"""Files, builds and programs on the user's machine, for data folders, deployments and the emulator.
+
+Start with home.py.
+"""

@@ -1,5 +1,7 @@
 """A test double for kube-apiserver, which a machine's kubelet starts with the flags in its manifest.
 
+Start with handler.py.
+
 It serves TLS with the node's certificates, and authenticates client certificates of system:masters (with impersonation)
 and system:nodes. It stores objects in etcd (--etcd-servers, --etcd-prefix) under the same keys as Kubernetes. Reads are
 linearizable and go to the first reachable member; /readyz fails if such a read fails.

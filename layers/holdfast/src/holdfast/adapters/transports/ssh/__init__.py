@@ -1,1 +1,1 @@
-"""The transport that runs commands over SSH."""
+"""The transport that runs commands over SSH. Start with transport.py."""

@@ -1,1 +1,1 @@
-"""The transport that runs commands through AWS Systems Manager."""
+"""The transport that runs commands through AWS Systems Manager. Start with transport.py."""

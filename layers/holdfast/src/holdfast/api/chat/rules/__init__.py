@@ -1,0 +1,1 @@
+"""Parse the text of a chat command. Start with chat_command.py."""

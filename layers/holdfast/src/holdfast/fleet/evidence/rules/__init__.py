@@ -1,1 +1,1 @@
-"""Evidence reports: what was expected in a period, and what happened."""
+"""Evidence reports: what was expected in a period, and what happened. Start with report.py."""

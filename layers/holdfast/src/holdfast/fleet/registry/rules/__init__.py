@@ -1,1 +1,1 @@
-"""Checks of the installation: stack, stores, network and buckets."""
+"""Check cluster files and the installation, and estimate their cost. Start with installation_findings.py."""

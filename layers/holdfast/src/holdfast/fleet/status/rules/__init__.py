@@ -1,0 +1,1 @@
+"""Decide what the status shows, and when people hear of a finding. Start with announcements.py."""

@@ -1,1 +1,1 @@
-"""A plan's steps, and how their results are judged."""
+"""A plan's steps, and how their results are judged. Start with restore_plan.py."""

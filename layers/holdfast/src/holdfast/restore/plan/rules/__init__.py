@@ -1,1 +1,1 @@
-"""The planners, which put checks and steps together."""
+"""The planners, which put checks and steps together. Start with planner.py."""

@@ -1,1 +1,1 @@
-"""Render a plan as a runbook for a manual restore."""
+"""Render a plan as a runbook for a manual restore. Start with runbook.py."""

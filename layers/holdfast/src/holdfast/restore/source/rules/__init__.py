@@ -1,1 +1,1 @@
-"""Which copy of the data is restored, and which are lost."""
+"""Choose which copy of the data is restored, and say which are lost. Start with copy_choice.py."""

@@ -1,1 +1,1 @@
-"""Rewind intentions, and keep facts: what runs, where data lies and who leads. selection.py is the entry point."""
+"""Choose which live objects a restore keeps, such as pods, volumes and leaders' locks. Start with selection.py."""

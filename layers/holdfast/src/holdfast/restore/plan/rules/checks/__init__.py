@@ -1,1 +1,1 @@
-"""What refuses a plan, or adds a warning to it."""
+"""What refuses a plan, or adds a warning to it. Start with restore_findings.py."""

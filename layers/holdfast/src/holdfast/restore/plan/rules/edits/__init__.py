@@ -1,1 +1,4 @@
-"""Compute the edits of the files on nodes. A node only compares a digest, and replaces ranges of bytes."""
+"""Compute the edits of the files on nodes. A node only compares a digest, and replaces ranges of bytes.
+
+Start with steps.py.
+"""
