@@ -30,7 +30,7 @@ Overrides = Annotated[tuple[Allowance, ...], Field(max_length=20, description="C
 class RestoreBody(PointFields):
     """A restore request. Set `backup`, a point (`at`, `revision` or `before_deletion`), `quorum` or `objects.undo`.
 
-    With none of these, Holdfast chooses the newest sound data.
+    With none of these, Holdfast chooses the newest undamaged data.
     For a cluster that Rancher restores, set `rancher` instead.
     """
 
@@ -92,7 +92,7 @@ class Aborted(Model):
 
 
 def request_for(cluster: str, body: RestoreBody, key: str = "") -> ChangeRequest:
-    """Build the engine's request. Raises the same errors as `change_request` and `resolve_backup_id`."""
+    """Build the restore's request. Raises the same errors as `change_request` and `resolve_backup_id`."""
     from holdfast.catalogue.short_ids import resolve_backup_id
     from holdfast.restore.commands import change_request
     from holdfast.restore.objects.request import backup_of_run

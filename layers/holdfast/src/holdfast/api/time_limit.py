@@ -1,7 +1,7 @@
 """Check nodes within API Gateway's limit of 29 seconds.
 
 The first call to an unresponsive node times out quickly. Later calls to that node fail immediately with the same error,
-so the engine still has time to report the node as unreachable.
+so the inspection still has time to report the node as unreachable.
 """
 
 from typing import TYPE_CHECKING, Any, cast
@@ -21,7 +21,7 @@ STEP_TIMEOUT_S = 8.0
 
 
 class OutOfTimeError(Exception):
-    """The request has run out of time. This is not a HoldfastError, which the engine would blame on the node."""
+    """The request has run out of time. This is not a HoldfastError, for which the node would be blamed."""
 
     def __init__(self, command: str) -> None:
         super().__init__(command)

@@ -2,13 +2,6 @@
 
 The cluster took it itself, or a user has uploaded it (importing.py).
 Adoption does not need a running cluster. The backup's id and age come from the snapshot.
-
-With `schedule.adopt`:
-
-- An adopted backup's age is measured from when its snapshot was taken, so set the schedule to fire shortly after the
-  cluster's own snapshots.
-- Secrets bundles contain the nodes' files at the time of adoption. OpenShift's is the snapshot's own archive.
-- If there is no newer snapshot, backups eventually become late.
 """
 
 from collections.abc import Callable, Iterable, Sequence

@@ -2,11 +2,7 @@
 
 This state only reads from the cluster. If it fails, the state machine still continues to Finished.
 
-Limits:
-
-- Adopted snapshots and backups taken from a GKE admin workstation are not compared.
-- On K3s and RKE2, Holdfast uses etcd's HTTP API. In older etcd releases, that API lacks HashKV, so the result is
-  `incomplete`.
+docs/reference/member-comparison.md has the limits.
 """
 
 from contextlib import closing

@@ -3,7 +3,7 @@
 Required methods are abstract; the rest have defaults that suit most distributions. contributing/add-a-distribution.md
 walks through them.
 
-In a backup, the engine runs `survey` on every node and `etcd_facts` on those with an etcd member, then passes both
+A backup runs `survey` on every node and `etcd_facts` on those with an etcd member, then passes both
 results to `findings`. The planner chooses a member. Finally, `snapshot` saves that member's database, and `bundle`
 archives the nodes' keys and configuration.
 
@@ -333,7 +333,7 @@ class Distribution(ABC):
         return ()
 
     # Maps each script that switches one of the cluster's guards off to the script that switches it on again. If a run
-    # fails between the two, the engine runs the second one (restore/execution/guards.py).
+    # fails between the two, Holdfast runs the second one (restore/execution/guards.py).
     guard_scripts: Mapping[str, str] = {}
 
     def unreverted_changes(self, plan: RestorePlan, journal: StepJournal) -> tuple[str, ...]:

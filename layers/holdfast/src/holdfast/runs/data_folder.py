@@ -1,4 +1,4 @@
-"""The steps in which the engine treats a data folder differently from a stack."""
+"""The steps in which the features treat a data folder differently from a stack."""
 
 import shlex
 from contextlib import suppress

@@ -52,7 +52,7 @@ logger.addFilter(lambda _record: _caller.get() is None)
 
 
 def _is_wanted(record: logging.LogRecord) -> bool:
-    """Drop the engine's lines about its steps outside Lambda, where standard output belongs to a command."""
+    """Drop the features' lines about their steps outside Lambda, where standard output belongs to a command."""
     return record.name == "holdfast" or record.levelno > logging.INFO or "AWS_LAMBDA_FUNCTION_NAME" in os.environ
 
 

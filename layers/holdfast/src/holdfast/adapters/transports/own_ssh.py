@@ -6,8 +6,6 @@ How Holdfast logs in:
 
 - On a terminal, it logs in to one host at a time, and only once. An open `ControlMaster` connection is used, and stays
   open. Otherwise Holdfast shares a connection of its own, which it closes at the end.
-- It sets `ConnectTimeout` and `ServerAliveInterval` only if you have not. It turns off `RemoteCommand` and port
-  forwardings.
 - If `sudo` needs a password, Holdfast asks for it, and tries the same one first on the next host. The password is sent
   on standard input, and is never stored.
 """

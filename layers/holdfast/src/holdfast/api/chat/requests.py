@@ -174,7 +174,7 @@ def _restore(services: Services, request: ChatRequest, command: ChatCommand) -> 
         data_loss = format_markup("The point is {}: everything written after it will be lost.", target_options(target))
     elif not command.args[1:]:
         latest = None
-        data_loss = format_markup("Holdfast chooses the newest sound data. The plan says what is lost.")
+        data_loss = format_markup("Holdfast chooses the newest undamaged data. The plan says what is lost.")
         if "cluster_healthy" in command.allow:  # a healthy cluster has its newest data, so this asks to go back
             latest = none_on("no_verified_backup", lambda: resolve_backup_id(services, cluster, LATEST))
         if latest:

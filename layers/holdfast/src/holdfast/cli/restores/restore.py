@@ -58,7 +58,9 @@ AllowOption = Annotated[
 ]
 OptionalBackup = Annotated[
     str | None,
-    typer.Argument(metavar="BACKUP", help='Backup id or "latest" (default: the newest sound data, wherever it is).'),
+    typer.Argument(
+        metavar="BACKUP", help='Backup id or "latest" (default: the newest undamaged data, wherever it is).'
+    ),
 ]
 QuorumOption = Annotated[
     bool,
@@ -225,8 +227,9 @@ def run(
 ) -> None:
     """Start a restore. Nothing is stopped or replaced until its plan is approved.
 
-    Without BACKUP or a point, restores the newest sound data from the nodes, the continuous log or a backup, and any
-    missing files. If the cluster is down, the nodes download and rebuild the snapshot while the plan awaits approval.
+    Without BACKUP or a point, restores the newest undamaged data from the nodes, the continuous log or a backup, and
+    any missing files. If the cluster is down, the nodes download and rebuild the snapshot while the plan awaits
+    approval.
     """
     from holdfast.cli.folder_runs import warn_of_newer_copy
 

@@ -97,7 +97,7 @@ def find_unfinished(services: Services, records: Iterable[RunRecord], *, abandon
 
 def _running_status(services: Services, record: RunRecord, *, is_superseded: bool = False) -> tuple[str, str] | None:
     """Return the status and a hint for a running change, or None if its execution has ended."""
-    # The restore engine is imported only for clusters that have had a restore: `holdfast status` must start quickly.
+    # The package restore is imported only for clusters that have had a restore: `holdfast status` must start quickly.
     from holdfast.restore.records.run_state import owning_execution
 
     if record.outcome is not None:

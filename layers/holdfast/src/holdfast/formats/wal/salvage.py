@@ -3,17 +3,7 @@
 The bases are tried as they are, then the previous commit of each damaged database, then a patchwork of their intact
 leaves. An inexact rescue comes last, and only on request.
 
-Limits:
-
-- Damage to a key that is older than the log can go unnoticed, unless another member's database confirms the key. The
-  report counts such keys as `unchecked`. `snapshot salvage` therefore prefers a backup that leads to the same entry,
-  and so does a restore if any member's database is visibly damaged.
-- A disk that ignores fsync can lose the end of the log without a trace. Holdfast notices the loss only if a database,
-  another log or the name of a `.snap` file shows a later state.
-- After a restart, etcd 3.4 may apply writes that it had just rejected, and the log does not record that. Holdfast
-  follows the revisions that later clients knew, and reports the doubt.
-- A restore does not scan a database that is cut off within a sector, or one of over 256 MB whose meta pages, root or
-  last page are damaged. `snapshot salvage` can therefore get further.
+docs/how-to/salvage-a-damaged-database.md has the limits.
 """
 
 import io

@@ -113,7 +113,7 @@ class Functions:
         return result
 
     def _to_stderr(self, record: logging.LogRecord) -> bool:
-        """Print the engine's warnings as a command does. Lambda's log is on standard output, which is for results."""
+        """Print the features' warnings as a command does. Lambda's log is on standard output, which is for results."""
         if record.levelno >= logging.WARNING and logging.lastResort:
             logging.lastResort.handle(record)
         return False

@@ -341,7 +341,7 @@ def _newer_on_nodes(cluster_id: str, lost: Sequence[DataCopy]) -> Iterator[Findi
 
 
 def _newest_hint(cluster_id: str) -> str:
-    return f"To restore the newest sound data instead, name no backup: {advised_restore(cluster_id)}"
+    return f"To restore the newest undamaged data instead, name no backup: {advised_restore(cluster_id)}"
 
 
 def is_saved_in(source: RestoreSource, revision: int) -> bool:
@@ -426,7 +426,9 @@ def _source_text(source: RestoreSource) -> str:
     if source.kind == "log" and source.node:
         return f"the write-ahead log of {source.node}, up to just before the loss of data"
     if source.is_own_data and not source.node:
-        return "the newest sound database file on the nodes, which only a run reads; otherwise the first alternative"
+        return (
+            "the newest undamaged database file on the nodes, which only a run reads; otherwise the first alternative"
+        )
     return {
         "member": f"the surviving member on {source.node}, at revision {source.revision}",
         "file": f"the database file of the stopped member on {source.node}, at revision {source.revision}",
