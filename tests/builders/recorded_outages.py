@@ -15,7 +15,7 @@ from holdfast.restore.diagnosis.rules.diagnosis import OutageFacts, diagnose_out
 from holdfast.restore.diagnosis.rules.emptied_data import loss_on_nodes
 from holdfast.restore.diagnosis.rules.node_health import InspectedNode
 from holdfast.restore.inspection.rules.observed_cluster import ObservedCluster
-from holdfast.restore.source.rules.source_choice import predict_source
+from holdfast.restore.source.rules.source_plan import predict_source
 
 
 @dataclass(frozen=True)

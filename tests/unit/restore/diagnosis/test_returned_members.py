@@ -22,7 +22,7 @@ from holdfast.models.health import Diagnosis
 from holdfast.models.run import Outcome
 from holdfast.restore.diagnosis.outage import inspect_hosts
 from holdfast.restore.records.history import record_restore
-from holdfast.restore.source.rules.source_choice import data_on_nodes
+from holdfast.restore.source.rules.source_plan import data_on_nodes
 
 FORMAT = "holdfast-etcd-1"
 

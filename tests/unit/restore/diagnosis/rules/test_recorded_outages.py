@@ -24,7 +24,7 @@ from holdfast.restore.diagnosis.rules.diagnosis import OutageFacts, diagnose_out
 from holdfast.restore.diagnosis.rules.node_health import InspectedNode
 from holdfast.restore.diagnosis.rules.plan_findings import check_repairs
 from holdfast.restore.diagnosis.rules.without_stack import NEW_CLUSTER, Login, Workstation, without_stack
-from holdfast.restore.source.rules.source_choice import data_on_nodes
+from holdfast.restore.source.rules.source_plan import data_on_nodes
 from holdfast.restore.stages.node_plan import findings_of
 from holdfast.restore.workloads.rules.advice import with_serving_advice
 

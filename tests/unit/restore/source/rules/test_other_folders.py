@@ -22,7 +22,7 @@ from holdfast.restore.diagnosis.rules.emptied_data import loss_on_nodes
 from holdfast.restore.inspection.rules.membership import unseen_members
 from holdfast.restore.inspection.rules.observed_cluster import ObservedCluster
 from holdfast.restore.source.rules.copy_list import reported_copies
-from holdfast.restore.source.rules.source_choice import data_on_nodes, logs_on_nodes
+from holdfast.restore.source.rules.source_plan import data_on_nodes, logs_on_nodes
 
 REPORTS = Path(__file__).parents[4] / "data/outage-reports.jsonl.xz"
 BAK = "/var/lib/etcd.bak/member"

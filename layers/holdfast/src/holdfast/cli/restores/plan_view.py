@@ -15,7 +15,7 @@ from holdfast.models.restore import CHANGE_PHASES
 from holdfast.models.text import sanitize
 from holdfast.restore.approvals.brief import plan_brief
 from holdfast.restore.outcomes.rules.restore_advice import rerun_command
-from holdfast.restore.source.rules.source_choice import NEWER_ON_NODES
+from holdfast.restore.source.rules.source_plan import NEWER_ON_NODES
 
 if TYPE_CHECKING:
     from rich.console import RenderableType

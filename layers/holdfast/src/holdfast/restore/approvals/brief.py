@@ -21,7 +21,7 @@ from holdfast.restore.plan.rules.checks.move_findings import HOSTS_REPLACED
 from holdfast.restore.plan.rules.restore_scope import NODES_LEFT_OUT
 from holdfast.restore.source.rules.restore_loss import NEWER_IN_LOG, WRITTEN_SINCE
 from holdfast.restore.source.rules.rivals import HISTORIES_DIVERGED
-from holdfast.restore.source.rules.source_choice import NEWER_ON_NODES
+from holdfast.restore.source.rules.source_plan import NEWER_ON_NODES
 from holdfast.restore.workloads.rules.plans import describe_operated
 
 type _Facts = dict[str, str]

@@ -25,7 +25,7 @@ from holdfast.restore.plan.rules.restore_scope import NODES_LEFT_OUT
 from holdfast.restore.records.step_states import PREPARATIONS
 from holdfast.restore.source.rules.restore_loss import NEWER_IN_LOG, WRITTEN_SINCE, describe_remainder
 from holdfast.restore.source.rules.rivals import HISTORIES_DIVERGED
-from holdfast.restore.source.rules.source_choice import NEWER_ON_NODES, describe_source
+from holdfast.restore.source.rules.source_plan import NEWER_ON_NODES, describe_source
 from holdfast.restore.workloads.rules.plans import describe_applications, describe_operated
 from holdfast.runs.rules.tagged_machines import describe_instances
 

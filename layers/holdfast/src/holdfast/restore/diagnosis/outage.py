@@ -39,7 +39,7 @@ from holdfast.restore.plan.rules.hosts.differences import kubernetes_name
 from holdfast.restore.plan.rules.members import nodes_without_files
 from holdfast.restore.records.history import read_history
 from holdfast.restore.source.rules.other_folders import explain_folders
-from holdfast.restore.source.rules.source_choice import newest_of_own_history, predict_source
+from holdfast.restore.source.rules.source_plan import newest_of_own_history, predict_source
 from holdfast.runs.choices import log_choice
 from holdfast.runs.services import Services
 

@@ -16,7 +16,7 @@ from holdfast.models.run import ErrorInfo
 from holdfast.restore.inspection.observe import load_chosen_backup, transport_of
 from holdfast.restore.plan.rules.checks.restore_backup_checks import check_backup_state, check_signature
 from holdfast.restore.rancher.rancher_cluster import require_api_secret
-from holdfast.restore.source.rules.source_choice import needs_source
+from holdfast.restore.source.rules.source_plan import needs_source
 from holdfast.runs.services import Services
 
 

@@ -22,7 +22,7 @@ from holdfast.restore.inspection.rules.observed_cluster import ObservedCluster
 from holdfast.restore.records.history import backup_revision, read_history
 from holdfast.restore.records.stored_copies import list_stored_copies
 from holdfast.restore.source.rules.copy_choice import choose_copy, explain_choice
-from holdfast.restore.source.rules.source_choice import newest_of_own_history, stored_alternative
+from holdfast.restore.source.rules.source_plan import newest_of_own_history, stored_alternative
 from holdfast.runs.choices import log_choice
 from holdfast.runs.rules.etcd_versions import MIN_REVISION_BUMP
 from holdfast.runs.services import Services

@@ -41,7 +41,7 @@ from holdfast.restore.records.stored_copies import list_stored_copies
 from holdfast.restore.source import emergency
 from holdfast.restore.source.point import with_log_facts
 from holdfast.restore.source.rules.remainder import remainder_of, settle_imports
-from holdfast.restore.source.rules.source_choice import (
+from holdfast.restore.source.rules.source_plan import (
     with_overrides,
 )
 from holdfast.runs.services import Services

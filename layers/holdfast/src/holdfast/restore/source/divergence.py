@@ -32,7 +32,7 @@ from holdfast.models.restore_source import NodeCopy, RestoreSource, SourceSearch
 from holdfast.restore.inspection.rules.observed_cluster import ObservedCluster
 from holdfast.restore.source.node_copies import seal_copy
 from holdfast.restore.source.rules.rivals import Rival, rival_backups, rivals_in_log, rivals_on_nodes, with_rival
-from holdfast.restore.source.rules.source_choice import data_on_nodes, reads_nodes
+from holdfast.restore.source.rules.source_plan import data_on_nodes, reads_nodes
 from holdfast.runs.services import Services
 
 # The cluster is down meanwhile, and the function still has to make the plan.

@@ -26,7 +26,7 @@ from holdfast.restore.records.history import read_history
 from holdfast.restore.records.journal import Journal
 from holdfast.restore.records.run_state import find_record, plan_if_intact, run_of
 from holdfast.restore.source.node_copies import replayed_copy
-from holdfast.restore.source.rules.source_choice import history_problem
+from holdfast.restore.source.rules.source_plan import history_problem
 from holdfast.restore.workloads.later_merged_snapshot import is_vouched_for, plan_in_effect
 from holdfast.runs.following import none_if_run_unknown
 from holdfast.runs.idempotency import start_once

@@ -29,7 +29,7 @@ from holdfast.models.run import BackupState
 from holdfast.restore.inspection.observe import transport_of
 from holdfast.restore.inspection.rules.observed_cluster import ObservedCluster
 from holdfast.restore.source import emergency
-from holdfast.restore.source.rules.source_choice import NodeData, disagrees_with_peers, reported_state
+from holdfast.restore.source.rules.source_plan import NodeData, disagrees_with_peers, reported_state
 from holdfast.runs.rules.waiting import wait_for_save
 from holdfast.runs.services import Services
 

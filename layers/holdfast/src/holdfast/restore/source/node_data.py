@@ -8,7 +8,7 @@ from holdfast.restore.source.log_replay import poll_replay, stored_bases
 from holdfast.restore.source.node_copies import copies_wait_s, poll_copies, seal_copy
 from holdfast.restore.source.rules.copy_choice import choose_copy, doubted_if_behind
 from holdfast.restore.source.rules.copy_list import refined, searched_copies
-from holdfast.restore.source.rules.source_choice import (
+from holdfast.restore.source.rules.source_plan import (
     contradiction_problem,
     history_problem,
     newest_copy,

@@ -44,7 +44,7 @@ from holdfast.restore.source.node_data import is_reading, is_uploading, poll_rea
 from holdfast.restore.source.rules.copy_choice import choose_copy, explain_choice
 from holdfast.restore.source.rules.copy_list import searched_copies
 from holdfast.restore.source.rules.rivals import restore_command
-from holdfast.restore.source.rules.source_choice import (
+from holdfast.restore.source.rules.source_plan import (
     assessment_problem,
     data_on_nodes,
     logs_on_nodes,

@@ -15,7 +15,7 @@ from holdfast.models.restore import ChangeRequest, ChangeRun, NodeAnswers, Resto
 from holdfast.models.restore_source import RestoreSource
 from holdfast.models.run import Pending
 from holdfast.restore.inspection.rules.observed_cluster import ObservedCluster
-from holdfast.restore.source.rules.source_choice import request_for
+from holdfast.restore.source.rules.source_plan import request_for
 from holdfast.runs.services import Services
 
 

@@ -42,7 +42,7 @@ from holdfast.restore.plan.rules.restore_scope import (
 from holdfast.restore.plan.stored_bundles import check_stored_bundles
 from holdfast.restore.source.rules.restore_loss import written_since
 from holdfast.restore.source.rules.rivals import divergence_findings
-from holdfast.restore.source.rules.source_choice import (
+from holdfast.restore.source.rules.source_plan import (
     as_prediction,
     newer_data_findings,
 )

@@ -7,7 +7,7 @@ from holdfast.models.restore import StartedPoll
 from holdfast.models.restore_source import SourceSearch
 from holdfast.restore.inspection.rules.observed_cluster import ObservedCluster
 from holdfast.restore.source.rules.kept_answers import answers_to_keep
-from holdfast.restore.source.rules.source_choice import needs_source
+from holdfast.restore.source.rules.source_plan import needs_source
 from holdfast.restore.source.source_search import poll_source
 from holdfast.restore.stages.base import Job, Stage, stored
 from holdfast.restore.stages.inspection import Inspecting

@@ -9,7 +9,7 @@ from holdfast.restore.approvals.rules.gate import rewinds_data
 from holdfast.restore.source.node_copies import begin_copies, waiting_plans
 from holdfast.restore.source.node_data import is_reading, poll_reading, with_saved_copies
 from holdfast.restore.source.rules.remainder import data_to_save
-from holdfast.restore.source.rules.source_choice import is_saved_in, with_saved_data
+from holdfast.restore.source.rules.source_plan import is_saved_in, with_saved_data
 from holdfast.restore.stages.base import Job, Stage, Waiting
 
 

@@ -18,7 +18,7 @@ from typing import TYPE_CHECKING, Any
 
 from holdfast.adapters.executions.asl import Json, StatesError, checked
 from holdfast.errors import FAMILIES, HoldfastError, PermanentError, TransientError
-from holdfast.runtime.data_folder.overdue import Overdue, end_thread
+from holdfast.runtime.data_folder.timed_out_threads import Overdue, end_thread
 from holdfast.runtime.workstation import project
 
 if TYPE_CHECKING:

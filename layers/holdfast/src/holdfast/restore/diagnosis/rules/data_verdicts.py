@@ -68,7 +68,7 @@ from holdfast.restore.diagnosis.rules.verdict import (
     restore_verdict,
 )
 from holdfast.restore.inspection.rules.membership import host_of
-from holdfast.restore.source.rules.source_choice import disagrees_with_peers
+from holdfast.restore.source.rules.source_plan import disagrees_with_peers
 from holdfast.runs.rules.node_facts import claim_to_cluster, etcd_sides
 
 

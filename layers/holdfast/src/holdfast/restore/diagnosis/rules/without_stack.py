@@ -30,7 +30,7 @@ from holdfast.restore.source.rules.copy_snapshots import (
     newest_own_snapshot,
 )
 from holdfast.restore.source.rules.other_folders import chosen_folders, folder_name
-from holdfast.restore.source.rules.source_choice import disagrees_with_peers
+from holdfast.restore.source.rules.source_plan import disagrees_with_peers
 
 NEW_CLUSTER = "my-cluster"
 # If a manual cure has more commands, the user is advised to let Holdfast carry it out.

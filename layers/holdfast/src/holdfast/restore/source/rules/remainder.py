@@ -13,7 +13,7 @@ from holdfast.restore.source.rules.copy_choice import beyond_running_cluster, ch
 from holdfast.restore.source.rules.copy_list import named_copy, planned_source, refined, reported_copies
 from holdfast.restore.source.rules.copy_snapshots import own_snapshot_copies
 from holdfast.restore.source.rules.restore_loss import copy_name
-from holdfast.restore.source.rules.source_choice import NodeData, backup_alternative, data_on_nodes, logs_on_nodes
+from holdfast.restore.source.rules.source_plan import NodeData, backup_alternative, data_on_nodes, logs_on_nodes
 
 # A cluster that is backed up every five minutes has hundreds of backups since yesterday's, each a step to the next.
 _MAX_ALIKE = 10

@@ -28,7 +28,7 @@ from holdfast.models.restore import ChangeRequest
 from holdfast.models.restore_source import RestoreSource, SourceSearch
 from holdfast.restore.inspection.rules.observed_cluster import ObservedCluster
 from holdfast.restore.source.rules.copy_list import is_own_history, reported_copies
-from holdfast.restore.source.rules.source_choice import NodeData, all_logs, stored_alternative
+from holdfast.restore.source.rules.source_plan import NodeData, all_logs, stored_alternative
 
 BEFORE_THE_LOSS = RecoveryTarget(before_deletion=f"namespace/{SYSTEM_NAMESPACE}")
 # Which backups to try as the base, counted from the newest. Each costs a download and a replay.

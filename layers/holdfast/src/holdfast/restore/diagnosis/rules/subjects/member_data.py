@@ -27,7 +27,7 @@ from holdfast.restore.diagnosis.rules.subjects.repair import Repair
 from holdfast.restore.diagnosis.rules.subjects.reported_node import COMPONENTS, ETCD
 from holdfast.restore.inspection.rules.observed_cluster import ObservedCluster
 from holdfast.restore.source.rules.other_folders import has_empty_database
-from holdfast.restore.source.rules.source_choice import history_problem
+from holdfast.restore.source.rules.source_plan import history_problem
 
 FIND_KEY_IN_DRILL = "A drill of a new backup names the object."
 REPLACE_WITH = " To replace a member: holdfast"

@@ -6,7 +6,7 @@ from contextlib import closing
 from pathlib import Path
 
 from holdfast.adapters.sqlite import Database
-from holdfast.runtime.data_folder.overdue import Overdue, end_thread
+from holdfast.runtime.data_folder.timed_out_threads import Overdue, end_thread
 
 
 def test_a_thread_that_waits_for_a_lock_writes_nothing_more_but_can_clean_up(tmp_path: Path) -> None:
