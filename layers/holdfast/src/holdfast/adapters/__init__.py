@@ -1,4 +1,4 @@
-"""Everything that touches the outside world: storage, state, nodes, etcd and AWS. In each folder, start with base.py.
+"""Everything that touches the outside world: storage, state, nodes, etcd and AWS. Start with storage/base.py.
 
-That file is the contract which the features use. Only runtime/wiring imports the implementations beside it.
+Each folder's base.py is the contract that the features use. Only runtime/wiring imports the implementations beside it.
 """
