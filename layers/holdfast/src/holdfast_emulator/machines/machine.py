@@ -20,7 +20,6 @@ from typing import Literal, Self
 
 from holdfast.errors import PermanentError
 from holdfast.runtime.workstation.etcd_binaries import etcd_binary
-from holdfast.runtime.workstation.project import PACKAGE
 from holdfast_emulator.etcd_member import free_port
 from holdfast_emulator.machines.keys import HostKey, host_key
 from holdfast_emulator.machines.waiting import wait_for
@@ -31,6 +30,8 @@ USER = "core"
 PROGRAMS = ("unshare", "nsenter", "setpriv", "pivot_root", "mount", "hostname", "curl", "openssl")
 SSH_PROGRAMS = ("sshd", "sudo")
 _BOOT = Path(__file__).with_name("boot.sh")
+# boot.sh mounts this package and the emulator beside it, so both must come from one installation.
+_HOLDFAST = Path(__file__).resolve().parents[2] / "holdfast"
 # Some systems allow the namespaces, but deny mounts or pivot_root.
 _BOOT_PROBE = (
     *("unshare", "--mount", "--uts", "--pid", "--fork", "--mount-proc", "sh", "-c"),
@@ -186,7 +187,7 @@ class Machine:
         (self.root / "run" / "booted").unlink(missing_ok=True)
         command = ["setpriv", "--pdeathsig", "KILL", "unshare", "--mount", "--uts", "--pid", "--fork"]
         command += ["--kill-child=KILL", str(_BOOT), str(self.root), self.name, str(etcd_binary("etcd").parent)]
-        command += [sys.base_prefix, str(PACKAGE)]
+        command += [sys.base_prefix, str(_HOLDFAST)]
         # The machine's programs call only addresses on this host, which a proxy could not reach.
         environment = {name: value for name, value in os.environ.items() if not name.lower().endswith("_proxy")}
         with (self.folder / "boot.log").open("ab") as log:
