@@ -603,7 +603,7 @@ def _check_control_plane(
     they must not be workers either. It also accepts blank machines beside a control plane, as after a reset.
     """
     from holdfast.fleet.registry.new_cluster import omitted_members, require_control_plane, require_member
-    from holdfast.runs.rules.node_facts import is_blank
+    from holdfast.runs.rules.blank_machines import is_blank
 
     surveys, shells = [each.survey for each in surveyed], {each.name: each.run for each in surveyed}
     if may_be_blank and _are_blank(surveyed) and (is_update or all(map(is_blank, surveys))):

@@ -1,6 +1,5 @@
 """Merge the nodes' etcd reports into one view, for the preflight checks and for choosing a member."""
 
-import re
 from collections.abc import Callable, Sequence
 
 from holdfast.common.text.name_lists import join_all
@@ -10,7 +9,6 @@ from holdfast.models.etcd import Alarm, EndpointFailure, EtcdFacts, Member, Memb
 from holdfast.models.node import Abandonment, NodeEtcd, NodeSurvey
 
 ETCD_CLUSTERS_DIFFER = "etcd_clusters_differ"
-_KUBECONFIG = re.compile(r"/etc/kubernetes/[^/]+\.conf")
 
 
 def merge_etcd_reports(
@@ -201,13 +199,3 @@ def _members(etcds: tuple[NodeEtcd, ...]) -> tuple[Member, ...]:
 
 def _alarm_sort_key(alarm: Alarm) -> tuple[str, str]:
     return alarm.member_id, alarm.kind
-
-
-def has_joined(survey: NodeSurvey) -> bool:
-    """Return whether the machine's kubelet has a cluster's credentials."""
-    return bool(survey.node_name or survey.kubelet_files or any(map(_KUBECONFIG.fullmatch, survey.bundle_paths)))
-
-
-def is_blank(survey: NodeSurvey) -> bool:
-    """Return whether a machine has neither a control plane nor a kubelet that has joined a cluster."""
-    return survey.topology == "none" and not has_joined(survey)

@@ -38,7 +38,7 @@ from holdfast.models.hosts import LOCAL_HOSTS
 from holdfast.models.node import NodeEtcd, NodeSurvey
 from holdfast.models.plan import Finding, warn
 from holdfast.models.tags import MAX_MACHINES, TaggedInstance
-from holdfast.runs.rules.node_facts import is_blank
+from holdfast.runs.rules.blank_machines import is_blank
 
 _RETIRED_AFTER = timedelta(days=7)
 _LABEL = re.compile(r"[a-z0-9](?:[a-z0-9-]{0,61}[a-z0-9])?")

@@ -20,7 +20,7 @@ from holdfast.restore.execution.rules.restore_nodes import FILE_RESTORING_MODES
 from holdfast.restore.inspection.rules.observed_cluster import ObservedCluster
 from holdfast.restore.plan.rules.checks.replace_findings import check_staying_members
 from holdfast.restore.source.rules.source_plan import NEWER_ON_NODES
-from holdfast.runs.rules.node_facts import is_blank
+from holdfast.runs.rules.blank_machines import is_blank
 
 OUTAGE_CAUSE = "outage_cause"
 # With these causes, a running etcd may lack writes, and every cure gives some up.

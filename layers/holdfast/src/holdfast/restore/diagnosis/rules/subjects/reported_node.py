@@ -19,7 +19,7 @@ from holdfast.restore.diagnosis.rules.controls import NodeControls
 from holdfast.restore.inspection.rules.membership import UnseenMember, host_of
 from holdfast.restore.inspection.rules.observed_cluster import ObservedCluster
 from holdfast.restore.plan.rules.checks.replace_findings import forecast_quorum
-from holdfast.runs.rules.node_facts import is_blank
+from holdfast.runs.rules.blank_machines import is_blank
 from holdfast.runs.rules.node_failures import has_responded
 
 ETCD, API = "etcd", "kube-apiserver"

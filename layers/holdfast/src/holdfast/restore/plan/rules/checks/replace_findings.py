@@ -39,7 +39,7 @@ from holdfast.restore.plan.rules.checks.restore_node_checks import (
 from holdfast.restore.plan.rules.checks.safeguards import check_joined_workers, wal_problem
 from holdfast.restore.plan.rules.edits.named_files import check_named_files
 from holdfast.restore.plan.rules.hosts.workers import update_commands
-from holdfast.runs.rules.node_facts import is_blank
+from holdfast.runs.rules.blank_machines import is_blank
 
 COMPARE_MANUALLY = "First check that they are equal: etcdctl endpoint hashkv --cluster --rev REVISION"
 _UNEQUAL = "members_unequal"

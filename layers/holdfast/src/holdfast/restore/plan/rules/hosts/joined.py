@@ -2,7 +2,7 @@
 
 from holdfast.catalogue.rules.chosen_backup import ChosenBackup
 from holdfast.models.node import AGENT_URL, NodeSurvey
-from holdfast.runs.rules.node_facts import has_joined
+from holdfast.runs.rules.blank_machines import has_joined
 
 
 def is_joined_worker(now: NodeSurvey, backup: ChosenBackup | None = None) -> bool:

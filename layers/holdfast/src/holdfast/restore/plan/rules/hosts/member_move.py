@@ -10,7 +10,7 @@ from holdfast.restore.inspection.rules.observed_cluster import ObservedCluster
 from holdfast.restore.inspection.rules.quorum import healthy_voters
 from holdfast.restore.plan.rules.hosts.host_identity import hosts_of, url_hosts, with_identity
 from holdfast.restore.plan.rules.hosts.host_moves import Relocation, plan_move
-from holdfast.runs.rules.node_facts import is_blank
+from holdfast.runs.rules.blank_machines import is_blank
 
 
 def new_machine_for(observed: ObservedCluster, listed: Collection[str], name: str) -> str:
