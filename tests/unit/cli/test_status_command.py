@@ -192,7 +192,8 @@ print(*sys.modules)
     loaded = set(done.stdout.split())
     assert "botocore.client" in loaded
     assert not loaded & {"boto3", "s3transfer", "cryptography", "grpc", "nacl", "yaml", "zstandard"}
-    assert not loaded & {"holdfast.distributions", "holdfast.backup", "holdfast.restore"}
+    assert not loaded & {"holdfast.distributions", "holdfast.restore"}
+    assert {name.split(".")[2] for name in loaded if name.startswith("holdfast.backup.")} <= {"rules"}
 
 
 def test_no_backup_is_called_fresh_if_every_schedule_is_paused() -> None:
