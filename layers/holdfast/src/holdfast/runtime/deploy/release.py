@@ -8,7 +8,7 @@ import zipfile
 from collections.abc import Callable
 from pathlib import Path
 
-from holdfast.runtime.workstation import artifacts, stack_build, template
+from holdfast.runtime.workstation import artifacts, project, stack_build, template
 from holdfast.runtime.workstation.home import Home, find
 from holdfast.version import __version__
 
@@ -17,6 +17,7 @@ TEMPLATE = "template.json"
 
 def package(home: Home, folder: Path, progress: Callable[[str], None]) -> Path:
     """Write the archive into the folder, and return its path."""
+    project.ensure_copied(home.root)
     content, files = stack_build.build(home.template, home.builds, progress)
     keys = stack_build.artifact_keys(files)
     folder.mkdir(parents=True, exist_ok=True)
