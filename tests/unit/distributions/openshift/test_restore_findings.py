@@ -127,8 +127,8 @@ def test_mixed_images_do_not_confirm_a_release() -> None:
     mixed = shapes.observed_cluster(NEWEST, **{**_without_data(NEWEST), "m2": newer})
     unversioned = backup_from(NEWEST, "")
     assert unversioned.plan
-    mixed_backup = replace(unversioned, plan=unversioned.plan.model_copy(update={"surveys": mixed.surveys}))
-    assert refused(NEWEST, mixed, mixed_backup) == ["openshift_version_unknown"]
+    last_merged_backup = replace(unversioned, plan=unversioned.plan.model_copy(update={"surveys": mixed.surveys}))
+    assert refused(NEWEST, mixed, last_merged_backup) == ["openshift_version_unknown"]
 
 
 def _without_data(era: ClusterRelease) -> dict[str, Any]:

@@ -33,7 +33,7 @@ from holdfast.errors import (
 from holdfast.models.credentials import EtcdTls
 from holdfast.models.etcd import Alarm, EndpointFailure, EtcdFacts, HashKV, Member, MemberStatus
 
-_MAX_BYTES = 8 << 20
+_MAX_METRICS_BYTES = 8 << 20
 
 
 class GrpcEtcdCluster:
@@ -233,6 +233,6 @@ def fetch_metrics(endpoint: str, tls: EtcdTls, server_name: str | None, timeout_
             with connection.getresponse() as response:
                 if response.status != HTTPStatus.OK:
                     raise HTTPException(f"HTTP status {response.status}")
-                return response.read(_MAX_BYTES).decode(errors="replace")
+                return response.read(_MAX_METRICS_BYTES).decode(errors="replace")
     except (OSError, HTTPException) as error:
         raise TransientError("etcd_unreachable", f"{endpoint}: cannot read its metrics: {error}") from error

@@ -31,7 +31,7 @@ class FolderBucket:
     def __init__(
         self, root: Path, bucket_kind: BucketKind, *, clock: Callable[[], datetime] = lambda: datetime.now(UTC)
     ) -> None:
-        self._files, self._side, self._clock = FolderFiles(root), bucket_kind, clock
+        self._files, self._bucket_kind, self._clock = FolderFiles(root), bucket_kind, clock
         self._uploads = FolderUploads(self._files, bucket_kind)
 
     def open(self, key: str) -> IO[bytes]:
@@ -176,7 +176,7 @@ class FolderBucket:
         if slash and not is_file_name(folder):
             return []
         try:
-            with os.scandir(self._files.root / self._side / folder) as entries:
+            with os.scandir(self._files.root / self._bucket_kind / folder) as entries:
                 found = [each for each in entries if each.name.startswith(start)]
         except FileNotFoundError, NotADirectoryError:
             self._files.require_root()
@@ -196,7 +196,7 @@ class FolderBucket:
             yield _info(key, stat)
 
     def _name(self, key: str) -> str:
-        return f"{self._side}/{key}"
+        return f"{self._bucket_kind}/{key}"
 
     def _lock_name(self, key: str) -> str:
         return f"locks/{self._name(key)}"

@@ -32,7 +32,7 @@ class FolderUploads:
     """The uploads to one bucket. Every method can raise OSError."""
 
     def __init__(self, files: FolderFiles, bucket_kind: BucketKind) -> None:
-        self._files, self._side = files, bucket_kind
+        self._files, self._bucket_kind = files, bucket_kind
         self._folder = files.root / UPLOADS / bucket_kind
 
     def begin(self, key: str) -> str:
@@ -42,7 +42,7 @@ class FolderUploads:
             staged.file.write(key.encode())
             staged.sync()
             with self._files.locked():
-                self._files.commit(staged, f"{UPLOADS}/{self._side}/{upload_id}/key")
+                self._files.commit(staged, f"{UPLOADS}/{self._bucket_kind}/{upload_id}/key")
         return upload_id
 
     def add_part(
@@ -117,7 +117,7 @@ class FolderUploads:
         return self._folder / upload_id
 
     def _gone(self, key: str) -> PermanentError:
-        text = f"{self._files.root / self._side / key}: the upload no longer exists"
+        text = f"{self._files.root / self._bucket_kind / key}: the upload no longer exists"
         return PermanentError("upload_gone", text, hint="Run the backup again. Another run aborted the upload.")
 
 

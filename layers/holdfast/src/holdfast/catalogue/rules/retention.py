@@ -112,7 +112,7 @@ def decide(
     holds the cluster's lease, so an unsealed entry other than `current` must have been left by a run that has ended.
     `damage_times` has the times at which damage was found, by backup id. `log_bases` has the reason for each backup
     that the continuous log needs, and `in_use` for each that a restore needs. `future_dated` and `unknown` are as for
-    `assessments`.
+    `assess_backups`.
     """
     ranked = assess_backups(entries, future_dated=future_dated, unknown=unknown)
     pause_reason = next((each.text for each in findings if each.level == "refuse"), "")

@@ -41,11 +41,8 @@ AWS_ERRORS = {
         'Start the backup with the input {"cluster": "ID"}',
     ),
     "Execution.ABORTED": ("run_aborted", "the execution was stopped", ""),
-    "Holdfast.Interrupted": (
-        "run_aborted",
-        "the command that ran it was interrupted",
-        "",
-    ),  # adapters/executions/runner.py
+    # From adapters/executions/runner.py.
+    "Holdfast.Interrupted": ("run_aborted", "the command that ran it was interrupted", ""),
     "Execution.TIMED_OUT": ("run_timeout", "the whole run took longer than the state machine allows", ""),
 }
 

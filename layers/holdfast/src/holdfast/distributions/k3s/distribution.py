@@ -80,7 +80,7 @@ REPORTS: dict[str, type[StoredModel]] = {
     "k3s/start_on_db": ReadyReport,
 }
 # The token's path in a token-only bundle (scripts/functions/k3s.sh: brought_token).
-PATH = "server-token"
+_BUNDLE_ENTRY = "server-token"
 _FULL_TOKEN = re.compile(r"K10[^:]*::[^:]*:(.+)", re.DOTALL)
 
 
@@ -248,7 +248,7 @@ def token_key(token: str) -> str:
 def token_bundle(token: str) -> bytes:
     """Return a reproducible gzipped tar that contains the token."""
     body = f"{token}\n".encode()
-    entry = tarfile.TarInfo(PATH)
+    entry = tarfile.TarInfo(_BUNDLE_ENTRY)
     entry.size, entry.mode = len(body), 0o600
     packed = io.BytesIO()
     with tarfile.open(fileobj=packed, mode="w") as archive:

@@ -92,9 +92,8 @@ def _authorities(keyspace: KeySpace) -> tuple[str, ...]:
 def _workers(keyspace: KeySpace) -> dict[str, str] | None:
     if not keyspace.nodes:
         return None
-    from holdfast.formats.kubernetes.workers import (
-        worker_addresses,  # imported late, because it loads the decoder's tables
-    )
+    # Imported late, because it loads the decoder's tables.
+    from holdfast.formats.kubernetes.workers import worker_addresses
 
     return worker_addresses(keyspace.nodes)
 

@@ -59,7 +59,7 @@ from holdfast.restore.records.run_state import (
 from holdfast.restore.records.step_states import changing_steps, past_no_return
 from holdfast.restore.source import emergency
 from holdfast.restore.source.rules.kept_answers import is_approved_at_once
-from holdfast.restore.workloads.later_merged_snapshot import is_loadable, merge_again, mixed_backup
+from holdfast.restore.workloads.later_merged_snapshot import is_loadable, last_merged_backup, merge_again
 from holdfast.restore.workloads.merged_snapshot import TIME_LIMIT
 from holdfast.runs.nodes.node_facts import RECHECK, NodeReports, recheck_members
 from holdfast.runs.services import Services
@@ -280,14 +280,14 @@ class Gate:
     def _keep_newer_pods(self, poll: GatePoll, state: BackupState) -> ChangePending | None:
         """Have the nodes load a merged snapshot with the new backup, once per execution. Then the gate resumes."""
         run, backup = self._run, state.run.backup_id
-        may_merge = not mixed_backup(run, self._journal) and stage_of(self._plan, self._journal) == "prepared"
+        may_merge = not last_merged_backup(run, self._journal) and stage_of(self._plan, self._journal) == "prepared"
         if may_merge and merge_again(
             self._services, run, self._plan, self._journal, backup, self._began_at + TIME_LIMIT
         ):
             return self._wait(poll, 1)
         now = self._services.clock()
         # Merging takes time, so one more backup may follow. That one is not merged, which ends the cycle.
-        if mixed_backup(run, self._journal) == backup and now - state.run.started_at > MAX_UNSAVED:
+        if last_merged_backup(run, self._journal) == backup and now - state.run.started_at > MAX_UNSAVED:
             return self._wait(GatePoll(since=now), 1)
         return None
 

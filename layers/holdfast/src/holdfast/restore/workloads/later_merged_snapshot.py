@@ -59,7 +59,7 @@ def is_vouched_for(journal: Journal, record: RunRecord) -> bool:
     return report is None or _binding(report) in record.bound.items()
 
 
-def mixed_backup(run: ChangeRun, journal: Journal) -> str | None:
+def last_merged_backup(run: ChangeRun, journal: Journal) -> str | None:
     """Return the emergency backup that this execution has already merged."""
     return next(
         (

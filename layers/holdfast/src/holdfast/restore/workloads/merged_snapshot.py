@@ -122,12 +122,12 @@ def inspect_exact(
     unknown = "which leaders and Services an exact restore disturbs"
     try:
         with ExitStack() as stack:
-            mixer = _SnapshotMerger(services, plan, until, stack)
-            backup = mixer.open(restored)
+            merger = _SnapshotMerger(services, plan, until, stack)
+            backup = merger.open(restored)
             effects = effects_of_exact(backup, None, is_current=False)
             if newest:
                 unknown = "which Services lose their endpoints"
-                effects = effects_of_exact(backup, mixer.open(newest), is_current=is_current)
+                effects = effects_of_exact(backup, merger.open(newest), is_current=is_current)
     except Exception as error:  # noqa: BLE001 - as in `merge_snapshot`
         return effects, [f"Not known: {unknown} ({error if isinstance(error, DoubtError) else _cause(error)})."]
     return effects, []
@@ -160,7 +160,7 @@ def merge_without_pods(
 def with_raised_snapshot(services: Services, plan: RestorePlan, restored: StoredState, until: datetime) -> RestorePlan:
     """Have an exact restore load a merged snapshot without changes. After any failure, the plan keeps its warning."""
     try:
-        merged_snapshot = _with_retries(services, plan, until, lambda mixer: mixer.raise_revision(restored))
+        merged_snapshot = _with_retries(services, plan, until, lambda merger: merger.raise_revision(restored))
     except Exception as error:  # noqa: BLE001 - as in `merge_snapshot`
         _LOG.warning("warning: could not raise the revision of %s: %s", restored, _cause(error))
         return plan

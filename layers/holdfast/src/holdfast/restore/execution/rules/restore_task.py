@@ -42,9 +42,9 @@ class TaskNode:
         events_unit: The same for a second etcd that stores events.
         was_crashing: Its control plane's pods have probably been crashing, so kubelet would delay their start.
         renewal: The certificates in its bundle that have to be renewed.
-        settings: Those in the files that it will have. If they are unknown, the scripts in node_scripts/pattern_edits
-        edit the files. kept_settings: Those in its own files, if the bundle supplies only the missing ones. absent: The
-        files that the backup's settings name, and that it lacks.
+        settings: Those in the files that it will have. If they are unknown, the scripts in pattern_edits/ edit them.
+        kept_settings: Those in its own files, if the bundle supplies only the missing ones.
+        absent: The files that the backup's settings name, and that it lacks.
     """
 
     node: str
