@@ -90,7 +90,10 @@ class OwnSsh:
         Raises PermanentError `node_unreachable`, `node_access_denied`, `node_sudo_refused` or `ssh_missing`.
         """
         if target != THIS_MACHINE:
-            self._clients[target] = self._new_client(target, may_prompt)
+            socket = f"{self._sockets}/{secrets.token_hex(8)}" if self._sockets else ""
+            self._clients[target] = SshClient(
+                self._options, target, socket, persists_s=_PERSISTS_S, may_prompt=may_prompt
+            )
         shell = _AS_ROOT if as_root else _AS_USER
         timeout_s = None if may_prompt else _LOGIN_TIMEOUT_S
         result = self._send(target, shell, f"echo {_MARKER}", timeout_s, prompts=may_prompt)
@@ -145,10 +148,6 @@ class OwnSsh:
     def close(self) -> None:
         """Do nothing: `own_ssh` closes the connections, which serve several polls."""
 
-    def _new_client(self, target: str, may_prompt: bool) -> SshClient:
-        socket = f"{self._sockets}/{secrets.token_hex(8)}" if self._sockets else ""
-        return SshClient(self._options, target, socket, persists_s=_PERSISTS_S, may_prompt=may_prompt)
-
     def _find_password(self, target: str, ask: Callable[[str], str]) -> SecretStr:
         """Try the previous host's first. Each is sent alone: sudo would take a program's lines for further attempts."""
         typed = (SecretStr(ask(f"sudo password for {target}")) for _ in range(_PASSWORD_ATTEMPTS))
@@ -182,8 +181,7 @@ class OwnSsh:
         try:
             if target == THIS_MACHINE:
                 return run_program(["/bin/sh", "-c", shell], text, timeout_s)
-            client = self._clients.get(target) or self._new_client(target, prompts)
-            return client.run(shell, text, timeout_s, prompts=prompts)
+            return self._clients[target].run(shell, text, timeout_s, prompts=prompts)
         except subprocess.TimeoutExpired:
             message = f"{target}: timed out after {timeout_s} s"
             raise PermanentError("node_step_timeout", message, hint="Check the node's load and disk.") from None
