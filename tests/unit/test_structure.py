@@ -26,7 +26,7 @@ MAY_CHECK_THE_TRANSPORT_TYPE = {
 
 def test_no_modules_import_each_other() -> None:
     """Imports in functions and under TYPE_CHECKING count too."""
-    graph = grimp.build_graph("holdfast", cache_dir=None)
+    graph = grimp.build_graph("holdfast", "holdfast_emulator", cache_dir=None)
     imports = {module: graph.find_modules_directly_imported_by(module) for module in graph.modules}
     assert "holdfast.cli.connection" in imports["holdfast.cli.context"]
     try:

@@ -28,9 +28,9 @@ NEWEST_PYTHON = PROJECT / ".tools/newest-python/bin/python"
 pytestmark = pytest.mark.builds
 
 
-def run(*command: str | Path, cwd: Path, **variables: str) -> str:
+def run(*command: str | Path, cwd: Path, timeout_s: int = 120, **variables: str) -> str:
     environment = {"PATH": os.environ["PATH"], "HOME": str(cwd), "AWS_EC2_METADATA_DISABLED": "true", **variables}
-    done = subprocess.run(command, cwd=cwd, env=environment, capture_output=True, text=True, timeout=400)
+    done = subprocess.run(command, cwd=cwd, env=environment, capture_output=True, text=True, timeout=timeout_s)
     assert done.returncode == 0, done.stderr
     return done.stdout
 
@@ -77,7 +77,7 @@ def on_newest_python(built: Path, tmp_path_factory: pytest.TempPathFactory) -> P
 
 def test_the_newest_python_backs_up_captures_and_drills_a_real_etcd(on_newest_python: Path, tmp_path: Path) -> None:
     path = os.pathsep.join((str(on_newest_python), os.environ[ENV_VAR], os.environ["PATH"]))
-    assert "succeeded" in run(PROJECT / ".ci/own_etcd.sh", cwd=tmp_path, PATH=path)
+    assert "succeeded" in run(PROJECT / ".ci/own_etcd.sh", cwd=tmp_path, timeout_s=400, PATH=path)
 
 
 def test_the_newest_python_builds_the_functions_for_lambdas_python(on_newest_python: Path, tmp_path: Path) -> None:
@@ -88,7 +88,7 @@ def test_the_newest_python_builds_the_functions_for_lambdas_python(on_newest_pyt
     }
     build = (on_newest_python / "python", "-m", "holdfast.runtime.deploy.release", tmp_path)
     names = []
-    with zipfile.ZipFile(run(*build, cwd=tmp_path, **variables).strip()) as archive:
+    with zipfile.ZipFile(run(*build, cwd=tmp_path, timeout_s=400, **variables).strip()) as archive:
         for name in (name for name in archive.namelist() if name.endswith(".zip")):
             with zipfile.ZipFile(BytesIO(archive.read(name))) as artifact:
                 names += artifact.namelist()
@@ -130,7 +130,9 @@ folder = prepare(print)
 paths = list(template.local_paths(template.read(folder.home.template), folder.home.root))
 print(folder.home.root, folder.sample_snapshot.stat().st_size, len(paths))
 """
-    root, size, paths = run(installed / "python", "-c", code, cwd=tmp_path, **{ENV_VAR: os.environ[ENV_VAR]}).split()
+    root, size, paths = run(
+        installed / "python", "-c", code, cwd=tmp_path, HOLDFAST_LOCAL_ETCD=os.environ[ENV_VAR]
+    ).split()
     assert Path(root).is_relative_to(tmp_path / ".cache" / "holdfast")
     assert {path.name for path in Path(root, ".ci").iterdir()} == {"debian.sh", "newest_etcd.sh"}
     assert int(size) == (PROJECT / "tests" / "data" / "kubeadm-a.db.zst").stat().st_size
