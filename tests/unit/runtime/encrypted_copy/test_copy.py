@@ -348,17 +348,19 @@ class _Below:
 def test_a_share_needs_neither_locks_nor_syncs_of_folders(
     folder: CopiedFolder, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    def lacking(call: Callable[..., None], number: int, *, only_for_folders: bool) -> Callable[..., None]:
+    def lacking(call: Callable[..., None], number: int, is_affected: Callable[[Path], bool]) -> Callable[..., None]:
         def checked(file: object, *arguments: int) -> None:
             path = Path(f"/proc/self/fd/{file if isinstance(file, int) else file.fileno()}").resolve()  # type: ignore[attr-defined]
-            if path.is_relative_to(folder.disk) and (path.is_dir() or not only_for_folders):
+            if is_affected(path):
                 raise OSError(number, os.strerror(number))
             call(file, *arguments)
 
         return checked
 
-    monkeypatch.setattr(fcntl, "flock", lacking(fcntl.flock, errno.ENOLCK, only_for_folders=False))
-    monkeypatch.setattr(os, "fsync", lacking(os.fsync, errno.EINVAL, only_for_folders=True))
+    monkeypatch.setattr(
+        fcntl, "flock", lacking(fcntl.flock, errno.ENOLCK, lambda path: path.is_relative_to(folder.disk))
+    )
+    monkeypatch.setattr(os, "fsync", lacking(os.fsync, errno.EINVAL, Path.is_dir))
     folder.remove_backup(folder.create()[0])
     folder.succeed("copy --verify")
     assert contents(folder.recovered().root).items() >= contents(folder.root).items()

@@ -47,7 +47,7 @@ os.execv(sys.argv[2], sys.argv[2:])
 
 
 def sync_file(descriptor: int) -> None:
-    """Write a file or a directory to its disk. On macOS, `fsync` would leave it in the drive's cache."""
+    """Write a file to its disk. On macOS, `fsync` would leave it in the drive's cache."""
     if sys.platform == "darwin":
         import fcntl
 
@@ -59,6 +59,23 @@ def sync_file(descriptor: int) -> None:
         else:
             return
     os.fsync(descriptor)
+
+
+def sync_if_supported(descriptor: int) -> None:
+    try:
+        sync_file(descriptor)
+    except OSError as error:
+        if error.errno not in (errno.EINVAL, errno.ENOTSUP, errno.ENOSYS):
+            raise
+
+
+def sync_folder(folder: Path) -> None:
+    """Write the names in a directory to its disk. Some network shares cannot, and leave that to their server."""
+    descriptor = os.open(folder, os.O_RDONLY | os.O_DIRECTORY)
+    try:
+        sync_if_supported(descriptor)
+    finally:
+        os.close(descriptor)
 
 
 def set_attribute(descriptor: int, name: str, value: bytes) -> None:

@@ -15,9 +15,10 @@ from typing import IO
 
 from holdfast.adapters.storage.base import CompletedUpload, LockState, ObjectInfo, SentPart
 from holdfast.adapters.storage.checksums import composite_etag
-from holdfast.adapters.storage.folder_files import FolderFiles, StagedFile, is_file_name, recorded_checksum, sync_folder
+from holdfast.adapters.storage.folder_files import FolderFiles, StagedFile, is_file_name, recorded_checksum
 from holdfast.adapters.storage.folder_uploads import FolderUploads, write_chunks
 from holdfast.adapters.storage.lock_rules import blocks_removal, locked, needs_lock, whole_second
+from holdfast.adapters.system import sync_folder
 from holdfast.errors import PermanentError, RefusedError, TransientError
 from holdfast.models.cluster import LockMode
 from holdfast.models.storage import BucketKind

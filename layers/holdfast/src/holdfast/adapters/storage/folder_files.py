@@ -10,14 +10,14 @@ import errno
 import fcntl
 import os
 import tempfile
-from collections.abc import Callable, Iterator
+from collections.abc import Iterator
 from contextlib import contextmanager, suppress
 from dataclasses import dataclass
 from pathlib import Path
 from typing import IO
 
 from holdfast.adapters.storage.folder_changes import CREATED, REMOVED, REPLACED, record_change
-from holdfast.adapters.system import get_attribute, set_attribute, sync_file
+from holdfast.adapters.system import get_attribute, set_attribute, sync_file, sync_folder
 from holdfast.errors import HoldfastError, PermanentError
 
 _STAGING = ".holdfast-staging"
@@ -144,14 +144,6 @@ def is_file_name(name: str) -> bool:
 def recorded_checksum(file: IO[bytes]) -> str:
     """Return the checksum that `StagedFile.sync` recorded, or "". Copies of a folder may have lost it."""
     return get_attribute(file.fileno(), _CHECKSUM_ATTRIBUTE).decode("ascii", "replace")
-
-
-def sync_folder(folder: Path, sync: Callable[[int], None] = sync_file) -> None:
-    descriptor = os.open(folder, os.O_RDONLY | os.O_DIRECTORY)
-    try:
-        sync(descriptor)
-    finally:
-        os.close(descriptor)
 
 
 def _is_empty(folder: Path) -> bool:

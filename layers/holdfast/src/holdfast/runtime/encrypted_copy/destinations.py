@@ -13,12 +13,13 @@ from pathlib import Path
 from typing import TYPE_CHECKING, NoReturn, Protocol
 
 from holdfast.adapters.storage.base import Upload
-from holdfast.adapters.storage.folder_files import FolderFiles, sync_folder
+from holdfast.adapters.storage.folder_files import FolderFiles
 from holdfast.adapters.storage.versions import BucketAsOf, History, Version
+from holdfast.adapters.system import sync_folder, sync_if_supported
 from holdfast.errors import DamagedError, HoldfastError, PermanentError, TransientError
 from holdfast.models.folder_copy import CopyAddress
 from holdfast.models.storage import StoreAddress, StoreKeys
-from holdfast.runtime.encrypted_copy.mounts import call_on_mount, sync_if_supported
+from holdfast.runtime.encrypted_copy.mounts import call_on_mount
 
 if TYPE_CHECKING:
     from holdfast.adapters.aws import AwsSession
@@ -332,7 +333,7 @@ class _Directory:
                 folder.mkdir(mode=0o700, exist_ok=True)
             staged.replace(path)
             for changed in (path, *missing):
-                sync_folder(changed.parent, sync_if_supported)
+                sync_folder(changed.parent)
 
     def remove(self, keys: Iterable[str]) -> None:
         for key in keys:

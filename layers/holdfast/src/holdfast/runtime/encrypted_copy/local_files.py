@@ -7,7 +7,8 @@ from contextlib import suppress
 from pathlib import Path
 
 from holdfast.adapters.storage.folder_changes import CHANGES, CREATED, REMOVED, read_changes
-from holdfast.adapters.storage.folder_files import FolderFiles, sync_folder
+from holdfast.adapters.storage.folder_files import FolderFiles
+from holdfast.adapters.system import sync_folder
 from holdfast.catalogue.rules.folder_copy import COPIED, LocalFile, is_copied
 
 

@@ -1,6 +1,5 @@
-"""Use a directory that may be a network share: one that can hang, and may lack locks and syncs."""
+"""Use a directory that may be a network share, and may therefore hang."""
 
-import errno
 import os
 import threading
 from collections.abc import Callable
@@ -9,11 +8,9 @@ from functools import partial
 from pathlib import Path
 from typing import Any
 
-from holdfast.adapters.system import sync_file
 from holdfast.errors import TransientError
 
 _CALL_S, _SILENCE_S = 30, 90
-_UNSUPPORTED = (errno.EINVAL, errno.ENOTSUP, errno.ENOSYS)
 # The call that each mount has left unanswered. No thread can be stopped there, so no more are started meanwhile.
 _unanswered: dict[Path, Future[Any]] = {}
 
@@ -29,14 +26,6 @@ def call_on_mount[T](root: Path, action: Callable[[], T]) -> T:
             _unanswered[root] = probe
             raise _silent(root)
     return call.result()
-
-
-def sync_if_supported(descriptor: int) -> None:
-    try:
-        sync_file(descriptor)
-    except OSError as error:
-        if error.errno not in _UNSUPPORTED:
-            raise
 
 
 def _start[T](action: Callable[[], T]) -> Future[T]:

@@ -15,8 +15,7 @@ import pyrage
 
 from holdfast.adapters.credentials.decoding import decode_text
 from holdfast.adapters.storage.encrypted import Identity, Recipient
-from holdfast.adapters.storage.folder_files import sync_folder
-from holdfast.adapters.system import sync_file
+from holdfast.adapters.system import sync_file, sync_folder
 from holdfast.errors import InvalidInputError, PermanentError, none_on
 
 # A password manager may have joined the lines, so these patterns do not rely on their ends.

@@ -22,7 +22,7 @@ from io import BytesIO
 from pathlib import Path
 from typing import IO
 
-from holdfast.adapters.system import sync_file
+from holdfast.adapters.system import sync_file, sync_folder
 
 SNAPSHOTS_BUCKET, SECRETS_BUCKET = "holdfast-data-snapshots", "holdfast-data-secrets"
 BUCKET_FOLDERS = {SNAPSHOTS_BUCKET: "snapshots", SECRETS_BUCKET: "secrets"}
@@ -104,7 +104,7 @@ class DataFiles:
             create_folder(path.parent)
             self._record_change("=" if path.exists() else "+", name)
             staged.replace(path)
-            _sync(path.parent)
+            sync_folder(path.parent)
 
     def remove(self, name: str) -> None:
         """Remove a file if it exists, and the folders that this leaves empty."""
@@ -118,7 +118,7 @@ class DataFiles:
             while folder != self.root and not any(folder.iterdir()):
                 folder.rmdir()
                 folder = folder.parent
-            _sync(folder)
+            sync_folder(folder)
 
     def _record_change(self, sign: str, name: str) -> None:
         """Add to the list of adapters/storage/folder_changes.py, if the folder has one."""
@@ -133,12 +133,4 @@ def create_folder(path: Path) -> None:
     if not path.is_dir():
         create_folder(path.parent)
         path.mkdir(mode=0o700)
-        _sync(path.parent)
-
-
-def _sync(folder: Path) -> None:
-    descriptor = os.open(folder, os.O_RDONLY | os.O_DIRECTORY)
-    try:
-        sync_file(descriptor)
-    finally:
-        os.close(descriptor)
+        sync_folder(path.parent)
